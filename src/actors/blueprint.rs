@@ -128,6 +128,7 @@ impl Blueprint {
             reachable: [local.clone()].into(),
             local,
             tables: Arc::new(metadata.tables().to_vec()),
+            vector_indexes: Arc::new(metadata.vector_indexes.clone()),
         })
     }
 

@@ -15,6 +15,7 @@ use crate::messages::modify::{Modify, ReadSurely};
 use crate::messages::streams::StreamRecipients;
 use crate::messages::together::Together;
 use crate::messages::transaction::{TransactGet, TransactWrite};
+use crate::messages::vectors::SearchVectors;
 
 /// The recipients of client requests, for every protocol.
 #[derive(Clone)]
@@ -31,6 +32,8 @@ pub struct ClientRecipients {
     pub query: Recipient<Query>,
     /// Reads items in the order of an index.
     pub query_index: Recipient<QueryIndex>,
+    /// Searches of a vector index.
+    pub search_vectors: Recipient<SearchVectors>,
     /// Applies a change that depends on the current item.
     pub modify: Recipient<Modify>,
     /// Changes several items.

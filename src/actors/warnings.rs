@@ -386,6 +386,7 @@ mod tests {
             quorum: Quorum::new(3, 2, 2).unwrap(),
             sloppy: true,
             feature_level: Default::default(),
+            vector_indexes: Default::default(),
             reachable: reachable.iter().map(|name| node(name)).collect(),
             tables: Arc::new(vec![careful]),
         }

@@ -22,6 +22,7 @@ use crate::messages::replica::{CoordinateWriteError, ReadReplicaError, StorageRe
 use crate::messages::ring::StageError;
 use crate::messages::statement::{StatementFailure, StatementFailureKind};
 use crate::messages::streams::StreamError;
+use crate::messages::vectors::SearchError;
 use crate::metadata::CommandError;
 use crate::wire::handshake::{HandshakeError, Refusal};
 
@@ -73,6 +74,9 @@ pub enum Failure {
     /// An index query failed; nothing was changed.
     #[error(transparent)]
     Index(#[from] CallError<QueryIndexError>),
+    /// A vector search failed; nothing was changed.
+    #[error(transparent)]
+    Search(#[from] CallError<SearchError>),
     /// An index check was refused, or its outcome is unknown.
     #[error(transparent)]
     CheckIndex(#[from] CallError<CheckIndexError>),
@@ -159,6 +163,7 @@ impl Failure {
             Self::Rebalance(error) => rebalance_exit(error),
             Self::Recover(error) => recover_exit(error),
             Self::Index(error) => index_exit(error),
+            Self::Search(error) => search_exit(error),
             Self::CheckIndex(error) => check_exit(error),
             Self::Statement { error, writes } => statement_exit(error, *writes),
             Self::Stream(error) => stream_exit(error),
@@ -276,6 +281,15 @@ fn statement_exit(error: &CallError<StatementFailure>, writes: bool) -> Exit {
         CallError::BadAnswer { .. } if !writes => Exit::Failed,
         CallError::ConnectionLost | CallError::TimedOut { .. } | CallError::BadAnswer { .. } => unfinished,
         CallError::NotSent { .. } => Exit::Usage,
+    }
+}
+
+fn search_exit(error: &CallError<SearchError>) -> Exit {
+    match error {
+        CallError::Refused(SearchError::Invalid { .. }) => Exit::Usage,
+        CallError::Refused(SearchError::Index(refusal)) => index_exit(&CallError::Refused(refusal.clone())),
+        CallError::ConnectionLost | CallError::TimedOut { .. } => Exit::Unavailable,
+        CallError::NotSent { .. } | CallError::BadAnswer { .. } => Exit::Failed,
     }
 }
 

@@ -104,6 +104,7 @@ mod tests {
             quorum: Quorum::new(3, 2, w).unwrap(),
             sloppy,
             feature_level: Default::default(),
+            vector_indexes: Default::default(),
             reachable: BTreeSet::new(),
             tables: Arc::new(vec![TableSchema::kv()]),
         });

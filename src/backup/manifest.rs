@@ -11,7 +11,7 @@ use super::compressed::Compressed;
 use super::entry::ContentDigest;
 use super::layers::{Layer, is_worn_out};
 use super::piece::{PackName, PackWriter, Piece, PieceError};
-use crate::item::TableSchema;
+use crate::item::{TableSchema, VectorIndex};
 
 /// The format that this version writes, and the newest that it reads.
 const FORMAT: u32 = 1;
@@ -54,6 +54,8 @@ pub struct TableBackup {
     /// The digest of all entries.
     pub digest: ContentDigest,
     parts: Compressed,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) vector_indexes: Vec<VectorIndex>,
 }
 
 /// Why a file is not a usable manifest.
@@ -160,7 +162,7 @@ impl TableBackup {
         packs: &mut PackWriter,
     ) -> Result<Self, rmp_serde::encode::Error> {
         let parts = Compressed::add(&rmp_serde::to_vec(parts)?, packs);
-        Ok(Self { schema, keys, digest, parts })
+        Ok(Self { schema, keys, digest, parts, vector_indexes: Vec::new() })
     }
 
     /// Returns the piece that holds the index of the layers.

@@ -14,7 +14,7 @@ use super::manifest::{Manifest, TableBackup};
 use super::piece::PackWriter;
 use super::schedule::{scheduled_at_s, scheduled_name};
 use super::section::SectionWriter;
-use crate::item::{TableId, TableSchema};
+use crate::item::{TableId, TableSchema, VectorIndexes};
 
 /// A backup that is being written. It is not listed until it is finished.
 #[derive(Debug)]
@@ -25,6 +25,7 @@ pub struct BackupWriter {
     /// The backup that this one builds on.
     base: Option<Base>,
     tables: BTreeMap<TableId, TableWriter>,
+    vector_indexes: VectorIndexes,
     id: u64,
     /// How many partitions are done.
     done: u32,
@@ -84,6 +85,7 @@ impl BackupWriter {
             manifest,
             base,
             tables: BTreeMap::new(),
+            vector_indexes: VectorIndexes::default(),
             done: 0,
             checkpointed: None,
             folder,
@@ -125,6 +127,11 @@ impl BackupWriter {
             (schema.id, TableWriter { schema, keys: 0, digest: ContentDigest::default(), parts, before, open: None })
         };
         self.tables = tables.into_iter().map(writer).collect();
+    }
+
+    /// Records the vector indexes that the tables have at the snapshot.
+    pub(crate) fn set_vector_indexes(&mut self, indexes: VectorIndexes) {
+        self.vector_indexes = indexes;
     }
 
     /// Adds an entry of the current partition. After an error the backup cannot be finished.
@@ -255,7 +262,9 @@ impl BackupWriter {
             // A checkpoint extrapolates the count. The next backup needs it for `is_worn_out`.
             let keys = keys * u64::from(manifest.partitions) / u64::from(self.done.max(1));
             let table = TableBackup::new(schema.clone(), (keys, *digest), &parts, &mut self.packs);
-            manifest.tables.push(table.map_err(|error| self.folder.unwritable(&error))?);
+            let mut table = table.map_err(|error| self.folder.unwritable(&error))?;
+            table.vector_indexes = self.vector_indexes.of(schema.id).to_vec();
+            manifest.tables.push(table);
         }
         if let Some((pack, bytes)) = self.packs.rest() {
             self.folder.put_pack(pack, &bytes)?;

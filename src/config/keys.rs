@@ -468,6 +468,12 @@ declare_config! {
             unit "", within Rule::Integer { min: 1, max: 100 },
             choose "Keep 1, because many consumers read only the first shard. More shards spread the work of a busy \
                 stream over the nodes, and over its consumers.";
+        /// How long a shard of the DynamoDB API stays open before its child follows it. 0 means
+        /// that shards never close. Use the same value on every node.
+        shard_lifetime_s: u64 = 0,
+            unit "s", within Rule::Integer { min: 0, max: 365 * 86_400 },
+            choose "Set it for consumers that read only closed shards, such as Singer's `tap-dynamodb`. DynamoDB \
+                closes a shard after about 14,400 s.";
     }
 
     /// Backups, and the archives for point-in-time recovery.

@@ -51,6 +51,7 @@ pub(super) const RELATIONS: &[Relation] = &[
         keys: &["failure_detection.probe_timeout_ms", "failure_detection.probe_interval_ms"],
         check: probes_have_time,
     },
+    Relation { keys: &["streams.shard_lifetime_s", "streams.retention_s"], check: shards_close_in_time },
     Relation { keys: &["cluster.secret_file"], check: secret_file },
     Relation { keys: &["bridge.listen", "cluster.insecure", "cluster.secret_file"], check: safe_bridge },
     Relation { keys: &["http.access_keys_file"], check: access_keys },
@@ -115,6 +116,21 @@ fn probes_have_time(view: &View) -> Option<Fault> {
         key: "failure_detection.probe_timeout_ms".to_owned(),
         value: view.shown("failure_detection.probe_timeout_ms", &timeout),
         allowed: format!("1..={} (a third of failure_detection.probe_interval_ms = {shown_interval})", interval / 3),
+    })
+}
+
+/// A shard must close before its records expire, and its stream must not collect countless others.
+fn shards_close_in_time(view: &View) -> Option<Fault> {
+    const CLOSED_SHARDS_MAX: u64 = 1_000;
+    let (lifetime, retention) = (view.config.streams.shard_lifetime_s, view.config.streams.retention_s);
+    let allowed = retention.div_ceil(CLOSED_SHARDS_MAX)..=retention.saturating_sub(1);
+    let shown_retention = view.shown("streams.retention_s", &retention);
+    (lifetime > 0 && !allowed.contains(&lifetime)).then(|| Fault::OutOfRange {
+        key: "streams.shard_lifetime_s".to_owned(),
+        value: view.shown("streams.shard_lifetime_s", &lifetime),
+        allowed: format!(
+            "0, or {allowed:?} (below streams.retention_s = {shown_retention}, and at least a thousandth of it)"
+        ),
     })
 }
 

@@ -212,6 +212,8 @@ fn valid_config(secret: &Path) -> impl Strategy<Value = Config> {
         if config.backup.directory.is_none() {
             config.backup.interval_s = 0;
         }
+        let streams = &mut config.streams;
+        streams.shard_lifetime_s = streams.shard_lifetime_s.max(streams.retention_s / 100).min(streams.retention_s / 2);
         config
     })
 }

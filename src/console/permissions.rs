@@ -59,6 +59,8 @@ pub(crate) fn needs(command: &Command) -> Result<(Role, Scope<'_>), NotOffered> 
         Command::Restore(restore) => (Role::Admin, Scope::Tables(vec![&restore.table, &restore.target])),
         Command::Index(IndexCommand::List { table }) => (Role::Read, Scope::Tables(Vec::from_iter(table.as_deref()))),
         Command::Index(IndexCommand::Create(create)) => (Role::Admin, only(&create.name.table)),
+        Command::Index(IndexCommand::CreateVector(create)) => (Role::Admin, only(&create.name.table)),
+        Command::Index(IndexCommand::Search(search)) => (Role::Read, only(&search.name.table)),
         Command::Index(IndexCommand::Drop(name) | IndexCommand::Verify(name) | IndexCommand::Repair(name)) => {
             (Role::Admin, only(&name.table))
         }

@@ -9,10 +9,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use actix::Recipient;
-use bytes::Bytes;
 
 use crate::dynamo::ring::PartitionId;
-use crate::item::{TableId, TableSchema};
+use crate::item::{TableId, TableSchema, VectorIndex};
 use crate::messages::TraceId;
 use crate::messages::client::{Scan, ScanReply};
 
@@ -52,7 +51,13 @@ struct Entry {
 
 impl Census {
     /// Returns the cached counts of a table, and starts a new count if they are stale.
-    pub(super) fn look(&self, table: &TableSchema, partitions: u32, scan: &Recipient<Scan>, trace: TraceId) -> Counts {
+    pub(super) fn look(
+        &self,
+        (table, vector_indexes): (&TableSchema, &[VectorIndex]),
+        partitions: u32,
+        scan: &Recipient<Scan>,
+        trace: TraceId,
+    ) -> Counts {
         let mut entries = self.entries();
         let known = entries.get(&table.id);
         let is_old = known.is_none_or(|known| known.begun.elapsed() > COUNT_MAX_AGE);
@@ -60,9 +65,10 @@ impl Census {
         if is_old {
             entries.insert(table.id, Entry { counts: counts.clone(), begun: Instant::now() });
             let (census, table, scan) = (self.clone(), table.clone(), scan.clone());
+            let vector_indexes = vector_indexes.to_vec();
             actix::spawn(async move {
                 // If the scan fails, the old counts stay.
-                if let Some(counts) = count_items(&table, partitions, &scan, trace).await {
+                if let Some(counts) = count_items((&table, &vector_indexes), partitions, &scan, trace).await {
                     census.entries().entry(table.id).and_modify(|known| known.counts = counts);
                 }
             });
@@ -75,7 +81,12 @@ impl Census {
     }
 }
 
-async fn count_items(schema: &TableSchema, partitions: u32, scan: &Recipient<Scan>, trace: TraceId) -> Option<Counts> {
+async fn count_items(
+    (schema, vector_indexes): (&TableSchema, &[VectorIndex]),
+    partitions: u32,
+    scan: &Recipient<Scan>,
+    trace: TraceId,
+) -> Option<Counts> {
     let indexes = schema.settings.local_indexes.iter().chain(&schema.settings.global_indexes);
     let indexes: Vec<_> = indexes.filter_map(|index| Some((&index.name, schema.index_keys(index)?))).collect();
     let (mut counts, mut cursor) = (Counts::default(), None);
@@ -88,6 +99,11 @@ async fn count_items(schema: &TableSchema, partitions: u32, scan: &Recipient<Sca
             counts.table.add(&value);
             for (name, _) in indexes.iter().filter(|(_, keys)| keys.has_valid_key(&value)) {
                 counts.indexes.entry((*name).clone()).or_default().add(&value);
+            }
+            for index in vector_indexes {
+                if let Some((_, point)) = index.layout().entry_of(&value, None) {
+                    counts.indexes.entry(index.name.clone()).or_default().add(&point);
+                }
             }
         }
         match next {
@@ -103,7 +119,7 @@ async fn count_items(schema: &TableSchema, partitions: u32, scan: &Recipient<Sca
 }
 
 impl Count {
-    fn add(&mut self, value: &Bytes) {
+    fn add(&mut self, value: &[u8]) {
         self.items += 1;
         self.bytes += value.len() as u64;
     }

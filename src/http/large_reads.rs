@@ -1,4 +1,4 @@
-//! Limits how many queries, scans and batch gets a worker runs at once.
+//! Limits how many queries, scans, batch gets and vector searches a worker runs at once.
 //!
 //! Each of them can take megabytes until its reply is written, whereas one that waits for its turn
 //! takes almost nothing.
@@ -20,12 +20,13 @@ pub(super) enum LargeRead {
     Query,
     Scan,
     BatchGet,
+    Search,
 }
 
 /// The queues of one worker.
 #[derive(Clone)]
 pub struct LargeReads {
-    queues: Arc<[Semaphore; 3]>,
+    queues: Arc<[Semaphore; 4]>,
     running_max: usize,
     wait_max: Duration,
     metrics: Metrics,

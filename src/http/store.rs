@@ -25,6 +25,7 @@ use crate::messages::metadata::ChangeTables;
 use crate::messages::modify::{Modify, ReadSurely};
 use crate::messages::streams::StreamRecipients;
 use crate::messages::transaction::{TransactGet, TransactWrite};
+use crate::messages::vectors::SearchVectors;
 
 /// How long a request waits for an unknown table to appear, because another node may have just
 /// created it.
@@ -53,6 +54,8 @@ pub struct Store {
     pub query: Recipient<Query>,
     /// Queries of an index.
     pub query_index: Recipient<QueryIndex>,
+    /// Searches of a vector index.
+    pub search_vectors: Recipient<SearchVectors>,
     /// Reports the build progress of indexes.
     pub indexes: Recipient<DescribeIndexes>,
     /// The backup manager of this node.
@@ -110,6 +113,7 @@ impl Store {
             delete: clients.delete,
             query: clients.query,
             query_index: clients.query_index,
+            search_vectors: clients.search_vectors,
             indexes,
             backups,
             streams,

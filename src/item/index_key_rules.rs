@@ -1,13 +1,14 @@
-//! The check of index keys that every write into a table of the DynamoDB API must pass.
+//! The check of index keys and vectors that every write into a table of the DynamoDB API must pass.
 //!
 //! The coordinator checks plain puts, the sequencer checks the writes that it decides, and an
 //! import checks its records. Items that are older than an index may break its rules. They stay in
 //! the table, and a restore brings them back unchecked.
 
-use super::key::KeyKind;
+use super::key::{KeyKind, MAX_PARTITION_KEY_BYTES};
 use super::key_attribute::KeyAttribute;
 use super::schema::{Conflict, TableSchema};
 use super::value::{AttributeValue, Item};
+use super::vector::{VectorError, VectorIndex, VectorRule};
 
 /// Why a value cannot be the key of an index, with DynamoDB's message. Nothing was written. Correct
 /// the attribute or leave it out.
@@ -61,7 +62,10 @@ pub enum IndexKeyError {
 
 /// What the indexes of a table require of an item. The default requires nothing.
 #[derive(Clone, Debug, Default)]
-pub struct IndexKeyRules(Vec<Rule>);
+pub struct IndexKeyRules {
+    keys: Vec<Rule>,
+    vectors: Vec<VectorRule>,
+}
 
 /// What one index requires of one attribute.
 #[derive(Clone, Debug)]
@@ -90,11 +94,36 @@ impl TableSchema {
         }
         // DynamoDB names the first index in the alphabet that refuses an item.
         rules.sort_by(|one, other| one.index.cmp(&other.index));
-        IndexKeyRules(rules)
+        IndexKeyRules { keys: rules, vectors: Vec::new() }
     }
 }
 
 impl IndexKeyRules {
+    /// Adds the rules of vector indexes. The attributes of their search schemas count as keys.
+    pub(crate) fn with_vector_indexes(mut self, indexes: &[VectorIndex]) -> Self {
+        for VectorIndex { name, attribute, dimensions, partition_key, filters, .. } in indexes {
+            let partition_key = partition_key.iter().map(|key| (key, MAX_PARTITION_KEY_BYTES));
+            for (key, max_bytes) in partition_key.chain(filters.iter().map(|filter| (filter, usize::MAX))) {
+                self.keys.push(Rule { index: name.clone(), attribute: key.clone(), max_bytes });
+            }
+            self.vectors.push(VectorRule {
+                index: name.clone(),
+                attribute: attribute.clone(),
+                dimensions: *dimensions,
+            });
+        }
+        self
+    }
+
+    /// Checks the vectors that differ from those of `old`.
+    pub(crate) fn check_vectors(&self, old: Option<&Item>, new: &Item) -> Result<(), VectorError> {
+        self.vectors.iter().try_for_each(|rule| rule.check(old, new))
+    }
+
+    pub(super) fn is_vector(&self, attribute: &str) -> bool {
+        self.vectors.iter().any(|rule| rule.attribute == attribute)
+    }
+
     /// Checks an item that is put. An absent attribute breaks no rule.
     ///
     /// # Errors
@@ -112,7 +141,7 @@ impl IndexKeyRules {
 
     /// One error for each rule that a changed attribute breaks.
     pub(crate) fn violations(&self, old: Option<&Item>, new: &Item) -> impl Iterator<Item = IndexKeyError> {
-        self.0.iter().filter_map(move |rule| {
+        self.keys.iter().filter_map(move |rule| {
             let name = &rule.attribute.name;
             let changed = new.get(name).filter(|value| old.and_then(|old| old.get(name)) != Some(*value))?;
             rule.check(changed).err()
@@ -121,7 +150,7 @@ impl IndexKeyRules {
 
     /// The key attributes of all indexes.
     pub(crate) fn attributes(&self) -> impl Iterator<Item = &KeyAttribute> {
-        self.0.iter().map(|rule| &rule.attribute)
+        self.keys.iter().map(|rule| &rule.attribute)
     }
 }
 

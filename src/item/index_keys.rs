@@ -115,11 +115,16 @@ impl IndexKeys {
     /// before and after the change, because either may become visible.
     #[must_use]
     pub fn of_stored(&self, stored: &Bytes) -> BTreeSet<Bytes> {
-        if Intent::is_one(stored) {
-            let Ok(Intent { before, after, .. }) = Intent::from_bytes(stored) else { return BTreeSet::new() };
-            return before.iter().chain(&after).filter_map(|item| self.of_encoded(item)).collect();
-        }
-        self.of_encoded(stored).into_iter().collect()
+        Self::items_in(stored).filter_map(|item| self.of_encoded(&item)).collect()
+    }
+
+    /// Returns the encoded items in a stored value: both sides of an intent, or else the value.
+    pub(crate) fn items_in(stored: &Bytes) -> impl Iterator<Item = Bytes> {
+        let items = match Intent::is_one(stored) {
+            true => Intent::from_bytes(stored).map_or([None, None], |intent| [intent.before, intent.after]),
+            false => [Some(stored.clone()), None],
+        };
+        items.into_iter().flatten()
     }
 
     /// Whether `key` is among the index keys of a stored value.

@@ -24,6 +24,7 @@
 //! | `stream` | a table's stream, and the changes that it shows |
 //! | `index_keys` | the keys by which an index is sorted |
 //! | `index_key_rules` | which values a write may give to the keys of indexes |
+//! | `vector` | vector indexes, and the distances between vectors |
 //! | `codec` | the canonical binary encoding of items |
 //! | `json` | items as JSON, in two dialects |
 //! | `modification` | a conditional change of an item |
@@ -69,6 +70,7 @@ mod transaction;
 mod transaction_table;
 mod turn;
 mod value;
+pub(crate) mod vector;
 
 pub use codec::{CodecError, Compound, Listener, Scalar, walk};
 pub use fingerprint::Fingerprint;
@@ -99,3 +101,4 @@ pub use transaction::{Decision, Intent, Part, Standing, Token, TransactionId, Tr
 pub(crate) use transaction_table::TransactionTables;
 pub use turn::{Held, Step, StepOutcome, Turn};
 pub use value::{AttributeValue, Item, ItemError, MAX_DEPTH, MAX_ITEM_BYTES, MAX_NAME_BYTES};
+pub use vector::{Distance, VectorIndex, VectorIndexes, VectorQuery};

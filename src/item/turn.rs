@@ -17,6 +17,7 @@ use super::modification::{Action, Modification, Refused};
 use super::stream::{ChangeKind, ItemChange, StreamView};
 use super::transaction::{Decision, Intent, TransactionId};
 use super::value::Item;
+use super::vector::VectorError;
 
 /// A turn takes no more steps once its changes for a stream have this many bytes, because they must
 /// fit into one entry of the log.
@@ -257,6 +258,30 @@ impl Turn {
             self.changed = Changed::Yes;
         }
         Ok(())
+    }
+
+    /// Checks the vectors that a step would write. It must precede [`take`](Self::take).
+    pub(crate) fn check_vectors(&self, step: &Step) -> Result<(), VectorError> {
+        let modification = match step {
+            Step::Change(modification)
+            | Step::ChangeWithTtl { modification, .. }
+            | Step::Prepare { modification, .. } => modification,
+            Step::Settle { .. } | Step::Expire(_) => return Ok(()),
+        };
+        match &modification.action {
+            Action::Put(item) => self.index_keys.check_vectors(None, item),
+            // An item with an intent takes no new change, so the step is checked again later.
+            Action::Update(update)
+                if self.intent().is_none() && update.paths().any(|path| self.index_keys.is_vector(path.root())) =>
+            {
+                let present = self.decode();
+                match modification.decide(present.as_ref(), &self.key) {
+                    Ok(Some(next)) => self.index_keys.check_vectors(present.as_ref(), &next),
+                    Ok(None) | Err(_) => Ok(()),
+                }
+            }
+            Action::Update(_) | Action::Delete | Action::Keep => Ok(()),
+        }
     }
 
     /// Applies a step.

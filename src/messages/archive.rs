@@ -21,6 +21,7 @@ use super::admin::AdminError;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::versions::siblings::Siblings;
+use crate::item::VectorIndex;
 use crate::item::{TableId, TableSchema};
 
 /// A record as a node stored it at some time.
@@ -146,4 +147,7 @@ pub struct ArchiveSummary {
     pub spans: Vec<[u64; 2]>,
     /// The problem that stalls archiving, if any.
     pub problem: Option<String>,
+    /// The table's latest vector indexes. They are not sent, because earlier admins know none.
+    #[serde(skip)]
+    pub vector_indexes: Vec<VectorIndex>,
 }

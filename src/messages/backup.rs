@@ -33,6 +33,7 @@ use super::transfer::AskTransfers;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::versions::siblings::Siblings;
+use crate::item::VectorIndexes;
 use crate::item::{TableSchema, TableSettings};
 
 // These aliases keep the names of released versions working.
@@ -162,6 +163,9 @@ pub enum BackupTask {
         /// The settings for the restored table, if there is only one. `None` keeps its settings.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         settings: Option<Box<TableSettings>>,
+        /// The names of vector indexes that the new table does not get. It needs `settings`.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        left_out: Vec<String>,
     },
     /// Deletes a backup.
     Delete { name: String },
@@ -182,6 +186,9 @@ pub enum BackupTask {
         target: String,
         /// The settings of the new table. `None` uses the latest settings of the source.
         settings: Option<Box<TableSettings>>,
+        /// The names of vector indexes that the new table does not get. It needs `settings`.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        left_out: Vec<String>,
     },
     /// Runs an export or an import.
     Transfer { id: u64 },
@@ -298,6 +305,7 @@ pub struct ShownBackup {
     pub summary: BackupSummary,
     /// The schemas, in the order of `summary.tables`.
     pub tables: Vec<TableSchema>,
+    pub vector_indexes: VectorIndexes,
     /// Another cluster has taken the backup.
     pub is_foreign: bool,
 }

@@ -14,7 +14,9 @@ use crate::dynamo::node_id::NodeId;
 use crate::dynamo::replicas::copies::{Quorum, Quorums};
 use crate::dynamo::ring::topology::{Topology, Transition};
 use crate::dynamo::ring::{PartitionId, Ring, RingError};
-use crate::item::{Stream, TableBinding, TableId, TableName, TableSchema, TransactionTables};
+use crate::item::{
+    IndexId, IndexKeyRules, Stream, TableBinding, TableId, TableName, TableSchema, TransactionTables, VectorIndexes,
+};
 use crate::metadata::{Enrolled, Metadata};
 
 pub use crate::metadata::MemberAddress;
@@ -103,6 +105,7 @@ pub struct View {
     pub reachable: BTreeSet<NodeId>,
     /// The tables, in the order of their names. They include the hidden ones.
     pub tables: Arc<Vec<TableSchema>>,
+    pub vector_indexes: Arc<VectorIndexes>,
 }
 
 impl View {
@@ -142,6 +145,18 @@ impl View {
     /// Returns the tables that clients see.
     pub(crate) fn listed_tables(&self) -> impl Iterator<Item = &TableSchema> {
         self.tables.iter().filter(|table| !table.is_hidden())
+    }
+
+    /// Returns what all indexes of a table require of its items.
+    pub(crate) fn index_rules(&self, table: &TableSchema) -> IndexKeyRules {
+        table.index_key_rules().with_vector_indexes(self.vector_indexes.of(table.id))
+    }
+
+    /// Returns the name and the id of each index of a table, of whatever kind.
+    pub(crate) fn indexes_of<'a>(&'a self, table: &'a TableSchema) -> impl Iterator<Item = (&'a str, IndexId)> {
+        let ordered = table.settings.local_indexes.iter().chain(&table.settings.global_indexes);
+        let ordered = ordered.filter_map(|index| Some((index.name.as_str(), table.index_keys(index)?.id())));
+        ordered.chain(self.vector_indexes.of(table.id).iter().map(|index| (index.name.as_str(), index.layout().id())))
     }
 
     pub(crate) fn transaction_tables(&self) -> TransactionTables<'_> {

@@ -32,6 +32,7 @@ pub mod streams;
 pub mod together;
 pub mod transaction;
 pub mod transfer;
+pub mod vectors;
 
 use std::fmt;
 

@@ -18,6 +18,7 @@ use crate::dynamo::leaders::log::LogId;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::PartitionId;
 pub use crate::dynamo::streams::page::{StreamPage, StreamRecord};
+pub use crate::dynamo::streams::periods::Period;
 use crate::item::{StreamSettings, TableId};
 
 /// Appends the changes of a partition to its shard, except those that the shard has already. The
@@ -82,6 +83,15 @@ pub struct ReadStream {
     pub start: StreamStart,
     /// The most records to return. A page never has more than 1,000, or more than 1 MB.
     pub limit: u32,
+}
+
+/// Lists the periods of one shard, the oldest first. It stays within a process.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "Result<Vec<Period>, StreamError>")]
+#[non_exhaustive]
+pub struct ListPeriods {
+    pub stream: TableId,
+    pub shard: u16,
 }
 
 /// Describes streams, the oldest of each table first.
@@ -154,6 +164,7 @@ pub enum StreamError {
 #[derive(Clone)]
 pub struct StreamRecipients {
     pub read: Recipient<ReadStream>,
+    pub periods: Recipient<ListPeriods>,
     pub describe: Recipient<DescribeStreams>,
     /// The number of shards of a new stream.
     pub default_shards: u16,

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::admin::AdminError;
 use crate::dynamo::node_id::NodeId;
-use crate::item::TableSchema;
+use crate::item::{TableSchema, VectorIndex};
 
 /// An export or an import.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,6 +28,9 @@ pub struct Transfer {
     pub direction: Direction,
     /// The result, or `None` while the transfer is running.
     pub end: Option<TransferEnd>,
+    /// The vector indexes of the table that an import creates.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub vector_indexes: Vec<VectorIndex>,
 }
 
 /// Whether a transfer is an export or an import.

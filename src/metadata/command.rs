@@ -9,7 +9,9 @@ use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::ring::topology::Substitutes;
-use crate::item::{ConversionStage, SettingChange, StreamSettings, TableBinding, TableId, TableName, TableSchema};
+use crate::item::{
+    ConversionStage, SettingChange, StreamSettings, TableBinding, TableId, TableName, TableSchema, VectorIndex,
+};
 
 /// How to change a table's N, R or W.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -90,6 +92,10 @@ pub enum TableChange {
     NarrowTransactionTable,
     /// Drops a former transaction table that has been found empty.
     DropTransactionTable { table: TableId },
+    /// Adds a vector index, which the nodes then build.
+    AddVectorIndex { table: TableName, index: VectorIndex },
+    /// Drops the vector index with this name.
+    DropVectorIndex { table: TableName, index: String },
 }
 
 /// A member's report on conversions to leader tables.
@@ -108,6 +114,11 @@ impl TableChange {
     pub fn configure_bound(table: &TableSchema, changes: Vec<SettingChange>) -> Self {
         let changes = vec![Self::Configure { table: table.name.clone(), changes }];
         Self::Guarded { bindings: vec![TableBinding::of(table)], changes }
+    }
+
+    /// Returns the changes that give a table these vector indexes.
+    pub(crate) fn adding_vector_indexes(table: &TableName, indexes: &[VectorIndex]) -> impl Iterator<Item = Self> {
+        indexes.iter().map(|index| Self::AddVectorIndex { table: table.clone(), index: index.clone() })
     }
 
     /// Changes nothing. Once it is applied, the proposer knows all changes that came before it.
@@ -129,7 +140,10 @@ impl TableChange {
             | Self::OpenStream { .. }
             | Self::CloseStream { .. }
             | Self::DropClosedStream { .. } => FeatureLevel::LEADER_TABLES,
-            Self::NarrowTransactionTable | Self::DropTransactionTable { .. } => FeatureLevel::FAILURE_RECOVERY,
+            Self::NarrowTransactionTable
+            | Self::DropTransactionTable { .. }
+            | Self::AddVectorIndex { .. }
+            | Self::DropVectorIndex { .. } => FeatureLevel::FAILURE_RECOVERY,
         }
     }
 }

@@ -15,6 +15,7 @@ mod membership;
 mod state;
 mod streams;
 mod transaction_tables;
+mod vector_indexes;
 
 pub use command::{Alteration, Command, QuorumChoice, RingChange, StageReport, TableChange};
 pub use command_error::{CommandError, TABLES_MAX};

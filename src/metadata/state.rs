@@ -15,7 +15,10 @@ use crate::dynamo::node_id::NodeId;
 use crate::dynamo::replicas::copies::{Quorum, Quorums};
 use crate::dynamo::ring::topology::{CancelError, Level, Topology, Transition, with_shrinking};
 use crate::dynamo::ring::{PartitionId, Ring};
-use crate::item::{Leadership, Mode, SettingChange, TableBinding, TableId, TableName, TableSchema};
+use crate::item::vector::check_definitions;
+use crate::item::{
+    Leadership, Mode, SettingChange, TableBinding, TableId, TableName, TableSchema, VectorIndex, VectorIndexes,
+};
 
 /// How many outcomes are kept to detect retries. It exceeds the number of proposals that occur
 /// while a proposer retries.
@@ -47,6 +50,8 @@ pub struct Metadata {
     recent: VecDeque<(u64, Result<u64, CommandError>)>,
     #[serde(default, skip_serializing_if = "FeatureLevel::is_base")]
     feature_level: FeatureLevel,
+    #[serde(default, skip_serializing_if = "VectorIndexes::is_empty")]
+    pub(crate) vector_indexes: VectorIndexes,
 }
 
 /// Distinguishes a dropped table from one that this node has not heard of yet.
@@ -95,6 +100,7 @@ impl Metadata {
             next_table: TableId::BUILT_IN.0 + 1,
             recent: VecDeque::new(),
             feature_level: FeatureLevel::BASE,
+            vector_indexes: VectorIndexes::default(),
         }
     }
 
@@ -509,6 +515,8 @@ impl Metadata {
             TableChange::DropClosedStream { stream } => Ok(self.drop_closed_stream(*stream)),
             TableChange::NarrowTransactionTable => Ok(self.narrow_transaction_table()),
             TableChange::DropTransactionTable { table } => Ok(self.drop_transaction_table(*table)),
+            TableChange::AddVectorIndex { table, index } => self.add_vector_index(table, index),
+            TableChange::DropVectorIndex { table, index } => self.drop_vector_index(table, index),
         }
     }
 
@@ -667,8 +675,10 @@ impl Metadata {
         let at = self.existing(table)?;
         let reason = |reason| CommandError::Setting { table: table.clone(), reason };
         let next = self.tables[at].configured(changes).map_err(reason)?;
-        let changed = next != self.tables[at].settings;
-        self.tables[at].settings = next;
+        let next = TableSchema { settings: next, ..self.tables[at].clone() };
+        check_vector_indexes(&next, self.vector_indexes.of(next.id))?;
+        let changed = next != self.tables[at];
+        self.tables[at] = next;
         Ok(changed)
     }
 
@@ -683,6 +693,7 @@ impl Metadata {
             return Err(CommandError::Protected { table: table.clone() });
         }
         let id = self.tables.remove(at).id;
+        self.vector_indexes.set(id, Vec::new());
         self.tables.retain(|table| table.stream().is_none_or(|stream| stream.table != id.0));
         Ok(true)
     }
@@ -746,4 +757,8 @@ mod shared {
     ) -> Result<Arc<T>, D::Error> {
         T::deserialize(deserializer).map(Arc::new)
     }
+}
+
+pub(super) fn check_vector_indexes(table: &TableSchema, indexes: &[VectorIndex]) -> Result<(), CommandError> {
+    check_definitions(table, indexes).map_err(|error| CommandError::Schema { reason: error.to_string() })
 }

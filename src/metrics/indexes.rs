@@ -17,6 +17,7 @@ pub struct IndexMetrics {
     pub(crate) pages: Counter,
     pub(crate) nodes_asked: Counter,
     pub(crate) items_loaded: Counter,
+    pub(crate) vectors_compared: Counter,
     lags: Family<IndexLabels, Gauge>,
 }
 
@@ -43,6 +44,8 @@ impl IndexMetrics {
         registry.register("index_nodes_asked", asked, metrics.nodes_asked.clone());
         let loaded = "Items that nodes have loaded for the index pages that this node has coordinated";
         registry.register("index_items_loaded", loaded, metrics.items_loaded.clone());
+        let compared = "Vectors that this node has compared for searches of vector indexes";
+        registry.register("index_vectors_compared", compared, metrics.vectors_compared.clone());
         let lag =
             "How long this node has held writes of the table that other replicas, and so their indexes, are missing";
         registry.register_with_unit("index_lag", lag, Unit::Seconds, metrics.lags.clone());

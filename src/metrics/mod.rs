@@ -53,6 +53,7 @@ use crate::messages::LinkError;
 use crate::messages::client::{GetError, GetReply, PutError, PutReply, QueryReply, ScanReply};
 use crate::messages::index::{QueryIndexError, QueryIndexReply};
 use crate::messages::modify::{Modified, ModifyError};
+use crate::messages::vectors::{Neighbours, SearchError};
 
 pub use backups::BackupMetrics;
 pub use balancing::BalancingMetrics;
@@ -82,13 +83,14 @@ pub(crate) use testing::TestingMetrics;
 pub use transactions::TransactionMetrics;
 
 /// The operations that have their own request metrics.
-const OPERATIONS: [&str; 6] = ["put", GET, "delete", SCAN, QUERY, MODIFY];
+const OPERATIONS: [&str; 7] = ["put", GET, "delete", SCAN, QUERY, SEARCH, MODIFY];
 
 /// Excluded from [`Metrics::served`], because its latency depends on the size of the result.
 const SCAN: &str = "scan";
 
 /// Excluded from [`Metrics::served`], like `SCAN`.
 const QUERY: &str = "query";
+const SEARCH: &str = "search";
 
 /// Excluded from [`Metrics::served`], because its latency includes the wait at the sequencer.
 const MODIFY: &str = "modify";
@@ -159,6 +161,14 @@ impl Outcome {
             Ok(_) => Self::Ok,
             Err(QueryIndexError::Read(error)) => Self::of_read_error(error),
             Err(QueryIndexError::NoSuchIndex { .. } | QueryIndexError::Building { .. }) => Self::Invalid,
+        }
+    }
+
+    pub(crate) fn of_search(reply: &Result<Neighbours, SearchError>) -> Self {
+        match reply {
+            Ok(_) => Self::Ok,
+            Err(SearchError::Index(QueryIndexError::Read(error))) => Self::of_read_error(error),
+            Err(_) => Self::Invalid,
         }
     }
 
@@ -531,7 +541,7 @@ impl Metrics {
             let counted = || self.requests.iter().filter(move |(op, _)| of(op)).map(|(_, metrics)| metrics);
             LatencyCounts::read(|bucket| counted().map(|metrics| metrics.took[bucket].load(Ordering::Relaxed)).sum())
         };
-        Served { reads: counts(|op| op == GET), writes: counts(|op| ![GET, SCAN, QUERY, MODIFY].contains(&op)) }
+        Served { reads: counts(|op| op == GET), writes: counts(|op| ![GET, SCAN, QUERY, SEARCH, MODIFY].contains(&op)) }
     }
 
     /// Adjusts the number and size of the pending hints for a node.

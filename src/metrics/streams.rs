@@ -11,6 +11,7 @@ pub(crate) struct StreamMetrics {
     pub(crate) written: Counter,
     pub(crate) read: Counter,
     pub(crate) trimmed: Counter,
+    pub(crate) closed: Counter,
     pub(crate) evicted: Counter,
     pub(crate) abandoned: Counter,
     pub(crate) bytes: Gauge,
@@ -28,6 +29,11 @@ impl StreamMetrics {
                 "stream_trimmed_records",
                 "Records that this node has removed from shards that it leads",
                 &metrics.trimmed,
+            ),
+            (
+                "stream_closed_shards",
+                "Shards that this node has closed after streams.shard_lifetime_s",
+                &metrics.closed,
             ),
             (
                 "stream_early_trims",

@@ -6,7 +6,7 @@ use super::definition::{Members, bill_per_request};
 use super::intrinsics::{Resolver, Unresolved};
 
 /// An application would behave differently without these properties, so they must be resolved.
-const ESSENTIAL: [&str; 7] = [
+const ESSENTIAL: [&str; 8] = [
     "AttributeDefinitions",
     "GlobalSecondaryIndexes",
     "KeySchema",
@@ -14,6 +14,7 @@ const ESSENTIAL: [&str; 7] = [
     "PrimaryKey",
     "StreamSpecification",
     "TimeToLiveSpecification",
+    "VectorIndexes",
 ];
 
 /// `CreateTable` has these under the same names, but in another form, and a test needs neither.

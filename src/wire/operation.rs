@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 use super::handshake::Role;
 use crate::messages::{
     admin, archive, backup, balancing, client, console, detection, garbage, health, hints, history, index, leaders,
-    lives, load, metadata, modify, repair, replica, ring, statement, streams, transaction,
+    lives, load, metadata, modify, repair, replica, ring, statement, streams, transaction, vectors,
 };
 
 /// A message that travels over the bridge.
@@ -260,4 +260,10 @@ operations! {
     ReadHistory = 142 for Admin, history::ReadHistory => history::NodeHistory, admin::AdminError;
     /// Read a job of the node's console.
     ReadJob = 143 for Admin, console::ReadJob => console::JobReply, admin::AdminError;
+    /// Find the items that are nearest to a vector.
+    SearchVectors = 144 for Client, vectors::SearchVectors => vectors::Neighbours, vectors::SearchError;
+    /// Rank a slice of a vector index.
+    RankEntries = 145 for Peer, vectors::RankEntries => vectors::RankedSlice, index::ReadIndexError;
+    /// List the definitions of vector indexes.
+    DescribeVectorIndexes = 146 for Admin, vectors::DescribeVectorIndexes => crate::item::VectorIndexes, admin::AdminError;
 }

@@ -40,11 +40,12 @@ use slipring::messages::index::{DescribeIndexes, IndexRow, QueryIndex, QueryInde
 use slipring::messages::metadata::{ChangeError, ChangeTables};
 use slipring::messages::modify::{Modified, Modify, ModifyError, ReadSurely};
 use slipring::messages::streams::{
-    DescribeStreams, ReadStream, StreamDescription, StreamError, StreamPage, StreamRecipients,
+    DescribeStreams, ListPeriods, Period, ReadStream, StreamDescription, StreamError, StreamPage, StreamRecipients,
 };
 use slipring::messages::together::Together;
 use slipring::messages::transaction::{TransactError, TransactGet, TransactGetError, TransactWrite, Transacted};
 use slipring::messages::transfer::{AskTransfers, Transfer};
+use slipring::messages::vectors::{Neighbours, SearchError, SearchVectors};
 use slipring::metadata::CommandError;
 use slipring::metrics::Metrics;
 use tokio::sync::watch;
@@ -222,6 +223,14 @@ async fn run(store: &Store, operation: Operation, body: &str) -> Result<String, 
     Ok(String::from_utf8(reply.as_bytes().to_vec()).expect("JSON"))
 }
 
+impl Handler<ListPeriods> for Behind {
+    type Result = Result<Vec<Period>, StreamError>;
+
+    fn handle(&mut self, _: ListPeriods, _: &mut Context<Self>) -> Self::Result {
+        Err(StreamError::NotFound)
+    }
+}
+
 impl Handler<ReadStream> for Behind {
     type Result = Result<StreamPage, StreamError>;
 
@@ -254,6 +263,7 @@ fn store(failure: Failure) -> Store {
         delete: behind.clone().recipient(),
         query: behind.clone().recipient(),
         query_index: behind.clone().recipient(),
+        search_vectors: behind.clone().recipient(),
         indexes: behind.clone().recipient(),
         backups: BackupRecipients {
             is_ready: true,
@@ -266,6 +276,7 @@ fn store(failure: Failure) -> Store {
         },
         streams: StreamRecipients {
             read: behind.clone().recipient(),
+            periods: behind.clone().recipient(),
             describe: behind.clone().recipient(),
             default_shards: 1,
         },
@@ -302,6 +313,7 @@ fn view() -> View {
         quorum: Quorum::new(1, 1, 1).expect("a quorum"),
         sloppy: true,
         feature_level: Default::default(),
+        vector_indexes: Default::default(),
         reachable: [id].into(),
         tables: Arc::new(vec![table]),
     }
@@ -441,6 +453,14 @@ impl Handler<QueryIndex> for Behind {
 
     fn handle(&mut self, _: QueryIndex, _: &mut Context<Self>) -> Self::Result {
         Ok(self.read(|_| QueryIndexReply { items: Vec::new(), next: None, cost: None })?)
+    }
+}
+
+impl Handler<SearchVectors> for Behind {
+    type Result = Result<Neighbours, SearchError>;
+
+    fn handle(&mut self, _: SearchVectors, _: &mut Context<Self>) -> Self::Result {
+        Ok(self.read(|_| Neighbours::default())?)
     }
 }
 

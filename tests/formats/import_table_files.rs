@@ -53,6 +53,7 @@ fn export_items(bucket: &TempDir, id: u64, items: usize) -> PathBuf {
         prefix: "shop".to_owned(),
         direction: Direction::Export { at_ms: 0 },
         end: None,
+        vector_indexes: Vec::new(),
     };
     export(&Folder::open(bucket.path()).expect("a folder"), &transfer, (&mut entries, 0), &|| 0).expect("an export");
     bucket.path().join(transfer.export_folder())

@@ -80,7 +80,14 @@ fn write_archive(folder: &Folder) -> u64 {
     let mut table = TableSchema::kv();
     table.settings.later.archive = Some(Archiving { id: ARCHIVE_ID, days: 1 });
     let writer = NodeId::new("a").expect("a name");
-    let heading = Heading { cluster: "c".to_owned(), table, writer, dropped_ms: None, timeline: Timeline::default() };
+    let heading = Heading {
+        cluster: "c".to_owned(),
+        table,
+        writer,
+        dropped_ms: None,
+        timeline: Timeline::default(),
+        vector_indexes: Vec::new(),
+    };
     let mut head = Chain::create(folder, ARCHIVE_ID, heading).expect("an archive");
     let chain = Chain::open(folder, ARCHIVE_ID).expect("the archive");
     for mut round in [10, 20, 30].map(round_at) {

@@ -6,7 +6,7 @@ use std::path::Path;
 use bytes::BytesMut;
 use slipring::messages::{
     admin, archive, backup, balancing, client, detection, garbage, hints, index, lives, load, metadata, modify, repair,
-    replica, ring, transaction,
+    replica, ring, transaction, vectors,
 };
 use slipring::wire::frame::{Frame, FrameKind, count_frames, decode};
 use slipring::wire::operation::BridgeRequest;
@@ -93,6 +93,8 @@ const DECODERS: &[(u16, Decode)] = decoders![
     archive::ForgetChanges,
     backup::ReadBase,
     archive::ListArchives,
+    vectors::SearchVectors,
+    vectors::RankEntries,
 ];
 
 fn decode_message<M: BridgeRequest>(kind: FrameKind, payload: &[u8]) -> Parsed {

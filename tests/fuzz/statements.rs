@@ -26,9 +26,10 @@ fn statements() {
         let text = str::from_utf8(input)?;
         text.parse::<StatementText>().inspect_err(|error| {
             let message = error.to_string();
-            assert!(message.contains(", column ") || text.contains('?'), "no place is named: {message}");
+            let has_no_place = text.contains('?') || message.starts_with("Duplicate identifiers");
+            assert!(message.contains(", column ") || has_no_place, "no place is named: {message}");
         })?;
-        assert!(format!("{text} )").parse::<StatementText>().is_err(), "the end of a statement is ignored");
+        assert!(format!("{text}\n)").parse::<StatementText>().is_err(), "the end of a statement is ignored");
         Ok(())
     };
     Target { samples, words, parse: &parse }.fuzz();

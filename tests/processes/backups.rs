@@ -276,7 +276,7 @@ fn a_restore_that_was_broken_off_goes_on() {
     run(async {
         let admin = node.admin().await;
         let tables = vec![["notes".to_owned(), "again".to_owned()]];
-        let task = BackupTask::Restore { name: "whole".to_owned(), tables, settings: None };
+        let task = BackupTask::Restore { name: "whole".to_owned(), tables, settings: None, left_out: Vec::new() };
         admin.request(&StartBackupTask { number: 1, task }).await.expect("begun");
         loop {
             let told = admin.request(&DescribeBackupTask { number: 1 }).await.expect("an answer");
@@ -322,7 +322,7 @@ fn a_table_is_restored_by_one_node_at_a_time() {
     ask(one, &["backup", "create", "whole"]);
     run(async {
         let tables = vec![["notes".to_owned(), "again".to_owned()]];
-        let task = BackupTask::Restore { name: "whole".to_owned(), tables, settings: None };
+        let task = BackupTask::Restore { name: "whole".to_owned(), tables, settings: None, left_out: Vec::new() };
         one.admin().await.request(&StartBackupTask { number: 1, task }).await.expect("begun");
     });
     other.wait_until("hears of the table", || ask(other, &["tables"]).to_string().contains("again"));

@@ -30,6 +30,7 @@ mod restores;
 mod routine;
 mod security;
 mod streams;
+mod vectors;
 
 /// Reads, writes and their quorums.
 mod quorum {
@@ -102,8 +103,10 @@ mod dynamodb_api {
     mod javascript_clients;
     mod odd_requests;
     mod rust_sdk;
+    mod selects_equal_queries;
     mod statements;
     mod statements_equal_requests;
+    mod table_arns;
     mod transactions_survive_kill;
     mod update_table;
     mod writes_stay_written;

@@ -110,7 +110,7 @@ fn lines(items: u64) -> String {
 
 fn restore_nightly(tables: &[[&str; 2]]) -> BackupTask {
     let tables = tables.iter().map(|names| names.map(str::to_owned)).collect();
-    BackupTask::Restore { name: "nightly".to_owned(), tables, settings: None }
+    BackupTask::Restore { name: "nightly".to_owned(), tables, settings: None, left_out: Vec::new() }
 }
 
 #[test]
@@ -201,7 +201,7 @@ fn a_restore_of_a_time_and_an_import_go_on_by_themselves() {
     site.create("orders", "lww", ITEMS);
     ask(site.node(), &["archive", "on", "orders"]);
     let (table, target) = ("orders".to_owned(), "earlier".to_owned());
-    site.begin(BackupTask::RestoreTime { table, at_ms: None, target, settings: None });
+    site.begin(BackupTask::RestoreTime { table, at_ms: None, target, settings: None, left_out: Vec::new() });
     site.restart();
     assert_eq!(site.count("earlier"), ITEMS);
 

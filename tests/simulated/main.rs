@@ -1,5 +1,6 @@
 //! Tests of whole clusters in virtual time: no process, no socket, no waiting.
 
+mod vector_searches;
 mod virtual_cluster;
 
 mod a_clock_outlives_a_full_disk;

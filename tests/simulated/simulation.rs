@@ -54,7 +54,7 @@ fn every_invariant_holds_for_the_seeds_of_the_day() {
 
 #[test]
 fn replaying_a_stream_gives_its_table() {
-    let (threads, mut records) = (thread::available_parallelism().map_or(1, usize::from), 0);
+    let (threads, mut records, mut children) = (thread::available_parallelism().map_or(1, usize::from), 0, 0);
     let swept = sweep_with(
         0..seeds_per_sweep(),
         threads,
@@ -66,11 +66,13 @@ fn replaying_a_stream_gives_its_table() {
                 .iter()
                 .filter_map(|line| line.to_string().split_once("replayed records: ")?.1.parse::<u64>().ok());
             records += counts.sum::<u64>();
+            children += report.lines.iter().filter(|line| line.to_string().contains("the child of")).count();
             ControlFlow::Continue(())
         },
     );
     swept.expect("every run can be made");
     assert!(records > seeds_per_sweep() * 100, "only {records} records were replayed: the runs prove little");
+    assert!(children > 0, "no reader has gone from a closed shard to its child");
 }
 
 #[test]

@@ -40,6 +40,7 @@ use crate::messages::statement::RunStatement;
 use crate::messages::streams::{DescribeStreams, DrainFeed, FeedShard, ReadStream, StreamRecipients};
 use crate::messages::together::Together;
 use crate::messages::transaction::{TransactGet, TransactWrite};
+use crate::messages::vectors::{DescribeVectorIndexes, RankEntries, SearchVectors};
 use crate::metrics::{Outcome, RequestMeter};
 
 pub(super) fn routes(
@@ -65,6 +66,7 @@ pub(super) fn routes(
         .by_partition::<CompareReplica>(all(shards), |request| request.key.partition())
         .by_partition::<ScanReplica>(all(shards), |request| request.partition)
         .by_partition::<ReadIndex>(all(shards), |request| any_shard(request.trace))
+        .by_partition::<RankEntries>(all(shards), |request| any_shard(request.read.trace))
         .by_partition::<SequenceModify>(all(sequencers), |request| request.partition)
         .by_partition::<StepPartitionLog>(all(shards), |request| request.log.partition)
         .by_partition::<CopyLogs>(all(shards), |request| request.partition)
@@ -120,6 +122,7 @@ pub(super) fn routes(
         .each::<DescribeTombstones>(garbage.clone())
         .each::<DescribeLeaders>(control.leaders.clone())
         .each::<DescribeIndexes>(indexer.clone())
+        .each::<DescribeVectorIndexes>(indexer.clone())
         .each::<CheckIndex>(indexer.clone())
         .each::<DescribeLoad>(load.clone())
         .each::<Rebalance>(balancer.clone())
@@ -143,6 +146,7 @@ fn of_clients(clients: &ClientRecipients, meter: RequestMeter) -> Routes {
         .each_counted::<Scan>(&clients.scan, |scan| &scan.table, Outcome::of_get)
         .each_counted::<Query>(&clients.query, |query| &query.table, Outcome::of_get)
         .each_counted::<QueryIndex>(&clients.query_index, |query| &query.table, Outcome::of_index_query)
+        .each_counted::<SearchVectors>(&clients.search_vectors, |search| &search.table, Outcome::of_search)
         .each_counted::<Modify>(&clients.modify, |modify| &modify.table, Outcome::of_modify)
         .each_counted::<TransactWrite>(&clients.transact_write, |_| "", of_transact_write)
         .each_counted::<TransactGet>(&clients.transact_get, |_| "", of_transact_get)

@@ -31,7 +31,7 @@ use crate::actors::streams::stream_reader::{ReaderParts, StreamReader};
 use crate::actors::streams::stream_writer::{FeedRecipients, ShardContext, StreamWriter};
 use crate::actors::transactions::transaction_coordinator::{TransactionCoordinator, TransactionParts};
 use crate::actors::transactions::transaction_recovery::{RecoveryParts, TransactionRecovery};
-use crate::dynamo::streams::shard::Retention;
+use crate::dynamo::streams::retention::Retention;
 use crate::messages::backup::BackupRecipients;
 use crate::messages::cluster::{Subscribe, View};
 use crate::messages::leaders::StepPartitionLog;
@@ -94,6 +94,7 @@ pub fn start_worker(
         scan: coordinator.clone().recipient(),
         query: coordinator.clone().recipient(),
         query_index: coordinator.clone().recipient(),
+        search_vectors: coordinator.clone().recipient(),
         modify: sequencer.clone().recipient(),
         transact_write: transactions.clone().recipient(),
         transact_get: transactions.recipient(),
@@ -189,6 +190,7 @@ fn start_stream_writer(
         query: coordinator.clone().recipient(),
         change_tables: control.log.clone().recipient(),
         retention: Retention { max_age_ms: settings.retention_s.saturating_mul(1_000), max_bytes: settings.max_bytes },
+        lifetime_ms: (settings.shard_lifetime_s > 0).then(|| settings.shard_lifetime_s.saturating_mul(1_000)),
         request_timeout: blueprint.request_timeout(),
         wall: Arc::clone(&blueprint.wall),
         metrics: blueprint.metrics.clone(),
@@ -207,7 +209,8 @@ fn start_stream_reader(
     let (query, metrics) = (coordinator.clone().recipient(), blueprint.metrics.clone());
     let reader = StreamReader::new(ReaderParts { query, views: views.clone(), metrics }).start();
     let default_shards = blueprint.config.streams.shards;
-    StreamRecipients { read: reader.clone().recipient(), describe: reader.recipient(), default_shards }
+    let (read, periods) = (reader.clone().recipient(), reader.clone().recipient());
+    StreamRecipients { read, periods, describe: reader.recipient(), default_shards }
 }
 
 fn backup_recipients(Foundation { blueprint, control, .. }: &Foundation) -> BackupRecipients {

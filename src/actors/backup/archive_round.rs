@@ -93,7 +93,7 @@ pub(super) async fn run_round(
 
 /// Whether the `next` heading is worth a segment without any changes.
 fn heading_differs(next: &Heading, last: &Heading) -> bool {
-    (&next.table, next.dropped_ms) != (&last.table, last.dropped_ms)
+    (&next.table, &next.vector_indexes, next.dropped_ms) != (&last.table, &last.vector_indexes, last.dropped_ms)
         || next.timeline.damaged_segment() != last.timeline.damaged_segment()
 }
 

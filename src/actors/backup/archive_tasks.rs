@@ -195,13 +195,15 @@ pub(super) struct TimeRestoreRequest<'a> {
     pub(super) at_ms: Option<u64>,
     /// Replaces the settings that the archive has.
     pub(super) settings: Option<&'a TableSettings>,
+    /// The vector indexes that the new table does not get.
+    pub(super) left_out: &'a [String],
     /// The cluster as it was when the request arrived.
     pub(super) asked_in: &'a View,
 }
 
 pub(super) async fn restore_time(
     backups: &Backups,
-    TimeRestoreRequest { table: name, target, at_ms, settings, asked_in }: TimeRestoreRequest<'_>,
+    TimeRestoreRequest { table: name, target, at_ms, settings, left_out, asked_in }: TimeRestoreRequest<'_>,
     progress: &Progress,
 ) -> Result<BackupSummary, BackupError> {
     let new = TableName::new(target)?;
@@ -217,7 +219,9 @@ pub(super) async fn restore_time(
     let origin = RestoreOrigin { source: RestoreSource::Archive(archive.id), table: original.name.clone(), at_ms };
     let settings = settings.unwrap_or(&original.settings).clone();
     let schema = TableSchema { name: new, id: TableId::default(), settings, ..original };
-    let plan = plan_restore(backups, vec![Target { schema, origin }], asked_in, progress).await?;
+    let mut vector_indexes = archive.head.heading.vector_indexes.clone();
+    vector_indexes.retain(|index| !left_out.contains(&index.name));
+    let plan = plan_restore(backups, vec![Target { schema, vector_indexes, origin }], asked_in, progress).await?;
     let entries = async {
         let replayed = replay(backups, archive, at_ms).await;
         Ok(vec![replayed.map_err(|cause| RestoreError::UnreadableArchive(Box::new(cause)))?])

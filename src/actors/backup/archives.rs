@@ -117,7 +117,8 @@ pub(super) async fn begin_archive(backups: &Backups, table: &TableSchema, days: 
     let (archive, mut archived) = (Some(Archiving { id, days }), table.clone());
     archived.settings.later.archive = archive;
     let (cluster, writer) = (backups.cluster(), backups.view().local.clone());
-    let heading = Heading { cluster, table: archived, writer, dropped_ms: None, timeline: Timeline::default() };
+    let (vector_indexes, timeline) = (backups.view().vector_indexes.of(table.id).to_vec(), Timeline::default());
+    let heading = Heading { cluster, table: archived, writer, dropped_ms: None, timeline, vector_indexes };
     backups.blocking(move || Chain::create(&place, id, heading)).await??;
     configure(backups, table, archive).await.map(|()| id)
 }
@@ -212,7 +213,8 @@ fn next_heading(backups: &Backups, last: &Heading) -> Option<Heading> {
     let next = Heading { writer: view.local.clone(), ..last.clone() };
     if let Some(table) = view.tables.iter().find(|table| table.id == last.table.id) {
         let is_on = table.archive_id() == last.table.archive_id();
-        return is_on.then(|| Heading { table: table.clone(), dropped_ms: None, ..next });
+        let vector_indexes = view.vector_indexes.of(table.id).to_vec();
+        return is_on.then(|| Heading { table: table.clone(), vector_indexes, dropped_ms: None, ..next });
     }
     let heard_ms = last.table.archive_id().and_then(|id| backups.drops.borrow().get(&id).copied());
     let dropped_ms = last.dropped_ms.or(heard_ms).unwrap_or(now_ms);
@@ -367,6 +369,7 @@ pub(super) async fn list(backups: &Backups, asked: &ListArchives) -> Result<Vec<
     };
     let elsewhere = view.tables.iter().filter(is_elsewhere).map(|table| ArchiveSummary {
         table: table.clone(),
+        vector_indexes: view.vector_indexes.of(table.id).to_vec(),
         is_on: true,
         spans: Vec::new(),
         problem: Some("its archive is not in backup.directory of this node".to_owned()),
@@ -376,6 +379,9 @@ pub(super) async fn list(backups: &Backups, asked: &ListArchives) -> Result<Vec<
         let problem = backups.archive(*id).obstacle().filter(|_| is_open(backups, &head.heading));
         ArchiveSummary {
             table: present.unwrap_or(&head.heading.table).clone(),
+            vector_indexes: present
+                .map_or(&head.heading.vector_indexes[..], |it| view.vector_indexes.of(it.id))
+                .to_vec(),
             is_on: present.is_some(),
             spans: head.heading.spans(),
             problem: head.damage.clone().or(problem).or_else(|| flaw(&head.heading)),
@@ -423,7 +429,14 @@ mod tests {
         table.settings.later.archive = Some(Archiving { id: ARCHIVE, days: 35 });
         set_tables(backups, vec![table.clone()]);
         let (cluster, writer) = (backups.cluster(), backups.view().local.clone());
-        let heading = Heading { cluster, table, writer, dropped_ms: None, timeline: Timeline::default() };
+        let heading = Heading {
+            cluster,
+            table,
+            writer,
+            dropped_ms: None,
+            timeline: Timeline::default(),
+            vector_indexes: Vec::new(),
+        };
         Chain::create(&open_place(backups).await.unwrap().0, ARCHIVE, heading).unwrap();
     }
 

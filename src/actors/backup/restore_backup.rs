@@ -7,7 +7,7 @@ use super::error::{BackupError, RestoreError};
 use super::restore_plan::{PlannedTable, Target};
 use super::restore_tables::{Sources, plan_restore, restore_tables};
 use super::tasks::{Progress, summary};
-use crate::backup::{BackupName, Entries, Folder, FolderError, Manifest, TableReader, check_tables};
+use crate::backup::{BackupName, Entries, Folder, FolderError, Manifest, TableBackup, TableReader, check_tables};
 use crate::item::{RestoreOrigin, RestoreSource, TableId, TableName, TableSchema, TableSettings};
 use crate::messages::backup::BackupSummary;
 use crate::messages::cluster::View;
@@ -19,6 +19,8 @@ pub(super) struct RestoreRequest<'a> {
     pub(super) tables: &'a [[String; 2]],
     /// Replaces the settings of the table, if only one is restored.
     pub(super) settings: Option<&'a TableSettings>,
+    /// The vector indexes that it does not get.
+    pub(super) left_out: &'a [String],
     /// The cluster as it was when the request arrived.
     pub(super) asked_in: &'a View,
 }
@@ -33,6 +35,7 @@ pub(super) async fn restore_backup(
     let mut targets = backup.targets(request.tables)?;
     if let ([target], Some(settings)) = (&mut targets[..], request.settings) {
         target.schema.settings = settings.clone();
+        target.vector_indexes.retain(|index| !request.left_out.contains(&index.name));
     }
     let plan = plan_restore(backups, targets, request.asked_in, progress).await?;
     let tables = restore_tables(backups, &plan, backup.checked(backups, &plan), progress).await?;
@@ -75,16 +78,17 @@ impl OpenBackup {
     }
 
     fn targets(&self, only: &[[String; 2]]) -> Result<Vec<Target>, BackupError> {
-        let target = |original: &TableSchema, name: TableName| {
+        let target = |TableBackup { schema: original, vector_indexes, .. }: &TableBackup, name: TableName| {
             let source = RestoreSource::Backup(self.manifest.name.to_string());
             let origin = RestoreOrigin { source, table: original.name.clone(), at_ms: self.manifest.taken_at_ms };
-            Target { schema: TableSchema { name, id: TableId::default(), ..original.clone() }, origin }
+            let schema = TableSchema { name, id: TableId::default(), ..original.clone() };
+            Target { schema, vector_indexes: vector_indexes.clone(), origin }
         };
         let tables = &self.manifest.tables;
         if only.is_empty() {
-            return Ok(tables.iter().map(|table| target(&table.schema, table.schema.name.clone())).collect());
+            return Ok(tables.iter().map(|table| target(table, table.schema.name.clone())).collect());
         }
-        only.iter().map(|[from, to]| Ok(target(&tables[self.place_of(from)?].schema, TableName::new(to)?))).collect()
+        only.iter().map(|[from, to]| Ok(target(&tables[self.place_of(from)?], TableName::new(to)?))).collect()
     }
 
     fn place_of(&self, table: &str) -> Result<usize, RestoreError> {

@@ -12,13 +12,14 @@
 use std::collections::BTreeSet;
 
 use super::error::RestoreError;
-use crate::item::{Restore, RestoreOrigin, SettingChange, TableBinding, TableId, TableSchema};
+use crate::item::{Restore, RestoreOrigin, SettingChange, TableBinding, TableId, TableSchema, VectorIndex};
 use crate::metadata::TableChange;
 
 /// A table to restore.
 pub(super) struct Target {
     /// The schema, with the new name and the expiry settings of the original.
     pub(super) schema: TableSchema,
+    pub(super) vector_indexes: Vec<VectorIndex>,
     pub(super) origin: RestoreOrigin,
 }
 
@@ -45,6 +46,8 @@ pub(super) enum Found {
 pub(super) struct PlannedTable {
     /// The table as it was found, or as it is to be created.
     pub(super) schema: TableSchema,
+    /// The vector indexes with which a missing table is created.
+    pub(super) vector_indexes: Vec<VectorIndex>,
     pub(super) found: Found,
     /// The record that the table has once the run has claimed it.
     pub(super) restore: Restore,
@@ -61,7 +64,7 @@ impl Run {
     /// request arrived.
     pub(super) fn plan(
         &self,
-        Target { mut schema, origin }: Target,
+        Target { mut schema, vector_indexes, origin }: Target,
         present: Option<&TableSchema>,
         unfinished: &BTreeSet<u64>,
     ) -> Result<PlannedTable, RestoreError> {
@@ -70,7 +73,9 @@ impl Run {
         schema.settings.later.hides_expired = false;
         let (id, node) = (self.number, self.node.clone());
         let restore = Restore { id, run: id, node, origin, ttl_attribute, last_error: None, items: None };
-        let Some(present) = present else { return Ok(PlannedTable { schema, found: Found::Missing, restore }) };
+        let Some(present) = present else {
+            return Ok(PlannedTable { schema, vector_indexes, found: Found::Missing, restore });
+        };
         let (later, table) = (&present.settings.later, present.name.clone());
         let has_same_key = (&present.partition_key, &present.sort_key) == (&schema.partition_key, &schema.sort_key);
         let repeated = later.restore.as_deref().filter(|earlier| earlier.origin == restore.origin);
@@ -84,27 +89,29 @@ impl Run {
             (Some(_), false) => return Err(RestoreError::RestoredAlready { table }),
             (None, false) => return Err(RestoreError::TableExists { table }),
         };
-        Ok(PlannedTable { schema: present.clone(), found, restore })
+        Ok(PlannedTable { schema: present.clone(), vector_indexes, found, restore })
     }
 
     /// Takes over a table from an `earlier` run.
     pub(super) fn resume(&self, table: &TableSchema, earlier: &Restore) -> PlannedTable {
         let restore = Restore { run: self.number, node: self.node.clone(), ..earlier.clone() };
-        PlannedTable { schema: table.clone(), found: Found::Unfinished, restore }
+        PlannedTable { schema: table.clone(), vector_indexes: Vec::new(), found: Found::Unfinished, restore }
     }
 }
 
 /// Claims all tables in one step, so that a node that dies leaves a record of all or of none.
 pub(super) fn claim(tables: &[PlannedTable]) -> TableChange {
     let (mut bindings, mut changes) = (Vec::new(), Vec::new());
-    for PlannedTable { schema, found, restore } in tables {
+    for PlannedTable { schema, vector_indexes, found, restore } in tables {
         let restore = Box::new(restore.clone());
         match found {
             Found::Missing => {
                 let mut schema = schema.clone();
                 schema.settings.later.is_restoring = true;
                 schema.settings.later.restore = Some(restore);
+                let name = schema.name.clone();
                 changes.push(TableChange::Create(schema));
+                changes.extend(TableChange::adding_vector_indexes(&name, vector_indexes));
             }
             Found::BuiltIn | Found::Unfinished => {
                 bindings.push(TableBinding::of(schema));
@@ -193,7 +200,11 @@ mod tests {
         schema.settings.ttl_attribute = Some("until".to_owned());
         schema.settings.later.hides_expired = true;
         let source = RestoreSource::Backup(backup.to_owned());
-        Target { origin: RestoreOrigin { source, table: schema.name.clone(), at_ms: 1 }, schema }
+        Target {
+            origin: RestoreOrigin { source, table: schema.name.clone(), at_ms: 1 },
+            schema,
+            vector_indexes: Vec::new(),
+        }
     }
 
     #[test]

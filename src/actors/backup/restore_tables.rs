@@ -145,7 +145,7 @@ async fn claim(backups: &Backups, plan: &[PlannedTable]) -> Result<Vec<TableSche
     let claimed = backups.tables().send(ChangeTables { change: restore_plan::claim(plan) }).await?;
     claimed.map_err(RestoreError::NotClaimed)?;
     let (began, mut tables) = (Instant::now(), Vec::with_capacity(plan.len()));
-    for PlannedTable { schema, found, restore } in plan {
+    for PlannedTable { schema, found, restore, .. } in plan {
         let is_claimed = |table: &&TableSchema| TableBinding::of(table).restore_run == Some(restore.run);
         tables.push(loop {
             match backups.view().table(schema.name.as_str()).filter(is_claimed) {

@@ -15,7 +15,7 @@ use super::tasks::{Progress, summary};
 use super::transfers::run_transfer;
 use crate::backup::{BackupName, Catalog, Folder, FolderError, check, delete_backup, delete_own_left_over};
 use crate::dynamo::history::events::{Event, EventKind};
-use crate::item::{RestoreSource, TableSchema};
+use crate::item::{RestoreSource, TableSchema, VectorIndexes};
 use crate::messages::admin::AdminError;
 use crate::messages::backup::{BackupSummary, BackupTask, ShownBackup};
 use crate::messages::cluster::View;
@@ -64,8 +64,8 @@ async fn work_on(
         BackupTask::CreateFull { name, tables } => {
             create(backups, BackupRequest { name, title: "", tables, asked_in, origin, is_full: true }, progress).await
         }
-        BackupTask::Restore { name, tables, settings } => {
-            let request = RestoreRequest { backup: name, tables, settings: settings.as_deref(), asked_in };
+        BackupTask::Restore { name, tables, settings, left_out } => {
+            let request = RestoreRequest { backup: name, tables, settings: settings.as_deref(), left_out, asked_in };
             restore_backup(backups, request, progress).await
         }
         BackupTask::Verify { name } => {
@@ -77,8 +77,9 @@ async fn work_on(
         }
         BackupTask::Archive { table, days } => set_archive(backups, table, *days).await,
         BackupTask::VerifyArchive { table } => verify_archive(backups, table).await,
-        BackupTask::RestoreTime { table, at_ms, target, settings } => {
-            let request = TimeRestoreRequest { table, target, at_ms: *at_ms, settings: settings.as_deref(), asked_in };
+        BackupTask::RestoreTime { table, at_ms, target, settings, left_out } => {
+            let request =
+                TimeRestoreRequest { table, target, at_ms: *at_ms, settings: settings.as_deref(), left_out, asked_in };
             restore_time(backups, request, progress).await
         }
         BackupTask::Transfer { id } => run_transfer(backups, *id, None, progress).await,
@@ -148,7 +149,12 @@ pub(super) async fn show(backups: &Backups, name: &str) -> Result<Option<ShownBa
         Err(FolderError::NoSuchBackup { .. }) => return Ok(None),
         manifest => manifest.map_err(unreadable)?,
     };
+    let mut vector_indexes = VectorIndexes::default();
+    for table in &manifest.tables {
+        vector_indexes.set(table.schema.id, table.vector_indexes.clone());
+    }
     Ok(Some(ShownBackup {
+        vector_indexes,
         summary: summary(&manifest),
         is_foreign: manifest.cluster != backups.parts.cluster,
         tables: manifest.tables.into_iter().map(|table| table.schema).collect(),

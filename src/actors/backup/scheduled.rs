@@ -136,6 +136,7 @@ pub(super) mod tests {
             quorum: Quorum::new(1, 1, 1).unwrap(),
             sloppy: true,
             feature_level: Default::default(),
+            vector_indexes: Default::default(),
             reachable: [local].into(),
             tables: Arc::new(vec![TableSchema::kv()]),
         };

@@ -103,6 +103,8 @@ impl BackupRun<'_> {
             Arc::new(chosen.into_iter().map(|table| (table.id, table.clone())).collect());
         let (at_ms, listed) = (self.snapshot.at_ms, Arc::clone(&tables));
         self.with_writer(move |writer| writer.at(at_ms, listed.values().cloned())).await?;
+        let vector_indexes = self.snapshot.vector_indexes.clone();
+        self.with_writer(move |writer| writer.set_vector_indexes(vector_indexes)).await?;
         let (mut throttle, mut decisions) = (self.backups.throttle(), None);
         for partition in (0..self.partitions).map(PartitionId) {
             let mut after = None;

@@ -72,14 +72,15 @@ async fn import_table(
     resumed: Option<&PlannedTable>,
     progress: &Progress,
 ) -> Result<TransferEnd, BackupError> {
-    let (buckets, Transfer { bucket, prefix, table, .. }) = (backups.buckets()?, transfer.clone());
+    let (buckets, Transfer { bucket, prefix, table, vector_indexes, .. }) = (backups.buckets()?, transfer.clone());
     let mut end = TransferEnd::default();
     // The table exists while the import waits for its permit, so that its name is taken.
     let mut permit = None;
     let entries = async {
         permit.replace(backups.transfer_permits.acquire().await);
-        let checked =
-            backups.blocking(move || Import::checked(buckets.open_bucket(&bucket, false)?, &prefix, table, form));
+        let checked = backups.blocking(move || {
+            Import::checked_with(buckets.open_bucket(&bucket, false)?, &prefix, (&table, &vector_indexes), form)
+        });
         let (import, counted) = checked.await?.map_err(BackupError::ImportRefused)?;
         end = counted;
         Ok(Box::new(import) as Box<dyn Entries>)
@@ -89,7 +90,8 @@ async fn import_table(
         None => {
             let (schema, source) = (transfer.table.clone(), RestoreSource::Import(transfer.id));
             let origin = RestoreOrigin { source, table: schema.name.clone(), at_ms: transfer.began_ms };
-            run_of(backups, progress).plan(Target { schema, origin }, None, &BTreeSet::new())?
+            let target = Target { schema, vector_indexes: transfer.vector_indexes.clone(), origin };
+            run_of(backups, progress).plan(target, None, &BTreeSet::new())?
         }
     };
     import_into(backups, &planned, entries, progress).await?;

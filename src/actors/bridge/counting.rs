@@ -20,6 +20,7 @@ pub(super) fn count(meter: &RequestMeter, operation: Operation, table: &str, out
         Operation::Get => ("get", true),
         Operation::Scan => ("scan", true),
         Operation::Query | Operation::QueryIndex => ("query", true),
+        Operation::SearchVectors => ("search", true),
         Operation::TransactGet => ("transact_get", true),
         Operation::Put => ("put", false),
         Operation::Delete => ("delete", false),

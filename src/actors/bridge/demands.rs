@@ -10,6 +10,7 @@ use crate::messages::replica::ReadReplicaError;
 use crate::messages::statement::{StatementFailure, StatementFailureKind};
 use crate::messages::streams::StreamError;
 use crate::messages::transaction::{TransactError, TransactGetError};
+use crate::messages::vectors::SearchError;
 use crate::wire::frame::Payload;
 use crate::wire::handshake::Role;
 use crate::wire::operation::Operation;
@@ -33,7 +34,9 @@ impl Need {
     pub(super) fn of(operation: Operation, payload: &[u8], connection: Tenant) -> Self {
         match operation {
             Operation::ReadReplica | Operation::CompareReplica => Self::ReplicaRead(connection, MAX_ITEM_BYTES),
-            Operation::ScanReplica | Operation::ReadIndex => Self::ReplicaRead(connection, PAGE_RESERVE / 3),
+            Operation::ScanReplica | Operation::ReadIndex | Operation::RankEntries => {
+                Self::ReplicaRead(connection, PAGE_RESERVE / 3)
+            }
             Operation::SequenceModify => {
                 let outline = Outline::of(payload);
                 match outline.footprint.in_flight() {
@@ -115,6 +118,7 @@ pub(super) fn refusal(operation: Operation, shortage: Shortage) -> Option<Box<dy
         Operation::Put | Operation::Delete => reply(PutError::Overloaded(limit)),
         Operation::Get | Operation::Scan | Operation::Query | Operation::Where => reply(GetError::Overloaded(limit)),
         Operation::QueryIndex => reply(QueryIndexError::Read(limit.into())),
+        Operation::SearchVectors => reply(SearchError::from(GetError::Overloaded(limit))),
         Operation::ReadStream | Operation::DescribeStreams => reply(StreamError::Read(limit.into())),
         Operation::Modify | Operation::SequenceModify => reply(ModifyError::Overloaded(limit)),
         Operation::TransactWrite => reply(TransactError::Overloaded(limit)),
@@ -123,7 +127,7 @@ pub(super) fn refusal(operation: Operation, shortage: Shortage) -> Option<Box<dy
         Operation::ReadReplica | Operation::CompareReplica | Operation::ScanReplica => {
             reply(ReadReplicaError::from(LinkError::Overloaded(limit)))
         }
-        Operation::ReadIndex => reply(ReadIndexError::from(LinkError::Overloaded(limit))),
+        Operation::ReadIndex | Operation::RankEntries => reply(ReadIndexError::from(LinkError::Overloaded(limit))),
         _ => None,
     }
 }

@@ -263,6 +263,7 @@ mod tests {
             quorum: Quorum::new(1, 1, 1).unwrap(),
             sloppy: true,
             feature_level: Default::default(),
+            vector_indexes: Default::default(),
             reachable: BTreeSet::new(),
             tables: Arc::new(vec![TableSchema::kv()]),
         })

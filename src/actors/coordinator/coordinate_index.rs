@@ -49,10 +49,10 @@ const SLICE_MAX: u32 = 256;
 
 /// How long a request waits for an index that is being built. The index of a new table is ready
 /// shortly after the table.
-const INDEX_BUILD_TIMEOUT: Duration = Duration::from_millis(500);
+pub(super) const INDEX_BUILD_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The pause before the replicas are asked again.
-const RETRY_PAUSE: Duration = Duration::from_millis(10);
+pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(10);
 
 /// The validated parameters of an index query.
 struct Search {
@@ -174,8 +174,8 @@ impl Search {
         loop {
             let uncovered = merge.uncovered(&self.partitions);
             if !uncovered.is_empty() {
-                let cover = self.cover(cx, &uncovered, &failed);
-                merge.add_sources(cover.ok_or_else(|| self.not_read(1, failed.clone().into_iter()))?);
+                let cover = cover(cx, (&self.table, self.terms), &uncovered, &failed);
+                merge.add_sources(cover.ok_or_else(|| not_read(&self.index, 1, failed.clone().into_iter()))?);
             }
             let wanted = merge.wanted(limit);
             if wanted.is_empty() {
@@ -195,22 +195,9 @@ impl Search {
             if let Some(epoch) = stale {
                 *merge = Merge::new();
                 let caught_up = cx.caught_up(StaleEpoch { epoch }).await;
-                *cx = caught_up.ok_or_else(|| self.not_read(1, failed.clone().into_iter()))?;
+                *cx = caught_up.ok_or_else(|| not_read(&self.index, 1, failed.clone().into_iter()))?;
             }
         }
-    }
-
-    fn cover(
-        &self,
-        cx: &Coordination,
-        wanted: &PartitionSet,
-        failed: &BTreeMap<NodeId, ReadIndexError>,
-    ) -> Option<Cover> {
-        let replicas = |partition| cx.replicas_of(&self.table, partition, self.terms).0;
-        // During a move, tables with the same N may have different replicas.
-        let is_usual = failed.is_empty() && !cx.is_newer && cx.view.topology.transition().is_none();
-        let usual = is_usual.then(|| cx.covers.get(&cx.view, self.terms.quorum.n(), wanted, replicas)).flatten();
-        usual.or_else(|| choose(&cx.view, wanted, replicas, |node| !failed.contains_key(node)))
     }
 
     /// Reads R replicas of one partition.
@@ -247,7 +234,7 @@ impl Search {
                 ReadIndexError::Read(error) => Some(error),
                 ReadIndexError::Building => None,
             });
-            let refused = self.not_read(quorum.r(), failures());
+            let refused = not_read(&self.index, quorum.r(), failures());
             let Some(stale) = newest(of_reads) else { return Err(refused) };
             *cx = cx.caught_up(stale).await.ok_or(refused)?;
         }
@@ -337,20 +324,6 @@ impl Search {
         }
     }
 
-    fn not_read(&self, needed: usize, failed: impl Iterator<Item = (NodeId, ReadIndexError)>) -> QueryIndexError {
-        let mut failures = Vec::new();
-        for (node, error) in failed {
-            match error {
-                ReadIndexError::Building => return QueryIndexError::Building { index: self.index.clone() },
-                ReadIndexError::Read(error) => {
-                    failures.push(ReplicaFailure { node, reason: FailureReason::Read(error) })
-                }
-            }
-        }
-        let needed = u32::try_from(needed).unwrap_or(u32::MAX);
-        GetError::QuorumNotReached { needed, got: 0, failures }.into()
-    }
-
     /// Returns the item's visible versions, or none if the item no longer matches the entry.
     async fn shown(
         &self,
@@ -369,6 +342,36 @@ impl Search {
         };
         Ok(if visible.iter().any(has_value) { visible } else { Vec::new() })
     }
+}
+
+/// Chooses one replica of each wanted partition of a table, on nodes that have not failed.
+pub(super) fn cover(
+    cx: &Coordination,
+    (table, terms): (&str, Terms),
+    wanted: &PartitionSet,
+    failed: &BTreeMap<NodeId, ReadIndexError>,
+) -> Option<Cover> {
+    let replicas = |partition| cx.replicas_of(table, partition, terms).0;
+    // During a move, tables with the same N may have different replicas.
+    let is_usual = failed.is_empty() && !cx.is_newer && cx.view.topology.transition().is_none();
+    let usual = is_usual.then(|| cx.covers.get(&cx.view, terms.quorum.n(), wanted, replicas)).flatten();
+    usual.or_else(|| choose(&cx.view, wanted, replicas, |node, _| !failed.contains_key(node)))
+}
+
+pub(super) fn not_read(
+    index: &str,
+    needed: usize,
+    failed: impl Iterator<Item = (NodeId, ReadIndexError)>,
+) -> QueryIndexError {
+    let mut failures = Vec::new();
+    for (node, error) in failed {
+        match error {
+            ReadIndexError::Building => return QueryIndexError::Building { index: index.to_owned() },
+            ReadIndexError::Read(error) => failures.push(ReplicaFailure { node, reason: FailureReason::Read(error) }),
+        }
+    }
+    let needed = u32::try_from(needed).unwrap_or(u32::MAX);
+    GetError::QuorumNotReached { needed, got: 0, failures }.into()
 }
 
 /// A node gets a third of the remaining time, which leaves time to ask another one.

@@ -33,6 +33,7 @@ use crate::messages::replica::{
     CompareReplica, ConfirmWrite, CoordinateWrite, ReadReplica, ScanReplica, StaleEpoch, WriteReplica,
 };
 use crate::messages::together::Together;
+use crate::messages::vectors::RankEntries;
 use crate::messages::{LinkError, TraceId};
 use crate::metrics::Metrics;
 
@@ -49,6 +50,8 @@ pub struct ReplicaRecipients {
     pub compare: Recipient<Together<CompareReplica>>,
     pub scan: Recipient<Together<ScanReplica>>,
     pub index: Recipient<Together<ReadIndex>>,
+    /// Compares the entries of a vector index with a query.
+    pub rank: Recipient<Together<RankEntries>>,
 }
 
 impl ReplicaRecipients {
@@ -62,14 +65,16 @@ impl ReplicaRecipients {
             + Handler<Together<ReadReplica>>
             + Handler<Together<CompareReplica>>
             + Handler<Together<ScanReplica>>
-            + Handler<Together<ReadIndex>>,
+            + Handler<Together<ReadIndex>>
+            + Handler<Together<RankEntries>>,
         A::Context: ToEnvelope<A, Together<CoordinateWrite>>
             + ToEnvelope<A, Together<WriteReplica>>
             + ToEnvelope<A, Together<ConfirmWrite>>
             + ToEnvelope<A, Together<ReadReplica>>
             + ToEnvelope<A, Together<CompareReplica>>
             + ToEnvelope<A, Together<ScanReplica>>
-            + ToEnvelope<A, Together<ReadIndex>>,
+            + ToEnvelope<A, Together<ReadIndex>>
+            + ToEnvelope<A, Together<RankEntries>>,
     {
         Self {
             coordinate: address.clone().recipient(),
@@ -79,6 +84,7 @@ impl ReplicaRecipients {
             compare: address.clone().recipient(),
             scan: address.clone().recipient(),
             index: address.clone().recipient(),
+            rank: address.clone().recipient(),
         }
     }
 }

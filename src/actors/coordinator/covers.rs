@@ -30,7 +30,7 @@ impl Covers {
         let whole = match covers.entry(n) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(place) => {
-                place.insert(choose(view, &view.ring().partition_ids().collect(), replicas, |_| true)?)
+                place.insert(choose(view, &view.ring().partition_ids().collect(), replicas, |_, _| true)?)
             }
         };
         let parts = whole.iter().map(|(node, partitions)| (node.clone(), partitions.shared_with(wanted)));
@@ -43,7 +43,7 @@ pub(super) fn choose(
     view: &View,
     wanted: &PartitionSet,
     replicas: impl Fn(PartitionId) -> PreferenceList,
-    is_usable: impl Fn(&NodeId) -> bool,
+    is_usable: impl Fn(&NodeId, PartitionId) -> bool,
 ) -> Option<Cover> {
     let zone_of = |node: &NodeId| view.members.iter().find(|known| known.member.id == *node)?.member.zone.as_deref();
     let within = |zone: Option<&str>| {
@@ -51,7 +51,10 @@ pub(super) fn choose(
             let list = replicas(partition);
             let primaries =
                 list.reading().iter().filter(|replica| replica.role == Role::Primary).map(|replica| &replica.node);
-            primaries.filter(|node| is_usable(node) && (zone.is_none() || zone_of(node) == zone)).cloned().collect()
+            primaries
+                .filter(|node| is_usable(node, partition) && (zone.is_none() || zone_of(node) == zone))
+                .cloned()
+                .collect()
         };
         cover(wanted.iter(), &view.local, holders).ok()
     };
@@ -88,6 +91,7 @@ mod tests {
                 quorum: Quorum::new(3, 2, 2).unwrap(),
                 sloppy: false,
                 feature_level: Default::default(),
+                vector_indexes: Default::default(),
                 reachable: members.iter().map(|member| member.id.clone()).collect(),
                 tables: Arc::default(),
             };

@@ -6,6 +6,7 @@ pub(super) mod coordinate_gets;
 pub(super) mod coordinate_index;
 pub(super) mod coordinate_put;
 pub(super) mod coordinate_scan;
+mod coordinate_vectors;
 pub(super) mod coordinate_where;
 pub mod coordination;
 mod covers;

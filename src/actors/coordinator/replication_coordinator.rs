@@ -22,6 +22,7 @@ use super::coordinate_put::{
     KeyWrite, PlacedWrite, PutAnswers, WriteGroup, coordinate_put, coordinate_puts, put_back, remove_version,
 };
 use super::coordinate_scan::{coordinate_query, coordinate_scan};
+use super::coordinate_vectors::coordinate_vectors;
 use super::coordinate_where::coordinate_where;
 use super::coordination::{Coordination, Permit, ReplicaRecipients, Replicas, Terms, grouped};
 use super::covers::Covers;
@@ -62,6 +63,7 @@ use crate::messages::modify::{Modify, ReadSurely, WriteSequenced};
 use crate::messages::replica::StaleEpoch;
 use crate::messages::together::{Answers, Together};
 use crate::messages::transaction::ReadRecords;
+use crate::messages::vectors::{Neighbours, SearchError, SearchVectors};
 use crate::metrics::{Metrics, Outcome};
 use crate::wire::budget::PageBudget;
 
@@ -331,7 +333,9 @@ fn key_write(cx: &Coordination, put: Put) -> Result<KeyWrite, PutError> {
     let key = cx.record_key(table, &table.key_of(&item)?);
     // A backup may hold items that are older than an index of their table.
     if !table.settings.later.is_restoring {
-        table.index_key_rules().check(&item).map_err(|error| PutError::InvalidItem { reason: error.to_string() })?;
+        let rules = cx.view.index_rules(table);
+        rules.check(&item).map_err(|error| PutError::InvalidItem { reason: error.to_string() })?;
+        rules.check_vectors(None, &item).map_err(|error| PutError::InvalidItem { reason: error.to_string() })?;
     }
     let terms = cx.terms(table, None, put.w)?;
     // Once a restore has ended, consistent reads must find its items without waiting for hints.
@@ -632,6 +636,22 @@ impl Handler<QueryIndex> for ReplicationCoordinator {
                 Err(overloaded) => Err(overloaded.into()),
             };
             measured.finish(Outcome::of_index_query(&reply));
+            reply
+        })
+    }
+}
+
+impl Handler<SearchVectors> for ReplicationCoordinator {
+    type Result = ResponseFuture<Result<Neighbours, SearchError>>;
+
+    fn handle(&mut self, search: SearchVectors, _: &mut Self::Context) -> Self::Result {
+        let (begun, measured) = (self.begin(1, search.timeout_ms), self.metrics.request("search"));
+        Box::pin(async move {
+            let reply = match begun {
+                Ok(cx) => coordinate_vectors(cx, search).await,
+                Err(overloaded) => Err(GetError::from(overloaded).into()),
+            };
+            measured.finish(Outcome::of_search(&reply));
             reply
         })
     }

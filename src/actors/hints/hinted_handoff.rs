@@ -176,7 +176,7 @@ impl HintedHandoff {
         let old: Vec<NodeId> = self.targets.keys().cloned().collect();
         self.targets.values_mut().for_each(Target::clear);
         let now_ms = (self.wall)();
-        self.lag.note(&self.view.tables, &survey.waiting, now_ms);
+        self.lag.note(&self.view, &survey.waiting, now_ms);
         for waiting in survey.waiting {
             let target = self.targets.entry(waiting.pending.target).or_default();
             target.keys += waiting.pending.keys;

@@ -84,7 +84,7 @@ fn of_moves(before: &View, now: &View) -> Vec<String> {
 }
 
 fn of_tables(before: &View, now: &View) -> Vec<String> {
-    if before.tables == now.tables {
+    if before.tables == now.tables && before.vector_indexes == now.vector_indexes {
         return Vec::new();
     }
     let mut former: BTreeMap<TableId, &TableSchema> = before.listed_tables().map(|table| (table.id, table)).collect();
@@ -95,7 +95,7 @@ fn of_tables(before: &View, now: &View) -> Vec<String> {
             texts.push(format!("table `{}` was created", table.name));
             continue;
         };
-        let mut changes = of_table(old, table);
+        let mut changes = of_table((before, old), (now, table));
         changes.extend(switched("its stream", [&streamed_before, &streamed_now].map(|ids| ids.contains(&table.id.0))));
         texts.extend(changes.into_iter().map(|change| format!("table `{}`: {change}", table.name)));
     }
@@ -107,12 +107,12 @@ fn streamed_tables(view: &View) -> BTreeSet<u32> {
     open.map(|(_, stream)| stream.table).collect()
 }
 
-fn of_table(old: &TableSchema, new: &TableSchema) -> Vec<String> {
+fn of_table((before, old): (&View, &TableSchema), (now, new): (&View, &TableSchema)) -> Vec<String> {
     let mut changes = Vec::new();
-    for (one, other, verb) in [(new, old, "created"), (old, new, "dropped")] {
-        let alone = one.settings.global_indexes.iter().filter(|index| other.settings.index(&index.name).is_none());
-        changes.extend(alone.map(|index| format!("the index `{}` was {verb}", index.name)));
-    }
+    let had: BTreeSet<&str> = before.indexes_of(old).map(|(name, _)| name).collect();
+    let has: BTreeSet<&str> = now.indexes_of(new).map(|(name, _)| name).collect();
+    changes.extend(has.difference(&had).map(|index| format!("the index `{index}` was created")));
+    changes.extend(had.difference(&has).map(|index| format!("the index `{index}` was dropped")));
     let [was, is] = [&old.settings, &new.settings];
     match &is.ttl_attribute {
         same if *same == was.ttl_attribute => {}

@@ -28,7 +28,7 @@ use super::index_register::IndexRegister;
 use crate::actors::coordinator::coordination::ask;
 use crate::calendar::millis;
 use crate::dynamo::node_id::NodeId;
-use crate::item::{IndexId, TableId, TableSchema};
+use crate::item::{IndexId, TableId, TableSchema, VectorIndexes};
 use crate::messages::LinkError;
 use crate::messages::admin::AdminError;
 use crate::messages::cluster::{LinksChanged, View, ViewChanged};
@@ -37,6 +37,7 @@ use crate::messages::index::{
     IndexState, NodeCheck, ReadIndexStates, SweepIndexes,
 };
 use crate::messages::together::Together;
+use crate::messages::vectors::DescribeVectorIndexes;
 use crate::metrics::Metrics;
 
 /// How many records are processed at once. They block a shard for about a millisecond.
@@ -298,8 +299,9 @@ impl Indexer {
     async fn describe(&self, asked: DescribeIndexes) -> Vec<IndexRow> {
         let view = Arc::clone(&self.view.borrow());
         let is_asked = |table: &&TableSchema| asked.table.as_ref().is_none_or(|name| table.name.as_str() == name);
+        let of_table = |table| view.indexes_of(table).map(move |(name, id)| (table, name, id));
         let indexes: Vec<(&TableSchema, &str, IndexId)> =
-            view.tables.iter().filter(is_asked).flat_map(indexes).collect();
+            view.tables.iter().filter(is_asked).flat_map(of_table).collect();
         if indexes.is_empty() {
             return Vec::new();
         }
@@ -325,7 +327,7 @@ impl Indexer {
     ) -> Result<Vec<(NodeId, Option<NodeCheck>)>, CheckIndexError> {
         let view = Arc::clone(&self.view.borrow());
         let found = view.served_table(&asked.table).ok().and_then(|table| {
-            let (.., index) = indexes(table).find(|(_, name, _)| *name == asked.index)?;
+            let (_, index) = view.indexes_of(table).find(|(name, _)| *name == asked.index)?;
             Some((table.id, index))
         });
         let Some((table, index)) = found else {
@@ -341,12 +343,6 @@ impl Indexer {
         };
         Ok(self.ask_all(self.own_check(check.clone()), of_peer).await)
     }
-}
-
-/// The indexes of a table, by name.
-fn indexes(table: &TableSchema) -> impl Iterator<Item = (&TableSchema, &str, IndexId)> {
-    let all = table.settings.local_indexes.iter().chain(&table.settings.global_indexes);
-    all.filter_map(move |index| Some((table, index.name.as_str(), table.index_keys(index)?.id())))
 }
 
 impl Actor for GsiIndexer {
@@ -404,6 +400,14 @@ impl Handler<DescribeIndexes> for GsiIndexer {
     fn handle(&mut self, asked: DescribeIndexes, _: &mut Self::Context) -> Self::Result {
         let indexer = Rc::clone(&self.0);
         Box::pin(async move { Ok(indexer.describe(asked).await) })
+    }
+}
+
+impl Handler<DescribeVectorIndexes> for GsiIndexer {
+    type Result = Result<VectorIndexes, AdminError>;
+
+    fn handle(&mut self, _: DescribeVectorIndexes, _: &mut Self::Context) -> Self::Result {
+        Ok(VectorIndexes::clone(&self.0.view.borrow().vector_indexes))
     }
 }
 

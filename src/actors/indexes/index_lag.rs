@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use super::index_register::IndexRegister;
 use crate::item::{TableId, TableSchema};
+use crate::messages::cluster::View;
 use crate::messages::hints::HintsWaiting;
 use crate::metrics::{IndexLabels, IndexMetrics};
 
@@ -23,13 +24,13 @@ impl IndexLag {
     }
 
     /// Updates the lag from the hints that are waiting now.
-    pub(crate) fn note(&mut self, tables: &[TableSchema], waiting: &[HintsWaiting], now_ms: u64) {
-        let lags = lags(tables, waiting, now_ms);
+    pub(crate) fn note(&mut self, view: &View, waiting: &[HintsWaiting], now_ms: u64) {
+        let lags = lags(&view.tables, waiting, now_ms);
         let mut shown = BTreeSet::new();
-        for table in tables {
+        for table in view.tables.iter() {
             let lag_s = lags.get(&table.id).copied().unwrap_or(0);
-            for index in table.settings.local_indexes.iter().chain(&table.settings.global_indexes) {
-                let labels = IndexLabels { table: table.name.to_string(), index: index.name.clone() };
+            for (index, _) in view.indexes_of(table) {
+                let labels = IndexLabels { table: table.name.to_string(), index: index.to_owned() };
                 self.metrics.lags(&labels, lag_s);
                 shown.insert(labels);
             }

@@ -147,8 +147,9 @@ impl Handler<MetadataChanged> for RingManager {
                 known.address.clone_from(address);
             }
         }
-        let (same_tables, same_members) =
-            (metadata.tables() == self.view.tables.as_slice(), members == *self.view.members);
+        let same_tables =
+            metadata.tables() == self.view.tables.as_slice() && metadata.vector_indexes == *self.view.vector_indexes;
+        let same_members = members == *self.view.members;
         let topology = metadata.topology();
         self.metrics.ring.knows(topology.epoch());
         let feature_level = metadata.feature_level();
@@ -168,6 +169,7 @@ impl Handler<MetadataChanged> for RingManager {
         let (tables, members) = (Arc::new(metadata.tables().to_vec()), Arc::new(members));
         self.publish(View {
             tables,
+            vector_indexes: Arc::new(metadata.vector_indexes.clone()),
             members,
             feature_level,
             topology: Arc::clone(topology),
@@ -265,6 +267,7 @@ mod tests {
             quorum: Quorum::new(2, 1, 1).unwrap(),
             sloppy: true,
             feature_level: Default::default(),
+            vector_indexes: Default::default(),
             reachable: [node("a")].into(),
             tables: Arc::new(vec![TableSchema::kv()]),
         };

@@ -62,6 +62,12 @@ fn table_event(change: &TableChange) -> Event<'_> {
         TableChange::DropClosedStream { .. } => Event::new("expired stream deleted"),
         TableChange::NarrowTransactionTable => Event::new("replicas of transaction records reduced"),
         TableChange::DropTransactionTable { .. } => Event::new("former table of transaction records deleted"),
+        TableChange::AddVectorIndex { table, index } => {
+            Event { index: Some(&index.name), ..Event::about_table("index created", table) }
+        }
+        TableChange::DropVectorIndex { table, index } => {
+            Event { index: Some(index), ..Event::about_table("index dropped", table) }
+        }
         TableChange::Drop { table } => Event::about_table("table dropped", table),
         TableChange::Configure { table, changes } => {
             let event = changes.iter().find_map(setting_event).unwrap_or_else(|| Event::new("table settings changed"));

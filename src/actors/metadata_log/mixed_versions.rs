@@ -83,6 +83,8 @@ fn understood_by_all(
     // Only leader tables are older than recorded levels, and may rely on what members announce.
     match check_level(change.required_level(), metadata) {
         Ok(()) => return Ok(change),
+        // The proposer raises the level first.
+        Err(_) if due_raise(metadata, local, register).is_some() => return Ok(change),
         Err(refused) if change.required_level() > needed => return Err(refused),
         Err(_) => {}
     }

@@ -20,8 +20,16 @@ struct Check {
     index: ShardIndex,
     own: OwnPartitions,
     slice: CheckedSlice,
-    /// The entries that did not match their records when they were read.
-    suspects: Vec<(WrongKind, RecordKey, Bytes)>,
+    suspects: Vec<Suspect>,
+}
+
+/// An entry that did not match its record when they were read.
+struct Suspect {
+    wrong: WrongKind,
+    record: RecordKey,
+    entry: Bytes,
+    /// The value that the entry should have, or `None` if it should not exist.
+    value: Option<Bytes>,
 }
 
 impl Check {
@@ -41,9 +49,14 @@ impl Check {
             let Some((key, record)) = RecordKey::try_from(key).ok().zip(StoredRecord::from_bytes(&value)) else {
                 continue;
             };
-            let entries = self.index.entries(&key, &record.siblings).into_iter();
-            let missing = entries.filter(|entry| !matches!(storage.get(Space::Indexes, entry), Ok(Some(_))));
-            self.suspects.extend(missing.map(|entry| (WrongKind::Missing, key.clone(), entry)));
+            for (entry, value) in self.index.entries(&key, &record.siblings) {
+                let wrong = match storage.get(Space::Indexes, &entry) {
+                    Ok(Some(stored)) if stored == value => continue,
+                    Ok(Some(_)) => WrongKind::Stale,
+                    Ok(None) | Err(_) => WrongKind::Missing,
+                };
+                self.suspects.push(Suspect { wrong, record: key.clone(), entry, value: Some(value) });
+            }
         }
         Ok(self)
     }
@@ -54,7 +67,7 @@ impl Check {
         let range = self.asked.after.as_deref().map_or(all, |last| all.after(last));
         let page = storage.scan(Space::Indexes, range, self.asked.limit).map_err(unreadable)?;
         self.slice.resume_after = page.resume_after;
-        for (entry, _) in page.entries {
+        for entry in page.entries.into_iter().map(|(entry, _)| entry).chain(page.corrupt) {
             let Some(place) = EntryPlace::of_entry(&entry).filter(|place| self.own.contains(place.partition())) else {
                 continue;
             };
@@ -64,10 +77,10 @@ impl Check {
             let Ok(stored) = storage.get(Space::Records, record.as_bytes()) else { continue };
             let wrong = match stored.and_then(|bytes| StoredRecord::from_bytes(&bytes)) {
                 None => WrongKind::LeftOver,
-                Some(stored) if !self.index.entries(&record, &stored.siblings).contains(&entry) => WrongKind::Stale,
+                Some(stored) if !self.index.entries(&record, &stored.siblings).contains_key(&entry) => WrongKind::Stale,
                 Some(_) => continue,
             };
-            self.suspects.push((wrong, record, entry));
+            self.suspects.push(Suspect { wrong, record, entry, value: None });
         }
         Ok(self)
     }
@@ -77,20 +90,20 @@ impl Node {
     /// Reports the suspects whose records have not changed since, and repairs them if asked to.
     fn conclude_check(&mut self, check: Check, overtaken: &Overtaken, reply: Reply<CheckedSlice>) {
         let Check { asked, index, mut slice, mut suspects, .. } = check;
-        suspects.retain(|(_, record, _)| {
+        suspects.retain(|Suspect { record, .. }| {
             self.records.indexes().still(&index).is_some()
                 && !self.is_outdated(&StorageKey::of(record, &Slot::Own), overtaken)
         });
-        suspects.iter().for_each(|(wrong, record, _)| slice.findings.note(*wrong, record.key()));
+        suspects.iter().for_each(|suspect| slice.findings.note(suspect.wrong, suspect.record.key()));
         if !asked.mends || suspects.is_empty() {
             return reply.send(Ok(slice));
         }
         let mut mended = slice.clone();
         mended.findings.mended = suspects.len() as u64;
-        for (wrong, _, entry) in suspects {
-            match wrong {
-                WrongKind::Missing => self.records.put(Space::Indexes, entry, Bytes::new()),
-                WrongKind::LeftOver | WrongKind::Stale => self.records.delete(Space::Indexes, entry),
+        for Suspect { entry, value, .. } in suspects {
+            match value {
+                Some(value) => self.records.put(Space::Indexes, entry, value),
+                None => self.records.delete(Space::Indexes, entry),
             }
         }
         // An entry counts as repaired only once it is on the disk.

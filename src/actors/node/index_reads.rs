@@ -70,6 +70,22 @@ impl Node {
         )
     }
 
+    /// Returns the wait for the entries that a read could miss, if there are any. It yields whether
+    /// some have still not been applied.
+    pub(super) fn drain_logs_for(&self, read: &ReadIndex) -> Option<impl Future<Output = bool> + use<>> {
+        let awaited = self.awaited_entries(read).filter(|awaited| !awaited.is_empty())?;
+        let drain =
+            |(shard, entries)| Some(self.log_driver.shard(shard)?.send(DrainLogs { entries, patience: BRIEF_WAIT }));
+        let drained = join_all(awaited.into_iter().map(drain).map(OptionFuture::from));
+        Some(async move { drained.await.into_iter().any(|drained| drained != Some(Ok(true))) })
+    }
+
+    /// The entries of a moved partition or a dropped index may have been deleted during a read.
+    pub(super) fn check_still_readable(&self, read: &ReadIndex, index: &ShardIndex) -> Result<(), ReadIndexError> {
+        self.check_epochs(read)?;
+        self.records.indexes().still(index).map(drop).ok_or(ReadIndexError::Building)
+    }
+
     fn check_epochs(&self, read: &ReadIndex) -> Result<(), ReadIndexError> {
         if self.ring.is_current(read.epoch) {
             return Ok(());
@@ -78,7 +94,7 @@ impl Node {
         stale.map_or(Ok(()), |stale| Err(stale.into()))
     }
 
-    fn readable_index(&self, read: &ReadIndex) -> Result<ShardIndex, ReadIndexError> {
+    pub(super) fn readable_index(&self, read: &ReadIndex) -> Result<ShardIndex, ReadIndexError> {
         self.check_epochs(read)?;
         read.partitions.iter().try_for_each(|partition| self.records.votes().check_partition(partition))?;
         let table = TableSchema::stored_id(&read.table).unwrap_or_default();
@@ -98,10 +114,8 @@ impl Node {
         let read =
             move |storage: &dyn Storage, due_at| Ok((read_slice(storage, &index, &read, budget, due_at)?, index, read));
         self.read_page(trace, read, move |node, found| {
-            // The entries of a moved partition or a dropped index may have been deleted meanwhile.
             let checked = found.map_err(ReadIndexError::from).and_then(|(sliced, index, read)| {
-                node.check_epochs(&read)?;
-                node.records.indexes().still(&index).ok_or(ReadIndexError::Building)?;
+                node.check_still_readable(&read, &index)?;
                 match sliced {
                     Sliced::Whole(slice) => Ok(IndexSlice { is_behind, ..slice }),
                     Sliced::Damaged(partition) => {
@@ -182,18 +196,13 @@ impl Handler<Together<ReadIndex>> for Node {
     fn handle(&mut self, Together { requests, answers }: Together<ReadIndex>, ctx: &mut Self::Context) {
         for (at, read) in requests.into_iter().enumerate() {
             let reply = answers.to(at);
-            let awaited = self.awaited_entries(&read).unwrap_or_default();
-            if awaited.is_empty() {
+            let Some(drained) = self.drain_logs_for(&read) else {
                 self.read_index(IndexRead { read, is_behind: false, reply });
                 continue;
-            }
-            let drain = |(shard, entries)| {
-                Some(self.log_driver.shard(shard)?.send(DrainLogs { entries, patience: BRIEF_WAIT }))
             };
-            let drained = join_all(awaited.into_iter().map(drain).map(OptionFuture::from));
             let node = ctx.address();
             actix::spawn(async move {
-                let is_behind = drained.await.into_iter().any(|drained| drained != Some(Ok(true)));
+                let is_behind = drained.await;
                 node.do_send(IndexRead { read, is_behind, reply });
             });
         }

@@ -27,7 +27,8 @@ use crate::dynamo::meta_keys;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::versions::siblings::Siblings;
-use crate::item::{IndexKeys, TableId, TableSchema};
+use crate::item::vector::VectorLayout;
+use crate::item::{IndexId, IndexKeys, TableId, TableSchema, VectorIndex};
 use crate::messages::index::{BuiltSlice, SweptEntries};
 use crate::messages::replica::{ReadReplicaError, StoredRecord};
 use crate::metadata::{LiveTables, Metadata};
@@ -61,6 +62,8 @@ pub(super) struct NodeIndexes {
 pub(super) struct ShardIndex {
     pub(super) owner: IndexOwner,
     pub(super) keys: IndexKeys,
+    /// Set for a vector index, whose entries have values.
+    vectors: Option<VectorLayout>,
     /// The name under which the table is stored.
     pub(super) table: String,
     /// Where the build continues, or `None` if it is complete.
@@ -151,6 +154,13 @@ struct Mark {
     /// The shard count. A different count divides the records differently, which voids `next`.
     shards: usize,
     next: Option<Cursor>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    vectors: Option<VectorLayout>,
+}
+
+fn owner_of(table: TableId, keys: &IndexKeys, vectors: Option<&VectorLayout>) -> IndexOwner {
+    let IndexId(index) = vectors.map_or_else(|| keys.id(), VectorLayout::id);
+    IndexOwner { table: table.0, index }
 }
 
 impl NodeIndexes {
@@ -166,7 +176,7 @@ impl NodeIndexes {
         for (key, value) in storage.scan(Space::Meta, ScanRange::prefix(MARK_KEY_PREFIX), usize::MAX)?.entries {
             let Some(mark) = rmp_serde::from_slice::<Mark>(&value).ok() else { continue };
             let Some(table) = TableSchema::stored_id(&mark.table) else { continue };
-            let owner = IndexOwner { table: table.0, index: mark.keys.id().0 };
+            let owner = owner_of(table, &mark.keys, mark.vectors.as_ref());
             let is_own = key.starts_with(&own) && mark.shards == shards;
             let next = if is_own { mark.next } else { Some(Cursor::default()) };
             let of_table = by_table.entry(table).or_default();
@@ -176,6 +186,7 @@ impl NodeIndexes {
                 None => of_table.push(ShardIndex {
                     owner,
                     keys: mark.keys,
+                    vectors: mark.vectors,
                     table: mark.table,
                     next,
                     uncertain_up_to: 0,
@@ -219,7 +230,7 @@ impl NodeIndexes {
     /// Tells queries that a log is about to store or to replace these versions of a record.
     pub(super) fn announce(&self, table: TableId, key: &RecordKey, siblings: &Siblings) -> Announcement {
         let indexes = self.by_table.get(&table).into_iter().flatten();
-        self.register.upcoming.announce(indexes.flat_map(|index| index.entries(key, siblings)).collect())
+        self.register.upcoming.announce(indexes.flat_map(|index| index.entry_keys(key, siblings)).collect())
     }
 
     fn all_mut(&mut self) -> impl Iterator<Item = &mut ShardIndex> {
@@ -240,16 +251,38 @@ impl NodeIndexes {
 }
 
 impl ShardIndex {
-    /// The storage keys of the entries of a record.
-    pub(super) fn entries(&self, record: &RecordKey, siblings: &Siblings) -> BTreeSet<Bytes> {
+    /// Returns the storage keys of a record's entries. An invalid vector has a key but no entry.
+    fn entry_keys(&self, record: &RecordKey, siblings: &Siblings) -> BTreeSet<Bytes> {
         let values = siblings.versions().iter().filter_map(|version| version.value.as_ref());
-        let keys = values.flat_map(|value| self.keys.of_stored(value));
-        keys.map(|key| self.owner.stored(EntryPlace::new(&key, record).as_bytes())).collect()
+        let keys = values.flat_map(IndexKeys::items_in).filter_map(|item| match &self.vectors {
+            Some(layout) => layout.key_of(&item),
+            None => self.keys.of_encoded(&item),
+        });
+        keys.map(|key| self.stored_key(&key, record)).collect()
+    }
+
+    /// Returns the storage keys and the values of a record's entries.
+    pub(super) fn entries(&self, record: &RecordKey, siblings: &Siblings) -> BTreeMap<Bytes, Bytes> {
+        let Some(layout) = &self.vectors else {
+            return self.entry_keys(record, siblings).into_iter().map(|key| (key, Bytes::new())).collect();
+        };
+        let mut entries: BTreeMap<Bytes, Vec<u8>> = BTreeMap::new();
+        for version in siblings.versions() {
+            let items = version.value.iter().flat_map(IndexKeys::items_in);
+            for (key, point) in items.filter_map(|item| layout.entry_of(&item, version.expires_at_ms)) {
+                entries.entry(self.stored_key(&key, record)).or_default().extend(point);
+            }
+        }
+        entries.into_iter().map(|(key, points)| (key, points.into())).collect()
+    }
+
+    fn stored_key(&self, index_key: &[u8], record: &RecordKey) -> Bytes {
+        self.owner.stored(EntryPlace::new(index_key, record).as_bytes())
     }
 
     fn to_mark(&self, shards: usize) -> Bytes {
-        let (keys, table, next) = (self.keys.clone(), self.table.clone(), self.next.clone());
-        Bytes::from(rmp_serde::to_vec(&Mark { keys, table, shards, next }).expect("a mark is plain data"))
+        let Self { keys, vectors, table, next, .. } = self.clone();
+        Bytes::from(rmp_serde::to_vec(&Mark { keys, table, shards, next, vectors }).expect("a mark is plain data"))
     }
 }
 
@@ -260,7 +293,7 @@ pub(crate) fn built_on(storage: &dyn Storage, shards: usize) -> Result<BTreeSet<
     for mark in marks.iter().filter_map(|(_, value)| rmp_serde::from_slice::<Mark>(value).ok()) {
         let table = TableSchema::stored_id(&mark.table).filter(|_| mark.next.is_none() && mark.shards == shards);
         if let Some(table) = table {
-            *built.entry(IndexOwner { table: table.0, index: mark.keys.id().0 }).or_default() += 1;
+            *built.entry(owner_of(table, &mark.keys, mark.vectors.as_ref())).or_default() += 1;
         }
     }
     Ok(built.into_iter().filter(|(_, built)| *built == shards).map(|(owner, _)| owner).collect())
@@ -305,12 +338,14 @@ impl NodeIndexes {
         // index entries, not only the changed ones.
         let is_certain = !pending.contains(at);
         for index in indexes {
-            let (before, after) = (index.entries(&record, before), index.entries(&record, after));
-            before.difference(&after).for_each(|entry| pending.batch().delete(Space::Indexes, entry.clone()));
-            // A build skips records with pending writes, so write all entries during a build too.
-            let has_those_before = is_certain && index.next.is_none();
-            let new = after.into_iter().filter(|entry| !has_those_before || !before.contains(entry));
-            new.for_each(|entry| pending.batch().put(Space::Indexes, entry, Bytes::new()));
+            let (before, after) = (index.entry_keys(&record, before), index.entries(&record, after));
+            let gone = before.iter().filter(|entry| !after.contains_key(*entry));
+            gone.for_each(|entry| pending.batch().delete(Space::Indexes, entry.clone()));
+            // A build skips records with pending writes, so write all entries during a build too. A
+            // vector may change under the same key.
+            let has_those_before = is_certain && index.next.is_none() && index.vectors.is_none();
+            let new = after.into_iter().filter(|(entry, _)| !has_those_before || !before.contains(entry));
+            new.for_each(|(entry, value)| pending.batch().put(Space::Indexes, entry, value));
         }
     }
 
@@ -321,9 +356,14 @@ impl NodeIndexes {
         let mut before = std::mem::take(&mut self.by_table);
         let mut marks = Vec::new();
         for schema in metadata.tables() {
-            let mut present = Vec::new();
-            for keys in schema.keys_of_indexes() {
-                let owner = IndexOwner { table: schema.id.0, index: keys.id().0 };
+            let mut present: Vec<ShardIndex> = Vec::new();
+            let ordered = schema.keys_of_indexes().into_iter().map(|keys| (keys, None));
+            let layouts = metadata.vector_indexes.of(schema.id).iter().map(VectorIndex::layout);
+            for (keys, vectors) in ordered.chain(layouts.map(|layout| (layout.keys(), Some(layout)))) {
+                let owner = owner_of(schema.id, &keys, vectors.as_ref());
+                if present.iter().any(|index| index.owner == owner) {
+                    continue;
+                }
                 let of_table = before.entry(schema.id).or_default();
                 if let Some(at) = of_table.iter().position(|index| index.owner == owner) {
                     present.push(of_table.swap_remove(at));
@@ -335,7 +375,7 @@ impl NodeIndexes {
                 let next = (!is_empty).then(Cursor::default);
                 let table = schema.storage_name().into_owned();
                 self.builds += 1;
-                let index = ShardIndex { owner, keys, table, next, uncertain_up_to: 0, build: self.builds };
+                let index = ShardIndex { owner, keys, vectors, table, next, uncertain_up_to: 0, build: self.builds };
                 marks.push((owner, index.to_mark(self.shards)));
                 present.push(index);
             }
@@ -430,7 +470,7 @@ impl NodeIndexes {
         for (key, value) in &records {
             let record = RecordKey::try_from(key.clone()).ok().zip(StoredRecord::from_bytes(value));
             let entries = record.map(|(key, record)| index.entries(&key, &record.siblings)).unwrap_or_default();
-            entries.into_iter().for_each(|entry| pending.batch().put(Space::Indexes, entry, Bytes::new()));
+            entries.into_iter().for_each(|(entry, value)| pending.batch().put(Space::Indexes, entry, value));
         }
         let key = self.index_mark_key(owner);
         let ticket = pending.add(StorageKey { space: Space::Meta, key: key.clone() }, None);

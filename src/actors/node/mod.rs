@@ -36,6 +36,7 @@ mod standstill;
 mod sweep;
 #[cfg(test)]
 mod tests;
+mod vector_reads;
 mod votes;
 mod writes;
 

@@ -180,17 +180,9 @@ pub(super) fn take_all(queue: Vec<Queued>, turn: &mut Turn, confirms: bool) -> T
             taken.waiting.push(queued);
             continue;
         }
-        let outcome = match turn.take(&queued.modify.step) {
-            Ok(StepOutcome::Waits) => {
-                taken.waiting.push(Queued { has_waited: true, ..queued });
-                continue;
-            }
-            Ok(StepOutcome::Done { old, new }) => Ok(Modified { old, new }),
-            Ok(StepOutcome::ConditionFailed { present }) => Err(ModifyError::ConditionFailed { present }),
-            Ok(StepOutcome::Refused(refused)) => Err(ModifyError::Refused { reason: refused.to_string() }),
-            Ok(StepOutcome::InTransaction) => Err(ModifyError::InTransaction),
-            Ok(StepOutcome::TooLate) => Err(ModifyError::PreparedTooLate),
-            Err(error) => Err(damaged(error)),
+        let Some(outcome) = take_step(turn, &queued.modify.step) else {
+            taken.waiting.push(Queued { has_waited: true, ..queued });
+            continue;
         };
         // A `Settle` is answered only once W replicas hold the settled item: an earlier write that
         // settled it may have missed some of them.
@@ -202,6 +194,22 @@ pub(super) fn take_all(queue: Vec<Queued>, turn: &mut Turn, confirms: bool) -> T
     }
     turn.pack();
     taken
+}
+
+/// Returns `None` if the step must wait for a transaction.
+fn take_step(turn: &mut Turn, step: &Step) -> Option<Result<Modified, ModifyError>> {
+    if let Err(refused) = turn.check_vectors(step) {
+        return Some(Err(ModifyError::Refused { reason: refused.to_string() }));
+    }
+    Some(match turn.take(step) {
+        Ok(StepOutcome::Waits) => return None,
+        Ok(StepOutcome::Done { old, new }) => Ok(Modified { old, new }),
+        Ok(StepOutcome::ConditionFailed { present }) => Err(ModifyError::ConditionFailed { present }),
+        Ok(StepOutcome::Refused(refused)) => Err(ModifyError::Refused { reason: refused.to_string() }),
+        Ok(StepOutcome::InTransaction) => Err(ModifyError::InTransaction),
+        Ok(StepOutcome::TooLate) => Err(ModifyError::PreparedTooLate),
+        Err(error) => Err(damaged(error)),
+    })
 }
 
 fn damaged(_: CodecError) -> ModifyError {
@@ -312,7 +320,7 @@ impl TurnContext {
         }
         // A backup may hold items that are older than an index of their table.
         if !table.settings.later.is_restoring {
-            turn.enforce(table.index_key_rules());
+            turn.enforce(self.view.index_rules(table));
         }
         Ok(turn)
     }

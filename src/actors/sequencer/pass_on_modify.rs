@@ -181,6 +181,7 @@ mod tests {
             quorum: Quorum::new(3, 2, 2).unwrap(),
             sloppy: true,
             feature_level: Default::default(),
+            vector_indexes: Default::default(),
             reachable: reachable.iter().copied().map(node).collect(),
             tables: Arc::default(),
         };

@@ -452,6 +452,7 @@ mod tests {
             quorum: Quorum::new(2, 1, 1).unwrap(),
             sloppy: true,
             feature_level: Default::default(),
+            vector_indexes: Default::default(),
             reachable: members.iter().map(|member| member.id.clone()).collect::<BTreeSet<_>>(),
             tables: Arc::new(vec![TableSchema { conflict: Conflict::Lww, ..TableSchema::kv() }]),
         })

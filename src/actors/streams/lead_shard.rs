@@ -1,5 +1,5 @@
-//! The work of a shard's leader: it appends the feeds as blocks, trims old blocks, and ends the
-//! shard of a closed stream.
+//! The work of a shard's leader: it appends the feeds as blocks, trims old blocks, closes periods,
+//! and ends the shard of a closed stream.
 //!
 //! It makes one write at a time, under the ballot with which it loaded the shard. After any
 //! failure it loads the shard again.
@@ -17,7 +17,9 @@ use super::stored_shard::{Found, StoredShard};
 use crate::actors::sequencer::leader_log::AttachLeader;
 use crate::dynamo::leaders::log::Ballot;
 use crate::dynamo::streams::block::{Block, HEAD_NUMBER, Stored};
-use crate::dynamo::streams::shard::{Retention, Shard};
+use crate::dynamo::streams::periods::Division;
+use crate::dynamo::streams::retention::Retention;
+use crate::dynamo::streams::shard::Shard;
 use crate::dynamo::versions::siblings::Change;
 use crate::dynamo::versions::version::VersionVector;
 use crate::messages::client::Query;
@@ -43,6 +45,8 @@ pub(crate) struct ShardContext {
     pub(crate) change_tables: Recipient<ChangeTables>,
     /// How much a whole stream keeps.
     pub(crate) retention: Retention,
+    /// How long a period stays open, if periods close.
+    pub(crate) lifetime_ms: Option<u64>,
     pub(crate) request_timeout: Duration,
     pub(crate) wall: WallClock,
     pub(crate) metrics: Metrics,
@@ -51,8 +55,8 @@ pub(crate) struct ShardContext {
 /// What a shard's leader is asked to do.
 pub(super) enum Job {
     Feed(FeedShard, Answers<Result<(), FeedError>>, usize),
-    /// Time has passed, so blocks may have expired.
-    Tick,
+    /// Time has passed, so blocks may have expired, or the open period may be due.
+    Tick(Division),
     /// The stream is closed, and all partitions have fed their last change.
     End,
 }
@@ -77,7 +81,8 @@ pub(super) async fn lead_shard(
             None => append(Leading::begin(&cx, &stored, retention).await.ok(), &batch).await,
             appended => appended,
         };
-        let ticks = is_trimming || batch.iter().any(|job| matches!(job, Job::Tick));
+        let division = batch.iter().find_map(|job| if let Job::Tick(division) = job { Some(*division) } else { None });
+        let ticks = is_trimming || division.is_some();
         let ends = batch.iter().any(|job| matches!(job, Job::End));
         for job in batch.drain(..) {
             if let Job::Feed(_, answers, at) = job {
@@ -89,7 +94,7 @@ pub(super) async fn lead_shard(
             leading = Leading::begin(&cx, &stored, retention).await.ok();
         }
         if let Some(present) = &mut leading {
-            match present.tend(ticks, ends).await {
+            match present.tend(ticks, division, ends).await {
                 Ok(()) if present.shard.head().ended_ms.is_some() => on_end(),
                 Ok(()) => {}
                 Err(Lost) => leading = None,
@@ -153,13 +158,17 @@ impl<'a> Leading<'a> {
         self.shard.needs_trim(self.retention, (self.cx.wall)())
     }
 
-    async fn tend(&mut self, ticks: bool, ends: bool) -> Result<(), Lost> {
+    async fn tend(&mut self, ticks: bool, division: Option<Division>, ends: bool) -> Result<(), Lost> {
+        let now_ms = (self.cx.wall)();
         if ends {
-            self.shard.end((self.cx.wall)());
+            self.shard.end(now_ms);
         }
-        if ends || self.shard.needs_checkpoint() {
+        let closes = division.is_some_and(|division| self.shard.close_period(division, now_ms));
+        let forgets = ticks && self.shard.forget_periods(self.retention, now_ms);
+        if ends || closes || forgets || self.shard.needs_checkpoint() {
             self.checkpoint().await?;
         }
+        self.cx.metrics.streams.closed.inc_by(u64::from(closes));
         while self.shard.is_too_large(self.retention) {
             self.cx.metrics.streams.evicted.inc();
             self.trim().await?;

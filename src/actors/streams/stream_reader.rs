@@ -17,8 +17,8 @@ use crate::item::{Stream, TableId, TableSchema};
 use crate::messages::client::{GetError, Query};
 use crate::messages::cluster::View;
 use crate::messages::streams::{
-    DescribeStreams, ReadStream, ShardContents, ShardDescription, StreamDescription, StreamError, StreamPage,
-    StreamStart,
+    DescribeStreams, ListPeriods, Period, ReadStream, ShardContents, ShardDescription, StreamDescription, StreamError,
+    StreamPage, StreamStart,
 };
 use crate::metrics::Metrics;
 
@@ -54,10 +54,21 @@ impl ReaderParts {
         Arc::clone(&self.views.borrow())
     }
 
-    async fn read(&self, read: ReadStream) -> Result<StreamPage, StreamError> {
+    fn shard(&self, stream: TableId, number: u16) -> Result<(StoredShard, Stream), StreamError> {
         let view = self.view();
-        let found = view.stream(read.stream).filter(|(_, stream)| read.shard < stream.settings.shards);
-        let shard = StoredShard::of(&view, found.ok_or(StreamError::NotFound)?.0, read.shard);
+        let found = view.stream(stream).filter(|(_, stream)| number < stream.settings.shards);
+        let (table, stream) = found.ok_or(StreamError::NotFound)?;
+        Ok((StoredShard::of(&view, table, number), *stream))
+    }
+
+    async fn periods(&self, list: ListPeriods) -> Result<Vec<Period>, StreamError> {
+        let (shard, stream) = self.shard(list.stream, list.shard)?;
+        let head = shard.head(&self.query).await?.value;
+        Ok(head.periods.list(stream.settings.created_ms, head.ended_ms.map(|_| head.next)))
+    }
+
+    async fn read(&self, read: ReadStream) -> Result<StreamPage, StreamError> {
+        let (shard, _) = self.shard(read.stream, read.shard)?;
         for _ in 0..ATTEMPTS {
             let asked = match read.start {
                 StreamStart::At(number) => number.max(1),
@@ -127,6 +138,13 @@ fn contents(head: &Head) -> ShardContents {
     ShardContents { first, next, bytes: head.bytes(), oldest_ms, has_ended: head.ended_ms.is_some() }
 }
 
+fn not_found_if_dropped(error: StreamError) -> StreamError {
+    match error {
+        StreamError::Read(GetError::NoSuchTable { .. }) => StreamError::NotFound,
+        other => other,
+    }
+}
+
 impl Actor for StreamReader {
     type Context = Context<Self>;
 
@@ -141,13 +159,19 @@ impl Handler<ReadStream> for StreamReader {
     fn handle(&mut self, read: ReadStream, _: &mut Self::Context) -> Self::Result {
         let parts = Rc::clone(&self.0);
         Box::pin(async move {
-            let page = parts.read(read).await.map_err(|error| match error {
-                StreamError::Read(GetError::NoSuchTable { .. }) => StreamError::NotFound,
-                other => other,
-            })?;
+            let page = parts.read(read).await.map_err(not_found_if_dropped)?;
             parts.metrics.streams.read.inc_by(page.records.len() as u64);
             Ok(page)
         })
+    }
+}
+
+impl Handler<ListPeriods> for StreamReader {
+    type Result = ResponseFuture<Result<Vec<Period>, StreamError>>;
+
+    fn handle(&mut self, list: ListPeriods, _: &mut Self::Context) -> Self::Result {
+        let parts = Rc::clone(&self.0);
+        Box::pin(async move { parts.periods(list).await.map_err(not_found_if_dropped) })
     }
 }
 

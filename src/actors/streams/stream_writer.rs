@@ -19,9 +19,11 @@ use super::lead_shard::{Job, lead_shard};
 use super::stored_shard::StoredShard;
 use crate::actors::coordinator::coordination::ask;
 use crate::actors::sequencer::pass_on_modify::next_hop;
+use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::leaders::log::LogId;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::PartitionId;
+use crate::dynamo::streams::periods::Division;
 use crate::dynamo::streams::shard::shard_fed_by;
 use crate::item::{TableId, TableSchema};
 use crate::messages::cluster::{LinksChanged, View, ViewChanged};
@@ -137,9 +139,12 @@ impl StreamWriter {
     }
 
     fn tick(&self) {
+        // An earlier version cannot read a head that has periods.
+        let lifetime_ms = self.cx.lifetime_ms.filter(|_| self.view.feature_level >= FeatureLevel::FAILURE_RECOVERY);
         for (&(id, number), led) in &self.led {
-            let _ = led.jobs.send(Job::Tick);
-            if led.ending.get() == Ending::Open && self.view.stream(id).is_some_and(|(_, stream)| !stream.is_open) {
+            let Some((_, stream)) = self.view.stream(id) else { continue };
+            let _ = led.jobs.send(Job::Tick(Division { created_ms: stream.settings.created_ms, lifetime_ms }));
+            if led.ending.get() == Ending::Open && !stream.is_open {
                 self.drain(id, number, led);
             }
         }
@@ -221,7 +226,7 @@ mod tests {
     use crate::dynamo::ring::Member;
     use crate::dynamo::ring::claim::claim;
     use crate::dynamo::ring::topology::Topology;
-    use crate::dynamo::streams::shard::Retention;
+    use crate::dynamo::streams::retention::Retention;
     use crate::item::{StreamSettings, StreamView, TableId, TableSchema};
     use crate::messages::cluster::{View, ViewChanged};
     use crate::messages::leaders::{LeadError, LeaderRead, ReadAsLeader};
@@ -255,6 +260,7 @@ mod tests {
             quorum: Quorum::new(2, 2, 2).unwrap(),
             sloppy: false,
             feature_level: Default::default(),
+            vector_indexes: Default::default(),
             reachable: members.iter().map(|member| member.id.clone()).collect(),
             tables: Arc::new(vec![TableSchema::kv().for_its_stream(TableId(2), settings)]),
         };
@@ -269,6 +275,7 @@ mod tests {
             query: other.clone().recipient(),
             change_tables: other.clone().recipient(),
             retention: Retention { max_age_ms: u64::MAX, max_bytes: u64::MAX },
+            lifetime_ms: None,
             request_timeout: Duration::from_secs(5),
             wall: Arc::new(|| 0),
             metrics: Metrics::new(),

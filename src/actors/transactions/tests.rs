@@ -96,6 +96,7 @@ fn view(tables: &[TableSchema]) -> Arc<View> {
         quorum: Quorum::new(1, 1, 1).unwrap(),
         sloppy: false,
         feature_level: Default::default(),
+        vector_indexes: Default::default(),
         tables: Arc::new([tables, &[TableSchema::for_transactions(1, TableId(1), 1)]].concat()),
     })
 }

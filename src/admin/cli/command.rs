@@ -13,10 +13,12 @@ use super::help_texts::{
     TASK_HELP, TOP_HELP,
 };
 use super::history_command::{EventsArguments, HistoryArguments};
+pub use super::index_arguments::{IndexName, KeyAttributeArgument};
 use super::statement_text::SqlArguments;
 use super::stream_command::{StreamArguments, StreamChoice};
 pub use super::task_name::TaskName;
-use crate::item::{KeyKind, Mode};
+use super::vector_command::{CreateVectorArguments, SearchArguments};
+use crate::item::Mode;
 
 /// Manage a Slipring cluster: inspect its state, read and write items, import and export tables.
 ///
@@ -420,7 +422,11 @@ pub enum IndexCommand {
     },
     /// Create a global index; existing items are indexed in the background
     Create(CreateIndexArguments),
-    /// Drop a global index; its disk space is reclaimed in the background
+    /// Create a vector index; existing items are indexed in the background
+    CreateVector(CreateVectorArguments),
+    /// Find the items of a vector index that are nearest to a vector or to an item
+    Search(SearchArguments),
+    /// Drop a global or vector index; its disk space is reclaimed in the background
     Drop(IndexName),
     /// Compare an index with its table on all nodes, while they serve
     Verify(IndexName),
@@ -488,15 +494,6 @@ impl FromStr for TableAs {
     }
 }
 
-/// Which index.
-#[derive(Clone, Debug, PartialEq, Args)]
-pub struct IndexName {
-    /// The table
-    pub table: String,
-    /// The index
-    pub index: String,
-}
-
 /// The arguments of `index create`.
 #[derive(Clone, Debug, PartialEq, Args)]
 pub struct CreateIndexArguments {
@@ -560,30 +557,6 @@ pub enum ConflictArgument {
     Siblings,
     /// The latest write wins
     Lww,
-}
-
-/// An attribute and its type.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct KeyAttributeArgument {
-    /// The attribute's name.
-    pub name: String,
-    /// The type of its values.
-    pub kind: KeyKind,
-}
-
-impl FromStr for KeyAttributeArgument {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let (name, kind) = text.rsplit_once(':').unwrap_or((text, "S"));
-        let kind = match kind {
-            "S" | "s" => KeyKind::S,
-            "N" | "n" => KeyKind::N,
-            "B" | "b" => KeyKind::B,
-            other => return Err(format!("the type of a key is S, N or B, not {other:?}")),
-        };
-        Ok(Self { name: name.to_owned(), kind })
-    }
 }
 
 /// The arguments of `alter`.
@@ -723,8 +696,9 @@ impl Command {
     pub fn writes(&self) -> bool {
         let changes_repair = matches!(self, Self::Repair(command) if *command != RepairCommand::Status);
         let changes_tables = matches!(self, Self::Create(_) | Self::Alter(_) | Self::Drop(_));
-        let reads_indexes =
-            |command: &IndexCommand| matches!(command, IndexCommand::List { .. } | IndexCommand::Verify(_));
+        let reads_indexes = |command: &IndexCommand| {
+            matches!(command, IndexCommand::List { .. } | IndexCommand::Search(_) | IndexCommand::Verify(_))
+        };
         let changes_indexes = matches!(self, Self::Index(command) if !reads_indexes(command));
         let reads_backups =
             |command: &BackupCommand| matches!(command, BackupCommand::List | BackupCommand::Show { .. });

@@ -57,6 +57,8 @@ pub(crate) const INDEX_HELP: &str = "\
 
 Examples:
   index create people by-city --key city --sort age:N
+  index create-vector books by-meaning --attribute embedding --dimensions 768
+  index search books by-meaning --like dune
   index list people
   index verify people by-city";
 

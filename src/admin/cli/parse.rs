@@ -7,6 +7,7 @@ use super::command::{Command, Line};
 use super::statement_text::begins_like_statement;
 use super::usage::UsageError;
 use super::words;
+use crate::item::partiql::without_leading_comments;
 
 /// A parsed line.
 #[derive(Clone, Debug, PartialEq)]
@@ -32,7 +33,7 @@ pub enum Request {
 /// Parses a line. Where possible, an error suggests what was meant.
 pub fn parse_line(line: &str) -> Result<Request, UsageError> {
     let line = line.trim();
-    if line.is_empty() || line.starts_with('#') {
+    if line.starts_with('#') || is_comment(line) {
         return Ok(Request::Nothing);
     }
     if let Some(setting) = line.strip_prefix('\\') {
@@ -47,10 +48,18 @@ pub fn parse_line(line: &str) -> Result<Request, UsageError> {
     }
 }
 
+/// Whether a line is empty, or has only PartiQL's comments. `--json` is an option instead.
+fn is_comment(line: &str) -> bool {
+    let is_option = line.strip_prefix("--").is_some_and(|rest| rest.starts_with(char::is_alphabetic));
+    !is_option && without_leading_comments(line).is_empty()
+}
+
 /// Whether a line is a PartiQL statement. `delete from KEY` is the command `delete` on the table
 /// `from`. As a statement, it would lack its `WHERE`.
 pub(crate) fn is_statement(line: &str) -> bool {
-    begins_like_statement(line) && !words::split(line).is_ok_and(|words| parse_words(words).is_ok())
+    begins_like_statement(line)
+        && !is_comment(line)
+        && !words::split(line).is_ok_and(|words| parse_words(words).is_ok())
 }
 
 /// Splits a line into words. A statement becomes the argument of `sql`, with its quotes.

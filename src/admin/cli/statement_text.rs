@@ -5,7 +5,7 @@ use std::str::FromStr;
 use clap::Args;
 use thiserror::Error;
 
-use crate::item::partiql::{Statement, StatementError};
+use crate::item::partiql::{Statement, StatementError, without_leading_comments};
 
 /// The arguments of `sql`.
 #[derive(Clone, Debug, PartialEq, Args)]
@@ -38,33 +38,61 @@ impl FromStr for StatementText {
     }
 }
 
-/// Whether the first words are those of a statement, in any letter case.
+/// Whether the first words are those of a statement, in any letter case. No command begins with a
+/// block comment.
 pub(crate) fn begins_like_statement(text: &str) -> bool {
-    let keyword = |word: &str| word.split(['*', '"']).next().unwrap_or(word).to_ascii_uppercase();
-    let mut words = text.split_whitespace().map(keyword);
+    if text.trim_start().starts_with("/*") {
+        return true;
+    }
+    let keyword = |word: &str| word.split(['*', '"', '/']).next().unwrap_or(word).to_ascii_uppercase();
+    let mut words = without_leading_comments(text).split_whitespace().map(keyword);
     match words.next().as_deref() {
-        Some("SELECT" | "INSERT" | "UPDATE") => true,
+        Some("SELECT" | "INSERT" | "UPDATE" | "FROM") => true,
         Some("DELETE") => words.next().as_deref() == Some("FROM"),
         _ => false,
     }
 }
 
-/// Looks for the semicolon that ends a statement, line by line.
+/// Looks for the end of a statement, line by line.
 #[derive(Default)]
 pub(crate) struct StatementEnd {
-    open_quote: Option<char>,
+    /// What closes the quote or the comment that the last line has left open.
+    closing: Option<&'static str>,
+    /// Whether there has been anything but comments.
+    has_text: bool,
+    has_semicolon: bool,
 }
 
 impl StatementEnd {
-    /// Whether the next piece of the statement has a semicolon outside quotes.
-    pub(crate) fn is_in(&mut self, piece: &str) -> bool {
-        piece.chars().any(|next| {
-            match self.open_quote {
-                None if matches!(next, '\'' | '"') => self.open_quote = Some(next),
-                Some(quote) if quote == next => self.open_quote = None,
+    /// Whether the statement is whole with these next lines: it has a semicolon outside quotes and
+    /// comments, or is only comments. A comment that is open goes on, even behind the semicolon.
+    pub(crate) fn is_in(&mut self, lines: &str) -> bool {
+        lines.split(['\n', '\r']).for_each(|line| self.read_line(line));
+        self.closing != Some("*/") && (self.has_semicolon || !self.has_text)
+    }
+
+    fn read_line(&mut self, mut rest: &str) {
+        loop {
+            if let Some(closing) = self.closing {
+                let Some((_, after)) = rest.split_once(closing) else { return };
+                (rest, self.closing) = (after, None);
+            }
+            let Some(next) = rest.chars().next() else { return };
+            if rest.starts_with("--") {
+                return;
+            }
+            if let Some(comment) = rest.strip_prefix("/*") {
+                (rest, self.closing) = (comment, Some("*/"));
+                continue;
+            }
+            match next {
+                ';' => self.has_semicolon = true,
+                '\'' => self.closing = Some("'"),
+                '"' => self.closing = Some("\""),
                 _ => {}
             }
-            next == ';' && self.open_quote.is_none()
-        })
+            self.has_text |= !next.is_whitespace();
+            rest = &rest[next.len_utf8()..];
+        }
     }
 }

@@ -45,7 +45,13 @@ pub(crate) async fn restore(
     format: Format,
 ) -> Result<Answer, Failure> {
     let RestoreArguments { table, at, target } = arguments.clone();
-    let task = BackupTask::RestoreTime { table: table.clone(), at_ms: at, target: target.clone(), settings: None };
+    let task = BackupTask::RestoreTime {
+        table: table.clone(),
+        at_ms: at,
+        target: target.clone(),
+        settings: None,
+        left_out: Vec::new(),
+    };
     let done = match (watch_task(session, task, format).await, at) {
         (Err(Failure::BackupTask { kind: kind @ FailureKind::TimeNotArchived, mut reason }), Some(at_ms)) => {
             if let Some(end_ms) = end_of_dropped(session, &table, at_ms).await {
@@ -96,7 +102,13 @@ mod tests {
     #[test]
     fn a_drop_explains_only_the_times_from_its_archives_end_to_the_next_archive() {
         let table = |id| TableSchema { id: TableId(id), ..TableSchema::kv() };
-        let archive = |id, span| ArchiveSummary { table: table(id), is_on: id == 2, spans: vec![span], problem: None };
+        let archive = |id, span| ArchiveSummary {
+            table: table(id),
+            is_on: id == 2,
+            spans: vec![span],
+            problem: None,
+            vector_indexes: Vec::new(),
+        };
         let archives = [archive(1, [10, 20]), archive(2, [30, 40])];
         let found = [5, 15, 20, 25, 35, 45].map(|at_ms| dropped_by(&archives, &[table(2)], at_ms));
         assert_eq!(found, [None, None, Some(20), Some(20), None, None]);

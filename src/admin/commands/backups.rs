@@ -42,6 +42,7 @@ pub(crate) async fn run(session: &Session, command: &BackupCommand, format: Form
             name: name.clone(),
             tables: table.iter().map(|TableAs(names)| names.clone()).collect(),
             settings: None,
+            left_out: Vec::new(),
         },
         BackupCommand::Delete { name, confirm } if confirm != name => {
             let text = format!("nothing was deleted: repeat the name, `backup delete {name} --confirm {name}`");

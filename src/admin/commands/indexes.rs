@@ -1,17 +1,20 @@
-//! `index …`: list, create, drop, verify and repair.
+//! `index …`: list, create, drop, verify and repair. `neighbours` has the search.
 
 use std::time::Duration;
 
-use super::tables::until_shown;
+use super::neighbours;
+use super::tables::{until, until_shown};
 use crate::admin::answer::{Answer, Format};
-use crate::admin::cli::command::{CreateIndexArguments, IndexCommand, IndexName};
+use crate::admin::cli::command::{CreateIndexArguments, IndexCommand, IndexName, KeyAttributeArgument};
 use crate::admin::cli::usage::UsageError;
+use crate::admin::cli::vector_command::CreateVectorArguments;
 use crate::admin::connection::session::Session;
 use crate::admin::exit::Exit;
 use crate::admin::failure::Failure;
 use crate::admin::view::index::{CheckView, IndexesView};
 use crate::item::{
     Billing, FurtherKeys, IndexSchema, KeyAttribute, MAX_KEY_ATTRIBUTES, Projected, SettingChange, TableSchema,
+    VectorIndex,
 };
 use crate::messages::index::{CheckIndex, DescribeIndexes};
 use crate::messages::metadata::ChangeTables;
@@ -20,10 +23,14 @@ use crate::metadata::TableChange;
 /// How often a check's progress is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
+const BUILD_NOTE: &str = "the items that are there are entered in the background: `tasks` shows how far that is";
+
 pub(crate) async fn run(session: &Session, command: &IndexCommand, format: Format) -> Result<Answer, Failure> {
     match command {
         IndexCommand::List { table } => list(session, table.as_deref(), format).await,
         IndexCommand::Create(arguments) => create(session, arguments, format).await,
+        IndexCommand::CreateVector(arguments) => create_vector(session, arguments, format).await,
+        IndexCommand::Search(arguments) => neighbours::search(session, arguments, format).await,
         IndexCommand::Drop(name) => drop_index(session, name, format).await,
         IndexCommand::Verify(name) => check(session, name, false, format).await,
         IndexCommand::Repair(name) => check(session, name, true, format).await,
@@ -36,12 +43,13 @@ async fn list(session: &Session, table: Option<&str>, format: Format) -> Result<
         None => session.tables().await?,
     };
     let rows = session.link.ask(&DescribeIndexes { table: table.map(str::to_owned) }).await?;
-    Ok(Answer::of(&IndexesView::new(&tables, &rows), format))
+    let view = IndexesView::with_vector_indexes(&tables, &session.vector_indexes().await?, &rows);
+    Ok(Answer::of(&view, format))
 }
 
 async fn create(session: &Session, arguments: &CreateIndexArguments, format: Format) -> Result<Answer, Failure> {
     let table = session.served_table(&arguments.name.table).await?;
-    let attribute = |asked: &crate::admin::cli::command::KeyAttributeArgument| -> Result<KeyAttribute, UsageError> {
+    let attribute = |asked: &KeyAttributeArgument| -> Result<KeyAttribute, UsageError> {
         let own = std::iter::once(&table.partition_key).chain(&table.sort_key);
         let known = table.settings.attributes.iter().chain(own).find(|known| known.name == asked.name);
         match known {
@@ -62,17 +70,11 @@ async fn create(session: &Session, arguments: &CreateIndexArguments, format: For
     let (partition, sort) = (partition?, sort?);
     let others = |part: &[KeyAttribute]| part.iter().skip(1).map(|one| one.name.clone()).collect();
     let further = FurtherKeys { partition: others(&partition), sort: others(&sort) };
-    let projection = match arguments.project.as_slice() {
-        [] => Projected::All,
-        [only] if only == "keys" => Projected::KeysOnly,
-        [only] if only == "all" => Projected::All,
-        names => Projected::Include(names.to_vec()),
-    };
     let index = IndexSchema {
         name: arguments.name.index.clone(),
         partition_key: partition.first().map(|first| first.name.clone()).unwrap_or_default(),
         sort_key: sort.first().map(|first| first.name.clone()),
-        projection,
+        projection: projection(&arguments.project),
         billing: Billing::default(),
     };
     let mut changes = vec![SettingChange::AddIndex(index, partition.into_iter().chain(sort).collect())];
@@ -84,11 +86,56 @@ async fn create(session: &Session, arguments: &CreateIndexArguments, format: For
     until_shown(session, &name.table, |shown| shown.is_none_or(|table| table.settings.index(&name.index).is_some()))
         .await?;
     let answer = list(session, Some(&name.table), format).await?;
-    Ok(answer.note("the items that are there are entered in the background: `tasks` shows how far that is"))
+    Ok(answer.note(BUILD_NOTE))
+}
+
+fn projection(asked: &[String]) -> Projected {
+    match asked {
+        [] => Projected::All,
+        [only] if only == "keys" => Projected::KeysOnly,
+        [only] if only == "all" => Projected::All,
+        names => Projected::Include(names.to_vec()),
+    }
+}
+
+async fn create_vector(
+    session: &Session,
+    arguments: &CreateVectorArguments,
+    format: Format,
+) -> Result<Answer, Failure> {
+    let CreateVectorArguments { name, attribute, dimensions, distance, key, filter, project } = arguments;
+    let table = session.served_table(&name.table).await?;
+    let typed = |asked: &KeyAttributeArgument| KeyAttribute { name: asked.name.trim().to_owned(), kind: asked.kind };
+    let mut index = VectorIndex::new(name.index.clone(), attribute.clone(), *dimensions, (*distance).into());
+    index.partition_key = key.as_ref().map(typed);
+    index.filters = filter.iter().map(typed).collect();
+    index.projection = projection(project);
+    session
+        .link
+        .change(&ChangeTables { change: TableChange::AddVectorIndex { table: table.name.clone(), index } })
+        .await?;
+    until_vector_index_is(session, &table, &name.index, true).await?;
+    Ok(list(session, Some(&name.table), format).await?.note(BUILD_NOTE))
+}
+
+/// Waits briefly until the node shows that a table has a vector index, or lacks it.
+async fn until_vector_index_is(
+    session: &Session,
+    table: &TableSchema,
+    name: &str,
+    is_there: bool,
+) -> Result<(), Failure> {
+    until(async || Ok(session.vector_indexes().await?.named(table.id, name).is_some() == is_there)).await
 }
 
 async fn drop_index(session: &Session, name: &IndexName, format: Format) -> Result<Answer, Failure> {
     let table = session.table(&name.table).await?;
+    if session.vector_indexes().await?.named(table.id, &name.index).is_some() {
+        let change = TableChange::DropVectorIndex { table: table.name.clone(), index: name.index.clone() };
+        session.link.change(&ChangeTables { change }).await?;
+        until_vector_index_is(session, &table, &name.index, false).await?;
+        return list(session, Some(&name.table), format).await;
+    }
     if table.settings.index(&name.index).is_none() {
         return Err(Failure::NoSuchIndex { table: name.table.clone(), index: name.index.clone() });
     }

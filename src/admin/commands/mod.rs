@@ -10,6 +10,7 @@ pub(super) mod indexes;
 pub(super) mod leaders;
 mod matches;
 pub(crate) mod members;
+mod neighbours;
 pub(crate) mod query;
 pub(super) mod repair;
 pub(crate) mod run;

@@ -168,7 +168,15 @@ async fn first_page_cost(session: &Session, mut search: Search, read: u64) -> Re
 }
 
 async fn search(session: &Session, arguments: &QueryArguments) -> Result<(Searched, Vec<Considered>), Failure> {
-    let (search, considered) = plan(&session.table(&arguments.table).await?, arguments)?;
+    let table = session.table(&arguments.table).await?;
+    let planned = plan(&table, arguments);
+    if let Err(Failure::NoSuchIndex { index, .. }) = &planned
+        && session.vector_indexes().await?.named(table.id, index).is_some()
+    {
+        let text = format!("`{index}` is a vector index: `index search` reads it");
+        return Err(UsageError::Arguments { text }.into());
+    }
+    let (search, considered) = planned?;
     let mut searched = Searched { search, items: Vec::new(), more: false, read: 0 };
     searched.run(session, arguments).await?;
     Ok((searched, considered))

@@ -38,14 +38,17 @@ const COPY_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(crate) async fn list(session: &Session, format: Format) -> Result<Answer, Failure> {
     let (tables, status) = (session.tables().await?, status(session).await?);
-    let views = tables.iter().map(|table| TableView::new(table, status.quorum.into())).collect();
+    let vectors = session.vector_indexes().await?;
+    let view = |table| TableView::new(table, status.quorum.into()).with_vector_indexes(vectors.of(table.id));
+    let views = tables.iter().map(view).collect();
     Ok(Answer::of(&TablesView(views), format))
 }
 
 pub(crate) async fn describe(session: &Session, table: &str, format: Format) -> Result<Answer, Failure> {
     let schema = session.table(table).await?;
     let status = status(session).await?;
-    let mut view = TableView::new(&schema, status.quorum.into());
+    let vectors = session.vector_indexes().await?;
+    let mut view = TableView::new(&schema, status.quorum.into()).with_vector_indexes(vectors.of(schema.id));
     if schema.has_leader() {
         let asked = DescribeLeaders { table: Some(table.to_owned()), partition: None };
         view = view.with_leaders(&session.link.ask(&asked).await?);
@@ -273,9 +276,13 @@ pub(crate) async fn until_shown(
     table: &str,
     is_so: impl Fn(Option<&TableSchema>) -> bool,
 ) -> Result<(), Failure> {
+    until(async || Ok(is_so(session.tables().await?.iter().find(|shown| shown.name.as_str() == table)))).await
+}
+
+/// Waits briefly for a committed change to become visible.
+pub(super) async fn until(is_shown: impl AsyncFn() -> Result<bool, Failure>) -> Result<(), Failure> {
     let deadline = Instant::now() + SHOWN_MAX;
-    while !is_so(session.tables().await?.iter().find(|shown| shown.name.as_str() == table)) && Instant::now() < deadline
-    {
+    while !is_shown().await? && Instant::now() < deadline {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(())

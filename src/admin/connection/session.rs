@@ -12,10 +12,11 @@ use crate::calendar::millis;
 use crate::client::{CallError, ConnectError};
 use crate::config::Rights;
 use crate::dynamo::versions::context::Context;
-use crate::item::{TableBinding, TableSchema};
+use crate::item::{TableBinding, TableSchema, VectorIndexes};
 use crate::messages::TraceId;
 use crate::messages::admin::{NodeRow, TLS_WARNING};
 use crate::messages::client::{DescribeTables, GetError, ListTables, Where};
+use crate::messages::vectors::DescribeVectorIndexes;
 use crate::wire::handshake::HandshakeError;
 use crate::wire::operation::BridgeRequest;
 use crate::wire::tls::TlsError;
@@ -143,6 +144,11 @@ impl Session {
         tables.retain(|table| self.rights.covers(table.name.as_str()));
         self.tables.schemas().clone_from(&tables);
         Ok(tables)
+    }
+
+    /// Fetches the vector indexes of all tables. A node of an earlier version has none.
+    pub(crate) async fn vector_indexes(&self) -> Result<VectorIndexes, Failure> {
+        Ok(self.link.ask_if_known(&DescribeVectorIndexes).await?.unwrap_or_default())
     }
 
     /// Sends a read-only request to one member. Returns `None` if it gives no answer in time.

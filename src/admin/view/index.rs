@@ -8,7 +8,7 @@ use crate::admin::answer::{Paint, View};
 use crate::admin::blocks::{Block, Cell, Grid, alarming};
 use crate::admin::cli::command::IndexName;
 use crate::dynamo::node_id::NodeId;
-use crate::item::{IndexSchema, Item, Key, Projected, TableSchema, item_to_json};
+use crate::item::{IndexSchema, Item, Key, Projected, TableSchema, VectorIndex, VectorIndexes, item_to_json};
 use crate::messages::index::{IndexFindings, IndexRow, NodeCheck, WrongKind};
 
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -33,12 +33,33 @@ pub struct IndexView {
 /// The definition of an index.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct DefinitionView {
-    /// `global` or `local`.
+    /// `global`, `local` or `vector`.
     pub kind: &'static str,
+    /// Empty for a vector index without a key.
     pub partition_key: String,
     pub sort_key: Option<String>,
     /// `all`, `keys`, or the attributes that are projected in addition to the keys.
     pub projection: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) vector: Option<VectorView>,
+}
+
+/// What only a vector index has.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct VectorView {
+    attribute: String,
+    dimensions: u16,
+    /// `cosine`, `euclidean` or `dot-product`.
+    distance: String,
+    filters: Vec<String>,
+}
+
+fn projection_text(projection: &Projected) -> String {
+    match projection {
+        Projected::All => "all".to_owned(),
+        Projected::KeysOnly => "keys".to_owned(),
+        Projected::Include(names) => names.join(", "),
+    }
 }
 
 impl DefinitionView {
@@ -49,26 +70,57 @@ impl DefinitionView {
             kind: if is_local { "local" } else { "global" },
             partition_key: partition.join(", "),
             sort_key: (!sort.is_empty()).then(|| sort.join(", ")),
-            projection: match &index.projection {
-                Projected::All => "all".to_owned(),
-                Projected::KeysOnly => "keys".to_owned(),
-                Projected::Include(names) => names.join(", "),
-            },
+            projection: projection_text(&index.projection),
+            vector: None,
+        }
+    }
+
+    pub(crate) fn of_vectors(index: &VectorIndex) -> Self {
+        let vector = VectorView {
+            attribute: index.attribute.clone(),
+            dimensions: index.dimensions,
+            distance: index.distance.to_string().to_lowercase().replace('_', "-"),
+            filters: index.filters.iter().map(|filter| filter.name.clone()).collect(),
+        };
+        Self {
+            kind: "vector",
+            partition_key: index.partition_key.as_ref().map(|key| key.name.clone()).unwrap_or_default(),
+            sort_key: None,
+            projection: projection_text(&index.projection),
+            vector: Some(vector),
         }
     }
 
     /// Returns a one-line description.
     pub fn text(&self) -> String {
-        let sort = self.sort_key.as_ref().map_or_else(String::new, |sort| format!(", {sort}"));
-        format!("{} by {}{sort}; shows {}", self.kind, self.partition_key, self.projection)
+        format!("{} by {}; shows {}", self.kind, self.key_text(), self.projection)
+    }
+
+    fn key_text(&self) -> String {
+        let Some(VectorView { attribute, dimensions, distance, filters }) = &self.vector else {
+            let sort = self.sort_key.as_ref().map_or_else(String::new, |sort| format!(", {sort}"));
+            return format!("{}{sort}", self.partition_key);
+        };
+        let mut text = format!("{attribute} ({dimensions}, {distance})");
+        if !self.partition_key.is_empty() {
+            text += &format!(" per {}", self.partition_key);
+        }
+        if !filters.is_empty() {
+            text += &format!(", filters {}", filters.join(", "));
+        }
+        text
     }
 }
 
 impl IndexesView {
     /// Lists the indexes of these tables.
     pub fn new(tables: &[TableSchema], rows: &[IndexRow]) -> Self {
-        let view = |table: &TableSchema, index: &IndexSchema| {
-            let row = rows.iter().find(|row| row.table == table.name.as_str() && row.index == index.name);
+        Self::with_vector_indexes(tables, &VectorIndexes::default(), rows)
+    }
+
+    pub(crate) fn with_vector_indexes(tables: &[TableSchema], vectors: &VectorIndexes, rows: &[IndexRow]) -> Self {
+        let view = |table: &TableSchema, (name, definition): (&String, DefinitionView)| {
+            let row = rows.iter().find(|row| row.table == table.name.as_str() && row.index == *name);
             let states = row.iter().flat_map(|row| row.nodes.iter().filter_map(|(_, state)| state.as_ref()));
             let (done, total) = states
                 .fold((0, 0), |(done, total), state| (done + u64::from(state.done), total + u64::from(state.total)));
@@ -78,13 +130,14 @@ impl IndexesView {
                 _ => "unknown",
             };
             let percent = (done * 100).checked_div(total).unwrap_or(0);
-            let (table_name, definition) = (table.name.to_string(), DefinitionView::new(table, index));
             let lag_s = row.and_then(IndexRow::lag_s);
-            IndexView { table: table_name, index: index.name.clone(), definition, state, percent, lag_s }
+            IndexView { table: table.name.to_string(), index: name.clone(), definition, state, percent, lag_s }
         };
         let of_table = |table: &TableSchema| {
             let indexes = table.settings.local_indexes.iter().chain(&table.settings.global_indexes);
-            indexes.map(|index| view(table, index)).collect::<Vec<_>>()
+            let ordered = indexes.map(|index| (&index.name, DefinitionView::new(table, index)));
+            let of_vectors = vectors.of(table.id).iter().map(|index| (&index.name, DefinitionView::of_vectors(index)));
+            ordered.chain(of_vectors).map(|index| view(table, index)).collect::<Vec<_>>()
         };
         Self(tables.iter().flat_map(of_table).collect())
     }
@@ -97,13 +150,12 @@ impl View for IndexesView {
         }
         let mut grid = Grid::new(&["TABLE", "INDEX", "KIND", "KEY", "SHOWS", "STATE", "BUILT", "LAG"]).numbers(&[6, 7]);
         for index in &self.0 {
-            let DefinitionView { kind, partition_key, sort_key, projection } = &index.definition;
-            let sort = sort_key.as_ref().map_or_else(String::new, |sort| format!(", {sort}"));
+            let DefinitionView { kind, projection, .. } = &index.definition;
             grid.row([
                 Cell::new(&index.table),
                 Cell::new(&index.index),
                 Cell::new(kind),
-                Cell::new(format!("{partition_key}{sort}")),
+                Cell::new(index.definition.key_text()),
                 Cell::new(projection),
                 alarming(index.state, index.state == "unknown"),
                 Cell::new(format!("{} %", index.percent)).with_progress(index.percent, 100),

@@ -11,7 +11,7 @@ use super::tasks::stage_of;
 use super::units::duration;
 use crate::admin::answer::View;
 use crate::admin::blocks::{Block, Grid};
-use crate::item::{Conflict, KeyAttribute, Mode, TableSchema};
+use crate::item::{Conflict, KeyAttribute, Mode, TableSchema, VectorIndex};
 use crate::messages::index::IndexRow;
 use crate::messages::leaders::LeaderRow;
 
@@ -98,6 +98,11 @@ impl TableView {
             index_lag_s: BTreeMap::new(),
             restore: RestoreView::of(table),
         }
+    }
+
+    pub(crate) fn with_vector_indexes(mut self, indexes: &[VectorIndex]) -> Self {
+        self.indexes.extend(indexes.iter().map(|index| (index.name.clone(), DefinitionView::of_vectors(index))));
+        self
     }
 
     /// Adds the lag of each index.

@@ -11,7 +11,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::timeline::Timeline;
 use crate::dynamo::node_id::NodeId;
-use crate::item::TableSchema;
+use crate::item::{TableSchema, VectorIndex};
 use crate::messages::archive::LoggedChange;
 
 /// The first bytes of a segment, which name its format.
@@ -35,6 +35,9 @@ pub struct Heading {
     pub dropped_ms: Option<u64>,
     /// What the archive holds.
     pub timeline: Timeline,
+    /// The table's vector indexes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub vector_indexes: Vec<VectorIndex>,
 }
 
 impl Heading {

@@ -72,8 +72,14 @@ impl Archive {
         let folder = tempfile::tempdir().unwrap();
         let (place, mut table) = (Folder::open(folder.path()).unwrap(), TableSchema::kv());
         (table.conflict, table.settings.later.archive) = (Conflict::Lww, Some(Archiving { id: 7, days: 1 }));
-        let heading =
-            Heading { cluster: "c".into(), table, writer: node("a"), dropped_ms: None, timeline: Timeline::default() };
+        let heading = Heading {
+            cluster: "c".into(),
+            table,
+            writer: node("a"),
+            dropped_ms: None,
+            timeline: Timeline::default(),
+            vector_indexes: Vec::new(),
+        };
         let head = Chain::create(&place, 7, heading).unwrap();
         let mut archive = Self { chain: Chain::open(&place, 7).unwrap(), folder, head };
         archive.add(10, Vec::new());

@@ -11,7 +11,8 @@ use super::records::{RecordError, Records};
 use crate::backup::entries::Entries;
 use crate::backup::entry::{Entry, SavedValue};
 use crate::backup::folder::{Folder, FolderError};
-use crate::item::{Item, TableSchema};
+use crate::item::vector::with_search_attributes;
+use crate::item::{IndexKeyRules, Item, TableSchema, VectorIndex};
 use crate::messages::transfer::{ImportForm, TransferEnd};
 
 /// The memory that one batch of entries takes.
@@ -24,6 +25,7 @@ const ENTRY_OVERHEAD_BYTES: usize = 256;
 pub struct Import {
     bucket: Folder,
     table: TableSchema,
+    rules: IndexKeyRules,
     form: ImportForm,
     files: Vec<InputFile>,
     opened: usize,
@@ -45,8 +47,20 @@ impl Import {
         table: TableSchema,
         form: ImportForm,
     ) -> Result<(Self, TransferEnd), FolderError> {
+        Self::checked_with(bucket, prefix, (&table, &[]), form)
+    }
+
+    /// Like [`checked`](Self::checked), for a table with vector indexes.
+    pub(crate) fn checked_with(
+        bucket: Folder,
+        prefix: &str,
+        (table, vector_indexes): (&TableSchema, &[VectorIndex]),
+        form: ImportForm,
+    ) -> Result<(Self, TransferEnd), FolderError> {
         let (files, counted) = (find_files(&bucket, prefix)?, TransferEnd::default());
-        let mut import = Self { bucket, table, form, files, opened: 0, open: None, counted };
+        let rules = table.index_key_rules().with_vector_indexes(vector_indexes);
+        let table = with_search_attributes(table, vector_indexes);
+        let mut import = Self { bucket, table, rules, form, files, opened: 0, open: None, counted };
         while import.next_entries()?.is_some() {}
         import.opened = 0;
         let counted = std::mem::take(&mut import.counted);
@@ -71,7 +85,8 @@ impl Import {
     fn entry(&self, item: &Item) -> Result<Entry, RecordError> {
         item.validate()?;
         let key = self.table.key_of(item)?;
-        self.table.index_key_rules().check(item)?;
+        self.rules.check(item)?;
+        self.rules.check_vectors(None, item)?;
         Ok(Entry::new(key.to_bytes(), vec![SavedValue { item: item.to_bytes(), expires_at_ms: None }]))
     }
 

@@ -6,6 +6,7 @@ use std::io::{self, BufReader, Read};
 use thiserror::Error;
 
 use super::item_parser::parse_item;
+use crate::item::vector::VectorError;
 use crate::item::{IndexKeyError, Item, ItemError, KeyAttribute, KeyError, KeyKind, MAX_NAME_BYTES, TableSchema};
 use crate::messages::transfer::ImportForm;
 use crate::record_reader::{BYTE_ORDER_MARK, CsvReader, JsonScanner, Row, has_too_many_values};
@@ -43,6 +44,8 @@ pub(super) enum RecordError {
     Key(#[from] KeyError),
     #[error(transparent)]
     IndexKey(#[from] IndexKeyError),
+    #[error(transparent)]
+    Vector(#[from] VectorError),
 }
 
 fn without_place(error: &serde_json::Error) -> String {

@@ -38,6 +38,7 @@ fn export_to(bucket: &Path, prefix: &str) -> Result<TransferEnd, String> {
         prefix: prefix.to_owned(),
         direction: Direction::Export { at_ms: 0 },
         end: None,
+        vector_indexes: Vec::new(),
     };
     let (mut entries, _) = checked(bucket, "lines", ImportForm::default())?;
     export(&Folder::open(bucket).unwrap(), &transfer, (&mut entries, 0), &|| 0).map_err(|error| error.to_string())

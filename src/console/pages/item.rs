@@ -7,6 +7,7 @@ use crate::admin::usage::UsageError;
 use crate::admin::view::units::{duration, shortened, utc};
 use crate::config::Role;
 use crate::console::code::ApiRequest;
+use crate::console::command_line::CommandLine;
 use crate::console::fields::address;
 use crate::console::html::code::programs;
 use crate::console::html::forms::{field, opener};
@@ -22,7 +23,8 @@ use crate::console::visit::{Problem, Visit};
 use crate::dynamo::versions::siblings::Version;
 use crate::http::relay::Reply;
 use crate::item::expiry::attribute_expiry_ms;
-use crate::item::{Item, Key, TableSchema};
+use crate::item::vector::vector_in;
+use crate::item::{Item, Key, KeyValue, TableSchema, VectorIndex};
 
 pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
     let session = visit.session();
@@ -44,11 +46,13 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
     if visit.query.get("duplicate").is_some() {
         return Ok(new_item(&draft.into_iter().filter(|(name, _)| key_attributes.get(name).is_none()).collect()));
     }
+    let neighbours = neighbours(visit, &table, &key, &draft).await?;
     let content = html! {
         (back)
         @if stored.siblings.len() > 1 { (siblings(visit, &stored)) }
         (Panel::new(if stored.siblings.len() > 1 { "Merge" } else { "Editor" })
             .around(&form(visit, &table, Some(&stored), &draft)))
+        (neighbours)
         (replicas)
         @if is_served(&table) {
             section.panel { details #code {
@@ -79,6 +83,32 @@ async fn replicas(visit: &Visit, table: &TableSchema, key: &Key) -> Markup {
     let ring = html! { a.button href=(item_address("ring", table, key)) { "Show on the ring" } };
     let panel = Panel::of("Replicas", key_line("where", table, key, &[], &[])).tools(visit.is(Role::Read), ring);
     html! { div.live #live-replicas { (panel.run(visit).await) } }
+}
+
+/// Offers a search for each vector index that holds the item. Only the chosen one runs, because a
+/// search reads the whole index.
+async fn neighbours(visit: &Visit, table: &TableSchema, key: &Key, item: &Item) -> Result<Markup, Problem> {
+    let indexes = visit.session().vector_indexes().await?;
+    let has_key = |index: &VectorIndex| index.partition_key.iter().all(|key| item.get(&key.name).is_some());
+    let holds_it = |index: &&VectorIndex| has_key(index) && vector_in(item, index).is_some();
+    let names: Vec<&str> = indexes.of(table.id).iter().filter(holds_it).map(|index| index.name.as_str()).collect();
+    if names.is_empty() {
+        return Ok(html! {});
+    }
+    let (partition, sort) = (key.partition.to_text(), key.sort.as_ref().map(KeyValue::to_text).unwrap_or_default());
+    let own = [("table", table.name.as_str()), ("key", &partition)].into_iter();
+    let own: Vec<_> = own.chain(key.sort.as_ref().map(|_| ("sort", sort.as_str()))).collect();
+    let searches = html! { @for name in &names {
+        @let page = address("item", &[&own[..], &[("near", name)]].concat());
+        a.button href={ (page) "#nearest-neighbours" } { "Search " (name) }
+    } };
+    let Some(chosen) = visit.query.get("near").filter(|chosen| names.contains(chosen)) else {
+        let offer = html! { p.note { "A search finds the ten items whose vectors are nearest to this item's." } };
+        return Ok(Panel::new("Nearest neighbours").tools(true, searches).around(&offer));
+    };
+    let options = [("--like", partition.as_str()), ("--sort", &sort)];
+    let line = CommandLine::new("index search", &[table.name.as_str(), chosen], &options);
+    Ok(Panel::of("Nearest neighbours", line).tools(true, searches).run(visit).await)
 }
 
 fn siblings(visit: &Visit, stored: &Stored<'_>) -> Markup {

@@ -79,11 +79,15 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
             (opener("Drop", "drop-index", index))
         }
     };
+    let index_tools = html! {
+        (opener("Create an index", "index", name))
+        @if table.mode() != Mode::Siblings { (opener("Create a vector index", "vector-index", name)) }
+    };
     let index_rows = Rows { link: None, actions: is_admin.then_some(&index_actions) };
     let indexes = Panel::of("Indexes", CommandLine::new("index list", &[name], &[]));
     let (definition, indexes, stream) = tokio::join!(
         Panel::of("Definition", CommandLine::new("describe", &[name], &[])).tools(true, tools).run(visit),
-        indexes.tools(is_admin, opener("Create an index", "index", name)).run_with(visit, index_rows),
+        indexes.tools(is_admin, index_tools).run_with(visit, index_rows),
         stream::panel(visit, &table, is_admin),
     );
     let content = html! {
@@ -143,6 +147,7 @@ fn table_dialogs(table: &TableSchema) -> Markup {
 }
 
 fn index_dialogs(table: &TableSchema) -> Markup {
+    let distances = [("cosine", "Cosine"), ("euclidean", "Euclidean"), ("dot-product", "Dot product")];
     html! {
         (Dialog::new("index", "Create an index", "index create").on(table).around("Create", &html! {
             (subject("Table"))
@@ -151,6 +156,18 @@ fn index_dialogs(table: &TableSchema) -> Markup {
             (key_attribute(field("Sort key", "--sort").placeholder("none")))
             (field("Projection", "--project").placeholder("all")
                 .hint("`all`, `keys`, or attributes separated by commas."))
+        }))
+        (Dialog::new("vector-index", "Create a vector index", "index create-vector").on(table).around("Create", &html! {
+            (subject("Table"))
+            (field("Name", "argument").required())
+            div.row {
+                (field("Vector attribute", "--attribute").required())
+                (field("Dimensions", "--dimensions").number().required())
+            }
+            (select("Distance", "--distance", &distances, "cosine"))
+            (key_attribute(field("Partition key", "--key").placeholder("none")))
+            (field("Filters", "--filter").placeholder("none")
+                .hint("Attributes that a search's condition can use, such as `genre,year:N`."))
         }))
         (Dialog::new("drop-index", "Drop the index", "index drop").on(table).dangerous().around("Drop", &html! {
             (hidden("argument", table.name.as_str())) (subject("Index"))

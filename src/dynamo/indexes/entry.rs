@@ -9,11 +9,12 @@
 //! ```
 //!
 //! An entry is stored on the replicas of its record, and is written in the same batch. So it exists
-//! if and only if the record does. Its value is empty.
+//! if and only if the record does. Its value is empty, except in a vector index.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::partition_set::PartitionSet;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 
@@ -100,6 +101,22 @@ impl EntryPlace {
     /// Returns the record's key. `table` is the storage name of its table.
     pub fn record(&self, table: &str) -> RecordKey {
         RecordKey::new(self.partition(), table, self.parts().2)
+    }
+
+    /// Returns a copy that does not keep a block of the storage engine in memory.
+    pub(crate) fn detached(&self) -> Self {
+        Self(Bytes::copy_from_slice(&self.0))
+    }
+
+    /// Returns the position after which the next entry with this index key can lie in one of these
+    /// partitions, or `None` if there is no such entry.
+    pub(crate) fn skipping_to(&self, partitions: &PartitionSet) -> Option<Bytes> {
+        let own = self.partition();
+        if partitions.contains(own) {
+            return Some(self.detached().0);
+        }
+        let next = partitions.iter().find(|partition| *partition > own)?;
+        Some([self.index_key(), &next.0.to_be_bytes()].concat().into())
     }
 
     fn parts(&self) -> (&[u8], &[u8; PARTITION_BYTES], &[u8]) {

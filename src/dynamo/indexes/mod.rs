@@ -4,3 +4,4 @@ pub mod cover;
 pub mod entry;
 pub(crate) mod merge;
 pub mod partition_set;
+pub mod ranking;

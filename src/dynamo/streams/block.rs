@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::periods::Periods;
 use crate::dynamo::leaders::log::Position;
 use crate::dynamo::ring::PartitionId;
 use crate::item::ItemChange;
@@ -70,12 +71,14 @@ pub(crate) struct Head {
     /// When the shard of a closed stream had taken its last change.
     pub(crate) ended_ms: Option<u64>,
     pub(super) taken: Taken,
+    #[serde(default, skip_serializing_if = "Periods::is_undivided")]
+    pub(crate) periods: Periods,
 }
 
 impl Default for Head {
     fn default() -> Self {
-        let (oldest_ms, ended_ms, taken) = (None, None, Taken::new());
-        Self { first: 1, next: 1, swept: 1, first_offset: 0, next_offset: 0, oldest_ms, ended_ms, taken }
+        let (oldest_ms, ended_ms, taken, periods) = (None, None, Taken::new(), Periods::default());
+        Self { first: 1, next: 1, swept: 1, first_offset: 0, next_offset: 0, oldest_ms, ended_ms, taken, periods }
     }
 }
 

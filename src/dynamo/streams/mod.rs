@@ -26,6 +26,8 @@
 
 pub(crate) mod block;
 pub(crate) mod page;
+pub(crate) mod periods;
+pub(crate) mod retention;
 pub(crate) mod shard;
 #[cfg(test)]
 mod tests;

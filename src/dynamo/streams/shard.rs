@@ -2,6 +2,8 @@
 //! trimmed.
 
 use super::block::{Block, Head, Taken};
+use super::periods::Division;
+use super::retention::Retention;
 use crate::dynamo::leaders::feed::FedEntry;
 use crate::dynamo::ring::PartitionId;
 
@@ -15,19 +17,6 @@ const CHECKPOINT_BYTES: usize = 2 << 20;
 /// A shard that is too large is trimmed by this fraction more than necessary, so that not every
 /// block causes a trim.
 const SLACK_DIVISOR: u64 = 16;
-
-/// How much a shard keeps.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Retention {
-    pub(crate) max_age_ms: u64,
-    pub(crate) max_bytes: u64,
-}
-
-impl Retention {
-    pub(crate) fn has_expired(&self, since_ms: u64, now_ms: u64) -> bool {
-        now_ms.saturating_sub(since_ms) >= self.max_age_ms
-    }
-}
 
 /// A shard as its leader knows it. If a write fails, it must be loaded again.
 #[derive(Clone, Debug)]
@@ -127,6 +116,16 @@ impl Shard {
     pub(crate) fn swept(&mut self, deleted: &[Block]) {
         self.head.swept = deleted.last().map_or(self.head.first, Block::end);
         debug_assert!(self.head.swept <= self.head.first, "only trimmed blocks are deleted");
+    }
+
+    /// Closes the open period if it is due. The head must then be stored before any further block.
+    pub(crate) fn close_period(&mut self, division: Division, now_ms: u64) -> bool {
+        self.head.ended_ms.is_none() && self.head.periods.close(self.head.next, division, now_ms)
+    }
+
+    /// Forgets the periods that have expired, and returns whether there were any.
+    pub(crate) fn forget_periods(&mut self, retention: Retention, now_ms: u64) -> bool {
+        self.head.periods.forget(self.head.first, retention, now_ms)
     }
 
     /// Records that all partitions have fed their last change.

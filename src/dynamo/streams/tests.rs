@@ -7,7 +7,9 @@ use proptest::prelude::*;
 
 use super::block::{Block, Head, Stored};
 use super::page::{Absence, Filling, StreamPage};
-use super::shard::{Retention, Shard};
+use super::periods::{Division, Periods};
+use super::retention::Retention;
+use super::shard::Shard;
 use crate::dynamo::leaders::feed::Feed;
 use crate::dynamo::leaders::log::{Ballot, Captured, Entry, PartitionLog};
 use crate::dynamo::record_key::RecordKey;
@@ -194,6 +196,30 @@ proptest! {
             prop_assert_eq!(disk.page(last.number(), 1), Err(Absence::Trimmed { first: head.first }));
         }
         prop_assert!(disk.page(head.first, 1).is_ok());
+    }
+
+    /// The clock jumps in both directions.
+    #[test]
+    fn periods_form_a_chain_that_holds_every_kept_record(
+        steps in prop::collection::vec((0..3_u64, 0..3_u64, 0..100_u64), 0..40),
+    ) {
+        let (division, retention) =
+            (Division { created_ms: 50, lifetime_ms: Some(10) }, Retention { max_age_ms: 20, max_bytes: 0 });
+        let (mut periods, mut first_kept, mut next) = (Periods::default(), 1, 1);
+        for (written, trimmed, now_ms) in steps {
+            next += written;
+            first_kept = next.min(first_kept + trimmed);
+            let before = periods.list(50, None);
+            let has_closed = periods.close(next, division, now_ms);
+            prop_assert_eq!(periods.list(50, None).len(), before.len() + usize::from(has_closed));
+            periods.forget(first_kept, retention, now_ms);
+            let listed = periods.list(50, None);
+            prop_assert!(listed[0].first <= first_kept && listed[listed.len() - 1].end.is_none());
+            for [parent, child] in listed.array_windows() {
+                prop_assert!(parent.first < child.first && parent.id_ms < child.id_ms);
+                prop_assert_eq!((parent.end, Some(parent.id_ms)), (Some(child.first), child.parent_id_ms));
+            }
+        }
     }
 }
 

@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 
 use super::Operation;
 use super::json::Json;
+use super::shapes::{table_of, whole_of};
 use crate::item::expression::MAX_SUBSTITUTED_BYTES;
 use crate::item::footprint::{Footprint, NODE_BYTES, SLOT_BYTES};
-use crate::item::partiql::CHARS_MAX;
+use crate::item::partiql::{CHARS_MAX, without_leading_comments};
 use crate::memory::{Demand, ITEM_RESERVE, PAGE_RESERVE};
 
 /// An operand of an expression is copied this often on its way to the item. An item is shared.
@@ -16,11 +17,12 @@ const OPERAND_COPIES: usize = 3;
 /// A write cannot be throttled once it is applied, so it reserves more if it returns its item.
 const RETURNED_ITEM_RESERVE: usize = 3 * ITEM_RESERVE;
 
-const EXPRESSIONS: [&str; 6] = [
+const EXPRESSIONS: [&str; 7] = [
     "ConditionExpression",
     "FilterExpression",
     "KeyConditionExpression",
     "ProjectionExpression",
+    "SearchConditionExpression",
     "UpdateExpression",
     "Statement",
 ];
@@ -29,6 +31,7 @@ pub(super) fn demand(operation: Operation, json: &Json<'_>) -> Demand {
     let values = footprint(json).in_flight() + OPERAND_COPIES * operand_bytes(json);
     let reply = match operation {
         Operation::Query | Operation::Scan | Operation::ExecuteStatement | Operation::GetRecords => PAGE_RESERVE,
+        Operation::SearchVectors => results(json) * ITEM_RESERVE,
         _ if json.get("ReturnValues").is_some() => RETURNED_ITEM_RESERVE,
         _ => items(json).max(1) * ITEM_RESERVE,
     };
@@ -40,11 +43,8 @@ pub(super) fn first_table<'a>(json: &'a Json<'_>) -> Option<&'a str> {
     match json {
         Json::Array(elements) => first_table(elements.first()?),
         Json::Object(fields) => fields.iter().find_map(|(name, value)| match (name.as_ref(), value) {
-            ("TableName" | "TargetTableName", Json::Text(table)) => {
-                // The name may be an ARN.
-                Some(table.split('/').nth(1).unwrap_or(table))
-            }
-            ("RequestItems", Json::Object(tables)) => Some(tables.first()?.0.as_ref()),
+            ("TableName" | "TargetTableName", Json::Text(table)) => Some(table_of(table)),
+            ("RequestItems", Json::Object(tables)) => Some(table_of(&tables.first()?.0)),
             ("Statement", Json::Text(statement)) => table_of_statement(statement),
             (_, Json::Text(arn)) if name.ends_with("Arn") || name == "ShardIterator" => arn.split('/').nth(1),
             ("TransactItems" | "TransactStatements" | "Statements" | "TableCreationParameters", _)
@@ -58,8 +58,15 @@ pub(super) fn first_table<'a>(json: &'a Json<'_>) -> Option<&'a str> {
 /// A guess is enough for fairness and for metrics. Rights are checked on the parsed statement.
 fn table_of_statement(statement: &str) -> Option<&str> {
     let precedes_table = |word: &str| ["FROM", "INTO", "UPDATE"].iter().any(|known| known.eq_ignore_ascii_case(word));
-    let name = statement.split_whitespace().skip_while(|word| !precedes_table(word)).nth(1)?;
-    name.split('"').find(|part| !part.is_empty())
+    let name =
+        without_leading_comments(statement).split_whitespace().skip_while(|word| !precedes_table(word)).nth(1)?;
+    name.split('"').find(|part| !part.is_empty()).map(table_of)
+}
+
+/// Returns how many items a search asks for, within the range that it may ask for.
+fn results(json: &Json<'_>) -> usize {
+    let asked = if let Some(Json::Number(number)) = json.get("TopK") { whole_of(number) } else { None };
+    asked.unwrap_or(1).clamp(1, 100) as usize
 }
 
 /// Counts the items of a batch or a transaction.

@@ -78,6 +78,7 @@ operations! {
     RestoreTableFromBackup: shapes::backups::RESTORE_TABLE_FROM_BACKUP, "Makes a new table of a backup.";
     RestoreTableToPointInTime: shapes::backups::RESTORE_TABLE_TO_POINT_IN_TIME, "Makes a new table of one as it was at a time.";
     Scan: shapes::queries::SCAN, "Reads all items.";
+    SearchVectors: shapes::vectors::SEARCH_VECTORS, "Finds the items that are nearest to a vector.";
     TagResource: shapes::tables::TAG_RESOURCE, "Sets tags of a table.";
     TransactGetItems: shapes::transactions::TRANSACT_GET_ITEMS, "Reads items as they are at one time.";
     TransactWriteItems: shapes::transactions::TRANSACT_WRITE_ITEMS, "Writes all items or none.";
@@ -106,7 +107,6 @@ const UNSUPPORTED: &[&str] = &[
     "ListContributorInsights",
     "ListGlobalTables",
     "PutResourcePolicy",
-    "SearchVectors",
     "StartBulkPutItems",
     "UpdateContributorInsights",
     "UpdateGlobalTable",

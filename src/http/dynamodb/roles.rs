@@ -11,6 +11,7 @@ impl Operation {
             Self::GetItem
             | Self::Query
             | Self::Scan
+            | Self::SearchVectors
             | Self::BatchGetItem
             | Self::TransactGetItems
             | Self::DescribeTable

@@ -40,11 +40,12 @@ use crate::messages::index::{DescribeIndexes, IndexRow, QueryIndex, QueryIndexEr
 use crate::messages::metadata::{ChangeError, ChangeTables};
 use crate::messages::modify::{Modified, Modify, ModifyError, ReadSurely};
 use crate::messages::streams::{
-    DescribeStreams, ReadStream, StreamDescription, StreamError, StreamPage, StreamRecipients,
+    DescribeStreams, ListPeriods, Period, ReadStream, StreamDescription, StreamError, StreamPage, StreamRecipients,
 };
 use crate::messages::together::Together;
 use crate::messages::transaction::{TransactError, TransactGet, TransactGetError, TransactWrite};
 use crate::messages::transfer::{AskTransfers, Transfer};
+use crate::messages::vectors::{Neighbours, SearchError, SearchVectors};
 use crate::metrics::Metrics;
 
 /// The replica's records, and the requests that it has received.
@@ -99,7 +100,13 @@ pub(super) fn open() -> (Shared, Door) {
             transfers: unused.clone().recipient(),
             show: unused.clone().recipient(),
         },
-        streams: StreamRecipients { read: unused.clone().recipient(), describe: unused.recipient(), default_shards: 1 },
+        streams: StreamRecipients {
+            read: unused.clone().recipient(),
+            periods: unused.clone().recipient(),
+            describe: unused.clone().recipient(),
+            default_shards: 1,
+        },
+        search_vectors: unused.recipient(),
         scan: replica.clone().recipient(),
         modify: replica.clone().recipient(),
         surely: replica.clone().recipient(),
@@ -115,7 +122,7 @@ pub(super) fn open() -> (Shared, Door) {
     (state, door)
 }
 
-/// Refuses all messages about backups and streams, which the KV API never sends.
+/// Refuses all messages about backups, streams and vectors, which the KV API never sends.
 struct Unused;
 
 impl Actor for Unused {
@@ -137,7 +144,13 @@ macro_rules! refuse {
 refuse! {
     StreamError = StreamError::NotFound;
     ReadStream => StreamPage,
+    ListPeriods => Vec<Period>,
     DescribeStreams => Vec<StreamDescription>
+}
+
+refuse! {
+    SearchError = SearchError::Invalid { reason: String::new() };
+    SearchVectors => Neighbours
 }
 
 refuse! {
@@ -163,6 +176,7 @@ fn view() -> Arc<View> {
         quorum: Quorum::new(3, 2, 2).unwrap(),
         sloppy: true,
         feature_level: Default::default(),
+        vector_indexes: Default::default(),
         reachable: BTreeSet::from([member.id]),
         tables: Arc::new(vec![blobs, TableSchema::kv(), orders]),
     })

@@ -31,6 +31,18 @@ impl Item {
         Ok(None)
     }
 
+    /// Whether an encoded item has an attribute. Its value is not decoded.
+    pub(crate) fn encoded_has(bytes: &[u8], name: &str) -> Result<bool, CodecError> {
+        let mut reader = Reader::open(bytes)?;
+        for _ in 0..reader.count()? {
+            if reader.slice()? == name.as_bytes() {
+                return Ok(true);
+            }
+            skip_value(&mut reader, 1)?;
+        }
+        Ok(false)
+    }
+
     /// Returns an encoded item with only the attributes whose names are wanted.
     pub(crate) fn select_encoded(bytes: &[u8], is_wanted: impl Fn(&str) -> bool) -> Result<Bytes, CodecError> {
         let mut reader = Reader::open(bytes)?;

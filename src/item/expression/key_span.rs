@@ -72,7 +72,7 @@ impl KeySpan {
 
 /// Returns the smallest byte string after all that begin with `bytes`. It exists, because no key
 /// part consists only of 0xFF bytes.
-fn prefix_successor(mut bytes: Vec<u8>) -> Vec<u8> {
+pub(super) fn prefix_successor(mut bytes: Vec<u8>) -> Vec<u8> {
     while let Some(last) = bytes.pop() {
         if last < u8::MAX {
             bytes.push(last + 1);

@@ -17,6 +17,7 @@
 //! | `ast`, `document_path` | resolved expressions |
 //! | `condition`, `projection`, `update` | evaluation on an item |
 //! | `key_condition`, `index_condition`, `key_span` | which items a query reads |
+//! | `key_selection` | which items a statement reads |
 //! | `plain_text`, `query_plan` | conditions without placeholders, and the choice of an index |
 //! | `legacy`, `legacy_error`, `comparison_operator` | legacy parameters, as expressions |
 //! | `print`, `wire` | expressions back to text, and in messages |
@@ -35,6 +36,7 @@ mod document_path;
 mod error;
 mod index_condition;
 mod key_condition;
+mod key_selection;
 mod key_span;
 mod legacy;
 mod legacy_error;
@@ -64,6 +66,7 @@ pub use key_condition::{
     KeyCondition, KeyConditionError, KeyTerms, SortTest, check_not_within_key, check_old_query_filter,
     check_query_filter,
 };
+pub(crate) use key_selection::{KeySelection, SelectionError};
 pub use key_span::KeySpan;
 pub use legacy::{
     AttributeUpdate, ComparisonOperator, ConditionalOperator, ExpectedAttribute, LegacyCondition, UpdateAction,

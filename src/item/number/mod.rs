@@ -7,7 +7,7 @@
 //!
 //! A number is `coefficient × 10^exponent`, and the coefficient of a [`Number`] never ends in a
 //! zero, so each value has one form: `1`, `1.0` and `1E0` are equal, hash equally and encode to the
-//! same bytes, and `-0` is `0`. Nothing here passes through a float.
+//! same bytes, and `-0` is `0`. No arithmetic passes through a float.
 //!
 //! Range and precision are those of the `N` type in the DynamoDB developer guide, "Supported data
 //! types and naming rules". Parsing is in `parse.rs`, addition in `arithmetic.rs`, and the
@@ -103,6 +103,16 @@ impl Number {
             behind if behind < digits => (digits - behind, behind),
             _ => (0, digits),
         }
+    }
+
+    /// Returns the nearest `f32`, which is infinite for a number beyond its range.
+    pub(super) fn to_f32(self) -> f32 {
+        format!("{}e{}", self.coefficient, self.exponent).parse().expect("digits and an exponent are a float")
+    }
+
+    /// Whether [`to_f32`](Self::to_f32) is finite.
+    pub(super) fn fits_f32(self) -> bool {
+        self.magnitude() < f32::MAX_10_EXP.into() || self.to_f32().is_finite()
     }
 
     /// Builds a number from a coefficient of at most 38 digits. Trailing zeros move into the

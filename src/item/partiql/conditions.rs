@@ -14,6 +14,19 @@ const COMPARATORS: [(&str, Comparator); 7] = [
     (">=", Comparator::GreaterOrEqual),
 ];
 
+/// The types that `IS` tests for.
+const TYPES: [(&str, AttributeType); 9] = [
+    ("NULL", AttributeType::Null),
+    ("STRING", AttributeType::S),
+    ("NUMERIC", AttributeType::N),
+    ("BLOB", AttributeType::B),
+    ("BOOL", AttributeType::Bool),
+    ("BOOLEAN", AttributeType::Bool),
+    ("LIST", AttributeType::L),
+    ("STRUCT", AttributeType::M),
+    ("TUPLE", AttributeType::M),
+];
+
 impl Cursor<'_> {
     /// The condition passes the checks of a condition expression, and so stays within its limits.
     pub(super) fn where_clause(&mut self) -> Parsed<Option<Condition>> {
@@ -35,8 +48,23 @@ impl Cursor<'_> {
         } else if self.take("(") {
             let condition = self.deeper(Self::disjunction)?;
             self.expect(")").map(|()| condition)
+        } else if let Some(test) = self.function()? {
+            self.compared_with_truth(test.into())
         } else {
-            self.function()?.map_or_else(|| self.comparison(), |test| Ok(test.into()))
+            self.comparison()
+        }
+    }
+
+    /// Parses the `= TRUE` or `= FALSE` that may follow a function.
+    fn compared_with_truth(&mut self, function: Condition) -> Parsed<Condition> {
+        if !self.take("=") {
+            return Ok(function);
+        }
+        let begin = self.offset();
+        match self.value()? {
+            AttributeValue::Bool(true) => Ok(function),
+            AttributeValue::Bool(false) => Ok(negated(function)),
+            _ => Err(self.error_at(begin, "expected TRUE or FALSE")),
         }
     }
 
@@ -45,6 +73,10 @@ impl Cursor<'_> {
             Test::BeginsWith { operand: self.first_argument()?, prefix: self.operand()? }
         } else if self.take_call("contains") {
             Test::Contains { container: self.first_argument()?, element: self.operand()? }
+        } else if self.take_call("attribute_exists") {
+            Test::Exists(self.path()?)
+        } else if self.take_call("attribute_not_exists") {
+            Test::NotExists(self.path()?)
         } else if self.take_call("attribute_type") {
             let (operand, begin) = (self.first_argument()?, self.offset());
             let expected =
@@ -81,10 +113,11 @@ impl Cursor<'_> {
         let test = if is && self.take("MISSING") {
             let Operand::Of(Source::Path(path)) = operand else { return Err(self.error_at(begin, "expected a name")) };
             Test::NotExists(path)
-        } else if is && self.take("NULL") {
-            Test::HasType { operand, expected: AttributeType::Null }
         } else if is {
-            return Err(self.error("expected MISSING or NULL"));
+            let named = TYPES.into_iter().find(|(name, _)| self.take(name));
+            let unknown = || self.error("expected MISSING, NULL, STRING, NUMERIC, BLOB, BOOLEAN, LIST or STRUCT");
+            let (_, expected) = named.ok_or_else(unknown)?;
+            Test::HasType { operand, expected }
         } else if self.take("BETWEEN") {
             let lower = self.operand()?;
             self.expect("AND")?;

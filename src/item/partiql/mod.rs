@@ -2,14 +2,14 @@
 //! [`expression`](super::expression), so that there is only one evaluator.
 //!
 //! ```text
-//!   text + parameters ── parse ──▶ Statement ── with a table's keys ──▶ partitions, or one key
+//!   text + parameters ── parse ──▶ Statement ── with a table's keys ──▶ the key of its item
 //! ```
 //!
 //! | file | contents |
 //! |---|---|
 //! | `tokens` | splits the text, and says where it is wrong |
 //! | `values`, `conditions`, `statements` | the grammar, from the inside out |
-//! | `keys` | which items a `WHERE` can match |
+//! | `keys` | the key of the one item that a `WHERE` names |
 
 mod conditions;
 mod keys;
@@ -19,8 +19,8 @@ mod tests;
 mod tokens;
 mod values;
 
-pub(crate) use keys::{partition_values, sort_test, split_key};
-pub(crate) use tokens::{CHARS_MAX, StatementError};
+pub(crate) use keys::split_key;
+pub(crate) use tokens::{CHARS_MAX, StatementError, without_leading_comments};
 
 use super::expression::{Condition, DocumentPath, PathStep, Update};
 use super::value::Item;
@@ -67,20 +67,21 @@ impl Statement {
 }
 
 impl Select {
-    /// Returns the columns of an item, encoded. A nested one is named from its last name on, such
-    /// as `b[0]` for `a.b[0]`.
+    /// Returns the columns of an item, encoded.
     pub(crate) fn row(&self, item: &Item) -> bytes::Bytes {
-        let name = |path: &DocumentPath| {
-            path.steps().iter().fold(path.root().to_owned(), |name, step| match step {
-                PathStep::Name(next) => next.clone(),
-                PathStep::Index(index) => format!("{name}[{index}]"),
-            })
-        };
         if self.columns.is_empty() {
             return item.to_bytes();
         }
         // The values are not copied, because many columns can name the same large one.
-        let columns = self.columns.iter().filter_map(|path| Some((name(path), path.find(item)?)));
+        let columns = self.columns.iter().filter_map(|path| Some((column_name(path), path.find(item)?)));
         super::codec::encode_borrowed(&columns.collect())
     }
+}
+
+/// A nested column is named from its last name on, such as `b[0]` for `a.b[0]`.
+fn column_name(path: &DocumentPath) -> String {
+    path.steps().iter().fold(path.root().to_owned(), |name, step| match step {
+        PathStep::Name(next) => next.clone(),
+        PathStep::Index(index) => format!("{name}[{index}]"),
+    })
 }

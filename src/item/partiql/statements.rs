@@ -1,7 +1,9 @@
 //! The grammar of whole statements.
 
-use super::tokens::{Cursor, Parsed, Token};
-use super::{Returning, Select, Statement, Verb};
+use std::collections::BTreeSet;
+
+use super::tokens::{Cursor, Parsed, StatementError, Token};
+use super::{Returning, Select, Statement, Verb, column_name};
 use crate::item::expression::{Addend, DocumentPath, Members, SetOperand, SetValue, Update, UpdateStyle};
 use crate::item::value::AttributeValue;
 
@@ -28,6 +30,9 @@ impl Cursor<'_> {
         } else if self.take("UPDATE") {
             let (table, update, condition) = (self.written_table()?, self.update()?, self.where_clause()?);
             Ok(Statement { table, condition, verb: Verb::Update(update, self.returning()?) })
+        } else if self.take("FROM") {
+            let (table, condition, update) = (self.written_table()?, self.where_clause()?, self.update()?);
+            Ok(Statement { table, condition, verb: Verb::Update(update, self.returning()?) })
         } else if self.take("DELETE") {
             self.delete()
         } else if self.take_call("EXISTS") {
@@ -49,7 +54,12 @@ impl Cursor<'_> {
     /// Also skips the `FROM` behind them.
     fn columns(&mut self) -> Parsed<Vec<DocumentPath>> {
         let columns = if self.take("*") { Vec::new() } else { self.separated(",", Self::path)? };
-        self.expect("FROM").map(|()| columns)
+        self.expect("FROM")?;
+        let mut names = BTreeSet::new();
+        match columns.iter().map(column_name).find(|name| !names.insert(name.clone())) {
+            Some(name) => Err(StatementError::DuplicateColumn(name)),
+            None => Ok(columns),
+        }
     }
 
     fn select(&mut self) -> Parsed<Statement> {

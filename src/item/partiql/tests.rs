@@ -2,9 +2,9 @@ use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 
-use super::{Statement, StatementError, Verb, partition_values, sort_test, split_key};
-use crate::item::expression::{Condition, ExpressionKind, Placeholders, Update};
-use crate::item::{AttributeValue, Item};
+use super::{Statement, StatementError, Verb, split_key};
+use crate::item::expression::{Condition, ExpressionKind, KeySelection, KeySpan, Placeholders, Update};
+use crate::item::{AttributeValue, IndexKeys, Item, KeyAttribute, KeyKind};
 
 fn number(number: i64) -> AttributeValue {
     AttributeValue::N(number.into())
@@ -52,6 +52,22 @@ fn items() -> impl Iterator<Item = Item> {
     (0..36).map(move |at| item(at).map(|(name, value)| (name, number(value))).collect())
 }
 
+fn keys() -> IndexKeys {
+    let attribute = |name: &str| vec![KeyAttribute { name: name.to_owned(), kind: KeyKind::N }];
+    IndexKeys { partition: attribute("p"), sort: attribute("s") }
+}
+
+/// Returns the ranges that a statement reads, or `None` if it scans.
+fn spans(condition: &Condition) -> Option<Vec<KeySpan>> {
+    let selection = KeySelection { condition, keys: &keys() };
+    let partitions = selection.partitions().unwrap()?;
+    Some(partitions.iter().flat_map(|partition| selection.spans(partition).unwrap()).collect())
+}
+
+fn times_read(spans: &[KeySpan], item: &Item) -> usize {
+    spans.iter().filter(|span| span.holds(&keys().of_item(item).unwrap())).count()
+}
+
 proptest! {
     #[test]
     fn a_where_clause_holds_where_the_same_condition_expression_does((partiql, expression) in spelled_twice()) {
@@ -64,11 +80,12 @@ proptest! {
 
     #[test]
     fn the_keys_of_a_condition_leave_out_no_matching_item((partiql, _) in spelled_twice()) {
-        let condition = condition(&partiql);
+        let (condition, by_key) = (condition(&partiql), condition(&format!("p IN [0, 1, 2] AND ({partiql})")));
+        let read = [spans(&condition), Some(spans(&by_key).unwrap())];
         for item in items() {
-            let is_read = partition_values(&condition, "p").is_none_or(|values| values.contains(item.get("p").unwrap()))
-                && sort_test(&condition, "s").is_none_or(|test| test.holds(&item));
-            prop_assert!(is_read || !condition.holds(&item), "{item:?}");
+            for spans in read.iter().flatten() {
+                prop_assert!((usize::from(condition.holds(&item))..=1).contains(&times_read(spans, &item)), "{item:?}");
+            }
             if let Some((key, rest)) = split_key(&condition, ["p", "s"].into_iter()) {
                 let has_key = key.iter().all(|(name, value)| item.get(name) == Some(value));
                 prop_assert_eq!(has_key && rest.iter().all(|part| part.holds(&item)), condition.holds(&item));
@@ -98,6 +115,30 @@ proptest! {
 }
 
 #[test]
+fn a_condition_on_keys_reads_only_matching_items() {
+    for text in ["p = 1 AND s IN [0, 2]", "p = 0 AND (s < 1 OR s = 2)", "(p = 0 AND s = 1) OR (p = 2 AND s >= 2)"] {
+        let spans = spans(&condition(text)).unwrap();
+        assert!(items().all(|item| times_read(&spans, &item) == usize::from(condition(text).holds(&item))), "{text}");
+    }
+}
+
+#[test]
+fn other_spellings_mean_the_same() {
+    let cases = [
+        ("attribute_not_exists(a)", "a IS MISSING"),
+        ("a IS STRING OR a is numeric", "attribute_type(a, 'S') OR attribute_type(a, 'N')"),
+        ("contains(a, 1) = TRUE AND contains(a, 2) = false", "contains(a, 1) AND NOT contains(a, 2)"),
+        ("a = .5 OR a = +5 OR a = -.5", "a = 0.5 OR a = 5 OR a = -0.5"),
+        ("a /* it's\n */ = '--' -- OR b = 1\r\n OR c = 2 --", "a = '--' OR c = 2"),
+    ];
+    for (one, other) in cases {
+        assert_eq!(condition(one), condition(other));
+    }
+    let [from, update] = ["FROM t WHERE p = 1 SET a = 2", "UPDATE t SET a = 2 WHERE p = 1"];
+    assert_eq!(Statement::parse(from, &[]).unwrap(), Statement::parse(update, &[]).unwrap());
+}
+
+#[test]
 fn an_update_is_the_same_as_its_update_expression() {
     let cases = [
         ("SET a = 1 SET b = b + ?, l[0] = c - 2 REMOVE m.k", "SET a = :1, b = b + :2, l[0] = c - :2 REMOVE m.k"),
@@ -124,6 +165,8 @@ fn a_mistake_is_refused_with_its_place() {
         ("DELETE FROM t WHERE a = 1 RETURNING ALL NEW *", "RETURNING ALL OLD * at line 1, column 27"),
         ("UPDATE t.i SET a = 1", "only a SELECT can name an index at line 1, column 9"),
         ("UPDATE t SET a = 1 REMOVE a.b", "overlap"),
+        ("SELECT * FROM t /* why", "a comment is never closed at line 1, column 17"),
+        ("SELECT a.n, b.n FROM t", "Duplicate identifiers in select clause: n"),
         ("SELECT COUNT(*) FROM t", "expected FROM at line 1, column 13"),
         ("SELECT * FROM t LIMIT 1", "not LIMIT at line 1, column 17"),
         ("INSERT INTO t VALUE {'é': 1, 'é': 2}", "twice at line 1, column 30"),

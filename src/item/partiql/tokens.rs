@@ -23,6 +23,8 @@ pub(crate) enum StatementError {
     Malformed { what: String, line: usize, column: usize },
     #[error("Number of parameters in request and statement don't match.")]
     Parameters,
+    #[error("Duplicate identifiers in select clause: {0}")]
+    DuplicateColumn(String),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,12 +56,12 @@ impl<'a> Cursor<'a> {
         if let Some((offset, _)) = text.char_indices().nth(CHARS_MAX) {
             return Err(malformed(text, offset, &format!("it exceeds {CHARS_MAX} characters")));
         }
-        let (mut tokens, mut rest) = (Vec::new(), text.trim_start());
+        let (mut tokens, mut rest) = (Vec::new(), without_leading_comments(text));
         while !rest.is_empty() {
             let offset = text.len() - rest.len();
             let (token, length) = first_token(rest).map_err(|what| malformed(text, offset, what))?;
             tokens.push((offset, token));
-            rest = rest[length..].trim_start();
+            rest = without_leading_comments(&rest[length..]);
         }
         if tokens.iter().filter(|(_, token)| *token == Token::Sign("?")).count() != parameters.len() {
             return Err(StatementError::Parameters);
@@ -144,13 +146,27 @@ fn malformed(text: &str, offset: usize, what: &str) -> StatementError {
     StatementError::Malformed { what: what.to_owned(), line: lines().count(), column }
 }
 
+/// Skips white space and comments, except for a comment that is never closed.
+pub(crate) fn without_leading_comments(text: &str) -> &str {
+    let mut rest = text.trim_start();
+    loop {
+        if rest.starts_with("--") {
+            rest = rest.split_once(['\n', '\r']).map_or("", |(_, after)| after.trim_start());
+        } else if let Some((_, after)) = rest.strip_prefix("/*").and_then(|comment| comment.split_once("*/")) {
+            rest = after.trim_start();
+        } else {
+            return rest;
+        }
+    }
+}
+
 /// Returns the token with which `rest` begins, and its length.
 fn first_token(rest: &str) -> Result<(Token<'_>, usize), &'static str> {
     let end_of = |belongs: fn(char) -> bool| rest.find(|c| !belongs(c)).unwrap_or(rest.len());
     match rest.chars().next() {
         Some('\'') => quoted(rest, '\'').map(|(text, length)| (Token::Text(text), length)),
         Some('"') => quoted(rest, '"').map(|(name, length)| (Token::Quoted(name), length)),
-        Some('0'..='9') => {
+        Some(_) if rest.strip_prefix('.').unwrap_or(rest).starts_with(|c: char| c.is_ascii_digit()) => {
             // Letters belong to the token, so that `1x` is a wrong number and not two tokens.
             let mut length = end_of(|c| c.is_ascii_alphanumeric() || c == '.');
             if rest[..length].ends_with(['e', 'E']) && rest[length..].starts_with(['+', '-']) {
@@ -162,8 +178,7 @@ fn first_token(rest: &str) -> Result<(Token<'_>, usize), &'static str> {
             let length = end_of(|c| c.is_alphanumeric() || c == '_');
             Ok((Token::Word(&rest[..length]), length))
         }
-        // Otherwise `a = 1 --2` would be arithmetic here and a comment in SQL.
-        _ if rest.starts_with("--") || rest.starts_with("/*") => Err("comments are not supported"),
+        _ if rest.starts_with("/*") => Err("a comment is never closed"),
         _ => {
             let sign = SIGNS.into_iter().find(|sign| rest.starts_with(sign)).ok_or("unexpected character")?;
             Ok((Token::Sign(sign), sign.len()))

@@ -87,7 +87,7 @@ impl Cursor<'_> {
         } else if self.is_at("<<") {
             return self.deeper(Self::set);
         }
-        let sign = if self.take("-") { "-" } else { "" };
+        let sign = ["-", "+"].into_iter().find(|sign| self.take(sign)).unwrap_or_default();
         let value = match self.peek(0) {
             Token::Number(digits) => {
                 AttributeValue::N(format!("{sign}{digits}").parse().map_err(|error| self.error(&format!("{error}")))?)

@@ -109,7 +109,7 @@ impl BackupWorkload {
     async fn restore_one(&mut self) {
         let Some((name, instant)) = self.instants.choose(&mut self.rng).cloned() else { return };
         let tables = vec![[table_model::TABLE.to_owned(), "restored".to_owned()]];
-        let task = BackupTask::Restore { name: name.clone(), tables, settings: None };
+        let task = BackupTask::Restore { name: name.clone(), tables, settings: None, left_out: Vec::new() };
         if let Some(items) = restored(&self.stage, &mut self.rng, task, "restored").await {
             self.compare(&format!("the restored {name}"), &items, instant);
         }

@@ -95,6 +95,7 @@ impl PointInTimeWorkload {
                     at_ms,
                     target: "then".to_owned(),
                     settings: None,
+                    left_out: Vec::new(),
                 };
                 if let Some(items) = restored(&self.stage, &mut self.rng, task, "then").await {
                     self.compare("restored", &items, at_ms.unwrap_or(until_ms));

@@ -1,5 +1,6 @@
 //! Writes to a table with a stream, and follows that stream through any node, while faults strike.
 //! Now and then one command turns the stream off and a new one on, so no change falls between them.
+//! In most runs its shards close, and the reader goes on with their children.
 //!
 //! `checkers::replay` judges the records.
 
@@ -67,11 +68,27 @@ struct Reader {
     shards: Vec<ShardPlace>,
 }
 
-#[derive(Clone, Default)]
+/// The reader's place among a shard and its descendants.
 struct ShardPlace {
+    id: String,
     /// The last sequence number.
     last: Option<String>,
-    has_ended: bool,
+    progress: Progress,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Progress {
+    Reading,
+    /// The shard has no more records, or has expired. It may have a child.
+    AtTheEnd,
+    /// Its stream is turned off, and it has no child.
+    Finished,
+}
+
+impl ShardPlace {
+    fn new(id: String) -> Self {
+        Self { id, last: None, progress: Progress::Reading }
+    }
 }
 
 impl StreamWorkload {
@@ -213,24 +230,57 @@ impl StreamWorkload {
             if !reader.stream.map_or(id.0 == table.id.0 + 1, follows) {
                 self.lose_records("a stream was deleted before its end");
             }
-            (reader.stream, reader.shards) = (Some((id, stream)), vec![ShardPlace::default(); self.plan.shards.into()]);
+            let first = |shard| ShardPlace::new(format!("shardId-{:020}-{shard:08x}", stream.settings.created_ms));
+            (reader.stream, reader.shards) = (Some((id, stream)), (0..self.plan.shards).map(first).collect());
         }
-        for (shard, place) in (0..).zip(&mut reader.shards).filter(|(_, place)| !place.has_ended) {
-            self.read_page((id, &stream), shard, place, limit).await;
+        for (shard, place) in (0..).zip(&mut reader.shards) {
+            if place.progress == Progress::Reading {
+                self.read_page((id, &stream), shard, place, limit).await;
+            }
+            if place.progress == Progress::AtTheEnd {
+                self.go_to_child((id, &stream), shard, place, limit).await;
+            }
         }
-        if reader.shards.iter().all(|place| place.has_ended) {
+        if reader.shards.iter().all(|place| place.progress == Progress::Finished) {
             reader.finished.insert(id);
+        }
+    }
+
+    /// Checks that a shard has ended where its description says, and finds the next one.
+    async fn go_to_child(&self, (id, stream): (TableId, &Stream), shard: u16, place: &mut ShardPlace, limit: u32) {
+        let mut describe = json!({ "StreamArn": arn(stream), "Limit": limit.min(100) });
+        let mut listed = Vec::new();
+        loop {
+            let Some(Ok(page)) = self.call(Operation::DescribeStream, describe.clone(), Some(id)).await else { return };
+            listed.extend(page["StreamDescription"]["Shards"].as_array().into_iter().flatten().cloned());
+            describe["ExclusiveStartShardId"] = page["StreamDescription"]["LastEvaluatedShardId"].clone();
+            if describe["ExclusiveStartShardId"].is_null() {
+                break;
+            }
+        }
+        let id_of = |described: &Json| described["ShardId"].as_str().unwrap_or_default().to_owned();
+        listed.retain(|described| id_of(described).ends_with(&format!("-{shard:08x}")));
+        if let Some(own) = listed.iter().find(|described| id_of(described) == place.id) {
+            let ending = own["SequenceNumberRange"]["EndingSequenceNumber"].as_str();
+            if ending.is_none() || place.last.is_some() && place.last.as_deref() != ending {
+                self.report(format!("{own} has ended after {:?}", place.last));
+            }
+        }
+        match listed.iter().find(|described| id_of(described) > place.id) {
+            Some(next) => {
+                if next["ParentShardId"] != place.id {
+                    self.lose_records("a shard is no longer listed");
+                }
+                self.stage.trace.tell(Some(TABLE), format!("the child of {} is {}", place.id, id_of(next)));
+                *place = ShardPlace::new(id_of(next));
+            }
+            None => place.progress = Progress::Finished,
         }
     }
 
     /// Reads from the last record on again, so that another node has to agree on it.
     async fn read_page(&self, (id, stream): (TableId, &Stream), shard: u16, place: &mut ShardPlace, limit: u32) {
-        let label = utc(stream.settings.created_ms);
-        let mut get = json!({
-            "StreamArn": format!("arn:aws:dynamodb:us-east-1:000000000000:table/{TABLE}/stream/{}", &label[..label.len() - 1]),
-            "ShardId": format!("shardId-{:020}-{shard:08x}", stream.settings.created_ms),
-            "ShardIteratorType": "TRIM_HORIZON",
-        });
+        let mut get = json!({ "StreamArn": arn(stream), "ShardId": place.id, "ShardIteratorType": "TRIM_HORIZON" });
         let repeats = limit.is_multiple_of(2);
         if let Some(last) = &place.last {
             get["ShardIteratorType"] = json!(if repeats { "AT_SEQUENCE_NUMBER" } else { "AFTER_SEQUENCE_NUMBER" });
@@ -252,10 +302,16 @@ impl StreamWorkload {
                     }
                     place.last = record["dynamodb"]["SequenceNumber"].as_str().map(str::to_owned);
                 }
-                place.has_ended = page["NextShardIterator"].is_null();
-                if place.has_ended && place.last.is_none() && self.may_expire {
-                    self.replay.borrow_mut().forget();
+                if page["NextShardIterator"].is_null() {
+                    place.progress = Progress::AtTheEnd;
+                    if place.last.is_none() && self.may_expire {
+                        self.replay.borrow_mut().forget();
+                    }
                 }
+            }
+            Some(Err(ApiError::ResourceNotFound { message })) if message.contains("Shard does not exist") => {
+                self.lose_records("a shard was forgotten");
+                (place.last, place.progress) = (None, Progress::AtTheEnd);
             }
             Some(Err(ApiError::TrimmedDataAccess { .. })) => {
                 self.lose_records("records were trimmed");
@@ -328,6 +384,11 @@ impl StreamWorkload {
     fn report(&self, what: String) {
         self.stage.history.borrow_mut().report(Some(TABLE), None, format!("the stream: {what}"));
     }
+}
+
+fn arn(stream: &Stream) -> String {
+    let label = utc(stream.settings.created_ms);
+    format!("arn:aws:dynamodb:us-east-1:000000000000:table/{TABLE}/stream/{}", label.trim_end_matches('Z'))
 }
 
 fn key(item: usize) -> Json {

@@ -139,6 +139,8 @@ pub struct StreamPlan {
     pub shards: u16,
     /// How long records are kept.
     pub retention_s: u64,
+    /// How long a shard stays open, or 0 if shards never close.
+    pub shard_lifetime_s: u64,
     /// Whether the run leaves the other clients out.
     pub is_alone: bool,
 }
@@ -284,10 +286,13 @@ impl Plan {
         }
     }
 
-    /// Gives every run with leader tables a stream. In some, its records expire during the run.
+    /// Gives every run with leader tables a stream. In some, its records expire during the run,
+    /// and in most its shards close.
     fn draw_streams(&mut self, rng: &mut StdRng) {
         let retention_s = if rng.random_bool(0.3) { rng.random_range(20..100) } else { TOMBSTONES_KEPT_S };
-        let streams = StreamPlan { shards: rng.random_range(1..=3), retention_s, is_alone: false };
+        let shards = rng.random_range(1..=3);
+        let shard_lifetime_s = if rng.random_bool(0.6) { rng.random_range(3..20) } else { 0 };
+        let streams = StreamPlan { shards, retention_s, shard_lifetime_s, is_alone: false };
         self.streams = (self.table_mode != TableMode::Leaderless).then_some(streams);
     }
 
@@ -501,7 +506,7 @@ impl Defect {
             plan.tombstones_min_age_s = TOMBSTONES_KEPT_S;
         }
         (plan.table_mode, plan.other_n) = (TableMode::Leaderless, None);
-        let streams = StreamPlan { shards: 1, retention_s: TOMBSTONES_KEPT_S, is_alone: true };
+        let streams = StreamPlan { shards: 1, retention_s: TOMBSTONES_KEPT_S, shard_lifetime_s: 0, is_alone: true };
         plan.streams = (self == Self::FeedRepeatsAfterFailover).then_some(streams);
         if self.concerns_leaders() {
             (plan.n, plan.r, plan.w, plan.table_mode) = (3, 2, 2, TableMode::Leader);

@@ -37,10 +37,10 @@ pub fn backup_operations(records: &mut Records) {
     records.operation(&ReleaseHeld { number }, &(), &[LinkError::Stopped]);
     let name = || "nightly".to_owned();
     let tables = vec![["orders".to_owned(), "orders-2".to_owned()]];
-    let task = BackupTask::Restore { name: name(), tables: tables.clone(), settings: None };
+    let task = BackupTask::Restore { name: name(), tables: tables.clone(), settings: None, left_out: Vec::new() };
     records.operation(&ReadBackupWork, &vec![(number, task.clone())], &[LinkError::Stopped]);
     records.operation(&StartBackupTask { number, task }, &(), &[AdminError::Stopping]);
-    let task = BackupTask::Restore { name: name(), tables, settings: Some(Box::default()) };
+    let task = BackupTask::Restore { name: name(), tables, settings: Some(Box::default()), left_out: Vec::new() };
     records.another("with-settings", &StartBackupTask { number, task });
     let summary = BackupSummary {
         name: name(),
@@ -92,7 +92,13 @@ pub fn archive_operations(records: &mut Records) {
     records.operation(&FindArchive { archive }, &ArchivePresence::Missing, &[LinkError::Stopped.into()]);
     let mut table = TableSchema::kv();
     table.settings.later.archive = Some(Archiving { id: archive, days: 35 });
-    let summary = ArchiveSummary { table, is_on: true, spans: vec![[1, at_ms]], problem: Some("b is away".to_owned()) };
+    let summary = ArchiveSummary {
+        table,
+        is_on: true,
+        spans: vec![[1, at_ms]],
+        problem: Some("b is away".to_owned()),
+        vector_indexes: Vec::new(),
+    };
     let list = ListArchives { table: Some("kv".to_owned()), up_to_ms: Some(at_ms) };
     records.operation(&list, &Ok(vec![summary]), &[AdminError::Stopping]);
 }

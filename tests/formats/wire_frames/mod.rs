@@ -14,6 +14,7 @@ mod modify;
 mod samples;
 mod statements;
 mod streams;
+mod vectors;
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -116,6 +117,9 @@ const NUMBERS: &[(&str, u16)] = &[
     ("ConfirmWrite", 141),
     ("ReadHistory", 142),
     ("ReadJob", 143),
+    ("SearchVectors", 144),
+    ("RankEntries", 145),
+    ("DescribeVectorIndexes", 146),
 ];
 
 const FRAME_MAX_BYTES: usize = 1 << 20;
@@ -277,6 +281,7 @@ fn record_operations() -> Records {
     streams::feeds(&mut records);
     streams::reads(&mut records);
     streams::metadata_changes(&mut records);
+    vectors::operations(&mut records);
     records
 }
 

@@ -45,6 +45,10 @@ SELECT n FROM orders"#;
     assert_eq!((out.as_str(), exit), (expected, Some(4)), "{err}");
     assert!(err.contains("conditional request failed") && err.contains("(line 3 of the script"), "{err}");
 
+    let comments = "/*\ndelete orders a\n*/\ncount orders\nSELECT n FROM orders; /* not today:\nDELETE FROM orders WHERE id = 'a';\n*/";
+    let (out, err, exit) = script(&cluster.nodes[0], comments);
+    assert!(out.starts_with("1 item") && out.ends_with("\n{\"n\":1}\n") && exit == Some(0), "{out}{err}");
+
     let filler = "a line of text\n".repeat(3_000);
     let long = format!("UPDATE orders SET note = '{filler}delete orders a\n' WHERE id = 'a';\nSELECT n FROM orders;");
     let (out, err, exit) = script(&cluster.nodes[0], &long);

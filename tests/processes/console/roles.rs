@@ -101,6 +101,8 @@ fn arguments(command: &str) -> &'static str {
         "drop" | "truncate" => "TABLE --confirm TABLE",
         "restore" => "TABLE --as TABLE",
         "index create" => "TABLE any --key a",
+        "index create-vector" => "TABLE near --attribute v --dimensions 1",
+        "index search" => "TABLE near --vector 1",
         "backup create" | "backup restore" => "any --table TABLE",
         "backup show" | "backup verify" | "cluster leave" | "cluster remove" | "cluster declare-lost" => "any",
         "backup delete" => "any --confirm any",

@@ -143,7 +143,7 @@ fn a_statement_that_is_malformed_too_long_or_too_deep_changes_nothing() {
     let update = "UPDATE songs SET name = 'x' WHERE artist = 'a' AND n = 1";
     let insert = "INSERT INTO songs VALUE {'artist': 'z', 'n': 1}";
     // Each tail follows a statement that would succeed, and has its mistake at this offset.
-    let tails = [(" )", 1), (" 'open", 1), ("; DELETE FROM songs", 2), (" -- AND n = 2", 1), (" LIMIT 1", 1)];
+    let tails = [(" )", 1), (" 'open", 1), ("; DELETE FROM songs", 2), (" /* AND n = 2", 1), (" LIMIT 1", 1)];
     let mut cases: Vec<(String, String)> = Vec::new();
     for (valid, (tail, at)) in [delete, update, insert].into_iter().flat_map(|valid| tails.map(|tail| (valid, tail))) {
         cases.push((format!("{valid}{tail}"), format!("at line 1, column {}", valid.len() + at + 1)));

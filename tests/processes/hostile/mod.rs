@@ -402,7 +402,11 @@ fn valid(rng: &mut StdRng) -> (&'static str, Value) {
             "DeleteItem",
             json!({"TableName": table, "Key": key, "ConditionExpression": "attribute_exists(id)", "ReturnValues": "ALL_OLD"}),
         ),
-        23..26 => (
+        23 => (
+            "SearchVectors",
+            json!({"TableName": table, "IndexName": "near", "TopK": 3, "SearchVector": [{"N": "0.5"}, {"N": "-1e38"}]}),
+        ),
+        24..26 => (
             "Query",
             json!({
                 "TableName": table, "KeyConditionExpression": "id = :v", "FilterExpression": "contains(ss, :w) AND begins_with(id, :w)",

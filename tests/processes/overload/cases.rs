@@ -11,6 +11,7 @@ use slipring::messages::modify::Modify;
 use slipring::messages::statement::RunStatement;
 use slipring::messages::streams::{DescribeStreams, ReadStream, StreamStart};
 use slipring::messages::transaction::{TransactGet, TransactWrite, TransactedWrite};
+use slipring::messages::vectors::SearchVectors;
 use slipring::messages::{TraceId, client};
 use slipring::wire::frame::{FrameKind, encode};
 use slipring::wire::handshake::Role;
@@ -49,7 +50,8 @@ pub fn key(number: usize) -> Value {
 }
 
 pub fn item(number: usize, value: &Value) -> Value {
-    json!({"id": {"S": "all"}, "at": {"S": number.to_string()}, "tag": {"S": "any"}, "v": value})
+    let at = number.to_string();
+    json!({"id": {"S": "all"}, "at": {"S": at}, "tag": {"S": "any"}, "place": {"L": [{"N": at}]}, "v": value})
 }
 
 pub fn all(stored: &Stored) -> Vec<Case> {
@@ -87,22 +89,12 @@ fn of_dynamodb(operation: Operation, stored: &Stored, fitting: usize) -> Vec<Val
             "Statement": format!("UPDATE {TABLE} SET v = ? WHERE id = 'all' AND \"at\" = '{number}'"), "Parameters": [value],
         })
     };
-    let update = |text: &str, values: Value| {
-        json!({
-            "TableName": TABLE, "Key": key(0), "UpdateExpression": text, "ExpressionAttributeValues": values,
-            "ReturnValues": "ALL_NEW", "ReturnConsumedCapacity": "TOTAL",
-        })
-    };
-    let copies: Vec<String> = (0..400).map(|number| format!("c{number}=v")).collect();
+    let overlapping: Vec<String> = (0..900).map(|number| format!("v[{number}]")).chain(["v".to_owned()]).collect();
     match operation {
         Op::PutItem => vec![put(0)],
         Op::GetItem => vec![get(0), json!({"TableName": TABLE, "Key": key(0)})],
         Op::DeleteItem => vec![failing(0)],
-        Op::UpdateItem => vec![
-            update("SET v = :v", json!({":v": VALUE})),
-            update("ADD n :one", json!({":one": {"N": "1"}})),
-            update(&format!("SET {}", copies.join(",")), Value::Null),
-        ],
+        Op::UpdateItem => updates(),
         Op::Query => vec![json!({
             "TableName": TABLE, "IndexName": "tags", "KeyConditionExpression": "tag = :tag",
             "ExpressionAttributeValues": {":tag": {"S": "any"}},
@@ -126,7 +118,7 @@ fn of_dynamodb(operation: Operation, stored: &Stored, fitting: usize) -> Vec<Val
             json!({"TransactItems": each(100, &|at| json!({"ConditionCheck": failing(at)}))}),
         ],
         Op::ExecuteStatement => vec![
-            json!({"Statement": format!("SELECT {} FROM {TABLE}", ["v"; 4_000].join(","))}),
+            json!({"Statement": format!("SELECT {} FROM {TABLE}", overlapping.join(","))}),
             set(0, json!({"L": vec![VALUE; fitting]})),
         ],
         Op::BatchExecuteStatement => vec![
@@ -137,6 +129,9 @@ fn of_dynamodb(operation: Operation, stored: &Stored, fitting: usize) -> Vec<Val
             json!({"TransactStatements": each(10, &select)}),
             json!({"TransactStatements": each(10, &|at| set(at, json!(VALUE)))}),
         ],
+        Op::SearchVectors => [10, 100]
+            .map(|count| json!({"TableName": TABLE, "IndexName": "near", "TopK": count, "SearchVector": [{"N": "1"}]}))
+            .into(),
         Op::GetRecords => vec![json!({"ShardIterator": stored.shard_iterator})],
         // These take no items, so their largest input is one that they ignore.
         Op::DeleteTable => vec![padded(operation, "missing", fitting)],
@@ -169,6 +164,21 @@ fn of_dynamodb(operation: Operation, stored: &Stored, fitting: usize) -> Vec<Val
         | Op::UpdateTable
         | Op::UpdateTimeToLive => vec![padded(operation, TABLE, fitting)],
     }
+}
+
+fn updates() -> Vec<Value> {
+    let update = |text: &str, values: Value| {
+        json!({
+            "TableName": TABLE, "Key": key(0), "UpdateExpression": text, "ExpressionAttributeValues": values,
+            "ReturnValues": "ALL_NEW", "ReturnConsumedCapacity": "TOTAL",
+        })
+    };
+    let copies: Vec<String> = (0..400).map(|number| format!("c{number}=v")).collect();
+    vec![
+        update("SET v = :v", json!({":v": VALUE})),
+        update("ADD n :one", json!({":one": {"N": "1"}})),
+        update(&format!("SET {}", copies.join(",")), Value::Null),
+    ]
 }
 
 fn padded(operation: Operation, table: &str, values: usize) -> Value {
@@ -231,6 +241,7 @@ fn of_bridge(operation: Native, stored: &Stored) -> Case {
                 reports_cost: false,
             })
         }
+        Native::SearchVectors => framed(&SearchVectors::new(trace, table, "near".to_owned(), vec![1.0], 30)),
         Native::Modify => framed(&Modify { trace, table, key, step: Step::Change(put(0)), timeout_ms }),
         Native::TransactWrite => {
             let write =

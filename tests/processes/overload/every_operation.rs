@@ -58,9 +58,13 @@ fn fill(node: &Node, value: Value, items: usize) -> Stored {
     let attributes = ["id", "at", "tag"].map(|name| json!({"AttributeName": name, "AttributeType": "S"}));
     let index =
         json!({"IndexName": "tags", "KeySchema": [key("tag", "HASH")], "Projection": {"ProjectionType": "ALL"}});
+    let near = json!({
+        "IndexName": "near", "VectorAttribute": {"AttributeName": "place"}, "Dimensions": 1,
+        "DistanceFunction": "EUCLIDEAN", "Projection": {"ProjectionType": "ALL"},
+    });
     let definition = json!({
         "TableName": TABLE, "BillingMode": "PAY_PER_REQUEST", "AttributeDefinitions": attributes,
-        "KeySchema": [key("id", "HASH"), key("at", "RANGE")], "GlobalSecondaryIndexes": [index],
+        "KeySchema": [key("id", "HASH"), key("at", "RANGE")], "GlobalSecondaryIndexes": [index], "VectorIndexes": [near],
         "StreamSpecification": {"StreamEnabled": true, "StreamViewType": "NEW_AND_OLD_IMAGES"},
     });
     let arn = insist(node, "CreateTable", &definition)["TableDescription"]["LatestStreamArn"].take();

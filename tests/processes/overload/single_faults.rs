@@ -76,7 +76,7 @@ fn an_update_of_a_busy_item_is_applied_or_throttled() {
 fn a_column_that_is_selected_many_times_is_not_copied() {
     let cluster = filled(1, &[], 1, &text(390_000));
     let select = json!({"Statement": format!("SELECT {} FROM items", ["v"; 4_000].join(","))});
-    insist(&cluster.nodes[0], "ExecuteStatement", &select);
+    assert_eq!(call(&cluster.nodes[0], "ExecuteStatement", &select).error(), "ValidationException");
     assert_below(&cluster, 200);
 }
 

@@ -97,6 +97,9 @@ pub fn parameters(operation: Operation, table: &str) -> Value {
         Operation::BatchWriteItem => json!({"RequestItems": {arn: [{"PutRequest": {"Item": key}}]}}),
         Operation::TransactGetItems => json!({"TransactItems": [{"Get": {"TableName": table, "Key": key}}]}),
         Operation::TransactWriteItems => json!({"TransactItems": [{"Put": {"TableName": table, "Item": key}}]}),
+        Operation::SearchVectors => {
+            json!({"TableName": arn, "IndexName": "near", "TopK": 100, "SearchVector": [{"N": "1"}]})
+        }
         Operation::ExecuteStatement | Operation::BatchExecuteStatement | Operation::ExecuteTransaction => {
             statements(&[&format!("SELECT * FROM {table} WHERE id = 'a'")])
         }

@@ -1,5 +1,6 @@
 //! Streams on real nodes: their records, their life, their consumers, and the other interfaces.
 
+mod closing_shards;
 mod consumers;
 mod failures;
 mod interfaces;

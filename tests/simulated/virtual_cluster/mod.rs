@@ -135,6 +135,7 @@ impl VirtualCluster {
             quorum: Quorum::new(quorum.0, quorum.1, quorum.2).expect("a quorum"),
             sloppy,
             feature_level: Default::default(),
+            vector_indexes: Default::default(),
             reachable: names.iter().cloned().collect(),
             tables: Arc::new(vec![TableSchema::kv()]),
         };
@@ -778,6 +779,7 @@ carries!(
     replica::CompareReplica => replica.compare,
     replica::ScanReplica => replica.scan,
     index::ReadIndex => replica.index,
+    vectors::RankEntries => replica.rank,
     repair::ReadRoot => repair.root,
     repair::ReadLeaves => repair.leaves,
     repair::ListBuckets => repair.list,

@@ -258,8 +258,10 @@ impl Logs {
         self.live_tables = metadata.live_tables();
         let tables = metadata.tables().iter().filter_map(|table| Some((table.id, LeaderTable::of(metadata, table)?)));
         self.tables = tables.collect();
-        let indexed =
-            metadata.tables().iter().filter(|table| table.has_leader() && !table.keys_of_indexes().is_empty());
+        let has_index = |table: &TableSchema| {
+            !table.keys_of_indexes().is_empty() || !metadata.vector_indexes.of(table.id).is_empty()
+        };
+        let indexed = metadata.tables().iter().filter(|table| table.has_leader() && has_index(table));
         self.indexed = indexed.map(|table| (table.id, table.partition_key.name.clone())).collect();
         self.streams.clear();
         for (stored, stream) in TableSchema::streams_among(metadata.tables()) {

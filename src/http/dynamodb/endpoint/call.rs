@@ -16,6 +16,7 @@ use crate::http::dynamodb::{ApiError, Operation, Request};
 use crate::http::entrance::{Answered, Entrance, client_address};
 use crate::http::held_reply;
 use crate::item::footprint::{Footprint, SLOT_BYTES};
+use crate::item::partiql::without_leading_comments;
 use crate::memory::{Grant, Memory, Shortage, Tenant};
 use crate::system::AUDIT;
 
@@ -172,7 +173,7 @@ fn parse<'a>(text: &'a [u8], memory: &Memory) -> Result<Json<'a>, ApiError> {
 fn only_selects(json: &Json<'_>) -> bool {
     match (json.get("Statement"), json.get("Statements"), json.get("TransactStatements")) {
         (Some(Json::Text(text)), None, None) => {
-            text.trim_start().get(..6).is_some_and(|verb| verb.eq_ignore_ascii_case("SELECT"))
+            without_leading_comments(text).get(..6).is_some_and(|verb| verb.eq_ignore_ascii_case("SELECT"))
         }
         (None, Some(Json::Array(all)), None) | (None, None, Some(Json::Array(all))) => all.iter().all(only_selects),
         _ => false,

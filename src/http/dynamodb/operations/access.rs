@@ -38,23 +38,24 @@ pub(super) fn scope(request: &Request) -> Scope<'_> {
         Request::GetItem(it) => one(&it.table_name),
         Request::Query(it) => one(&it.table_name),
         Request::Scan(it) => one(&it.table_name),
-        Request::BatchGetItem(it) => each(it.request_items.keys().map(|name| table_of(name))),
+        Request::SearchVectors(it) => one(&it.table_name),
+        Request::BatchGetItem(it) => each(it.request_items.keys().map(String::as_str)),
         Request::TransactGetItems(it) => each(it.transact_items.iter().map(|item| &*item.get.table_name)),
         Request::DescribeTable(it) => one(&it.table_name),
         Request::DescribeTimeToLive(it) => one(&it.table_name),
         Request::DescribeContinuousBackups(it) => one(&it.table_name),
-        Request::DescribeBackup(it) => one(table_of(&it.backup_arn)),
-        Request::DescribeExport(it) => one(table_of(&it.arn)),
-        Request::DescribeImport(it) => one(table_of(&it.arn)),
+        Request::DescribeBackup(it) => one(&it.backup_arn),
+        Request::DescribeExport(it) => one(&it.arn),
+        Request::DescribeImport(it) => one(&it.arn),
         Request::ListTagsOfResource(it) => one_or_all(table_of_arn(&it.resource_arn)),
-        Request::DescribeStream(it) => one(table_of(&it.stream_arn)),
-        Request::GetShardIterator(it) => one(table_of(&it.stream_arn)),
-        Request::GetRecords(it) => one_or_all(ShardIterator::parse(&it.shard_iterator).map(|it| table_of(it.arn))),
+        Request::DescribeStream(it) => one(&it.stream_arn),
+        Request::GetShardIterator(it) => one(&it.stream_arn),
+        Request::GetRecords(it) => one_or_all(ShardIterator::parse(&it.shard_iterator).map(|it| it.arn)),
         // Without a table, it leaves out the streams of other keys.
         Request::ListStreams(it) => each(it.table_name.as_deref()),
-        Request::ListBackups(it) => one_or_all(it.table_name.as_deref().map(table_of)),
-        Request::ListExports(it) => one_or_all(it.table.as_deref().map(table_of)),
-        Request::ListImports(it) => one_or_all(it.table.as_deref().map(table_of)),
+        Request::ListBackups(it) => one_or_all(it.table_name.as_deref()),
+        Request::ListExports(it) => one_or_all(it.table.as_deref()),
+        Request::ListImports(it) => one_or_all(it.table.as_deref()),
         // `ListTables` leaves out the tables of other keys.
         Request::ListTables(_) | Request::DescribeLimits(_) | Request::DescribeEndpoints(_) => each([]),
         // These call `authorize_statements` once they have parsed their statements.
@@ -63,7 +64,7 @@ pub(super) fn scope(request: &Request) -> Scope<'_> {
         Request::PutItem(it) => one(&it.table_name),
         Request::UpdateItem(it) => one(&it.table_name),
         Request::DeleteItem(it) => one(&it.table_name),
-        Request::BatchWriteItem(it) => each(it.request_items.keys().map(|name| table_of(name))),
+        Request::BatchWriteItem(it) => each(it.request_items.keys().map(String::as_str)),
         Request::TransactWriteItems(it) => each(it.transact_items.iter().flat_map(tables_of)),
 
         Request::CreateTable(it) => one(&it.table_name),
@@ -74,10 +75,10 @@ pub(super) fn scope(request: &Request) -> Scope<'_> {
         Request::TagResource(it) => one_or_all(table_of_arn(&it.resource_arn)),
         Request::UntagResource(it) => one_or_all(table_of_arn(&it.resource_arn)),
         Request::CreateBackup(it) => one(&it.table_name),
-        Request::DeleteBackup(it) => one(table_of(&it.backup_arn)),
-        Request::RestoreTableFromBackup(it) => each([table_of(&it.backup_arn), &it.target_table_name]),
+        Request::DeleteBackup(it) => one(&it.backup_arn),
+        Request::RestoreTableFromBackup(it) => each([&*it.backup_arn, &it.target_table_name]),
         Request::RestoreTableToPointInTime(it) => {
-            let sources = it.source_table_name.iter().chain(&it.source_table_arn).map(|source| table_of(source));
+            let sources = it.source_table_name.iter().chain(&it.source_table_arn).map(String::as_str);
             each(sources.chain([&*it.target_table_name]))
         }
         // These use the node's key for the bucket, where the exports of all tables may lie.
@@ -89,8 +90,9 @@ fn one(table: &str) -> Scope<'_> {
     each([table])
 }
 
+/// Each is the name of a table, or an ARN that begins with that of a table.
 fn each<'a>(tables: impl IntoIterator<Item = &'a str>) -> Scope<'a> {
-    Scope::Tables(tables.into_iter().collect())
+    Scope::Tables(tables.into_iter().map(table_of).collect())
 }
 
 fn one_or_all(table: Option<&str>) -> Scope<'_> {

@@ -3,6 +3,7 @@
 use super::backups::{from_backup_location, no_such_table};
 use super::overrides::overridden;
 use super::table::refuse_siblings;
+use super::vector_definitions::left_out;
 use crate::calendar::utc;
 use crate::http::dynamodb::endpoint::{Caller, Reply};
 use crate::http::dynamodb::error::ApiError;
@@ -74,7 +75,8 @@ impl Store {
         }
         let target = restore.target_table_name;
         let invalid = |message: String| ApiError::InvalidRestoreTime { message: message.into() };
-        let (table, at_ms) = self.archived_time(table_of(source), restore.restore_date_time, invalid).await?;
+        let (archive, at_ms) = self.archived_time(table_of(source), restore.restore_date_time, invalid).await?;
+        let ArchiveSummary { table, vector_indexes, .. } = archive;
         refuse_siblings(&table)?;
         self.refuse_if_exists(&target).await?;
         let overrides = RestoreTableFromBackup {
@@ -86,20 +88,23 @@ impl Store {
             provisioned_throughput_override: restore.provisioned_throughput_override,
             on_demand_throughput_override: restore.on_demand_throughput_override,
             sse_specification_override: restore.sse_specification_override,
+            vector_index_override: restore.vector_index_override,
         };
-        let (settings, table) = (Some(Box::new(overridden(&table, &overrides)?)), table.name.to_string());
-        let task = BackupTask::RestoreTime { table, at_ms: Some(at_ms), target: target.clone(), settings };
+        let restored = TableSchema { settings: overridden(&table, &overrides)?, ..table };
+        let left_out = left_out(&restored, &vector_indexes, overrides.vector_index_override.as_deref())?;
+        let (table, settings) = (restored.name.to_string(), Some(Box::new(restored.settings)));
+        let task = BackupTask::RestoreTime { table, at_ms: Some(at_ms), target: target.clone(), settings, left_out };
         self.begin_restore(task, &target, caller).await
     }
 
-    /// Returns the archived schema of a table, and the requested time or else the latest restorable
+    /// Returns the archive of a table, and the requested time or else the latest restorable
     /// one.
     pub(super) async fn archived_time(
         &self,
         name: &str,
         at: Option<Timestamp>,
         invalid: fn(String) -> ApiError,
-    ) -> Result<(TableSchema, u64), ApiError> {
+    ) -> Result<(ArchiveSummary, u64), ApiError> {
         let at_ms = at.map(|Timestamp(at_ms)| at_ms);
         let mut archives = self.archives(name, at_ms.or(Some((self.wall)()))).await?;
         // The latest time of a table is never that of a dropped table of the same name.
@@ -116,7 +121,8 @@ impl Store {
         let at_ms = at.map(|Timestamp(at_ms)| at_ms);
         let mut archives = self.archives(name, at_ms.or(Some((self.wall)()))).await?;
         archives.retain(|archive| archive.is_on);
-        self.time_in(name, &archives, at_ms, |message| ApiError::InvalidExportTime { message: message.into() })
+        let invalid = |message: String| ApiError::InvalidExportTime { message: message.into() };
+        self.time_in(name, &archives, at_ms, invalid).map(|(archive, at_ms)| (archive.table, at_ms))
     }
 
     fn time_in(
@@ -125,11 +131,11 @@ impl Store {
         archives: &[ArchiveSummary],
         at_ms: Option<u64>,
         invalid: fn(String) -> ApiError,
-    ) -> Result<(TableSchema, u64), ApiError> {
+    ) -> Result<(ArchiveSummary, u64), ApiError> {
         for archive in archives.iter().rev() {
             let holds = |[from, until]: &&[u64; 2]| at_ms.is_none_or(|at_ms| (*from..=*until).contains(&at_ms));
             if let Some([_, until]) = archive.spans.iter().rfind(holds) {
-                return Ok((archive.table.clone(), at_ms.unwrap_or(*until)));
+                return Ok((archive.clone(), at_ms.unwrap_or(*until)));
             }
             // Do not fall back to an older archive, because it does not hold the table's latest
             // time.

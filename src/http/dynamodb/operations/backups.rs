@@ -9,9 +9,10 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::describe::{self, backup_arn};
+use super::describe::{self, TableState, backup_arn};
 use super::overrides::overridden;
 use super::table::refuse_siblings;
+use super::vector_definitions::left_out;
 use crate::http::dynamodb::endpoint::{Caller, Reply};
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::json_out::JsonWriter;
@@ -21,7 +22,7 @@ use crate::http::dynamodb::requests::{
 };
 use crate::http::dynamodb::shapes::table_of;
 use crate::http::store::Store;
-use crate::item::{Billing, TableSchema};
+use crate::item::{Billing, TableSchema, VectorIndex};
 use crate::messages::admin::AdminError;
 use crate::messages::backup::{
     BackupSummary, BackupTask, DescribeBackupTask, FailureKind, ListBackups, ShowBackup, StartBackupTask,
@@ -52,10 +53,16 @@ impl<'a> BackupArn<'a> {
     }
 }
 
+/// A complete backup, with the definition of the requested table.
+struct WholeBackup {
+    summary: BackupSummary,
+    table: TableSchema,
+    vector_indexes: Vec<VectorIndex>,
+}
+
 /// The result of looking up a backup.
 enum BackupLookup {
-    /// The backup is complete. Includes the schema of the requested table.
-    Whole(BackupSummary, Box<TableSchema>),
+    Whole(Box<WholeBackup>),
     /// The backup is still being taken.
     Begun,
     Nothing,
@@ -174,7 +181,7 @@ impl Store {
     ) -> Result<Reply, ApiError> {
         let named = BackupArn::by(&arn)?;
         match self.look_for(&named).await? {
-            BackupLookup::Whole(summary, table) => Ok(description(&summary, &table, "AVAILABLE", caller)),
+            BackupLookup::Whole(backup) => Ok(description(&backup, "AVAILABLE", caller)),
             BackupLookup::Begun => {
                 let summary = BackupSummary { name: named.backup.to_owned(), ..BackupSummary::default() };
                 Ok(Reply::object(|out| {
@@ -194,7 +201,8 @@ impl Store {
         caller: &Caller<'_>,
     ) -> Result<Reply, ApiError> {
         let named = BackupArn::by(&arn)?;
-        let (summary, table) = self.finished(&named).await?.ok_or_else(|| no_such_backup(&arn))?;
+        let backup = self.finished(&named).await?.ok_or_else(|| no_such_backup(&arn))?;
+        let summary = &backup.summary;
         if summary.tables.len() > 1 {
             return Err(ApiError::validation(format!(
                 "The backup {0} holds other tables, too: delete it with `slipring-admin backup delete {0}`",
@@ -210,7 +218,7 @@ impl Store {
         }
         let task = BackupTask::Delete { name: summary.name.clone() };
         self.run_task(self.traces.next().0, task).await?;
-        Ok(description(&summary, &table, "DELETED", caller))
+        Ok(description(&backup, "DELETED", caller))
     }
 
     pub(super) async fn list_backups(&self, list: List, caller: &Caller<'_>) -> Result<Reply, ApiError> {
@@ -265,12 +273,15 @@ impl Store {
     ) -> Result<Reply, ApiError> {
         let (arn, target) = (restore.backup_arn.as_str(), restore.target_table_name.as_str());
         let named = BackupArn::by(arn)?;
-        let (summary, source) = self.finished(&named).await?.ok_or_else(|| no_such_backup(arn))?;
+        let backup = self.finished(&named).await?.ok_or_else(|| no_such_backup(arn))?;
+        let WholeBackup { summary, table: source, vector_indexes } = *backup;
         refuse_siblings(&source)?;
         self.refuse_if_exists(target).await?;
-        let settings = overridden(&source, &restore)?;
         let tables = vec![[source.name.to_string(), target.to_owned()]];
-        let task = BackupTask::Restore { name: summary.name.clone(), tables, settings: Some(Box::new(settings)) };
+        let restored = TableSchema { settings: overridden(&source, &restore)?, ..source };
+        let left_out = left_out(&restored, &vector_indexes, restore.vector_index_override.as_deref())?;
+        let task =
+            BackupTask::Restore { name: summary.name, tables, settings: Some(Box::new(restored.settings)), left_out };
         self.begin_restore(task, target, caller).await
     }
 
@@ -320,9 +331,10 @@ impl Store {
             sleep(POLL_INTERVAL).await;
         }
         let table = self.known_table(target).await?;
+        let state = TableState { vector_indexes: table.vector_indexes().to_vec(), ..TableState::just("CREATING") };
         Ok(Reply::object(|out| {
             out.name("TableDescription");
-            describe::write(out, &table, &describe::TableState::just("CREATING"), caller);
+            describe::write(out, &table, &state, caller);
         }))
     }
 
@@ -331,7 +343,10 @@ impl Store {
         let shown = self.backups.show.send(ShowBackup { name: named.backup.to_owned() }).await?;
         let Some(shown) = shown.map_err(of_manager)? else { return Ok(None) };
         let table = shown.tables.into_iter().find(|table| table.name.as_str() == named.table);
-        Ok(table.map(|table| BackupLookup::Whole(shown.summary, Box::new(table))))
+        Ok(table.map(|table| {
+            let vector_indexes = shown.vector_indexes.of(table.id).to_vec();
+            BackupLookup::Whole(Box::new(WholeBackup { summary: shown.summary, table, vector_indexes }))
+        }))
     }
 
     /// Looks up a backup. Most are in the backup location, so the members are asked for a running
@@ -353,11 +368,11 @@ impl Store {
     }
 
     /// Returns a backup and one of its tables. Waits up to `TASK_WAIT` if it is still being taken.
-    async fn finished(&self, named: &BackupArn<'_>) -> Result<Option<(BackupSummary, TableSchema)>, ApiError> {
+    async fn finished(&self, named: &BackupArn<'_>) -> Result<Option<Box<WholeBackup>>, ApiError> {
         let began = Instant::now();
         loop {
             match self.look_for(named).await? {
-                BackupLookup::Whole(summary, table) => return Ok(Some((summary, *table))),
+                BackupLookup::Whole(backup) => return Ok(Some(backup)),
                 BackupLookup::Begun if began.elapsed() <= TASK_WAIT => sleep(POLL_INTERVAL).await,
                 BackupLookup::Begun | BackupLookup::Nothing => return Ok(None),
             }
@@ -401,14 +416,18 @@ impl Store {
     }
 }
 
-fn description(summary: &BackupSummary, table: &TableSchema, status: &str, caller: &Caller<'_>) -> Reply {
+fn description(
+    WholeBackup { summary, table, vector_indexes }: &WholeBackup,
+    status: &str,
+    caller: &Caller<'_>,
+) -> Reply {
     Reply::object(|out| {
         out.name("BackupDescription").object(|out| {
             out.name("BackupDetails").object(|out| write_details(out, table.name.as_str(), summary, status, caller));
             out.name("SourceTableDetails");
             write_source(out, table, summary, caller);
             out.name("SourceTableFeatureDetails");
-            describe::write_features(out, &table.settings);
+            describe::write_features(out, &table.settings, vector_indexes);
         });
     })
 }

@@ -14,7 +14,6 @@ use crate::http::dynamodb::endpoint::Reply;
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::json_out::JsonWriter;
 use crate::http::dynamodb::requests::{BatchGetItem, BatchWriteItem, KeysAndAttributes, WriteRequest};
-use crate::http::dynamodb::shapes::table_of;
 use crate::http::dynamodb::stored_item::StoredItem;
 use crate::http::large_reads::LargeRead;
 use crate::item::expression::Projection;
@@ -110,10 +109,12 @@ impl Store {
                 projection => projection,
             };
             placeholders.check_all_used()?;
-            let table = self.table(table_of(&name)).await?;
+            let table = self.table(&name).await?;
             let keys = asked.keys.iter().map(|key| table.key(key)).collect::<Result<Vec<_>, _>>()?;
             readings.push(TableReads { name, asked, projection, table, keys });
         }
+        // One table may be named both by its name and by its ARN.
+        check_distinct(readings.iter().flat_map(|it| it.keys.iter().map(|key| (it.table.id, key))))?;
         let _turn = self.large_reads.admit(LargeRead::BatchGet).await.map_err(failures::of_get)?;
         let mut room = REPLY_MAX_BYTES;
         let mut found = Vec::with_capacity(readings.len());
@@ -220,7 +221,7 @@ impl Store {
                     "Supplied AttributeValue has more than one datatypes set, must contain exactly one of the supported datatypes",
                 ));
             }
-            let table = self.table(table_of(&name)).await?;
+            let table = self.table(&name).await?;
             let mut checked = Vec::with_capacity(requests.len());
             for request in requests {
                 let key = match (&request.put_request, &request.delete_request) {
@@ -234,8 +235,8 @@ impl Store {
                 };
                 checked.push((request, key));
             }
-            check_distinct(checked.iter().map(|(_, key)| key))?;
             writings.push(TableWrites { name, table, requests: checked });
+            check_distinct(writings.iter().flat_map(|it| it.requests.iter().map(|(_, key)| (it.table.id, key))))?;
         }
         Ok(writings)
     }
@@ -258,7 +259,7 @@ impl Store {
     }
 }
 
-fn check_distinct<'a, K: Ord + 'a>(keys: impl IntoIterator<Item = &'a K>) -> Result<(), ApiError> {
+fn check_distinct(keys: impl IntoIterator<Item = impl Ord>) -> Result<(), ApiError> {
     let mut seen = BTreeSet::new();
     match keys.into_iter().all(|key| seen.insert(key)) {
         true => Ok(()),

@@ -24,6 +24,8 @@ pub(super) struct Cost {
     local: BTreeMap<String, f64>,
     /// The units of each global index, by name.
     global: BTreeMap<String, f64>,
+    /// The bytes written to each vector index, by name. They are not part of the units.
+    vectors: BTreeMap<String, usize>,
 }
 
 impl Cost {
@@ -54,6 +56,16 @@ impl Cost {
             };
             cost.index(&index.name, view.is_global, units);
         }
+        for index in table.vector_indexes() {
+            let layout = index.layout();
+            let is_in_entry =
+                |name: &str| name == index.attribute || index.search_attributes().any(|it| it.name == name);
+            let is_indexed = |item: &&StoredItem| layout.key_of(item.as_bytes()).is_some();
+            let [before, after] = [old, new].map(|item| item.filter(is_indexed).map(|item| item.select(is_in_entry)));
+            if before != after {
+                cost.vectors.insert(index.name.clone(), usize::from(index.dimensions) * size_of::<f32>());
+            }
+        }
         cost
     }
 
@@ -79,6 +91,7 @@ impl AddAssign for Cost {
         self.table += other.table;
         other.local.into_iter().for_each(|(name, units)| self.index(&name, false, units));
         other.global.into_iter().for_each(|(name, units)| self.index(&name, true, units));
+        other.vectors.into_iter().for_each(|(name, bytes)| *self.vectors.entry(name).or_default() += bytes);
     }
 }
 
@@ -149,6 +162,13 @@ fn write_one(out: &mut JsonWriter, asked: Option<ReturnConsumedCapacity>, table:
     out.object(|out| {
         out.name("TableName").text(table);
         write_units(out, cost.total());
+        if !cost.vectors.is_empty() {
+            out.name("VectorIndexes").object(|out| {
+                for (name, bytes) in &cost.vectors {
+                    out.name(name).object(|out| out.name("VectorWriteRequestBytes").float(*bytes as f64));
+                }
+            });
+        }
         if asked != Some(ReturnConsumedCapacity::Indexes) {
             return;
         }

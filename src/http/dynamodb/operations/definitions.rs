@@ -10,7 +10,7 @@ use crate::http::dynamodb::requests::{
 };
 use crate::item::{
     Billing, Echoed, FurtherKeys, IndexLimits, IndexSchema, KeyAttribute, KeyKind, MAX_KEY_ATTRIBUTES, MAX_TAGS,
-    Projected, SettingError, StreamView, TableSettings,
+    Projected, SettingError, StreamView, TableSettings, VectorIndex,
 };
 
 /// The maximum number of local indexes of a table, from DynamoDB's quotas.
@@ -104,8 +104,14 @@ pub(super) fn index_schema(
         }));
     }
     let (partition, sort) = keys(schema)?;
+    let projection = projected(projection)?;
+    let (name, partition_key, sort_key) = (name.to_owned(), partition.to_owned(), sort.map(str::to_owned));
+    Ok(IndexSchema { name, partition_key, sort_key, projection, billing })
+}
+
+pub(super) fn projected(projection: &Projection) -> Result<Projected, ApiError> {
     let invalid = |what: String| Err(ApiError::invalid_parameter(what));
-    let projection = match (projection.projection_type, &projection.non_key_attributes) {
+    Ok(match (projection.projection_type, &projection.non_key_attributes) {
         (None, _) => return invalid("Unknown ProjectionType: null".to_owned()),
         (Some(ProjectionType::Include), None) => {
             return invalid("ProjectionType is INCLUDE, but NonKeyAttributes is not specified".to_owned());
@@ -119,9 +125,7 @@ pub(super) fn index_schema(
         }
         (Some(ProjectionType::All), None) => Projected::All,
         (Some(ProjectionType::KeysOnly), None) => Projected::KeysOnly,
-    };
-    let (name, partition_key, sort_key) = (name.to_owned(), partition.to_owned(), sort.map(str::to_owned));
-    Ok(IndexSchema { name, partition_key, sort_key, projection, billing })
+    })
 }
 
 /// The echoed settings after a request that leaves the table with this billing.
@@ -179,8 +183,14 @@ fn repeated<'a>(names: impl IntoIterator<Item = &'a String>) -> Option<&'a Strin
     names.into_iter().find(|name| !seen.insert(*name))
 }
 
-/// Checks that every key attribute is defined, and that every definition is part of a key.
-pub(super) fn check_definitions(partition: &str, sort: Option<&str>, settings: &TableSettings) -> Result<(), ApiError> {
+/// Checks that every key attribute is defined, and that every definition is part of a key or of
+/// the search schema of a vector index.
+pub(super) fn check_definitions(
+    partition: &str,
+    sort: Option<&str>,
+    settings: &TableSettings,
+    vector_indexes: &[VectorIndex],
+) -> Result<(), ApiError> {
     let defined = &settings.attributes;
     let invalid = |what: String| Err(ApiError::invalid_parameter(what));
     check_defined_once(defined)?;
@@ -226,10 +236,11 @@ pub(super) fn check_definitions(partition: &str, sort: Option<&str>, settings: &
             return invalid(format!("Index KeySchema does not have a range key for index: {}", index.name));
         }
     }
-    check_all_used(own.collect(), settings)
+    let searched = vector_indexes.iter().flat_map(VectorIndex::search_attributes).map(|it| it.name.as_str());
+    check_all_used(own.chain(searched).collect(), settings)
 }
 
-/// Each definition belongs to the table's key, which is `own`, or to the key of an index.
+/// Each definition is among `own`, or belongs to the key of an index.
 fn check_all_used(own: Vec<&str>, settings: &TableSettings) -> Result<(), ApiError> {
     let indexes = settings.local_indexes.iter().chain(&settings.global_indexes);
     let of_indexes: Vec<&str> = indexes.flat_map(|index| settings.key_names(index).concat()).collect();

@@ -7,7 +7,8 @@ use super::throughput::{UNLIMITED, Units, in_mode_of, limits_in_force, on_demand
 use crate::http::dynamodb::endpoint::Caller;
 use crate::http::dynamodb::json_out::JsonWriter;
 use crate::http::item_counts::{Count, Counts};
-use crate::item::{Billing, IndexSchema, Projected, RestoreSource, Stream, TableSchema, TableSettings};
+use crate::item::vector::with_search_attributes;
+use crate::item::{Billing, IndexSchema, Projected, RestoreSource, Stream, TableSchema, TableSettings, VectorIndex};
 
 /// The account that all tables belong to.
 const ACCOUNT: &str = "000000000000";
@@ -47,18 +48,19 @@ pub(super) struct TableState {
     pub(super) building: BTreeSet<String>,
     /// The newest stream.
     pub(super) stream: Option<Stream>,
+    pub(super) vector_indexes: Vec<VectorIndex>,
 }
 
 impl TableState {
     /// Returns a state with no counts and no unfinished indexes, for a table that was just created
     /// or changed.
     pub(super) fn just(status: &'static str) -> Self {
-        Self { status, counts: Counts::default(), building: BTreeSet::new(), stream: None }
+        Self { status, counts: Counts::default(), building: BTreeSet::new(), stream: None, vector_indexes: Vec::new() }
     }
 }
 
-fn write_name_and_keys(out: &mut JsonWriter, table: &TableSchema) {
-    let settings = &table.settings;
+fn write_name_and_keys(out: &mut JsonWriter, table: &TableSchema, vector_indexes: &[VectorIndex]) {
+    let settings = with_search_attributes(table, vector_indexes).settings;
     let own = std::iter::once(&table.partition_key).chain(&table.sort_key);
     out.name("AttributeDefinitions").array(|out| {
         // If a table was not created through this API, its settings lack its own key attributes.
@@ -81,10 +83,16 @@ pub(super) fn write_name_and_key_schema(out: &mut JsonWriter, table: &TableSchem
 }
 
 /// Writes the `TableCreationParameters` of an import.
-pub(super) fn write_creation(out: &mut JsonWriter, table: &TableSchema, caller: &Caller<'_>) {
+pub(super) fn write_creation(
+    out: &mut JsonWriter,
+    table: &TableSchema,
+    vector_indexes: &[VectorIndex],
+    caller: &Caller<'_>,
+) {
     let (settings, arn, state) = (&table.settings, arn(table.name.as_str(), caller), TableState::just("CREATING"));
     out.object(|out| {
-        write_name_and_keys(out, table);
+        write_name_and_keys(out, table, vector_indexes);
+        write_vector_indexes(out, vector_indexes, |_, _| {});
         let by_request = settings.billing == Billing::PayPerRequest;
         out.name("BillingMode").text(if by_request { "PAY_PER_REQUEST" } else { "PROVISIONED" });
         if !by_request {
@@ -112,7 +120,7 @@ pub(super) fn write(out: &mut JsonWriter, table: &TableSchema, state: &TableStat
     let settings = &table.settings;
     let arn = arn(table.name.as_str(), caller);
     out.object(|out| {
-        write_name_and_keys(out, table);
+        write_name_and_keys(out, table, &state.vector_indexes);
         out.name("CreationDateTime").float(settings.created_ms as f64 / 1000.0);
         write_summary(out, table, state, caller);
         write_restore_summary(out, settings, caller);
@@ -127,6 +135,10 @@ pub(super) fn write(out: &mut JsonWriter, table: &TableSchema, state: &TableStat
                 settings.global_indexes.iter().for_each(|index| write_index(out, settings, index, &arn, state))
             });
         }
+        write_vector_indexes(out, &state.vector_indexes, |out, name| {
+            write_index_status(out, name, state);
+            write_size_and_arn(out, name, &arn, state);
+        });
     });
 }
 
@@ -266,30 +278,73 @@ fn write_index(
 ) {
     let is_global = settings.global_indexes.iter().any(|global| global.name == index.name);
     let (billing, limits) = (in_mode_of(settings.billing, index.billing), limits_in_force(settings, index));
-    let Count { items, bytes } = state.counts.indexes.get(&index.name).copied().unwrap_or_default();
     out.object(|out| {
         out.name("IndexName").text(&index.name);
         out.name("KeySchema");
         write_keys(out, &settings.key_names(index));
         write_projection(out, &index.projection);
         if is_global {
-            let is_building = state.building.contains(&index.name);
-            out.name("IndexStatus").text(if is_building { "CREATING" } else { "ACTIVE" });
-            if is_building {
-                out.name("Backfilling").boolean(true);
-            }
+            write_index_status(out, &index.name, state);
             write_billing(out, billing);
             write_warm_throughput(out, billing, limits.warm);
             write_on_demand(out, limits.on_demand);
         }
-        out.name("IndexSizeBytes").integer(bytes);
-        out.name("ItemCount").integer(items);
-        out.name("IndexArn").text(&format!("{table_arn}/index/{}", index.name));
+        write_size_and_arn(out, &index.name, table_arn, state);
+    });
+}
+
+fn write_index_status(out: &mut JsonWriter, index: &str, state: &TableState) {
+    let is_building = state.building.contains(index);
+    out.name("IndexStatus").text(if is_building { "CREATING" } else { "ACTIVE" });
+    if is_building {
+        out.name("Backfilling").boolean(true);
+    }
+}
+
+fn write_size_and_arn(out: &mut JsonWriter, index: &str, table_arn: &str, state: &TableState) {
+    let Count { items, bytes } = state.counts.indexes.get(index).copied().unwrap_or_default();
+    out.name("IndexSizeBytes").integer(bytes);
+    out.name("ItemCount").integer(items);
+    out.name("IndexArn").text(&format!("{table_arn}/index/{index}"));
+}
+
+/// Writes `VectorIndexes`, if there are any. `write_state` adds members to the index of a name.
+fn write_vector_indexes(out: &mut JsonWriter, indexes: &[VectorIndex], write_state: impl Fn(&mut JsonWriter, &str)) {
+    if indexes.is_empty() {
+        return;
+    }
+    out.name("VectorIndexes").array(|out| {
+        for index in indexes {
+            out.object(|out| {
+                out.name("IndexName").text(&index.name);
+                out.name("VectorAttribute").object(|out| out.name("AttributeName").text(&index.attribute));
+                out.name("Dimensions").integer(index.dimensions);
+                out.name("DistanceFunction").text(&index.distance.to_string());
+                write_search_schema(out, index);
+                write_projection(out, &index.projection);
+                write_state(out, &index.name);
+            });
+        }
+    });
+}
+
+fn write_search_schema(out: &mut JsonWriter, index: &VectorIndex) {
+    if index.search_attributes().next().is_none() {
+        return;
+    }
+    let partition_key = index.partition_key.iter().map(|key| (key, "HASH"));
+    out.name("SearchSchema").array(|out| {
+        for (attribute, kind) in partition_key.chain(index.filters.iter().map(|filter| (filter, "INLINE_FILTER"))) {
+            out.object(|out| {
+                out.name("AttributeName").text(&attribute.name);
+                out.name("SearchSchemaElementType").text(kind);
+            });
+        }
     });
 }
 
 /// Writes the indexes and the TTL setting of a backup's table.
-pub(super) fn write_features(out: &mut JsonWriter, settings: &TableSettings) {
+pub(super) fn write_features(out: &mut JsonWriter, settings: &TableSettings, vector_indexes: &[VectorIndex]) {
     out.object(|out| {
         let mut indexes = |name: &str, indexes: &[IndexSchema], is_global: bool| {
             if indexes.is_empty() {
@@ -311,6 +366,7 @@ pub(super) fn write_features(out: &mut JsonWriter, settings: &TableSettings) {
         };
         indexes("LocalSecondaryIndexes", &settings.local_indexes, false);
         indexes("GlobalSecondaryIndexes", &settings.global_indexes, true);
+        write_vector_indexes(out, vector_indexes, |_, _| {});
         if let Some(attribute) = &settings.ttl_attribute {
             out.name("TimeToLiveDescription").object(|out| {
                 out.name("TimeToLiveStatus").text("ENABLED");

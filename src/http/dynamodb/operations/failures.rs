@@ -11,6 +11,7 @@ use crate::messages::metadata::ChangeError;
 use crate::messages::modify::ModifyError;
 use crate::messages::streams::StreamError;
 use crate::messages::transaction::TransactGetError;
+use crate::messages::vectors::SearchError;
 use crate::metadata::CommandError;
 
 /// Returns the error for a node that is shutting down.
@@ -52,6 +53,16 @@ pub(super) fn of_index_query(error: QueryIndexError) -> ApiError {
         QueryIndexError::Building { index } => {
             ApiError::validation(format!("Cannot read from backfilling global secondary index: {index}"))
         }
+    }
+}
+
+pub(super) fn of_search(error: SearchError) -> ApiError {
+    match error {
+        SearchError::Invalid { reason } => ApiError::validation(reason),
+        SearchError::Index(QueryIndexError::Building { index }) => {
+            ApiError::validation(format!("Cannot search backfilling vector index: {index}"))
+        }
+        SearchError::Index(error) => of_index_query(error),
     }
 }
 

@@ -12,7 +12,7 @@ use crate::dynamo::ring::PartitionId;
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::requests::{Select, StartKey};
 use crate::item::expression::{Condition, DocumentPath, IndexCondition, KeySpan, KeyTerms, Projection};
-use crate::item::{IndexKeys, IndexSchema, Item, Key, Projected};
+use crate::item::{IndexKeys, IndexSchema, Item, Key, KeyValue, Projected};
 
 /// An index that a request names.
 pub(super) struct IndexView<'a> {
@@ -33,6 +33,9 @@ impl<'a> IndexView<'a> {
         consistent: Option<bool>,
     ) -> Result<Self, ApiError> {
         let unknown = || ApiError::validation(format!("The table does not have the specified index: {name}"));
+        if table.vector_indexes().iter().any(|index| index.name == name) {
+            return Err(ApiError::validation(format!("Only SearchVectors can read the vector index {name}")));
+        }
         let schema = table.settings.index(name).ok_or_else(unknown)?;
         let keys = table.index_keys(schema).ok_or_else(unknown)?;
         let is_global = table.settings.global_indexes.iter().any(|index| index.name == name);
@@ -73,7 +76,12 @@ impl<'a> IndexView<'a> {
 
     /// Refuses a projection of attributes that a global index lacks.
     pub(super) fn check_projection(&self, projection: Option<&Projection>) -> Result<(), ApiError> {
-        let Some(missing) = projection.and_then(|projection| self.missing(projection.paths())) else { return Ok(()) };
+        projection.map_or(Ok(()), |projection| self.check_columns(projection.paths()))
+    }
+
+    /// Refuses to show attributes that a global index lacks.
+    pub(super) fn check_columns<'p>(&self, paths: impl IntoIterator<Item = &'p DocumentPath>) -> Result<(), ApiError> {
+        let Some(missing) = self.missing(paths) else { return Ok(()) };
         let index = &self.schema.name;
         Err(ApiError::invalid_parameter(format_args!("Global secondary index {index} does not project [{missing}]")))
     }
@@ -103,10 +111,7 @@ impl<'a> IndexView<'a> {
         let condition = terms.for_index(&self.keys)?;
         self.check_sizes(&condition)?;
         let span = condition.span();
-        let partitions = condition.equal.first().filter(|_| !self.is_global).map(|partition| {
-            let partition = self.table.partition_of(&Key { partition: partition.clone(), sort: None });
-            [partition, PartitionId(partition.0 + 1)]
-        });
+        let partitions = self.partitions(&condition.equal[0]);
         let place = start.map(|start| self.place(start)).transpose()?;
         if let Some(place) = &place {
             let of_partition = KeySpan::new(&condition.equal[..self.keys.partition.len()], None);
@@ -123,12 +128,19 @@ impl<'a> IndexView<'a> {
         Ok((place.into_iter().fold(range, KeyRange::after), partitions))
     }
 
+    /// Returns the ring's partition that holds a partition key of a local index, as a range.
+    pub(super) fn partitions(&self, partition_key: &KeyValue) -> Option<[PartitionId; 2]> {
+        if self.is_global {
+            return None;
+        }
+        let partition = self.table.partition_of(&Key { partition: partition_key.clone(), sort: None });
+        Some([partition, PartitionId(partition.0 + 1)])
+    }
+
     fn check_sizes(&self, condition: &IndexCondition) -> Result<(), ApiError> {
         let (partition, sort) = condition.equal.split_at(self.keys.partition.len());
-        let key = |partition: &crate::item::KeyValue, sort: Option<&crate::item::KeyValue>| Key {
-            partition: partition.clone(),
-            sort: sort.cloned(),
-        };
+        let key =
+            |partition: &KeyValue, sort: Option<&KeyValue>| Key { partition: partition.clone(), sort: sort.cloned() };
         partition.iter().try_for_each(|value| check_size(&key(value, None)))?;
         let next = condition.next.iter().flat_map(|test| test.values());
         sort.iter().chain(next).try_for_each(|value| check_size(&key(&partition[0], Some(value))))

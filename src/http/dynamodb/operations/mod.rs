@@ -17,6 +17,7 @@
 //! | `page`, `index_view` | one page of a query or scan; an index as a request sees it |
 //! | `tables`, `definitions`, `describe`, `settings` | table operations |
 //! | `table_update`, `throughput` | `UpdateTable`; billing modes and their units |
+//! | `vectors`, `vector_definitions` | `SearchVectors`; the definitions of vector indexes |
 //! | `backups`, `overrides` | table backups; the settings that a restore overrides |
 //! | `archives` | point-in-time recovery |
 //! | `transfers`, `transfer_view` | exports and imports |
@@ -57,10 +58,13 @@ mod throughput;
 mod transactions;
 mod transfer_view;
 mod transfers;
+mod vector_definitions;
+mod vectors;
 
 use super::endpoint::{Api, Caller, Reply};
 use super::error::ApiError;
 use super::requests::Request;
+use super::shapes::table_of;
 use crate::http::store::Store;
 pub(in crate::http) use batches::Quota;
 pub(in crate::http) use reach::Reach;
@@ -106,6 +110,7 @@ impl Store {
             Request::DeleteItem(delete) => self.delete_item(*delete).await,
             Request::Query(query) => self.run_query(*query).await,
             Request::Scan(scan) => self.run_scan(*scan).await,
+            Request::SearchVectors(search) => self.run_search(*search).await,
             Request::BatchGetItem(batch) => self.batch_get(*batch, Quota::UNLIMITED).await,
             Request::BatchWriteItem(batch) => self.batch_write(*batch, Quota::UNLIMITED).await,
             Request::ExecuteStatement(execute) => self.execute_statement(*execute, caller).await,
@@ -152,7 +157,8 @@ impl Store {
     }
 
     /// Finds a table for an item operation. A table that is still being restored counts as missing.
-    async fn table(&self, name: &str) -> Result<Table, ApiError> {
+    async fn table(&self, name_or_arn: &str) -> Result<Table, ApiError> {
+        let name = table_of(name_or_arn);
         let mut table = self.any_table(name).await?;
         if table.settings.later.is_restoring {
             table = Table::find(Box::pin(self.view_with_restored(name)).await, name)?;

@@ -39,7 +39,7 @@ pub(super) fn overridden(source: &TableSchema, restore: &RestoreTableFromBackup)
     next.attributes.extend(undefined.map(|key| (*key).clone()));
     let names: Vec<&str> = own.iter().map(|key| key.name.as_str()).collect();
     next.define_keys_only(&names);
-    check_definitions(names[0], names.get(1).copied(), &next)?;
+    check_definitions(names[0], names.get(1).copied(), &next, &[])?;
     Ok(next)
 }
 
@@ -80,6 +80,7 @@ mod tests {
             provisioned_throughput_override: None,
             on_demand_throughput_override: None,
             sse_specification_override: None,
+            vector_index_override: None,
         }
     }
 

@@ -16,7 +16,7 @@ use crate::item::expression::{Condition, Projection};
 use crate::item::{CodecError, Item, Projected};
 
 /// The size limit of a page, measured by `Item::size`.
-pub(super) const PAGE_MAX_BYTES: usize = 1024 * 1024;
+const PAGE_MAX_BYTES: usize = 1024 * 1024;
 
 /// The maximum number of items in one read from the replicas.
 const SLICE_ITEMS: u32 = 300;
@@ -38,13 +38,36 @@ pub(super) struct Page<'a> {
     items: Vec<Bytes>,
     scanned: u32,
     bytes: usize,
-    /// The last evaluated item. `None` once there are no more items.
+    /// The last evaluated item.
     last: Option<Bytes>,
+    is_full: bool,
 }
 
 impl<'a> Page<'a> {
     pub(super) fn new(table: &'a Table, wanted: PageSpec<'a>) -> Self {
-        Self { table, wanted, items: Vec::new(), scanned: 0, bytes: 0, last: None }
+        Self { table, wanted, items: Vec::new(), scanned: 0, bytes: 0, last: None, is_full: false }
+    }
+
+    pub(super) fn index(&self) -> Option<&'a IndexView<'a>> {
+        self.wanted.index
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.is_full
+    }
+
+    /// Returns the size of the evaluated items.
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Returns what it costs to read items of this size.
+    pub(super) fn cost(&self, bytes: usize, consistent: Option<bool>) -> Cost {
+        let units = capacity::of_read(bytes, consistent);
+        match self.wanted.index {
+            Some(index) => Cost::of_index(&index.schema.name, index.is_global, units),
+            None => units.into(),
+        }
     }
 
     /// Returns how many items to read next.
@@ -67,6 +90,7 @@ impl<'a> Page<'a> {
             }
             let (size, shown) = self.evaluate(&bytes).map_err(failures::damaged)?;
             if self.scanned > 0 && self.bytes + size > PAGE_MAX_BYTES {
+                self.is_full = true;
                 return Ok(None);
             }
             self.bytes += size;
@@ -74,11 +98,9 @@ impl<'a> Page<'a> {
             self.last = Some(bytes);
             self.items.extend(shown);
             if self.wanted.limit == Some(self.scanned) {
+                self.is_full = true;
                 return Ok(None);
             }
-        }
-        if next.is_none() {
-            self.last = None;
         }
         Ok(next)
     }
@@ -116,14 +138,9 @@ impl<'a> Page<'a> {
     }
 
     pub(super) fn finish(self, consistent: Option<bool>) -> Result<Found, ApiError> {
-        let last = self.last.as_deref().map(|last| self.place(last)).transpose()?;
-        let Self { items, scanned, bytes, .. } = self;
-        let units = capacity::of_read(bytes, consistent);
-        let cost = match self.wanted.index {
-            Some(index) => Cost::of_index(&index.schema.name, index.is_global, units),
-            None => units.into(),
-        };
-        Ok(Found { items, scanned, bytes, last, cost })
+        let last = self.last.as_deref().filter(|_| self.is_full).map(|last| self.place(last)).transpose()?;
+        let cost = self.cost(self.bytes, consistent);
+        Ok(Found { items: self.items, scanned: self.scanned, last, cost })
     }
 }
 
@@ -132,7 +149,6 @@ pub(super) struct Found {
     /// The encoded items.
     pub(super) items: Vec<Bytes>,
     pub(super) scanned: u32,
-    pub(super) bytes: usize,
     pub(super) last: Option<Item>,
     pub(super) cost: Cost,
 }

@@ -34,7 +34,7 @@ impl Store {
         self.scan_page(scan).await?.reply(&table, select == Some(Select::Count), capacity)
     }
 
-    pub(super) async fn query_page(&self, query: Query) -> Result<Found, ApiError> {
+    async fn query_page(&self, query: Query) -> Result<Found, ApiError> {
         let given = [
             ("ProjectionExpression", query.projection_expression.is_some()),
             ("FilterExpression", query.filter_expression.is_some()),
@@ -94,7 +94,20 @@ impl Store {
         }
         let (filter, limit) = (filter.or(old_filter), query.limit);
         let mut page = Page::new(&table, PageSpec { index: None, filter, projection, limit });
-        let partition_key = Key { partition: keys.partition.clone(), sort: None }.partition_bytes();
+        self.read_partition(&mut page, &keys.partition, range, query.consistent_read).await?;
+        page.finish(query.consistent_read)
+    }
+
+    /// Fills the page with items that have one partition key.
+    pub(super) async fn read_partition(
+        &self,
+        page: &mut Page<'_>,
+        partition: &KeyValue,
+        mut range: KeyRange,
+        consistent: Option<bool>,
+    ) -> Result<(), ApiError> {
+        let table = page.table;
+        let partition_key = Key { partition: partition.clone(), sort: None }.partition_bytes();
         loop {
             let message = client::Query {
                 trace: self.traces.next(),
@@ -102,23 +115,22 @@ impl Store {
                 partition_key: partition_key.clone(),
                 range: range.clone(),
                 limit: page.room(),
-                r: table.replicas_to_read(query.consistent_read),
+                r: table.replicas_to_read(consistent),
                 timeout_ms: None,
             };
-            let reply = match query.consistent_read {
+            let reply = match consistent {
                 Some(true) => self.query.send(message).await?,
                 _ => self.eventual_query.send(client::EventualQuery { query: message }).await?,
             };
             let reply = reply.map_err(failures::of_get)?;
             match page.take(reply.items, reply.next)? {
                 Some(last) => range = range.after(last),
-                None => break,
+                None => return Ok(()),
             }
         }
-        page.finish(query.consistent_read)
     }
 
-    pub(super) async fn scan_page(&self, scan: Scan) -> Result<Found, ApiError> {
+    async fn scan_page(&self, scan: Scan) -> Result<Found, ApiError> {
         let given = [
             ("ProjectionExpression", scan.projection_expression.is_some()),
             ("FilterExpression", scan.filter_expression.is_some()),
@@ -145,19 +157,31 @@ impl Store {
         let index = scan.index_name.as_ref();
         let index = index.map(|name| IndexView::find(&table, name, scan.select, scan.consistent_read)).transpose()?;
         index.as_ref().map_or(Ok(()), |index| index.check_projection(projection.as_ref()))?;
-        let [begin, until] = segment.partitions(table.partitions());
         let mut page = Page::new(&table, PageSpec { index: index.as_ref(), filter, projection, limit: scan.limit });
-        if let Some(index) = index.as_ref().filter(|index| index.is_global) {
-            let place = scan.exclusive_start_key.as_ref().map(|start| index.place(start)).transpose()?;
+        self.read_segment(&mut page, &segment, scan.exclusive_start_key.as_ref(), scan.consistent_read).await?;
+        page.finish(scan.consistent_read)
+    }
+
+    /// Fills the page with the items of a segment, from its table or its index.
+    pub(super) async fn read_segment(
+        &self,
+        page: &mut Page<'_>,
+        segment: &Segment,
+        start: Option<&StartKey>,
+        consistent: Option<bool>,
+    ) -> Result<(), ApiError> {
+        let (table, index) = (page.table, page.index());
+        let [begin, until] = segment.partitions(table.partitions());
+        if let Some(index) = index.filter(|index| index.is_global) {
+            let place = start.map(|start| index.place(start)).transpose()?;
             let range = place.into_iter().fold(KeyRange::default(), KeyRange::after);
-            self.read_index(&mut page, index, range, Some([begin, until]), None).await?;
-            return page.finish(scan.consistent_read);
+            return self.read_index(page, index, range, Some([begin, until]), None).await;
         }
         let mut cursor = ScanCursor { partition: begin, after: None };
-        if let Some(start) = &scan.exclusive_start_key {
+        if let Some(start) = start {
             // A local index is scanned in the order of the table.
-            let start = index.as_ref().map_or(Ok(start.clone()), |index| index.start_in_table(start))?;
-            cursor = segment.resumed(&table, &start)?;
+            let start = index.map_or(Ok(start.clone()), |index| index.start_in_table(start))?;
+            cursor = segment.resumed(table, &start)?;
         }
         loop {
             let message = client::Scan {
@@ -166,20 +190,19 @@ impl Store {
                 cursor: Some(cursor.clone()),
                 until: Some(until),
                 limit: page.room(),
-                r: table.replicas_to_read(scan.consistent_read),
+                r: table.replicas_to_read(consistent),
                 timeout_ms: None,
             };
             let reply = self.scan.send(message).await?.map_err(failures::of_get)?;
             match page.take(reply.items, reply.next)? {
                 Some(next) => cursor = next,
-                None => break,
+                None => return Ok(()),
             }
         }
-        page.finish(scan.consistent_read)
     }
 
     /// Fills the page with items in the order of an index.
-    async fn read_index(
+    pub(super) async fn read_index(
         &self,
         page: &mut Page<'_>,
         index: &IndexView<'_>,
@@ -302,15 +325,17 @@ fn admits(test: &SortTest<KeyValue>, sort: &KeyValue) -> bool {
 }
 
 /// One segment of a parallel scan: a range of the ring's partitions.
-struct Segment {
+pub(super) struct Segment {
     number: u32,
     of: u32,
 }
 
 impl Segment {
+    pub(super) const WHOLE: Self = Self { number: 0, of: 1 };
+
     fn of(segment: Option<u32>, total: Option<u32>) -> Result<Self, ApiError> {
         match (segment, total) {
-            (None, None) => Ok(Self { number: 0, of: 1 }),
+            (None, None) => Ok(Self::WHOLE),
             (Some(number), Some(of)) if number < of => Ok(Self { number, of }),
             (Some(number), Some(of)) => Err(ApiError::validation(format!(
                 "The Segment parameter is zero-based and must be less than parameter TotalSegments: Segment: {number} is not less than TotalSegments: {of}"

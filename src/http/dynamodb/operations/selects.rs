@@ -1,25 +1,31 @@
-//! One page of a `SELECT`. It runs a query for each partition key that the `WHERE` names, or else a
-//! scan, and applies the whole `WHERE` to what they read.
+//! One page of a `SELECT`. It reads the keys that the `WHERE` names, or else scans, and applies the
+//! whole `WHERE` as a filter.
+
+use std::ops::Bound;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::capacity::Cost;
 use super::index_view::IndexView;
-use super::page::{Found, PAGE_MAX_BYTES};
+use super::page::{Page, PageSpec};
+use super::queries::Segment;
 use super::table::Table;
 use super::{Store, failures};
+use crate::dynamo::key_range::KeyRange;
 use crate::http::dynamodb::error::ApiError;
-use crate::http::dynamodb::requests::{self, ExecuteStatement, ExpressionValues, Query, Scan, StartKey};
+use crate::http::dynamodb::requests::{self, ExecuteStatement, StartKey};
 use crate::http::dynamodb::stored_item::StoredItem;
-use crate::item::Item;
-use crate::item::expression::{Comparator, Condition, DocumentPath, Test};
-use crate::item::partiql::{CHARS_MAX, Select, partition_values, sort_test};
+use crate::http::large_reads::LargeRead;
+use crate::item::expression::{Condition, KeySelection, KeySpan};
+use crate::item::partiql::{CHARS_MAX, Select};
+use crate::item::{IndexKeys, Item, KeyValue};
 
-/// DynamoDB's limit on the partition keys of one statement.
-const PARTITIONS_MAX: usize = 50;
+/// A page begins no further partition key after this many reads, even if they have found nothing.
+const READS_MAX: usize = 500;
 
 /// The reply to one statement.
 #[derive(Default)]
@@ -31,12 +37,13 @@ pub(super) struct Rows {
     pub(super) cost: Cost,
 }
 
-/// What a `SELECT` reads.
-struct Plan {
-    /// The key condition of each query, in order. A scan has one `None`.
-    parts: Vec<Option<Condition>>,
-    is_forward: bool,
-    select: Option<requests::Select>,
+/// What a `SELECT` reads by key.
+struct Plan<'a> {
+    selection: KeySelection<'a>,
+    /// The partition keys, in the order of the reply.
+    partitions: Vec<Vec<KeyValue>>,
+    /// Whether the sort keys descend.
+    descends: bool,
 }
 
 /// Where the next page begins, which is the content of a `NextToken`.
@@ -44,8 +51,18 @@ struct Plan {
 struct Resume {
     /// A hash of the statement, its parameters and the table's id.
     belongs_to: u64,
+    /// The position of a partition key in the plan, or 0 for a scan.
     part: usize,
-    after: Option<bytes::Bytes>,
+    /// The key attributes of the last item that was read there.
+    after: Option<Bytes>,
+}
+
+/// How the reading of a page has ended.
+enum End {
+    Finished,
+    /// Within this part, after the page's last item.
+    Within(usize),
+    Before(usize),
 }
 
 impl Store {
@@ -55,36 +72,117 @@ impl Store {
         (select, condition): (&Select, Option<&Condition>),
         request: &ExecuteStatement,
     ) -> Result<Rows, ApiError> {
-        let plan = plan(table, select, condition)?;
-        let belongs_to = xxh3_64(&encoded(&(&request.statement, &request.parameters, table.id)));
-        let (mut part, mut after) = resumed(request.next_token.as_deref(), belongs_to)?;
-        let (mut rows, mut limit, mut bytes, mut is_full) = (Rows::default(), request.limit, 0, false);
-        while let Some(keys) = plan.parts.get(part) {
-            if is_full {
-                let resume = Resume { belongs_to, part, after: after.as_ref().map(Item::to_bytes) };
-                rows.next_token = Some(URL_SAFE_NO_PAD.encode(encoded(&resume)));
-                break;
+        let consistent = request.consistent_read;
+        let index = select.index.as_ref().map(|name| index_of(table, name, select, consistent)).transpose()?;
+        let keys = match &index {
+            Some(index) => index.keys.clone(),
+            None => {
+                IndexKeys { partition: vec![table.partition_key.clone()], sort: Vec::from_iter(table.sort_key.clone()) }
             }
-            let scan = scan(table, select, &plan, (limit, after.take()), request.consistent_read);
-            let found: Found = match keys {
-                Some(keys) => self.query_page(query(scan, keys, plan.is_forward)).await?,
-                None => self.scan_page(scan).await?,
-            };
-            for stored in &found.items {
-                let item = Item::from_bytes(stored).map_err(failures::damaged)?;
-                if condition.is_none_or(|it| it.holds(&item)) {
-                    rows.items.push(row(select, &item)?);
+        };
+        let plan = plan(&keys, select, condition)?;
+        if let (Some(index), Some(_)) = (&index, &plan) {
+            index.check_filter(condition)?;
+        }
+        let belongs_to = xxh3_64(&encoded(&(&request.statement, &request.parameters, table.id)));
+        let (part, start) = resumed(request.next_token.as_deref(), belongs_to)?;
+        let kind = if plan.is_some() { LargeRead::Query } else { LargeRead::Scan };
+        let _turn = self.large_reads.admit(kind).await.map_err(failures::of_get)?;
+        let wanted =
+            PageSpec { index: index.as_ref(), filter: condition.cloned(), projection: None, limit: request.limit };
+        let mut page = Page::new(table, wanted);
+        let (end, cost) = match &plan {
+            Some(plan) => self.read_by_key(&mut page, plan, (part, start), consistent).await?,
+            None => {
+                self.read_segment(&mut page, &Segment::WHOLE, start.as_ref(), consistent).await?;
+                let end = if page.is_full() { End::Within(0) } else { End::Finished };
+                (end, page.cost(page.bytes(), consistent))
+            }
+        };
+        let found = page.finish(consistent)?;
+        let resume = match end {
+            End::Finished => None,
+            End::Within(part) => Some(Resume { belongs_to, part, after: found.last.as_ref().map(Item::to_bytes) }),
+            End::Before(part) => Some(Resume { belongs_to, part, after: None }),
+        };
+        let next_token = resume.map(|resume| URL_SAFE_NO_PAD.encode(encoded(&resume)));
+        let items = found.items.iter().map(|stored| row(select, &Item::from_bytes(stored).map_err(failures::damaged)?));
+        Ok(Rows { items: items.collect::<Result<_, _>>()?, read: found.scanned, next_token, cost })
+    }
+
+    /// Fills the page from the plan's ranges. Each of them costs what a query of it costs.
+    async fn read_by_key(
+        &self,
+        page: &mut Page<'_>,
+        plan: &Plan<'_>,
+        (first, start): (usize, Option<StartKey>),
+        consistent: Option<bool>,
+    ) -> Result<(End, Cost), ApiError> {
+        let mut after = match (start, page.index()) {
+            (Some(start), Some(index)) => Some(index.place(&start)?),
+            (Some(StartKey(start)), None) => Some(page.table.key(&start)?.to_bytes()),
+            (None, _) => None,
+        };
+        let (mut cost, mut reads) = (Cost::default(), 0);
+        for (part, partition) in plan.partitions.iter().enumerate().skip(first) {
+            if reads >= READS_MAX {
+                return Ok((End::Before(part), cost));
+            }
+            let bytes_before_partition = page.bytes();
+            for range in plan.ranges(partition, after.take().as_ref())? {
+                let bytes_before = page.bytes();
+                match page.index() {
+                    Some(index) => {
+                        let r = page.table.replicas_to_read(consistent);
+                        self.read_index(page, index, range, index.partitions(&partition[0]), r).await?;
+                    }
+                    None => self.read_partition(page, &partition[0], range, consistent).await?,
+                }
+                cost += page.cost(page.bytes() - bytes_before, consistent);
+                reads += 1;
+                if page.is_full() {
+                    let has_begun = page.bytes() > bytes_before_partition;
+                    return Ok((if has_begun { End::Within(part) } else { End::Before(part) }, cost));
                 }
             }
-            rows.cost += found.cost;
-            rows.read += found.scanned;
-            (limit, bytes) = (limit.map(|limit| limit.saturating_sub(found.scanned)), bytes + found.bytes);
-            is_full = found.last.is_some() || limit == Some(0) || bytes >= PAGE_MAX_BYTES;
-            part += usize::from(found.last.is_none());
-            after = found.last;
         }
-        Ok(rows)
+        Ok((End::Finished, cost))
     }
+}
+
+impl Plan<'_> {
+    /// Returns the ranges of a partition key that come after a position, in the order of the reply.
+    fn ranges(&self, partition: &[KeyValue], after: Option<&Bytes>) -> Result<Vec<KeyRange>, ApiError> {
+        let mut ranges = Vec::new();
+        for KeySpan { prefix, from, to } in self.selection.spans(partition)? {
+            let range = KeyRange { prefix, from, to, descends: self.descends };
+            let lowest = if let Bound::Included(from) = &range.from { from } else { &range.prefix };
+            match after {
+                Some(after) if range.contains(after) => ranges.push(range.after(after.clone())),
+                Some(after) if range.reaches(lowest, after) => {}
+                _ => ranges.push(range),
+            }
+        }
+        if self.descends {
+            ranges.reverse();
+        }
+        Ok(ranges)
+    }
+}
+
+/// Finds the index of a statement, and refuses columns that it cannot show.
+fn index_of<'a>(
+    table: &'a Table,
+    name: &str,
+    select: &Select,
+    consistent: Option<bool>,
+) -> Result<IndexView<'a>, ApiError> {
+    // A local index can fetch the attributes that it does not project.
+    let is_local = table.settings.local_indexes.iter().any(|index| index.name == name);
+    let fetched = (is_local && !select.columns.is_empty()).then_some(requests::Select::AllAttributes);
+    let index = IndexView::find(table, name, fetched, consistent)?;
+    index.check_columns(&select.columns)?;
+    Ok(index)
 }
 
 /// Columns can overlap, as `a` and `a.b` do, and would then repeat a large value many times.
@@ -100,41 +198,39 @@ fn encoded(value: &impl Serialize) -> Vec<u8> {
     rmp_serde::to_vec(value).expect("plain values can be encoded")
 }
 
-fn resumed(token: Option<&str>, belongs_to: u64) -> Result<(usize, Option<Item>), ApiError> {
+fn resumed(token: Option<&str>, belongs_to: u64) -> Result<(usize, Option<StartKey>), ApiError> {
     let Some(token) = token else { return Ok((0, None)) };
     let decode = || {
         let resume: Resume = rmp_serde::from_slice(&URL_SAFE_NO_PAD.decode(token).ok()?).ok()?;
         let after = resume.after.as_deref().map(Item::from_bytes).transpose().ok()?;
-        (resume.belongs_to == belongs_to).then_some((resume.part, after))
+        (resume.belongs_to == belongs_to).then_some((resume.part, after.map(StartKey)))
     };
     let foreign = "The NextToken does not belong to this statement and its parameters, or its table was dropped";
     decode().ok_or_else(|| ApiError::validation(foreign))
 }
 
-fn plan(table: &Table, select: &Select, condition: Option<&Condition>) -> Result<Plan, ApiError> {
-    let index = select.index.as_ref().map(|name| IndexView::find(table, name, None, None)).transpose()?;
-    let names: Vec<&str> = index.as_ref().map_or_else(|| table.key_names().collect(), |it| it.key_names().collect());
-    // A local index can fetch the attributes that it does not project.
-    let fetches = index.as_ref().is_some_and(|index| !index.is_global) && !select.columns.is_empty();
-    let fetched = fetches.then_some(requests::Select::AllAttributes);
-    let (partition, sort) = (names[0], names.get(1).copied());
-    let Some((condition, values)) = condition.and_then(|it| Some((it, partition_values(it, partition)?))) else {
-        if !select.order.is_empty() {
-            return Err(ApiError::validation(
-                "ORDER BY needs a WHERE clause that names the partition key with = or IN",
-            ));
+/// Returns `None` if the statement must scan.
+fn plan<'a>(
+    keys: &'a IndexKeys,
+    select: &Select,
+    condition: Option<&'a Condition>,
+) -> Result<Option<Plan<'a>>, ApiError> {
+    let selection = condition.map(|condition| KeySelection { condition, keys });
+    let partitions = selection.map(KeySelection::partitions).transpose()?.flatten();
+    let Some((selection, mut partitions)) = selection.zip(partitions) else {
+        if select.order.is_empty() {
+            return Ok(None);
         }
-        return Ok(Plan { parts: vec![None], is_forward: true, select: fetched });
+        return Err(ApiError::validation("ORDER BY needs a WHERE clause that names the partition key with = or IN"));
     };
-    if values.len() > PARTITIONS_MAX {
-        return Err(ApiError::validation(format!("A statement can name at most {PARTITIONS_MAX} partition keys")));
-    }
-    let (descends, is_forward) = match select.order.as_slice() {
-        [] => (false, true),
-        [(first, descends)] if first == partition => (*descends, true),
-        [(first, descends)] if Some(first.as_str()) == sort && values.len() == 1 => (false, !descends),
-        [(first, descends), (second, sort_descends)] if first == partition && Some(second.as_str()) == sort => {
-            (*descends, !sort_descends)
+    let is_partition_key = |name: &String| keys.partition[0].name == *name;
+    let is_sort_key = |name: &String| keys.sort.first().is_some_and(|sort| sort.name == *name);
+    let (partitions_descend, descends) = match select.order.as_slice() {
+        [] => (false, false),
+        [(first, descends)] if is_partition_key(first) => (*descends, false),
+        [(first, descends)] if is_sort_key(first) && partitions.len() <= 1 => (false, *descends),
+        [(first, descends), (second, sort_descends)] if is_partition_key(first) && is_sort_key(second) => {
+            (*descends, *sort_descends)
         }
         _ => {
             return Err(ApiError::validation(
@@ -142,65 +238,8 @@ fn plan(table: &Table, select: &Select, condition: Option<&Condition>) -> Result
             ));
         }
     };
-    let mut parts = Vec::from_iter(values.into_iter().map(|value| {
-        let (left, right) = (DocumentPath::attribute(partition).into(), value.clone().into());
-        let own = Condition::from(Test::Compare { left, comparator: Comparator::Equal, right });
-        let range = sort.and_then(|sort| sort_test(condition, sort)).cloned();
-        Some(Condition::all([own].into_iter().chain(range).collect()))
-    }));
-    if descends {
-        parts.reverse();
+    if partitions_descend {
+        partitions.reverse();
     }
-    Ok(Plan { parts, is_forward, select: fetched })
-}
-
-fn scan(
-    table: &Table,
-    select: &Select,
-    plan: &Plan,
-    (limit, after): (Option<u32>, Option<Item>),
-    consistent_read: Option<bool>,
-) -> Scan {
-    Scan {
-        table_name: table.name.to_string(),
-        index_name: select.index.clone(),
-        select: plan.select,
-        limit,
-        exclusive_start_key: after.map(StartKey),
-        consistent_read,
-        attributes_to_get: None,
-        scan_filter: None,
-        conditional_operator: None,
-        return_consumed_capacity: None,
-        total_segments: None,
-        segment: None,
-        projection_expression: None,
-        filter_expression: None,
-        expression_attribute_names: None,
-        expression_attribute_values: None,
-    }
-}
-
-/// Narrows a scan to the items that meet a key condition.
-fn query(scan: Scan, keys: &Condition, is_forward: bool) -> Query {
-    let printed = keys.print();
-    Query {
-        table_name: scan.table_name,
-        index_name: scan.index_name,
-        select: scan.select,
-        limit: scan.limit,
-        exclusive_start_key: scan.exclusive_start_key,
-        consistent_read: scan.consistent_read,
-        scan_index_forward: Some(is_forward),
-        key_condition_expression: Some(printed.text),
-        expression_attribute_names: Some(printed.names).filter(|names| !names.is_empty()),
-        expression_attribute_values: Some(ExpressionValues(printed.values)),
-        attributes_to_get: None,
-        query_filter: None,
-        conditional_operator: None,
-        key_conditions: None,
-        return_consumed_capacity: None,
-        projection_expression: None,
-        filter_expression: None,
-    }
+    Ok(Some(Plan { selection, partitions, descends }))
 }

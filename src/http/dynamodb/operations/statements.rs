@@ -74,7 +74,7 @@ impl Store {
         let singles =
             join_all(parsed.iter().map(async |it| self.single(it.as_ref().map_err(Clone::clone)?).await)).await;
         let mut places = BTreeSet::new();
-        if !singles.iter().flatten().all(|single| places.insert((&single.statement.table, &single.key))) {
+        if !singles.iter().flatten().all(|single| places.insert((single.table.id, &single.key))) {
             return Err(ApiError::validation("Provided list of item keys contains duplicates"));
         }
         let run = async |(single, asked): (&Result<Single<'_>, ApiError>, &ParameterizedStatement)| match single {
@@ -140,7 +140,7 @@ impl Store {
         singles: &[Single<'_>],
         asked: Option<ReturnConsumedCapacity>,
     ) -> Result<Reply, ApiError> {
-        let keys = singles.iter().map(|single| (single.statement.table.clone(), single.key.to_bytes()));
+        let keys = singles.iter().map(|single| (single.table.name.to_string(), single.key.to_bytes()));
         let items = self.read_together(keys.collect()).await?;
         let rows = singles.iter().zip(&items).map(|(single, item)| single.row(item.as_ref()));
         let rows = rows.collect::<Result<Vec<_>, _>>()?;

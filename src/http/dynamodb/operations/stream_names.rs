@@ -3,17 +3,19 @@
 //! ```text
 //!   label             2026-12-24T13:00:00.000
 //!   ARN               arn:aws:dynamodb:REGION:ACCOUNT:table/NAME/stream/LABEL
-//!   shard id          shardId-, the creation time in ms (20 digits), -, the shard (8 hex digits)
-//!   sequence number   the shard counted from 1, then the record's number (20 digits)
-//!   iterator          ARN|shard|number|time of issue
+//!   shard id          shardId-, the period's time in ms (20 digits), -, the shard (8 hex digits)
+//!   sequence number   the period, the shard counted from 1 (3 digits), the record's number
+//!                     (20 digits), without leading zeros
+//!   iterator          ARN|shard|number|time of issue, and |period unless that is 0
 //! ```
+//!
+//! No record has the number 0. It stands for the oldest record that a period still has.
 
 use std::fmt;
 
 use crate::calendar::utc;
 use crate::http::dynamodb::shapes::table_of;
 use crate::item::StreamSettings;
-use crate::messages::streams::StreamStart;
 
 /// An iterator is valid for 15 minutes, as in DynamoDB.
 const ITERATOR_LIFE_MS: u64 = 15 * 60_000;
@@ -35,29 +37,42 @@ pub(super) fn parse_arn(arn: &str) -> Option<(&str, &str)> {
     Some((table, path.strip_prefix(table)?.strip_prefix("/stream/")?))
 }
 
-pub(super) fn shard_id(settings: &StreamSettings, shard: u16) -> String {
-    format!("shardId-{:020}-{shard:08x}", settings.created_ms)
+pub(super) fn shard_id(shard: u16, id_ms: u64) -> String {
+    format!("shardId-{id_ms:020}-{shard:08x}")
 }
 
-pub(super) fn parse_shard_id(settings: &StreamSettings, id: &str) -> Option<u16> {
-    (0..settings.shards).find(|shard| shard_id(settings, *shard) == id)
+/// Returns the stored shard, and the time of its period.
+pub(super) fn parse_shard_id(id: &str) -> Option<(u16, u64)> {
+    let (id_ms, shard) = id.strip_prefix("shardId-")?.split_once('-')?;
+    let (shard, id_ms) = (u16::from_str_radix(shard, 16).ok()?, id_ms.parse().ok()?);
+    (shard_id(shard, id_ms) == id).then_some((shard, id_ms))
 }
 
-pub(super) fn sequence_number(shard: u16, number: u64) -> String {
-    format!("{}{number:0NUMBER_DIGITS$}", u32::from(shard) + 1)
+/// A shard of the API, which is one period of a stored shard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct ShardName {
+    pub(super) stored: u16,
+    pub(super) period: u64,
 }
 
-/// Returns the record's number, if the text is a sequence number of this shard.
-pub(super) fn parse_sequence_number(shard: u16, text: &str) -> Option<u64> {
-    let number = text.get(text.len().checked_sub(NUMBER_DIGITS)?..)?.parse().ok()?;
-    (number > 0 && sequence_number(shard, number) == text.trim_start_matches('0')).then_some(number)
+impl ShardName {
+    pub(super) fn sequence_number(self, number: u64) -> String {
+        let shard = 1_000 * u128::from(self.period) + u128::from(self.stored) + 1;
+        format!("{shard}{number:0NUMBER_DIGITS$}")
+    }
+
+    /// Returns the record's number, if the text is a sequence number of this shard.
+    pub(super) fn parse_sequence_number(self, text: &str) -> Option<u64> {
+        let number = text.get(text.len().checked_sub(NUMBER_DIGITS)?..)?.parse().ok()?;
+        (self.sequence_number(number) == text.trim_start_matches('0')).then_some(number)
+    }
 }
 
 /// A place in a shard. It holds no state of a node, so it is valid on all of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ShardIterator<'a> {
     pub(super) arn: &'a str,
-    pub(super) shard: u16,
+    pub(super) shard: ShardName,
     /// The number of the next record, or 0 for the oldest one that is kept.
     pub(super) next: u64,
     pub(super) issued_ms: u64,
@@ -65,12 +80,13 @@ pub(super) struct ShardIterator<'a> {
 
 impl<'a> ShardIterator<'a> {
     pub(super) fn parse(text: &'a str) -> Option<Self> {
-        let [arn, shard, next, issued_ms] = text.split('|').collect::<Vec<_>>().try_into().ok()?;
-        Some(Self { arn, shard: shard.parse().ok()?, next: next.parse().ok()?, issued_ms: issued_ms.parse().ok()? })
-    }
-
-    pub(super) fn start(&self) -> StreamStart {
-        if self.next == 0 { StreamStart::Oldest } else { StreamStart::At(self.next) }
+        let (arn, stored, next, issued_ms, period) = match text.split('|').collect::<Vec<_>>()[..] {
+            [arn, stored, next, issued_ms] => (arn, stored, next, issued_ms, "0"),
+            [arn, stored, next, issued_ms, period] => (arn, stored, next, issued_ms, period),
+            _ => return None,
+        };
+        let shard = ShardName { stored: stored.parse().ok()?, period: period.parse().ok()? };
+        Some(Self { arn, shard, next: next.parse().ok()?, issued_ms: issued_ms.parse().ok()? })
     }
 
     pub(super) fn has_expired(&self, now_ms: u64) -> bool {
@@ -80,7 +96,11 @@ impl<'a> ShardIterator<'a> {
 
 impl fmt::Display for ShardIterator<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}|{}|{}|{}", self.arn, self.shard, self.next, self.issued_ms)
+        write!(f, "{}|{}|{}|{}", self.arn, self.shard.stored, self.next, self.issued_ms)?;
+        if self.shard.period > 0 {
+            write!(f, "|{}", self.shard.period)?;
+        }
+        Ok(())
     }
 }
 
@@ -97,6 +117,11 @@ mod tests {
         shards: StreamSettings::SHARDS_MAX,
         created_ms: 1_798_117_200_007,
     };
+    const FIRST: ShardName = ShardName { stored: 0, period: 0 };
+
+    fn shard() -> impl Strategy<Value = ShardName> {
+        (0..100_u16, prop_oneof![0..3_u64, 0..1_u64 << 40]).prop_map(|(stored, period)| ShardName { stored, period })
+    }
 
     #[test]
     fn names_have_the_forms_that_consumers_take_apart() {
@@ -104,32 +129,34 @@ mod tests {
         assert_eq!(arn, format!("{TABLE}/stream/2026-12-24T13:00:00.007"));
         assert_eq!(parse_arn(&arn), Some(("orders", "2026-12-24T13:00:00.007")));
         assert_eq!(parse_arn(&format!("{TABLE}/backup/x/stream/y")), None);
-        assert_eq!(shard_id(&SETTINGS, 10), "shardId-00000001798117200007-0000000a");
-        assert_eq!(sequence_number(0, 1), "100000000000000000001");
+        assert_eq!(shard_id(10, SETTINGS.created_ms), "shardId-00000001798117200007-0000000a");
+        assert_eq!(FIRST.sequence_number(1), "100000000000000000001");
     }
 
     #[test]
     fn an_iterator_expires_after_fifteen_minutes() {
-        let iterator = ShardIterator { arn: TABLE, shard: 0, next: 1, issued_ms: 1_000 };
+        let iterator = ShardIterator { arn: TABLE, shard: FIRST, next: 1, issued_ms: 1_000 };
         assert_eq!([0, 901_000, 901_001].map(|now_ms| iterator.has_expired(now_ms)), [false, false, true]);
     }
 
     proptest! {
         #[test]
-        fn a_sequence_number_belongs_to_one_shard(shard in 0..100_u16, other in 0..100_u16, number in 1_u64..) {
-            let text = sequence_number(shard, number);
+        fn a_sequence_number_belongs_to_one_shard(shard in shard(), other in shard(), number: u64) {
+            let text = shard.sequence_number(number);
             prop_assert!((21..=40).contains(&text.len()));
-            prop_assert_eq!(parse_sequence_number(other, &text), (shard == other).then_some(number));
+            prop_assert_eq!(shard.parse_sequence_number(&text), Some(number));
+            prop_assert_eq!(other.parse_sequence_number(&text).is_some(), shard == other);
         }
 
         #[test]
-        fn shard_ids_sort_by_their_numbers(one in 0..100_u16, other in 0..100_u16) {
-            prop_assert_eq!(shard_id(&SETTINGS, one).cmp(&shard_id(&SETTINGS, other)), one.cmp(&other));
-            prop_assert_eq!(parse_shard_id(&SETTINGS, &shard_id(&SETTINGS, one)), Some(one));
+        fn shard_ids_sort_by_their_times(one: (u64, u16), other: (u64, u16)) {
+            let id = |(id_ms, stored)| shard_id(stored, id_ms);
+            prop_assert_eq!(id(one).cmp(&id(other)), one.cmp(&other));
+            prop_assert_eq!(parse_shard_id(&id(one)), Some((one.1, one.0)));
         }
 
         #[test]
-        fn an_iterator_is_read_as_it_was_written(shard: u16, next: u64, issued_ms: u64) {
+        fn an_iterator_is_read_as_it_was_written(shard in shard(), next: u64, issued_ms: u64) {
             let iterator = ShardIterator { arn: TABLE, shard, next, issued_ms };
             let text = iterator.to_string();
             prop_assert_eq!(ShardIterator::parse(&text), Some(iterator));

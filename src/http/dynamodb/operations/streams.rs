@@ -2,9 +2,10 @@
 
 use std::cmp::Reverse;
 
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::stream_names::{self as names, ShardIterator};
+use super::stream_names::{self as names, ShardIterator, ShardName};
 use super::{Store, describe, failures};
 use crate::http::dynamodb::endpoint::{Caller, Reply};
 use crate::http::dynamodb::error::ApiError;
@@ -15,12 +16,13 @@ use crate::http::dynamodb::requests::{
 use crate::http::dynamodb::stored_item::StoredItem;
 use crate::item::{ChangeKind, Item, Key, Stream, TableId, TableSchema};
 use crate::messages::cluster::View;
-use crate::messages::streams::{
-    DescribeStreams, ReadStream, ShardContents, StreamError, StreamPage, StreamRecord, StreamStart,
-};
+use crate::messages::streams::{ListPeriods, Period, ReadStream, StreamPage, StreamRecord, StreamStart};
 
 /// The most streams or shards in one reply.
 const LISTED_MAX: u32 = 100;
+
+/// How many stored shards are read at once to describe a stream.
+const DESCRIBED_AT_ONCE: usize = 8;
 
 /// A client whose clock is this far ahead may still ask for the records from now on.
 const CLIENT_CLOCK_ERROR_MS: u64 = 1_000;
@@ -42,6 +44,41 @@ impl Named {
 
     fn arn(&self, caller: &Caller<'_>) -> String {
         names::stream_arn(&describe::arn(self.table.name.as_str(), caller), &self.stream.settings)
+    }
+}
+
+/// A shard as the API shows it.
+#[derive(Clone, Copy)]
+struct Shard {
+    stored: u16,
+    period: Period,
+}
+
+impl Shard {
+    fn name(&self) -> ShardName {
+        ShardName { stored: self.stored, period: self.period.number }
+    }
+
+    fn id(&self) -> String {
+        names::shard_id(self.stored, self.period.id_ms)
+    }
+
+    fn parent_id(&self) -> Option<String> {
+        self.period.parent_id_ms.map(|id_ms| names::shard_id(self.stored, id_ms))
+    }
+
+    fn write(&self, out: &mut JsonWriter) {
+        out.name("ShardId").text(&self.id());
+        if let Some(parent) = self.parent_id() {
+            out.name("ParentShardId").text(&parent);
+        }
+        out.name("SequenceNumberRange").object(|out| {
+            out.name("StartingSequenceNumber").text(&self.name().sequence_number(0));
+            if let Some(end) = self.period.end {
+                let last = if end > self.period.first { end - 1 } else { 0 };
+                out.name("EndingSequenceNumber").text(&self.name().sequence_number(last));
+            }
+        });
     }
 }
 
@@ -83,26 +120,21 @@ impl Store {
 
     pub(super) async fn describe_stream(&self, asked: DescribeStream, caller: &Caller<'_>) -> Result<Reply, ApiError> {
         let named = self.named_stream(&asked.stream_arn).await?;
-        let (settings, ends) = (&named.stream.settings, self.last_numbers(&named).await?);
-        let status = match (named.stream.is_open, ends.iter().all(Option::is_some)) {
+        let settings = &named.stream.settings;
+        let of_stored = stream::iter(0..settings.shards).map(|stored| self.shards(&named, stored));
+        let mut shards = of_stored.buffered(DESCRIBED_AT_ONCE).try_concat().await?;
+        let status = match (named.stream.is_open, shards.iter().all(|shard| shard.period.end.is_some())) {
             (true, _) => "ENABLED",
             (false, false) => "DISABLING",
             (false, true) => "DISABLED",
         };
-        // No shard has children, so a filter leaves none.
-        let shards = (0..settings.shards).filter(|_| asked.shard_filter.is_none());
-        let shards = shards.map(|shard| (shard, names::shard_id(settings, shard)));
-        let shards: Vec<_> = shards.filter(|(_, id)| Some(id) > asked.exclusive_start_shard_id.as_ref()).collect();
+        if let Some(filter) = &asked.shard_filter {
+            shards.retain(|shard| filter.shard_id.is_some() && shard.parent_id() == filter.shard_id);
+        }
+        shards.retain(|shard| Some(shard.id()) > asked.exclusive_start_shard_id);
+        // Some consumers rely on this order, in which a parent comes before its child.
+        shards.sort_by_cached_key(Shard::id);
         let (page, rest) = shards.split_at(shards.len().min(asked.limit.unwrap_or(LISTED_MAX) as usize));
-        let write_shard = |out: &mut JsonWriter, (shard, id): &(u16, String)| {
-            out.name("ShardId").text(id);
-            out.name("SequenceNumberRange").object(|out| {
-                out.name("StartingSequenceNumber").text(&names::sequence_number(*shard, 1));
-                if let Some(Some(last)) = ends.get(usize::from(*shard)) {
-                    out.name("EndingSequenceNumber").text(&names::sequence_number(*shard, *last));
-                }
-            });
-        };
         Ok(Reply::object(|out| {
             out.name("StreamDescription").object(|out| {
                 out.name("StreamArn").text(&named.arn(caller));
@@ -111,27 +143,35 @@ impl Store {
                 out.name("StreamViewType").text(&settings.view.to_string());
                 out.name("CreationRequestDateTime").timestamp(settings.created_ms);
                 describe::write_name_and_key_schema(out, &named.table);
-                out.name("Shards").array(|out| page.iter().for_each(|shard| out.object(|out| write_shard(out, shard))));
-                if let Some((_, id)) = page.last().filter(|_| !rest.is_empty()) {
-                    out.name("LastEvaluatedShardId").text(id);
+                out.name("Shards").array(|out| page.iter().for_each(|shard| out.object(|out| shard.write(out))));
+                if let Some(last) = page.last().filter(|_| !rest.is_empty()) {
+                    out.name("LastEvaluatedShardId").text(&last.id());
                 }
             });
         }))
     }
 
-    /// Returns the last number of each shard that has ended. An open stream needs no read for that.
-    async fn last_numbers(&self, named: &Named) -> Result<Vec<Option<u64>>, ApiError> {
-        if named.stream.is_open {
-            return Ok(Vec::new());
-        }
-        let described = self.streams.describe.send(DescribeStreams { table: None, stream: Some(named.id) }).await?;
-        let described = described.and_then(|mut described| described.pop().ok_or(StreamError::NotFound));
-        let last = |contents: Result<_, String>| {
-            let ShardContents { next, has_ended, .. } =
-                contents.map_err(|why| ApiError::ServiceUnavailable { message: why.into() })?;
-            Ok(has_ended.then_some((next - 1).max(1)))
-        };
-        described.map_err(failures::of_stream)?.shards.into_iter().map(|shard| last(shard.contents)).collect()
+    /// Returns the periods of a stored shard.
+    async fn shards(&self, named: &Named, stored: u16) -> Result<Vec<Shard>, ApiError> {
+        let periods = self.streams.periods.send(ListPeriods { stream: named.id, shard: stored }).await?;
+        Ok(periods.map_err(failures::of_stream)?.into_iter().map(|period| Shard { stored, period }).collect())
+    }
+
+    async fn shard_with_id(&self, named: &Named, id: &str) -> Result<Shard, ApiError> {
+        let unknown =
+            || ApiError::ResourceNotFound { message: "Requested resource not found: Shard does not exist".into() };
+        let parsed = names::parse_shard_id(id).filter(|(stored, _)| *stored < named.stream.settings.shards);
+        let (stored, id_ms) = parsed.ok_or_else(unknown)?;
+        let shards = self.shards(named, stored).await?;
+        shards.into_iter().find(|shard| shard.period.id_ms == id_ms).ok_or_else(unknown)
+    }
+
+    /// Returns the present state of an iterator's period.
+    async fn period(&self, named: &Named, name: ShardName) -> Result<Period, ApiError> {
+        let shards = self.shards(named, name.stored).await?;
+        let found = shards.into_iter().find(|shard| shard.name() == name);
+        let expired = || ApiError::TrimmedDataAccess { message: "The shard and all its records have expired".into() };
+        Ok(found.ok_or_else(expired)?.period)
     }
 
     pub(super) async fn get_shard_iterator(
@@ -140,12 +180,10 @@ impl Store {
         caller: &Caller<'_>,
     ) -> Result<Reply, ApiError> {
         let named = self.named_stream(&get.stream_arn).await?;
-        let shard = names::parse_shard_id(&named.stream.settings, &get.shard_id).ok_or_else(|| {
-            ApiError::ResourceNotFound { message: "Requested resource not found: Shard does not exist".into() }
-        })?;
+        let shard = self.shard_with_id(&named, &get.shard_id).await?;
         let next = match (get.shard_iterator_type, get.sequence_number.as_deref(), get.timestamp) {
             (ShardIteratorType::TrimHorizon, None, None) => 0,
-            (ShardIteratorType::Latest, None, None) => self.next_number(&named, shard).await?,
+            (ShardIteratorType::Latest, None, None) => self.end_of(&named, shard).await?,
             (ShardIteratorType::AtSequenceNumber, Some(text), None) => self.checked(&named, shard, text, 0).await?,
             (ShardIteratorType::AfterSequenceNumber, Some(text), None) => self.checked(&named, shard, text, 1).await?,
             (ShardIteratorType::AtTimestamp, None, Some(Timestamp(ms))) => self.first_since(&named, shard, ms).await?,
@@ -156,23 +194,28 @@ impl Store {
                 ));
             }
         };
-        let iterator = ShardIterator { arn: &named.arn(caller), shard, next, issued_ms: (self.wall)() }.to_string();
+        let iterator =
+            ShardIterator { arn: &named.arn(caller), shard: shard.name(), next, issued_ms: (self.wall)() }.to_string();
         Ok(Reply::object(|out| out.name("ShardIterator").text(&iterator)))
     }
 
-    async fn next_number(&self, named: &Named, shard: u16) -> Result<u64, ApiError> {
-        Ok(self.read_stream(named, shard, StreamStart::Latest, 1).await?.next)
+    /// Returns the number after the last record that a shard has now.
+    async fn end_of(&self, named: &Named, shard: Shard) -> Result<u64, ApiError> {
+        match shard.period.end {
+            Some(end) => Ok(end),
+            None => Ok(self.read_stream(named, shard.stored, StreamStart::Latest, 1).await?.next),
+        }
     }
 
     /// Finds the first record from a time on by bisection. Returns 0 for the oldest record.
-    async fn first_since(&self, named: &Named, shard: u16, since_ms: u64) -> Result<u64, ApiError> {
+    async fn first_since(&self, named: &Named, shard: Shard, since_ms: u64) -> Result<u64, ApiError> {
         if since_ms > (self.wall)().saturating_add(CLIENT_CLOCK_ERROR_MS) {
             return Err(ApiError::validation("The Timestamp is in the future"));
         }
-        let (mut low, mut high, mut is_oldest) = (1, self.next_number(named, shard).await?, true);
+        let (mut low, mut high, mut is_oldest) = (shard.period.first, self.end_of(named, shard).await?, true);
         while low < high {
             let middle = low.midpoint(high);
-            match self.read_stream(named, shard, StreamStart::At(middle), 1).await {
+            match self.read_stream(named, shard.stored, StreamStart::At(middle), 1).await {
                 Ok(page) if page.records.iter().all(|record| record.at_ms >= since_ms) => high = middle,
                 Ok(_) => (low, is_oldest) = (middle + 1, false),
                 Err(ApiError::TrimmedDataAccess { .. }) => (low, is_oldest) = (middle + 1, true),
@@ -183,14 +226,44 @@ impl Store {
     }
 
     /// Returns the number that lies `offset` after a sequence number. Refuses a place that is
-    /// trimmed, or that the shard has not reached.
-    async fn checked(&self, named: &Named, shard: u16, text: &str, offset: u64) -> Result<u64, ApiError> {
+    /// trimmed, or that the shard has not reached. The numbers in its description always pass.
+    async fn checked(&self, named: &Named, shard: Shard, text: &str, offset: u64) -> Result<u64, ApiError> {
         let invalid = || ApiError::validation(format!("Invalid SequenceNumber: {text} is not within the shard"));
-        let next = names::parse_sequence_number(shard, text).ok_or_else(invalid)?.saturating_add(offset);
-        if next > self.next_number(named, shard).await? {
+        let number = shard.name().parse_sequence_number(text).ok_or_else(invalid)?;
+        if number == 0 {
+            return Ok(0);
+        }
+        let next = number.saturating_add(offset);
+        if number < shard.period.first || next > self.end_of(named, shard).await? {
             return Err(invalid());
         }
-        self.read_stream(named, shard, StreamStart::At(next), 1).await.map(|_| next)
+        let after = number.saturating_add(1);
+        match self.read_stream(named, shard.stored, StreamStart::At(next), 1).await {
+            Err(ApiError::TrimmedDataAccess { .. }) if shard.period.ends_before(after) => Ok(after),
+            read => read.map(|_| next),
+        }
+    }
+
+    /// Reads the records of a shard from a number on, or from its oldest one for 0.
+    async fn read_shard(&self, named: &Named, shard: ShardName, next: u64, limit: u32) -> Result<StreamPage, ApiError> {
+        let read = |start| self.read_stream(named, shard.stored, start, limit);
+        let page = match next {
+            0 if shard.period == 0 => read(StreamStart::Oldest).await,
+            0 => match read(StreamStart::At(self.period(named, shard).await?.first)).await {
+                Err(ApiError::TrimmedDataAccess { .. }) => read(StreamStart::Oldest).await,
+                page => page,
+            },
+            _ => read(StreamStart::At(next)).await,
+        };
+        // The period may have closed while the page was read, so it is looked up afterwards.
+        let period = self.period(named, shard).await?;
+        if period.ends_before(next) {
+            return Ok(StreamPage { records: Vec::new(), next, has_ended: true });
+        }
+        let mut page = page?;
+        page.records.retain(|record| !period.ends_before(record.number));
+        page.has_ended = page.records.is_empty() && period.ends_before(page.next);
+        Ok(page)
     }
 
     pub(super) async fn get_records(&self, get: GetRecords, caller: &Caller<'_>) -> Result<Reply, ApiError> {
@@ -201,7 +274,7 @@ impl Store {
             return Err(ApiError::ExpiredIterator { message });
         }
         let named = self.named_stream(iterator.arn).await?;
-        let page = self.read_stream(&named, iterator.shard, iterator.start(), get.limit.unwrap_or(u32::MAX)).await?;
+        let page = self.read_shard(&named, iterator.shard, iterator.next, get.limit.unwrap_or(u32::MAX)).await?;
         let records = page.records.iter().map(|record| Decoded::of(&named.table, record));
         let records: Vec<Decoded> = records.collect::<Option<_>>().ok_or_else(|| failures::damaged(()))?;
         Ok(Reply::object(|out| {
@@ -257,9 +330,9 @@ impl<'a> Decoded<'a> {
         Some(Self { record, keys, old, new })
     }
 
-    fn write(&self, out: &mut JsonWriter, named: &Named, shard: u16, caller: &Caller<'_>) {
+    fn write(&self, out: &mut JsonWriter, named: &Named, shard: ShardName, caller: &Caller<'_>) {
         let (settings, kind) = (&named.stream.settings, self.record.change.kind);
-        let number = names::sequence_number(shard, self.record.number);
+        let number = shard.sequence_number(self.record.number);
         let id = xxh3_128(format!("{}/{}/{number}", named.id.0, settings.created_ms).as_bytes());
         out.name("eventID").text(&format!("{id:032x}"));
         out.name("eventName").text(kind.event_name());

@@ -4,10 +4,10 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use crate::http::dynamodb::error::ApiError;
-use crate::item::expression::{Update, UpdateStyle};
+use crate::item::expression::{SelectionError, Update, UpdateStyle};
 use crate::item::{
-    AttributeValue, Conflict, IndexKeyError, Item, Key, KeyAttribute, KeyError, KeyPart, KeyValue, TableBinding,
-    TableSchema,
+    AttributeValue, Conflict, IndexKeyError, IndexKeyRules, Item, Key, KeyAttribute, KeyError, KeyPart, KeyValue,
+    TableBinding, TableSchema, VectorIndex,
 };
 use crate::messages::cluster::View;
 
@@ -64,6 +64,15 @@ impl Table {
         self.view.streams_of(self.id).pop().map(|(_, stream)| stream)
     }
 
+    pub(super) fn vector_indexes(&self) -> &[VectorIndex] {
+        self.view.vector_indexes.of(self.id)
+    }
+
+    /// Returns what all indexes require of an item.
+    pub(super) fn index_rules(&self) -> IndexKeyRules {
+        self.view.index_rules(self)
+    }
+
     /// The number of partitions of the ring.
     pub(super) fn partitions(&self) -> u32 {
         self.view.ring().partitions()
@@ -108,7 +117,7 @@ impl Table {
         key_parts(self).all(fits)
     }
 
-    /// Returns the key of a whole item, after validating its table and index keys.
+    /// Returns the key of a whole item, after validating its keys and vectors.
     pub(super) fn key_of_item(&self, item: &Item) -> Result<Key, ApiError> {
         for part in key_parts(self) {
             let invalid =
@@ -124,7 +133,9 @@ impl Table {
             }
         }
         let key = self.key_of(item).map_err(|error| size_error(&error).unwrap_or_else(no_match))?;
-        self.index_key_rules().check(item)?;
+        let rules = self.index_rules();
+        rules.check(item)?;
+        rules.check_vectors(None, item).map_err(|error| ApiError::validation(error.to_string()))?;
         Ok(key)
     }
 
@@ -132,7 +143,7 @@ impl Table {
     pub(super) fn check_not_empty(&self, item: &Item) -> Result<(), ApiError> {
         let of = |part: &KeyAttribute| item.get(&part.name).map_or(Ok(()), |value| check_not_empty(part, value));
         key_parts(self).try_for_each(of)?;
-        let rules = self.index_key_rules();
+        let rules = self.index_rules();
         let empty = rules.violations(None, item).find(|error| matches!(error, IndexKeyError::Empty { .. }));
         empty.map_or(Ok(()), |error| Err(error.into()))
     }
@@ -141,7 +152,7 @@ impl Table {
     /// sets to their types.
     pub(super) fn bind(&self, update: &mut Update) -> Result<(), ApiError> {
         update.check_keys(self.key_names())?;
-        let rules = self.index_key_rules();
+        let rules = self.index_rules();
         // DynamoDB words these refusals like those of a put, unlike those of an expression.
         if update.style == UpdateStyle::AttributeUpdates {
             rules.check(&update.assigned())?;
@@ -154,6 +165,15 @@ impl Table {
 impl From<IndexKeyError> for ApiError {
     fn from(error: IndexKeyError) -> Self {
         Self::validation(error.to_string())
+    }
+}
+
+impl From<SelectionError> for ApiError {
+    fn from(error: SelectionError) -> Self {
+        match &error {
+            SelectionError::Size(error) => size_error(error).unwrap_or_else(no_match),
+            SelectionError::Value(_) | SelectionError::TooManyPartitions => Self::validation(error.to_string()),
+        }
     }
 }
 

@@ -85,6 +85,7 @@ fn check_asks_for_something(update: &UpdateTable) -> Result<(), ApiError> {
         update.deletion_protection_enabled.is_some(),
         update.table_class.is_some(),
         update.global_secondary_index_updates.as_ref().is_some_and(|actions| !actions.is_empty()),
+        update.vector_index_updates.as_ref().is_some_and(|actions| !actions.is_empty()),
     ];
     if given.contains(&true) {
         return Ok(());

@@ -6,6 +6,7 @@ use super::definitions::{
     check_definitions, echoed, key_attribute, keys, set_global_indexes, set_local_indexes, stream_view, undefined,
 };
 use super::describe::TableState;
+use super::vector_definitions::{check_together, vector_change, vector_index};
 use super::{Store, describe, failures, table_update, throughput};
 use crate::http::dynamodb::endpoint::{Caller, Reply};
 use crate::http::dynamodb::error::ApiError;
@@ -14,7 +15,7 @@ use crate::http::dynamodb::requests::{
 };
 use crate::item::{
     Billing, Conflict, Echoed, Mode, SettingChange, Stream, StreamSettings, TableBinding, TableId, TableName,
-    TableSchema, TableSettings,
+    TableSchema, TableSettings, VectorIndex,
 };
 use crate::messages::index::DescribeIndexes;
 use crate::messages::metadata::ChangeTables;
@@ -29,7 +30,7 @@ const NAME_CHARS_MIN: usize = 3;
 impl Store {
     pub(super) async fn create_table(&self, create: CreateTable, caller: &Caller<'_>) -> Result<Reply, ApiError> {
         // The answer describes this schema, because another client may delete the table at once.
-        let table = self.schema(&create)?;
+        let (table, vector_indexes) = self.schema(&create)?;
         let (shards, created_ms) = (self.streams.default_shards, table.settings.created_ms);
         let settings = stream_view(create.stream_specification.as_ref())?;
         let settings = settings.map(|view| StreamSettings { view, shards, created_ms });
@@ -37,21 +38,28 @@ impl Store {
             Some(settings) => TableChange::CreateWithStream(table.clone(), settings),
             None => TableChange::Create(table.clone()),
         };
+        let change = if vector_indexes.is_empty() {
+            change
+        } else {
+            let changes = [change].into_iter().chain(TableChange::adding_vector_indexes(&table.name, &vector_indexes));
+            TableChange::Guarded { bindings: Vec::new(), changes: changes.collect() }
+        };
         self.change(&create.table_name, change).await?;
         let stream = settings.map(|settings| Stream { table: table.id.0, settings, is_open: true });
         Ok(Reply::object(|out| {
             out.name("TableDescription");
-            describe::write(out, &table, &TableState { stream, ..TableState::just("ACTIVE") }, caller);
+            describe::write(out, &table, &TableState { stream, vector_indexes, ..TableState::just("ACTIVE") }, caller);
         }))
     }
 
     pub(super) async fn describe_table(&self, asked: DescribeTable, caller: &Caller<'_>) -> Result<Reply, ApiError> {
         let table = self.known_table(&asked.table_name).await?;
         let partitions = self.view().ring().partitions();
-        let counts = self.census.look(&table, partitions, &self.scan, self.traces.next());
+        let counts = self.census.look((&table, table.vector_indexes()), partitions, &self.scan, self.traces.next());
         let building = self.unfinished_indexes(&table).await;
         let status = if table.settings.later.is_restoring { "CREATING" } else { "ACTIVE" };
-        let state = TableState { status, counts, building, stream: table.latest_stream() };
+        let (stream, vector_indexes) = (table.latest_stream(), table.vector_indexes().to_vec());
+        let state = TableState { status, counts, building, stream, vector_indexes };
         Ok(Reply::object(|out| {
             out.name("Table");
             describe::write(out, &table, &state, caller);
@@ -76,24 +84,30 @@ impl Store {
             _ => None,
         });
         // A new index cannot have been built by the time of this reply.
-        let building: BTreeSet<String> = added.collect();
+        let mut building: BTreeSet<String> = added.collect();
         let new_stream = (self.streams.default_shards, (self.wall)());
-        let table = match table_update::stream_change(&table, table.latest_stream(), &update, new_stream)? {
-            Some(of_stream) => self.with_stream_changed(table, changes, of_stream).await?,
-            None if changes.is_empty() => table,
-            None => self.configured(table, changes).await?,
+        let of_stream = table_update::stream_change(&table, table.latest_stream(), &update, new_stream)?;
+        let of_vectors = vector_change(&table, table.vector_indexes(), &update)?;
+        if let Some(TableChange::AddVectorIndex { index, .. }) = &of_vectors {
+            building.insert(index.name.clone());
+        }
+        let table = match Vec::from_iter(of_stream.into_iter().chain(of_vectors)) {
+            others if !others.is_empty() => self.configured_with(table, changes, others).await?,
+            _ if changes.is_empty() => table,
+            _ => self.configured(table, changes).await?,
         };
         let status = if building.is_empty() { "ACTIVE" } else { "UPDATING" };
-        let state = TableState { building, stream: table.latest_stream(), ..TableState::just(status) };
+        let (stream, vector_indexes) = (table.latest_stream(), table.vector_indexes().to_vec());
+        let state = TableState { building, stream, vector_indexes, ..TableState::just(status) };
         Ok(Reply::object(|out| {
             out.name("TableDescription");
             describe::write(out, &table, &state, caller);
         }))
     }
 
-    /// Returns the global indexes that some node has not finished building.
+    /// Returns the indexes that some node has not finished building.
     async fn unfinished_indexes(&self, table: &super::Table) -> BTreeSet<String> {
-        if table.settings.global_indexes.is_empty() {
+        if table.settings.global_indexes.is_empty() && table.vector_indexes().is_empty() {
             return BTreeSet::new();
         }
         let asked = DescribeIndexes { table: Some(table.name.to_string()) };
@@ -113,17 +127,25 @@ impl Store {
         self.known_table(name).await
     }
 
-    /// Like [`configured`](Self::configured), together with a change of the table's stream.
-    async fn with_stream_changed(
+    /// Like [`configured`](Self::configured), together with changes of the table's stream or of its
+    /// vector indexes.
+    async fn configured_with(
         &self,
         table: super::Table,
-        changes: Vec<SettingChange>,
-        of_stream: TableChange,
+        settings: Vec<SettingChange>,
+        mut changes: Vec<TableChange>,
     ) -> Result<super::Table, ApiError> {
-        let (name, before) = (table.name.as_str(), table.latest_stream());
-        let changes = vec![TableChange::Configure { table: table.name.clone(), changes }, of_stream];
+        let (name, stream_before) = (table.name.as_str(), table.latest_stream());
+        // A vector index that goes must not stand in the way of the new settings.
+        let drops = changes.iter().any(|change| matches!(change, TableChange::DropVectorIndex { .. }));
+        let configure = TableChange::Configure { table: table.name.clone(), changes: settings };
+        changes.insert(if drops { changes.len() } else { 0 }, configure);
         self.change(name, TableChange::Guarded { bindings: vec![TableBinding::of(&table)], changes }).await?;
-        self.wait_until(|view| view.streams_of(table.id).pop().map(|(_, stream)| stream) != before).await;
+        self.wait_until(|view| {
+            let stream = view.streams_of(table.id).pop().map(|(_, stream)| stream);
+            stream != stream_before || view.vector_indexes.of(table.id) != table.vector_indexes()
+        })
+        .await;
         self.known_table(name).await
     }
 
@@ -168,7 +190,8 @@ impl Store {
         answer.map(|_| ()).map_err(|error| failures::of_change(error, name))
     }
 
-    pub(super) fn schema(&self, create: &CreateTable) -> Result<TableSchema, ApiError> {
+    /// Returns the table that a request defines, and its vector indexes.
+    pub(super) fn schema(&self, create: &CreateTable) -> Result<(TableSchema, Vec<VectorIndex>), ApiError> {
         let defined = &create.attribute_definitions;
         let (partition, sort) = keys(&create.key_schema)?;
         let billing = throughput::table_billing(create.billing_mode, create.provisioned_throughput.as_ref())?;
@@ -188,7 +211,12 @@ impl Store {
         set_local_indexes(&mut settings, indexes("LocalSecondaryIndexes", create.local_secondary_indexes.as_deref())?)?;
         let global = indexes("GlobalSecondaryIndexes", create.global_secondary_indexes.as_deref())?;
         set_global_indexes(&mut settings, global, |index| new_index_billing(billing, index))?;
-        check_definitions(partition, sort, &settings)?;
+        let vectors = indexes("VectorIndexes", create.vector_indexes.as_deref())?.iter();
+        let vectors: Vec<VectorIndex> =
+            vectors.map(|index| vector_index(index, &settings.attributes)).collect::<Result<_, _>>()?;
+        check_definitions(partition, sort, &settings, &vectors)?;
+        // A vector index holds the definitions of its own attributes.
+        settings.define_keys_only(&Vec::from_iter([partition].into_iter().chain(sort)));
         let attribute = |name: &str| {
             let found = settings.attributes.iter().find(|known| known.name == name);
             found.cloned().ok_or_else(|| undefined([name], &settings.attributes))
@@ -205,7 +233,8 @@ impl Store {
             settings,
         };
         schema.validate().map_err(|error| ApiError::validation(error.to_string()))?;
-        Ok(schema.with_leader())
+        check_together(&schema, &vectors)?;
+        Ok((schema.with_leader(), vectors))
     }
 }
 

@@ -84,7 +84,7 @@ impl Store {
             check_request(&table, &one)?;
             match key(&table, &mut one) {
                 Ok(key) => {
-                    let (name, modification) = (one.table.clone(), one.modification.clone());
+                    let (name, modification) = (table.name.to_string(), one.modification.clone());
                     writes.push(TransactedWrite { table: name, key: key.to_bytes(), modification });
                     reasons.push(CancellationReason::NONE);
                     places.push((table, key));
@@ -120,7 +120,7 @@ impl Store {
             table.check_not_empty(&get.key)?;
             match table.key(&get.key) {
                 Ok(key) => {
-                    keys.push((get.table_name.clone(), key.to_bytes()));
+                    keys.push((table.name.to_string(), key.to_bytes()));
                     reasons.push(CancellationReason::NONE);
                 }
                 Err(error) => reasons.push(unfit(&error)),
@@ -261,7 +261,7 @@ fn check_request(table: &Table, asked: &ParsedAction) -> Result<(), ApiError> {
         }
         (KeySource::Key(key), Action::Update(update)) => {
             table.check_not_empty(key)?;
-            for error in table.index_key_rules().violations(None, &update.assigned()) {
+            for error in table.index_rules().violations(None, &update.assigned()) {
                 if let IndexKeyError::Empty { what, .. } = error {
                     return Err(UpdateError::IndexKeyEmpty { what }.into());
                 }
@@ -294,7 +294,7 @@ fn key(table: &Table, asked: &mut ParsedAction) -> Result<Key, ApiError> {
     };
     if let Action::Update(update) = &mut asked.modification.action {
         table.bind(update)?;
-        table.index_key_rules().check(&update.assigned())?;
+        table.index_rules().check(&update.assigned())?;
     }
     Ok(key)
 }

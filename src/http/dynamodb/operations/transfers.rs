@@ -14,7 +14,7 @@ use crate::http::dynamodb::requests::{
 };
 use crate::http::dynamodb::shapes::{is_name, table_of};
 use crate::http::store::Store;
-use crate::item::TableSchema;
+use crate::item::{TableSchema, VectorIndex};
 use crate::messages::transfer::{AskTransfers, Direction, ImportForm, Transfer};
 
 /// The maximum number of transfers in one page.
@@ -42,7 +42,7 @@ impl Store {
             return repeated(&known, asked.request, caller);
         }
         let (table, at_ms) = self.export_time(&export.table, export.time).await?;
-        self.begin_transfer(asked, table, Direction::Export { at_ms }, caller).await
+        self.begin_transfer(asked, (table, Vec::new()), Direction::Export { at_ms }, caller).await
     }
 
     pub(super) async fn import_table(&self, import: ImportTable, caller: &Caller<'_>) -> Result<Reply, ApiError> {
@@ -50,7 +50,7 @@ impl Store {
         if super::definitions::stream_view(import.table.stream_specification.as_ref())?.is_some() {
             return Err(ApiError::validation("An import takes no StreamSpecification: turn the stream on afterwards"));
         }
-        let table = self.schema(&import.table)?;
+        let (table, vector_indexes) = self.schema(&import.table)?;
         let asked = self.asked(&import, import.client_token.as_deref(), &source.bucket, source.prefix.as_deref())?;
         if let Some(known) = self.transfers(AskTransfers::Show(asked.id)).await?.pop() {
             return repeated(&known, asked.request, caller);
@@ -58,7 +58,7 @@ impl Store {
         if self.view().table(table.name.as_str()).is_some() {
             return Err(ApiError::ResourceInUse { message: format!("Table already exists: {}", table.name).into() });
         }
-        self.begin_transfer(asked, table, Direction::Import(form), caller).await
+        self.begin_transfer(asked, (table, vector_indexes), Direction::Import(form), caller).await
     }
 
     pub(super) async fn describe_export(&self, asked: DescribeExport, caller: &Caller<'_>) -> Result<Reply, ApiError> {
@@ -138,14 +138,26 @@ impl Store {
     async fn begin_transfer(
         &self,
         TransferRequest { id, token, request, bucket, prefix }: TransferRequest,
-        table: TableSchema,
+        (table, vector_indexes): (TableSchema, Vec<VectorIndex>),
         direction: Direction,
         caller: &Caller<'_>,
     ) -> Result<Reply, ApiError> {
         let (node, began_ms) = (self.view().local.clone(), (self.wall)());
         let table_arn = describe::arn(table.name.as_str(), caller);
-        let transfer =
-            Transfer { id, token, request, node, began_ms, table, table_arn, bucket, prefix, direction, end: None };
+        let transfer = Transfer {
+            id,
+            token,
+            request,
+            node,
+            began_ms,
+            table,
+            table_arn,
+            bucket,
+            prefix,
+            direction,
+            end: None,
+            vector_indexes,
+        };
         let begun = self.transfers(AskTransfers::Begin(Box::new(transfer.clone()))).await?;
         repeated(begun.first().unwrap_or(&transfer), request, caller)
     }

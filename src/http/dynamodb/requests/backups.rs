@@ -2,7 +2,8 @@
 
 use super::decode::{Timestamp, enumeration, name_of_table, structure};
 use super::tables::{
-    BillingMode, GlobalSecondaryIndex, LocalSecondaryIndex, OnDemandThroughput, ProvisionedThroughput, SseSpecification,
+    BillingMode, GlobalSecondaryIndex, LocalSecondaryIndex, OnDemandThroughput, ProvisionedThroughput,
+    SseSpecification, VectorIndex,
 };
 
 enumeration! {
@@ -66,6 +67,8 @@ structure! {
         "ProvisionedThroughputOverride" => provisioned_throughput_override: Option<ProvisionedThroughput>;
         "OnDemandThroughputOverride" => on_demand_throughput_override: Option<OnDemandThroughput>;
         "SSESpecificationOverride" => sse_specification_override: Option<SseSpecification>;
+        /// The vector indexes to restore. The default is all of them.
+        "VectorIndexOverride" => vector_index_override: Option<Vec<VectorIndex>>;
     }
 }
 
@@ -108,5 +111,7 @@ structure! {
         "ProvisionedThroughputOverride" => provisioned_throughput_override: Option<ProvisionedThroughput>;
         "OnDemandThroughputOverride" => on_demand_throughput_override: Option<OnDemandThroughput>;
         "SSESpecificationOverride" => sse_specification_override: Option<SseSpecification>;
+        /// The vector indexes to restore. The default is all of them.
+        "VectorIndexOverride" => vector_index_override: Option<Vec<VectorIndex>>;
     }
 }

@@ -121,7 +121,8 @@ impl<T: Decode> Decode for BTreeMap<String, T> {
     }
 }
 
-/// The name of a table, which clients may send within an ARN.
+/// The name of a table, which clients may send within an ARN. Item operations keep the ARN instead,
+/// because their `ConsumedCapacity` repeats it.
 pub(super) fn name_of_table(json: Json<'_>, _: Wording) -> Result<String, ApiError> {
     match json {
         Json::Text(text) => Ok(table_of(&text).to_owned()),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::decode::{enumeration, name_of_table, structure};
+use super::decode::{enumeration, structure};
 use super::values::{ExpressionNames, ExpressionValues};
 use crate::item::{AttributeValue, Item};
 
@@ -107,7 +107,7 @@ structure! {
 structure! {
     /// Writes a whole item.
     PutItem {
-        "TableName" => table_name: String, name_of_table;
+        "TableName" => table_name: String;
         "Item" => item: Item;
         /// The legacy form of `ConditionExpression`.
         "Expected" => expected: Option<BTreeMap<String, ExpectedAttributeValue>>;
@@ -128,7 +128,7 @@ structure! {
 structure! {
     /// Reads an item by its key.
     GetItem {
-        "TableName" => table_name: String, name_of_table;
+        "TableName" => table_name: String;
         "Key" => key: Item;
         /// The legacy form of `ProjectionExpression`.
         "AttributesToGet" => attributes_to_get: Option<Vec<String>>;
@@ -142,7 +142,7 @@ structure! {
 structure! {
     /// Changes attributes of an item.
     UpdateItem {
-        "TableName" => table_name: String, name_of_table;
+        "TableName" => table_name: String;
         "Key" => key: Item;
         /// The legacy form of `UpdateExpression`.
         "AttributeUpdates" => attribute_updates: Option<BTreeMap<String, AttributeValueUpdate>>;
@@ -165,7 +165,7 @@ structure! {
 structure! {
     /// Deletes an item.
     DeleteItem {
-        "TableName" => table_name: String, name_of_table;
+        "TableName" => table_name: String;
         "Key" => key: Item;
         /// The legacy form of `ConditionExpression`.
         "Expected" => expected: Option<BTreeMap<String, ExpectedAttributeValue>>;

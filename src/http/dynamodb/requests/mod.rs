@@ -10,7 +10,7 @@
 //! |---|---|
 //! | `decode` | decoding from JSON, and the macros that declare request types |
 //! | `values` | attribute values, with DynamoDB's messages for invalid ones |
-//! | `items`, `queries`, `batches`, `transactions` | the parameters of item operations |
+//! | `items`, `queries`, `batches`, `transactions`, `vectors` | the parameters of item operations |
 //! | `statements` | the parameters of PartiQL's operations |
 //! | `tables`, `backups`, `transfers`, `streams` | the parameters of the other operations |
 //!
@@ -32,6 +32,7 @@ mod transactions;
 mod transfers;
 mod unsupported;
 mod values;
+mod vectors;
 
 use super::error::ApiError;
 use super::json::Json;
@@ -54,11 +55,12 @@ pub use statements::{BatchExecuteStatement, ExecuteStatement, ExecuteTransaction
 pub use streams::{DescribeStream, GetRecords, GetShardIterator, ListStreams, ShardFilter, ShardIteratorType};
 pub use tables::{
     AttributeDefinition, BillingMode, CreateGlobalSecondaryIndex, CreateTable, DeleteGlobalSecondaryIndex, DeleteTable,
-    DescribeEndpoints, DescribeLimits, DescribeTable, DescribeTimeToLive, GlobalSecondaryIndex,
-    GlobalSecondaryIndexUpdate, KeySchemaElement, KeyType, ListTables, ListTagsOfResource, LocalSecondaryIndex,
-    OnDemandThroughput, Projection, ProjectionType, ProvisionedThroughput, ReplicaUpdate, ScalarType, SseSpecification,
-    StreamSpecification, StreamViewType, TableClass, Tag, TagResource, TimeToLiveSpecification, UntagResource,
-    UpdateGlobalSecondaryIndex, UpdateTable, UpdateTimeToLive, WarmThroughput,
+    DeleteVectorIndex, DescribeEndpoints, DescribeLimits, DescribeTable, DescribeTimeToLive, DistanceFunction,
+    GlobalSecondaryIndex, GlobalSecondaryIndexUpdate, KeySchemaElement, KeyType, ListTables, ListTagsOfResource,
+    LocalSecondaryIndex, OnDemandThroughput, Projection, ProjectionType, ProvisionedThroughput, ReplicaUpdate,
+    ScalarType, SearchSchemaElement, SearchSchemaElementType, SseSpecification, StreamSpecification, StreamViewType,
+    TableClass, Tag, TagResource, TimeToLiveSpecification, UntagResource, UpdateGlobalSecondaryIndex, UpdateTable,
+    UpdateTimeToLive, VectorAttribute, VectorIndex, VectorIndexUpdate, WarmThroughput,
 };
 pub use transactions::{
     ConditionCheck, Get, TransactDelete, TransactGetItem, TransactGetItems, TransactPut, TransactUpdate,
@@ -69,6 +71,7 @@ pub use transfers::{
     ListImports, S3BucketSource,
 };
 pub use values::{ExpressionNames, ExpressionValues};
+pub use vectors::SearchVectors;
 
 /// Declares the enum of all requests, and its decoder.
 macro_rules! requests {
@@ -133,6 +136,7 @@ requests!(
     RestoreTableFromBackup,
     RestoreTableToPointInTime,
     Scan,
+    SearchVectors,
     TagResource,
     TransactGetItems,
     TransactWriteItems,

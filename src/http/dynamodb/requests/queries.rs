@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::decode::{Decode, Wording, enumeration, name_of_table, structure};
+use super::decode::{Decode, Wording, enumeration, structure};
 use super::items::{ComparisonOperator, ConditionalOperator, ReturnConsumedCapacity};
 use super::values::{ExpressionNames, ExpressionValues};
 use crate::http::dynamodb::error::ApiError;
@@ -50,7 +50,7 @@ impl Decode for StartKey {
 structure! {
     /// Reads the items of a partition key in order.
     Query {
-        "TableName" => table_name: String, name_of_table;
+        "TableName" => table_name: String;
         "IndexName" => index_name: Option<String>;
         "Select" => select: Option<Select>;
         /// The legacy form of `ProjectionExpression`.
@@ -78,7 +78,7 @@ structure! {
 structure! {
     /// Reads all items.
     Scan {
-        "TableName" => table_name: String, name_of_table;
+        "TableName" => table_name: String;
         "IndexName" => index_name: Option<String>;
         /// The legacy form of `ProjectionExpression`.
         "AttributesToGet" => attributes_to_get: Option<Vec<String>>;

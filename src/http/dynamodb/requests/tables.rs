@@ -176,6 +176,65 @@ structure! {
     }
 }
 
+enumeration! {
+    /// How a vector index compares two vectors.
+    DistanceFunction {
+        "COSINE" => Cosine,
+        "EUCLIDEAN" => Euclidean,
+        "DOT_PRODUCT" => DotProduct,
+    }
+}
+
+enumeration! {
+    /// How the condition of a search uses an attribute.
+    SearchSchemaElementType {
+        "HASH" => Hash,
+        "INLINE_FILTER" => InlineFilter,
+    }
+}
+
+structure! {
+    /// An attribute that the condition of a search can use.
+    SearchSchemaElement {
+        "AttributeName" => attribute_name: String;
+        "SearchSchemaElementType" => element_type: SearchSchemaElementType;
+    }
+}
+
+structure! {
+    /// The attribute that holds an item's vector.
+    VectorAttribute {
+        "AttributeName" => attribute_name: String;
+    }
+}
+
+structure! {
+    /// An index of vectors.
+    VectorIndex {
+        "IndexName" => index_name: String;
+        "VectorAttribute" => vector_attribute: VectorAttribute;
+        "SearchSchema" => search_schema: Option<Vec<SearchSchemaElement>>;
+        "Projection" => projection: Projection;
+        "Dimensions" => dimensions: u64;
+        "DistanceFunction" => distance_function: DistanceFunction;
+    }
+}
+
+structure! {
+    /// Deletes a vector index.
+    DeleteVectorIndex {
+        "IndexName" => index_name: String;
+    }
+}
+
+structure! {
+    /// One change of a vector index. Exactly one member must be present.
+    VectorIndexUpdate {
+        "Create" => create: Option<VectorIndex>;
+        "Delete" => delete: Option<DeleteVectorIndex>;
+    }
+}
+
 /// A key and value that a client attaches to a table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tag {
@@ -228,6 +287,7 @@ structure! {
         "Tags" => tags: Option<Vec<Tag>>;
         "TableClass" => table_class: Option<TableClass>;
         "DeletionProtectionEnabled" => deletion_protection_enabled: Option<bool>;
+        "VectorIndexes" => vector_indexes: Option<Vec<VectorIndex>>;
         "ResourcePolicy" => resource_policy: Option<String>;
     }
 }
@@ -282,6 +342,7 @@ structure! {
         "GlobalSecondaryIndexUpdates" => global_secondary_index_updates: Option<Vec<GlobalSecondaryIndexUpdate>>;
         "StreamSpecification" => stream_specification: Option<StreamSpecification>;
         "SSESpecification" => sse_specification: Option<SseSpecification>;
+        "VectorIndexUpdates" => vector_index_updates: Option<Vec<VectorIndexUpdate>>;
         "ReplicaUpdates" => replica_updates: Option<Vec<ReplicaUpdate>>;
         "TableClass" => table_class: Option<TableClass>;
         "DeletionProtectionEnabled" => deletion_protection_enabled: Option<bool>;

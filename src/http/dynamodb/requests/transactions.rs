@@ -1,6 +1,6 @@
 //! The parameters of transactions.
 
-use super::decode::{name_of_table, structure};
+use super::decode::structure;
 use super::items::{ReturnConsumedCapacity, ReturnItemCollectionMetrics, ReturnValuesOnConditionCheckFailure};
 use super::values::{ExpressionNames, ExpressionValues};
 use crate::item::Item;
@@ -24,7 +24,7 @@ structure! {
     /// Reads an item.
     Get {
         "Key" => key: Item;
-        "TableName" => table_name: String, name_of_table;
+        "TableName" => table_name: String;
         "ProjectionExpression" => projection_expression: Option<String>;
         "ExpressionAttributeNames" => expression_attribute_names: Option<ExpressionNames>;
     }
@@ -55,7 +55,7 @@ structure! {
     /// Checks an item.
     ConditionCheck {
         "Key" => key: Item;
-        "TableName" => table_name: String, name_of_table;
+        "TableName" => table_name: String;
         "ConditionExpression" => condition_expression: String;
         "ExpressionAttributeNames" => expression_attribute_names: Option<ExpressionNames>;
         "ExpressionAttributeValues" => expression_attribute_values: Option<ExpressionValues>;
@@ -69,7 +69,7 @@ structure! {
     /// Puts an item.
     TransactPut {
         "Item" => item: Item;
-        "TableName" => table_name: String, name_of_table;
+        "TableName" => table_name: String;
         "ConditionExpression" => condition_expression: Option<String>;
         "ExpressionAttributeNames" => expression_attribute_names: Option<ExpressionNames>;
         "ExpressionAttributeValues" => expression_attribute_values: Option<ExpressionValues>;
@@ -83,7 +83,7 @@ structure! {
     /// Deletes an item.
     TransactDelete {
         "Key" => key: Item;
-        "TableName" => table_name: String, name_of_table;
+        "TableName" => table_name: String;
         "ConditionExpression" => condition_expression: Option<String>;
         "ExpressionAttributeNames" => expression_attribute_names: Option<ExpressionNames>;
         "ExpressionAttributeValues" => expression_attribute_values: Option<ExpressionValues>;
@@ -98,7 +98,7 @@ structure! {
     TransactUpdate {
         "Key" => key: Item;
         "UpdateExpression" => update_expression: String;
-        "TableName" => table_name: String, name_of_table;
+        "TableName" => table_name: String;
         "ConditionExpression" => condition_expression: Option<String>;
         "ExpressionAttributeNames" => expression_attribute_names: Option<ExpressionNames>;
         "ExpressionAttributeValues" => expression_attribute_values: Option<ExpressionValues>;

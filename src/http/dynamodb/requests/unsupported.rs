@@ -8,17 +8,11 @@ use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::json::Json;
 use crate::http::dynamodb::operation::Operation;
 
-/// Access policies, global tables and vector indexes.
-const CREATE: &[&str] =
-    &["ResourcePolicy", "GlobalTableSourceArn", "GlobalTableSettingsReplicationMode", "VectorIndexes"];
+/// Access policies and global tables.
+const CREATE: &[&str] = &["ResourcePolicy", "GlobalTableSourceArn", "GlobalTableSettingsReplicationMode"];
 
-const UPDATE: &[&str] = &[
-    "ReplicaUpdates",
-    "MultiRegionConsistency",
-    "GlobalTableWitnessUpdates",
-    "GlobalTableSettingsReplicationMode",
-    "VectorIndexUpdates",
-];
+const UPDATE: &[&str] =
+    &["ReplicaUpdates", "MultiRegionConsistency", "GlobalTableWitnessUpdates", "GlobalTableSettingsReplicationMode"];
 
 const EXPORT: &[&str] = &["S3SseAlgorithm", "S3SseKmsKeyId", "IncrementalExportSpecification", "FilterSpecification"];
 
@@ -27,7 +21,6 @@ pub(super) fn check(operation: Operation, body: &Json<'_>) -> Result<(), ApiErro
     let names = match operation {
         Operation::CreateTable => CREATE,
         Operation::UpdateTable => UPDATE,
-        Operation::RestoreTableFromBackup | Operation::RestoreTableToPointInTime => &["VectorIndexOverride"],
         Operation::ExportTableToPointInTime => EXPORT,
         Operation::ImportTable => {
             return body.get("TableCreationParameters").map_or(Ok(()), |table| check(Operation::CreateTable, table));

@@ -4,6 +4,7 @@ use super::tables::{
     BILLING_MODE, GLOBAL_SECONDARY_INDEXES, LOCAL_SECONDARY_INDEXES, ON_DEMAND_THROUGHPUT, PROVISIONED_THROUGHPUT,
     SSE_SPECIFICATION,
 };
+use super::vectors::VECTOR_INDEXES;
 use super::words::{BOOLEAN, LONG, integer, list, named, one_of, optional, required, structure, text};
 use super::{Kind, Member, Structure};
 
@@ -44,6 +45,7 @@ pub(crate) static RESTORE_TABLE_FROM_BACKUP: Structure = Structure {
         optional("ProvisionedThroughputOverride", PROVISIONED_THROUGHPUT),
         optional("OnDemandThroughputOverride", ON_DEMAND_THROUGHPUT),
         optional("SSESpecificationOverride", SSE_SPECIFICATION),
+        optional("VectorIndexOverride", VECTOR_INDEXES),
     ],
 };
 
@@ -79,5 +81,6 @@ pub(crate) static RESTORE_TABLE_TO_POINT_IN_TIME: Structure = Structure {
         optional("ProvisionedThroughputOverride", PROVISIONED_THROUGHPUT),
         optional("OnDemandThroughputOverride", ON_DEMAND_THROUGHPUT),
         optional("SSESpecificationOverride", SSE_SPECIFICATION),
+        optional("VectorIndexOverride", VECTOR_INDEXES),
     ],
 };

@@ -18,7 +18,7 @@ use super::place::ValuePath;
 use super::types::whole_of;
 use super::{
     Kind, Lengths, List, Map, Member, NAME_LENGTHS, NAME_PATTERN, Names, Presence, Range, Shape, Structure, Text,
-    is_name, table_of,
+    is_name, table_named_by,
 };
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::json::Json;
@@ -93,13 +93,20 @@ fn check_parameter(body: &Json<'_>, structure: &Structure, member: &Member) -> R
         return check_requests(structure, member, value);
     };
     match kind {
-        Kind::Table if !fits(length(table_of(text)), NAME_LENGTHS) => Err(ApiError::validation(format!(
+        Kind::Table if !fits(length(table_named_by(text)), NAME_LENGTHS) => Err(ApiError::validation(format!(
             "{name} must be at least {} characters long and at most {} characters long",
             NAME_LENGTHS.min, NAME_LENGTHS.max
         ))),
         Kind::NewTable => {
             let mut faults = Violations::default();
-            check_lengths(value, length(text), member.shape, NAME_LENGTHS, &ValuePath::BODY.member(name), &mut faults);
+            check_lengths(
+                value,
+                length(table_named_by(text)),
+                member.shape,
+                NAME_LENGTHS,
+                &ValuePath::BODY.member(name),
+                &mut faults,
+            );
             faults.into_result()
         }
         _ => Ok(()),
@@ -151,7 +158,7 @@ fn check_value(json: &Json<'_>, shape: Shape, place: &ValuePath<'_>, faults: &mu
 fn check_text(json: &Json<'_>, text: &str, rules: Text, place: &ValuePath<'_>, faults: &mut Violations) {
     let shape = Shape::Text(rules);
     let name = match rules.kind {
-        Kind::Table | Kind::TableOfItems => table_of(text),
+        Kind::Table | Kind::TableOfItems | Kind::NewTable => table_named_by(text),
         _ => text,
     };
     let lengths = match rules.kind {
@@ -302,7 +309,7 @@ fn check_names(
     faults: &mut Violations,
 ) {
     let is_table = |name: &str| is_name(name) && fits(length(name), NAME_LENGTHS);
-    if !fields.iter().all(|(name, _)| is_table(table_of(name))) {
+    if !fields.iter().all(|(name, _)| is_table(table_named_by(name))) {
         let rules = [at_most(NAME_LENGTHS), at_least(NAME_LENGTHS), pattern()].join(", ");
         faults.add(place, json, shape, format!("Map keys must satisfy constraint: [{rules}]"));
     }

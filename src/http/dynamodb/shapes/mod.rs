@@ -20,6 +20,7 @@ pub(super) mod batches;
 pub(super) mod conform;
 mod constraints;
 mod echo;
+mod indexes;
 pub(super) mod items;
 mod place;
 pub(super) mod queries;
@@ -29,6 +30,7 @@ pub(super) mod tables;
 pub(super) mod transactions;
 pub(super) mod transfers;
 mod types;
+pub(super) mod vectors;
 
 pub(super) use types::{boolean_of, whole_of};
 
@@ -102,7 +104,7 @@ pub(super) enum Kind {
     /// The table name or ARN of a table operation. Its length is checked first, and has its own
     /// message.
     Table,
-    /// The name of a table to create. Its length is checked first.
+    /// The name or ARN of a table to create. Its length is checked first.
     NewTable,
 }
 
@@ -176,6 +178,14 @@ pub(crate) fn table_of(name_or_arn: &str) -> &str {
         Some((_, table)) => table.split('/').next().unwrap_or(table),
         None => name_or_arn,
     }
+}
+
+/// Like [`table_of`], but leaves any other ARN whole, so that it fails as a name. Otherwise
+/// `DeleteTable` with the ARN of an index or a backup would delete their table.
+fn table_named_by(name_or_arn: &str) -> &str {
+    let table = table_of(name_or_arn);
+    let is_of_table = name_or_arn.split(':').nth(2) == Some("dynamodb") && name_or_arn.matches('/').count() == 1;
+    if is_of_table { table } else { name_or_arn }
 }
 
 /// Constructors for writing shapes concisely.

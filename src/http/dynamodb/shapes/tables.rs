@@ -1,8 +1,10 @@
 //! The shapes of requests on tables, tags and TTL.
 
+use super::indexes::{NEW_INDEX, PROJECTION};
+use super::vectors::{VECTOR_INDEX_UPDATES, VECTOR_INDEXES};
 use super::words::{
-    BOOLEAN, INDEX, LONG, TEXT, integer, list, list_of, long, named, one_of, optional, required, required_first,
-    structure, table_name, text,
+    BOOLEAN, INDEX, LONG, TEXT, integer, list, list_of, long, one_of, optional, required, required_first, structure,
+    table_name, text,
 };
 use super::{Kind, List, Member, Shape, Structure};
 
@@ -11,7 +13,6 @@ const TABLE_CLASS: Shape = one_of(&["STANDARD", "STANDARD_INFREQUENT_ACCESS"]);
 const SETTINGS_REPLICATION: Shape = one_of(&["ENABLED", "DISABLED", "ENABLED_WITH_OVERRIDES"]);
 const CAPACITY_UNITS: Shape = long(1, i64::MAX);
 const KEY_NAME: Shape = text(1, 255);
-const NEW_INDEX: Shape = named(Kind::NewName, 3, 255);
 
 const ATTRIBUTE_DEFINITIONS: Shape = list(&ATTRIBUTE_DEFINITION_LIST);
 static ATTRIBUTE_DEFINITION_LIST: List = list_of(structure(&ATTRIBUTE_DEFINITION), 0, usize::MAX);
@@ -49,16 +50,6 @@ static WARM_THROUGHPUT_STRUCTURE: Structure = Structure {
     name: "WarmThroughput",
     members: &[optional("ReadUnitsPerSecond", LONG), optional("WriteUnitsPerSecond", LONG)],
 };
-
-const PROJECTION: Shape = structure(&PROJECTION_STRUCTURE);
-static PROJECTION_STRUCTURE: Structure = Structure {
-    name: "Projection",
-    members: &[
-        optional("ProjectionType", one_of(&["ALL", "INCLUDE", "KEYS_ONLY"])),
-        optional("NonKeyAttributes", list(&NON_KEY_ATTRIBUTES)),
-    ],
-};
-static NON_KEY_ATTRIBUTES: List = list_of(KEY_NAME, 1, 20);
 
 const STREAM_SPECIFICATION: Shape = structure(&STREAM_SPECIFICATION_STRUCTURE);
 static STREAM_SPECIFICATION_STRUCTURE: Structure = Structure {
@@ -120,6 +111,7 @@ pub(crate) static CREATE_TABLE: Structure = Structure {
         optional("WarmThroughput", WARM_THROUGHPUT),
         optional("ResourcePolicy", TEXT),
         optional("OnDemandThroughput", ON_DEMAND_THROUGHPUT),
+        optional("VectorIndexes", VECTOR_INDEXES),
         optional("GlobalTableSourceArn", text(1, 1024)),
         optional("GlobalTableSettingsReplicationMode", SETTINGS_REPLICATION),
     ],
@@ -174,6 +166,7 @@ pub(crate) static UPDATE_TABLE: Structure = Structure {
         optional("GlobalSecondaryIndexUpdates", list(&INDEX_UPDATES)),
         optional("StreamSpecification", STREAM_SPECIFICATION),
         optional("SSESpecification", SSE_SPECIFICATION),
+        optional("VectorIndexUpdates", VECTOR_INDEX_UPDATES),
         optional("ReplicaUpdates", list(&REPLICA_UPDATES)),
         optional("TableClass", TABLE_CLASS),
         optional("DeletionProtectionEnabled", BOOLEAN),

@@ -497,6 +497,7 @@ fn config(plan: &Plan) -> Config {
     config.anti_entropy.interval_s = plan.compared_every_s.unwrap_or(config.anti_entropy.interval_s);
     config.anti_entropy.audit_interval_s = 20;
     config.streams.retention_s = plan.streams.map_or(config.streams.retention_s, |streams| streams.retention_s);
+    config.streams.shard_lifetime_s = plan.streams.map_or(0, |streams| streams.shard_lifetime_s);
     config
 }
 

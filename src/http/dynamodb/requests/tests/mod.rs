@@ -145,7 +145,10 @@ fn valid_requests_are_decoded() {
     let Ok(Request::PutItem(request)) = read(Operation::PutItem, &put) else {
         panic!("refused");
     };
-    assert_eq!((request.table_name.as_str(), request.return_values), ("Music", Some(ReturnValues::AllOld)));
+    assert_eq!(
+        (request.table_name.as_str(), request.return_values),
+        ("arn:aws:dynamodb:eu-west-1:123456789012:table/Music", Some(ReturnValues::AllOld))
+    );
     let mut item = put["Item"].clone();
     item["y"] = json!({"BOOL": true});
     assert_eq!(request.item, item_from_dynamodb_json(&item).unwrap());

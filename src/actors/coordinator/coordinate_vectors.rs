@@ -1,0 +1,267 @@
+//! Coordinates an exact search of a vector index.
+//!
+//! ```text
+//!   rank     replicas of each partition compare all their entries, slice by slice
+//!   verify   the items of the best candidates are read, and rated again
+//! ```
+//!
+//! A replica that has missed writes lacks their entries. So a partition is ranked by a read quorum,
+//! unless all its replicas were complete a moment ago.
+//!
+//! An entry may belong to an aborted transaction or to an older version, so a candidate may lose
+//! its place. If too many do, the entries are ranked again from the last candidate on. A search
+//! that cannot finish fails, because a partial ranking looks like a whole one.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::future::{join_all, try_join_all};
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::coordinate_get::coordinate_get;
+use super::coordinate_index::{INDEX_BUILD_TIMEOUT, RETRY_PAUSE, cover, not_read};
+use super::coordination::{Coordination, Terms, any_shard, ask};
+use super::covers::choose;
+use super::replicas::{KeyRead, resolved};
+use super::settle_intents::settle;
+use crate::actors::sequencer::modify_in_turn::newest;
+use crate::dynamo::indexes::merge::Cover;
+use crate::dynamo::indexes::partition_set::PartitionSet;
+use crate::dynamo::indexes::ranking::{Candidate, Ranking};
+use crate::dynamo::key_range::KeyRange;
+use crate::dynamo::node_id::NodeId;
+use crate::dynamo::ring::PartitionId;
+use crate::item::vector::VectorLayout;
+use crate::item::{TableSchema, VectorIndex, VectorQuery};
+use crate::messages::LinkError;
+use crate::messages::client::GetError;
+use crate::messages::index::{QueryIndexError, ReadIndex, ReadIndexError};
+use crate::messages::replica::{ReadReplicaError, StaleEpoch};
+use crate::messages::vectors::{Neighbours, RankEntries, SearchError, SearchVectors};
+
+/// DynamoDB's limit on the items of one result.
+const RESULT_MAX_BYTES: u32 = 16 << 20;
+
+/// A ranking has this many candidates more than are needed, so that a second one is rare.
+const SPARE_CANDIDATES: usize = 16;
+
+/// The length of each further ranking.
+const FURTHER_CANDIDATES: usize = 1_024;
+
+/// How many items are read at once.
+const READS_AT_ONCE: usize = 16;
+
+/// The validated parameters of a search.
+struct Search<'a> {
+    asked: &'a SearchVectors,
+    table: &'a TableSchema,
+    index: &'a VectorIndex,
+    layout: VectorLayout,
+    query: VectorQuery,
+    /// The name under which the table is stored.
+    stored_as: String,
+    terms: Terms,
+    /// The partitions, each with the number of replicas that must rank it.
+    needed: Vec<(PartitionId, usize)>,
+}
+
+/// The best items so far, each as it is shown.
+type Verified = BTreeMap<Candidate, Bytes>;
+
+pub(crate) async fn coordinate_vectors(
+    mut cx: Rc<Coordination>,
+    asked: SearchVectors,
+) -> Result<Neighbours, SearchError> {
+    let view = Arc::clone(&cx.view);
+    let table = view.served_table(&asked.table).map_err(GetError::from)?;
+    let unknown = || QueryIndexError::NoSuchIndex { table: table.name.to_string(), index: asked.index.clone() };
+    let index = view.vector_indexes.named(table.id, &asked.index).ok_or_else(unknown)?;
+    let query = VectorQuery::new(index, &asked.vector, asked.condition.as_ref());
+    let query = query.map_err(|error| SearchError::Invalid { reason: error.to_string() })?;
+    let (layout, stored_as) = (index.layout(), table.storage_name().into_owned());
+    let terms = cx.terms(table, None, None).map_err(GetError::from)?.strictly();
+    // All items with one value of the table's partition key lie in one partition.
+    let partitions: Vec<PartitionId> = match layout.keys().fixed_value(&table.partition_key.name, query.index_key()) {
+        Some(value) => vec![view.ring().partition_of(&value)],
+        None => view.ring().partition_ids().collect(),
+    };
+    let needed = partitions.into_iter().map(|partition| (partition, rankers_needed(&cx, &stored_as, partition, terms)));
+    let search = Search { asked: &asked, table, index, layout, query, needed: needed.collect(), stored_as, terms };
+    let (mut verified, mut read, mut compared) = (Verified::new(), BTreeSet::new(), 0);
+    let (mut after, mut length) = (None, usize::from(asked.limit) + SPARE_CANDIDATES);
+    loop {
+        let ranking = search.rank(&mut cx, after.as_ref(), length, &mut compared).await?;
+        let candidates = ranking.candidates().iter().filter(|candidate| read.insert(candidate.place.clone()));
+        search.verify(&cx, &candidates.collect::<Vec<_>>(), &mut verified).await?;
+        match ranking.cut_at() {
+            Some(last) if search.missing_before(last, &verified) > 0 => after = Some(last.clone()),
+            _ => break,
+        }
+        length = FURTHER_CANDIDATES;
+    }
+    let items = verified.into_iter().map(|(candidate, item)| (item, index.distance.score(candidate.cost)));
+    Ok(Neighbours { items: items.collect(), compared })
+}
+
+impl Search<'_> {
+    /// Ranks all entries after a candidate. If a node fails, other replicas take its partitions.
+    async fn rank(
+        &self,
+        cx: &mut Rc<Coordination>,
+        after: Option<&Candidate>,
+        length: usize,
+        compared: &mut u64,
+    ) -> Result<Ranking, SearchError> {
+        let built_by = (Instant::now() + INDEX_BUILD_TIMEOUT).min(cx.deadline);
+        let (mut ranking, mut done, mut failed) = (Ranking::default(), Cover::new(), BTreeMap::new());
+        loop {
+            let Some(planned) = self.plan(cx, &done, &failed) else {
+                match not_read(&self.index.name, self.terms.quorum.r(), std::mem::take(&mut failed).into_iter()) {
+                    QueryIndexError::Building { .. } if Instant::now() < built_by => sleep(RETRY_PAUSE).await,
+                    error => return Err(error.into()),
+                }
+                continue;
+            };
+            if planned.is_empty() {
+                return Ok(ranking);
+            }
+            let ranked = planned.iter().map(|(node, partitions)| self.rank_on(cx, node, partitions, after, length));
+            let mut stale = None;
+            for (outcome, (node, partitions)) in join_all(ranked).await.into_iter().zip(planned) {
+                match outcome {
+                    Ok((of_node, count)) => {
+                        ranking.join(of_node, length);
+                        done.push((node, partitions));
+                        *compared += count;
+                    }
+                    Err(_) if Instant::now() >= cx.deadline => return Err(too_late().into()),
+                    Err(ReadIndexError::Read(ReadReplicaError::Stale(newer))) => stale = stale.max(Some(newer.epoch)),
+                    Err(error) => drop(failed.insert(node, error)),
+                }
+            }
+            if let Some(epoch) = stale {
+                *cx = cx.caught_up(StaleEpoch { epoch }).await.ok_or_else(too_late)?;
+            }
+        }
+    }
+
+    /// Returns which nodes must still rank which partitions, or `None` if too few are left.
+    fn plan(&self, cx: &Coordination, done: &Cover, failed: &BTreeMap<NodeId, ReadIndexError>) -> Option<Cover> {
+        let replicas = |partition| cx.replicas_of(&self.stored_as, partition, self.terms).0;
+        let mut all = done.clone();
+        loop {
+            let rankers = |partition| all.iter().filter(move |(_, partitions)| partitions.contains(partition));
+            let short = self.needed.iter().filter(|(partition, count)| rankers(*partition).count() < *count);
+            let short: PartitionSet = short.map(|(partition, _)| *partition).collect();
+            if short.is_empty() {
+                return Some(all.split_off(done.len()));
+            }
+            let is_usable = |node: &NodeId, partition| {
+                !failed.contains_key(node) && rankers(partition).all(|(ranker, _)| ranker != node)
+            };
+            let more = match all.is_empty() {
+                true => cover(cx, (&self.stored_as, self.terms), &short, failed),
+                false => choose(&cx.view, &short, replicas, is_usable),
+            };
+            all.extend(more?);
+        }
+    }
+
+    /// Returns one node's ranking of some partitions, and how many vectors it has compared.
+    async fn rank_on(
+        &self,
+        cx: &Coordination,
+        node: &NodeId,
+        partitions: &PartitionSet,
+        after: Option<&Candidate>,
+        length: usize,
+    ) -> Result<(Ranking, u64), ReadIndexError> {
+        let recipient = cx.replicas.of(node, any_shard(self.asked.trace)).map(|replica| &replica.rank);
+        let (mut ranking, mut compared) = (Ranking::default(), 0);
+        let mut range = KeyRange::prefix(self.query.index_key().clone());
+        // A hung node must leave time to ask another one.
+        let patience = cx.deadline.saturating_duration_since(Instant::now()) / 3;
+        while Instant::now() < cx.deadline {
+            let read = ReadIndex {
+                trace: self.asked.trace,
+                epoch: cx.epoch(),
+                table: self.stored_as.clone(),
+                index: self.layout.id(),
+                partitions: partitions.clone(),
+                range: range.clone(),
+                limit: length as u32,
+            };
+            let message = RankEntries { read, query: self.query.clone(), after: after.cloned(), now_ms: (cx.wall)() };
+            let slice = timeout_at((Instant::now() + patience).min(cx.deadline), ask(recipient, message)).await;
+            let slice = slice.map_err(|_| LinkError::TimedOut)??;
+            ranking.join(slice.ranking, length);
+            compared += slice.compared;
+            match slice.covers_up_to {
+                Some(last) => range = range.after(last),
+                None => return Ok((ranking, compared)),
+            }
+        }
+        Err(LinkError::TimedOut.into())
+    }
+
+    /// Returns how many more items are needed that come no later than a candidate.
+    fn missing_before(&self, candidate: &Candidate, verified: &Verified) -> usize {
+        usize::from(self.asked.limit).saturating_sub(verified.range(..=candidate).count())
+    }
+
+    /// Reads the candidates' items in order, until the rest cannot be among the best.
+    async fn verify(
+        &self,
+        cx: &Rc<Coordination>,
+        mut candidates: &[&Candidate],
+        verified: &mut Verified,
+    ) -> Result<(), SearchError> {
+        let max_bytes = self.asked.max_bytes.unwrap_or(RESULT_MAX_BYTES).min(RESULT_MAX_BYTES) as usize;
+        while let Some(next) = candidates.first() {
+            let count = self.missing_before(next, verified).min(READS_AT_ONCE).min(candidates.len());
+            if count == 0 {
+                break;
+            }
+            let (now, later) = candidates.split_at(count);
+            verified.extend(
+                try_join_all(now.iter().map(|candidate| self.read(cx, candidate))).await?.into_iter().flatten(),
+            );
+            candidates = later;
+            while verified.len() > usize::from(self.asked.limit) {
+                verified.pop_last();
+            }
+            if verified.values().map(Bytes::len).sum::<usize>() > max_bytes {
+                let reason = format!("The results exceed {max_bytes} bytes: ask for fewer items or fewer attributes");
+                return Err(SearchError::Invalid { reason });
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the true rank of a candidate's item and what is shown of it, if it still matches.
+    async fn read(&self, cx: &Rc<Coordination>, candidate: &Candidate) -> Result<Option<(Candidate, Bytes)>, GetError> {
+        let (trace, key, conflict) = (self.asked.trace, candidate.place.record(&self.stored_as), self.table.conflict);
+        let read = KeyRead { trace, key: key.clone(), terms: self.terms, conflict };
+        let siblings = resolved(coordinate_get(Rc::clone(cx), read).await?, conflict);
+        let now_ms = (cx.wall)();
+        let versions = settle(cx, trace, &key, siblings.visible(now_ms).cloned()).await?;
+        let Some(item) = newest(versions) else { return Ok(None) };
+        let Some(cost) = self.query.rater(now_ms).rate(&self.layout, &item) else { return Ok(None) };
+        let shown = self.index.shown(self.table, &item, self.asked.projection.as_ref());
+        Ok(Some((Candidate { cost, place: candidate.place.clone() }, shown.map_err(|_| GetError::Damaged)?)))
+    }
+}
+
+fn rankers_needed(cx: &Coordination, table: &str, partition: PartitionId, terms: Terms) -> usize {
+    match cx.replicas_of(table, partition, terms).1.r() {
+        1 => 1,
+        _ => cx.replicas_of(table, partition, cx.eventually(terms, table, partition)).1.r(),
+    }
+}
+
+fn too_late() -> GetError {
+    let reason = "the search has not compared all vectors within limits.request_timeout_ms".to_owned();
+    GetError::Unavailable { reason }
+}

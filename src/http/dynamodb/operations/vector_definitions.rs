@@ -1,0 +1,90 @@
+//! Validates the vector indexes that a request defines, adds, deletes or restores.
+
+use super::definitions::{check_defined_once, key_attribute, projected, undefined};
+use crate::http::dynamodb::error::ApiError;
+use crate::http::dynamodb::requests::{
+    self, DistanceFunction, SearchSchemaElementType, UpdateTable, VectorIndexUpdate,
+};
+use crate::item::vector::check_definitions;
+use crate::item::{Distance, KeyAttribute, TableSchema, VectorIndex};
+use crate::metadata::TableChange;
+
+/// `defined` must have the attributes of the index's search schema.
+pub(super) fn vector_index(asked: &requests::VectorIndex, defined: &[KeyAttribute]) -> Result<VectorIndex, ApiError> {
+    let distance = match asked.distance_function {
+        DistanceFunction::Cosine => Distance::Cosine,
+        DistanceFunction::Euclidean => Distance::Euclidean,
+        DistanceFunction::DotProduct => Distance::DotProduct,
+    };
+    let (name, attribute) = (asked.index_name.clone(), asked.vector_attribute.attribute_name.clone());
+    let mut index = VectorIndex::new(name, attribute, u16::try_from(asked.dimensions).unwrap_or(u16::MAX), distance);
+    index.projection = projected(&asked.projection)?;
+    for element in asked.search_schema.iter().flatten() {
+        let known = defined.iter().find(|known| known.name == element.attribute_name).cloned();
+        let known = known.ok_or_else(|| undefined([element.attribute_name.as_str()], defined))?;
+        match element.element_type {
+            SearchSchemaElementType::InlineFilter => index.filters.push(known),
+            SearchSchemaElementType::Hash if index.partition_key.is_none() => index.partition_key = Some(known),
+            SearchSchemaElementType::Hash => {
+                return Err(ApiError::invalid_parameter("A SearchSchema can have only one HASH element"));
+            }
+        }
+    }
+    Ok(index)
+}
+
+/// Checks that a table can have all of these indexes together.
+pub(super) fn check_together(table: &TableSchema, indexes: &[VectorIndex]) -> Result<(), ApiError> {
+    check_definitions(table, indexes).map_err(ApiError::invalid_parameter)
+}
+
+/// Returns the change that an `UpdateTable` asks for, if any. The metadata checks it against the
+/// table's other settings.
+pub(super) fn vector_change(
+    table: &TableSchema,
+    present: &[VectorIndex],
+    update: &UpdateTable,
+) -> Result<Option<TableChange>, ApiError> {
+    let is_present = |name: &str| present.iter().any(|index| index.name == name);
+    match update.vector_index_updates.as_deref().unwrap_or_default() {
+        [] => Ok(None),
+        [VectorIndexUpdate { create: Some(create), delete: None }] => {
+            let name = &create.index_name;
+            if is_present(name) || table.settings.index(name).is_some() {
+                return Err(ApiError::validation(format!(
+                    "Attempting to create an index which already exists: {name}"
+                )));
+            }
+            let defined: Vec<KeyAttribute> = update.attribute_definitions.iter().flatten().map(key_attribute).collect();
+            check_defined_once(&defined)?;
+            Ok(Some(TableChange::AddVectorIndex { table: table.name.clone(), index: vector_index(create, &defined)? }))
+        }
+        [VectorIndexUpdate { create: None, delete: Some(delete) }] if is_present(&delete.index_name) => {
+            Ok(Some(TableChange::DropVectorIndex { table: table.name.clone(), index: delete.index_name.clone() }))
+        }
+        [VectorIndexUpdate { create: None, delete: Some(_) }] => {
+            let message = "Requested resource not found: The table does not have the specified index".into();
+            Err(ApiError::ResourceNotFound { message })
+        }
+        _ => Err(ApiError::invalid_parameter("VectorIndexUpdates must have exactly one action, Create or Delete")),
+    }
+}
+
+/// Returns the names of the indexes that a restore leaves out. Those that `asked` keeps must be
+/// defined as they were. `restored` has the settings of the new table.
+pub(super) fn left_out(
+    restored: &TableSchema,
+    had: &[VectorIndex],
+    asked: Option<&[requests::VectorIndex]>,
+) -> Result<Vec<String>, ApiError> {
+    let defined: Vec<KeyAttribute> = had.iter().flat_map(VectorIndex::search_attributes).cloned().collect();
+    let kept = match asked {
+        Some(asked) => asked.iter().map(|index| vector_index(index, &defined)).collect::<Result<_, _>>()?,
+        None => had.to_vec(),
+    };
+    if let Some(VectorIndex { name, .. }) = kept.iter().find(|index| !had.contains(index)) {
+        return Err(ApiError::validation(format!("The backup has no vector index {name} with this definition")));
+    }
+    check_together(restored, &kept)?;
+    Ok(had.iter().filter(|index| !kept.contains(index)).map(|index| index.name.clone()).collect())
+}

@@ -1,0 +1,63 @@
+//! `SearchVectors`.
+
+use super::{Store, capacity, expressions, failures};
+use crate::http::dynamodb::endpoint::Reply;
+use crate::http::dynamodb::error::ApiError;
+use crate::http::dynamodb::requests;
+use crate::http::dynamodb::stored_item::StoredItem;
+use crate::http::large_reads::LargeRead;
+use crate::item::expression::{Condition, ExpressionKind};
+use crate::item::vector::floats_of;
+use crate::messages::vectors::SearchVectors;
+
+impl Store {
+    pub(super) async fn run_search(&self, asked: requests::SearchVectors) -> Result<Reply, ApiError> {
+        let given = [
+            ("ProjectionExpression", asked.projection_expression.is_some()),
+            ("SearchConditionExpression", asked.search_condition_expression.is_some()),
+        ];
+        let (names, values) = (asked.expression_attribute_names, asked.expression_attribute_values);
+        let mut placeholders = expressions::placeholders(names, values, &given)?;
+        let parse = |text: String| Condition::parse(ExpressionKind::Condition, &text, &mut placeholders);
+        let condition = asked.search_condition_expression.map(parse).transpose().map_err(|error| {
+            ApiError::validation(error.to_string().replacen("ConditionExpression", "SearchConditionExpression", 1))
+        })?;
+        let projection = expressions::projection(asked.projection_expression.as_ref(), &mut placeholders)?;
+        placeholders.check_all_used()?;
+        let vector = floats_of(&asked.search_vector);
+        let vector = vector.map_err(|fault| ApiError::validation(format!("Invalid SearchVector: {fault}")))?;
+
+        let table = self.table(&asked.table_name).await?;
+        let name = asked.index_name;
+        if table.settings.index(&name).is_some() {
+            return Err(ApiError::validation(format!("SearchVectors needs a vector index, and {name} is not one")));
+        }
+        // Another node may have just added the index.
+        let view = self.view_where(|view| view.vector_indexes.named(table.id, &name).is_some()).await;
+        if view.vector_indexes.named(table.id, &name).is_none() {
+            return Err(ApiError::validation(format!("The table does not have the specified index: {name}")));
+        }
+        let (vector_bytes, limit) = (size_of_val(&vector[..]) as u64, u8::try_from(asked.top_k).unwrap_or(u8::MAX));
+        let search = SearchVectors::new(self.traces.next(), table.binding(), name, vector, limit);
+        let _turn = self.large_reads.admit(LargeRead::Search).await.map_err(failures::of_get)?;
+        let found = self.search_vectors.send(SearchVectors { condition, projection, ..search }).await?;
+        let found = found.map_err(failures::of_search)?;
+
+        let results = found.items.into_iter().map(|(item, score)| StoredItem::new(item).map(|item| (item, score)));
+        let results: Vec<(StoredItem, f64)> = results.collect::<Result<_, _>>().map_err(failures::damaged)?;
+        Ok(Reply::object(|out| {
+            out.name("SearchResults").array(|out| {
+                for (item, score) in &results {
+                    out.object(|out| {
+                        item.write(out.name("Item"), None);
+                        out.name("Score").float(*score);
+                    });
+                }
+            });
+            if capacity::is_asked(asked.return_consumed_capacity) {
+                let bytes = vector_bytes * found.compared.max(1);
+                out.name("ConsumedCapacity").object(|out| out.name("VectorSearchRequestBytes").float(bytes as f64));
+            }
+        }))
+    }
+}

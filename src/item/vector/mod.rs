@@ -1,0 +1,29 @@
+//! Vector indexes: their definitions, their entries, and the comparison of an entry with a query.
+//!
+//! ```text
+//!   VectorIndex ── layout ──▶ VectorLayout ── entry_of(item) ──▶ index key, and a Point
+//!   VectorIndex + vector + condition ──▶ VectorQuery ── rate(Point) ──▶ a cost, lowest first
+//! ```
+//!
+//! | file | contents |
+//! |---|---|
+//! | `definition` | an index, and the rules for the indexes of one table |
+//! | `values` | the conversion between a list of numbers and a vector of `f32` |
+//! | `layout` | what an index stores of an item |
+//! | `distance` | the three distance functions, with vector instructions |
+//! | `query` | a validated search |
+
+mod definition;
+mod distance;
+mod layout;
+mod query;
+#[cfg(test)]
+mod tests;
+mod values;
+
+pub(crate) use definition::{DIMENSIONS_MAX, check_definitions, vector_in, with_search_attributes};
+pub use definition::{VectorIndex, VectorIndexes};
+pub use distance::Distance;
+pub(crate) use layout::{Point, VectorLayout};
+pub use query::VectorQuery;
+pub(crate) use values::{VectorError, VectorRule, floats_of};

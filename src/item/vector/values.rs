@@ -1,0 +1,78 @@
+//! An item holds a vector as a list of exact numbers. Only an index rounds them to `f32`.
+
+use crate::item::number::Number;
+use crate::item::value::{AttributeValue, Item};
+
+/// Why values are not a vector.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum VectorFault {
+    #[error("it has the type {0}, and must be a list of numbers")]
+    NotAList(&'static str),
+    #[error("its element {position} has the type {found}, and must be a number")]
+    NotANumber { position: usize, found: &'static str },
+    #[error("its element {position} is outside the range of a 32-bit floating-point number")]
+    OutOfRange { position: usize },
+    #[error("it has {found} dimensions, and the index has {expected}")]
+    Dimensions { found: usize, expected: u16 },
+}
+
+/// Why a vector index refuses an item. Nothing was written.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("One or more parameter values were invalid: Invalid vector {attribute}: {fault}. IndexName: {index}")]
+pub(crate) struct VectorError {
+    index: String,
+    attribute: String,
+    fault: VectorFault,
+}
+
+/// What one index requires of the attribute that holds its vectors.
+#[derive(Clone, Debug)]
+pub(crate) struct VectorRule {
+    pub(in crate::item) index: String,
+    pub(in crate::item) attribute: String,
+    pub(in crate::item) dimensions: u16,
+}
+
+impl VectorRule {
+    /// Passes a vector that is absent, or that a write leaves as it was in `old`.
+    pub(in crate::item) fn check(&self, old: Option<&Item>, new: &Item) -> Result<(), VectorError> {
+        let before = old.and_then(|old| old.get(&self.attribute));
+        let Some(value) = new.get(&self.attribute).filter(|value| before != Some(*value)) else { return Ok(()) };
+        let checked = elements(value, self.dimensions).and_then(|list| numbers(list).try_for_each(|it| it.map(drop)));
+        checked.map_err(|fault| VectorError { index: self.index.clone(), attribute: self.attribute.clone(), fault })
+    }
+}
+
+/// Returns the elements of a list that has the length of an index's vectors.
+pub(super) fn elements(value: &AttributeValue, dimensions: u16) -> Result<&[AttributeValue], VectorFault> {
+    match value {
+        AttributeValue::L(list) if list.len() == usize::from(dimensions) => Ok(list),
+        AttributeValue::L(list) => Err(VectorFault::Dimensions { found: list.len(), expected: dimensions }),
+        other => Err(VectorFault::NotAList(other.type_name())),
+    }
+}
+
+fn numbers(list: &[AttributeValue]) -> impl Iterator<Item = Result<Number, VectorFault>> {
+    list.iter().enumerate().map(|(position, element)| match element {
+        AttributeValue::N(number) if number.fits_f32() => Ok(*number),
+        AttributeValue::N(_) => Err(VectorFault::OutOfRange { position }),
+        other => Err(VectorFault::NotANumber { position, found: other.type_name() }),
+    })
+}
+
+/// Rounds the elements of a list to finite floats.
+pub(crate) fn floats_of(list: &[AttributeValue]) -> Result<Vec<f32>, VectorFault> {
+    numbers(list).map(|number| number.map(Number::to_f32)).collect()
+}
+
+/// Replaces each number of a vector by the shortest one that rounds to the same `f32`.
+pub(super) fn rounded(mut vector: AttributeValue) -> AttributeValue {
+    if let AttributeValue::L(list) = &mut vector {
+        for element in list {
+            if let AttributeValue::N(number) = element {
+                *number = format!("{:e}", number.to_f32()).parse().unwrap_or(*number);
+            }
+        }
+    }
+    vector
+}

@@ -1,0 +1,114 @@
+//! Searches of vector indexes.
+//!
+//! ```text
+//!  SearchVectors           client: find the items nearest to a vector
+//!  RankEntries             coordinator to replica: compare the next entries of some partitions
+//!  DescribeVectorIndexes   operator: list the definitions
+//! ```
+
+use actix::Message;
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use thiserror::Error;
+
+use super::TraceId;
+use super::admin::AdminError;
+use super::client::GetError;
+use super::index::{QueryIndexError, ReadIndex, ReadIndexError};
+use crate::dynamo::indexes::ranking::{Candidate, Ranking};
+use crate::item::expression::{Condition, Projection};
+use crate::item::{VectorIndexes, VectorQuery};
+
+/// Finds the items whose vectors are nearest to this one. It is exact, and eventually consistent.
+#[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<Neighbours, SearchError>")]
+#[non_exhaustive]
+pub struct SearchVectors {
+    /// Identifies the request in the logs.
+    pub trace: TraceId,
+    /// The table's name.
+    pub table: String,
+    pub index: String,
+    pub vector: Vec<f32>,
+    /// How many items to return.
+    pub limit: u8,
+    /// A condition on the attributes of the index's search schema.
+    pub condition: Option<Condition>,
+    /// `None` asks for all projected attributes but the vector.
+    pub projection: Option<Projection>,
+    /// The search fails if its items are larger than this together, or than 16 MiB.
+    pub max_bytes: Option<u32>,
+    /// Give up after this many milliseconds, if that is sooner than `limits.request_timeout_ms`.
+    pub timeout_ms: Option<u32>,
+}
+
+impl SearchVectors {
+    /// Returns a search without a condition.
+    pub fn new(trace: TraceId, table: String, index: String, vector: Vec<f32>, limit: u8) -> Self {
+        Self {
+            trace,
+            table,
+            index,
+            vector,
+            limit,
+            condition: None,
+            projection: None,
+            max_bytes: None,
+            timeout_ms: None,
+        }
+    }
+}
+
+/// The result of a search.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Neighbours {
+    /// Each item as `Item::to_bytes` encodes it, with its score. The nearest comes first.
+    pub items: Vec<(Bytes, f64)>,
+    /// How many vectors the replicas have compared.
+    pub compared: u64,
+}
+
+/// Why a search has no result.
+#[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum SearchError {
+    /// The search does not fit its index, or its result is too large.
+    #[error("{reason}")]
+    Invalid { reason: String },
+    #[error(transparent)]
+    Index(#[from] QueryIndexError),
+}
+
+impl From<GetError> for SearchError {
+    fn from(error: GetError) -> Self {
+        Self::Index(error.into())
+    }
+}
+
+/// Ranks the next entries of a vector index. Their records are not read.
+#[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<RankedSlice, ReadIndexError>")]
+pub struct RankEntries {
+    /// The entries to compare. Its limit is that of the ranking.
+    pub(crate) read: ReadIndex,
+    pub(crate) query: VectorQuery,
+    /// Leaves out the candidates up to this one, which the sender has already.
+    pub(crate) after: Option<Candidate>,
+    /// The sender's wall clock, in ms since the Unix epoch.
+    pub(crate) now_ms: u64,
+}
+
+/// The best of some consecutive entries.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct RankedSlice {
+    pub(crate) ranking: Ranking,
+    pub(crate) compared: u64,
+    /// The last position that the slice covers. `None` if it reaches the end of the range.
+    pub(crate) covers_up_to: Option<Bytes>,
+}
+
+/// Lists the definitions of all vector indexes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<VectorIndexes, AdminError>")]
+pub struct DescribeVectorIndexes;

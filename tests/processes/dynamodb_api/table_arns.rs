@@ -1,0 +1,40 @@
+//! A table's ARN works wherever its name does.
+
+use serde_json::{Value, json};
+
+use crate::cluster::Cluster;
+use crate::dynamodb::{Connection, create_table};
+
+#[test]
+fn an_arn_names_its_table_and_is_echoed() {
+    let cluster = Cluster::start_with(1, &[("ring.partitions", "8")]);
+    create_table(&cluster.nodes[0].http, "orders");
+    let mut connection = Connection::open(&cluster.nodes[0].http).expect("a connection");
+    let mut call = |operation: &str, parameters: Value| connection.ask(operation, &parameters).expect("a reply").json();
+    let described = call("DescribeTable", json!({"TableName": "orders"}));
+    let arn = described["Table"]["TableArn"].as_str().expect("an ARN");
+    let [a, b, c] = ["a", "b", "c"].map(|id| json!({"id": {"S": id}}));
+
+    assert_eq!(call("DescribeTable", json!({"TableName": arn}))["Table"]["TableName"], "orders");
+    let put = call("PutItem", json!({"TableName": arn, "Item": a, "ReturnConsumedCapacity": "TOTAL"}));
+    assert_eq!(put["ConsumedCapacity"]["TableName"], arn);
+    let puts = json!([{"PutRequest": {"Item": b}}]);
+    assert_eq!(call("BatchWriteItem", json!({"RequestItems": {arn: puts}})), json!({"UnprocessedItems": {}}));
+    assert_eq!(
+        call("TransactWriteItems", json!({"TransactItems": [{"Put": {"TableName": arn, "Item": c}}]})),
+        json!({})
+    );
+    assert_eq!(call("Scan", json!({"TableName": arn, "ConsistentRead": true}))["Count"], 3);
+    let read = call("BatchGetItem", json!({"RequestItems": {arn: {"Keys": [b], "ConsistentRead": true}}}));
+    assert_eq!(read["Responses"], json!({arn: [b]}));
+
+    for other in [format!("{arn}/index/by-sum"), format!("{arn}/backup/1"), arn.replace("dynamodb", "s3")] {
+        assert!(call("DeleteTable", json!({"TableName": other})).to_string().contains("ValidationException"));
+    }
+    let deletes = ["orders", arn].map(|table| json!({"Delete": {"TableName": table, "Key": a}}));
+    let twice = [
+        call("BatchWriteItem", json!({"RequestItems": {arn: puts, "orders": puts}})),
+        call("TransactWriteItems", json!({"TransactItems": deletes})),
+    ];
+    assert!(twice.iter().all(|reply| reply.to_string().contains("ValidationException")), "{twice:?}");
+}

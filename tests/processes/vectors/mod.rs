@@ -1,0 +1,106 @@
+//! Vector indexes on real nodes.
+
+mod lifecycle;
+mod searches;
+mod writes;
+
+use serde_json::{Value, json};
+
+use crate::cluster::{Cluster, Node};
+use crate::dynamodb::{Answer, Connection};
+
+const TABLE: &str = "points";
+
+fn answer(node: &Node, operation: &str, parameters: &Value) -> Answer {
+    Connection::open(&node.http).and_then(|mut connection| connection.ask(operation, parameters)).expect("an answer")
+}
+
+fn call(node: &Node, operation: &str, parameters: &Value) -> Value {
+    let answer = answer(node, operation, parameters);
+    assert!(answer.is_done(), "{operation} {parameters}: {}", answer.json());
+    answer.json()
+}
+
+/// Returns the message of a request that must be refused as invalid.
+fn refused(node: &Node, operation: &str, parameters: &Value) -> String {
+    let answer = answer(node, operation, parameters);
+    assert_eq!(answer.error(), "ValidationException", "{operation} {parameters}: {}", answer.json());
+    answer.json()["message"].as_str().expect("a message").to_owned()
+}
+
+/// Defines an index of the attribute `v`, which projects all attributes.
+fn index(name: &str, dimensions: usize, distance: &str) -> Value {
+    json!({
+        "IndexName": name, "VectorAttribute": {"AttributeName": "v"}, "Dimensions": dimensions,
+        "DistanceFunction": distance, "Projection": {"ProjectionType": "ALL"},
+    })
+}
+
+/// Defines [`TABLE`], with the key `id` and further attributes of these names and types.
+fn definition(indexes: &[Value], attributes: &[(&str, &str)]) -> Value {
+    let attributes = [("id", "S")].iter().chain(attributes);
+    let attributes = attributes.map(|(name, kind)| json!({"AttributeName": name, "AttributeType": kind}));
+    json!({
+        "TableName": TABLE, "BillingMode": "PAY_PER_REQUEST", "VectorIndexes": indexes,
+        "KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}], "AttributeDefinitions": Value::from_iter(attributes),
+    })
+}
+
+/// Starts one node, whose table has the Euclidean index `near` of two dimensions.
+fn started(settings: &[(&str, &str)]) -> Cluster {
+    let cluster = Cluster::start_with(1, &[&[("ring.partitions", "8")], settings].concat());
+    call(&cluster.nodes[0], "CreateTable", &definition(&[index("near", 2, "EUCLIDEAN")], &[]));
+    cluster
+}
+
+fn numbers(vector: &[f64]) -> Value {
+    vector.iter().map(|element| json!({"N": element.to_string()})).collect()
+}
+
+fn item(id: &str, vector: &[f64]) -> Value {
+    json!({"id": {"S": id}, "v": {"L": numbers(vector)}})
+}
+
+fn put(node: &Node, item: &Value) {
+    call(node, "PutItem", &json!({"TableName": TABLE, "Item": item}));
+}
+
+/// Returns the parameters of a search of `near` from the origin.
+fn from_origin(table: &str) -> Value {
+    json!({"TableName": table, "IndexName": "near", "TopK": 10, "SearchVector": numbers(&[0.0, 0.0])})
+}
+
+/// Returns the ids and the scores of a search's results.
+fn results(reply: &Value) -> Vec<(String, f64)> {
+    let result = |it: &Value| Some((it["Item"]["id"]["S"].as_str()?.to_owned(), it["Score"].as_f64()?));
+    reply["SearchResults"].as_array().expect("results").iter().map(|it| result(it).expect("a result")).collect()
+}
+
+/// Returns the ids of the items that are nearest to the origin, with spaces between them.
+fn nearest(node: &Node, table: &str) -> String {
+    let ids = results(&call(node, "SearchVectors", &from_origin(table))).into_iter().map(|(id, _)| id);
+    ids.collect::<Vec<_>>().join(" ")
+}
+
+fn wait_until_active(node: &Node, table: &str) -> Value {
+    let describe = || call(node, "DescribeTable", &json!({"TableName": table}))["Table"].take();
+    node.wait_until("has built the indexes", || {
+        let table = describe();
+        let mut indexes = table["VectorIndexes"].as_array().into_iter().flatten();
+        table["TableStatus"] == "ACTIVE" && indexes.all(|index| index["IndexStatus"] == "ACTIVE")
+    });
+    describe()
+}
+
+mod needs_python {
+    use crate::cluster::Cluster;
+    use crate::python::run_client;
+
+    #[test]
+    #[ignore = "needs Python and packages from PyPI"]
+    fn langchain_and_haystack_store_and_search_documents() {
+        let cluster = Cluster::start_with(1, &[("ring.partitions", "8")]);
+        run_client("vectors/with_langchain.py", &cluster.nodes[0].http);
+        run_client("vectors/with_haystack.py", &cluster.nodes[0].http);
+    }
+}
