@@ -43,7 +43,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// A write whose outcome is unknown has taken effect by then, if it ever does.
 const LATE_WRITES: Duration = Duration::from_secs(15);
 
-/// After everything is healed, the reader catches up with the table within this time.
+/// After everything is healed, the reader gets to its next shard or to the end within this time.
 const RECOVERY_MAX: Duration = Duration::from_secs(60);
 
 /// The writers, the operator and the reader of one table.
@@ -347,13 +347,20 @@ impl StreamWorkload {
         if items.len() < ITEMS {
             return self.report("an item cannot be read after the healing".to_owned());
         }
+        let shard_ids = |reader: &Reader| Vec::from_iter(reader.shards.iter().map(|place| place.id.clone()));
+        let mut deadline = deadline + RECOVERY_MAX;
         loop {
+            let before = shard_ids(&reader);
             self.read_round(&mut reader, 999).await;
+            // A reader may be many short shards behind, and each takes it some rounds.
+            if shard_ids(&reader) != before {
+                deadline = deadline.max(Instant::now() + RECOVERY_MAX);
+            }
             let is_at_the_open_stream = reader.stream.is_some_and(|(id, _)| self.is_open(id));
             let difference = self.replay.borrow().difference(&items);
             match difference.or((!is_at_the_open_stream).then(|| "a closed stream has not ended".to_owned())) {
                 None => break,
-                Some(what) if Instant::now() >= deadline + RECOVERY_MAX => return self.report(what),
+                Some(what) if Instant::now() >= deadline => return self.report(what),
                 Some(_) => sleep(RETRY_PAUSE).await,
             }
         }
