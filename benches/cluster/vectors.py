@@ -43,19 +43,20 @@ def main() -> None:
     parser.set_defaults(base_port=BASE_PORT, workers=os.cpu_count(), items=10_000)
     options = parser.parse_args()
     peer = numpy_search(options)
-    # The first search reads everything from the disk.
-    os.environ["SLIPRING__LIMITS__REQUEST_TIMEOUT_MS"] = "30000"
     with scratch(options) as work:
-        command = node_command(options, work, engine_cache_bytes=8 * options.vectors * options.dimensions + 2**26)
+        command = node_command(options, work, vector_cache_bytes=options.vectors * (4 * options.dimensions + 200))
         with server(options, work, command, options.items) as node:
             node.load()
             load(options)
             node.settle(patience_s=60)
-            search(options)  # This fills the cache.
+            begun = time.perf_counter()
+            search(options)
+            first_ms = (time.perf_counter() - begun) * 1000
             rounds = [measure(options, node, peer) for _ in range(options.rounds)]
     print(
         f"{options.vectors:,} vectors of {options.dimensions} dimensions\n\n| figure | median | range |\n|---|--:|--:|"
     )
+    print(spread("ms of the first search, which fills the cache", [first_ms]))
     for name in rounds[0]:
         print(spread(name, [one[name] for one in rounds]))
 

@@ -160,7 +160,14 @@ pub fn nobody_connected() -> ConnectedPeers {
 
 /// Divides `node.memory_bytes`.
 pub fn shares_of(config: &Config, workers: usize) -> Shares {
-    Shares::of(config.node.memory_bytes, workers, config.storage.cache_bytes, config.storage.engine_cache_bytes)
+    let storage = &config.storage;
+    Shares::of(
+        config.node.memory_bytes,
+        workers,
+        storage.cache_bytes,
+        storage.engine_cache_bytes,
+        storage.vector_cache_bytes,
+    )
 }
 
 /// Returns the pools of a node with this configuration.

@@ -271,12 +271,18 @@ declare_config! {
         /// The part of `node.memory_bytes` for the record cache. 0 means a sixteenth, up to 96 MiB.
         cache_bytes: u64 = 0,
             unit "bytes", within Rule::Integer { min: 0, max: TIB },
-            choose "Make it large enough for frequently read items. Requests get what the two caches leave.";
+            choose "Make it large enough for frequently read items. Requests get what the caches leave.";
         /// The part of `node.memory_bytes` for the storage engine's block cache. 0 means a
         /// sixteenth.
         engine_cache_bytes: u64 = 0,
             unit "bytes", within Rule::Integer { min: 0, max: TIB },
             choose "Leave it at 0, because the page cache backs it. The memory is allocated only as the cache fills.";
+        /// The part of `node.memory_bytes` for the vectors that searches compare. 0 means about
+        /// 3 %.
+        vector_cache_bytes: u64 = 0,
+            unit "bytes", within Rule::Integer { min: 0, max: TIB },
+            choose "Allow four bytes for each dimension and 200 more for each vector. The memory is allocated only \
+                as searches fill it.";
         /// The most reads that the node has under way at its disk. Each takes a thread.
         reader_threads: usize = 32,
             unit "", within Rule::Integer { min: 8, max: 1_024 },

@@ -171,6 +171,7 @@ impl Memory {
         let uses = vec![
             fixed("record_cache", shares.record_cache, None),
             fixed("engine_cache", shares.engine_cache, None),
+            fixed("vector_cache", shares.vector_cache, None),
             fixed("write_buffers", shares.write_buffers, None),
             fixed("logs", shares.logs as u64, Some(log_bytes)),
             self.console.report("console"),

@@ -26,6 +26,7 @@ pub struct Shares {
     pub total: u64,
     pub record_cache: u64,
     pub engine_cache: u64,
+    pub vector_cache: u64,
     pub(crate) write_buffers: u64,
     /// The logs that this node leads. It follows about twice as much.
     pub(crate) logs: usize,
@@ -43,24 +44,26 @@ pub struct Shares {
 
 impl Default for Shares {
     fn default() -> Self {
-        Self::of(0, 1, 0, 0)
+        Self::of(0, 1, 0, 0, 0)
     }
 }
 
 impl Shares {
     /// A size of 0 is chosen here. Caches that the operator has sized keep their size.
-    pub fn of(total: u64, workers: usize, record_cache: u64, engine_cache: u64) -> Self {
+    pub fn of(total: u64, workers: usize, record_cache: u64, engine_cache: u64, vector_cache: u64) -> Self {
         let or_else = |bytes: u64, default: u64| if bytes == 0 { default } else { bytes };
         let total = or_else(total, UNKNOWN_BYTES);
         let record_cache = or_else(record_cache, RECORD_CACHE_MAX.min(total / 16));
         let engine_cache = or_else(engine_cache, total / 16);
-        let rest = total.saturating_sub(record_cache + engine_cache).max(total / 4);
+        let rest = total.saturating_sub(record_cache + engine_cache + vector_cache).max(total / 4);
         let bytes = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX);
         let values = (rest / 12).min(VALUES_PER_WORKER_MAX * workers as u64);
         Self {
             total,
             record_cache,
             engine_cache,
+            // Most nodes never fill this cache, so by default it does not shrink the pools.
+            vector_cache: or_else(vector_cache, rest / 32),
             write_buffers: (rest / 12).min(WRITE_BUFFER_MAX * WRITE_BUFFERS),
             logs: bytes(rest / 48),
             link: bytes(rest / 24),
@@ -89,16 +92,16 @@ mod tests {
     proptest! {
         #[test]
         fn the_shares_leave_a_reserve(total in 256 * MIB..1 << 40, workers in 1..64_usize, cache_percent in 0..60_u64) {
-            let it = Shares::of(total, workers, total * cache_percent / 100, 0);
+            let it = Shares::of(total, workers, total * cache_percent / 100, 0, 0);
             let pools = it.console + it.bodies + it.values + it.replies + it.forwarded + it.replica_reads;
-            let work = it.write_buffers + (pools + 3 * it.logs) as u64;
+            let work = it.write_buffers + it.vector_cache + (pools + 3 * it.logs) as u64;
             prop_assert!(work < (total - it.record_cache - it.engine_cache) * 2 / 3);
         }
     }
 
     #[test]
     fn a_cache_that_the_operator_has_sized_keeps_its_size() {
-        assert_eq!(Shares::of(512 * MIB, 1, 0, 0).record_cache, 32 * MIB);
-        assert_eq!(Shares::of(512 * MIB, 1, 200 * MIB, 0).record_cache, 200 * MIB);
+        assert_eq!(Shares::of(512 * MIB, 1, 0, 0, 0).record_cache, 32 * MIB);
+        assert_eq!(Shares::of(512 * MIB, 1, 200 * MIB, 0, 0).record_cache, 200 * MIB);
     }
 }

@@ -38,7 +38,7 @@ pub struct SearchVectors {
     pub projection: Option<Projection>,
     /// The search fails if its items are larger than this together, or than 16 MiB.
     pub max_bytes: Option<u32>,
-    /// Give up after this many milliseconds, if that is sooner than `limits.request_timeout_ms`.
+    /// Give up after this many milliseconds, if that is sooner than the node would.
     pub timeout_ms: Option<u32>,
 }
 

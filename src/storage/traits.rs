@@ -34,6 +34,17 @@ pub trait Storage: Send + Sync + 'static {
     /// over it. Scans of ranges that do not touch the block still work.
     fn scan(&self, space: Space, range: ScanRange<'_>, limit: usize) -> Result<ScanPage, ReadError>;
 
+    /// Like [`scan`](Self::scan) of [`Space::Indexes`], for a range that is read again and again.
+    /// The engine may keep its entries in memory. A page may then differ in length, and the last
+    /// one may be empty.
+    ///
+    /// # Errors
+    ///
+    /// Those of a scan.
+    fn scan_cached_entries(&self, range: ScanRange<'_>, limit: usize) -> Result<ScanPage, ReadError> {
+        self.scan(Space::Indexes, range, limit)
+    }
+
     /// Returns a view in which all reads see the same whole batches. Plain reads may see part of a
     /// batch while it is being committed. Drop the view soon, and call nothing else on the engine
     /// meanwhile, because it may hold a lock.

@@ -15,6 +15,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{join_all, try_join_all};
@@ -41,6 +42,10 @@ use crate::messages::index::{QueryIndexError, ReadIndex, ReadIndexError};
 use crate::messages::replica::{ReadReplicaError, StaleEpoch};
 use crate::messages::vectors::{Neighbours, RankEntries, SearchError, SearchVectors};
 
+/// A search may take this many request timeouts, because it reads a whole index, and may find none
+/// of it in the cache.
+pub(super) const SEARCH_TIMEOUTS: u32 = 10;
+
 /// DynamoDB's limit on the items of one result.
 const RESULT_MAX_BYTES: u32 = 16 << 20;
 
@@ -63,6 +68,8 @@ struct Search<'a> {
     /// The name under which the table is stored.
     stored_as: String,
     terms: Terms,
+    /// How long one slice may take.
+    request_timeout: Duration,
     /// The partitions, each with the number of replicas that must rank it.
     needed: Vec<(PartitionId, usize)>,
 }
@@ -73,6 +80,7 @@ type Verified = BTreeMap<Candidate, Bytes>;
 pub(crate) async fn coordinate_vectors(
     mut cx: Rc<Coordination>,
     asked: SearchVectors,
+    request_timeout: Duration,
 ) -> Result<Neighbours, SearchError> {
     let view = Arc::clone(&cx.view);
     let table = view.served_table(&asked.table).map_err(GetError::from)?;
@@ -88,7 +96,8 @@ pub(crate) async fn coordinate_vectors(
         None => view.ring().partition_ids().collect(),
     };
     let needed = partitions.into_iter().map(|partition| (partition, rankers_needed(&cx, &stored_as, partition, terms)));
-    let search = Search { asked: &asked, table, index, layout, query, needed: needed.collect(), stored_as, terms };
+    let needed = needed.collect();
+    let search = Search { asked: &asked, table, index, layout, query, needed, stored_as, terms, request_timeout };
     let (mut verified, mut read, mut compared) = (Verified::new(), BTreeSet::new(), 0);
     let (mut after, mut length) = (None, usize::from(asked.limit) + SPARE_CANDIDATES);
     loop {
@@ -182,7 +191,7 @@ impl Search<'_> {
         let (mut ranking, mut compared) = (Ranking::default(), 0);
         let mut range = KeyRange::prefix(self.query.index_key().clone());
         // A hung node must leave time to ask another one.
-        let patience = cx.deadline.saturating_duration_since(Instant::now()) / 3;
+        let patience = self.request_timeout.min(cx.deadline.saturating_duration_since(Instant::now()) / 3);
         while Instant::now() < cx.deadline {
             let read = ReadIndex {
                 trace: self.asked.trace,
@@ -262,6 +271,7 @@ fn rankers_needed(cx: &Coordination, table: &str, partition: PartitionId, terms:
 }
 
 fn too_late() -> GetError {
-    let reason = "the search has not compared all vectors within limits.request_timeout_ms".to_owned();
+    let reason =
+        format!("the search has not compared all vectors within {SEARCH_TIMEOUTS} times limits.request_timeout_ms");
     GetError::Unavailable { reason }
 }

@@ -22,7 +22,7 @@ use super::coordinate_put::{
     KeyWrite, PlacedWrite, PutAnswers, WriteGroup, coordinate_put, coordinate_puts, put_back, remove_version,
 };
 use super::coordinate_scan::{coordinate_query, coordinate_scan};
-use super::coordinate_vectors::coordinate_vectors;
+use super::coordinate_vectors::{SEARCH_TIMEOUTS, coordinate_vectors};
 use super::coordinate_where::coordinate_where;
 use super::coordination::{Coordination, Permit, ReplicaRecipients, Replicas, Terms, grouped};
 use super::covers::Covers;
@@ -188,9 +188,18 @@ impl ReplicationCoordinator {
 
     /// Admits `count` requests that share one context.
     fn begin(&self, count: usize, timeout_ms: Option<u32>) -> Result<Rc<Coordination>, Overloaded> {
+        self.begin_within(self.request_timeout, count, timeout_ms)
+    }
+
+    fn begin_within(
+        &self,
+        most: Duration,
+        count: usize,
+        timeout_ms: Option<u32>,
+    ) -> Result<Rc<Coordination>, Overloaded> {
         let permit = Permit::take(&self.inflight, count, self.inflight_max).ok_or_else(|| self.shed())?;
         let asked = timeout_ms.map(|ms| Duration::from_millis(ms.into()));
-        let allowed = asked.map_or(self.request_timeout, |asked| asked.min(self.request_timeout));
+        let allowed = asked.map_or(most, |asked| asked.min(most));
         Ok(Rc::new(Coordination {
             view: Arc::clone(&self.view),
             is_newer: false,
@@ -645,10 +654,11 @@ impl Handler<SearchVectors> for ReplicationCoordinator {
     type Result = ResponseFuture<Result<Neighbours, SearchError>>;
 
     fn handle(&mut self, search: SearchVectors, _: &mut Self::Context) -> Self::Result {
-        let (begun, measured) = (self.begin(1, search.timeout_ms), self.metrics.request("search"));
+        let begun = self.begin_within(self.request_timeout * SEARCH_TIMEOUTS, 1, search.timeout_ms);
+        let (request_timeout, measured) = (self.request_timeout, self.metrics.request("search"));
         Box::pin(async move {
             let reply = match begun {
-                Ok(cx) => coordinate_vectors(cx, search).await,
+                Ok(cx) => coordinate_vectors(cx, search, request_timeout).await,
                 Err(overloaded) => Err(GetError::from(overloaded).into()),
             };
             measured.finish(Outcome::of_search(&reply));

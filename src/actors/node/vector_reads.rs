@@ -18,14 +18,14 @@ use crate::messages::index::ReadIndexError;
 use crate::messages::replica::ReadReplicaError;
 use crate::messages::together::{ReplyTo, Together};
 use crate::messages::vectors::{RankEntries, RankedSlice};
-use crate::storage::{ScanRange, Space, Storage};
+use crate::storage::{ScanRange, Storage};
 
 /// How many entries are read at once.
 const STEP_ENTRIES: usize = 128;
 
 /// A slice ends after this many entries or bytes, which take a few milliseconds from the cache.
 const SLICE_ENTRIES: usize = 4_096;
-const SLICE_BYTES: usize = 4 << 20;
+const SLICE_BYTES: usize = 16 << 20;
 
 /// About the size of a candidate in a reply, without its position.
 const CANDIDATE_BYTES: usize = 16;
@@ -78,7 +78,7 @@ fn rank_slice(
     loop {
         let (all, last) = (ScanRange::prefix(&prefix), slice.covers_up_to.as_ref().map(|last| owner.stored(last)));
         let range = last.as_deref().map_or(all, |last| all.after(last));
-        let page = storage.scan(Space::Indexes, range, STEP_ENTRIES).map_err(unreadable)?;
+        let page = storage.scan_cached_entries(range, STEP_ENTRIES).map_err(unreadable)?;
         if page.corrupt.iter().any(|entry| wanted(entry).is_some()) {
             return Err(ReadReplicaError::Corrupt);
         }

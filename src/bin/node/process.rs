@@ -717,10 +717,12 @@ fn cluster_file(founded: &FoundedCluster) -> Result<Vec<u8>, std::io::Error> {
 /// Only half of the engine's file budget stays open for reads, because compaction opens more files
 /// temporarily.
 fn engine_options(config: &Config, files: usize) -> EngineOptions {
+    let shares = shares_of(config, config.node.workers);
     EngineOptions {
         open_files: files / 2,
         cache_bytes: config.storage.engine_cache_bytes,
-        write_buffer_bytes: shares_of(config, config.node.workers).write_buffer(),
+        scan_cache_bytes: shares.vector_cache,
+        write_buffer_bytes: shares.write_buffer(),
         reserve_bytes: Some(config.storage.reserve_bytes),
         cut_rotten_tail: config.storage.durability == Durability::Interval,
         ..EngineOptions::default()

@@ -24,10 +24,11 @@ pub fn fit(config: &mut Config) {
     }
     config.storage.cache_bytes = shares.record_cache;
     config.storage.engine_cache_bytes = shares.engine_cache;
-    if shares.record_cache + shares.engine_cache > shares.total / 4 * 3 {
+    if shares.record_cache + shares.engine_cache + config.storage.vector_cache_bytes > shares.total / 4 * 3 {
         warn!(
             memory_bytes = shares.total,
-            "storage.cache_bytes and storage.engine_cache_bytes leave too little memory for requests"
+            "storage.cache_bytes, storage.engine_cache_bytes and storage.vector_cache_bytes leave too little memory \
+             for requests"
         );
     }
 }

@@ -17,6 +17,7 @@ use super::errors::{EngineOpenError, open_error};
 use super::journal_tail::{self, Rot};
 use super::options::keyspace_options;
 use super::reclaimer::Reclaimer;
+use super::scan_cache::ScanCache;
 use super::snapshot::Snapshot;
 use super::{half_created, stored_options};
 use crate::storage::{Batch, EngineOptions, Space, SpaceProbe, Write, frame};
@@ -30,6 +31,7 @@ pub(crate) struct Engine {
     held: Mutex<BTreeMap<u64, Arc<Snapshot>>>,
     /// While a batch is being written, the state before it.
     before_write: Mutex<Option<fjall::Snapshot>>,
+    pub(crate) index_cache: ScanCache,
     pub(crate) database: Database,
     records: Keyspace,
     hints: Keyspace,
@@ -57,6 +59,7 @@ impl Engine {
             reclaimer,
             held: Mutex::default(),
             before_write: Mutex::default(),
+            index_cache: ScanCache::new(options.scan_cache_bytes),
             database,
             records,
             hints,
@@ -97,6 +100,8 @@ impl Engine {
         *self.before_write() = Some(self.database.snapshot());
         let written = engine_batch.commit();
         *self.before_write() = None;
+        let entries = batch.writes().iter().filter(|write| write.space() == Space::Indexes);
+        self.index_cache.forget(entries.map(|write| &write.key()[..]));
         written
     }
 

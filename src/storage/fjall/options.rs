@@ -54,6 +54,8 @@ pub struct EngineOptions {
     /// Bytes of blocks and values kept in memory for reads. A small cache costs little, because the
     /// operating system's page cache backs it.
     pub cache_bytes: u64,
+    /// Bytes of index entries kept in memory for ranges that are scanned again and again.
+    pub scan_cache_bytes: u64,
     /// A keyspace's write buffer is flushed at a random size between half and all of this many
     /// bytes. A smaller value means less memory and a faster start, but more compaction.
     pub write_buffer_bytes: u64,
@@ -79,6 +81,7 @@ impl Default for EngineOptions {
     fn default() -> Self {
         Self {
             cache_bytes: 32 * MIB,
+            scan_cache_bytes: 0,
             write_buffer_bytes: 16 * MIB,
             journal_bytes: 128 * MIB,
             open_files: OPEN_FILES,

@@ -263,9 +263,15 @@ impl Storage for FjallStorage {
 
     fn scan(&self, space: Space, range: ScanRange<'_>, limit: usize) -> Result<ScanPage, ReadError> {
         let engine = self.engine();
-        let keyspace = engine.as_ref().ok_or_else(|| closed(space))?.keyspace(space);
-        let entries = |bounds: KeyBounds| Ok(keyspace.range(bounds));
-        scan_entries(space, range, limit, entries, |entry: fjall::Guard, on_key| entry.into_inner_if(on_key))
+        scan_latest(engine.as_ref().ok_or_else(|| closed(space))?, space, range, limit)
+    }
+
+    fn scan_cached_entries(&self, range: ScanRange<'_>, limit: usize) -> Result<ScanPage, ReadError> {
+        // A scan of memory never blocks, so it would keep its core from threads that serve clients.
+        std::thread::yield_now();
+        let engine = self.engine();
+        let engine = engine.as_ref().ok_or_else(|| closed(Space::Indexes))?;
+        engine.index_cache.scan(range, Instant::now(), |gap| scan_latest(engine, Space::Indexes, gap, limit))
     }
 
     fn view(&self) -> Box<dyn StorageView + '_> {
@@ -386,6 +392,11 @@ fn get_value(
     }
     let stored = get().map_err(|error| read_error(space, key, error))?;
     stored.map(|stored| open_value(space, key, stored)).transpose()
+}
+
+fn scan_latest(engine: &Engine, space: Space, range: ScanRange<'_>, limit: usize) -> Result<ScanPage, ReadError> {
+    let entries = |bounds: KeyBounds| Ok(engine.keyspace(space).range(bounds));
+    scan_entries(space, range, limit, entries, |entry: fjall::Guard, on_key| entry.into_inner_if(on_key))
 }
 
 fn closed(space: Space) -> ReadError {
