@@ -93,13 +93,19 @@ async fn script(session: &Session, mut format: Format) -> Exit {
 
 /// Returns the command that begins with this line. A statement takes all lines up to its semicolon,
 /// even if it is too long, because its first lines alone could be a write with a weaker condition.
+/// A command cannot have a block comment, but the lines of such a comment must not run either.
 fn whole_command(first: &str, mut following: impl Iterator<Item = io::Result<String>>) -> io::Result<String> {
     // Editors on Windows put this mark before the first line.
     let mut text = first.trim_start_matches('\u{feff}').to_owned();
     let mut end = StatementEnd::default();
-    let mut is_whole = !is_statement(&text) || end.is_in(&text);
+    let is_command = !is_statement(&text);
+    if is_command && parse_line(&text).is_ok() {
+        return Ok(text);
+    }
+    let mut ends_with = |line: &str| end.is_in(line) || is_command && !end.is_in_comment();
+    let mut is_whole = ends_with(&text);
     while !is_whole && let Some(line) = following.next().transpose()? {
-        is_whole = end.is_in(&line);
+        is_whole = ends_with(&line);
         // Whatever is left out lies behind text that already makes the statement too long.
         if text.trim().len() <= CHARS_MAX * char::MAX.len_utf8() {
             text.extend(["\n", &line]);

@@ -168,4 +168,6 @@ pub struct StreamRecipients {
     pub describe: Recipient<DescribeStreams>,
     /// The number of shards of a new stream.
     pub default_shards: u16,
+    /// Whether `streams.shard_lifetime_s` is set.
+    pub shards_close: bool,
 }

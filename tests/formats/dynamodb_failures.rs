@@ -279,6 +279,7 @@ fn store(failure: Failure) -> Store {
             periods: behind.clone().recipient(),
             describe: behind.clone().recipient(),
             default_shards: 1,
+            shards_close: false,
         },
         scan: behind.clone().recipient(),
         modify: behind.clone().recipient(),

@@ -208,9 +208,10 @@ fn start_stream_reader(
 ) -> StreamRecipients {
     let (query, metrics) = (coordinator.clone().recipient(), blueprint.metrics.clone());
     let reader = StreamReader::new(ReaderParts { query, views: views.clone(), metrics }).start();
-    let default_shards = blueprint.config.streams.shards;
+    let settings = &blueprint.config.streams;
+    let (default_shards, shards_close) = (settings.shards, settings.shard_lifetime_s > 0);
     let (read, periods) = (reader.clone().recipient(), reader.clone().recipient());
-    StreamRecipients { read, periods, describe: reader.recipient(), default_shards }
+    StreamRecipients { read, periods, describe: reader.recipient(), default_shards, shards_close }
 }
 
 fn backup_recipients(Foundation { blueprint, control, .. }: &Foundation) -> BackupRecipients {

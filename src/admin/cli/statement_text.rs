@@ -39,9 +39,9 @@ impl FromStr for StatementText {
 }
 
 /// Whether the first words are those of a statement, in any letter case. No command begins with a
-/// block comment.
+/// block comment, and none is a `DELETE` in capitals.
 pub(crate) fn begins_like_statement(text: &str) -> bool {
-    if text.trim_start().starts_with("/*") {
+    if text.trim_start().starts_with("/*") || text.trim() == "DELETE" {
         return true;
     }
     let keyword = |word: &str| word.split(['*', '"', '/']).next().unwrap_or(word).to_ascii_uppercase();
@@ -68,7 +68,12 @@ impl StatementEnd {
     /// comments, or is only comments. A comment that is open goes on, even behind the semicolon.
     pub(crate) fn is_in(&mut self, lines: &str) -> bool {
         lines.split(['\n', '\r']).for_each(|line| self.read_line(line));
-        self.closing != Some("*/") && (self.has_semicolon || !self.has_text)
+        !self.is_in_comment() && (self.has_semicolon || !self.has_text)
+    }
+
+    /// Whether the last line has left a block comment open.
+    pub(crate) fn is_in_comment(&self) -> bool {
+        self.closing == Some("*/")
     }
 
     fn read_line(&mut self, mut rest: &str) {

@@ -13,8 +13,8 @@ use crate::admin::exit::Exit;
 use crate::admin::failure::Failure;
 use crate::admin::view::index::{CheckView, IndexesView};
 use crate::item::{
-    Billing, FurtherKeys, IndexSchema, KeyAttribute, MAX_KEY_ATTRIBUTES, Projected, SettingChange, TableSchema,
-    VectorIndex,
+    Billing, FurtherKeys, IndexSchema, KeyAttribute, MAX_KEY_ATTRIBUTES, Projected, SettingChange, TableBinding,
+    TableSchema, VectorIndex,
 };
 use crate::messages::index::{CheckIndex, DescribeIndexes};
 use crate::messages::metadata::ChangeTables;
@@ -110,12 +110,16 @@ async fn create_vector(
     index.partition_key = key.as_ref().map(typed);
     index.filters = filter.iter().map(typed).collect();
     index.projection = projection(project);
-    session
-        .link
-        .change(&ChangeTables { change: TableChange::AddVectorIndex { table: table.name.clone(), index } })
-        .await?;
+    change_bound(session, &table, TableChange::AddVectorIndex { table: table.name.clone(), index }).await?;
     until_vector_index_is(session, &table, &name.index, true).await?;
     Ok(list(session, Some(&name.table), format).await?.note(BUILD_NOTE))
+}
+
+/// Changes exactly this table, never a later one with the same name.
+async fn change_bound(session: &Session, table: &TableSchema, change: TableChange) -> Result<(), Failure> {
+    let change = TableChange::Guarded { bindings: vec![TableBinding::of(table)], changes: vec![change] };
+    session.link.change(&ChangeTables { change }).await?;
+    Ok(())
 }
 
 /// Waits briefly until the node shows that a table has a vector index, or lacks it.
@@ -132,7 +136,7 @@ async fn drop_index(session: &Session, name: &IndexName, format: Format) -> Resu
     let table = session.table(&name.table).await?;
     if session.vector_indexes().await?.named(table.id, &name.index).is_some() {
         let change = TableChange::DropVectorIndex { table: table.name.clone(), index: name.index.clone() };
-        session.link.change(&ChangeTables { change }).await?;
+        change_bound(session, &table, change).await?;
         until_vector_index_is(session, &table, &name.index, false).await?;
         return list(session, Some(&name.table), format).await;
     }

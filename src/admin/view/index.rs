@@ -250,7 +250,8 @@ fn key_json(key: &[u8]) -> Value {
 impl View for CheckView {
     fn text(&self, _: Paint) -> String {
         let Self { records, entries, wrong, missing, stale, left_over, repaired, .. } = self;
-        let mut text = format!("{records} copies of items and {entries} entries compared on all nodes\n");
+        let nodes = if self.silent.is_empty() { "all nodes" } else { "the nodes that answered" };
+        let mut text = format!("{records} copies of items and {entries} entries compared on {nodes}\n");
         text += &match wrong {
             0 => "all entries are right\n".to_owned(),
             _ => {

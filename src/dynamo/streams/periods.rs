@@ -34,7 +34,7 @@ pub struct Period {
 }
 
 impl Period {
-    fn initial(created_ms: u64) -> Self {
+    pub(crate) fn initial(created_ms: u64) -> Self {
         Self { number: 0, id_ms: created_ms, parent_id_ms: None, opened_ms: created_ms, first: 1, end: None }
     }
 

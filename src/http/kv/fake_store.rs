@@ -105,6 +105,7 @@ pub(super) fn open() -> (Shared, Door) {
             periods: unused.clone().recipient(),
             describe: unused.clone().recipient(),
             default_shards: 1,
+            shards_close: false,
         },
         search_vectors: unused.recipient(),
         scan: replica.clone().recipient(),

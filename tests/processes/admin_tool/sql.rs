@@ -49,6 +49,11 @@ SELECT n FROM orders"#;
     let (out, err, exit) = script(&cluster.nodes[0], comments);
     assert!(out.starts_with("1 item") && out.ends_with("\n{\"n\":1}\n") && exit == Some(0), "{out}{err}");
 
+    let broken = "count orders /* not today:\ndelete orders a\n*/\nDELETE\nFROM orders WHERE id = 'none';\nSELECT n FROM orders;";
+    let (out, err, exit) = script(&cluster.nodes[0], broken);
+    assert!(out.ends_with("{\"n\":1}\n") && exit == Some(2), "{out}{err}");
+    assert_eq!(err.matches("of the script").count(), 1, "{err}");
+
     let filler = "a line of text\n".repeat(3_000);
     let long = format!("UPDATE orders SET note = '{filler}delete orders a\n' WHERE id = 'a';\nSELECT n FROM orders;");
     let (out, err, exit) = script(&cluster.nodes[0], &long);

@@ -73,7 +73,7 @@ fn an_update_of_a_busy_item_is_applied_or_throttled() {
 }
 
 #[test]
-fn a_column_that_is_selected_many_times_is_not_copied() {
+fn a_column_that_is_selected_many_times_is_refused_before_it_is_copied() {
     let cluster = filled(1, &[], 1, &text(390_000));
     let select = json!({"Statement": format!("SELECT {} FROM items", ["v"; 4_000].join(","))});
     assert_eq!(call(&cluster.nodes[0], "ExecuteStatement", &select).error(), "ValidationException");

@@ -138,11 +138,11 @@ fn writes_go_on_while_their_shard_is_down_and_status_says_so() {
     let is_here =
         |id: &String| ask(&cluster.nodes[up], &["where", TABLE, id])["leadership"]["leader"] == cluster.nodes[up].name;
     let id = (0..100).map(|number| format!("item{number}")).find(is_here).expect("a key");
-    let latest = place(&cluster.nodes[up], &arn, "LATEST", None);
     cluster.kill(&[down]);
     let node = &cluster.nodes[up];
     (1..=3).for_each(|count| put(node, &id, count));
     let mut connection = Connection::open(&node.http).expect("a connection");
+    let latest = place(node, &arn, "LATEST", None);
     assert_eq!(connection.ask("GetShardIterator", &latest).expect("an answer").status, 503);
     let warns =
         |node: &Node| String::from_utf8_lossy(&admin(node, &["status"]).stdout).contains("cannot reach their stream");

@@ -64,7 +64,7 @@ mod vectors;
 use super::endpoint::{Api, Caller, Reply};
 use super::error::ApiError;
 use super::requests::Request;
-use super::shapes::table_of;
+use super::shapes::table_named_by;
 use crate::http::store::Store;
 pub(in crate::http) use batches::Quota;
 pub(in crate::http) use reach::Reach;
@@ -158,7 +158,7 @@ impl Store {
 
     /// Finds a table for an item operation. A table that is still being restored counts as missing.
     async fn table(&self, name_or_arn: &str) -> Result<Table, ApiError> {
-        let name = table_of(name_or_arn);
+        let name = table_named_by(name_or_arn);
         let mut table = self.any_table(name).await?;
         if table.settings.later.is_restoring {
             table = Table::find(Box::pin(self.view_with_restored(name)).await, name)?;

@@ -121,7 +121,7 @@ impl Store {
     pub(super) async fn describe_stream(&self, asked: DescribeStream, caller: &Caller<'_>) -> Result<Reply, ApiError> {
         let named = self.named_stream(&asked.stream_arn).await?;
         let settings = &named.stream.settings;
-        let of_stored = stream::iter(0..settings.shards).map(|stored| self.shards(&named, stored));
+        let of_stored = stream::iter(0..settings.shards).map(|stored| self.described_shards(&named, stored));
         let mut shards = of_stored.buffered(DESCRIBED_AT_ONCE).try_concat().await?;
         let status = match (named.stream.is_open, shards.iter().all(|shard| shard.period.end.is_some())) {
             (true, _) => "ENABLED",
@@ -149,6 +149,17 @@ impl Store {
                 }
             });
         }))
+    }
+
+    /// Where shards never close, one that cannot be read now is still known by its only name.
+    async fn described_shards(&self, named: &Named, stored: u16) -> Result<Vec<Shard>, ApiError> {
+        match self.shards(named, stored).await {
+            Err(gone @ ApiError::ResourceNotFound { .. }) => Err(gone),
+            Err(_) if !self.streams.shards_close => {
+                Ok(vec![Shard { stored, period: Period::initial(named.stream.settings.created_ms) }])
+            }
+            shards => shards,
+        }
     }
 
     /// Returns the periods of a stored shard.

@@ -182,7 +182,7 @@ pub(crate) fn table_of(name_or_arn: &str) -> &str {
 
 /// Like [`table_of`], but leaves any other ARN whole, so that it fails as a name. Otherwise
 /// `DeleteTable` with the ARN of an index or a backup would delete their table.
-fn table_named_by(name_or_arn: &str) -> &str {
+pub(crate) fn table_named_by(name_or_arn: &str) -> &str {
     let table = table_of(name_or_arn);
     let is_of_table = name_or_arn.split(':').nth(2) == Some("dynamodb") && name_or_arn.matches('/').count() == 1;
     if is_of_table { table } else { name_or_arn }
