@@ -49,6 +49,8 @@ pub mod sim;
 #[doc(hidden)]
 pub mod storage;
 #[doc(hidden)]
+pub mod sync;
+#[doc(hidden)]
 pub mod system;
 #[doc(hidden)]
 pub mod wire;

@@ -24,6 +24,7 @@ use crate::messages::statement::{StatementFailure, StatementFailureKind};
 use crate::messages::streams::StreamError;
 use crate::messages::vectors::SearchError;
 use crate::metadata::CommandError;
+use crate::sync::SyncError;
 use crate::wire::handshake::{HandshakeError, Refusal};
 
 /// Why a command failed. Each message says what happened to the data.
@@ -86,6 +87,9 @@ pub enum Failure {
     /// A stream could not be read.
     #[error(transparent)]
     Stream(#[from] CallError<StreamError>),
+    /// A sync job cannot begin or go on.
+    #[error(transparent)]
+    Sync(#[from] SyncError),
     /// The table has no stream.
     #[error("the table `{table}` has no stream; `alter {table} --stream new-and-old-images` turns one on")]
     NoStream { table: String },
@@ -167,6 +171,7 @@ impl Failure {
             Self::CheckIndex(error) => check_exit(error),
             Self::Statement { error, writes } => statement_exit(error, *writes),
             Self::Stream(error) => stream_exit(error),
+            Self::Sync(error) => sync_exit(error),
             Self::NoSuchTable { .. } | Self::NoSuchTask { .. } | Self::NoSuchIndex { .. } | Self::NoStream { .. } => {
                 Exit::NotFound
             }
@@ -232,6 +237,20 @@ fn advice_on_authentication(error: &ConnectError) -> Option<&'static str> {
             _ => Some("check --connect, --ca-file and the node's tls.certificate_file"),
         },
         _ => None,
+    }
+}
+
+fn sync_exit(error: &SyncError) -> Exit {
+    match error {
+        SyncError::Settings(_) => Exit::Usage,
+        SyncError::NoTable { .. } | SyncError::NotStarted { .. } => Exit::NotFound,
+        SyncError::Conflict(_)
+        | SyncError::Gap(_)
+        | SyncError::SourceWentBack { .. }
+        | SyncError::StreamChanged { .. } => Exit::Conflict,
+        SyncError::Request { .. } if error.is_about_access() => Exit::Auth,
+        SyncError::Request { .. } if error.is_outage() => Exit::Unavailable,
+        SyncError::Request { .. } | SyncError::BadReply { .. } | SyncError::State { .. } => Exit::Failed,
     }
 }
 

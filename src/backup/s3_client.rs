@@ -127,9 +127,7 @@ pub(super) struct S3Client {
 impl S3Client {
     /// Does not contact the server yet.
     pub(super) fn new(settings: &BucketSettings, access: BucketAccess) -> io::Result<Self> {
-        // This fails only if a provider is installed already.
-        #[expect(deprecated, reason = "the other one is a much larger library in C")]
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        install_tls_provider();
         let amazon = || format!("https://s3.{}.amazonaws.com", settings.region);
         let endpoint = settings.endpoint.clone().unwrap_or_else(amazon);
         let options = ClientOptions::new()
@@ -138,7 +136,8 @@ impl S3Client {
             .with_allow_http(true)
             // Loading certificates fails on a machine without any, and plain HTTP needs none.
             .with_no_system_certificates(endpoint.starts_with("http://"));
-        let http = ReqwestConnector::default().connect(&options).map_err(|error| io::Error::other(cause(&error)))?;
+        let http =
+            ReqwestConnector::default().connect(&options).map_err(|error| io::Error::other(innermost_cause(&error)))?;
         let bucket = utf8_percent_encode(&settings.bucket, IN_QUERY);
         Ok(Self {
             runtime: Some(Builder::new_current_thread().enable_all().build()?),
@@ -236,8 +235,15 @@ impl Drop for S3Client {
     }
 }
 
+/// Chooses the cryptography of all HTTPS clients in this process.
+pub(crate) fn install_tls_provider() {
+    // This fails only if a provider is installed already.
+    #[expect(deprecated, reason = "the other one is a much larger library in C")]
+    let _ = rustls::crypto::ring::default_provider().install_default();
+}
+
 /// The innermost message of an error. The outer ones only name the layers of the HTTP client.
-fn cause(mut error: &dyn std::error::Error) -> String {
+pub(crate) fn innermost_cause(mut error: &dyn std::error::Error) -> String {
     while let Some(source) = error.source() {
         error = source;
     }
@@ -246,7 +252,7 @@ fn cause(mut error: &dyn std::error::Error) -> String {
 
 /// Converts a failure to get a reply. It counts as transient, unless the certificate was refused.
 fn transport_error(error: HttpError) -> io::Error {
-    let cause = cause(&error);
+    let cause = innermost_cause(&error);
     if cause.contains("invalid peer certificate") {
         return io::Error::other(format!("{cause} (name a private CA in the node's variable SSL_CERT_FILE)"));
     }

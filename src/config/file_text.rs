@@ -23,7 +23,7 @@ const LOOKALIKES: &[(char, &str, &str)] = &[
 ];
 
 /// Reads a whole file as UTF-8, or in the encoding that its byte order mark names.
-pub(super) fn read(path: &Path) -> Result<String, String> {
+pub(crate) fn read_text(path: &Path) -> Result<String, String> {
     let bytes = fs::read(path).map_err(|error| error.to_string())?;
     let text = match Encoding::for_bom(&bytes) {
         Some((encoding, mark)) => {
@@ -31,11 +31,16 @@ pub(super) fn read(path: &Path) -> Result<String, String> {
         }
         None => std::str::from_utf8(&bytes).ok().map(ToOwned::to_owned),
     };
-    let text = text.ok_or_else(|| {
+    text.ok_or_else(|| {
         let sound = std::str::from_utf8(&bytes).map_or_else(|error| error.valid_up_to(), str::len);
         let line = 1 + bytes[..sound].iter().filter(|byte| **byte == b'\n').count();
         format!("line {line} is not UTF-8: save the file in that encoding")
-    })?;
+    })
+}
+
+/// Reads a node's configuration file.
+pub(super) fn read(path: &Path) -> Result<String, String> {
+    let text = read_text(path)?;
     match text.trim().is_empty() {
         // Refuse an empty file, because a truncated copy would run with all defaults and found a
         // cluster of its own.

@@ -37,6 +37,7 @@ use std::path::Path;
 
 pub use access_keys::{AccessKeyPair, AccessKeysError, read_access_keys};
 pub use bucket_key::BucketKey;
+pub(crate) use file_text::read_text;
 pub use in_memory::StandIn;
 pub use keys::{
     AntiEntropySection, BalancingSection, BridgeSection, ClusterSection, Config, ConsoleSection,

@@ -16,6 +16,8 @@ const ITEMS_MAX: u32 = 100;
 pub(crate) enum NotOffered {
     #[error("the console opens no file on the node: import and export a table on the page Items")]
     Files,
+    #[error("a sync job runs in `slipring-admin`, which holds its credentials and its state file")]
+    Sync,
     #[error("the pages of the console refresh by themselves: leave `watch` out")]
     Watch,
     #[error("a command lists at most {ITEMS_MAX} items here: the page Items goes through all of them")]
@@ -28,6 +30,7 @@ pub(crate) enum NotOffered {
 pub(crate) fn needs(command: &Command) -> Result<(Role, Scope<'_>), NotOffered> {
     Ok(match command {
         Command::Import(_) | Command::Export(_) => return Err(NotOffered::Files),
+        Command::Sync(_) => return Err(NotOffered::Sync),
         Command::Watch(_) => return Err(NotOffered::Watch),
         Command::Scan(scan) if scan.limit > ITEMS_MAX => return Err(NotOffered::TooManyItems),
         Command::Query(query) | Command::Explain(query) if query.limit > ITEMS_MAX => {

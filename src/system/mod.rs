@@ -5,8 +5,15 @@ pub mod log_queue;
 pub mod open_files;
 pub mod tasks;
 
+use std::time::{SystemTime, UNIX_EPOCH};
+
 /// The target of the log lines about administrative actions and refused keys.
 pub(crate) const AUDIT: &str = "slipring::audit";
+
+/// Returns the wall clock, in ms since the Unix epoch.
+pub(crate) fn now_ms() -> u64 {
+    crate::calendar::millis(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
+}
 
 /// Returns the memory that this process occupies, without files that the system can drop.
 pub(crate) fn resident_bytes() -> Option<u64> {

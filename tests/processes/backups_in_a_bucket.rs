@@ -6,10 +6,10 @@ use crate::cluster::{http_get, wait_until};
 use crate::python::Environment;
 
 /// moto's server, which ends with the test.
-struct Server(Child);
+pub struct Server(Child);
 
 impl Server {
-    fn start(address: &str) -> Self {
+    pub fn start(address: &str) -> Self {
         let python = Environment::with_requirements().python();
         let (host, port) = address.split_once(':').expect("host:port");
         let mut command = Command::new(python.with_file_name("moto_server"));

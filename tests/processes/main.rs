@@ -30,6 +30,7 @@ mod restores;
 mod routine;
 mod security;
 mod streams;
+mod sync;
 mod vectors;
 
 /// Reads, writes and their quorums.

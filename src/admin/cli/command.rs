@@ -10,12 +10,13 @@ pub use super::file_command::{ExportArguments, ExportForm, ImportArguments};
 use super::help_texts::{
     ALTER_HELP, ARCHIVE_HELP, BACKUP_HELP, CLUSTER_HELP, CREATE_HELP, EXPORT_HELP, IMPORT_HELP, INDEX_HELP,
     LEADERS_HELP, LINE_HELP, PROGRAM_HELP, PUT_HELP, QUERY_HELP, RECOVER_HELP, SCAN_HELP, SQL_HELP, STREAM_HELP,
-    TASK_HELP, TOP_HELP,
+    SYNC_HELP, TASK_HELP, TOP_HELP,
 };
 use super::history_command::{EventsArguments, HistoryArguments};
 pub use super::index_arguments::{IndexName, KeyAttributeArgument};
 use super::statement_text::SqlArguments;
 use super::stream_command::{StreamArguments, StreamChoice};
+use super::sync_command::SyncCommand;
 pub use super::task_name::TaskName;
 use super::vector_command::{CreateVectorArguments, SearchArguments};
 use crate::item::Mode;
@@ -207,6 +208,9 @@ pub enum Command {
     /// Export a table as JSON Lines, DynamoDB JSON or CSV
     #[command(after_help = EXPORT_HELP)]
     Export(ExportArguments),
+    /// Copy live tables between two DynamoDB endpoints: run, status, verify, finish
+    #[command(subcommand, after_help = SYNC_HELP)]
+    Sync(SyncCommand),
     /// Print the node's metrics
     #[command(after_help = "Examples:\n  metrics\n  metrics put\n  metrics --json slipring_build")]
     Metrics {
@@ -712,6 +716,7 @@ impl Command {
             || changes_backups
             || matches!(self, Self::Archive(command) if *command != ArchiveCommand::List)
             || changes_members
+            || matches!(self, Self::Sync(SyncCommand::Run(_) | SyncCommand::Finish(_)))
             || matches!(self, Self::Sql(sql) if !sql.statement.parsed.is_read())
             || matches!(self, Self::Put(_) | Self::Delete(_) | Self::Truncate(_) | Self::Import(_) | Self::Restore(_))
     }

@@ -111,6 +111,17 @@ Examples:
   stream orders --follow
   stream orders --from oldest --json";
 
+/// What follows the help of `sync`.
+pub(crate) const SYNC_HELP: &str = "\
+Each side may be Slipring, DynamoDB or another server with its API. Give each command the same job, as options or \
+as a TOML file. A job that was stopped or has crashed goes on from its state file.
+
+Examples:
+  sync run --source http://old:8000 --target http://new:8000 --table orders --enable-stream
+  sync status move.toml
+  sync verify move.toml
+  sync finish move.toml --confirm";
+
 /// What follows the help of `leaders`.
 pub(crate) const LEADERS_HELP: &str = "\
 Each partition of a leader table has a log, which its leader takes over at the first write. A follower's lag counts \

@@ -10,6 +10,7 @@ pub mod json_text;
 pub mod parse;
 pub mod statement_text;
 pub mod stream_command;
+pub mod sync_command;
 mod task_name;
 pub mod usage;
 pub mod vector_command;

@@ -19,6 +19,7 @@ pub(super) mod security;
 pub(crate) mod sql;
 pub(crate) mod status;
 pub(crate) mod streams;
+mod sync;
 pub(super) mod tables;
 pub(crate) mod tasks;
 pub(super) mod top;

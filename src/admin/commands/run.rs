@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::{
     archives, backups, count, export, history, import, indexes, leaders, members, query, repair, scan, security, sql,
-    status, streams, tables, tasks, top, truncate,
+    status, streams, sync, tables, tasks, top, truncate,
 };
 use crate::admin::answer::{Answer, Format};
 use crate::admin::cli::command::{Command, DeleteArguments, GetArguments, KeyArguments, PutArguments, WatchArguments};
@@ -82,6 +82,7 @@ pub async fn run(session: &Session, command: &Command, format: Format) -> Result
         Command::Task(command) => tasks::run(session, command, format).await,
         Command::Import(arguments) => import::run(session, arguments, format).await,
         Command::Export(arguments) => export::run(session, arguments, format).await,
+        Command::Sync(command) => Box::pin(sync::run(session, command, format)).await,
         Command::Watch(arguments) => Box::pin(watch(session, arguments, format)).await,
     }
 }

@@ -93,7 +93,9 @@ pub fn new_table(arguments: &CreateArguments) -> Result<TableSchema, UsageError>
 
 /// Creates a table and shows it.
 pub(crate) async fn create(session: &Session, arguments: &CreateArguments, format: Format) -> Result<Answer, Failure> {
-    let schema = new_table(arguments)?;
+    let mut schema = new_table(arguments)?;
+    // Clients of the DynamoDB API tell tables of the same name apart by this `TableId`.
+    schema.settings.uuid = uuid::Uuid::new_v4().as_u128();
     if schema.has_leader() {
         check_knows_leaders(session).await?;
     }

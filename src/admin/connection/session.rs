@@ -1,14 +1,13 @@
 //! The state that commands share: the connection and the known tables.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use super::item_room::ItemRoom;
 use super::link::Link;
 use super::report::Report;
 use crate::admin::answer::say;
 use crate::admin::failure::Failure;
-use crate::calendar::millis;
 use crate::client::{CallError, ConnectError};
 use crate::config::Rights;
 use crate::dynamo::versions::context::Context;
@@ -193,8 +192,7 @@ impl Session {
 
 /// The wall clock, in ms since the Unix epoch.
 pub fn now_ms() -> u64 {
-    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    millis(since_epoch)
+    crate::system::now_ms()
 }
 
 /// The similarity, from 0 to 1, above which a name is suggested.

@@ -22,6 +22,7 @@ pub mod restore;
 pub(crate) mod security;
 pub mod status;
 pub(crate) mod stream;
+pub(crate) mod sync;
 pub mod table;
 pub mod tasks;
 pub mod tombstones;

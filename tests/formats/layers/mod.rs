@@ -37,6 +37,7 @@ const LAYERS: &[(&str, u8)] = &[
     ("console", 4),
     ("seed", 4),
     ("sim", 4),
+    ("sync", 4),
     ("bin", 5),
 ];
 

@@ -119,7 +119,9 @@ fn arguments(command: &str) -> &'static str {
 fn every_command_needs_its_role_and_its_table() {
     let cluster = started();
     let node = &cluster.nodes[0];
-    for command in commands().iter().filter(|command| !["import", "export", "watch"].contains(&command.as_str())) {
+    let is_offered =
+        |command: &&String| !["import", "export", "watch", "sync"].iter().any(|name| command.starts_with(name));
+    for command in commands().iter().filter(is_offered) {
         let line = format!("{command} {}", arguments(command));
         let reach = match command.as_str() {
             "tables" => Reach::NoTable,

@@ -1,0 +1,173 @@
+//! Reads all shards of the source's stream, and refreshes the keys that their records name.
+
+use std::time::Duration;
+
+use futures_util::future::try_join;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use tokio::sync::{Notify, Semaphore, mpsc};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+use super::error::SyncError;
+use super::lineage::Place;
+use super::mirror::Mirror;
+use super::rate::Lane;
+use super::state::CutOver;
+use super::stream::{Record, Records, Stream};
+use crate::system::now_ms;
+
+/// A shard is read this often, unless its last page had at least [`BUSY_RECORDS`].
+const POLL_EVERY: Duration = Duration::from_millis(250);
+const BUSY_RECORDS: usize = 100;
+
+/// How many shards hold a page at once.
+const PAGES_MAX: usize = 16;
+
+/// The shards are listed this often, and more often while one is expected to appear.
+const LIST_EVERY: Duration = Duration::from_secs(5);
+const LIST_SOON: Duration = Duration::from_millis(500);
+
+/// A parent that is not listed this long after its child has expired unread.
+const PARENT_PATIENCE: Duration = Duration::from_secs(30);
+
+/// These errors say that a place in a shard no longer exists.
+const PLACE_IS_GONE: [&str; 2] = ["TrimmedDataAccessException", "ResourceNotFoundException"];
+
+/// A source whose clock seems to be closer than this is taken to agree with ours.
+const CLOCK_ERROR_MS: u64 = 2_000;
+
+struct Follower<'a> {
+    mirror: &'a Mirror<'a>,
+    stream: Stream<'a>,
+    pages: Semaphore,
+    shard_ended: Notify,
+}
+
+/// Returns once the stream is turned off and all its records are applied.
+pub(super) async fn follow(mirror: &Mirror<'_>, arn: &str) -> Result<(), SyncError> {
+    let stream = Stream { side: &mirror.shared.source, arn };
+    let follower = Follower { mirror, stream, pages: Semaphore::new(PAGES_MAX), shard_ended: Notify::new() };
+    let (found, mut to_read) = mpsc::unbounded_channel();
+    let ids = stream::poll_fn(move |cx| to_read.poll_recv(cx));
+    let reading = ids.map(Ok).try_for_each_concurrent(None, |id| follower.read_shard(id));
+    try_join(follower.list_shards(found), reading).await.map(drop)
+}
+
+impl Follower<'_> {
+    async fn list_shards(&self, to_read: mpsc::UnboundedSender<String>) -> Result<(), SyncError> {
+        let (mut is_first, mut orphaned_at) = (true, None);
+        loop {
+            // Only a listing that is made after the last shard has ended proves that it was last.
+            let had_ended = self.mirror.state.borrow().shards.unfinished().next().is_none();
+            let listing = match self.stream.list().await {
+                Err(error) if error.code() == "ResourceNotFoundException" => {
+                    return Err(SyncError::StreamChanged { table: self.mirror.name.clone() });
+                }
+                listing => listing?,
+            };
+            let is_urgent = {
+                let mut state = self.mirror.state.borrow_mut();
+                let mut new = state.shards.update(&listing.shards, now_ms());
+                if std::mem::take(&mut is_first) {
+                    new = state.shards.unfinished().cloned().collect();
+                }
+                match state.shards.orphan() {
+                    Some(id) if orphaned_at.get_or_insert_with(Instant::now).elapsed() >= PARENT_PATIENCE => {
+                        return Err(SyncError::Gap(format!("the parent of {id} has expired unread")));
+                    }
+                    Some(_) => {}
+                    None if listing.status == "DISABLED" && had_ended && new.is_empty() => return Ok(()),
+                    None => orphaned_at = None,
+                }
+                // The receiver outlives this function.
+                new.into_iter().for_each(|id| drop(to_read.send(id)));
+                state.shards.awaits_shard() || state.cut_over == CutOver::Begun
+            };
+            sleep(LIST_SOON).await;
+            if !is_urgent {
+                let _ = timeout(LIST_EVERY, self.shard_ended.notified()).await;
+            }
+        }
+    }
+
+    async fn read_shard(&self, id: String) -> Result<(), SyncError> {
+        let mut iterator = self.mirror.iterators.borrow_mut().remove(&id);
+        loop {
+            let turn = self.pages.acquire().await;
+            let (began, began_ms) = (Instant::now(), now_ms());
+            let page = match self.next_page(&id, iterator.take()).await {
+                Ok(page) => page,
+                Err(error) if error.code() == "ExpiredIteratorException" => continue,
+                Err(error) if PLACE_IS_GONE.contains(&error.code()) => {
+                    return Err(SyncError::Gap(format!("records of {id} are gone ({})", error.code())));
+                }
+                Err(error) => return Err(error),
+            };
+            let applied_ms = page.records.last().and_then(|last| self.own_time_of(last)).unwrap_or(began_ms);
+            self.mirror.state.borrow_mut().polled_ms = Some(now_ms());
+            self.mirror.refresh(page.records.iter().map(|record| record.key.clone()).collect(), Lane::Stream).await?;
+            self.advance(&id, &page, applied_ms)?;
+            drop(turn);
+            if page.next.is_none() {
+                self.shard_ended.notify_one();
+                return Ok(());
+            }
+            if page.records.len() < BUSY_RECORDS {
+                sleep_until(began + POLL_EVERY).await;
+            }
+            iterator = page.next;
+        }
+    }
+
+    /// A source that was away may be back with an older disk, so the place is then checked anew.
+    async fn next_page(&self, id: &str, iterator: Option<String>) -> Result<Records, SyncError> {
+        if let Some(iterator) = iterator
+            && let (page, false) = self.stream.records(&iterator).await?
+        {
+            return Ok(page);
+        }
+        let iterator = match self.checked_iterator(id).await {
+            Ok(Some(iterator)) => iterator,
+            Err(error) if error.code() != "ValidationException" => return Err(error),
+            // The shard has not reached that number, or has another record under it.
+            _ => return Err(self.mirror.source_went_back()),
+        };
+        Ok(self.stream.records(&iterator).await?.0)
+    }
+
+    /// Returns `None` if the record that was applied last has changed since.
+    async fn checked_iterator(&self, id: &str) -> Result<Option<String>, SyncError> {
+        let shard = self.mirror.state.borrow_mut().shards.shard(id).cloned();
+        let shard = shard.ok_or_else(|| SyncError::Gap(format!("the place in {id} is unknown")))?;
+        if let Place::After(number) = &shard.place {
+            match self.stream.record(id, number).await {
+                Ok(Some(record)) if Some(record.witness()) != shard.witness => return Ok(None),
+                Err(error) if error.code() != "TrimmedDataAccessException" => return Err(error),
+                _ => {}
+            }
+        }
+        self.stream.iterator(id, &shard.place).await.map(Some)
+    }
+
+    /// Records that a page has been applied.
+    fn advance(&self, id: &str, page: &Records, applied_ms: u64) -> Result<(), SyncError> {
+        let mut state = self.mirror.state.borrow_mut();
+        state.counts.changes += page.records.len() as u64;
+        let Some(shard) = state.shards.shard(id) else { return Ok(()) };
+        if let Some(last) = page.records.last() {
+            (shard.place, shard.witness) = (Place::After(last.number.clone()), Some(last.witness()));
+        }
+        shard.applied_ms = applied_ms;
+        if page.next.is_none() && shard.has_unread() {
+            return Err(SyncError::Gap(format!("the last records of {id} are gone")));
+        }
+        shard.has_ended = page.next.is_none();
+        Ok(())
+    }
+
+    /// Converts the time of a record that has just been read to this machine's clock.
+    fn own_time_of(&self, record: &Record) -> Option<u64> {
+        let own_ms = now_ms();
+        let source_ms = self.stream.side.date_ms().filter(|date_ms| date_ms.abs_diff(own_ms) > CLOCK_ERROR_MS);
+        Some(own_ms.saturating_sub(source_ms.unwrap_or(own_ms).saturating_sub(record.at_ms?)))
+    }
+}

@@ -1,0 +1,139 @@
+//! Sends signed requests over HTTP or HTTPS. It follows no redirect and uses no proxy, so it only
+//! contacts the endpoints that the user has named.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use chrono::DateTime;
+use futures_util::future::LocalBoxFuture;
+use object_store::aws::{AwsAuthorizer, AwsCredential};
+use object_store::client::HttpRequest;
+use reqwest::header::{CONTENT_TYPE, DATE, HeaderMap};
+use reqwest::redirect::Policy;
+use reqwest::{Client, Method, StatusCode, Url};
+use serde_json::Value;
+
+use super::credentials::Credentials;
+use super::endpoint::{Endpoint, Fault, Reply};
+use super::error::SyncError;
+use super::settings::{SideSettings, aws_region, parse_endpoint};
+use crate::backup::{innermost_cause, install_tls_provider};
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Servers close idle connections, and a write that meets one just then has an unknown outcome.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
+
+const STREAM_OPERATIONS: [&str; 3] = ["DescribeStream", "GetShardIterator", "GetRecords"];
+
+/// A server's message is cut to this many characters.
+const MESSAGE_CHARS: usize = 400;
+
+/// A real server.
+pub(super) struct HttpEndpoint {
+    client: Client,
+    tables: Url,
+    streams: Url,
+    region: String,
+    credentials: Credentials,
+}
+
+impl HttpEndpoint {
+    /// Does not contact the server yet.
+    pub(super) fn new(side: &str, settings: &SideSettings, timeout: Duration) -> Result<Self, SyncError> {
+        settings.check(side)?;
+        let tables = parse_endpoint(side, &settings.endpoint)?;
+        let streams = parse_endpoint(side, settings.streams_endpoint.as_ref().unwrap_or(&settings.endpoint))?;
+        let region = settings.region.as_deref().or(aws_region(&tables)).unwrap_or("us-east-1").to_owned();
+        install_tls_provider();
+        let mut builder = Client::builder().no_proxy().redirect(Policy::none()).retry(reqwest::retry::never());
+        builder = builder.connect_timeout(CONNECT_TIMEOUT).timeout(timeout).pool_idle_timeout(IDLE_TIMEOUT);
+        if tables.scheme() == "http" && streams.scheme() == "http" {
+            // Loading certificates fails on a machine without any.
+            builder = builder.tls_certs_only([]);
+        }
+        let unusable = |error| SyncError::Settings(format!("no client for the {side}: {}", innermost_cause(&error)));
+        Ok(Self {
+            client: builder.build().map_err(unusable)?,
+            tables,
+            streams,
+            region,
+            credentials: Credentials::new(settings),
+        })
+    }
+
+    async fn post(&self, operation: &'static str, request: &Value) -> Result<Reply, Fault> {
+        let (url, service) = match STREAM_OPERATIONS.contains(&operation) {
+            true => (&self.streams, "DynamoDBStreams"),
+            false => (&self.tables, "DynamoDB"),
+        };
+        let key = self.credentials.get().await.map_err(Fault::NoCredentials)?;
+        let body = Bytes::from(serde_json::to_vec(request).map_err(|error| Fault::NotSent(error.to_string()))?);
+        let headers = self.signed(url, &format!("{service}_20120810.{operation}"), &body, &key);
+        let headers = headers.map_err(|error| Fault::NotSent(error.to_string()))?;
+        let response =
+            self.client.post(url.clone()).headers(headers).body(body).send().await.map_err(transport_fault)?;
+        let (status, date_ms) = (response.status(), date_ms(response.headers()));
+        let body = response.bytes().await.map_err(transport_fault)?;
+        match serde_json::from_slice::<Value>(&body) {
+            Ok(body) if status.is_success() => Ok(Reply { body, date_ms }),
+            Err(_) if status.is_success() => Err(Fault::NoAnswer("the reply is not JSON".to_owned())),
+            body => Err(refusal(status, &body.unwrap_or_default(), &key)),
+        }
+    }
+
+    fn signed(
+        &self,
+        url: &Url,
+        target: &str,
+        body: &Bytes,
+        key: &AwsCredential,
+    ) -> Result<HeaderMap, Box<dyn std::error::Error>> {
+        let mut request = HttpRequest::new(body.clone().into());
+        *request.method_mut() = Method::POST;
+        *request.uri_mut() = url.as_str().parse()?;
+        request.headers_mut().insert(CONTENT_TYPE, "application/x-amz-json-1.0".parse()?);
+        request.headers_mut().insert("x-amz-target", target.parse()?);
+        AwsAuthorizer::new(key, "dynamodb", &self.region).try_authorize(&mut request, None)?;
+        Ok(request.into_parts().0.headers)
+    }
+}
+
+impl Endpoint for HttpEndpoint {
+    fn send<'a>(&'a self, operation: &'static str, request: &'a Value) -> LocalBoxFuture<'a, Result<Reply, Fault>> {
+        Box::pin(self.post(operation, request))
+    }
+
+    fn forget_credentials(&self) {
+        self.credentials.forget();
+    }
+}
+
+fn transport_fault(error: reqwest::Error) -> Fault {
+    let mut cause = innermost_cause(&error);
+    if cause.contains("invalid peer certificate") {
+        cause += " (name a private CA in the variable SSL_CERT_FILE)";
+    }
+    if error.is_connect() { Fault::NotSent(cause) } else { Fault::NoAnswer(cause) }
+}
+
+fn date_ms(headers: &HeaderMap) -> Option<u64> {
+    let date = DateTime::parse_from_rfc2822(headers.get(DATE)?.to_str().ok()?).ok()?;
+    date.timestamp_millis().try_into().ok()
+}
+
+/// AWS quotes a request whose signature is wrong, with its session token, so that is taken out.
+fn refusal(status: StatusCode, body: &Value, key: &AwsCredential) -> Fault {
+    let code = body["__type"].as_str().and_then(|name| name.rsplit('#').next());
+    let message = body["message"].as_str().or(body["Message"].as_str());
+    let mut message = message.unwrap_or("the reply gives no reason").to_owned();
+    for secret in key.token.iter().chain([&key.secret_key]).filter(|secret| !secret.is_empty()) {
+        message = message.replace(secret, "(secret)");
+    }
+    let message = message.chars().take_while(|c| !c.is_control()).take(MESSAGE_CHARS).collect();
+    Fault::Refused {
+        status: status.as_u16(),
+        code: code.map_or_else(|| format!("HTTP {status}"), str::to_owned),
+        message,
+    }
+}

@@ -1,0 +1,264 @@
+//! The checks before a table is copied. Only once all tables of a job have passed them are streams
+//! turned on and targets created.
+
+use std::time::Duration;
+
+use serde_json::json;
+use tokio::time::{Instant, sleep};
+
+use super::description::Description;
+use super::error::SyncError;
+use super::lineage::Lineage;
+use super::mirror::{Shared, check_identity};
+use super::settings::Names;
+use super::state::{Counts, CutOver, Pass, Scan, TableState};
+use super::state_file::Neighbour;
+use super::stream::{Iterators, Stream};
+use super::table::Table;
+
+/// How often, and for how long, a new table or stream is looked for.
+const READY_POLL: Duration = Duration::from_millis(500);
+const READY_PATIENCE: Duration = Duration::from_secs(600);
+
+/// The flags of `sync run`.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Start {
+    pub(crate) enable_stream: bool,
+    pub(crate) repair: bool,
+    pub(crate) no_copy: bool,
+    pub(crate) once: bool,
+}
+
+/// A table that has passed the checks.
+pub(super) struct Checked<'a> {
+    shared: &'a Shared,
+    pub(super) names: &'a Names,
+    start: Start,
+    saved: Option<TableState>,
+    source: Description,
+    target: Option<Description>,
+}
+
+/// Returns both tables, without their keys.
+pub(super) fn tables<'a>(shared: &'a Shared, names: &'a Names) -> [Table<'a>; 2] {
+    [(&shared.source, &names.source), (&shared.target, &names.target)].map(|(side, name)| Table {
+        side,
+        name,
+        keys: &[],
+    })
+}
+
+/// Fails if the tables are one and the same, or have different keys.
+pub(super) fn check_pair(names: &Names, source: &Description, target: &Description) -> Result<(), SyncError> {
+    if source.is_same_table(target) {
+        return Err(SyncError::Conflict(format!("the source and the target are the same table, `{}`", names.source)));
+    }
+    let (wanted, found) = (source.key_schema(), target.key_schema());
+    if wanted != found {
+        return Err(SyncError::Conflict(format!(
+            "`{}` at the target has the key ({found}), but the source has ({wanted})",
+            names.target
+        )));
+    }
+    Ok(())
+}
+
+/// Fails if the saved state of a table has another target.
+pub(super) fn check_target_name(names: &Names, saved: &TableState) -> Result<(), SyncError> {
+    if saved.target == names.target {
+        return Ok(());
+    }
+    Err(SyncError::Conflict(format!(
+        "the state file belongs to a job that copies `{}` to `{}`: give this job another one",
+        names.source, saved.target
+    )))
+}
+
+/// Only reads.
+pub(super) async fn check<'a>(
+    shared: &'a Shared,
+    names: &'a Names,
+    start: Start,
+    saved: Option<&TableState>,
+) -> Result<Checked<'a>, SyncError> {
+    let [source_table, target_table] = tables(shared, names);
+    let (source, target) = match saved {
+        Some(saved) => {
+            check_target_name(names, saved)?;
+            check_stage(names, start, saved)?;
+            let source = check_identity(source_table, source_table.find().await?, &saved.source_identity)?;
+            (source, Some(check_identity(target_table, target_table.find().await?, &saved.target_identity)?))
+        }
+        None => (source_table.describe().await?, target_table.find().await?),
+    };
+    if let Some(target) = &target {
+        check_pair(names, &source, target)?;
+    }
+    let is_open = |saved: &TableState| saved.stream.is_none() || saved.stream.as_deref() == source.open_stream();
+    if !start.repair && saved.is_some_and(|saved| !is_open(saved)) {
+        return Err(SyncError::StreamChanged { table: names.source.clone() });
+    }
+    if !start.once && !start.enable_stream && source.open_stream().is_none() {
+        return Err(SyncError::Conflict(format!(
+            "`{}` has no stream at the source: --enable-stream turns one on, and --once makes a single copy without one",
+            names.source
+        )));
+    }
+    if start.no_copy && target.is_none() {
+        return Err(SyncError::NoTable { side: shared.target.name, table: names.target.clone() });
+    }
+    let must_be_empty = saved.is_none() && target.is_some() && !start.repair && !start.no_copy;
+    if must_be_empty && !(Table { keys: &source.key_names(), ..target_table }).is_empty().await? {
+        return Err(SyncError::Conflict(format!(
+            "`{}` at the target has items: --repair makes it equal to the source, and deletes those that the source \
+             lacks; --no-copy only passes changes on",
+            names.target
+        )));
+    }
+    Ok(Checked { shared, names, start, saved: saved.cloned(), source, target })
+}
+
+fn check_stage(names: &Names, start: Start, saved: &TableState) -> Result<(), SyncError> {
+    let reason = match saved.cut_over {
+        CutOver::Done => "is finished, and its target may have newer items: remove its state file to begin another job",
+        _ if start.repair => return Ok(()),
+        _ if saved.source_went_back => return Err(SyncError::SourceWentBack { table: names.source.clone() }),
+        CutOver::Begun => "is being finished: run `sync finish` again, or return to copying with --repair",
+        CutOver::NotBegun if start.once && saved.stream.is_some() => {
+            "follows a stream: leave --once out, or add --repair"
+        }
+        CutOver::NotBegun if !start.once && saved.stream.is_none() => {
+            "is a single copy: add --once, or --repair to follow a stream"
+        }
+        CutOver::NotBegun
+            if start.once && saved.scan.is_none() && saved.doubts.is_empty() && saved.refused.is_empty() =>
+        {
+            "has made its copy already: --repair brings it up to date"
+        }
+        CutOver::NotBegun => return Ok(()),
+    };
+    Err(SyncError::Conflict(format!("the job of `{}` {reason}", names.source)))
+}
+
+impl Checked<'_> {
+    /// Fails if another job that is not finished writes to the same target, or copies the other
+    /// way. Either would overwrite new values with old ones.
+    pub(super) fn check_beside(&self, Neighbour { path, state }: &Neighbour) -> Result<(), SyncError> {
+        let Some(target) = self.target.as_ref().map(Description::identity) else { return Ok(()) };
+        let (own_source, own_target) = ((&self.names.source, &self.source.identity()), (&self.names.target, &target));
+        for (name, other) in &state.tables {
+            let is_live = other.cut_over != CutOver::Done && (other.stream.is_some() || other.scan.is_some());
+            let what = match ((name, &other.source_identity), (&other.target, &other.target_identity)) {
+                (_, target) if is_live && target == own_target => "to the same target",
+                sides if is_live && sides == (own_target, own_source) => "the other way",
+                _ => continue,
+            };
+            return Err(SyncError::Conflict(format!(
+                "the job of {} copies `{name}` {what}: end it with `sync finish`, or stop it and remove that file",
+                path.display()
+            )));
+        }
+        Ok(())
+    }
+
+    /// Creates what is missing, and returns the state from which the table is copied.
+    pub(super) async fn set_up(&self) -> Result<(TableState, Iterators), SyncError> {
+        if let Some(saved) = self.saved.as_ref().filter(|_| !self.start.repair) {
+            return Ok((saved.clone(), Iterators::new()));
+        }
+        let stream = if self.start.once { None } else { Some(self.open_stream().await?) };
+        let state = match &self.saved {
+            Some(saved) => saved.clone(),
+            None => self.first_state().await?,
+        };
+        let (shards, iterators) = match &stream {
+            Some(arn) => Stream { side: &self.shared.source, arn }.begin().await?,
+            None => (Lineage::default(), Iterators::new()),
+        };
+        let pass = if self.start.repair { Pass::CheckSource } else { Pass::Copy };
+        let scan = (!self.start.no_copy).then(|| Scan::new(pass, self.shared.segments));
+        Ok((
+            TableState { stream, shards, scan, cut_over: CutOver::NotBegun, source_went_back: false, ..state },
+            iterators,
+        ))
+    }
+
+    fn say(&self, text: &str) {
+        (self.shared.say)(&format!("{}: {text}", self.names.source));
+    }
+
+    async fn first_state(&self) -> Result<TableState, SyncError> {
+        let [source, target] = tables(self.shared, self.names);
+        if self.target.is_none() {
+            self.create_target(source, target).await?;
+        } else if let Some(attribute) = target.expiry().await {
+            self.say(&format!(
+                "the target deletes items by their `{attribute}`: turn its expiry off while it is a copy"
+            ));
+        }
+        let is_ready = |found: &Description| found.status() != "CREATING";
+        let ready = until("the target table", async || Ok(target.find().await?.filter(is_ready))).await?;
+        Ok(TableState {
+            target: self.names.target.clone(),
+            source_identity: self.source.identity(),
+            target_identity: ready.identity(),
+            keys: self.source.key_names(),
+            counts: Counts { estimated: self.source.item_count(), ..Counts::default() },
+            ..TableState::default()
+        })
+    }
+
+    async fn create_target(&self, source: Table<'_>, target: Table<'_>) -> Result<(), SyncError> {
+        match target.side.ask("CreateTable", self.source.definition(target.name)).await {
+            // An attempt whose answer was lost has created it.
+            Err(error) if error.code() == "ResourceInUseException" => {}
+            created => drop(created?),
+        }
+        let expiry = source.expiry().await.map(|attribute| format!("expiry by `{attribute}`"));
+        let mut left_out = Vec::from_iter(expiry);
+        left_out.extend(self.source.other_settings().map(str::to_owned));
+        left_out.push("tags, backups and access rights".to_owned());
+        self.say(&format!("created `{}` at the target; not copied: {}", target.name, left_out.join(", ")));
+        Ok(())
+    }
+
+    /// Returns the ARN of the source's stream, once that records every change.
+    async fn open_stream(&self) -> Result<String, SyncError> {
+        let [source, _] = tables(self.shared, self.names);
+        if self.source.open_stream().is_none() {
+            switch_stream(source, true).await?;
+            self.say("turned on a KEYS_ONLY stream at the source");
+        }
+        until("the source's stream", async || {
+            let table = source.describe().await?;
+            let Some(arn) = table.open_stream() else { return Ok(None) };
+            match (Stream { side: source.side, arn }).list().await {
+                Err(error) if error.code() == "ResourceNotFoundException" => Ok(None),
+                listing => Ok((listing?.status == "ENABLED").then(|| arn.to_owned())),
+            }
+        })
+        .await
+    }
+}
+
+/// Turns a table's stream on or off.
+pub(super) async fn switch_stream(table: Table<'_>, is_on: bool) -> Result<(), SyncError> {
+    let mut request = json!({"TableName": table.name, "StreamSpecification": {"StreamEnabled": is_on}});
+    if is_on {
+        request["StreamSpecification"]["StreamViewType"] = json!("KEYS_ONLY");
+    }
+    let Err(error) = table.side.ask("UpdateTable", request).await else { return Ok(()) };
+    // An attempt whose answer was lost may have done it.
+    if table.describe().await?.open_stream().is_some() == is_on { Ok(()) } else { Err(error) }
+}
+
+async fn until<T>(what: &str, ready: impl AsyncFn() -> Result<Option<T>, SyncError>) -> Result<T, SyncError> {
+    let deadline = Instant::now() + READY_PATIENCE;
+    while Instant::now() < deadline {
+        if let Some(found) = ready().await? {
+            return Ok(found);
+        }
+        sleep(READY_POLL).await;
+    }
+    Err(SyncError::Conflict(format!("{what} is not ready after {} s: run the command again", READY_PATIENCE.as_secs())))
+}
