@@ -8,7 +8,7 @@ use tokio::sync::{Notify, Semaphore, mpsc};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::error::SyncError;
-use super::lineage::Place;
+use super::lineage::{Place, Shard};
 use super::mirror::Mirror;
 use super::rate::Lane;
 use super::state::CutOver;
@@ -118,34 +118,36 @@ impl Follower<'_> {
         }
     }
 
-    /// A source that was away may be back with an older disk, so the place is then checked anew.
     async fn next_page(&self, id: &str, iterator: Option<String>) -> Result<Records, SyncError> {
-        if let Some(iterator) = iterator
-            && let (page, false) = self.stream.records(&iterator).await?
-        {
-            return Ok(page);
-        }
-        let iterator = match self.checked_iterator(id).await {
-            Ok(Some(iterator)) => iterator,
-            Err(error) if error.code() != "ValidationException" => return Err(error),
-            // The shard has not reached that number, or has another record under it.
-            _ => return Err(self.mirror.source_went_back()),
-        };
-        Ok(self.stream.records(&iterator).await?.0)
-    }
-
-    /// Returns `None` if the record that was applied last has changed since.
-    async fn checked_iterator(&self, id: &str) -> Result<Option<String>, SyncError> {
         let shard = self.mirror.state.borrow_mut().shards.shard(id).cloned();
         let shard = shard.ok_or_else(|| SyncError::Gap(format!("the place in {id} is unknown")))?;
-        if let Place::After(number) = &shard.place {
-            match self.stream.record(id, number).await {
-                Ok(Some(record)) if Some(record.witness()) != shard.witness => return Ok(None),
-                Err(error) if error.code() != "TrimmedDataAccessException" => return Err(error),
-                _ => {}
+        let iterator = match iterator {
+            Some(iterator) => iterator,
+            None => {
+                self.check_place(id, &shard).await?;
+                self.stream.iterator(id, &shard.place).await?
             }
+        };
+        let (page, was_away) = self.stream.records(&iterator).await?;
+        if was_away {
+            self.check_place(id, &shard).await?;
         }
-        self.stream.iterator(id, &shard.place).await.map(Some)
+        Ok(page)
+    }
+
+    /// Fails if the source is back with an older disk. The shard has then not reached the job's
+    /// place, or has another record there.
+    async fn check_place(&self, id: &str, shard: &Shard) -> Result<(), SyncError> {
+        let found = match &shard.place {
+            Place::After(number) => self.stream.record(id, number).await,
+            Place::At(_) => self.stream.iterator(id, &shard.place).await.map(|_| None),
+        };
+        match found {
+            Ok(Some(record)) if Some(record.witness()) != shard.witness => Err(self.mirror.source_went_back()),
+            Err(error) if error.code() == "ValidationException" => Err(self.mirror.source_went_back()),
+            Err(error) if !PLACE_IS_GONE.contains(&error.code()) => Err(error),
+            _ => Ok(()),
+        }
     }
 
     /// Records that a page has been applied.

@@ -79,6 +79,11 @@ impl Server {
         !travelling.is_empty()
     }
 
+    /// Returns the keys of the writes that are on their way.
+    pub(super) fn travelling_ids(&self) -> Vec<usize> {
+        self.travelling.borrow().values().flatten().map(|write| id_of(written(write))).collect()
+    }
+
     fn apply<'a>(&self, writes: impl Iterator<Item = &'a Value>) {
         for write in writes {
             self.table.borrow_mut().write(id_of(written(write)), write.pointer("/PutRequest/Item").cloned());

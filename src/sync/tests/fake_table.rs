@@ -187,7 +187,8 @@ impl FakeTable {
     }
 
     fn scan(&mut self, request: &Value) -> Value {
-        let [segment, total] = ["Segment", "TotalSegments"].map(|name| request[name].as_u64().unwrap() as usize);
+        let [segment, total] = [("Segment", 0), ("TotalSegments", 1)]
+            .map(|(name, default)| request[name].as_u64().unwrap_or(default) as usize);
         let from = request.get("ExclusiveStartKey").map_or(0, |key| id_of(key) + 1);
         let until = from + self.rng.random_range(1..30);
         let all = self.readable(request);

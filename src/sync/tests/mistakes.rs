@@ -19,6 +19,8 @@ pub(super) enum Mistake {
     UnprocessedKeyIsMissing,
     UnprocessedItemIsWritten,
     WriteWithoutAnswerHasFailed,
+    /// This one is built into the state file.
+    NoWaitAfterCrash,
     SequenceNumberFitsU128,
     BatchNamesKeyTwice,
     DeletesAreLeftOut,

@@ -125,7 +125,7 @@ impl World {
                 outcome = command => outcome,
             };
             match self.steps.has_crashed.take() {
-                true => sleep(Duration::from_millis(self.target.draw(2) * self.target.draw(3_000))).await,
+                true => self.after_crash().await,
                 // A comparison may find the job behind, but not a stream that was read to its end.
                 false if outcome.map_err(|error| error.to_string())? > 0 && ending == Ending::Drain => {
                     return Err("the cut-over has found differences".to_owned());
@@ -134,6 +134,17 @@ impl World {
             }
         }
         Ok(())
+    }
+
+    /// Changes the very items whose last writes may still land, and waits for the restart.
+    async fn after_crash(&self) {
+        for id in self.target.travelling_ids().into_iter().filter(|_| self.has_writers.get()) {
+            self.source.table.borrow_mut().write(id, Some(item(id, u64::MAX - self.steps.count.get())));
+        }
+        if self.mistake == Some(Mistake::NoWaitAfterCrash) {
+            self.save(&State { may_be_writing: false, ..self.state() }).unwrap();
+        }
+        sleep(Duration::from_millis(self.target.draw(2) * self.target.draw(3_000))).await;
     }
 
     fn check_equal(&self) -> Result<(), String> {
@@ -226,6 +237,7 @@ fn each_known_mistake_is_found() {
         (Mistake::UnprocessedKeyIsMissing, false),
         (Mistake::UnprocessedItemIsWritten, false),
         (Mistake::WriteWithoutAnswerHasFailed, false),
+        (Mistake::NoWaitAfterCrash, false),
         (Mistake::SequenceNumberFitsU128, false),
         (Mistake::BatchNamesKeyTwice, false),
         (Mistake::DeletesAreLeftOut, false),
@@ -242,7 +254,7 @@ fn each_known_mistake_is_found() {
     ];
     let is_found = |(mistake, trims): &(Mistake, bool)| {
         let plan = |seed| Plan { mistake: Some(*mistake), ending: Ending::Drain, ..Plan::of(seed, *trims) };
-        (0..100).any(|seed| plan(seed).migrate().is_err())
+        (0..1_000).any(|seed| plan(seed).migrate().is_err())
     };
     let missed: Vec<_> = mistakes.iter().filter(|mistake| !is_found(mistake)).collect();
     assert!(missed.is_empty(), "{missed:?}");

@@ -4,6 +4,7 @@ mod commands;
 mod needs_python;
 
 use std::fs::File;
+use std::path::Path;
 use std::process::{Child, Command};
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -20,7 +21,7 @@ struct Job {
     arguments: Vec<String>,
 }
 
-/// `sync run`. Dropping it is a `kill -9`.
+/// A command that runs. Dropping it is a `kill -9`.
 struct Running(Child);
 
 impl Drop for Running {
@@ -61,11 +62,9 @@ impl Job {
 
     /// Returns the exit code, and everything that the command has printed.
     fn outcome(&self, words: &[&str]) -> (i32, String) {
-        let output = self.command(words).output().expect("it runs");
-        (
-            output.status.code().expect("it exits"),
-            String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into(),
-        )
+        let printed = tempfile::NamedTempFile::new().expect("a file");
+        let code = self.spawn(words, printed.path()).exit_code().expect("it exits");
+        (code, std::fs::read_to_string(&printed).expect("its output"))
     }
 
     #[track_caller]
@@ -80,10 +79,13 @@ impl Job {
             .unwrap_or_default()
     }
 
+    fn spawn(&self, words: &[&str], log: &Path) -> Running {
+        let log = File::options().create(true).append(true).open(log).expect("a file");
+        Running(self.command(words).stdout(log.try_clone().expect("a file")).stderr(log).spawn().expect("it starts"))
+    }
+
     fn start(&self, flags: &[&str]) -> Running {
-        let log = File::options().create(true).append(true).open(self.folder.path().join("log")).expect("a file");
-        let mut command = self.command(&[&["run"], flags].concat());
-        Running(command.stdout(log.try_clone().expect("a file")).stderr(log).spawn().expect("it starts"))
+        self.spawn(&[&["run"], flags].concat(), &self.folder.path().join("log"))
     }
 
     fn log(&self) -> String {

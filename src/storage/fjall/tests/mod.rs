@@ -434,3 +434,16 @@ mod needs_mounts {
         overwrite_on_a_nearly_full_device(40_000, 32, |put| key_of(put) % 5_000);
     }
 }
+
+#[test]
+fn a_cached_scan_sees_each_commit() {
+    let folder = tempfile::tempdir().unwrap();
+    let options = EngineOptions { scan_cache_bytes: 1 << 20, ..EngineOptions::default() };
+    let engine = FjallStorage::open(folder.path(), options).unwrap();
+    for count in 1..=3 {
+        let mut batch = Batch::default();
+        batch.put(Space::Indexes, vec![0, count], vec![count]);
+        engine.commit(&batch, Persist::Buffer).unwrap();
+        assert_eq!(engine.scan_cached_entries(ScanRange::prefix(&[0]), 10).unwrap().entries.len(), usize::from(count));
+    }
+}
