@@ -75,7 +75,12 @@ impl Follower<'_> {
                         return Err(SyncError::Gap(format!("the parent of {id} has expired unread")));
                     }
                     Some(_) => {}
-                    None if listing.status == "DISABLED" && had_ended && new.is_empty() => return Ok(()),
+                    None if listing.status == "DISABLED" && had_ended && new.is_empty() => {
+                        return match state.shards.has_lost_sight(&listing.shards) {
+                            true => Err(SyncError::Gap("the last shards have expired".to_owned())),
+                            false => Ok(()),
+                        };
+                    }
                     None => orphaned_at = None,
                 }
                 // The receiver outlives this function.
@@ -138,9 +143,9 @@ impl Follower<'_> {
     /// Fails if the source is back with an older disk. The shard has then not reached the job's
     /// place, or has another record there.
     async fn check_place(&self, id: &str, shard: &Shard) -> Result<(), SyncError> {
-        let found = match &shard.place {
-            Place::After(number) => self.stream.record(id, number).await,
-            Place::At(_) => self.stream.iterator(id, &shard.place).await.map(|_| None),
+        let found = match (self.stream.iterator(id, &shard.place).await, &shard.place) {
+            (Ok(_), Place::After(number)) => self.stream.record(id, number).await,
+            (iterator, _) => iterator.map(|_| None),
         };
         match found {
             Ok(Some(record)) if Some(record.witness()) != shard.witness => Err(self.mirror.source_went_back()),

@@ -130,18 +130,23 @@ impl Lineage {
     }
 
     /// Returns the shards that are being read, and those whose child has not appeared yet.
-    fn front(&self) -> impl Iterator<Item = &Shard> {
+    fn front(&self) -> impl Iterator<Item = (&String, &Shard)> {
         let parents: BTreeSet<&String> = self.0.values().filter_map(|shard| shard.parent.as_ref()).collect();
-        self.0.iter().filter(move |(id, shard)| !shard.has_ended || !parents.contains(id)).map(|(_, shard)| shard)
+        self.0.iter().filter(move |(id, shard)| !shard.has_ended || !parents.contains(id))
+    }
+
+    /// Returns whether a shard without a known child has expired. It may have had one.
+    pub(super) fn has_lost_sight(&self, listing: &[Listed]) -> bool {
+        self.front().any(|(id, _)| listing.iter().all(|listed| listed.id != *id))
     }
 
     pub(super) fn awaits_shard(&self) -> bool {
-        self.front().any(|shard| shard.has_ended || shard.is_orphan)
+        self.front().any(|(_, shard)| shard.has_ended || shard.is_orphan)
     }
 
     /// Returns the time up to which all changes have been applied.
     pub(super) fn applied_ms(&self) -> Option<u64> {
-        self.front().map(|shard| shard.applied_ms).min()
+        self.front().map(|(_, shard)| shard.applied_ms).min()
     }
 }
 
