@@ -252,6 +252,10 @@ impl StreamWorkload {
         let mut listed = Vec::new();
         loop {
             let Some(Ok(page)) = self.call(Operation::DescribeStream, describe.clone(), Some(id)).await else { return };
+            if self.plan.shard_lifetime_s == 0 && page["StreamDescription"]["StreamStatus"] == "ENABLED" {
+                // This node has not learned yet that the stream is off.
+                return;
+            }
             listed.extend(page["StreamDescription"]["Shards"].as_array().into_iter().flatten().cloned());
             describe["ExclusiveStartShardId"] = page["StreamDescription"]["LastEvaluatedShardId"].clone();
             if describe["ExclusiveStartShardId"].is_null() {

@@ -151,11 +151,11 @@ impl Store {
         }))
     }
 
-    /// Where shards never close, one that cannot be read now is still known by its only name.
+    /// Where shards never close, one of an open stream is known even if it cannot be read now.
     async fn described_shards(&self, named: &Named, stored: u16) -> Result<Vec<Shard>, ApiError> {
         match self.shards(named, stored).await {
             Err(gone @ ApiError::ResourceNotFound { .. }) => Err(gone),
-            Err(_) if !self.streams.shards_close => {
+            Err(_) if named.stream.is_open && !self.streams.shards_close => {
                 Ok(vec![Shard { stored, period: Period::initial(named.stream.settings.created_ms) }])
             }
             shards => shards,
