@@ -19,6 +19,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{join_all, try_join_all};
+use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::coordinate_get::coordinate_get;
@@ -234,9 +235,11 @@ impl Search<'_> {
                 break;
             }
             let (now, later) = candidates.split_at(count);
-            verified.extend(
-                try_join_all(now.iter().map(|candidate| self.read(cx, candidate))).await?.into_iter().flatten(),
-            );
+            let items = try_join_all(now.iter().map(|candidate| self.read(cx, candidate))).await?;
+            for (candidate, item) in now.iter().zip(items) {
+                let Some(item) = item else { continue };
+                verified.extend(self.rate(cx, candidate, &item).await?);
+            }
             candidates = later;
             while verified.len() > usize::from(self.asked.limit) {
                 verified.pop_last();
@@ -249,16 +252,27 @@ impl Search<'_> {
         Ok(())
     }
 
-    /// Returns the true rank of a candidate's item and what is shown of it, if it still matches.
-    async fn read(&self, cx: &Rc<Coordination>, candidate: &Candidate) -> Result<Option<(Candidate, Bytes)>, GetError> {
+    /// Returns the present item of a candidate.
+    async fn read(&self, cx: &Rc<Coordination>, candidate: &Candidate) -> Result<Option<Bytes>, GetError> {
         let (trace, key, conflict) = (self.asked.trace, candidate.place.record(&self.stored_as), self.table.conflict);
         let read = KeyRead { trace, key: key.clone(), terms: self.terms, conflict };
         let siblings = resolved(coordinate_get(Rc::clone(cx), read).await?, conflict);
-        let now_ms = (cx.wall)();
-        let versions = settle(cx, trace, &key, siblings.visible(now_ms).cloned()).await?;
-        let Some(item) = newest(versions) else { return Ok(None) };
-        let Some(cost) = self.query.rater(now_ms).rate(&self.layout, &item) else { return Ok(None) };
-        let shown = self.index.shown(self.table, &item, self.asked.projection.as_ref());
+        let versions = settle(cx, trace, &key, siblings.visible((cx.wall)()).cloned()).await?;
+        Ok(newest(versions))
+    }
+
+    /// Returns the true rank of a candidate's item and what is shown of it, if it still matches.
+    /// Each of the two walks over hundreds of numbers, so the worker's other requests go first.
+    async fn rate(
+        &self,
+        cx: &Coordination,
+        candidate: &Candidate,
+        item: &[u8],
+    ) -> Result<Option<(Candidate, Bytes)>, GetError> {
+        yield_now().await;
+        let Some(cost) = self.query.rater((cx.wall)()).rate(&self.layout, item) else { return Ok(None) };
+        yield_now().await;
+        let shown = self.index.shown(self.table, item, self.asked.projection.as_ref());
         Ok(Some((Candidate { cost, place: candidate.place.clone() }, shown.map_err(|_| GetError::Damaged)?)))
     }
 }

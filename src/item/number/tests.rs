@@ -210,3 +210,11 @@ fn shifted(sign: &str, digits: &str, shift: i32) -> String {
     let exponent = -i64::try_from(decimals + zeros).unwrap();
     format!("{sign}{}{}e{exponent}", digits.replace('.', ""), "0".repeat(zeros))
 }
+
+proptest! {
+    #[test]
+    fn a_number_near_a_tie_rounds_to_the_nearest_f32(float in -9.0..9.0_f32, decimals in 0..23_usize) {
+        let text = format!("{:.decimals$}", f64::from(float).midpoint(float.next_up().into()));
+        prop_assert_eq!(number(&text).to_f32(), text.parse::<f32>().unwrap());
+    }
+}
