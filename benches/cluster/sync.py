@@ -17,8 +17,9 @@ from pathlib import Path
 from typing import Any
 
 from compare import Processes, node_config
+from compare_dynamodb import ask
 from leader_tables import BASE_PORT
-from workloads import ask, scratch
+from workloads import scratch
 
 SOURCE, TARGET = BASE_PORT, BASE_PORT + 2
 WRITES_PER_SECOND = 500
