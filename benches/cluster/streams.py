@@ -87,7 +87,7 @@ def delays_ms(folder: Path) -> list[float]:
 
 
 def call(connection: http.client.HTTPConnection, operation: str, **body: object) -> Any:
-    service = "DynamoDB" if operation in {"UpdateTable", "PutItem"} else "DynamoDBStreams"
+    service = "DynamoDB" if operation in {"UpdateTable", "PutItem", "GetItem"} else "DynamoDBStreams"
     headers = {"X-Amz-Target": f"{service}_20120810.{operation}", "Content-Type": "application/x-amz-json-1.0"}
     connection.request("POST", "/", json.dumps(body).encode(), headers)
     response = connection.getresponse()

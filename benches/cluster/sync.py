@@ -14,11 +14,11 @@ import sys
 import threading
 import time
 from pathlib import Path
-from typing import Any
 
 from compare import Processes, node_config
 from compare_dynamodb import ask
 from leader_tables import BASE_PORT
+from streams import call
 from workloads import scratch
 
 SOURCE, TARGET = BASE_PORT, BASE_PORT + 2
@@ -110,7 +110,7 @@ def measure_delay(table: str, duration_s: float) -> str:
         while due < end and time.monotonic() < end:
             time.sleep(max(0, due - time.monotonic()))
             item = {"id": {"S": f"{writer}-{written[writer]}"}, "text": {"S": "x" * 200}}
-            call(connection, "PutItem", {"TableName": table, "Item": item})
+            call(connection, "PutItem", TableName=table, Item=item)
             written[writer] += 1
             due += WRITERS / WRITES_PER_SECOND
 
@@ -123,25 +123,15 @@ def measure_delay(table: str, duration_s: float) -> str:
         # The pauses vary, so that the items meet every phase of the job's polling.
         time.sleep(len(delays_ms) * 0.037 % 0.25)
         key = {"id": {"S": f"timed-{len(delays_ms)}"}}
-        call(source, "PutItem", {"TableName": table, "Item": key})
+        call(source, "PutItem", TableName=table, Item=key)
         begun = time.perf_counter()
-        while "Item" not in call(target, "GetItem", {"TableName": table, "Key": key}):
+        while "Item" not in call(target, "GetItem", TableName=table, Key=key):
             time.sleep(0.005)
         delays_ms.append((time.perf_counter() - begun) * 1000)
     for writer in writers:
         writer.join()
     delay = f"{statistics.median(delays_ms):.0f} ms at the median and {max(delays_ms):.0f} ms at most"
     return f"At {sum(written) / duration_s:.0f} writes a second, {len(delays_ms)} items arrived after {delay}."
-
-
-def call(connection: http.client.HTTPConnection, operation: str, request: object) -> Any:
-    headers = {"X-Amz-Target": f"DynamoDB_20120810.{operation}", "Content-Type": "application/x-amz-json-1.0"}
-    connection.request("POST", "/", json.dumps(request).encode(), headers)
-    response = connection.getresponse()
-    reply = json.load(response)
-    if response.status != http.HTTPStatus.OK:
-        sys.exit(f"{operation}: {reply}")
-    return reply
 
 
 if __name__ == "__main__":
