@@ -347,7 +347,7 @@ async fn catch_up(mirror: &Mirror<'_>) -> Result<(), SyncError> {
     }
 }
 
-/// A stream that someone else has turned off lacks the changes since then, so it cannot be drained.
+/// Fails if another client has turned the stream off. The stream then lacks all later changes.
 async fn check_cut_over(mirror: &Mirror<'_>, ending: Ending) -> Result<(), SyncError> {
     mirror.check_tables().await?;
     let source = mirror.source().describe().await?;

@@ -57,7 +57,7 @@ impl Settings {
     pub(crate) fn read(path: &Path) -> Result<Self, SyncError> {
         let invalid = |reason: String| SyncError::Settings(format!("{}: {reason}", path.display()));
         let text = read_text(path).map_err(invalid)?;
-        // The error's own text quotes the line, into which someone may have put a secret.
+        // The parser's full message quotes the line. That line may hold a secret.
         let mut settings: Self = toml::from_str(&text).map_err(|error| {
             let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
             invalid(format!("line {}: {}", before.matches('\n').count() + 1, error.message()))

@@ -262,7 +262,7 @@ impl Search<'_> {
     }
 
     /// Returns the true rank of a candidate's item and what is shown of it, if it still matches.
-    /// Each of the two walks over hundreds of numbers, so the worker's other requests go first.
+    /// Both steps decode hundreds of numbers, so the worker serves other requests before each.
     async fn rate(
         &self,
         cx: &Coordination,

@@ -89,7 +89,7 @@ impl Progress {
             return;
         }
         if self.format.json {
-            // The copy goes on even if nobody reads this any more.
+            // A closed standard output does not stop the copy.
             let _ = print(&json_line(&status));
         } else {
             progress_lines(&status).for_each(|line| say(&line));

@@ -107,7 +107,8 @@ impl Number {
 
     /// Returns the nearest `f32`, which is infinite for a number beyond its range.
     pub(super) fn to_f32(self) -> f32 {
-        // An `f64` is within a few steps of the truth, which decides unless it is nearly a tie.
+        // The quotient in `f64` has a small error. It gives the right `f32` unless that error could
+        // change the rounding.
         if let (Ok(digits), -22..=0) = (i64::try_from(self.coefficient), self.exponent) {
             let wide = digits as f64 / 10_u128.pow(self.exponent.unsigned_abs().into()) as f64;
             let [low, high] = [1.0 - 4.0 * f64::EPSILON, 1.0 + 4.0 * f64::EPSILON].map(|error| (wide * error) as f32);

@@ -151,7 +151,8 @@ impl Store {
         }))
     }
 
-    /// Where shards never close, one of an open stream is known even if it cannot be read now.
+    /// If shards never close, an open stream always has the same shards. So a shard that cannot be
+    /// read now is still described.
     async fn described_shards(&self, named: &Named, stored: u16) -> Result<Vec<Shard>, ApiError> {
         match self.shards(named, stored).await {
             Err(gone @ ApiError::ResourceNotFound { .. }) => Err(gone),
