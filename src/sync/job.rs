@@ -287,8 +287,11 @@ impl Job {
     /// Finishes without the source, once no write of the job can still take effect.
     async fn abandon(&self, state: &mut State, mirrors: &[Mirror<'_>], save: Save<'_>) -> Result<(), SyncError> {
         try_join_all(mirrors.iter().map(Mirror::check_target)).await?;
-        state.may_be_writing |= mirrors.iter().any(|mirror| !mirror.checkpoint().doubts.is_empty());
-        self.outwait_crash(state).await;
+        if state.may_be_writing || mirrors.iter().any(|mirror| !mirror.checkpoint().doubts.is_empty()) {
+            let seconds = self.shared.late_write.as_secs();
+            (self.shared.say)(&format!("waiting {seconds} s, because the job's last writes may still arrive"));
+            sleep(self.shared.late_write).await;
+        }
         for mirror in mirrors {
             if mirror.state.borrow().scan.is_some() {
                 mirror.say("its copy or repair had not ended, so the target may lack items of any age");
