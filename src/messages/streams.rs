@@ -7,6 +7,8 @@
 //!   client ── ReadStream, DescribeStreams ──▶ StreamReader of any node
 //! ```
 
+use std::time::Duration;
+
 use actix::{Message, Recipient};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
@@ -19,7 +21,14 @@ use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::PartitionId;
 pub use crate::dynamo::streams::page::{StreamPage, StreamRecord};
 pub use crate::dynamo::streams::periods::Period;
-use crate::item::{StreamSettings, TableId};
+use crate::item::{StreamSettings, TableId, TableName};
+
+/// How long a node tries to settle a table's transactions before it turns the stream off anyway.
+pub(crate) const SETTLE_PATIENCE: Duration = Duration::from_secs(10);
+
+/// Slipring's own member in the reply to an `UpdateTable` that turns a stream off. It holds the
+/// answer to [`SettleTransactions`].
+pub(crate) const TRANSACTIONS_SETTLED: &str = "SlipringTransactionsSettled";
 
 /// Appends the changes of a partition to its shard, except those that the shard has already. The
 /// reply comes once all of them are committed there.
@@ -94,6 +103,15 @@ pub struct ListPeriods {
     pub shard: u16,
 }
 
+/// Settles the transactions that have begun on a table, so that its stream gets their changes. The
+/// answer says whether that has succeeded in time. It stays within a process.
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "bool")]
+#[non_exhaustive]
+pub struct SettleTransactions {
+    pub table: TableName,
+}
+
 /// Describes streams, the oldest of each table first.
 #[derive(Clone, Debug, Default, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Vec<StreamDescription>, StreamError>")]
@@ -166,6 +184,7 @@ pub struct StreamRecipients {
     pub read: Recipient<ReadStream>,
     pub periods: Recipient<ListPeriods>,
     pub describe: Recipient<DescribeStreams>,
+    pub settle: Recipient<SettleTransactions>,
     /// The number of shards of a new stream.
     pub default_shards: u16,
     /// Whether `streams.shard_lifetime_s` is set.

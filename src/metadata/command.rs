@@ -126,6 +126,14 @@ impl TableChange {
         Self::Guarded { bindings: Vec::new(), changes: Vec::new() }
     }
 
+    pub(crate) fn tables_whose_stream_closes(&self) -> Vec<&TableName> {
+        match self {
+            Self::CloseStream { table } => vec![table],
+            Self::Guarded { changes, .. } => changes.iter().flat_map(Self::tables_whose_stream_closes).collect(),
+            _ => Vec::new(),
+        }
+    }
+
     /// Returns the feature level that all members need to apply this change.
     pub(crate) fn required_level(&self) -> FeatureLevel {
         match self {

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::{join_all, try_join, try_join_all};
 use reqwest::Url;
+use serde_json::Value;
 use tokio::time::{sleep, timeout};
 
 use super::copy::scan;
@@ -25,6 +26,7 @@ use super::status::Status;
 use super::stream::{Iterators, Stream};
 use super::table::Table;
 use super::verify::{Findings, verify};
+use crate::messages::streams::TRANSACTIONS_SETTLED;
 use crate::system::now_ms;
 
 const CHECKPOINT_EVERY: Duration = Duration::from_secs(1);
@@ -263,8 +265,14 @@ impl Job {
         let unequal = RefCell::new(Vec::new());
         let work = async |mirror: &Mirror<'_>| {
             let findings = match (is_drained(mirror), is_resumed) {
-                (true, false) => drain(mirror).await.map(|()| None)?,
+                (true, false) => {
+                    let reply = turn_stream_off(mirror).await?;
+                    plan_repair_unless_settled(mirror, reply.as_ref());
+                    drain(mirror).await?;
+                    None
+                }
                 (true, true) => {
+                    turn_stream_off(mirror).await?;
                     drain(mirror).await?;
                     compare(mirror).await?
                 }
@@ -371,17 +379,36 @@ fn refuse_if_refused(table: &str, refused: usize) -> Result<(), SyncError> {
     )))
 }
 
-async fn drain(mirror: &Mirror<'_>) -> Result<(), SyncError> {
-    if mirror.source().describe().await?.open_stream().is_some() {
-        if let Err(error) = switch_stream(mirror.source(), false).await {
-            if error.is_about_access() {
-                mirror.state.borrow_mut().cut_over = CutOver::NotBegun;
-                mirror.say("its stream cannot be turned off, and --keep-stream finishes without that");
-            }
-            return Err(error);
-        }
-        mirror.say("turned the source's stream off");
+/// Returns the source's reply, unless that was lost or the stream was off already.
+async fn turn_stream_off(mirror: &Mirror<'_>) -> Result<Option<Value>, SyncError> {
+    if mirror.source().describe().await?.open_stream().is_none() {
+        return Ok(None);
     }
+    let switched = switch_stream(mirror.source(), false).await;
+    match &switched {
+        Ok(_) => mirror.say("turned the source's stream off"),
+        Err(error) if error.is_about_access() => {
+            mirror.state.borrow_mut().cut_over = CutOver::NotBegun;
+            mirror.say("its stream cannot be turned off, and --keep-stream finishes without that");
+        }
+        Err(_) => {}
+    }
+    switched
+}
+
+/// A stream of Slipring lacks the committed transactions that were not settled when it was turned
+/// off. So it is trusted only if the reply says that there were none.
+fn plan_repair_unless_settled(mirror: &Mirror<'_>, reply: Option<&Value>) {
+    let are_settled = reply.is_some_and(|reply| reply[TRANSACTIONS_SETTLED] == true);
+    if are_settled || !mirror.state.borrow().shards.is_of_slipring() {
+        return;
+    }
+    mirror.say("the stream may lack the last transactions, so the job compares all items and repairs");
+    mirror.state.borrow_mut().scan = Some(Scan::new(Pass::CheckSource, mirror.shared.segments));
+}
+
+/// Reads a stream that is turned off to its end.
+async fn drain(mirror: &Mirror<'_>) -> Result<(), SyncError> {
     match catch_up(mirror).await {
         // A server may delete a stream as soon as it is off and has no records.
         Err(SyncError::StreamChanged { .. }) => {

@@ -118,6 +118,11 @@ impl Lineage {
         self.0.iter().filter(|(_, shard)| !shard.has_ended).map(|(id, _)| id)
     }
 
+    /// Whether the shards are numbered as Slipring's are.
+    pub(super) fn is_of_slipring(&self) -> bool {
+        self.0.values().all(|shard| is_counted(&shard.starting))
+    }
+
     /// Whether a shard that was read to its end is open in a later lineage.
     pub(super) fn is_reopened_in(&self, later: &Self) -> bool {
         let is_open = |id: &String| later.0.get(id).is_some_and(|shard| shard.ending.is_none() && !shard.has_ended);

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::description::Description;
@@ -241,15 +241,18 @@ impl Checked<'_> {
     }
 }
 
-/// Turns a table's stream on or off.
-pub(super) async fn switch_stream(table: Table<'_>, is_on: bool) -> Result<(), SyncError> {
+/// Turns a table's stream on or off. Returns the reply, unless it was lost.
+pub(super) async fn switch_stream(table: Table<'_>, is_on: bool) -> Result<Option<Value>, SyncError> {
     let mut request = json!({"TableName": table.name, "StreamSpecification": {"StreamEnabled": is_on}});
     if is_on {
         request["StreamSpecification"]["StreamViewType"] = json!("KEYS_ONLY");
     }
-    let Err(error) = table.side.ask("UpdateTable", request).await else { return Ok(()) };
+    let error = match table.side.ask("UpdateTable", request).await {
+        Ok(reply) => return Ok(Some(reply)),
+        Err(error) => error,
+    };
     // An attempt whose answer was lost may have done it.
-    if table.describe().await?.open_stream().is_some() == is_on { Ok(()) } else { Err(error) }
+    if table.describe().await?.open_stream().is_some() == is_on { Ok(None) } else { Err(error) }
 }
 
 async fn until<T>(what: &str, ready: impl AsyncFn() -> Result<Option<T>, SyncError>) -> Result<T, SyncError> {

@@ -40,7 +40,8 @@ use slipring::messages::index::{DescribeIndexes, IndexRow, QueryIndex, QueryInde
 use slipring::messages::metadata::{ChangeError, ChangeTables};
 use slipring::messages::modify::{Modified, Modify, ModifyError, ReadSurely};
 use slipring::messages::streams::{
-    DescribeStreams, ListPeriods, Period, ReadStream, StreamDescription, StreamError, StreamPage, StreamRecipients,
+    DescribeStreams, ListPeriods, Period, ReadStream, SettleTransactions, StreamDescription, StreamError, StreamPage,
+    StreamRecipients,
 };
 use slipring::messages::together::Together;
 use slipring::messages::transaction::{TransactError, TransactGet, TransactGetError, TransactWrite, Transacted};
@@ -231,6 +232,14 @@ impl Handler<ListPeriods> for Behind {
     }
 }
 
+impl Handler<SettleTransactions> for Behind {
+    type Result = bool;
+
+    fn handle(&mut self, _: SettleTransactions, _: &mut Self::Context) -> bool {
+        false
+    }
+}
+
 impl Handler<ReadStream> for Behind {
     type Result = Result<StreamPage, StreamError>;
 
@@ -277,6 +286,7 @@ fn store(failure: Failure) -> Store {
         streams: StreamRecipients {
             read: behind.clone().recipient(),
             periods: behind.clone().recipient(),
+            settle: behind.clone().recipient(),
             describe: behind.clone().recipient(),
             default_shards: 1,
             shards_close: false,

@@ -12,13 +12,14 @@ use rand::{RngExt as _, SeedableRng as _};
 use slipring::client::CallError;
 use slipring::item::expression::{Condition, ExpressionKind, Placeholders, Update};
 use slipring::item::{
-    Action, AttributeValue, Conflict, Item, Key, KeyValue, Modification, Part, Step, TableName, TableSchema, Token,
-    TransactionId, TransactionRecord,
+    Action, AttributeValue, Conflict, Item, Key, KeyValue, Modification, Part, Step, StreamSettings, StreamView,
+    TableName, TableSchema, Token, TransactionId, TransactionRecord,
 };
 use slipring::messages::TraceId;
 use slipring::messages::client::{Get, Put, Scan};
 use slipring::messages::metadata::ChangeTables;
 use slipring::messages::modify::Modify;
+use slipring::messages::streams::{DescribeStreams, ReadStream, StreamStart};
 use slipring::messages::transaction::{
     CancelReason, TransactError, TransactGet, TransactGetError, TransactWrite, Transacted, TransactedWrite,
 };
@@ -533,4 +534,54 @@ fn tokens_hold_across_generations_which_are_dropped_once_they_have_expired() {
         assert_eq!(generations(&mut client).await, [3]);
     });
     holds(&ending.expect("a run"));
+}
+
+async fn open_accounts_with_stream(scene: &mut Scene) {
+    let schema = TableSchema { name: TableName::new(TABLE).expect("a name"), ..TableSchema::kv().with_leader() };
+    let settings = StreamSettings { view: StreamView::NewImage, shards: 1, created_ms: 1 };
+    change_tables(scene, TableChange::CreateWithStream(schema, settings)).await;
+    scene.settle().await;
+    open_accounts(scene).await;
+}
+
+/// Turns the stream off, as `slipring-admin` does.
+fn closing() -> ChangeTables {
+    let changes = vec![TableChange::CloseStream { table: TableName::new(TABLE).expect("a name") }];
+    ChangeTables { change: TableChange::Guarded { bindings: Vec::new(), changes } }
+}
+
+/// Returns the last balance that the stream shows for each account.
+async fn balances_in_stream(client: &mut Visitor) -> Vec<i64> {
+    let streams = client.ask(&DescribeStreams::default()).await.expect("it is sent").expect("an answer");
+    assert!(!streams[0].is_open);
+    let read =
+        ReadStream { trace: TraceId(8), stream: streams[0].id, shard: 0, start: StreamStart::Oldest, limit: 1_000 };
+    let page = client.ask(&read).await.expect("it is sent").expect("a page");
+    let last_balance = |number: usize| {
+        let key = key(&account(number)).to_bytes();
+        let last = page.records.iter().rfind(|record| record.key == key).expect("a record");
+        balance(last.change.new.as_ref())
+    };
+    (0..ACCOUNTS).map(last_balance).collect()
+}
+
+#[test]
+fn a_stream_that_is_turned_off_has_the_transactions_of_a_dead_coordinator() {
+    for seed in 0..2 * SEEDS {
+        let ending = play(&Plan { partitions: 16, ..plan(3) }, async |scene: &mut Scene| {
+            open_accounts_with_stream(scene).await;
+            let movers = (0..4).map(|at| move_money(scene.client(&format!("m{at}"), 2), seed * 10 + at, 1_000));
+            let crash_after = Duration::from_millis(300 + 7 * seed);
+            tokio::time::timeout(crash_after, join_all(movers)).await.expect_err("money is still moving");
+            scene.crash(2).await;
+            let mut client = scene.client("operator", 0);
+            client.ask(&closing()).await.expect("it is sent").expect("it is turned off");
+            scene.start(2);
+            scene.wait(Duration::from_secs(10)).await;
+            let items = client.ask(&all_accounts()).await.expect("it is sent").expect("an answer");
+            let balances: Vec<i64> = items.iter().map(|item| balance(item.as_ref())).collect();
+            assert_eq!(balances_in_stream(&mut client).await, balances, "seed {seed}");
+        });
+        holds(&ending.expect("a run"));
+    }
 }

@@ -11,6 +11,7 @@ use crate::actors::client_recipients::ClientRecipients;
 use crate::actors::coordinator::coordination::any_shard;
 use crate::actors::coordinator::replication_coordinator::ReplicationCoordinator;
 use crate::actors::statement_relay::StatementRelay;
+use crate::actors::transactions::transaction_settler::TransactionSettler;
 use crate::messages::admin::{DescribeHints, DescribeNodes, DescribeRing, DescribeStatus, ReadMetrics};
 use crate::messages::archive::{FindArchive, ForgetChanges, ListArchives, ListForeignArchives, ReadChanges};
 use crate::messages::backup::{
@@ -49,6 +50,7 @@ pub(super) fn routes(
     streams: &StreamRecipients,
     coordinator: &Addr<ReplicationCoordinator>,
     statements: &Addr<StatementRelay>,
+    settler: &Addr<TransactionSettler>,
 ) -> Routes {
     let Foundation { shards, sequencers, control, .. } = foundation;
     let Control { admin, backups, balancer, detector, garbage, handoff, indexer, lives, load, log, .. } = control;
@@ -128,7 +130,7 @@ pub(super) fn routes(
         .each::<Rebalance>(balancer.clone())
         .each::<DescribeMetadata>(log.clone())
         .each::<RecoverMetadata>(log.clone())
-        .each::<ChangeTables>(clients.change_tables.clone())
+        .each::<ChangeTables>(settler.clone())
         .each::<ChangeRing>(log.clone())
         .each::<StageNode>(planner.clone())
         .each::<DescribePlan>(planner.clone())

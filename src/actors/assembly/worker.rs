@@ -19,6 +19,7 @@ use crate::actors::blueprint::Blueprint;
 use crate::actors::bridge::bridge_listener::{BridgeListener, ListenerParts, Nonces};
 use crate::actors::bridge::bridge_session::Surroundings;
 use crate::actors::bridge::links::{FollowLinks, Links};
+use crate::actors::bridge::routes::Routes;
 use crate::actors::client_recipients::{ClientRecipients, WorkerDoors};
 use crate::actors::coordinator::coordination::{ReplicaRecipients, Replicas};
 use crate::actors::coordinator::replication_coordinator::{CoordinatorParts, ReplicationCoordinator};
@@ -31,6 +32,7 @@ use crate::actors::streams::stream_reader::{ReaderParts, StreamReader};
 use crate::actors::streams::stream_writer::{FeedRecipients, ShardContext, StreamWriter};
 use crate::actors::transactions::transaction_coordinator::{TransactionCoordinator, TransactionParts};
 use crate::actors::transactions::transaction_recovery::{RecoveryParts, TransactionRecovery};
+use crate::actors::transactions::transaction_settler::TransactionSettler;
 use crate::dynamo::streams::retention::Retention;
 use crate::messages::backup::BackupRecipients;
 use crate::messages::cluster::{Subscribe, View};
@@ -100,17 +102,44 @@ pub fn start_worker(
         transact_get: transactions.recipient(),
         change_tables: control.log.clone().recipient(),
     };
+    let recovery = || recovery_parts(foundation, &coordinator, sequencer, &views);
+    let settler = TransactionSettler::new(recovery(), coordinator.clone().recipient()).start();
     if worker == 0 {
-        start_recovery(foundation, &coordinator, sequencer, &views);
+        TransactionRecovery::new(recovery()).start();
         start_expiry(blueprint, &coordinator, &clients, &views);
         let (put, get, scan) = (clients.put.clone(), clients.get.clone(), clients.scan.clone());
         control.backups.do_send(AttachClients(RestoreClients { put, get, scan }));
     }
     let statements = StatementRelay::default().start();
-    let streams = start_stream_reader(blueprint, &coordinator, &views);
+    let streams = start_stream_reader(blueprint, &coordinator, &settler, &views);
+    let routes = routes(foundation, &clients, &streams, &coordinator, &statements, &settler);
+    let listener = start_listener(foundation, routes, acceptor, rng);
+    let indexes = control.indexer.clone().recipient();
+    let backups = backup_recipients(foundation);
+    let get_from_primaries = coordinator.clone().recipient();
+    WorkerDoors {
+        clients,
+        get_from_primaries,
+        eventual_query: coordinator.clone().recipient(),
+        surely: coordinator.recipient(),
+        indexes,
+        backups,
+        statements: statements.recipient(),
+        streams,
+        views,
+        leave: listener.recipient(),
+    }
+}
+
+fn start_listener(
+    Foundation { blueprint, view, control, .. }: &Foundation,
+    routes: Routes,
+    acceptor: Box<dyn Acceptor>,
+    rng: &mut StdRng,
+) -> Addr<BridgeListener> {
     let surroundings = Surroundings {
         time: Arc::clone(&control.time),
-        routes: routes(foundation, &clients, &streams, &coordinator, &statements),
+        routes,
         memory: blueprint.memory.clone(),
         throttled: blueprint.metrics.tables.throttled.clone(),
         refused: blueprint.metrics.refused_connections.clone(),
@@ -132,21 +161,7 @@ pub fn start_worker(
     let listener = BridgeListener::new(parts, acceptor).start();
     control.ring.do_send(Subscribe(listener.clone().recipient()));
     control.log.do_send(FollowMetadata(listener.clone().recipient()));
-    let indexes = control.indexer.clone().recipient();
-    let backups = backup_recipients(foundation);
-    let get_from_primaries = coordinator.clone().recipient();
-    WorkerDoors {
-        clients,
-        get_from_primaries,
-        eventual_query: coordinator.clone().recipient(),
-        surely: coordinator.recipient(),
-        indexes,
-        backups,
-        statements: statements.recipient(),
-        streams,
-        views,
-        leave: listener.recipient(),
-    }
+    listener
 }
 
 /// Connects a worker's shard with what its logs of leader tables need.
@@ -204,6 +219,7 @@ fn start_stream_writer(
 fn start_stream_reader(
     blueprint: &Blueprint,
     coordinator: &Addr<ReplicationCoordinator>,
+    settler: &Addr<TransactionSettler>,
     views: &watch::Receiver<Arc<View>>,
 ) -> StreamRecipients {
     let (query, metrics) = (coordinator.clone().recipient(), blueprint.metrics.clone());
@@ -211,7 +227,8 @@ fn start_stream_reader(
     let settings = &blueprint.config.streams;
     let (default_shards, shards_close) = (settings.shards, settings.shard_lifetime_s > 0);
     let (read, periods) = (reader.clone().recipient(), reader.clone().recipient());
-    StreamRecipients { read, periods, describe: reader.recipient(), default_shards, shards_close }
+    let settle = settler.clone().recipient();
+    StreamRecipients { read, periods, describe: reader.recipient(), settle, default_shards, shards_close }
 }
 
 fn backup_recipients(Foundation { blueprint, control, .. }: &Foundation) -> BackupRecipients {
@@ -247,15 +264,14 @@ fn start_transactions(
     TransactionCoordinator::new(parts).start()
 }
 
-/// Starts the recovery of transactions whose coordinators are gone. One worker does this for the
-/// whole node.
-fn start_recovery(
+/// Returns what an actor needs to finish transactions in place of their coordinators.
+fn recovery_parts(
     Foundation { blueprint, control, .. }: &Foundation,
     coordinator: &Addr<ReplicationCoordinator>,
     sequencer: &Sequencer,
     views: &watch::Receiver<Arc<View>>,
-) {
-    let parts = RecoveryParts {
+) -> RecoveryParts {
+    RecoveryParts {
         modify: sequencer.clone().recipient(),
         change_tables: control.log.clone().recipient(),
         records: coordinator.clone().recipient(),
@@ -263,8 +279,7 @@ fn start_recovery(
         wall: Arc::clone(&blueprint.wall),
         request_timeout: blueprint.request_timeout(),
         metrics: blueprint.metrics.clone(),
-    };
-    TransactionRecovery::new(parts).start();
+    }
 }
 
 /// Starts the deletion of expired items. One worker does this for the whole node.

@@ -31,3 +31,4 @@ pub(super) mod transact_get;
 pub(super) mod transact_write;
 pub mod transaction_coordinator;
 pub mod transaction_recovery;
+pub(super) mod transaction_settler;

@@ -14,6 +14,7 @@ use crate::client::{CallError, Client, ConnectError, ConnectOptions, Trust};
 use crate::config::Secret;
 use crate::messages::metadata::CHANGE_PATIENCE;
 use crate::messages::ring::NEWCOMER_PATIENCE;
+use crate::messages::streams::SETTLE_PATIENCE;
 use crate::wire::handshake::{self, Role};
 use crate::wire::operation::BridgeRequest;
 use crate::wire::transport::LocalDialler;
@@ -25,7 +26,8 @@ const DEFAULT_PORT: u16 = 7400;
 const TRAVEL_TIME: Duration = Duration::from_millis(500);
 
 /// The timeout for a change of members or tables. It is longer than the node's own timeouts.
-const CHANGE_TIMEOUT: Duration = NEWCOMER_PATIENCE.saturating_add(CHANGE_PATIENCE).saturating_add(TRAVEL_TIME);
+const CHANGE_TIMEOUT: Duration =
+    NEWCOMER_PATIENCE.saturating_add(SETTLE_PATIENCE).saturating_add(CHANGE_PATIENCE).saturating_add(TRAVEL_TIME);
 
 /// A connection that reconnects automatically. All requests share it.
 pub struct Link {

@@ -40,7 +40,8 @@ use crate::messages::index::{DescribeIndexes, IndexRow, QueryIndex, QueryIndexEr
 use crate::messages::metadata::{ChangeError, ChangeTables};
 use crate::messages::modify::{Modified, Modify, ModifyError, ReadSurely};
 use crate::messages::streams::{
-    DescribeStreams, ListPeriods, Period, ReadStream, StreamDescription, StreamError, StreamPage, StreamRecipients,
+    DescribeStreams, ListPeriods, Period, ReadStream, SettleTransactions, StreamDescription, StreamError, StreamPage,
+    StreamRecipients,
 };
 use crate::messages::together::Together;
 use crate::messages::transaction::{TransactError, TransactGet, TransactGetError, TransactWrite};
@@ -103,6 +104,7 @@ pub(super) fn open() -> (Shared, Door) {
         streams: StreamRecipients {
             read: unused.clone().recipient(),
             periods: unused.clone().recipient(),
+            settle: unused.clone().recipient(),
             describe: unused.clone().recipient(),
             default_shards: 1,
             shards_close: false,
@@ -147,6 +149,14 @@ refuse! {
     ReadStream => StreamPage,
     ListPeriods => Vec<Period>,
     DescribeStreams => Vec<StreamDescription>
+}
+
+impl Handler<SettleTransactions> for Unused {
+    type Result = bool;
+
+    fn handle(&mut self, _: SettleTransactions, _: &mut Self::Context) -> bool {
+        false
+    }
 }
 
 refuse! {

@@ -2,6 +2,7 @@
 
 mod commands;
 mod needs_python;
+mod transactions;
 
 use std::fs::File;
 use std::path::Path;

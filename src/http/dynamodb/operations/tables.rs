@@ -19,6 +19,7 @@ use crate::item::{
 };
 use crate::messages::index::DescribeIndexes;
 use crate::messages::metadata::ChangeTables;
+use crate::messages::streams::{SettleTransactions, TRANSACTIONS_SETTLED};
 use crate::metadata::TableChange;
 
 /// The maximum number of names in one `ListTables` reply.
@@ -91,6 +92,10 @@ impl Store {
         if let Some(TableChange::AddVectorIndex { index, .. }) = &of_vectors {
             building.insert(index.name.clone());
         }
+        let mut are_settled = None;
+        if let Some(TableChange::CloseStream { table }) = &of_stream {
+            are_settled = Some(self.streams.settle.send(SettleTransactions { table: table.clone() }).await?);
+        }
         let table = match Vec::from_iter(of_stream.into_iter().chain(of_vectors)) {
             others if !others.is_empty() => self.configured_with(table, changes, others).await?,
             _ if changes.is_empty() => table,
@@ -102,6 +107,9 @@ impl Store {
         Ok(Reply::object(|out| {
             out.name("TableDescription");
             describe::write(out, &table, &state, caller);
+            if let Some(are_settled) = are_settled {
+                out.name(TRANSACTIONS_SETTLED).boolean(are_settled);
+            }
         }))
     }
 

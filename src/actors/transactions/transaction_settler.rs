@@ -1,0 +1,182 @@
+//! Settles a table's transactions before its stream is turned off.
+//!
+//! Reads show a transaction once it is committed, but its changes enter the stream only when its
+//! items are settled. After a failure, that may be many seconds later.
+//!
+//! The settler never ends a record, because its coordinator may still need to read the decision.
+
+use std::time::Duration;
+
+use actix::{Actor, Context, Handler, Recipient, ResponseFuture};
+use futures_util::future::join_all;
+use futures_util::{StreamExt as _, stream};
+use tokio::time::{sleep, timeout};
+use tracing::warn;
+
+use super::record::{Record, TransactionContext};
+use super::transaction_recovery::RecoveryParts;
+use crate::actors::sequencer::modify_in_turn::{newest, standing_in};
+use crate::calendar::millis_u32;
+use crate::dynamo::ring::PartitionId;
+use crate::item::{Item, Standing, TableName, TableSchema, TransactionRecord};
+use crate::messages::TraceId;
+use crate::messages::client::{Scan, ScanCursor};
+use crate::messages::metadata::{ChangeError, ChangeTables};
+use crate::messages::modify::ReadSurely;
+use crate::messages::streams::{SETTLE_PATIENCE, SettleTransactions};
+use crate::messages::transaction::ReadRecords;
+use crate::metadata::TableChange;
+
+/// The pause before a partition or an undecided record is read again.
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
+
+const PARTITIONS_AT_ONCE: usize = 16;
+
+/// How many records are read at once. Most are tokens and tombstones.
+const SLICE: u32 = 1_000;
+
+/// One worker's settler.
+#[derive(Clone)]
+pub(crate) struct TransactionSettler {
+    cx: TransactionContext,
+    records: Recipient<ReadRecords>,
+    read: Recipient<ReadSurely>,
+}
+
+impl TransactionSettler {
+    pub(crate) fn new(parts: RecoveryParts, read: Recipient<ReadSurely>) -> Self {
+        let RecoveryParts { modify, change_tables, records, views, wall, request_timeout, metrics } = parts;
+        let timeout_ms = millis_u32(request_timeout);
+        Self { cx: TransactionContext { modify, change_tables, views, wall, timeout_ms, metrics }, records, read }
+    }
+
+    /// It gives up after a while, because turning a stream off is also the way to unblock a table
+    /// while nodes are down.
+    async fn try_settle_table(&self, table: &TableName) -> bool {
+        let is_settled = timeout(SETTLE_PATIENCE, self.settle_table(table)).await.is_ok();
+        if !is_settled {
+            warn!(%table, "a stream that is being turned off may lack transactions: not all could be settled in time");
+        }
+        is_settled
+    }
+
+    async fn settle_table(&self, table: &TableName) {
+        // This node may not know the newest transaction table yet.
+        while !self.cx.change_tables(TableChange::barrier()).await {
+            sleep(RETRY_PAUSE).await;
+        }
+        let view = self.cx.view();
+        let mut unsettled = Vec::new();
+        for records in view.transaction_tables().all() {
+            unsettled.extend(view.ring().partition_ids().map(|partition| (records, partition)));
+        }
+        loop {
+            let attempts = stream::iter(unsettled).map(|(records, partition)| async move {
+                let is_settled = self.settle_partition(table, records, partition).await;
+                (!is_settled).then_some((records, partition))
+            });
+            let failures: Vec<_> = attempts.buffer_unordered(PARTITIONS_AT_ONCE).collect().await;
+            unsettled = failures.into_iter().flatten().collect();
+            // A transaction table is dropped only when it is empty.
+            let newer = self.cx.view();
+            unsettled.retain(|(records, _)| newer.transaction_tables().all().any(|kept| kept.id == records.id));
+            if unsettled.is_empty() {
+                return;
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    /// Settles the transactions that one partition of `records` has for `table`. Returns whether
+    /// it has settled all of them.
+    async fn settle_partition(&self, table: &TableName, records: &TableSchema, partition: PartitionId) -> bool {
+        // The read must overlap every write quorum.
+        let [n, r, w] = self.cx.view().declared(Some(records)).numbers();
+        let mut scan = Scan {
+            trace: TraceId::default(),
+            table: records.name.to_string(),
+            limit: SLICE,
+            cursor: Some(ScanCursor { partition, after: None }),
+            until: Some(PartitionId(partition.0 + 1)),
+            r: Some(r.max(n - w + 1)),
+            timeout_ms: None,
+        };
+        let mut are_settled = true;
+        while scan.cursor.is_some() {
+            let Ok(Ok(slice)) = self.records.send(ReadRecords(scan.clone())).await else { return false };
+            let stored = slice.items.into_iter().filter_map(newest);
+            let outcomes = join_all(stored.map(|stored| async move { self.settle(table, &stored).await })).await;
+            are_settled &= !outcomes.contains(&false);
+            scan.cursor = slice.next;
+        }
+        are_settled
+    }
+
+    /// Settles the items that a stored record has in `table`, once its transaction is decided or
+    /// overdue. Returns whether none of them is left unsettled.
+    async fn settle(&self, table: &TableName, stored: &[u8]) -> bool {
+        let Ok(item) = Item::from_bytes(stored) else { return false };
+        let Some(mut found) = TransactionRecord::of_item(&item) else { return true };
+        found.parts.retain(|part| TableSchema::shown_name(&part.table) == table.as_str());
+        if found.parts.is_empty() {
+            return true;
+        }
+        let (mut standing, deadline_ms) = (Some(found.standing), found.deadline_ms);
+        let record = Record::found(&self.cx, found, &item);
+        while standing.is_some() {
+            let is_running =
+                standing == Some(Standing::Pending) && !record.id.is_overdue(deadline_ms, (self.cx.wall)());
+            if !is_running && let Some(decision) = record.try_abort(self.cx.timeout_ms).await {
+                return record.settle(decision).await;
+            }
+            sleep(RETRY_PAUSE).await;
+            let Ok(Ok(reply)) = self.read.send(read_of(&record)).await else { return false };
+            standing = standing_in(record.id, reply.versions);
+        }
+        // A record ends only after all its items are settled.
+        true
+    }
+}
+
+fn read_of(record: &Record<'_>) -> ReadSurely {
+    ReadSurely {
+        trace: record.trace,
+        table: TableName::of_transactions(record.id.generation()).to_string(),
+        key: TransactionRecord::key(record.id).to_bytes(),
+        least_epoch: 0,
+        as_stored: true,
+        puts_back: false,
+        timeout_ms: None,
+    }
+}
+
+impl Actor for TransactionSettler {
+    type Context = Context<Self>;
+
+    fn started(&mut self, ctx: &mut Self::Context) {
+        ctx.set_mailbox_capacity(0);
+    }
+}
+
+impl Handler<SettleTransactions> for TransactionSettler {
+    type Result = ResponseFuture<bool>;
+
+    fn handle(&mut self, SettleTransactions { table }: SettleTransactions, _: &mut Self::Context) -> Self::Result {
+        let settler = self.clone();
+        Box::pin(async move { settler.try_settle_table(&table).await })
+    }
+}
+
+/// The changes that arrive over the bridge pass here on their way to the metadata log.
+impl Handler<ChangeTables> for TransactionSettler {
+    type Result = ResponseFuture<Result<u64, ChangeError>>;
+
+    fn handle(&mut self, request: ChangeTables, _: &mut Self::Context) -> Self::Result {
+        let settler = self.clone();
+        Box::pin(async move {
+            let tables = request.change.tables_whose_stream_closes();
+            join_all(tables.into_iter().map(|table| settler.try_settle_table(table))).await;
+            settler.cx.change_tables.send(request).await.unwrap_or(Err(ChangeError::Unknown))
+        })
+    }
+}

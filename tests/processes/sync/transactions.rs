@@ -1,0 +1,70 @@
+//! A cut-over while the source has a transaction whose coordinator is gone.
+
+use slipring::item::{Action, Modification, Part, Step, TransactionId, TransactionRecord};
+use slipring::messages::TraceId;
+use slipring::messages::modify::Modify;
+
+use super::{Job, SMALL};
+use crate::cluster::{Cluster, Node, ask, item, key_bytes};
+
+/// A transaction whose record is in [`RECORDS`].
+const TRANSACTION: TransactionId = TransactionId(1 << 116);
+const RECORDS: &str = "slipring.transactions.generation-1";
+
+/// No recovery finishes the transaction before this time.
+const DEADLINE_MS: u64 = u64::MAX;
+
+const REPAIRS: &str = "the stream may lack the last transactions";
+
+fn take_step(node: &Node, Part { table, key }: Part, step: Step) {
+    let modify = Modify { trace: TraceId(1), table, key, step, timeout_ms: None };
+    let reply = actix::System::new().block_on(async { node.client().await.request(&modify).await });
+    reply.expect("the step is taken");
+}
+
+fn change_record(node: &Node, modification: Modification) {
+    let record = Part { table: RECORDS.to_owned(), key: TransactionRecord::key(TRANSACTION).to_bytes() };
+    take_step(node, record, Step::Change(modification));
+}
+
+/// Copies a table, and then prepares a transaction that puts one item and deletes another.
+fn copied_and_prepared() -> (Cluster, Job) {
+    let cluster = Cluster::start_with(1, &SMALL);
+    let node = &cluster.nodes[0];
+    ask(node, &["create", "orders", "--key", "key", "--mode", "leader"]);
+    ask(node, &["put", "orders", "old", "{}"]);
+    let job = Job::new(&node.http, &node.http, "orders=copy");
+    let running = job.start(&["--enable-stream"]);
+    job.wait_for("the table is copied", |table| table["stage"] == "following");
+    running.stop();
+    let parts = ["new", "old"].map(|key| Part { table: "orders".to_owned(), key: key_bytes(key) });
+    change_record(node, TransactionRecord::begin(TRANSACTION, DEADLINE_MS, &parts));
+    for (part, action) in parts.into_iter().zip([Action::Put(item("new", "paid")), Action::Delete]) {
+        let modification = Modification { condition: None, action };
+        take_step(node, part, Step::Prepare { transaction: TRANSACTION, deadline_ms: DEADLINE_MS, modification });
+    }
+    (cluster, job)
+}
+
+#[test]
+fn a_committed_transaction_reaches_the_target_through_the_stream() {
+    let (cluster, job) = copied_and_prepared();
+    change_record(&cluster.nodes[0], TransactionRecord::commit());
+    let printed = job.expect(&["finish", "--confirm"], 0, "finished");
+    job.expect(&["verify"], 0, "all equal");
+    assert!(!printed.contains(REPAIRS), "{printed}");
+    assert_eq!(job.table()["changes"], 2);
+}
+
+#[test]
+fn a_cut_over_repairs_if_the_source_cannot_settle_a_transaction() {
+    let (cluster, job) = copied_and_prepared();
+    let node = &cluster.nodes[0];
+    // No record of the stream names this key.
+    ask(node, &["put", "copy", "surplus", "{}"]);
+    job.expect(&["finish", "--confirm"], 0, REPAIRS);
+    job.expect(&["verify"], 0, "all equal");
+    assert!(node.log_text().contains("may lack transactions"));
+    // The node has not aborted a transaction that still had time.
+    change_record(node, TransactionRecord::commit());
+}
