@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::numbering::{counter, is_counted, number_in};
+use super::numbering::{counter, is_counted, is_of_slipring, number_in};
 
 /// A shard as `DescribeStream` lists it. Sequence numbers stay text, because they have 40 digits.
 #[derive(Clone, Debug)]
@@ -120,7 +120,7 @@ impl Lineage {
 
     /// Whether the shards are numbered as Slipring's are.
     pub(super) fn is_of_slipring(&self) -> bool {
-        self.0.values().all(|shard| is_counted(&shard.starting))
+        self.0.values().all(|shard| is_of_slipring(&shard.starting))
     }
 
     /// Whether a shard that was read to its end is open in a later lineage.
