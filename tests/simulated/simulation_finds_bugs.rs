@@ -16,16 +16,16 @@ const KEY: &str = "basket";
 fn likely_seed(defect: Defect) -> u64 {
     match defect {
         Defect::FutureIsRefused | Defect::FallbacksCountInStrictMode | Defect::PromiseNotDurable => 1,
+        Defect::FollowerAcknowledgesBeforeItsDisk => 1,
         Defect::InstantOfEachNode | Defect::TombstoneDroppedByAge => 2,
         Defect::SurvivorDoesNotCopy | Defect::PlainPutBypassesSequencer => 2,
-        Defect::ClockNotPersisted => 3,
+        Defect::ClockNotPersisted | Defect::ReadsFromIncompleteOwner => 3,
         Defect::ReadRepairWithoutMerge | Defect::TreeOutsideTheBatch => 4,
         Defect::HintGoneBeforeItsAcknowledgement | Defect::OutrankedIsAcknowledged => 11,
         Defect::EpochNotDurable => 12,
         Defect::IndexOutsideTheBatch => 17,
-        Defect::AcknowledgedBeforeSync => 18,
         Defect::CutOffLeaderStays => 23,
-        Defect::OldBallotCounted => 24,
+        Defect::AcknowledgedBeforeSync | Defect::OldBallotCounted => 30,
         _ => 0,
     }
 }
