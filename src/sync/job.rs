@@ -267,8 +267,9 @@ impl Job {
             let findings = match (is_drained(mirror), is_resumed) {
                 (true, false) => {
                     let reply = turn_stream_off(mirror).await?;
-                    plan_repair_unless_settled(mirror, reply.as_ref());
+                    // Draining comes first, because it notices a source with an older disk.
                     drain(mirror).await?;
+                    repair_unless_settled(mirror, reply.as_ref()).await?;
                     None
                 }
                 (true, true) => {
@@ -398,13 +399,18 @@ async fn turn_stream_off(mirror: &Mirror<'_>) -> Result<Option<Value>, SyncError
 
 /// A stream of Slipring lacks the committed transactions that were not settled when it was turned
 /// off. So it is trusted only if the reply says that there were none.
-fn plan_repair_unless_settled(mirror: &Mirror<'_>, reply: Option<&Value>) {
+async fn repair_unless_settled(mirror: &Mirror<'_>, reply: Option<&Value>) -> Result<(), SyncError> {
     let are_settled = reply.is_some_and(|reply| reply[TRANSACTIONS_SETTLED] == true);
-    if are_settled || !mirror.state.borrow().shards.is_of_slipring() {
-        return;
+    // If the stream was gone, the drain has repaired already.
+    let is_repaired = mirror.state.borrow().stream.is_none();
+    if are_settled || is_repaired || !mirror.state.borrow().shards.is_of_slipring() {
+        return Ok(());
     }
     mirror.say("the stream may lack the last transactions, so the job compares all items and repairs");
     mirror.state.borrow_mut().scan = Some(Scan::new(Pass::CheckSource, mirror.shared.segments));
+    scan(mirror).await?;
+    mirror.settled().await;
+    Ok(())
 }
 
 /// Reads a stream that is turned off to its end.

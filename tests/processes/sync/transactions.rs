@@ -28,12 +28,10 @@ fn change_record(node: &Node, modification: Modification) {
 }
 
 /// Copies a table, and then prepares a transaction that puts one item and deletes another.
-fn copied_and_prepared() -> (Cluster, Job) {
-    let cluster = Cluster::start_with(1, &SMALL);
-    let node = &cluster.nodes[0];
+fn copy_and_prepare(node: &Node, target: &Node) -> Job {
     ask(node, &["create", "orders", "--key", "key", "--mode", "leader"]);
     ask(node, &["put", "orders", "old", "{}"]);
-    let job = Job::new(&node.http, &node.http, "orders=copy");
+    let job = Job::new(&node.http, &target.http, "orders=copy");
     let running = job.start(&["--enable-stream"]);
     job.wait_for("the table is copied", |table| table["stage"] == "following");
     running.stop();
@@ -43,13 +41,15 @@ fn copied_and_prepared() -> (Cluster, Job) {
         let modification = Modification { condition: None, action };
         take_step(node, part, Step::Prepare { transaction: TRANSACTION, deadline_ms: DEADLINE_MS, modification });
     }
-    (cluster, job)
+    job
 }
 
 #[test]
 fn a_committed_transaction_reaches_the_target_through_the_stream() {
-    let (cluster, job) = copied_and_prepared();
-    change_record(&cluster.nodes[0], TransactionRecord::commit());
+    let cluster = Cluster::start_with(1, &SMALL);
+    let node = &cluster.nodes[0];
+    let job = copy_and_prepare(node, node);
+    change_record(node, TransactionRecord::commit());
     let printed = job.expect(&["finish", "--confirm"], 0, "finished");
     job.expect(&["verify"], 0, "all equal");
     assert!(!printed.contains(REPAIRS), "{printed}");
@@ -58,8 +58,9 @@ fn a_committed_transaction_reaches_the_target_through_the_stream() {
 
 #[test]
 fn a_cut_over_repairs_if_the_source_cannot_settle_a_transaction() {
-    let (cluster, job) = copied_and_prepared();
+    let cluster = Cluster::start_with(1, &SMALL);
     let node = &cluster.nodes[0];
+    let job = copy_and_prepare(node, node);
     // No record of the stream names this key.
     ask(node, &["put", "copy", "surplus", "{}"]);
     job.expect(&["finish", "--confirm"], 0, REPAIRS);
@@ -67,4 +68,24 @@ fn a_cut_over_repairs_if_the_source_cannot_settle_a_transaction() {
     assert!(node.log_text().contains("may lack transactions"));
     // The node has not aborted a transaction that still had time.
     change_record(node, TransactionRecord::commit());
+}
+
+#[test]
+fn a_cut_over_does_not_repair_from_a_source_with_an_older_disk() {
+    let (mut source, target) = (Cluster::start_with(1, &SMALL), Cluster::start_with(1, &SMALL));
+    let job = copy_and_prepare(&source.nodes[0], &target.nodes[0]);
+    source.kill(&[0]);
+    let snapshot = source.copy_machine(0);
+    let snapshot = source.nodes.remove(snapshot).data_dir.clone();
+    source.start_all();
+    let running = job.start(&[]);
+    ask(&source.nodes[0], &["put", "orders", "later", "{}"]);
+    job.wait_for("the item is copied", |table| table["changes"] == 1);
+    running.stop();
+    source.kill(&[0]);
+    source.nodes[0].data_dir = snapshot;
+    source.start_all();
+    let printed = job.expect(&["finish", "--confirm"], 4, "--source-lost");
+    assert!(!printed.contains(REPAIRS), "{printed}");
+    assert_eq!(ask(&target.nodes[0], &["count", "copy"])["items"], 2);
 }
