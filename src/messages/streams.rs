@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::client::GetError;
+use super::metadata::ChangeError;
 use super::{LinkError, TraceId};
 use crate::dynamo::leaders::feed::FedEntry;
 use crate::dynamo::leaders::log::LogId;
@@ -106,7 +107,7 @@ pub struct ListPeriods {
 /// Settles the transactions that have begun on a table, so that its stream gets their changes. The
 /// answer says whether that has succeeded in time. It stays within a process.
 #[derive(Clone, Debug, Message)]
-#[rtype(result = "bool")]
+#[rtype(result = "Result<bool, ChangeError>")]
 #[non_exhaustive]
 pub struct SettleTransactions {
     pub table: TableName,

@@ -233,10 +233,10 @@ impl Handler<ListPeriods> for Behind {
 }
 
 impl Handler<SettleTransactions> for Behind {
-    type Result = bool;
+    type Result = Result<bool, ChangeError>;
 
-    fn handle(&mut self, _: SettleTransactions, _: &mut Self::Context) -> bool {
-        false
+    fn handle(&mut self, _: SettleTransactions, _: &mut Self::Context) -> Self::Result {
+        Err(ChangeError::NoLeader)
     }
 }
 

@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use actix::{Actor, Context, Handler, Recipient, ResponseFuture};
-use futures_util::future::join_all;
+use futures_util::future::{join_all, try_join_all};
 use futures_util::{StreamExt as _, stream};
 use tokio::time::{sleep, timeout};
 use tracing::warn;
@@ -52,19 +52,19 @@ impl TransactionSettler {
 
     /// It gives up after a while, because turning a stream off is also the way to unblock a table
     /// while nodes are down.
-    async fn try_settle_table(&self, table: &TableName) -> bool {
+    async fn try_settle_table(&self, table: &TableName) -> Result<bool, ChangeError> {
+        // This node may not know the newest transaction table yet.
+        if !self.cx.change_tables(TableChange::barrier()).await {
+            return Err(ChangeError::NoLeader);
+        }
         let is_settled = timeout(SETTLE_PATIENCE, self.settle_table(table)).await.is_ok();
         if !is_settled {
             warn!(%table, "a stream that is being turned off may lack transactions: not all could be settled in time");
         }
-        is_settled
+        Ok(is_settled)
     }
 
     async fn settle_table(&self, table: &TableName) {
-        // This node may not know the newest transaction table yet.
-        while !self.cx.change_tables(TableChange::barrier()).await {
-            sleep(RETRY_PAUSE).await;
-        }
         let view = self.cx.view();
         let mut unsettled = Vec::new();
         for records in view.transaction_tables().all() {
@@ -159,7 +159,7 @@ impl Actor for TransactionSettler {
 }
 
 impl Handler<SettleTransactions> for TransactionSettler {
-    type Result = ResponseFuture<bool>;
+    type Result = ResponseFuture<Result<bool, ChangeError>>;
 
     fn handle(&mut self, SettleTransactions { table }: SettleTransactions, _: &mut Self::Context) -> Self::Result {
         let settler = self.clone();
@@ -175,7 +175,7 @@ impl Handler<ChangeTables> for TransactionSettler {
         let settler = self.clone();
         Box::pin(async move {
             let tables = request.change.tables_whose_stream_closes();
-            join_all(tables.into_iter().map(|table| settler.try_settle_table(table))).await;
+            try_join_all(tables.into_iter().map(|table| settler.try_settle_table(table))).await?;
             settler.cx.change_tables.send(request).await.unwrap_or(Err(ChangeError::Unknown))
         })
     }

@@ -152,10 +152,10 @@ refuse! {
 }
 
 impl Handler<SettleTransactions> for Unused {
-    type Result = bool;
+    type Result = Result<bool, ChangeError>;
 
-    fn handle(&mut self, _: SettleTransactions, _: &mut Self::Context) -> bool {
-        false
+    fn handle(&mut self, _: SettleTransactions, _: &mut Self::Context) -> Self::Result {
+        Err(ChangeError::NoLeader)
     }
 }
 

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{TABLE, item, key, put, records, started, switch, text};
-use crate::cluster::{Node, ask};
+use crate::cluster::{Node, ask, refusal};
 use crate::dynamodb::Connection;
 
 fn try_put(node: &Node, item: &Value) -> bool {
@@ -57,4 +57,15 @@ fn turning_off_a_stream_whose_shard_is_down_unblocks_its_table() {
     switch(node, TABLE, None);
     node.wait_until("takes writes again", || try_put(node, &large));
     assert_eq!(cluster.metric_sum("slipring_stream_abandoned_writes_total"), 1.0);
+}
+
+/// An admin of 0.3.0 would time out if the node first spent ten seconds on the transactions.
+#[test]
+fn without_a_majority_a_stream_stays_on_and_no_transaction_is_waited_for() {
+    let (mut cluster, _) = started(3, &[]);
+    cluster.kill(&[1, 2]);
+    let node = &cluster.nodes[0];
+    let (code, message) = refusal(node, &["alter", TABLE, "--no-stream"]);
+    assert!(!node.log_text().contains("may lack transactions"));
+    assert!(code == 5 && message.contains("nothing was changed"), "{code}: {message}");
 }

@@ -94,7 +94,8 @@ impl Store {
         }
         let mut are_settled = None;
         if let Some(TableChange::CloseStream { table }) = &of_stream {
-            are_settled = Some(self.streams.settle.send(SettleTransactions { table: table.clone() }).await?);
+            let answer = self.streams.settle.send(SettleTransactions { table: table.clone() }).await?;
+            are_settled = Some(answer.map_err(|error| failures::of_change(error, table.as_str()))?);
         }
         let table = match Vec::from_iter(of_stream.into_iter().chain(of_vectors)) {
             others if !others.is_empty() => self.configured_with(table, changes, others).await?,
