@@ -1,5 +1,6 @@
 //! Any second of an archived table comes back, whatever has happened since. Real processes.
 
+use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde_json::{Value, json};
@@ -31,6 +32,17 @@ fn wait_until_held(node: &Node, time: &str) {
         let listed = ask(node, &["archive", "list"]);
         listed[0]["spans"].as_array().and_then(|spans| spans.last()?["until"].as_str()) >= Some(time)
     });
+}
+
+/// The segments of the only archive in a backup folder, oldest first. The hidden files beside them
+/// are still being written, or were left by a killed node.
+pub fn segments(folder: &Path) -> Vec<PathBuf> {
+    let entries = |path: &Path| std::fs::read_dir(path).expect("a folder").flatten();
+    let archive = entries(&folder.join("archives")).next().expect("an archive");
+    let finished = entries(&archive.path()).filter(|file| !file.file_name().to_string_lossy().starts_with('.'));
+    let mut segments: Vec<PathBuf> = finished.map(|file| file.path()).collect();
+    segments.sort();
+    segments
 }
 
 fn has_metric(node: &Node, line: &str) -> bool {
@@ -77,9 +89,7 @@ fn any_second_outlives_the_archiving_node_the_table_and_the_cluster() {
     assert_eq!((&verified[0]["on"], &verified[0]["problems"]), (&json!(false), &json!([])));
     assert_eq!(ask(node, &["archive", "list"]), verified, "restored tables are not archived");
 
-    let archive = std::fs::read_dir(folder.path().join("archives")).expect("a folder").flatten().next().expect("one");
-    let oldest = std::fs::read_dir(archive.path()).expect("a folder").flatten().map(|file| file.path()).min();
-    std::fs::write(oldest.expect("a segment"), "something else").expect("a file");
+    std::fs::write(&segments(folder.path())[0], "something else").expect("a file");
     assert_eq!(admin(node, &["archive", "verify", "orders"]).status.code(), Some(9));
     let (_, said) = refusal(node, &["restore", "orders", "--as", "damaged"]);
     assert!(said.contains("nothing was restored") && said.contains(".changes"), "{said}");
@@ -96,17 +106,13 @@ fn a_restarted_node_archives_before_a_whole_interval_has_passed() {
     ask(node, &["archive", "on", "orders"]);
     put(node, "a", 1);
     let written = now();
-    let archive = std::fs::read_dir(folder.path().join("archives")).expect("a folder").flatten().next().expect("one");
-    let segments = || {
-        let files = std::fs::read_dir(archive.path()).expect("a folder").flatten();
-        files.filter(|file| file.path().extension().is_some_and(|extension| extension == "changes")).count()
-    };
+    let last_segment = || segments(folder.path()).pop();
     // A time can be restored one round after its changes were archived.
     for _ in 0..2 {
         cluster.nodes[0].kill();
-        let before = segments();
+        let before = last_segment();
         cluster.start_all();
-        cluster.nodes[0].wait_until("has written a segment", || segments() > before);
+        cluster.nodes[0].wait_until("has written a segment", || last_segment() > before);
     }
     wait_until_held(&cluster.nodes[0], &written);
 }

@@ -1,9 +1,10 @@
 //! Backups and archives go on when a node or a file is lost, and say so when they cannot.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use serde_json::{Value, json};
 
+use crate::archives::segments;
 use crate::cluster::{Cluster, Node, admin, ask, refusal};
 use crate::dynamodb::{Answer, Connection, create_table};
 
@@ -119,12 +120,6 @@ fn an_archive_that_is_lost_with_its_node_begins_anew() {
     node.wait_until("mentions the gap", || warns_of(node, "has a gap"));
 }
 
-fn last_segment(folder: &Path) -> PathBuf {
-    let entries = |path: &Path| std::fs::read_dir(path).expect("a folder").flatten().map(|entry| entry.path());
-    let files = entries(&folder.join("archives")).flat_map(|archive| entries(&archive));
-    files.filter(|file| file.extension().is_some_and(|ending| ending == "changes")).max().expect("a segment")
-}
-
 #[test]
 fn an_archive_does_not_build_on_a_segment_that_was_found_damaged() {
     let folder = tempfile::tempdir().expect("a folder");
@@ -136,7 +131,7 @@ fn an_archive_does_not_build_on_a_segment_that_was_found_damaged() {
     ask(node, &["archive", "on", "orders"]);
     put(node, "second");
     ask(node, &["restore", "orders", "--as", "two"]);
-    let damaged = last_segment(folder.path());
+    let damaged = segments(folder.path()).pop().expect("a segment");
     put(node, "third");
     ask(node, &["restore", "orders", "--as", "three"]);
     std::fs::write(damaged, "something else").expect("a file");
