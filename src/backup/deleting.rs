@@ -14,7 +14,7 @@ use super::manifest::Manifest;
 use super::piece::PackName;
 use super::{checkpoint, damage};
 
-/// The age at which packs count as abandoned. A running backup writes packs more often than this.
+/// The age at which files count as abandoned. A running backup writes packs more often than this.
 pub(super) const LEFT_OVER_AGE: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The times of two files may be wrong by this much, because different machines wrote them.
@@ -52,11 +52,12 @@ fn delete_damaged(folder: &Folder, name: &BackupName) -> Result<Manifest, Folder
 
 /// Deletes the packs that unfinished backups of any cluster have left, and returns their number. A
 /// backup may still be running, so its packs stay until the newest one is a day old.
+/// Temporary files of that age are deleted too.
 pub fn delete_left_over(folder: &Folder) -> Result<usize, FolderError> {
     sweep(folder, None)
 }
 
-/// Like [`delete_left_over`], but leaves the files of other clusters alone.
+/// Like [`delete_left_over`], but leaves the packs and checkpoints of other clusters alone.
 pub(crate) fn delete_own_left_over(folder: &Folder, cluster: &str) -> Result<usize, FolderError> {
     sweep(folder, Some(cluster))
 }
@@ -88,6 +89,7 @@ fn sweep(folder: &Folder, owner: Option<&str>) -> Result<usize, FolderError> {
         }
     }
     damage::forget_deleted(folder)?;
+    folder.delete_unfinished(LEFT_OVER_AGE)?;
     Ok(deleted)
 }
 

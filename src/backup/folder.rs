@@ -347,6 +347,21 @@ impl Folder {
         self.files.status(name).map(|(bytes, _)| bytes).map_err(|error| self.failed(name, error))
     }
 
+    /// Deletes the temporary files that are at least this old. They belong to no backup or archive.
+    pub(super) fn delete_unfinished(&self, min_age: Duration) -> Result<(), FolderError> {
+        // A bucket has none, and listing it costs requests.
+        if self.is_bucket() {
+            return Ok(());
+        }
+        for name in self.contents()?.unfinished {
+            if self.file_age(&name).is_ok_and(|age| age >= min_age) {
+                // Another node may have been faster, or the file may belong to another user.
+                let _ = self.delete(&name);
+            }
+        }
+        Ok(())
+    }
+
     /// Deletes a subfolder that holds nothing but unfinished files.
     pub(super) fn delete_folder(&self, name: &str) -> Result<(), FolderError> {
         let folder = self.within(name)?;

@@ -74,7 +74,7 @@ fn change(path: &Path, change: impl FnOnce(&mut Vec<u8>)) {
 }
 
 /// Makes all files of the folder two days older.
-fn let_days_pass(path: &Path) {
+pub(super) fn let_days_pass(path: &Path) {
     for file in std::fs::read_dir(path).unwrap() {
         let file = std::fs::File::open(file.unwrap().path()).unwrap();
         let written: SystemTime = file.metadata().unwrap().modified().unwrap();
@@ -259,6 +259,22 @@ fn a_cluster_deletes_only_the_packs_that_it_has_left_over_itself() {
     assert_eq!(delete_own_left_over(&folder, "another").unwrap(), 0);
     assert_eq!(folder.within(folder::CHECKPOINTS).unwrap().names().unwrap().len(), 1);
     assert_eq!(delete_own_left_over(&folder, "c").unwrap(), 1);
+}
+
+#[test]
+fn the_temporary_file_of_a_killed_node_is_deleted_after_a_day() {
+    let directory = tempfile::tempdir().unwrap();
+    let (path, folder) = (directory.path(), on_disk(directory.path()));
+    take(on_disk(path), 1);
+    std::fs::write(path.join(".unfinished-old"), "x").unwrap();
+    std::fs::write(path.join(".notes"), "x").unwrap();
+    let_days_pass(path);
+    std::fs::write(path.join(".unfinished-new"), "x").unwrap();
+    delete_own_left_over(&folder, "c").unwrap();
+    let contents = folder.contents().unwrap();
+    assert_eq!(contents.unfinished, [".unfinished-new"]);
+    assert_eq!(contents.strange, [".notes"]);
+    assert_eq!(problems(&folder, "b1"), [""; 0]);
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use std::io::ErrorKind;
 
 use super::segment::{Hash, Heading, MAX_SEGMENT_BYTES, Segment};
+use crate::backup::deleting::LEFT_OVER_AGE;
 use crate::backup::folder::{ARCHIVES, Finding, Folder, FolderError};
 use crate::messages::archive::LoggedChange;
 
@@ -115,7 +116,7 @@ impl Chain {
         }
     }
 
-    /// Deletes the segments before `first`, oldest first.
+    /// Deletes the segments before `first`, oldest first, and the temporary files of killed nodes.
     pub fn delete_before(&self, first: u64) -> Result<(), FolderError> {
         for number in self.numbers()?.into_iter().take_while(|number| *number < first) {
             match self.folder.delete(&file_name(number)) {
@@ -123,7 +124,7 @@ impl Chain {
                 deleted => deleted?,
             }
         }
-        Ok(())
+        self.folder.delete_unfinished(LEFT_OVER_AGE)
     }
 
     /// Deletes the archive.

@@ -8,6 +8,7 @@ use proptest::prelude::*;
 use sha2::{Digest as _, Sha256};
 
 use super::*;
+use crate::backup::tests::let_days_pass;
 use crate::backup::{Entries as _, Folder};
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
@@ -244,6 +245,19 @@ fn only_one_node_adds_each_segment() {
     let place = Folder::open(archive.folder.path()).unwrap();
     archive.chain.delete(&place).unwrap();
     assert!(Chain::ids(&place).unwrap().is_empty());
+}
+
+#[test]
+fn the_temporary_file_of_a_killed_node_is_deleted_with_obsolete_segments() {
+    let mut archive = Archive::new();
+    archive.add(20, Vec::new());
+    let [old, new] = [".unfinished-old", ".unfinished-new"].map(|name| archive.file(0).with_file_name(name));
+    std::fs::write(&old, "x").unwrap();
+    let_days_pass(old.parent().unwrap());
+    std::fs::write(&new, "x").unwrap();
+    archive.chain.delete_before(1).unwrap();
+    assert_eq!((old.exists(), new.exists()), (false, true));
+    assert_eq!(archive.chain.check(&archive.head).1, [""; 0]);
 }
 
 #[test]
