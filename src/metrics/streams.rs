@@ -14,6 +14,7 @@ pub(crate) struct StreamMetrics {
     pub(crate) closed: Counter,
     pub(crate) evicted: Counter,
     pub(crate) abandoned: Counter,
+    pub(crate) settle_timeouts: Counter,
     pub(crate) bytes: Gauge,
     pub(crate) backlog: Gauge,
     pub(crate) stalled: Gauge,
@@ -44,6 +45,11 @@ impl StreamMetrics {
                 "stream_abandoned_writes",
                 "Writes that a stream lacks because it was turned off while its shard was down",
                 &metrics.abandoned,
+            ),
+            (
+                "stream_settle_timeouts",
+                "Times that this node gave up settling a table's transactions before turning its stream off",
+                &metrics.settle_timeouts,
             ),
         ];
         counters.into_iter().for_each(|(name, help, counter)| registry.register(name, help, counter.clone()));

@@ -11,10 +11,12 @@ use super::error::SyncError;
 use super::lineage::Lineage;
 use super::mirror::{Shared, check_identity};
 use super::settings::Names;
+use super::side::Call;
 use super::state::{Counts, CutOver, Pass, Scan, TableState};
 use super::state_file::Neighbour;
 use super::stream::{Iterators, Stream};
 use super::table::Table;
+use crate::messages::streams::SETTLE_PATIENCE;
 
 /// How often, and for how long, a new table or stream is looked for.
 const READY_POLL: Duration = Duration::from_millis(500);
@@ -247,7 +249,9 @@ pub(super) async fn switch_stream(table: Table<'_>, is_on: bool) -> Result<Optio
     if is_on {
         request["StreamSpecification"]["StreamViewType"] = json!("KEYS_ONLY");
     }
-    let error = match table.side.ask("UpdateTable", request).await {
+    let working_time = if is_on { Duration::ZERO } else { SETTLE_PATIENCE };
+    let call = Call { working_time, ..Call::new("UpdateTable", request) };
+    let error = match table.side.send(&call).await {
         Ok(reply) => return Ok(Some(reply)),
         Err(error) => error,
     };

@@ -46,6 +46,8 @@ pub(super) struct Call {
     pub(super) units: Option<(Lane, f64)>,
     /// Replaces the side's patience.
     pub(super) patience: Option<Duration>,
+    /// How long a healthy server may work on it. Only a longer silence is reported.
+    pub(super) working_time: Duration,
     /// Whether an attempt may still take effect.
     pub(super) is_in_doubt: Cell<bool>,
     /// Whether an attempt has found the server away.
@@ -59,6 +61,7 @@ impl Call {
             request,
             units: None,
             patience: None,
+            working_time: Duration::ZERO,
             is_in_doubt: Cell::new(false),
             has_met_outage: Cell::new(false),
         }
@@ -142,7 +145,7 @@ impl Side {
         }
         let was_in_doubt = call.is_in_doubt.replace(true);
         let mut sending = self.endpoint.send(call.operation, &call.request);
-        let outcome = match timeout(SILENCE, &mut sending).await {
+        let outcome = match timeout(call.working_time + SILENCE, &mut sending).await {
             Ok(outcome) => outcome,
             Err(_) => {
                 self.failing.borrow_mut().insert(call.operation, Fault::NoAnswer("the server is silent".to_owned()));

@@ -59,6 +59,7 @@ impl TransactionSettler {
         }
         let is_settled = timeout(SETTLE_PATIENCE, self.settle_table(table)).await.is_ok();
         if !is_settled {
+            self.cx.metrics.streams.settle_timeouts.inc();
             warn!(%table, "a stream that is being turned off may lack transactions: not all could be settled in time");
         }
         Ok(is_settled)

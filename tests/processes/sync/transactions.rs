@@ -63,9 +63,11 @@ fn a_cut_over_repairs_if_the_source_cannot_settle_a_transaction() {
     let job = copy_and_prepare(node, node);
     // No record of the stream names this key.
     ask(node, &["put", "copy", "surplus", "{}"]);
-    job.expect(&["finish", "--confirm"], 0, REPAIRS);
+    let printed = job.expect(&["finish", "--confirm"], 0, REPAIRS);
+    assert!(!printed.contains("UpdateTable keeps failing"), "{printed}");
     job.expect(&["verify"], 0, "all equal");
     assert!(node.log_text().contains("may lack transactions"));
+    assert_eq!(node.metric_sum("slipring_stream_settle_timeouts_total"), 1.0);
     // The node has not aborted a transaction that still had time.
     change_record(node, TransactionRecord::commit());
 }
