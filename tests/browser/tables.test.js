@@ -133,9 +133,14 @@ inBrowser("the command page prints what slipring-admin prints", async (tab) => {
 inBrowser("a dialog does not act on a later table of the same name", async (tab) => {
   admin("create", "twice", "--key", "id");
   await tab.open("table", { table: "twice" });
+  // A refresh that finds no table would close the dialog.
+  const pause = tab.page.locator("#pause");
+  await pause.click();
   await tab.press("Drop", "#definition");
   admin("drop", "twice", "--confirm", "twice");
-  admin("create", "twice", "--key", "id");
+  admin("create", "twice", "--key", "successor");
+  await pause.dispatchEvent("click");
+  await tab.sees("successor", "#definition");
   await tab.fill({ "Type its name to confirm": "twice" });
   await tab.press("Drop");
   await tab.sees("The table was dropped", "dialog .error");

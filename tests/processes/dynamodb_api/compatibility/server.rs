@@ -90,7 +90,10 @@ impl Server {
         let runs = AtomicUsize::new(0);
         let backups = tempfile::tempdir().expect("a folder");
         let folder = format!("{:?}", backups.path());
-        let cluster = Cluster::start_with(3, &[("backup.directory", &folder), ("streams.shards", "2")]);
+        // No probe is repeated, so none may time out on a busy machine.
+        let settings =
+            [("backup.directory", folder.as_str()), ("streams.shards", "2"), ("limits.request_timeout_ms", "20000")];
+        let cluster = Cluster::start_with(3, &settings);
         Self { cluster, _backups: backups, runs, tables: Mutex::default() }
     }
 
