@@ -129,7 +129,8 @@ impl Logs {
     /// Applies and trims a log, and returns its changes. The keys of a damaged one go to `deletes`.
     fn gather_log(&mut self, id: LogId, deletes: &mut Batch, records: &mut RecordStore) -> Option<(Flushed, Changes)> {
         let crowded_bytes = self.log_max_bytes / 2;
-        let Log { state, role, replies, is_damaged, feed, replaced, awaits_disk, .. } = self.all.get_mut(&id)?;
+        let Log { state, role, replies, waiters, is_damaged, feed, replaced, awaits_disk, .. } =
+            self.all.get_mut(&id)?;
         let is_alone = matches!(role, Role::Leader(leader) if leader.is_alone());
         if is_alone && !replaced.is_complete() {
             // A single replica stores no entry without its record, so that a refusal is final.
@@ -146,6 +147,9 @@ impl Logs {
             if is_alone {
                 // This batch alone decides the entries, so only their records need to be in it.
                 leader.stored(state, state.last(), state.last().index);
+                for waiter in waiters {
+                    waiter.await_record(state);
+                }
             }
             let trimmable = leader.trimmable(state.bytes() > crowded_bytes).min(feed.trimmable(state));
             state.release(trimmable);
@@ -238,11 +242,16 @@ impl Logs {
             // Its votes are lost, and the next start fetches them from the other replicas.
             self.effects.push_back(Effect::StorageFailed(refusal.to_string()));
         }
-        if matches!(&refused.role, Role::Leader(leader) if leader.is_alone()) {
+        if let Role::Leader(leader) = &refused.role
+            && leader.is_alone()
+        {
             let is_full = matches!(refusal, StorageRefusal::DiskFull { .. });
-            let failed = if is_full { LeadError::Refused(refusal.clone()) } else { LeadError::Unknown };
             for waiter in refused.waiters {
-                self.go_on(id, waiter, Err(failed.clone()));
+                // An entry of an earlier ballot was stored before this batch, so it survives.
+                let survives = waiter.proposed().is_some_and(|position| position.ballot < leader.ballot());
+                let failed =
+                    if is_full && !survives { LeadError::Refused(refusal.clone()) } else { LeadError::Unknown };
+                self.go_on(id, waiter, Err(failed));
             }
         } else {
             // The followers may have the entries, and commit them.

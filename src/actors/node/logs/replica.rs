@@ -130,6 +130,24 @@ pub(super) enum Until {
 }
 
 impl Waiter {
+    /// Returns the position of the write whose fate this request waits for.
+    pub(super) fn proposed(&self) -> Option<Position> {
+        match self.until {
+            Until::Stored(position) | Until::Committed(position) | Until::Applied { position, .. } => Some(position),
+            Until::Leading | Until::Readable(_) | Until::Harmless { .. } | Until::Fed(_) => None,
+        }
+    }
+
+    /// Lets a committed write wait only for its record. A single replica commits and trims in one
+    /// batch, after which the log cannot tell the fate of an entry of an earlier ballot.
+    pub(super) fn await_record(&mut self, log: &PartitionLog) {
+        if let Some(position) = self.proposed()
+            && log.fate(position) == Fate::Committed
+        {
+            self.until = Until::Applied { position, is_committed: true };
+        }
+    }
+
     /// Whether this is a write whose time is up.
     pub(super) fn is_late_write(&self, now: Instant) -> bool {
         now >= self.deadline && !matches!(self.until, Until::Readable(_) | Until::Harmless { .. } | Until::Fed(_))

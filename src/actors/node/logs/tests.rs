@@ -29,7 +29,7 @@ use crate::messages::leaders::{
 };
 use crate::messages::replica::Slot;
 use crate::messages::together::Answers;
-use crate::metadata::{Command, Enrolled, Metadata, TableChange};
+use crate::metadata::{Command, Enrolled, Metadata, RingChange, TableChange};
 use crate::metrics::Metrics;
 use crate::storage::{CommitError, CommitOutcome, Persist, ScanRange, Space, Storage as _};
 
@@ -214,6 +214,19 @@ impl Replicas {
         assert!(self.all.iter().all(|replica| !replica.logs.needs_tick()));
     }
 
+    /// Makes the leader the only replica, under a new fence. Its first batch then awaits the disk.
+    fn shrink_to_the_leader(&mut self) {
+        let mut metadata = Self::new(TableSchema { n: Some(1), ..table() }).metadata;
+        let Replica { logs, records, .. } = &mut self.all[LEADER];
+        for (index, sidelined) in [(3, true), (4, false)] {
+            let change = RingChange::Sideline { node: logs.local.clone(), sidelined };
+            metadata.apply(index, &Command::ChangeRing(change)).unwrap();
+        }
+        logs.follow(&metadata, Some(Arc::clone(metadata.topology())), records);
+        self.run();
+        self.sync(&[LEADER]);
+    }
+
     fn assert_all_hold(&self, value: &'static str) {
         for replica in &self.all {
             let record = replica.stored(&self.key).unwrap().unwrap();
@@ -247,6 +260,28 @@ fn a_leader_whose_batch_is_refused_takes_the_write_back_from_its_followers() {
     replicas.sync_until_idle();
     assert_eq!(outcome.try_recv(), Ok(Ok(())));
     replicas.assert_all_hold("second");
+}
+
+#[test]
+fn a_write_in_flight_is_acknowledged_by_a_leader_that_becomes_the_only_replica() {
+    let mut replicas = Replicas::led(table());
+    let outcome = replicas.write("second");
+    replicas.sync(&[LEADER]);
+    replicas.shrink_to_the_leader();
+    assert!(outcome.try_recv().is_err(), "the record is not on disk yet");
+    replicas.sync(&[LEADER]);
+    assert_eq!(outcome.try_recv(), Ok(Ok(())));
+}
+
+#[test]
+fn a_full_disk_of_the_only_replica_does_not_refuse_a_write_that_it_holds() {
+    let mut replicas = Replicas::led(table());
+    let outcome = replicas.write("second");
+    replicas.sync(&[LEADER]);
+    replicas.shrink_to_the_leader();
+    replicas.all[LEADER].report(&Err(CommitError::DiskFull { free_bytes: 0, reserve_bytes: 1 }));
+    assert!(replicas.all[LEADER].logs.mentions(&replicas.key), "the next takeover will commit the write");
+    assert_eq!(outcome.try_recv(), Ok(Err(LeadError::Unknown)));
 }
 
 #[test]
