@@ -4,6 +4,8 @@ use super::assignment::Assignment;
 
 /// The search ends after this many comparisons without a new best (a quarter of a second at most).
 const FRUITLESS_COMPARISONS_MAX: usize = 1 << 20;
+/// A small ring has few swaps to try, so its search ends after this many steps per pair of slots.
+const FRUITLESS_STEPS_PER_PAIR: usize = 4;
 /// How many clashing slots are tried at a step.
 const TRIED_SLOTS: usize = 6;
 /// How many steps a changed slot stays tabu, so that the search does not cycle.
@@ -25,7 +27,9 @@ enum Change {
 /// clashes.
 pub(super) fn repair(assignment: &mut Assignment<'_>) {
     let slots = assignment.slots();
-    let fruitless_steps_max = (FRUITLESS_COMPARISONS_MAX / TRIED_SLOTS / slots).max(REST_STEPS);
+    let affordable_steps = FRUITLESS_COMPARISONS_MAX / TRIED_SLOTS / slots;
+    let useful_steps = FRUITLESS_STEPS_PER_PAIR * slots * slots;
+    let fruitless_steps_max = affordable_steps.min(useful_steps).max(REST_STEPS);
     let mut resting_until = vec![0; slots];
     let mut rise = 0;
     let mut best = (rise, owners(assignment));
