@@ -26,6 +26,7 @@ use crate::messages::metadata::DescribeMetadata;
 use crate::messages::repair::DescribeRepair;
 use crate::metrics::Metrics;
 use crate::storage::Storage;
+use crate::system::boxed_task::spawn_boxed;
 use crate::system::resident_bytes;
 
 /// How often the polled gauges are refreshed.
@@ -138,11 +139,11 @@ impl Actor for AdminSession {
 
     fn started(&mut self, ctx: &mut Self::Context) {
         ctx.set_mailbox_capacity(0);
-        actix::spawn(self.measure());
+        spawn_boxed(self.measure());
         ctx.run_interval(GAUGE_INTERVAL, |session, _| {
             session.refusals.push_front(session.total_refusals());
             session.refusals.truncate(REFRESHES_PER_MINUTE + 1);
-            actix::spawn(session.measure());
+            spawn_boxed(session.measure());
         });
     }
 }

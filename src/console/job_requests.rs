@@ -18,6 +18,7 @@ use crate::client::Client;
 use crate::http::relay::{Chunks, Reply, ReplyBody};
 use crate::messages::admin::DescribeNodes;
 use crate::messages::console::{JobPart, JobQuestion, JobReply, ReadJob};
+use crate::system::boxed_task::spawn_boxed;
 
 /// A request for a chunk is answered without one after this time, well before it times out.
 const CHUNK_WAIT: Duration = Duration::from_millis(500);
@@ -36,7 +37,7 @@ pub(super) async fn download(visit: &Visit) -> Result<Reply, Problem> {
         return Err(Problem::Refused("this file is not available any more: export it again".to_owned()));
     };
     let (sender, chunks) = Chunks::channel();
-    actix_rt::spawn(job.copy_file(sender));
+    spawn_boxed(job.copy_file(sender));
     let disposition = format!("attachment; filename=\"{}\"", String::from_utf8_lossy(&name));
     Ok(Reply::new("application/octet-stream", ReplyBody::Streamed(chunks))
         .with_header(header::CONTENT_DISPOSITION, disposition))
@@ -104,7 +105,7 @@ impl AskedJob {
 pub(super) async fn serve_members(state: Rc<State>, mut questions: UnboundedReceiver<JobQuestion>) {
     while let Some((request, reply)) = questions.recv().await {
         let state = Rc::clone(&state);
-        actix_rt::spawn(async move { reply.send(answer(&state.jobs, &request).await.unwrap_or(JobReply::Unknown)) });
+        spawn_boxed(async move { reply.send(answer(&state.jobs, &request).await.unwrap_or(JobReply::Unknown)) });
     }
 }
 

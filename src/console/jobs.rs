@@ -13,6 +13,7 @@ use crate::admin::connection::report::Report;
 use crate::admin::connection::session::Session;
 use crate::admin::failure::Failure;
 use crate::http::relay::Chunks;
+use crate::system::boxed_task::spawn_boxed;
 
 const RUNNING_MAX: usize = 8;
 
@@ -100,7 +101,7 @@ impl Job {
     {
         session.report = Some(self.report.clone());
         let job = Rc::clone(self);
-        let running = actix_rt::spawn(async move {
+        let running = spawn_boxed(async move {
             let result = Box::pin(work(&session)).await;
             job.result.replace(Some(result));
         });

@@ -64,6 +64,7 @@ use self::state::{Clock, State};
 use crate::http::Relay;
 use crate::http::relay::Exchange;
 use crate::messages::console::{AttachConsole, JobQuestion};
+use crate::system::boxed_task::spawn_boxed;
 
 /// A running console.
 pub struct Console {
@@ -81,8 +82,8 @@ impl Console {
         let console = Self { relay: Relay(sender), job_questions, clock: Arc::clone(&clock) };
         Arbiter::try_new()?.spawn_fn(|| {
             let state = Rc::new(State::new(parts, clock));
-            actix_rt::spawn(job_requests::serve_members(Rc::clone(&state), questions));
-            actix_rt::spawn(serve(state, exchanges));
+            spawn_boxed(job_requests::serve_members(Rc::clone(&state), questions));
+            spawn_boxed(serve(state, exchanges));
         });
         Ok(console)
     }
@@ -106,7 +107,7 @@ impl Console {
 async fn serve(state: Rc<State>, mut exchanges: UnboundedReceiver<Exchange>) {
     while let Some(Exchange { request, body, mut reply }) = exchanges.recv().await {
         let (state, only_reads) = (Rc::clone(&state), request.method != Method::POST);
-        actix_rt::spawn(async move {
+        spawn_boxed(async move {
             // A change runs to its end even if the browser has gone.
             let answer = tokio::select! {
                 biased;

@@ -38,7 +38,7 @@ enum Needs {
     Cluster(Role),
 }
 
-const ROUTES: [(&str, Needs, Serves); 35] = [
+static ROUTES: [(&str, Needs, Serves); 35] = [
     ("", Needs::Cluster(Role::Read), Serves::Page(|it| Box::pin(pages::overview::show(it)))),
     ("history", Needs::Cluster(Role::Read), Serves::Page(|it| Box::pin(pages::history::show(it)))),
     ("items", Needs::Table(Role::Read), Serves::Page(|it| Box::pin(pages::items::show(it)))),

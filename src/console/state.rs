@@ -19,6 +19,7 @@ use crate::http::Health;
 use crate::memory::Memory;
 use crate::messages::backup::BackupSummary;
 use crate::metrics::Metrics;
+use crate::system::boxed_task::spawn_boxed;
 use crate::wire::handshake::Secret;
 use crate::wire::tls::CurrentCredentials;
 use crate::wire::transport::LocalDialler;
@@ -84,7 +85,7 @@ impl State {
 
     fn new_link(&self) -> Arc<Link> {
         let kept = Rc::clone(&self.link);
-        actix_rt::spawn(async move {
+        spawn_boxed(async move {
             tokio::time::sleep(LINK_LIFETIME).await;
             kept.take();
         });

@@ -14,6 +14,7 @@ use crate::dynamo::ring::PartitionId;
 use crate::item::{TableId, TableSchema, VectorIndex};
 use crate::messages::TraceId;
 use crate::messages::client::{Scan, ScanReply};
+use crate::system::boxed_task::spawn_boxed;
 
 /// How long a count is reused before the table is counted again.
 const COUNT_MAX_AGE: Duration = Duration::from_secs(10);
@@ -66,7 +67,7 @@ impl Census {
             entries.insert(table.id, Entry { counts: counts.clone(), begun: Instant::now() });
             let (census, table, scan) = (self.clone(), table.clone(), scan.clone());
             let vector_indexes = vector_indexes.to_vec();
-            actix::spawn(async move {
+            spawn_boxed(async move {
                 // If the scan fails, the old counts stay.
                 if let Some(counts) = count_items((&table, &vector_indexes), partitions, &scan, trace).await {
                     census.entries().entry(table.id).and_modify(|known| known.counts = counts);

@@ -1,6 +1,7 @@
 //! How a node copes with limits of the operating system: a log that may be stuck, and a low limit
 //! on open files.
 
+pub(crate) mod boxed_task;
 pub mod log_queue;
 pub mod open_files;
 pub mod tasks;

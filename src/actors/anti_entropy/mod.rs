@@ -51,6 +51,7 @@ use crate::messages::ring::{MoveTended, RangeCompared, SeeToTries};
 use crate::messages::together::Together;
 use crate::metrics::Metrics;
 use crate::storage::{Committer, ReadError, Storage};
+use crate::system::boxed_task::spawn_boxed;
 use leader_tables::LogSources;
 
 /// How often the schedule is checked for due ranges.
@@ -274,7 +275,7 @@ impl ComparisonState {
     fn compare_with_all(self: &Rc<Self>) {
         for peer in self.peers.borrow().keys() {
             if self.compared.borrow_mut().insert(peer.clone()) {
-                actix::spawn(Rc::clone(self).compare_with(peer.clone()));
+                spawn_boxed(Rc::clone(self).compare_with(peer.clone()));
             }
         }
     }
@@ -411,14 +412,14 @@ impl Actor for AntiEntropy {
         // Refill even if `anti_entropy.enabled` is false, because an unfilled replica serves no
         // reads.
         if let Some(unfilled) = self.0.unfilled.get() {
-            actix::spawn(refill::refill(Rc::clone(&self.0), Arc::clone(unfilled)));
+            spawn_boxed(refill::refill(Rc::clone(&self.0), Arc::clone(unfilled)));
             ctx.spawn(refill::refill_records(Rc::clone(&self.0), Arc::clone(unfilled)).into_actor(self));
         }
         if !self.0.enabled {
             return;
         }
         self.0.compare_with_all();
-        actix::spawn(Rc::clone(&self.0).audit_for_ever());
+        spawn_boxed(Rc::clone(&self.0).audit_for_ever());
         ctx.spawn(additional_replicas::repair(Rc::clone(&self.0)).into_actor(self));
         let seen = RefCell::new(VecDeque::from([self.0.metrics.served()]));
         ctx.run_interval(KEEP_INTERVAL, move |actor, _| actor.0.keep(&seen));

@@ -45,6 +45,7 @@ use crate::messages::backup::{
 use crate::messages::cluster::{LinksChanged, ViewChanged};
 use crate::messages::together::Together;
 use crate::messages::transfer::{AskTransfers, Transfer};
+use crate::system::boxed_task::spawn_boxed;
 
 /// Finished tasks are forgotten once this many tasks are known.
 const TASKS_MAX: usize = 32;
@@ -75,7 +76,7 @@ impl BackupManager {
     ) {
         for (at, asked) in requests.into_iter().enumerate() {
             let (backups, answers) = (Rc::clone(&self.0), answers.clone());
-            actix::spawn(async move { answers.give(at, answer(&backups, asked).await) });
+            spawn_boxed(async move { answers.give(at, answer(&backups, asked).await) });
         }
     }
 }
@@ -144,7 +145,7 @@ fn spawn_task(
     let progress = Rc::new(Progress::of_task(number));
     tasks.insert(number, (task, Rc::clone(&progress)));
     let backups = Rc::clone(backups);
-    actix::spawn(async move { progress.end(work(&backups, &progress).await) });
+    spawn_boxed(async move { progress.end(work(&backups, &progress).await) });
 }
 
 impl Actor for BackupManager {
@@ -168,7 +169,7 @@ impl Actor for BackupManager {
         if let Some(scheduled) = self.0.parts.schedule.clone().map(Scheduled::new) {
             ctx.run_interval(SCHEDULE_POLL_INTERVAL, move |manager, _| {
                 let (backups, scheduled) = (Rc::clone(&manager.0), Rc::clone(&scheduled));
-                actix::spawn(async move { scheduled.look(&backups).await });
+                spawn_boxed(async move { scheduled.look(&backups).await });
             });
         }
     }
@@ -210,7 +211,7 @@ impl Handler<Together<PauseWrites>> for BackupManager {
     fn handle(&mut self, Together { requests, answers }: Together<PauseWrites>, _: &mut Self::Context) {
         for (at, PauseWrites { number }) in requests.into_iter().enumerate() {
             let (snapshots, answers) = (Rc::clone(&self.0.snapshots), answers.clone());
-            actix::spawn(async move { answers.give(at, snapshots.pause_writes(number).await) });
+            spawn_boxed(async move { answers.give(at, snapshots.pause_writes(number).await) });
         }
     }
 }
@@ -222,7 +223,7 @@ impl Handler<Together<HoldInstant>> for BackupManager {
         let members = self.0.view().members.len();
         for (at, asked) in requests.into_iter().enumerate() {
             let (snapshots, answers) = (Rc::clone(&self.0.snapshots), answers.clone());
-            actix::spawn(async move { answers.give(at, snapshots.hold(asked.number, members).await) });
+            spawn_boxed(async move { answers.give(at, snapshots.hold(asked.number, members).await) });
         }
     }
 }
@@ -242,7 +243,7 @@ impl Handler<Together<ReadHeld>> for BackupManager {
     fn handle(&mut self, Together { requests, answers }: Together<ReadHeld>, _: &mut Self::Context) {
         for (at, asked) in requests.into_iter().enumerate() {
             let (snapshots, answers) = (Rc::clone(&self.0.snapshots), answers.clone());
-            actix::spawn(async move { answers.give(at, snapshots.read(asked).await) });
+            spawn_boxed(async move { answers.give(at, snapshots.read(asked).await) });
         }
     }
 }

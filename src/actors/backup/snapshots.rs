@@ -31,6 +31,7 @@ use crate::messages::backup::{DeleteNothing, HeldError, HeldSlice, ReadHeld, hel
 use crate::messages::leaders::{DrainLogs, Drained};
 use crate::messages::replica::StoredRecord;
 use crate::storage::{ReadError, Readers, ScanPage, ScanRange, Space, Storage};
+use crate::system::boxed_task::spawn_boxed;
 
 /// A node resumes writes by itself after this time, because the node that takes the backup may be
 /// gone.
@@ -102,7 +103,7 @@ impl Snapshots {
         self.paused_for.set(Some(number));
         self.gate.close();
         let watch = Rc::clone(&self);
-        actix::spawn(async move {
+        spawn_boxed(async move {
             sleep(PAUSE_MAX).await;
             if watch.resume_writes(number) {
                 warn!("the node that takes a backup did not answer in time: resuming writes");
@@ -190,7 +191,7 @@ impl Snapshots {
     pub(super) fn release(&self, number: u64) {
         self.held.borrow_mut().remove(&number);
         let storage = Arc::clone(&self.storage);
-        actix::spawn(self.aside.run(move || storage.release(number)));
+        spawn_boxed(self.aside.run(move || storage.release(number)));
     }
 
     /// Releases the snapshots that have not been read for `UNREAD_MAX`.

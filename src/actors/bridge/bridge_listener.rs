@@ -33,6 +33,7 @@ use crate::messages::cluster::{FoundedCluster, MemberAddress, MemberMoved, TakeL
 use crate::messages::metadata::MetadataChanged;
 use crate::metadata::Metadata;
 use crate::metrics::Metrics;
+use crate::system::boxed_task::spawn_boxed;
 use crate::wire::handshake::{HandshakeError, Hello, Refusal, Role, Secret, accept_as};
 use crate::wire::outbox::{Outbox, ReadStopped, read_frames};
 use crate::wire::transport::{Acceptor, ByteStream};
@@ -123,7 +124,7 @@ impl Actor for BridgeListener {
         let Some(acceptor) = self.acceptor.take() else { return };
         let state = Rc::clone(&self.state);
         let mut ends = state.leaves[usize::from(false)].subscribe();
-        actix::spawn(async move {
+        spawn_boxed(async move {
             loop {
                 let accepted = tokio::select! {
                     biased;
@@ -133,7 +134,7 @@ impl Actor for BridgeListener {
                 match accepted {
                     Ok((stream, from)) => {
                         let state = Rc::clone(&state);
-                        actix::spawn(async move { state.receive(stream, from).await });
+                        spawn_boxed(async move { state.receive(stream, from).await });
                     }
                     Err(error) => {
                         warn!(%error, "a connection could not be accepted");
@@ -393,7 +394,7 @@ pub async fn answer_while_founding(
             continue;
         };
         let (local, secret, nonce) = (local.clone(), secret.cloned(), nonces.next());
-        actix::spawn(async move {
+        spawn_boxed(async move {
             let welcome = |hello: &Hello| admit(&local, None, &BTreeMap::new(), hello, nonce);
             let claim = Claim::of_this_version();
             let meet = accept_as(stream.as_mut(), secret.as_ref(), Some(&claim), welcome, |_, _| Ok(()));

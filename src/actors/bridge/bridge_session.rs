@@ -21,6 +21,7 @@ use super::routes::{Misbehaviour, Requests, Routes, operation_of};
 pub use super::session_recipients::SessionRecipients;
 use crate::actors::cluster_time::ClusterTime;
 use crate::memory::{Grant, Memory, Shortage};
+use crate::system::boxed_task::spawn_boxed;
 use crate::wire::frame::{Frame, FrameKind, UNSENT_REPLY};
 use crate::wire::handshake::Role;
 use crate::wire::operation::Operation;
@@ -97,7 +98,7 @@ impl BridgeSession {
     fn wait(&self, operation: Operation, frame: Frame, need: Need, ctx: &Context<Self>) {
         let memory = self.surroundings.memory.clone();
         let session = ctx.address();
-        actix::spawn(async move {
+        spawn_boxed(async move {
             let outcome = need.admit(&memory).await;
             session.do_send(Waited { operation, frame, outcome });
         });

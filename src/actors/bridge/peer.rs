@@ -27,6 +27,7 @@ use crate::messages::detection::LinkMeasured;
 use crate::messages::together::Together;
 use crate::messages::{LinkError, Overloaded};
 use crate::metrics::Metrics;
+use crate::system::boxed_task::spawn_boxed;
 use crate::wire::frame::{FRAME_LIMIT, Frame, FrameKind, Payload};
 use crate::wire::handshake::Secret;
 use crate::wire::operation::{BridgeRequest, Operation};
@@ -207,7 +208,7 @@ impl Actor for Peer {
             pinged: ctx.address().recipient(),
             time: Arc::clone(&parts.time),
         };
-        self.link = Some(actix::spawn(link.keep_alive(Rc::clone(&parts.connector))));
+        self.link = Some(spawn_boxed(link.keep_alive(Rc::clone(&parts.connector))));
     }
 
     fn stopped(&mut self, _: &mut Self::Context) {

@@ -5,7 +5,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use actix::Recipient;
 use actix::dev::RecipientRequest;
-use futures_util::future::LocalBoxFuture;
 use tokio::time::Instant;
 use tracing::warn;
 
@@ -16,6 +15,7 @@ use crate::dynamo::ring::PartitionId;
 use crate::memory::Grant;
 use crate::messages::together::{Answers, Together};
 use crate::metrics::{Outcome, RequestMeter};
+use crate::system::boxed_task::spawn_boxed;
 use crate::wire::frame::{Frame, FrameKind, Payload, PayloadError, UNSENT_REPLY};
 use crate::wire::handshake::Role;
 use crate::wire::operation::{BridgeRequest, Operation};
@@ -196,11 +196,6 @@ impl Running {
     }
 }
 
-/// Takes a box, because tokio's code for a task would otherwise be compiled for each operation.
-fn spawn_boxed(task: LocalBoxFuture<'static, ()>) {
-    actix::spawn(task);
-}
-
 struct Each<M: BridgeRequest> {
     receiver: Recipient<M>,
     counting: Option<Arc<Counting<M>>>,
@@ -211,7 +206,7 @@ impl<M: BridgeRequest> Route for Each<M> {
         for (frame, grant) in frames {
             let message: M = frame.decode()?;
             let running = Running::new(frame, grant, &message, self.counting.as_deref());
-            spawn_boxed(Box::pin(answer(self.receiver.send(message), outbox.clone(), running, self.counting.clone())));
+            spawn_boxed(answer(self.receiver.send(message), outbox.clone(), running, self.counting.clone()));
         }
         Ok(())
     }
@@ -269,10 +264,10 @@ impl<M: BridgeRequest> Route for Several<M> {
             let requests = Together { requests, answers };
             if let Some(gate) = self.gate.as_ref().filter(|gate| gate.is_closed()) {
                 let (gate, receiver, outbox) = (Arc::clone(gate), receiver.clone(), outbox.clone());
-                spawn_boxed(Box::pin(async move {
+                spawn_boxed(async move {
                     gate.pass().await;
                     deliver(&receiver, requests, &outbox);
-                }));
+                });
             } else {
                 deliver(receiver, requests, outbox);
             }

@@ -29,6 +29,7 @@ use crate::messages::cluster::{View, WallClock};
 use crate::messages::modify::Modify;
 use crate::messages::transaction::ReadRecords;
 use crate::metrics::Metrics;
+use crate::system::boxed_task::spawn_boxed;
 
 /// How many items are read at once.
 const SLICE: u32 = 256;
@@ -62,7 +63,7 @@ impl Actor for ItemExpirer {
 
     fn started(&mut self, ctx: &mut Self::Context) {
         ctx.set_mailbox_capacity(0);
-        actix::spawn(go_round(Rc::clone(&self.0)));
+        spawn_boxed(go_round(Rc::clone(&self.0)));
     }
 }
 

@@ -36,6 +36,7 @@ use crate::messages::repair::MarkDirty;
 use crate::messages::replica::WriteReplica;
 use crate::messages::together::Together;
 use crate::metrics::Metrics;
+use crate::system::boxed_task::spawn_boxed;
 
 /// How often hints are surveyed and request latency is sampled. A failed handover is retried after
 /// this time.
@@ -169,7 +170,7 @@ impl HintedHandoff {
 
     fn survey(&self, ctx: &Context<Self>) {
         let (shards, here) = (Rc::clone(&self.shards), ctx.address());
-        actix::spawn(async move { here.do_send(Surveyed(surveyed(&shards).await)) });
+        spawn_boxed(async move { here.do_send(Surveyed(surveyed(&shards).await)) });
     }
 
     fn take_in(&mut self, survey: HintSurvey) {
@@ -204,7 +205,7 @@ impl HintedHandoff {
             return;
         }
         let shards = Rc::clone(&self.shards);
-        actix::spawn(async move {
+        spawn_boxed(async move {
             let mark =
                 |range: &DirtyRange| repair.send(MarkDirty { partition: range.partition, peer: range.peer.clone() });
             let marked = join_all(ranges.iter().map(mark)).await;
@@ -237,7 +238,7 @@ impl HintedHandoff {
                 settled: Rc::clone(&target.settled),
             };
             let here = ctx.address();
-            actix::spawn(async move {
+            spawn_boxed(async move {
                 let complete = handover.run().await;
                 here.do_send(HandoverEnded { target: handover.target, complete });
             });

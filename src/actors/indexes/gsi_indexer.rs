@@ -39,6 +39,7 @@ use crate::messages::index::{
 use crate::messages::together::Together;
 use crate::messages::vectors::DescribeVectorIndexes;
 use crate::metrics::Metrics;
+use crate::system::boxed_task::spawn_boxed;
 
 /// How many records are processed at once. They block a shard for about a millisecond.
 const SLICE: usize = 64;
@@ -259,7 +260,7 @@ impl Indexer {
                 checks.retain(|_, known| !known.state.borrow().is_done);
             }
             checks.insert(asked.number, Rc::clone(&check));
-            actix::spawn(Rc::clone(self).check(asked, Rc::clone(&check)));
+            spawn_boxed(Rc::clone(self).check(asked, Rc::clone(&check)));
             check
         });
         let ended = check.ended.notified();
@@ -351,7 +352,7 @@ impl Actor for GsiIndexer {
     fn started(&mut self, ctx: &mut Self::Context) {
         ctx.set_mailbox_capacity(0);
         for shard in 0..self.0.shards.len() {
-            actix::spawn(Rc::clone(&self.0).build_for_ever(shard));
+            spawn_boxed(Rc::clone(&self.0).build_for_ever(shard));
         }
     }
 }
@@ -389,7 +390,7 @@ impl Handler<Together<CheckOwnIndex>> for GsiIndexer {
     fn handle(&mut self, Together { requests, answers }: Together<CheckOwnIndex>, _: &mut Self::Context) {
         for (at, asked) in requests.into_iter().enumerate() {
             let (indexer, answers) = (Rc::clone(&self.0), answers.clone());
-            actix::spawn(async move { answers.give(at, Ok(indexer.own_check(asked).await)) });
+            spawn_boxed(async move { answers.give(at, Ok(indexer.own_check(asked).await)) });
         }
     }
 }

@@ -17,6 +17,7 @@ use crate::messages::admin::AdminError;
 use crate::messages::cluster::{View, ViewChanged};
 use crate::messages::leaders::{DescribeLeaders, LeaderRow, LedLog, LogsSummary, SurveyLogs};
 use crate::metrics::Metrics;
+use crate::system::boxed_task::spawn_boxed;
 
 /// How often the gauges of the logs are set.
 const GAUGE_INTERVAL: Duration = Duration::from_secs(1);
@@ -50,7 +51,7 @@ impl LeaderMonitor {
             return;
         }
         let (survey, view, metrics) = (self.survey(false), Arc::clone(&self.view), self.metrics.clone());
-        actix::spawn(async move {
+        spawn_boxed(async move {
             let logs = survey.await;
             let LogsSummary { uncommitted, lags, .. } = summary(&logs);
             let stalled = logs.iter().filter(|log| log.unfed_for >= STALLED_AFTER).count();

@@ -31,6 +31,7 @@ use crate::messages::metadata::{ChangeError, DescribeMetadata, MetadataChanged};
 use crate::messages::ring::{ChangeRing, CommitPlan, DescribePlan};
 use crate::metadata::{CommandError, Metadata, RingChange, StagedChange};
 use crate::metrics::Metrics;
+use crate::system::boxed_task::spawn_boxed;
 
 /// How often the balance is checked.
 const LOOK_INTERVAL: Duration = Duration::from_secs(5);
@@ -318,7 +319,7 @@ impl Actor for LoadBalancer {
     fn started(&mut self, ctx: &mut Self::Context) {
         ctx.set_mailbox_capacity(0);
         if self.0.parts.placement != PlacementMode::Off {
-            actix::spawn(Rc::clone(&self.0).look_for_ever());
+            spawn_boxed(Rc::clone(&self.0).look_for_ever());
         }
     }
 }

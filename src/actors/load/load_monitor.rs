@@ -35,6 +35,7 @@ use crate::messages::load::{
 };
 use crate::messages::together::Together;
 use crate::metrics::Metrics;
+use crate::system::boxed_task::spawn_boxed;
 
 /// The half-life of load measurements: short enough to see a hot spot within seconds, and long
 /// enough to smooth bursts.
@@ -281,9 +282,9 @@ impl Actor for LoadMonitor {
 
     fn started(&mut self, ctx: &mut Self::Context) {
         ctx.set_mailbox_capacity(0);
-        actix::spawn(Rc::clone(&self.0).take_for_ever());
+        spawn_boxed(Rc::clone(&self.0).take_for_ever());
         ctx.run_interval(COMPARE_INTERVAL, |monitor, _| {
-            actix::spawn(Rc::clone(&monitor.0).compare_with_others());
+            spawn_boxed(Rc::clone(&monitor.0).compare_with_others());
         });
     }
 }
@@ -329,7 +330,7 @@ impl Handler<Together<ReadLoad>> for LoadMonitor {
 
     fn handle(&mut self, Together { requests, answers }: Together<ReadLoad>, _: &mut Self::Context) {
         let watch = Rc::clone(&self.0);
-        actix::spawn(async move {
+        spawn_boxed(async move {
             for (at, asked) in requests.iter().enumerate() {
                 answers.give(at, Ok(watch.own(asked).await));
             }

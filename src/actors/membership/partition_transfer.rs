@@ -32,6 +32,7 @@ use crate::messages::ring::{
 use crate::messages::together::Together;
 use crate::metadata::RingChange;
 use crate::metrics::Metrics;
+use crate::system::boxed_task::spawn_boxed;
 
 /// How often partitions are checked for their next step. All that are ready go into one proposal.
 const LOOK_INTERVAL: Duration = Duration::from_millis(250);
@@ -434,7 +435,7 @@ impl Handler<Together<TendMove>> for PartitionTransfer {
     fn handle(&mut self, Together { requests, answers }: Together<TendMove>, _: &mut Self::Context) {
         for (at, asked) in requests.into_iter().enumerate() {
             let (told, answers) = (self.tend(asked), answers.clone());
-            actix::spawn(async move { answers.give(at, Ok(told.await)) });
+            spawn_boxed(async move { answers.give(at, Ok(told.await)) });
         }
     }
 }

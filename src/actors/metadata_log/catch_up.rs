@@ -31,6 +31,7 @@ use crate::messages::LinkError;
 use crate::messages::metadata::{FetchMetadata, FetchedMetadata, HeardOfRing, MetadataChanged, ReadEpoch};
 use crate::messages::together::Together;
 use crate::metadata::Metadata;
+use crate::system::boxed_task::spawn_boxed;
 
 /// How long to wait for the leader to deliver a change before asking the peers.
 const LEADER_FIRST: Duration = Duration::from_millis(200);
@@ -79,7 +80,7 @@ impl MetadataLog {
         if std::mem::replace(&mut self.catches_up, true) {
             return;
         }
-        actix::spawn(ask_the_furthest(self.reached_peers(), self.told.revision(), ctx.address()));
+        spawn_boxed(ask_the_furthest(self.reached_peers(), self.told.revision(), ctx.address()));
     }
 
     pub(super) fn reached_peers(&self) -> Vec<(NodeId, LogRecipients)> {

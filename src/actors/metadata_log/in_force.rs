@@ -10,6 +10,7 @@ use std::rc::Rc;
 use actix::Recipient;
 
 use crate::messages::cluster::ReadView;
+use crate::system::boxed_task::spawn_boxed;
 
 /// Follows changes on their way to the workers.
 pub(super) struct InForce {
@@ -38,7 +39,7 @@ impl InForce {
             return self.revision.set(revision);
         }
         let (holders, in_force) = (self.holders.clone(), Rc::clone(&self.revision));
-        actix::spawn(async move {
+        spawn_boxed(async move {
             for holder in holders {
                 // An actor that has stopped serves no request.
                 let _ = holder.send(ReadView).await;

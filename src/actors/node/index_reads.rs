@@ -22,6 +22,7 @@ use crate::messages::leaders::{DrainLogs, Drained};
 use crate::messages::replica::{ReadReplicaError, StoredRecord};
 use crate::messages::together::{ReplyTo, Together};
 use crate::storage::{ScanRange, Space, Storage};
+use crate::system::boxed_task::spawn_boxed;
 use crate::wire::budget::PageBudget;
 
 /// The most entries that are scanned at once. A slice ends after such a scan.
@@ -201,7 +202,7 @@ impl Handler<Together<ReadIndex>> for Node {
                 continue;
             };
             let node = ctx.address();
-            actix::spawn(async move {
+            spawn_boxed(async move {
                 let is_behind = drained.await;
                 node.do_send(IndexRead { read, is_behind, reply });
             });

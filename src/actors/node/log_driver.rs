@@ -33,6 +33,7 @@ use crate::messages::storage::StorageFailed;
 use crate::messages::streams::{DrainFeed, FeedError, FeedShard};
 use crate::messages::together::{Answers, Together};
 use crate::messages::{LinkError, TraceId};
+use crate::system::boxed_task::spawn_boxed;
 
 /// Connects a shard's logs to the control actors. Until then, the shard leads no log.
 #[derive(Clone, Message)]
@@ -131,7 +132,7 @@ impl LogDriver {
         let Some(attached) = &self.attached else { return };
         let deliver = self.reply_sink();
         let sources = attached.fetch.send(request);
-        actix::spawn(async move { deliver(Reply::Fetch(receipt, sources.await.unwrap_or_default())) });
+        spawn_boxed(async move { deliver(Reply::Fetch(receipt, sources.await.unwrap_or_default())) });
     }
 
     /// Keeps one `Advance` and one tick on their way, as long as the logs need them.
@@ -147,7 +148,7 @@ impl LogDriver {
         if logs.needs_tick() && !self.is_ticking {
             self.is_ticking = true;
             let shard = shard.clone();
-            actix::spawn(async move {
+            spawn_boxed(async move {
                 sleep(TICK).await;
                 if let Some(shard) = shard.upgrade() {
                     shard.do_send(LogTick);

@@ -19,6 +19,7 @@ use crate::messages::replica::ReadReplicaError;
 use crate::messages::together::{ReplyTo, Together};
 use crate::messages::vectors::{RankEntries, RankedSlice};
 use crate::storage::{ScanRange, Storage};
+use crate::system::boxed_task::spawn_boxed;
 
 /// How many entries are read at once.
 const STEP_ENTRIES: usize = 128;
@@ -120,7 +121,7 @@ impl Handler<Together<RankEntries>> for Node {
                 continue;
             };
             let node = ctx.address();
-            actix::spawn(async move {
+            spawn_boxed(async move {
                 drained.await;
                 node.do_send(ranks);
             });

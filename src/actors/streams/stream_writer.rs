@@ -29,6 +29,7 @@ use crate::item::{TableId, TableSchema};
 use crate::messages::cluster::{LinksChanged, View, ViewChanged};
 use crate::messages::streams::{DrainFeed, FeedError, FeedShard};
 use crate::messages::together::{Answers, Together};
+use crate::system::boxed_task::spawn_boxed;
 
 /// The pace of trimming, and of asking the partitions of a closed stream.
 const TICK: Duration = Duration::from_millis(500);
@@ -107,7 +108,7 @@ impl StreamWriter {
         let ((jobs, received), ending) = (unbounded_channel(), Rc::new(Cell::new(Ending::Open)));
         let (cx, ended) = (Rc::clone(&self.cx), Rc::clone(&ending));
         let predecessor = self.deposed.remove(&(stored.stream(), stored.number));
-        let task = actix::spawn(async move {
+        let task = spawn_boxed(async move {
             // The ballot does not tell two tasks of one node apart.
             if let Some(predecessor) = predecessor {
                 let _ = predecessor.await;
@@ -163,7 +164,7 @@ impl StreamWriter {
         });
         let (asked, jobs, ending) = (join_all(asked), led.jobs.clone(), Rc::clone(&led.ending));
         ending.set(Ending::Draining);
-        actix::spawn(async move {
+        spawn_boxed(async move {
             let are_drained = asked.await.iter().all(Result::is_ok);
             if ending.get() == Ending::Draining {
                 ending.set(Ending::Open);

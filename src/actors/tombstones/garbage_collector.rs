@@ -29,6 +29,7 @@ use crate::messages::cluster::{LinksChanged, View, ViewChanged, WallClock};
 use crate::messages::garbage::{DeadRecord, DescribeTombstones, KeptRow, ReapExpired, SweepRecords, TombstoneReport};
 use crate::metrics::Metrics;
 use crate::storage::Storage;
+use crate::system::boxed_task::spawn_boxed;
 
 /// The pause between two slices of a walk.
 const SLICE_PAUSE: Duration = Duration::from_millis(50);
@@ -153,7 +154,7 @@ impl CollectorState {
         self.wait_for_all_but(COLLECTIONS - 1, walk).await;
         if !walk.candidates.is_empty() {
             let (state, candidates) = (Rc::clone(self), std::mem::take(&mut walk.candidates));
-            walk.collections.push_back(actix::spawn(async move {
+            walk.collections.push_back(spawn_boxed(async move {
                 let mut kept = KeptCounts::default();
                 let collected = collect(&state.members, candidates, &mut kept).await;
                 (kept, collected)
@@ -229,8 +230,8 @@ impl Actor for GarbageCollector {
     fn started(&mut self, ctx: &mut Self::Context) {
         ctx.set_mailbox_capacity(0);
         for shard in 0..self.0.walkers.len() {
-            actix::spawn(Rc::clone(&self.0).walk_for_ever(shard));
-            actix::spawn(Rc::clone(&self.0.sweeper).sweep_for_ever(shard));
+            spawn_boxed(Rc::clone(&self.0).walk_for_ever(shard));
+            spawn_boxed(Rc::clone(&self.0.sweeper).sweep_for_ever(shard));
         }
     }
 }

@@ -16,6 +16,7 @@ use tracing::debug;
 use crate::actors::backup::blocking::Blocking;
 use crate::messages::garbage::SweepRecords;
 use crate::storage::Storage;
+use crate::system::boxed_task::spawn_boxed;
 
 /// How many records are read at once. They block a shard for about a millisecond.
 const SLICE: usize = 64;
@@ -65,7 +66,7 @@ impl Sweeper {
         loop {
             let _ = timeout(self.interval, self.news[shard].notified()).await;
             match self.sweep(shard).await {
-                Ok(left_over) if left_over >= LEFT_OVER_MIN => drop(actix::spawn(Rc::clone(&self).reclaim_space())),
+                Ok(left_over) if left_over >= LEFT_OVER_MIN => drop(spawn_boxed(Rc::clone(&self).reclaim_space())),
                 Ok(_) => {}
                 Err(_) => return,
             }

@@ -3,6 +3,8 @@
 use std::io::{self, IsTerminal as _};
 use std::time::Duration;
 
+use futures_util::future::{LocalBoxFuture, join_all};
+
 use super::{
     archives, backups, count, export, history, import, indexes, leaders, members, query, repair, scan, security, sql,
     status, streams, sync, tables, tasks, top, truncate,
@@ -31,8 +33,16 @@ use crate::messages::garbage::DescribeTombstones;
 use crate::messages::leaders::DescribeLeaders;
 use crate::messages::load::DescribeLoad;
 
-/// Runs a command.
-pub async fn run(session: &Session, command: &Command, format: Format) -> Result<Answer, Failure> {
+/// Runs a command. The future is boxed, because each caller would otherwise compile all commands.
+pub fn run<'a>(
+    session: &'a Session,
+    command: &'a Command,
+    format: Format,
+) -> LocalBoxFuture<'a, Result<Answer, Failure>> {
+    Box::pin(dispatch(session, command, format))
+}
+
+async fn dispatch(session: &Session, command: &Command, format: Format) -> Result<Answer, Failure> {
     match command {
         Command::Status => status::run(session, format).await,
         Command::Hints => Ok(Answer::of(&HintsView::from(session.link.ask(&DescribeHints).await?), format)),
@@ -89,8 +99,7 @@ pub async fn run(session: &Session, command: &Command, format: Format) -> Result
 
 pub(crate) async fn nodes(session: &Session) -> Result<NodesView, Failure> {
     let rows = session.link.ask(&DescribeNodes).await?;
-    let statuses =
-        futures_util::future::join_all(rows.iter().map(|row| session.ask_member(row, &DescribeStatus))).await;
+    let statuses = join_all(rows.iter().map(|row| session.ask_member(row, &DescribeStatus))).await;
     let mut nodes = NodesView::from(rows);
     for (node, status) in nodes.0.iter_mut().zip(statuses) {
         node.version = status.map(|status| status.version);

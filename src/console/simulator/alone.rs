@@ -15,6 +15,7 @@ use crate::console::{assets, gate};
 use crate::http::Relay;
 use crate::http::relay::{Chunks, Exchange, Reply, Request};
 use crate::metrics::Metrics;
+use crate::system::boxed_task::spawn_boxed;
 
 /// The curves of earlier runs fit several times.
 const FORM_BYTES_MAX: usize = 4 << 20;
@@ -26,10 +27,10 @@ pub fn serve(listener: TcpListener, mut config: Config) -> io::Result<()> {
     actix_rt::System::new().block_on(async {
         let (sender, mut exchanges) = unbounded_channel::<Exchange>();
         let shared = Rc::new((Simulator::new(&config.console, &Metrics::new()), config));
-        actix_rt::spawn(async move {
+        spawn_boxed(async move {
             while let Some(Exchange { request, body, reply }) = exchanges.recv().await {
                 let shared = Rc::clone(&shared);
-                actix_rt::spawn(async move { reply.send(answer(&shared.0, &shared.1, &request, body).await) });
+                spawn_boxed(async move { reply.send(answer(&shared.0, &shared.1, &request, body).await) });
             }
         });
         Relay(sender).serve_alone(listener).await

@@ -17,6 +17,7 @@ use super::worker::{Message, Order, Report, WORKER_COMMAND};
 use crate::admin::view::units::{bytes, duration};
 use crate::config::ConsoleSection;
 use crate::metrics::ConsoleMetrics;
+use crate::system::boxed_task::spawn_boxed;
 
 /// A request waits this long for the end of its run, and then answers with the progress.
 const ANSWER_WITHIN: Duration = Duration::from_millis(400);
@@ -143,7 +144,7 @@ impl Runs {
         let run = Rc::new(Run { order, stage, asked_at, ended: Notify::new() });
         runs.push_back(Rc::clone(&run));
         let (watched, settings, metrics) = (Rc::clone(&run), self.settings.clone(), self.metrics.clone());
-        actix_rt::spawn(async move {
+        spawn_boxed(async move {
             let result = supervise(&watched, &settings).await;
             metrics.simulated(result.as_ref().map_or_else(Stop::label, |_| "done"));
             watched
