@@ -26,6 +26,8 @@ mod operator;
 mod run;
 mod scene;
 mod sweep;
+#[cfg(test)]
+mod tests;
 mod workloads;
 mod world;
 
@@ -33,7 +35,7 @@ pub use detection::{DetectionCost, measure_detection};
 pub use history::operations::Violation;
 pub use observed::{Cast, ObservedCluster, observe};
 pub use run::{Report, run, run_plan};
-pub use scene::{Ending, Scene, Visitor, play};
+pub use scene::{Ending, Scene, Visitor, play, play_with_seed};
 pub use sweep::{sweep, sweep_with};
 pub use workloads::session::Seen;
 pub use world::cluster::SimError;

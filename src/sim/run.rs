@@ -39,6 +39,7 @@ use super::world::trace::{Line, Trace};
 use crate::dynamo::tombstones::collection::dead_since_ms;
 use crate::dynamo::versions::siblings::Siblings;
 use crate::sim::world::virtual_time::in_virtual_time;
+use crate::system::boxed_task::spawn_boxed;
 
 /// Before the first fault the nodes have this long to find each other.
 const SETTLING: Duration = Duration::from_secs(2);
@@ -134,10 +135,10 @@ async fn simulate(seed: u64, plan: &Plan) -> Result<Report, SimError> {
     let others =
         (!plan.has_only_streams()).then(|| Clients::start(seed, plan, &cluster, &stage, backups.path(), &mut rng));
     let membership = MembershipWorkload::new(stage.clone(), plan, fork_rng(&mut rng));
-    let membership = actix::spawn(membership.work());
-    let converter = actix::spawn(LeaderTableWorkload::new(stage.clone(), plan, seed ^ 1 << 60).work());
+    let membership = spawn_boxed(membership.work());
+    let converter = spawn_boxed(LeaderTableWorkload::new(stage.clone(), plan, seed ^ 1 << 60).work());
     let streams = StreamWorkload::new(stage.clone(), cluster.api_ports(), plan, seed ^ 1 << 58);
-    let streams = streams.map(|streams| actix::spawn(streams.work()));
+    let streams = streams.map(|streams| spawn_boxed(streams.work()));
     let mut disk_checker = DiskChecker::new(plan, Rc::clone(&stage.history), trace.clone());
     let end = Instant::now() + Duration::from_millis(plan.faulty_ms);
     Nemesis::new(plan, &mut cluster, &mut disk_checker, network, trace, fork_rng(&mut rng)).strike_until(end).await;
@@ -199,17 +200,17 @@ impl Clients {
         Self {
             key_value: (0..plan.clients)
                 .map(|at| Session::new(stage.clone(), format!("c{at}"), fork_rng(rng)))
-                .map(|session| actix::spawn(KeyValueClient::new(session, plan).play(plan.clone())))
+                .map(|session| spawn_boxed(KeyValueClient::new(session, plan).play(plan.clone())))
                 .collect(),
-            table_changes: actix::spawn(TableChangeWorkload::new(stage.clone(), plan, fork_rng(rng)).work()),
-            bank: actix::spawn(BankWorkload::new(stage.clone(), plan, fork_rng(rng)).work()),
-            last_write_wins: actix::spawn(write_pages(stage.clone(), plan.clone(), fork_rng(rng))),
+            table_changes: spawn_boxed(TableChangeWorkload::new(stage.clone(), plan, fork_rng(rng)).work()),
+            bank: spawn_boxed(BankWorkload::new(stage.clone(), plan, fork_rng(rng)).work()),
+            last_write_wins: spawn_boxed(write_pages(stage.clone(), plan.clone(), fork_rng(rng))),
             // This workload would slow down the search for defects that do not concern it.
-            point_in_time: plan.defect.is_none_or(Defect::concerns_backups).then(|| actix::spawn(point_in_time.work())),
-            backups: actix::spawn(
+            point_in_time: plan.defect.is_none_or(Defect::concerns_backups).then(|| spawn_boxed(point_in_time.work())),
+            backups: spawn_boxed(
                 BackupWorkload::new(stage.clone(), plan, folder.to_owned(), model, fork_rng(rng)).work(),
             ),
-            api: plan.checks_linearizability().then(|| actix::spawn(api.work())),
+            api: plan.checks_linearizability().then(|| spawn_boxed(api.work())),
         }
     }
 
@@ -269,7 +270,7 @@ async fn supervise(cluster: &mut Cluster, disk_checker: &mut DiskChecker, conclu
 
 /// Checks that every node serves reads and writes soon, including for keys that were written during
 /// the faults.
-async fn recover(plan: &Plan, stage: &Stage, rng: &mut StdRng) {
+pub(super) async fn recover(plan: &Plan, stage: &Stage, rng: &mut StdRng) {
     // Requests that need all replicas fail while a dead member has not been replaced.
     if stage.roster.lacks_a_member() && plan.r.max(plan.w) == plan.n {
         return;

@@ -18,6 +18,7 @@ use super::workloads::key_value::KeyValueClient;
 use super::workloads::session::{Seen, Session, Value};
 use super::workloads::stage::Stage;
 use super::world::cluster::{Cluster, SimError, fork_rng};
+use super::world::defect::Defect;
 use super::world::network::Network;
 use super::world::swarm::Plan;
 use super::world::trace::{Line, Trace};
@@ -25,6 +26,7 @@ use crate::client::{CallError, Client};
 use crate::messages::ring::{ChangeRing, CommitPlan, DescribePlan, StageNode};
 use crate::metadata::{RingChange, StagedChange};
 use crate::sim::world::virtual_time::in_virtual_time;
+use crate::system::boxed_task::spawn_boxed;
 use crate::wire::operation::BridgeRequest;
 
 /// The time for nodes to notice a cut, or to reconnect and deliver hints after it is healed.
@@ -38,13 +40,13 @@ const MOVING_MAX: Duration = Duration::from_secs(120);
 
 /// A running cluster that a script controls.
 pub struct Scene {
-    plan: Plan,
+    pub(super) plan: Plan,
     network: Network,
-    cluster: Cluster,
+    pub(super) cluster: Cluster,
     disk_checker: DiskChecker,
-    stage: Stage,
+    pub(super) stage: Stage,
     clients: Vec<JoinHandle<()>>,
-    rng: StdRng,
+    pub(super) rng: StdRng,
 }
 
 /// The results of a script.
@@ -58,8 +60,13 @@ pub struct Ending {
 /// Runs a script on a connected cluster. Then heals all faults, reads from all replicas, and
 /// compares them. An error means that the setup failed, not that the database did.
 pub fn play(plan: &Plan, script: impl AsyncFnOnce(&mut Scene)) -> Result<Ending, SimError> {
+    play_with_seed(1, plan, script)
+}
+
+/// Like [`play`]. The seed decides all delays, so each one gives the script another schedule.
+pub fn play_with_seed(seed: u64, plan: &Plan, script: impl AsyncFnOnce(&mut Scene)) -> Result<Ending, SimError> {
     in_virtual_time(Box::pin(async {
-        let mut scene = Scene::set(plan)?;
+        let mut scene = Scene::set(seed, plan)?;
         scene.settle().await;
         script(&mut scene).await;
         Ok(scene.end().await)
@@ -67,10 +74,11 @@ pub fn play(plan: &Plan, script: impl AsyncFnOnce(&mut Scene)) -> Result<Ending,
 }
 
 impl Scene {
-    fn set(plan: &Plan) -> Result<Self, SimError> {
-        let mut rng = StdRng::seed_from_u64(1);
+    fn set(seed: u64, plan: &Plan) -> Result<Self, SimError> {
+        let mut rng = StdRng::seed_from_u64(seed);
         let trace = Trace::begin();
         let network = Network::new(fork_rng(&mut rng), plan.delay, trace.clone());
+        network.forge(plan.defect.and_then(Defect::forger));
         let mut cluster = Cluster::found(plan, &network, &trace, fork_rng(&mut rng))?;
         (0..cluster.count()).for_each(|at| cluster.start(at));
         let history = Rc::new(RefCell::new(History::new(plan.promises())));
@@ -251,7 +259,7 @@ impl Scene {
         for at in 0..self.plan.clients {
             let session = Session::new(self.stage.clone(), format!("c{at}"), fork_rng(&mut self.rng));
             let client = KeyValueClient::new(session, &self.plan);
-            self.clients.push(actix::spawn(client.play(self.plan.clone())));
+            self.clients.push(spawn_boxed(client.play(self.plan.clone())));
         }
     }
 
@@ -292,7 +300,7 @@ impl Scene {
         self.stage.roster.newest().topology().transition().is_none()
     }
 
-    async fn ask<M: BridgeRequest>(&mut self, request: &M) -> Option<M::Reply>
+    pub(super) async fn ask<M: BridgeRequest>(&mut self, request: &M) -> Option<M::Reply>
     where
         M::Error: std::error::Error + 'static,
     {

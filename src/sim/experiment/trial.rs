@@ -26,6 +26,7 @@ use crate::metrics::Metrics;
 use crate::sim::world::cluster::{Cluster, SimError, fork_rng};
 use crate::sim::world::network::Network;
 use crate::sim::world::virtual_time::in_virtual_time;
+use crate::system::boxed_task::spawn_boxed;
 
 /// Faults go on for at most this time after the last request.
 const AFTERMATH_MAX: Duration = Duration::from_secs(30);
@@ -97,7 +98,7 @@ async fn work(load: &Load, clients: &[Rc<LoadClient>], rng: &mut StdRng) -> Resu
         }
         load.begin(phase);
         let began = Instant::now();
-        let working = try_join_all(clients.iter().map(|client| actix::spawn(Rc::clone(client).work())));
+        let working = try_join_all(clients.iter().map(|client| spawn_boxed(Rc::clone(client).work())));
         working.await.map_err(|error| SimError::Plan(format!("a client has panicked: {error}")))?;
         seconds.push(began.elapsed().as_secs_f64());
     }
@@ -116,9 +117,7 @@ impl<'a> Run<'a> {
     fn begin(setup: &Setup, cluster: Cluster, network: Network, load: &'a Load, rng: StdRng) -> Self {
         if setup.observe.timeline {
             let recorder = Recorder::begin(setup, &load.keys[0], Disks::of(&cluster), &network);
-            actix::spawn(
-                recorder.clone().watch((setup.cluster.mode == Mode::Leader).then(|| cluster.roster().clone())),
-            );
+            spawn_boxed(recorder.clone().watch((setup.cluster.mode == Mode::Leader).then(|| cluster.roster().clone())));
             load.recorder.replace(Some(recorder));
         }
         Self { cluster, network, load, schedule: Schedule::new(setup, Instant::now(), rng) }

@@ -22,6 +22,7 @@ use crate::dynamo::leaders::freshness::STALENESS_MAX;
 use crate::http::dynamodb::Operation;
 use crate::sim::workloads::stage::Stage;
 use crate::sim::world::api_port::ApiPorts;
+use crate::system::boxed_task::spawn_boxed;
 
 pub(super) const TABLES: [&str; 2] = ["left", "right"];
 
@@ -80,10 +81,10 @@ impl Application {
 
     /// The clients run until the stage is over.
     pub(super) fn start(self: &Rc<Self>) {
-        actix::spawn(Rc::clone(self).keep_putting());
-        actix::spawn(Rc::clone(self).keep_reading());
-        actix::spawn(Rc::clone(self).keep_passing());
-        actix::spawn(Rc::clone(self).keep_watching());
+        spawn_boxed(Rc::clone(self).keep_putting());
+        spawn_boxed(Rc::clone(self).keep_reading());
+        spawn_boxed(Rc::clone(self).keep_passing());
+        spawn_boxed(Rc::clone(self).keep_watching());
     }
 
     pub(super) fn set_at_risk(&self, is_at_risk: bool) {
@@ -138,7 +139,7 @@ impl Application {
         for number in 0.. {
             let Some(node) = self.next_node().await else { return };
             // A partition that is down must not hold up the puts to the others.
-            actix::spawn(Rc::clone(&self).put_new_item(node, number));
+            spawn_boxed(Rc::clone(&self).put_new_item(node, number));
         }
     }
 
@@ -228,7 +229,7 @@ impl Application {
         }
     }
 
-    async fn keep_watching(self: Rc<Self>) {
+    pub(super) async fn keep_watching(self: Rc<Self>) {
         let gets = TABLES.map(|table| json!({"Get": {"TableName": table, "Key": key_of(table)}}));
         while let Some(node) = self.next_node().await {
             if self.passes.get() > 0

@@ -93,19 +93,26 @@ impl Operator<'_> {
 
     /// Joins one or two nodes, and returns one of them once the move has made some progress.
     async fn grow(&mut self) -> Progress<usize> {
+        let joiners = if self.rng.random_bool(0.6) { 2 } else { 1 };
+        let percent = self.rng.random_range(0..=75);
+        self.grow_by(joiners, percent).await
+    }
+
+    /// Joins nodes, and returns the first of them once this share of the partitions is copied.
+    pub(super) async fn grow_by(&mut self, joiners: usize, percent: usize) -> Progress<usize> {
         // The joiners copy so slowly that the move can be interrupted, however few the items are.
         self.set_repair_rate(self.application.tally().acknowledged as u64 / 10 + 1);
-        let joiner = self.stage_spare(None).await?;
-        if self.rng.random_bool(0.6) {
+        let first = self.next_spare;
+        for _ in 0..joiners {
             self.stage_spare(None).await?;
         }
         self.set_repair_rate(Config::default().anti_entropy.records_per_s);
         self.commit().await?;
         let roster = &self.stage.roster;
         let copying = || roster.newest().topology().transition().map_or(0, |moving| moving.count(Phase::Copying));
-        let left = self.rng.random_range(copying() / 4..=copying());
+        let left = copying() - copying() * percent / 100;
         within(COPYING_MAX, async || ensure(copying() <= left, "no partition moves")).await?;
-        Ok(joiner)
+        Ok(first)
     }
 
     /// Cancels the move, if it is still running forward.
@@ -115,9 +122,13 @@ impl Operator<'_> {
         self.change_move(RingChange::Cancel { began: moving.began() }).await
     }
 
-    /// An old member is down meanwhile, so that only the new ones have some writes.
     async fn cancel_growth(&mut self, old_members: &[usize]) -> Progress {
         self.grow().await?;
+        self.cancel_during_an_outage(old_members).await
+    }
+
+    /// An old member is down meanwhile, so that only the new ones have some writes.
+    pub(super) async fn cancel_during_an_outage(&mut self, old_members: &[usize]) -> Progress {
         self.cluster.crash(&old_members[..1], false).await;
         self.rest().await;
         // This fails if the metadata log needs the old member's vote.
@@ -233,6 +244,10 @@ impl Operator<'_> {
     async fn cut_links(&mut self, hub: usize, others: &[usize]) -> Progress {
         let others = if self.rng.random_bool(0.3) { &others[..2] } else { others };
         let (west, east) = others.split_at(others.len() / 2);
+        self.cut_zones(hub, west, east).await
+    }
+
+    pub(super) async fn cut_zones(&mut self, hub: usize, west: &[usize], east: &[usize]) -> Progress {
         let addresses = &self.stage.addresses;
         for one in west {
             for other in east {

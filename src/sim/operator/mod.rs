@@ -14,6 +14,8 @@
 mod application;
 mod incidents;
 mod procedures;
+#[cfg(test)]
+mod tests;
 
 use std::rc::Rc;
 

@@ -181,12 +181,23 @@ impl ApiClients {
     /// Sends a request through any node. Returns `None` if it certainly had no effect.
     async fn send(&self, item: &ItemHistory, request: ItemRequest, rng: &mut StdRng) -> Option<Operation> {
         let (node, port) = self.connect(rng).filter(|(_, port)| port.knows(TABLE))?;
+        self.send_through(node, &port, item, request, rng).await
+    }
+
+    async fn send_through(
+        &self,
+        node: usize,
+        port: &ApiPort,
+        item: &ItemHistory,
+        request: ItemRequest,
+        rng: &mut StdRng,
+    ) -> Option<Operation> {
         let (number, called) = (item.requests.replace(item.requests.get() + 1), item.tick());
         self.stage.trace.tell(Some(&item.id), format!("#{number} {request} through n{node}"));
         let (answer, error) = if request.is_native {
             self.call_natively(node, request, &item.id, number, rng).await
         } else {
-            call(&port, request, &item.id, number).await
+            call(port, request, &item.id, number).await
         };
         let error = error.filter(|_| matches!(answer, RequestOutcome::Refused | RequestOutcome::Unknown));
         let reason = error.map(|error| format!(" ({error})")).unwrap_or_default();
@@ -282,4 +293,27 @@ fn draw_request(item: &ItemHistory, rng: &mut StdRng) -> ItemRequest {
     let condition = if is_conditional { Precondition::Is(item.likely_state.get()) } else { Precondition::Any };
     let request = ItemRequest { effect, condition, in_transaction, is_native: false };
     ItemRequest { is_native: item.is_strict && request.is_plain_write() && rng.random_ratio(1, 3), ..request }
+}
+
+/// A script sends the requests itself, in place of [`work`](Self::work).
+#[cfg(test)]
+impl ApiClients {
+    /// Chooses the one item of the script. The table must exist.
+    pub(crate) fn with_item(self, id: &str) -> Self {
+        let item = ItemHistory { id: id.to_owned(), is_strict: self.stage.is_led(TABLE), ..ItemHistory::default() };
+        self.items.replace(vec![Rc::new(item)]);
+        self
+    }
+
+    /// Sends a request without a condition, and records it. Returns whether it succeeded.
+    pub(crate) async fn request(&self, node: usize, effect: Effect) -> bool {
+        let item = Rc::clone(&self.items.borrow()[0]);
+        let port = self.ports.connect(node, 0).expect("the node runs");
+        let request = ItemRequest { effect, ..ItemRequest::READ };
+        // Only native requests draw from it.
+        let mut rng = rand::SeedableRng::seed_from_u64(0);
+        let Some(operation) = self.send_through(node, &port, &item, request, &mut rng).await else { return false };
+        item.record(operation);
+        operation.returned.is_some()
+    }
 }

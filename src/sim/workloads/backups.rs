@@ -86,7 +86,7 @@ impl BackupWorkload {
     }
 
     /// Takes a backup and checks it. Returns whether the backup was taken.
-    async fn back_up(&mut self, node: usize) -> bool {
+    pub(crate) async fn back_up(&mut self, node: usize) -> bool {
         self.taken += 1;
         let (name, mark) = (format!("backup-{}", self.taken), self.taken);
         let is_marked = self.mark(node, mark).await;

@@ -101,7 +101,7 @@ impl BankWorkload {
     }
 
     /// Creates the table and the accounts. If that fails, the run has no bank workload.
-    async fn open_accounts(&mut self) -> bool {
+    pub(crate) async fn open_accounts(&mut self) -> bool {
         let Some(schema) = self.schema.take() else { return false };
         let create = ChangeTables { change: TableChange::Create(schema) };
         loop {
@@ -125,7 +125,7 @@ impl BankWorkload {
         true
     }
 
-    async fn move_money(&mut self, node: usize) {
+    pub(crate) async fn move_money(&mut self, node: usize) {
         let from = self.rng.random_range(0..ACCOUNTS);
         let to = (from + self.rng.random_range(1..ACCOUNTS)) % ACCOUNTS;
         let amount = self.rng.random_range(1..60);

@@ -28,7 +28,7 @@ pub(crate) async fn add_and_drop(stage: Stage, table: TableName, mut rng: StdRng
     let mut is_there = false;
     while !stage.at_rest.get() {
         sleep(Duration::from_millis(rng.random_range(PAUSE_MS))).await;
-        let change = if is_there { SettingChange::DropIndex(INDEX.to_owned()) } else { addition() };
+        let change = if is_there { SettingChange::DropIndex(INDEX.to_owned()) } else { addition(INDEX, "key") };
         let change = ChangeTables { change: TableChange::Configure { table: table.clone(), changes: vec![change] } };
         let node = rng.random_range(0..stage.addresses.len());
         // A refusal means that an earlier attempt succeeded and its reply was lost.
@@ -40,13 +40,14 @@ pub(crate) async fn add_and_drop(stage: Stage, table: TableName, mut rng: StdRng
     }
 }
 
-fn addition() -> SettingChange {
+/// Adds an index on a string attribute.
+pub(crate) fn addition(name: &str, attribute: &str) -> SettingChange {
     let index = IndexSchema {
-        name: INDEX.to_owned(),
-        partition_key: "key".to_owned(),
+        name: name.to_owned(),
+        partition_key: attribute.to_owned(),
         sort_key: None,
         projection: Projected::KeysOnly,
         billing: Billing::PayPerRequest,
     };
-    SettingChange::AddIndex(index, vec![KeyAttribute { name: "key".to_owned(), kind: KeyKind::S }])
+    SettingChange::AddIndex(index, vec![KeyAttribute { name: attribute.to_owned(), kind: KeyKind::S }])
 }

@@ -30,7 +30,9 @@ use crate::messages::metadata::ChangeTables;
 use crate::messages::modify::Modify;
 use crate::metadata::TableChange;
 use crate::sim::history::writes::Outcome;
+use crate::sim::world::cluster::fork_rng;
 use crate::sim::world::swarm::Plan;
+use crate::system::boxed_task::spawn_boxed;
 
 pub(crate) const TABLE: &str = "pages";
 const PAGES: usize = 3;
@@ -46,7 +48,7 @@ const BURST_MAX: u32 = 4;
 
 /// The writes of each page. A logical clock gives every event its own moment.
 #[derive(Default)]
-struct Pages {
+pub(crate) struct Pages {
     moment: u64,
     pages: [Vec<Write>; PAGES],
 }
@@ -104,7 +106,7 @@ impl Pages {
 }
 
 /// A client that writes and reads pages.
-struct PageClient {
+pub(crate) struct PageClient {
     stage: Stage,
     rng: StdRng,
     name: String,
@@ -121,15 +123,13 @@ pub(crate) async fn write_pages(stage: Stage, plan: Plan, mut rng: StdRng) {
     if !is_created(&stage, table.clone(), &plan, &mut rng).await {
         return;
     }
-    let index_changer =
-        index_changes::add_and_drop(stage.clone(), table, crate::sim::world::cluster::fork_rng(&mut rng));
-    let index_changer = actix::spawn(index_changer);
+    let index_changer = index_changes::add_and_drop(stage.clone(), table, fork_rng(&mut rng));
+    let index_changer = spawn_boxed(index_changer);
     let pages = Rc::new(RefCell::new(Pages::default()));
     let clients: Vec<_> = (0..CLIENTS)
         .map(|at| {
-            let (stage, name, pages) = (stage.clone(), format!("scribe{at}"), Rc::clone(&pages));
-            let client = PageClient { stage, rng: crate::sim::world::cluster::fork_rng(&mut rng), name, pages };
-            actix::spawn(client.work())
+            let client = PageClient::new(stage.clone(), at, Rc::clone(&pages), fork_rng(&mut rng));
+            spawn_boxed(client.work())
         })
         .collect();
     for client in clients.into_iter().chain([index_changer]) {
@@ -139,7 +139,7 @@ pub(crate) async fn write_pages(stage: Stage, plan: Plan, mut rng: StdRng) {
     }
 }
 
-async fn is_created(stage: &Stage, name: TableName, plan: &Plan, rng: &mut StdRng) -> bool {
+pub(crate) async fn is_created(stage: &Stage, name: TableName, plan: &Plan, rng: &mut StdRng) -> bool {
     let majority = Some(plan.n / 2 + 1);
     let index = IndexSchema {
         name: INDEX.to_owned(),
@@ -156,6 +156,10 @@ async fn is_created(stage: &Stage, name: TableName, plan: &Plan, rng: &mut StdRn
 }
 
 impl PageClient {
+    pub(crate) fn new(stage: Stage, number: usize, pages: Rc<RefCell<Pages>>, rng: StdRng) -> Self {
+        Self { stage, rng, name: format!("scribe{number}"), pages }
+    }
+
     async fn work(mut self) {
         while !self.stage.over.get() {
             sleep(Duration::from_millis(self.rng.random_range(500..6_000))).await;
@@ -171,7 +175,7 @@ impl PageClient {
         }
     }
 
-    async fn put(&mut self, node: usize, page: usize) {
+    pub(crate) async fn put(&mut self, node: usize, page: usize) {
         let number = self.pages.borrow_mut().begin(page);
         let (trace, table, item) = (TraceId(self.rng.random()), TABLE.to_owned(), item(page, number).to_bytes());
         let put = Put { trace, table, item, context: None, ttl_ms: None, w: None, timeout_ms: None };
@@ -203,7 +207,7 @@ impl PageClient {
         self.tell(format!("{what} of {number} on page {page} through n{node}: {outcome:?}"));
     }
 
-    async fn read(&mut self, node: usize, page: usize) {
+    pub(crate) async fn read(&mut self, node: usize, page: usize) {
         let began = self.pages.borrow_mut().now();
         let (trace, table, key) = (TraceId(self.rng.random()), TABLE.to_owned(), key(page).to_bytes());
         let get = Get { trace, table, key, r: None, timeout_ms: None };

@@ -191,7 +191,7 @@ impl MembershipWorkload {
         2 * log.voters.iter().filter(stays).count() > log.voters.len()
     }
 
-    async fn stage_node(&mut self, spare: usize, replaces: Option<usize>) {
+    pub(crate) async fn stage_node(&mut self, spare: usize, replaces: Option<usize>) {
         let replaces = replaces.map(|dead| self.stage.roster.name(dead));
         let node = self.stage.roster.name(spare);
         self.stop_checking([Some(&node), replaces.as_ref()].into_iter().flatten().cloned());
@@ -222,7 +222,7 @@ impl MembershipWorkload {
         self.ask(&format!("cancel of move-{began}"), &ChangeRing { change: RingChange::Cancel { began } }).await;
     }
 
-    async fn commit(&mut self) {
+    pub(crate) async fn commit(&mut self) {
         let Some(Ok(plan)) = self.ask_quietly(&DescribePlan).await else { return };
         let what = format!("commit of {}", plan.staged.iter().map(briefly).collect::<Vec<_>>().join(", "));
         let answer = self.ask(&what, &CommitPlan { planned_at: plan.planned_at }).await;

@@ -51,14 +51,18 @@ impl Stage {
     where
         M::Error: std::error::Error + 'static,
     {
+        let client = self.connect(who, node, nonce).await?;
+        Some(client.request(request).await)
+    }
+
+    async fn connect(&self, who: &str, node: usize, nonce: [u8; 16]) -> Option<Client> {
         let address = &self.addresses[node];
         let dial = async {
             let stream = self.network.connect(who, address).await.ok()?;
             let options = ConnectOptions { role: Role::Admin, timeout: REQUEST_TIMEOUT, ..ConnectOptions::default() };
             Client::introduce(stream, address, options, nonce).await.ok()
         };
-        let client = timeout(REQUEST_TIMEOUT, dial).await.ok().flatten()?;
-        Some(client.request(request).await)
+        timeout(REQUEST_TIMEOUT, dial).await.ok().flatten()
     }
 
     /// Returns a table as the newest metadata has it.

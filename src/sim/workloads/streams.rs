@@ -26,8 +26,8 @@ use crate::sim::world::api_port::ApiPorts;
 use crate::sim::world::cluster::fork_rng;
 use crate::sim::world::swarm::{Plan, StreamPlan};
 
-const TABLE: &str = "journal";
-const ITEMS: usize = 6;
+pub(crate) const TABLE: &str = "journal";
+pub(crate) const ITEMS: usize = 6;
 const WRITERS: usize = 2;
 
 /// The longest pause between two bursts of a writer, and between two rounds of the reader, in ms.
@@ -127,7 +127,7 @@ impl StreamWorkload {
         async move { self.conclude(reader).await }
     }
 
-    async fn create(&self) -> bool {
+    pub(crate) async fn create(&self) -> bool {
         let (Some(schema), Ok(name)) = (table_schema(), TableName::new(TABLE)) else { return false };
         let schema = TableSchema { name, ..schema }.with_leader();
         while self.stage.table(TABLE).is_none() && !self.stage.over.get() {

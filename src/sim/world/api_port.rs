@@ -22,6 +22,7 @@ use crate::item::TableId;
 use crate::messages::TraceId;
 use crate::messages::client::Put;
 use crate::messages::cluster::View;
+use crate::system::boxed_task::spawn_boxed;
 
 /// The ports of all workers of all nodes. Clones share them.
 #[derive(Clone)]
@@ -45,10 +46,10 @@ impl ApiPorts {
         let (calls, mut incoming) = unbounded_channel();
         self.ports.borrow_mut().insert((node, worker), ApiPort { calls, views: store.views.clone() });
         let (store, defect) = (Rc::new(store), self.defect);
-        actix::spawn(async move {
+        spawn_boxed(async move {
             while let Some(Call { operation, body, answer }) = incoming.recv().await {
                 let store = Rc::clone(&store);
-                actix::spawn(async move {
+                spawn_boxed(async move {
                     // The client may have given up.
                     let _ = answer.send(serve(&store, operation, &body, defect).await);
                 });

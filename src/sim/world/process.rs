@@ -34,6 +34,7 @@ use crate::messages::lives::RunsTwice;
 use crate::messages::metadata::MetadataChanged;
 use crate::messages::storage::StorageFailed;
 use crate::storage::Storage;
+use crate::system::boxed_task::spawn_boxed;
 use crate::wire::transport::Connector;
 
 /// Controls a process from outside.
@@ -245,8 +246,8 @@ fn guard_against_rollback(blueprint: &Blueprint, series: u64) -> Result<(), Stri
     let register = Arc::clone(&blueprint.connected);
     let watching = guard.map_err(|error| error.to_string())?.watch(Arc::clone(&register), blueprint.metrics.clone());
     let exit = blueprint.storage_failed.clone();
-    actix::spawn(async move { exit.do_send(StorageFailed { reason: watching.await.to_string() }) });
-    actix::spawn(async move { register.cleared().await });
+    spawn_boxed(async move { exit.do_send(StorageFailed { reason: watching.await.to_string() }) });
+    spawn_boxed(async move { register.cleared().await });
     Ok(())
 }
 
