@@ -498,6 +498,7 @@ mod tests {
     /// Client libraries leave connections idle for longer than the five seconds that servers
     /// usually allow.
     #[test]
+    #[ignore = "slow"]
     fn a_connection_may_idle_before_and_after_its_first_request() {
         let running = start(10);
         let mut stream = running.connect();

@@ -195,6 +195,7 @@ proptest! {
     /// For any commands in any order, all nodes reach the same state, a refused command changes
     /// nothing, every owner is a member, and the ring settles once everything has moved.
     #[test]
+    #[ignore = "slow"]
     fn members_and_ring_stay_in_step(changes in prop::collection::vec((ring_change(), any::<bool>(), any::<bool>()), 0..80)) {
         let (mut one, mut other) = (founded(), founded());
         let mut number = 0;

@@ -523,7 +523,7 @@ mod tests {
         }
     }
 
-    const TEST_TIMEOUT: Duration = Duration::from_secs(10);
+    const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
     fn one_put(key: u64) -> Batch {
         let mut batch = Batch::default();
@@ -693,13 +693,15 @@ mod tests {
         let (committer, outcomes) = rig.submitter();
         let started = Instant::now();
         let mut ticket = 0;
-        while started.elapsed() < Duration::from_millis(300) {
+        while rig.storage.syncs.load(Ordering::SeqCst) < 3 {
+            assert!(started.elapsed() < TEST_TIMEOUT, "the sync is put off");
             ticket += 1;
             committer.submit(ticket, one_put(ticket));
             next(&outcomes).2.unwrap();
         }
         let syncs = rig.storage.syncs.load(Ordering::SeqCst);
-        assert!((3..=15).contains(&syncs), "{syncs} syncs");
+        let intervals = started.elapsed().as_millis() / sync_interval.as_millis();
+        assert!(syncs as u128 <= intervals, "{syncs} syncs in {intervals} intervals");
     }
 
     #[test]

@@ -1,10 +1,11 @@
 """Makes, changes and compares the table `orders` for the tests of `slipring-admin sync`.
 
 create ADDRESS SORT  creates it with an index, with a sort key of the type B or S, and with every type of value
-write ADDRESS        puts, deletes and transacts until its standard input ends
+write ADDRESS MOVE   puts, deletes and transacts until its standard input ends, with other values for each MOVE
 compare ONE OTHER    fails unless both sides have the same items and indexes
 """
 
+import os
 import random
 import select
 import sys
@@ -18,11 +19,12 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 TABLE = "orders"
 KEYS = 300
+SEED = int(os.environ.get("SLIPRING_TEST_SEED", "0"))
 session = boto3.Session(region_name="us-east-1", aws_access_key_id="a", aws_secret_access_key="b")
 
 
 def connect(address):
-    config = Config(retries={"total_max_attempts": 1}, read_timeout=10)
+    config = Config(retries={"total_max_attempts": 1}, read_timeout=60)
     return session.client("dynamodb", endpoint_url=f"http://{address}", config=config)
 
 
@@ -48,6 +50,7 @@ def item(number, sort):
 
 
 def create(address, sort):
+    random.seed(SEED)
     client = connect(address)
     types = {"id": "N", "at": sort, "group": "S"}
     by_group = [{"AttributeName": "group", "KeyType": "HASH"}]
@@ -64,7 +67,8 @@ def create(address, sort):
         client.put_item(TableName=TABLE, Item=item(number, sort))
 
 
-def write(address):
+def write(address, move):
+    random.seed(f"{SEED} {move}")
     client = connect(address)
     attributes = client.describe_table(TableName=TABLE)["Table"]["AttributeDefinitions"]
     sort = next(attribute["AttributeType"] for attribute in attributes if attribute["AttributeName"] == "at")

@@ -14,4 +14,5 @@ mod import_table_files;
 mod layers;
 mod links;
 mod metrics_reference;
+mod released_types;
 mod wire_frames;

@@ -1,8 +1,9 @@
 //! What a data directory mints is later than all that it has minted and stored, also where the disk
 //! has refused the batch in which the clock's ceiling was.
 
-use slipring::sim::{Defect, Plan, Scene, Seen, play};
+use slipring::sim::{Defect, Plan, Scene, Seen};
 
+use crate::seeded::play;
 use crate::virtual_cluster::{VirtualCluster, on_one_thread};
 
 #[tokio::test(start_paused = true)]

@@ -3,7 +3,9 @@
 //! time.
 
 use slipring::messages::metadata::{DescribeMetadata, MetadataStatus};
-use slipring::sim::{Ending, Plan, Scene, Seen, play};
+use slipring::sim::{Ending, Plan, Scene, Seen};
+
+use crate::seeded::play;
 
 const KEYS: usize = 40;
 
@@ -97,11 +99,13 @@ fn cut_off(both_ways: bool) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_cut_off_from_the_leader_serves_while_the_ring_moves() {
     cut_off(true);
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_that_only_cannot_hear_the_leader_serves_while_the_ring_moves() {
     cut_off(false);
 }

@@ -8,7 +8,9 @@ use slipring::item::TableName;
 use slipring::messages::metadata::ChangeTables;
 use slipring::messages::ring::{ChangeRing, DescribeTasks, TaskRow};
 use slipring::metadata::{Alteration, QuorumChoice, RingChange, TableChange};
-use slipring::sim::{Ending, Plan, Scene, play};
+use slipring::sim::{Ending, Plan, Scene};
+
+use crate::seeded::play;
 
 fn plan(seed: u64) -> Plan {
     Plan {
@@ -56,6 +58,7 @@ fn text(ending: &Ending) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_read_misses_anything_while_n_goes_up_and_down() {
     for seed in 1..=4 {
         println!("seed {seed}");
@@ -75,6 +78,7 @@ fn no_read_misses_anything_while_n_goes_up_and_down() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn another_n_that_is_cancelled_half_way_leaves_the_old_one() {
     for seed in 5..=8 {
         println!("seed {seed}");

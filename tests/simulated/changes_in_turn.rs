@@ -15,7 +15,9 @@ use slipring::messages::client::{Get, PutError};
 use slipring::messages::metadata::ChangeTables;
 use slipring::messages::modify::{Modified, Modify, ModifyError};
 use slipring::metadata::TableChange;
-use slipring::sim::{Ending, Plan, Scene, Visitor, play};
+use slipring::sim::{Ending, Plan, Scene, Visitor};
+
+use crate::seeded::play;
 
 const TABLE: &str = "counters";
 const CLIENTS: usize = 9;

@@ -4,7 +4,9 @@
 
 use std::time::Duration;
 
-use slipring::sim::{Ending, Plan, Scene, Seen, play};
+use slipring::sim::{Ending, Plan, Scene, Seen};
+
+use crate::seeded::play;
 
 const KEY: &str = "basket";
 
@@ -46,6 +48,7 @@ fn holds(ending: &Ending) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn all_replicas_forget_a_deleted_key_and_take_it_anew() {
     let ending = play(&plan(5), async |scene: &mut Scene| {
         let (primaries, _) = scene.primaries_and_others(KEY);
@@ -85,6 +88,7 @@ fn a_replica_that_was_away_holds_the_old_value_when_it_returns() {
 /// A stand-in took the write while a primary was away, and is away itself while all other nodes
 /// agree on the delete.
 #[test]
+#[ignore = "slow"]
 fn a_stand_in_returns_with_an_old_hint() {
     let ending = play(&plan(4), async |scene: &mut Scene| {
         let (primaries, others) = scene.primaries_and_others(KEY);

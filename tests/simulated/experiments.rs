@@ -37,6 +37,7 @@ fn only(mut experiment: Experiment, names: &[&str]) -> Experiment {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_published_file_runs_and_is_drawn() {
     let mut seen = 0;
     for entry in std::fs::read_dir(folder()).expect("config/experiments") {
@@ -68,6 +69,7 @@ fn every_published_file_runs_and_is_drawn() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_four_means_of_the_quorum_experiment_are_at_their_floors() {
     let outcome = load("quorums.toml").run(1).expect("a run");
     let [few_reads, few_writes] = &trials(outcome)[..] else { panic!("two cases") };
@@ -104,6 +106,7 @@ fn nothing_is_faster_than_its_floor() {
 
 /// Names sort as texts, so that n10 comes before n2.
 #[test]
+#[ignore = "slow"]
 fn more_than_ten_nodes_serve() {
     let outcome = only(load("nodes.toml"), &["N=3 R=2 W=2, 12 nodes"]).shortened(FEW).run(1).expect("a run");
     let trial = &trials(outcome)[0];
@@ -111,6 +114,7 @@ fn more_than_ten_nodes_serve() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_seed_repeats_itself() {
     for name in ["quorums.toml", "faults.toml", "balance.toml", "movement.toml"] {
         let mut experiment = load(name).shortened(FEW);

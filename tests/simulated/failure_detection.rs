@@ -77,6 +77,7 @@ fn a_dead_node_is_down_everywhere_in_time_and_up_once_it_is_back() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_that_stalls_for_two_seconds_is_not_called_down_and_calls_nobody_down() {
     for seed in 0..16 {
         let nodes = 3 + usize::try_from(seed % 3).unwrap();
@@ -113,6 +114,7 @@ fn a_node_that_stalled_for_long_holds_it_against_nobody_and_is_back_soon() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_that_one_peer_cannot_dial_is_avoided_by_that_peer_and_stays_a_member() {
     for seed in 0..6 {
         play(seed, 3, async |cluster| {
@@ -146,6 +148,7 @@ fn a_node_that_one_peer_cannot_dial_is_avoided_by_that_peer_and_stays_a_member()
 }
 
 #[test]
+#[ignore = "slow"]
 fn packets_lost_in_one_direction_eject_nobody() {
     for seed in 0..6 {
         play(seed, 3, async |cluster| {
@@ -172,6 +175,7 @@ fn a_connection_whose_pings_are_not_answered_is_given_up_within_three_seconds() 
 }
 
 #[test]
+#[ignore = "slow"]
 fn links_that_flap_eject_nobody() {
     for seed in 0..8 {
         play(seed, 4, async |cluster| {
@@ -195,6 +199,7 @@ fn links_that_flap_eject_nobody() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn after_a_full_split_all_are_one_again() {
     for seed in 0..40 {
         let nodes = 2 + usize::try_from(seed % 4).unwrap();

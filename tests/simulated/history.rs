@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use serde_json::Value;
 use slipring::messages::history::ReadHistory;
-use slipring::sim::{Plan, Scene, Seen, play};
+use slipring::sim::{Plan, Scene, Seen};
+
+use crate::seeded::play;
 
 /// Longer than the time between two readings of the meters.
 const A_READING: Duration = Duration::from_secs(3);

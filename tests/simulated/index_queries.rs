@@ -10,7 +10,9 @@ use slipring::messages::client::Put;
 use slipring::messages::index::{QueryIndex, QueryIndexReply};
 use slipring::messages::metadata::ChangeTables;
 use slipring::metadata::TableChange;
-use slipring::sim::{Delay, Plan, Scene, play};
+use slipring::sim::{Delay, Plan, Scene};
+
+use crate::seeded::play;
 
 const TABLE: &str = "books";
 
@@ -105,6 +107,7 @@ fn a_replica_that_holds_a_write_shows_it_in_its_indexes_at_once() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn pages_of_twelve_nodes_load_little_more_than_they_return_although_a_node_fails() {
     holds(12, async |scene| {
         let mut visitor = scene.client("reader", 0);

@@ -13,8 +13,10 @@ use slipring::messages::client::{Get, ListTables, Put, Where};
 use slipring::messages::metadata::ChangeTables;
 use slipring::messages::modify::Modify;
 use slipring::metadata::TableChange;
-use slipring::sim::{Plan, Scene, Visitor, play};
+use slipring::sim::{Plan, Scene, Visitor};
 use tokio::time::Instant;
+
+use crate::seeded::play;
 
 const TABLE: &str = "sessions";
 const ITEMS: usize = 12;
@@ -102,6 +104,7 @@ fn what_is_over_goes_and_nothing_else() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn what_is_over_is_hidden_at_once_where_a_table_says_so() {
     what_is_over_goes(true);
 }
@@ -152,6 +155,7 @@ fn what_is_over_goes(hides_expired: bool) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn nothing_expires_until_its_table_is_restored() {
     let ending = play(&plan(), async |scene: &mut Scene| {
         create_table(scene, LaterSettings { is_restoring: true, ..LaterSettings::default() }).await;
@@ -184,6 +188,7 @@ fn nothing_expires_until_its_table_is_restored() {
 
 /// Two clocks are as wrong as they may be, and one is wrong by an hour: the others outvote it.
 #[test]
+#[ignore = "slow"]
 fn clocks_that_are_apart_end_no_item_before_its_time() {
     for hides_expired in [false, true] {
         let ending = play(&plan(), async |scene: &mut Scene| {
@@ -227,6 +232,7 @@ async fn put_plainly(client: &mut Visitor, name: &str, until_s: u64) {
 
 /// Each client lets its item expire and renews it a moment later, over and over.
 #[test]
+#[ignore = "slow"]
 fn expiry_spares_an_item_that_a_plain_put_renews_meanwhile() {
     let ending = play(&plan(), async |scene: &mut Scene| {
         create_table(scene, LaterSettings::default()).await;

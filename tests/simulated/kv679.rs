@@ -5,7 +5,9 @@
 //! In each, `kept` was acknowledged, and no client saw it before writing over its key: it has to be
 //! there in the end, beside `y`.
 
-use slipring::sim::{Defect, Ending, Plan, Scene, Seen, Visitor, play};
+use slipring::sim::{Defect, Ending, Plan, Scene, Seen, Visitor};
+
+use crate::seeded::play;
 
 const KEY: &str = "basket";
 

@@ -18,8 +18,9 @@ use slipring::messages::modify::Modify;
 use slipring::messages::ring::{ChangeRing, CommitPlan, DescribePlan, DescribeTasks};
 use slipring::messages::together::Together;
 use slipring::metadata::{Alteration, Command, QuorumChoice, RingChange, StagedChange, TableChange};
-use slipring::sim::{Delay, Plan, Scene, play};
+use slipring::sim::{Delay, Plan, Scene};
 
+use crate::seeded::play;
 use crate::virtual_cluster::{VirtualCluster, on_one_thread};
 
 const TABLE: &str = "counters";
@@ -200,6 +201,7 @@ fn a_killed_leader_is_replaced_before_an_election_timeout() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_silent_leader_is_replaced_before_its_links_are_given_up() {
     let time = Duration::from_secs(2);
     fails_over_within(time, async |scene: &mut Scene, node| scene.pause(node, true));
@@ -208,6 +210,7 @@ fn a_silent_leader_is_replaced_before_its_links_are_given_up() {
 
 /// It answers all pings, and cannot propose its own resignation.
 #[test]
+#[ignore = "slow"]
 fn a_leader_that_can_be_reached_but_reaches_no_other_node_is_replaced() {
     fails_over_within(Duration::from_secs(3), async |scene: &mut Scene, node| {
         [1, 2].into_iter().for_each(|step| scene.refuse(node, (node + step) % 3));
@@ -381,6 +384,7 @@ fn a_node_that_has_not_heard_of_a_conversion_misses_no_write() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_thousand_idle_tables_send_nothing() {
     holds(&plan(3), async |scene: &mut Scene| {
         let names: Vec<String> = (0..1_000).map(|number| format!("idle{number}")).collect();
@@ -436,32 +440,18 @@ fn a_counter_stays_exact_while_n_goes_from_three_to_one_and_back() {
         let [leader, ..] = replicas(scene).await;
         count_up(scene, leader, KEY, [1]).await;
         let mut count = 1;
-        let mut unknown_outcomes = 0;
-        // A write that races a step of the move may get no verdict. It takes effect once or never.
-        let mut count_on = async |scene: &mut Scene, node| match increment(scene, node, TABLE, KEY).await {
-            Ok(counted) => {
-                count += 1;
-                assert_eq!(counted, count);
-            }
-            Err(error) => {
-                assert!(error.contains("the write may survive"), "{error}");
-                unknown_outcomes += 1;
-                let stored = counted(scene, node).await.expect("the counter is read");
-                assert!(stored == count || stored == count + 1, "{stored} after {count}");
-                count = stored;
-            }
-        };
         for n in [1, 3] {
             change_tables(scene, alter(QuorumChoice::Exactly(n), QuorumChoice::Keep)).await;
             assert!(partitions_move(scene).await, "N = {n} needs a move");
             let mut nodes = (0..3).cycle().take(10 * LOOKS_MAX);
             while partitions_move(scene).await {
-                count_on(scene, nodes.next().expect("the move ends")).await;
+                count += 1;
+                count_up(scene, nodes.next().expect("the move ends"), KEY, [count]).await;
                 scene.wait(Duration::from_millis(100)).await;
             }
-            count_on(scene, leader).await;
+            count += 1;
+            count_up(scene, leader, KEY, [count]).await;
         }
-        assert!(unknown_outcomes <= 1, "{unknown_outcomes} writes got no verdict");
         // The count must have reached the replicas that have come back.
         scene.crash(leader).await;
         scene.settle().await;

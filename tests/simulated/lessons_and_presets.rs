@@ -36,6 +36,7 @@ const LESSONS: [(&str, &[&str], [usize; 3]); 7] = [
 ];
 
 #[test]
+#[ignore = "slow"]
 fn each_lesson_tells_its_story_with_any_seed() {
     for ((name, story, figures), seed) in LESSONS.into_iter().flat_map(|lesson| [1, 2, 3].map(|seed| (lesson, seed))) {
         let trial = trials(&load(&format!("lessons/{name}.toml")), seed).remove(0);
@@ -92,6 +93,7 @@ const FAULTS: &str = r#"
 "#;
 
 #[test]
+#[ignore = "slow"]
 fn strict_majorities_lose_nothing_and_read_nothing_stale_under_faults() {
     for (mode, seed) in ["siblings", "leader"].into_iter().flat_map(|mode| (1..=4).map(move |seed| (mode, seed))) {
         let trial =
@@ -129,6 +131,7 @@ fn a_timeout_and_a_cluster_without_gossip_do_what_they_say() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn reads_are_always_fresh_exactly_if_the_quorums_overlap() {
     for trial in trials(&load("experiments/fresh-reads.toml").shortened(180), 1) {
         let (shape, at_once) = (trial.case.setup.cluster, trial.freshness[0].gets);
@@ -138,6 +141,7 @@ fn reads_are_always_fresh_exactly_if_the_quorums_overlap() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn at_least_w_of_the_replies_to_a_read_are_fresh() {
     for trial in trials(&load("experiments/fresh-replies.toml").shortened(120), 1) {
         let (w, at_once) = (usize::from(trial.case.setup.cluster.w), trial.freshness[0]);
@@ -161,6 +165,7 @@ fn no_ring_survives_more_than_is_claimed_and_some_order_of_failures_ends_it_at_n
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_shortening_interval_sends_more_during_a_failure() {
     let file = "experiment.kind = \"detection\"\ndetection = { intervals_ms = [2000], deaths = 5, lossy_s = 1 }";
     let outcome = Experiment::from_toml(Path::new("e.toml"), file).expect("a valid file").run(1).expect("a run");

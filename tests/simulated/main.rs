@@ -1,10 +1,11 @@
 //! Tests of whole clusters in virtual time: no process, no socket, no waiting.
 
-mod vector_searches;
+mod seeded;
 mod virtual_cluster;
 
 mod a_clock_outlives_a_full_disk;
 mod a_cut_off_node_learns_of_the_ring;
+mod a_node_runs_twice;
 mod a_table_gets_another_n;
 mod a_turn_is_minted_where_it_was_decided;
 mod an_instant_of_a_backup;
@@ -34,6 +35,7 @@ mod simulation_finds_bugs;
 mod slow_reads;
 mod tombstones;
 mod transactions;
+mod vector_searches;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

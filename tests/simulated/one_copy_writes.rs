@@ -4,7 +4,9 @@
 use std::path::Path;
 
 use slipring::sim::experiment::{Experiment, Findings};
-use slipring::sim::{Delay, Plan, Scene, Seen, play};
+use slipring::sim::{Delay, Plan, Scene, Seen};
+
+use crate::seeded::play;
 
 #[test]
 fn the_put_takes_one_round_trip_and_one_sync() {

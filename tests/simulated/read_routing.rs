@@ -153,6 +153,7 @@ fn measure(cases: &[&str], requests_max: usize, seed: u64) -> Vec<Trial> {
 /// The published experiment: five nodes, one ten times slower. With the choice at random it hurts,
 /// with the fastest it hardly does.
 #[test]
+#[ignore = "slow"]
 fn one_slow_node_of_five_does_not_double_the_99th_percentile_of_gets() {
     let trials = measure(
         &[
@@ -177,6 +178,7 @@ const EVEN_RUNS: u64 = 6;
 /// Where there are queues, knowing them is worth something; where there are none, it costs nothing
 /// that chance would not explain.
 #[test]
+#[ignore = "slow"]
 fn equal_nodes_answer_no_fewer_reads_than_at_random() {
     let cases =
         ["all alike, fastest", "all alike, random", "all alike and busy, fastest", "all alike and busy, random"];

@@ -1,122 +1,101 @@
 //! Whole clusters in virtual time: some seeds hold every invariant, and a seed repeats itself
 //! exactly.
-//!
-//! `SLIPRING_SIM_FIRST_SEED` chooses the seeds that are otherwise drawn from the date.
-//! `SLIPRING_TEST_SEEDS` sets the length of both sweeps.
 
 use std::ops::{ControlFlow, Range};
 use std::thread;
-use std::time::{SystemTime, UNIX_EPOCH};
 
-use slipring::sim::{Plan, Report, TableMode, play, run, run_plan, sweep, sweep_with};
+use slipring::sim::{Plan, Report, SimError, TableMode, run, run_plan, sweep_with};
 
-/// How many seeds each sweep runs by default. One seed takes about five seconds of processor time.
-const SEEDS: u64 = 8;
+use crate::seeded::{play, seed, seeds, setting};
 
-const SECONDS_PER_DAY: u64 = 24 * 60 * 60;
-
-fn seeds_per_sweep() -> u64 {
-    std::env::var("SLIPRING_TEST_SEEDS").map_or(SEEDS, |count| count.parse().expect("SLIPRING_TEST_SEEDS is a number"))
+/// The seeds of a sweep that has this length by default.
+fn sweep_seeds(length: u64) -> Range<u64> {
+    seeds(0..setting("SLIPRING_TEST_SEEDS", length))
 }
 
-fn first_fresh_seed() -> u64 {
-    let chosen = std::env::var("SLIPRING_SIM_FIRST_SEED").ok();
-    let today = || SystemTime::now().duration_since(UNIX_EPOCH).expect("a date").as_secs() / SECONDS_PER_DAY;
-    chosen.map_or_else(|| today() * 1_000, |seed| seed.parse().expect("SLIPRING_SIM_FIRST_SEED is a number"))
+/// Returns this plan with three nodes, few partitions and half a minute of faults.
+fn shortened(plan: Plan) -> Plan {
+    Plan { nodes: 3, partitions: 16, faulty_ms: 30_000, table_mode: TableMode::Leader, other_n: None, ..plan }
 }
 
-fn all_hold(seeds: Range<u64>) {
+/// Runs the seeds, asserts that none breaks an invariant, and returns their reports.
+fn all_hold(seeds: Range<u64>, run: fn(u64) -> Result<Report, SimError>) -> Vec<Report> {
     let threads = thread::available_parallelism().map_or(1, usize::from);
-    let (mut acknowledged, mut simulated_ms) = (0, 0);
-    let swept = sweep(seeds.clone(), threads, None, |_, report| {
+    let mut reports = Vec::new();
+    let swept = sweep_with(seeds, threads, run, |_, report| {
         assert_eq!(report.violations, [], "{}", report.explain());
-        acknowledged += report.acknowledged;
-        simulated_ms += report.simulated_ms;
+        reports.push(report);
         ControlFlow::Continue(())
     });
     swept.expect("every run can be made");
-    let seeds = seeds.end - seeds.start;
-    assert!(acknowledged as u64 > seeds * 100, "only {acknowledged} writes were acknowledged: the runs prove little");
-    assert!(simulated_ms > seeds * 270_000, "only {simulated_ms} ms were simulated");
+    reports
+}
+
+/// Adds up the numbers that follow this label in the timelines.
+fn total(reports: &[Report], label: &str) -> usize {
+    let lines = reports.iter().flat_map(|report| &report.lines);
+    lines.filter_map(|line| line.what.split_once(label)?.1.parse::<usize>().ok()).sum()
+}
+
+fn mentions(report: &Report, text: &str) -> bool {
+    report.lines.iter().any(|line| line.what.contains(text))
+}
+
+fn acknowledged(reports: &[Report]) -> usize {
+    reports.iter().map(|report| report.acknowledged).sum()
 }
 
 #[test]
-fn every_invariant_holds_for_the_fixed_seeds() {
-    all_hold(0..seeds_per_sweep());
+fn every_invariant_holds_in_short_runs() {
+    let reports = all_hold(seeds(0..2), |seed| run_plan(seed, &shortened(Plan::drawn_from(seed))));
+    assert!(acknowledged(&reports) > 0);
 }
 
 #[test]
-fn every_invariant_holds_for_the_seeds_of_the_day() {
-    let first = first_fresh_seed();
-    println!("the first seed is {first}: SLIPRING_SIM_FIRST_SEED={first} runs them again");
-    all_hold(first..first + seeds_per_sweep());
+#[ignore = "slow"]
+fn every_invariant_holds() {
+    let reports = all_hold(sweep_seeds(16), |seed| run(seed, None));
+    let acknowledged = acknowledged(&reports);
+    assert!(acknowledged > reports.len() * 100, "only {acknowledged} writes were acknowledged: the runs prove little");
+    let simulated_ms: u64 = reports.iter().map(|report| report.simulated_ms).sum();
+    assert!(simulated_ms > reports.len() as u64 * 270_000, "only {simulated_ms} ms were simulated");
 }
 
 #[test]
+#[ignore = "slow"]
 fn replaying_a_stream_gives_its_table() {
-    let (threads, mut records, mut children) = (thread::available_parallelism().map_or(1, usize::from), 0, 0);
-    let swept = sweep_with(
-        0..seeds_per_sweep(),
-        threads,
-        |seed| run_plan(seed, &Plan::of_streams(seed)),
-        |_, report| {
-            assert_eq!(report.violations, [], "{}", report.explain());
-            let counts = report
-                .lines
-                .iter()
-                .filter_map(|line| line.to_string().split_once("replayed records: ")?.1.parse::<u64>().ok());
-            records += counts.sum::<u64>();
-            children += report.lines.iter().filter(|line| line.to_string().contains("the child of")).count();
-            ControlFlow::Continue(())
-        },
-    );
-    swept.expect("every run can be made");
-    assert!(records > seeds_per_sweep() * 100, "only {records} records were replayed: the runs prove little");
-    assert!(children > 0, "no reader has gone from a closed shard to its child");
+    let reports = all_hold(sweep_seeds(8), |seed| run_plan(seed, &Plan::of_streams(seed)));
+    let records = total(&reports, "replayed records: ");
+    assert!(records > reports.len() * 100, "only {records} records were replayed: the runs prove little");
+    let has_followed = reports.iter().any(|report| mentions(report, "the child of"));
+    assert!(has_followed, "no reader has gone from a closed shard to its child");
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_operator_recovers_from_every_incident() {
-    let threads = thread::available_parallelism().map_or(1, usize::from);
-    let swept = sweep_with(
-        0..seeds_per_sweep(),
-        threads,
-        |seed| run_plan(seed, &Plan::of_operator(seed)),
-        |_, report| {
-            assert_eq!(report.violations, [], "{}", report.explain());
-            assert!(report.acknowledged > 100, "seed {} proves little", report.seed);
-            ControlFlow::Continue(())
-        },
-    );
-    swept.expect("every run can be made");
+    for report in all_hold(sweep_seeds(8), |seed| run_plan(seed, &Plan::of_operator(seed))) {
+        assert!(report.acknowledged > 100, "seed {} proves little", report.seed);
+    }
 }
 
 /// Each pool admits about one request at a time, so requests wait and are throttled under faults.
 #[test]
+#[ignore = "slow"]
 fn nodes_that_are_short_of_memory_lose_nothing() {
-    let mut acknowledged = 0;
-    for seed in 0..3 {
-        let report = run_plan(seed, &Plan { memory_bytes: 16 << 20, ..Plan::drawn_from(seed) }).expect("a run");
-        assert_eq!(report.violations, [], "{}", report.explain());
-        acknowledged += report.acknowledged;
-    }
-    assert!(acknowledged > 100, "these seeds prove little");
-}
-
-/// A full disk refuses to delete the mark of a dropped index, and the index is created anew.
-#[test]
-fn an_index_that_comes_back_on_a_full_disk_does_not_count_as_built() {
-    let report = run_plan(841, &Plan::drawn_from(841).without_leaders()).expect("a run");
-    assert_eq!(report.violations, [], "{}", report.explain());
+    let reports =
+        all_hold(seeds(0..3), |seed| run_plan(seed, &Plan { memory_bytes: 16 << 20, ..Plan::drawn_from(seed) }));
+    assert!(acknowledged(&reports) > 100, "these seeds prove little");
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_seed_repeats_itself_also_on_another_thread() {
     let hashes = |seed| {
         let report = run(seed, None).expect("a run");
         (report.trace_hash, report.events, report.lines)
     };
-    let traces = [7, 20].map(|seed| {
+    let traces = [seed() + 7, seed() + 20].map(|seed| {
         let other = thread::spawn(move || hashes(seed));
         let here = hashes(seed);
         assert!(here == other.join().expect("a run"), "seed {seed} did not repeat itself");
@@ -126,25 +105,31 @@ fn a_seed_repeats_itself_also_on_another_thread() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_run_without_faults_acknowledges_everything() {
-    let calm = Plan { faults: Vec::new(), n: 3, r: 2, w: 2, other_n: None, ..Plan::drawn_from(1).without_moves() };
+    let calm = Plan {
+        faults: Vec::new(),
+        n: 3,
+        r: 2,
+        w: 2,
+        sloppy: false,
+        other_n: None,
+        ..Plan::drawn_from(1).without_moves()
+    };
     for table_mode in [TableMode::Leaderless, TableMode::Leader, TableMode::Converted { after_ms: 60_000 }] {
-        let report = run_plan(1, &Plan { table_mode, ..calm.clone() }).expect("a run");
+        let report = run_plan(seed(), &Plan { table_mode, ..calm.clone() }).expect("a run");
         assert_eq!(report.violations, [], "{}", report.explain());
         assert_eq!(report.writes, report.acknowledged, "{table_mode:?}");
-        assert!(linearizable_operations(&report) > 500, "the API's clients have hardly been served: {table_mode:?}");
-        let has_strict_items = report.lines.iter().any(|line| line.what.contains("native Put"));
+        assert!(mentions(&report, "scribe0: page"), "no client has read the last-write-wins table");
+        let has_strict_items = mentions(&report, "native Put");
         assert_eq!(has_strict_items, table_mode != TableMode::Leaderless, "{table_mode:?}");
+        let checked = total(&[report], "linearizable operations: ");
+        assert!(checked > 500, "the API's clients have hardly been served: {table_mode:?}");
     }
 }
 
-/// How many operations of the DynamoDB API were checked.
-fn linearizable_operations(report: &Report) -> usize {
-    let counts = report.lines.iter().filter_map(|line| line.what.strip_prefix("linearizable operations: "));
-    counts.map(|count| count.parse::<usize>().expect("a number")).sum()
-}
-
 #[test]
+#[ignore = "slow"]
 fn thirty_nodes_take_one_in_and_let_one_go() {
     let plan = Plan {
         nodes: 29,

@@ -14,8 +14,10 @@ use slipring::messages::client::{Get, Put, Query};
 use slipring::messages::index::QueryIndex;
 use slipring::messages::metadata::ChangeTables;
 use slipring::metadata::TableChange;
-use slipring::sim::{Delay, Plan, Scene, play};
+use slipring::sim::{Delay, Plan, Scene};
 use tokio::time::Instant;
+
+use crate::seeded::play;
 
 const READ_MS: u64 = 5;
 const READ: Duration = Duration::from_millis(READ_MS);

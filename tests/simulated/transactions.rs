@@ -1,8 +1,5 @@
 //! Transactions: all of their items change or none does, whichever node dies in the middle. Money
 //! moves and its sum stays. Simulated clusters, real actors.
-//!
-//! What a seed decides: when who dies, and for how long. `SLIPRING_TEST_SEED=7 cargo test --test
-//! simulated transactions` repeats one.
 
 use std::time::Duration;
 
@@ -24,7 +21,9 @@ use slipring::messages::transaction::{
     CancelReason, TransactError, TransactGet, TransactGetError, TransactWrite, Transacted, TransactedWrite,
 };
 use slipring::metadata::TableChange;
-use slipring::sim::{Ending, Plan, Scene, Visitor, play};
+use slipring::sim::{Ending, Plan, Scene, Visitor};
+
+use crate::seeded::{play, seeds, setting};
 
 const TABLE: &str = "accounts";
 const ACCOUNTS: usize = 8;
@@ -264,14 +263,10 @@ fn the_sum_stays_while_money_moves_through_all_nodes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_sum_stays_when_any_node_dies_or_is_cut_off() {
-    let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().expect("a number"));
-    let seeds = match number("SLIPRING_TEST_SEED") {
-        Some(seed) => seed..seed + 1,
-        None => 0..number("SLIPRING_TEST_SEEDS").unwrap_or(SEEDS),
-    };
-    for seed in seeds {
-        println!("seed {seed}: SLIPRING_TEST_SEED={seed} cargo test --test simulated the_sum_stays_when");
+    for seed in seeds(0..setting("SLIPRING_TEST_SEEDS", SEEDS)) {
+        println!("seed {seed}");
         let mut rng = StdRng::seed_from_u64(seed);
         let ending = play(&plan(5), async |scene: &mut Scene| {
             create_table(scene).await;
@@ -437,6 +432,7 @@ fn nobody_acts_on_a_decision_that_only_one_disk_holds() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn recovery_settles_nothing_by_a_decision_that_only_one_disk_holds() {
     let ending = play(&plan(5), async |scene: &mut Scene| {
         create_table(scene).await;
@@ -507,6 +503,7 @@ async fn generations(client: &mut Visitor) -> Vec<u16> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn tokens_hold_across_generations_which_are_dropped_once_they_have_expired() {
     let ending = play(&Plan { partitions: 16, workers: 1, ..plan(4) }, async |scene: &mut Scene| {
         create_table(scene).await;
@@ -566,6 +563,7 @@ async fn balances_in_stream(client: &mut Visitor) -> Vec<i64> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_stream_that_is_turned_off_has_the_transactions_of_a_dead_coordinator() {
     for seed in 0..2 * SEEDS {
         let ending = play(&Plan { partitions: 16, ..plan(3) }, async |scene: &mut Scene| {

@@ -15,7 +15,9 @@ use slipring::messages::client::Put;
 use slipring::messages::metadata::ChangeTables;
 use slipring::messages::vectors::SearchVectors;
 use slipring::metadata::TableChange;
-use slipring::sim::{Plan, Scene, play};
+use slipring::sim::{Plan, Scene};
+
+use crate::seeded::play;
 
 const TABLE: &str = "points";
 const KEYS: u32 = 60;
@@ -174,6 +176,7 @@ fn a_search_of_a_leader_table_is_exact_or_fails() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_search_of_a_leaderless_table_is_exact_or_fails() {
     survives_faults(2, TableSchema { conflict: Conflict::Lww, ..TableSchema::kv() });
 }

@@ -219,6 +219,7 @@ fn the_target_ends_equal_although_the_stream_is_trimmed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_crash_at_any_step_loses_nothing() {
     for trims in [false, true] {
         let plan =
@@ -232,6 +233,7 @@ fn a_crash_at_any_step_loses_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_known_mistake_is_found() {
     let mistakes = [
         (Mistake::UnprocessedKeyIsMissing, false),

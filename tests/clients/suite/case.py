@@ -1,5 +1,7 @@
 """What the tests are written with: tables that go away by themselves, short forms of values, refusals."""
 
+import os
+import random
 import re
 import time
 import unittest
@@ -10,7 +12,9 @@ from botocore.exceptions import ClientError
 from . import endpoints
 
 # How a waiter of boto3 waits. Its default asks every 20 s.
-QUICKLY = {"Delay": 0.05, "MaxAttempts": 400}
+QUICKLY = {"Delay": 0.05, "MaxAttempts": 1200}
+
+_keys = random.Random(int(os.environ.get("SLIPRING_TEST_SEED", "0")))
 
 VALIDATION = "ValidationException"
 NOT_FOUND = "ResourceNotFoundException"
@@ -167,7 +171,7 @@ class Case(unittest.TestCase):
 
     def key(self, sk=None):
         """A key that no other test has, with this sort key."""
-        return {"id": S(uuid.uuid4().hex), **({} if sk is None else {"sk": sk})}
+        return {"id": S(_keys.randbytes(16).hex()), **({} if sk is None else {"sk": sk})}
 
     def put(self, **attributes):
         """Puts an item under a new key. The key."""

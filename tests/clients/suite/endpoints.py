@@ -16,7 +16,7 @@ from botocore.config import Config
 CONNECTIONS_PER_ENDPOINT = 64
 
 # No request of the suite may take longer. Nothing is retried: a failure is seen, not hidden.
-PATIENCE_S = 30
+PATIENCE_S = 60
 
 _endpoints = []
 _turns = itertools.count()

@@ -30,6 +30,18 @@ class Backups(Case):
             time.sleep(0.05)
         return arn
 
+    def restore(self, operation, **parameters):
+        """Begins a restore. A node stops waiting for the new table after ten seconds, so it is then polled."""
+        name = parameters["TargetTableName"]
+        try:
+            description = operation(**parameters)["TableDescription"]
+        except ClientError as error:
+            if "is still being created" not in str(error):
+                raise
+            wait_until_there(name)
+        else:
+            self.assertEqual((description["TableName"], description["TableStatus"]), (name, "CREATING"))
+
     def put(self, key, number):
         self.client.put_item(TableName=self.table, Item={"id": S(key), "city": S("Oslo"), "n": N(number)})
 
@@ -43,8 +55,7 @@ class Backups(Case):
 
         restored = unique_name()
         self.addCleanup(delete_table, restored)
-        description = self.client.restore_table_from_backup(TargetTableName=restored, BackupArn=arn)["TableDescription"]
-        self.assertEqual((description["TableName"], description["TableStatus"]), (restored, "CREATING"))
+        self.restore(self.client.restore_table_from_backup, TargetTableName=restored, BackupArn=arn)
         wait_until_there(restored)
         items = self.client.scan(TableName=restored, ConsistentRead=True)["Items"]
         self.assertEqual({item["id"]["S"]: item["n"]["N"] for item in items}, {"a": "1", "b": "2"})
@@ -64,7 +75,11 @@ class Backups(Case):
         )
         restored = unique_name()
         self.addCleanup(delete_table, restored)
-        self.client.restore_table_from_backup(TargetTableName=restored, BackupArn=self.take("with-a-misfit"))
+        self.restore(
+            self.client.restore_table_from_backup,
+            TargetTableName=restored,
+            BackupArn=self.take("with-a-misfit"),
+        )
         wait_until_there(restored)
         self.assertEqual(self.client.scan(TableName=restored, ConsistentRead=True)["Items"][0]["n"], N(1))
 
@@ -88,7 +103,12 @@ class Backups(Case):
         self.addCleanup(delete_table, restored)
         keys = [{"AttributeName": "city", "KeyType": "HASH"}]
         index = {"IndexName": "by-city", "KeySchema": keys, "Projection": {"ProjectionType": "KEYS_ONLY"}}
-        self.client.restore_table_from_backup(TargetTableName=restored, BackupArn=arn, GlobalSecondaryIndexOverride=[index])
+        self.restore(
+            self.client.restore_table_from_backup,
+            TargetTableName=restored,
+            BackupArn=arn,
+            GlobalSecondaryIndexOverride=[index],
+        )
         wait_until_there(restored)
         found = []
         while not found:
@@ -100,7 +120,12 @@ class Backups(Case):
 
         without = unique_name()
         self.addCleanup(delete_table, without)
-        self.client.restore_table_from_backup(TargetTableName=without, BackupArn=arn, GlobalSecondaryIndexOverride=[])
+        self.restore(
+            self.client.restore_table_from_backup,
+            TargetTableName=without,
+            BackupArn=arn,
+            GlobalSecondaryIndexOverride=[],
+        )
         wait_until_there(without)
         self.assertNotIn("GlobalSecondaryIndexes", self.client.describe_table(TableName=without)["Table"])
 
@@ -127,9 +152,19 @@ class Backups(Case):
         earlier, latest, imported = tables = [unique_name() for _ in range(3)]
         for table in tables:
             self.addCleanup(delete_table, table)
-        self.client.restore_table_to_point_in_time(SourceTableName=self.table, TargetTableName=earlier, RestoreDateTime=then)
+        self.restore(
+            self.client.restore_table_to_point_in_time,
+            SourceTableName=self.table,
+            TargetTableName=earlier,
+            RestoreDateTime=then,
+        )
         self.assertEqual(numbers(earlier), {"a": "1", "b": "2"})
-        self.client.restore_table_to_point_in_time(SourceTableName=self.table, TargetTableName=latest, UseLatestRestorableTime=True)
+        self.restore(
+            self.client.restore_table_to_point_in_time,
+            SourceTableName=self.table,
+            TargetTableName=latest,
+            UseLatestRestorableTime=True,
+        )
         self.assertEqual(numbers(latest), {"a": "3", "b": "2"})
 
         source = self.client.describe_table(TableName=self.table)["Table"]

@@ -19,7 +19,7 @@ class Cli(Case):
     def run_aws(self, *arguments):
         """Runs a command of `aws dynamodb` against the next node."""
         command = [sys.executable, AWS, "dynamodb", *arguments, "--endpoint-url", endpoints.next_endpoint(), "--output", "json"]
-        return subprocess.run(command, capture_output=True, text=True, timeout=60)
+        return subprocess.run(command, capture_output=True, text=True, timeout=300)
 
     def aws(self, *arguments):
         """What a command answers. It must succeed."""

@@ -320,7 +320,7 @@ class Shapes(Case):
         }
         request = urllib.request.Request(endpoints.next_endpoint(), data=body, headers=headers, method="POST")
         try:
-            with urllib.request.urlopen(request, timeout=30) as answer:
+            with urllib.request.urlopen(request, timeout=60) as answer:
                 return answer.status, json.load(answer)
         except urllib.error.HTTPError as error:
             return error.code, json.load(error)

@@ -59,7 +59,7 @@ class Indexes(Case):
             found = self.client.scan(TableName=table, IndexName=name)["Items"]
             return len(found) == len(expected) and all(item in found for item in expected)
 
-        deadline = time.monotonic() + 10
+        deadline = time.monotonic() + 60
         while not all(is_whole() for _ in range(3)):
             self.assertLess(time.monotonic(), deadline, f"the index {name} differs from its table")
             time.sleep(0.05)

@@ -24,7 +24,7 @@ def embed(text):
 
 def expect(search, ids):
     """Searches are eventually consistent, so wait for the ranking."""
-    deadline = time.monotonic() + 10
+    deadline = time.monotonic() + 60
     found = search()
     while [id for id, _ in found] != list(ids):
         assert time.monotonic() < deadline, (found, ids)

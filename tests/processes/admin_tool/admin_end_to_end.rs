@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::cluster::{self, Cluster, Node};
+use crate::support::cluster::{self, Cluster, Node, PRODUCTION_PARTITIONS};
 use serde_json::{Value, json};
 
 /// What the program printed, and its exit code.
@@ -91,6 +91,7 @@ fn an_item_is_written_read_merged_and_deleted() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_item_with_a_ttl_vanishes() {
     let cluster = Cluster::start(1);
     let node = &cluster.nodes[0];
@@ -103,7 +104,7 @@ fn an_item_with_a_ttl_vanishes() {
 
 #[test]
 fn the_cluster_is_described() {
-    let cluster = Cluster::start(1);
+    let cluster = Cluster::start_with(1, &[PRODUCTION_PARTITIONS]);
     let node = &cluster.nodes[0];
     let status = ask(node, &["status"]);
     assert_eq!(
@@ -287,6 +288,7 @@ fn what_is_imported_is_exported_again_item_for_item() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_import_survives_a_node_that_is_killed_and_comes_back() {
     let mut cluster = Cluster::start(1);
     let folder = tempfile::tempdir().unwrap();
@@ -369,10 +371,11 @@ fn is_ignored(signal: rustix::process::Signal) -> bool {
 
 #[cfg(target_os = "linux")]
 #[test]
+#[ignore = "slow"]
 fn an_export_that_is_killed_takes_its_part_file_along() {
     use rustix::process::{Pid, Signal, kill_process};
     use std::os::unix::process::ExitStatusExt as _;
-    let mut cluster = Cluster::start(1);
+    let mut cluster = Cluster::start_with(1, &[PRODUCTION_PARTITIONS]);
     let node = &mut cluster.nodes[0];
     let input: String = records(4000).iter().map(|record| format!("{record}\n")).collect();
     assert_eq!(admin_reading(node, &["import", "kv", "-", "--key", "id"], &input).exit, 0);

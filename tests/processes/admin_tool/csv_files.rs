@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::cluster::{Cluster, Node, admin, ask, refusal};
+use crate::support::cluster::{Cluster, Node, admin, ask, refusal};
 
 /// The standard error of a command that succeeds.
 fn notes(node: &Node, arguments: &[&str]) -> String {

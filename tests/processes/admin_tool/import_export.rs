@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use crate::cluster::{Cluster, Node};
+use crate::support::cluster::{Cluster, Node, PRODUCTION_TIMEOUT};
 use serde_json::{Value, json};
 
 /// The size of the generated data set, close to that of the real one.
@@ -103,6 +103,7 @@ fn import_arguments(file: &Path) -> [&str; 6] {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_data_set_survives_a_killed_node_and_comes_out_as_it_went_in() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let file = folder.path().join("generated.json");
@@ -120,7 +121,7 @@ mod needs_iso_codes {
 
 fn import_with_a_kill_and_export(file: PathBuf) {
     let data = DataSet::open(file);
-    let mut cluster = Cluster::start(3);
+    let mut cluster = Cluster::start_with(3, &[PRODUCTION_TIMEOUT]);
     let addresses = cluster.addresses();
 
     // The node that dies is the one that the import talks to first.

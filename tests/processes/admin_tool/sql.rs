@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 
 use serde_json::json;
 
-use crate::cluster::{Cluster, Node, ask, refusal};
+use crate::support::cluster::{Cluster, Node, ask, refusal};
 
 fn started(nodes: usize) -> Cluster {
     let cluster = Cluster::start_with(nodes, &[("ring.partitions", "8")]);

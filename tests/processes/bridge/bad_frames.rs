@@ -3,7 +3,7 @@
 
 use std::io::ErrorKind;
 
-use crate::cluster::{Cluster, Node, PATIENCE, do_get, do_put, eventually, get, put, values};
+use crate::support::cluster::{Cluster, Node, PATIENCE, connect_options, do_get, do_put, eventually, get, put, values};
 use bytes::{BufMut as _, Bytes, BytesMut};
 use serde::Serialize;
 use slipring::client::{Client, ConnectError, ConnectOptions};
@@ -335,6 +335,7 @@ async fn a_frame_cut_anywhere_does_nothing() {
 
 /// A connection that sends nothing, or half a frame, delays no other one and is closed.
 #[tokio::test]
+#[ignore = "slow"]
 async fn silent_connections_block_nobody() {
     let victim = Victim::start(1, &[]).await;
     let half_hello = [preamble(), vec![100, 0, 0, 0, 0x94]].concat();
@@ -373,7 +374,7 @@ async fn connections_past_the_limit_are_refused_until_there_is_room() {
     for _ in 0..3 {
         held.push(victim.node().client().await);
     }
-    let refused = Client::connect(&victim.node().bridge, ConnectOptions::default()).await.err();
+    let refused = Client::connect(&victim.node().bridge, connect_options()).await.err();
     assert!(
         matches!(
             refused,
@@ -386,7 +387,7 @@ async fn connections_past_the_limit_are_refused_until_there_is_room() {
     );
     victim.is_unharmed("too many connections").await;
     drop(held);
-    let connects = async || Client::connect(&victim.node().bridge, ConnectOptions::default()).await.is_ok();
+    let connects = async || Client::connect(&victim.node().bridge, connect_options()).await.is_ok();
     eventually("there is room for a connection again", connects).await;
 }
 
@@ -451,6 +452,7 @@ async fn nobody_comes_in_under_a_false_name() {
 /// A connection under a member's name that has fallen silent, as when its machine lost power, does
 /// not keep that member out for ever.
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_silent_connection_does_not_hold_a_members_name() {
     let mut victim = Victim::start(3, &[]).await;
     let Role::Peer { member, directory } = victim.peer_role().await else { unreachable!("a peer") };
@@ -475,7 +477,7 @@ async fn nobody_comes_in_without_the_secret() {
     let cluster = Cluster::start_with(1, &[("cluster.secret_file", &path)]);
     let node = &cluster.nodes[0];
     let secret = |text: &str| Some(Secret::new(text.as_bytes().to_vec()));
-    let right = ConnectOptions { secret: secret("a secret of some length"), ..ConnectOptions::default() };
+    let right = ConnectOptions { secret: secret("a secret of some length"), ..connect_options() };
     let good = Client::connect(&node.bridge, right).await.expect("who knows the secret comes in");
     do_put(&good, &put("kept", "before", None)).await.expect("a put");
 

@@ -17,7 +17,9 @@ use slipring::messages::client::{
 use slipring::messages::replica::CoordinateWriteError;
 use slipring::messages::{Overloaded, TraceId};
 
-use crate::cluster::{self, Cluster, do_get, do_put, eventually, get, item, key_bytes, place, put, values};
+use crate::support::cluster::{
+    self, Cluster, PRODUCTION_PARTITIONS, do_get, do_put, eventually, get, item, key_bytes, place, put, values,
+};
 
 /// A cluster with one item, and a connection to it.
 struct Served {
@@ -215,7 +217,7 @@ fn scan(cursor: Option<ScanCursor>, limit: u32) -> Scan {
 /// Extreme numbers are not errors: each has the meaning that its field says.
 #[tokio::test]
 async fn extreme_numbers_do_no_harm() {
-    let served = Served::start(1, &[]).await;
+    let served = Served::start(1, &[PRODUCTION_PARTITIONS]).await;
     let after = |partition, key: &[u8]| Some(RecordKey::new(PartitionId(partition), "kv", key));
     let cursors = [
         None,

@@ -6,9 +6,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 
-use crate::cluster::{self, Cluster, eventually, fresh_seed, get, primaries, put, values};
-use crate::history::load::block_on;
-use crate::history::{History, Outcome};
+use crate::inputs;
+use crate::support::block_on;
+use crate::support::cluster::{
+    self, Cluster, PRODUCTION_TIMEOUT, eventually, get, primaries, put, router_options, values,
+};
+use crate::support::history::{History, Outcome};
 use slipring::client::{RouteError, Router, RouterOptions};
 use slipring::dynamo::versions::context::Context;
 use slipring::messages::client::WriteOutcome;
@@ -16,8 +19,9 @@ use slipring::wire::handshake::Secret;
 
 const WRITERS: usize = 4;
 
+/// A router with the production timeouts, for the tests of failover.
 fn options() -> RouterOptions {
-    RouterOptions { seed: fresh_seed(), ..RouterOptions::default() }
+    RouterOptions { seed: inputs::seed(), ..RouterOptions::default() }
 }
 
 fn connected(router: &Router) -> BTreeSet<String> {
@@ -35,7 +39,7 @@ fn every_request_goes_straight_to_the_owner_of_its_key() {
     let cluster = Cluster::start(5);
     block_on(async {
         // One seed, and not the node that the others are told to ask.
-        let router = Router::connect(&[&cluster.nodes[3].bridge], options()).await.expect("a router");
+        let router = Router::connect(&[&cluster.nodes[3].bridge], router_options()).await.expect("a router");
         assert_eq!(connected(&router), cluster.nodes.iter().map(|node| node.name.clone()).collect());
 
         let keys: Vec<String> = (0..200).map(|number| format!("key-{number}")).collect();
@@ -70,7 +74,7 @@ fn a_router_that_is_not_let_in_says_why() {
     let seeds = [cluster.nodes[0].bridge.clone()];
     let refused = |secret: Option<&str>, name: Option<&str>| {
         let secret = secret.map(|secret| Secret::new(secret.as_bytes().to_vec()));
-        let options = RouterOptions { secret, cluster_name: name.map(str::to_owned), ..options() };
+        let options = RouterOptions { secret, cluster_name: name.map(str::to_owned), ..router_options() };
         block_on(Router::connect(&seeds, options)).err().map(|error| error.to_string())
     };
     let right = Some("a secret of some length");
@@ -84,8 +88,9 @@ fn a_router_that_is_not_let_in_says_why() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn requests_go_on_when_a_node_dies_and_use_it_again_when_it_is_back() {
-    let mut cluster = Cluster::start_with(3, &[("storage.durability", "\"always\"")]);
+    let mut cluster = Cluster::start_with(3, &[PRODUCTION_TIMEOUT, ("storage.durability", "\"always\"")]);
     let load = Load::start(&cluster);
     load.wait_for_writes(&cluster, 100);
     for victim in [1, 0, 2] {
@@ -108,8 +113,9 @@ fn requests_go_on_when_a_node_dies_and_use_it_again_when_it_is_back() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_that_hangs_is_left_and_what_waits_for_it_is_told() {
-    let cluster = Cluster::start(3);
+    let cluster = Cluster::start_with(3, &[PRODUCTION_TIMEOUT]);
     block_on(async {
         let router = Router::connect(&cluster.addresses(), options()).await.expect("a router");
         let hung = &cluster.nodes[2];

@@ -8,8 +8,8 @@ use slipring::messages::TraceId;
 use slipring::messages::client::Scan;
 use slipring::messages::transaction::TransactGet;
 
-use crate::cluster::{Cluster, ask, do_get, do_put, get, item, key_bytes, put};
-use crate::dynamodb::{Connection, create_table};
+use crate::support::cluster::{Cluster, PATIENCE, ask, do_get, do_put, get, item, key_bytes, put};
+use crate::support::dynamodb::{Connection, create_table};
 
 const SMALLEST_FRAME: (&str, &str) = ("bridge.frame_max_bytes", "1048576");
 const ITEMS: usize = 12;
@@ -131,16 +131,15 @@ async fn an_answer_that_exceeds_a_frame_fails_alone() {
 /// The node stops reading while its replies pile up, so the client has to read them although its
 /// own requests pile up too.
 #[tokio::test]
+#[ignore = "slow"]
 async fn large_requests_and_large_answers_do_not_block_each_other() {
-    let cluster =
-        Cluster::start_with(1, &[("limits.request_timeout_ms", "60000"), ("limits.stop_timeout_ms", "90000")]);
+    let cluster = Cluster::start(1);
     let (client, text) = (cluster.nodes[0].client().await, "z".repeat(390_000));
     do_put(&client, &put("read", &text, None)).await.expect("a put");
     let (mut gets, mut puts) = (Vec::new(), Vec::new());
-    let patience = std::time::Duration::from_secs(60);
     for round in 0..3 {
-        gets.extend((0..60).map(|_| client.request_within(&get("read"), patience)));
-        puts.extend((0..30).map(|at| client.request_within(&put(&format!("{round}-{at}"), &text, None), patience)));
+        gets.extend((0..60).map(|_| client.request_within(&get("read"), PATIENCE)));
+        puts.extend((0..30).map(|at| client.request_within(&put(&format!("{round}-{at}"), &text, None), PATIENCE)));
         tokio::task::yield_now().await;
     }
     assert!(join_all(gets).await.iter().all(Result::is_ok));

@@ -5,11 +5,10 @@ mod needs_chromium {
     use std::path::Path;
     use std::process::Command;
 
-    use super::super::simulator::Served;
-    use crate::machine;
     use crate::security::authority::Authority;
     use crate::security::roles::{SECRET, with_keys};
     use crate::shipped::playground::Nodes;
+    use crate::support::machine;
 
     fn node(file: &str, bridge: &str, urls: &[String]) -> Command {
         let root = Path::new(env!("CARGO_MANIFEST_DIR"));
@@ -38,7 +37,7 @@ mod needs_chromium {
 
     /// The playground has three nodes, and ports for two more.
     fn in_a_playground_with(file: &str, environment: &[(&str, &str)]) {
-        let (_share, folder, nodes) = (machine::share(), tempfile::tempdir().expect("a folder"), Nodes::new(5));
+        let (folder, nodes) = (tempfile::tempdir().expect("a folder"), Nodes::new(5));
         let playground = nodes.start_with(folder.path(), &[]);
         playground.wait_until_it_says("Ctrl-C");
         let urls: Vec<String> = (0..5).map(|at| format!("http://{}", nodes.http(at))).collect();
@@ -72,14 +71,6 @@ mod needs_chromium {
 
     #[test]
     #[ignore = "needs Chromium, Node.js 20 and packages from npm"]
-    fn presets_without_a_cluster() {
-        // The presets keep all cores busy, which would starve the nodes of other tests.
-        let (_alone, served) = (machine::alone(), Served::start());
-        passes(&mut node("presets.test.js", "", std::slice::from_ref(&served.url)));
-    }
-
-    #[test]
-    #[ignore = "needs Chromium, Node.js 20 and packages from npm"]
     fn signing_in_over_tls() {
         let (authority, mut cluster) = (Authority::new(), with_keys(3));
         cluster.nodes.iter_mut().for_each(|node| authority.equip(node, "require", "require"));
@@ -95,8 +86,21 @@ mod needs_chromium {
         in_a_playground("shop.test.js");
     }
 
+    mod alone {
+        use super::{node, passes};
+        use crate::console::simulator::Served;
+
+        #[test]
+        #[ignore = "needs Chromium, Node.js 20 and packages from npm"]
+        fn presets_without_a_cluster() {
+            // The presets keep all cores busy, which would starve the nodes of other tests.
+            let served = Served::start();
+            passes(&mut node("presets.test.js", "", std::slice::from_ref(&served.url)));
+        }
+    }
+
     mod needs_python {
-        use crate::python::Environment;
+        use crate::support::python::Environment;
 
         #[test]
         #[ignore = "needs Chromium, Node.js 20, Python, and packages from npm and PyPI"]
@@ -110,16 +114,20 @@ mod needs_chromium {
 
     mod needs_haproxy {
         use super::{node, passes};
-        use crate::cluster::Cluster;
-        use crate::haproxy::Proxy;
+        use crate::support::cluster::{Cluster, PRODUCTION_PARTITIONS};
+        use crate::support::haproxy::Proxy;
 
         #[test]
         #[ignore = "needs Chromium, HAProxy, Node.js 20 and packages from npm"]
         fn behind_the_load_balancer() {
             let backups = tempfile::tempdir().expect("a folder");
             let backups = format!("{:?}", backups.path());
-            let settings =
-                [("backup.directory", backups.as_str()), ("node.workers", "1"), ("console.busy_percent", "1")];
+            let settings = [
+                PRODUCTION_PARTITIONS,
+                ("backup.directory", backups.as_str()),
+                ("node.workers", "1"),
+                ("console.busy_percent", "1"),
+            ];
             let mut cluster = Cluster::start_with(3, &settings);
             // A node that never starts lends its port.
             let spare = cluster.add_node();

@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Node, admin, ask, http_get, refusal};
-use crate::dynamodb::{Connection, create_table};
+use crate::support::cluster::{Cluster, Node, admin, ask, http_get, refusal};
+use crate::support::dynamodb::{Connection, create_table};
 
 fn call(node: &Node, operation: &str, parameters: &Value) {
     Connection::open(&node.http).and_then(|mut connection| connection.ask(operation, parameters)).expect("an answer");

@@ -1,8 +1,8 @@
 //! What the console refuses to everybody.
 
 use super::{run, visit};
-use crate::cluster::{Cluster, ask};
-use crate::http_client;
+use crate::support::cluster::{Cluster, ask};
+use crate::support::http_client;
 
 const DROP: &str = "line=drop+people+--confirm+people";
 

@@ -6,8 +6,8 @@ mod guards;
 mod roles;
 mod simulator;
 
-use crate::cluster::Node;
-use crate::http_client::{Answer, ask};
+use crate::support::cluster::Node;
+use crate::support::http_client::{Answer, ask};
 
 /// Sends a request as a page of this node's console would. `headers` may hold a cookie.
 fn visit(node: &Node, (method, address): (&str, &str), headers: &str, form: &[(&str, &str)]) -> Answer {

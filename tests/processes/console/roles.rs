@@ -5,9 +5,9 @@ use clap::CommandFactory as _;
 use slipring::admin::command::Line;
 
 use super::{run, visit};
-use crate::cluster::{Node, ask};
-use crate::http_client::Answer;
 use crate::security::roles::{ROLES, SECRET, manual_allows, started};
+use crate::support::cluster::{Node, ask};
+use crate::support::http_client::Answer;
 
 /// Returns the header with the cookie of a key.
 fn sign_in(node: &Node, key: &str) -> String {

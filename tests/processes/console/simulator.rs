@@ -6,8 +6,8 @@ use std::process::{Child, Command, Stdio};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::visit;
-use crate::cluster::{Cluster, Node, ask, wait_until};
-use crate::http_client;
+use crate::support::cluster::{Cluster, Node, ask, wait_until};
+use crate::support::http_client;
 
 /// `slipring-sim serve`, which is killed when this is dropped.
 pub struct Served {
@@ -83,6 +83,7 @@ fn a_simulation_is_stopped_at_its_bounds() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_crashed_or_abandoned_simulation_makes_room_for_the_next() {
     let cluster = Cluster::start_with(1, &[("console.simulations", "1")]);
     let node = &cluster.nodes[0];

@@ -8,33 +8,30 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
-use crate::cluster::{Cluster, Node, fresh_seed};
-use crate::dynamodb::writers::{Client, Outcome, Run, Running};
-use crate::dynamodb::{create_lww_table, create_table, item};
+use crate::inputs;
+use crate::support::cluster::{Cluster, LONG_TIMEOUT, Node, PRODUCTION_TIMEOUT};
+use crate::support::dynamodb::writers::{Client, Outcome, Run, Running};
+use crate::support::dynamodb::{create_lww_table, create_table, item};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use serde_json::json;
 
 const TABLE: &str = "turns";
 
-fn setting(name: &str, default: u64) -> u64 {
-    std::env::var(name).map_or(default, |text| text.parse().unwrap_or_else(|_| panic!("{name}={text} is not a number")))
-}
-
 fn settings(kills: u64) -> (u64, u64) {
-    let (seed, kills) = (setting("SLIPRING_TEST_SEED", fresh_seed()), setting("SLIPRING_TEST_KILLS", kills));
+    let (seed, kills) = (inputs::seed(), inputs::setting("SLIPRING_TEST_KILLS", kills));
     println!(
-        "again: SLIPRING_TEST_SEED={seed} SLIPRING_TEST_KILLS={kills} cargo test --test processes dynamodb_api::changes_in_turn"
+        "again: SLIPRING_TEST_SEED={seed} SLIPRING_TEST_KILLS={kills} cargo test --test processes dynamodb_api::changes_in_turn -- --include-ignored"
     );
     (seed, kills)
 }
 
-fn started() -> (Cluster, Vec<String>) {
-    started_with(|node, table| create_table(&node.http, table))
+fn started(timeout: (&str, &str)) -> (Cluster, Vec<String>) {
+    started_with(timeout, |node, table| create_table(&node.http, table))
 }
 
-fn started_with(create: fn(&Node, &str)) -> (Cluster, Vec<String>) {
-    let cluster = Cluster::start_with(3, &[("storage.durability", "\"always\"")]);
+fn started_with(timeout: (&str, &str), create: fn(&Node, &str)) -> (Cluster, Vec<String>) {
+    let cluster = Cluster::start_with(3, &[timeout, ("storage.durability", "\"always\"")]);
     let addresses: Vec<String> = cluster.nodes.iter().map(|node| node.http.clone()).collect();
     create(&cluster.nodes[0], TABLE);
     (cluster, addresses)
@@ -83,7 +80,7 @@ fn sixty_four_clients_increment_one_counter_exactly() {
     const CLIENTS: u64 = 64;
     const EACH: u64 = 25;
     let (seed, _) = settings(0);
-    let (_cluster, addresses) = started();
+    let (_cluster, addresses) = started(LONG_TIMEOUT);
     let work = |_, mut client: Client, run: &Run| {
         for _ in 0..EACH {
             match increment(&mut client) {
@@ -135,13 +132,14 @@ fn change_on(number: u64, mut client: Client, run: &Run) -> Account {
 }
 
 #[test]
+#[ignore = "slow"]
 fn what_was_acknowledged_is_counted_while_nodes_are_killed() {
-    counts_while_nodes_are_killed(started());
+    counts_while_nodes_are_killed(started(PRODUCTION_TIMEOUT));
 }
 
 #[test]
 fn an_lww_table_counts_what_was_acknowledged_while_nodes_are_killed() {
-    counts_while_nodes_are_killed(started_with(create_lww_table));
+    counts_while_nodes_are_killed(started_with(LONG_TIMEOUT, create_lww_table));
 }
 
 fn counts_while_nodes_are_killed((mut cluster, addresses): (Cluster, Vec<String>)) {
@@ -247,9 +245,10 @@ impl Lock {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_conditional_put_as_a_lock_has_one_holder_while_nodes_are_killed() {
     let (seed, kills) = settings(8);
-    let (mut cluster, addresses) = started();
+    let (mut cluster, addresses) = started(PRODUCTION_TIMEOUT);
     let lock = Arc::new(Lock::default());
     let shared = Arc::clone(&lock);
     let work = move |number: u64, mut client: Client, run: &Run| {

@@ -8,11 +8,11 @@ use std::path::Path;
 use std::process::{Command, ExitStatus};
 use std::time::Duration;
 
-use crate::cluster::exit_status_within;
-use crate::python::clients_folder;
+use crate::support::cluster::exit_status_within;
+use crate::support::python::clients_folder;
 
 /// A suite that prints nothing for this long hangs. Its total time depends on the machine's load.
-const PATIENCE: Duration = Duration::from_secs(150);
+const PATIENCE: Duration = Duration::from_secs(600);
 
 /// Repeats what has failed once the nodes have shown their logs, which are long.
 #[derive(Default)]
@@ -60,8 +60,8 @@ mod needs_python {
     use std::process::Command;
 
     use super::{Failures, assert_model_is_that_of, run_to_the_end};
-    use crate::cluster::{self, Cluster};
-    use crate::python::{Environment, clients_folder};
+    use crate::support::cluster::{self, Cluster};
+    use crate::support::python::{Environment, clients_folder};
 
     #[test]
     #[ignore = "needs Python and packages from PyPI"]

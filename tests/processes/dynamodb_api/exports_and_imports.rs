@@ -5,8 +5,8 @@ use std::os::unix::fs::PermissionsExt as _;
 
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Node, ask};
-use crate::dynamodb::{Connection, create_table};
+use crate::support::cluster::{Cluster, Node, ask};
+use crate::support::dynamodb::{Connection, create_table};
 
 fn call(node: &Node, operation: &str, body: &Value) -> Value {
     Connection::open(&node.http).expect("a connection").ask(operation, body).expect("an answer").json()

@@ -7,16 +7,17 @@
 //!
 //! ```sh
 //! SLIPRING_TEST_NODE=target/release/slipring-node SLIPRING_TEST_REQUESTS=1000000 \
-//!   cargo test --test processes hostile_requests
+//!   cargo test --test processes hostile_requests -- --ignored
 //! ```
 
 use std::collections::BTreeMap;
 use std::io;
 use std::time::Instant;
 
-use crate::cluster::{Cluster, fresh_seed};
-use crate::dynamodb::{Answer, Connection, create_table, item, request};
-use crate::hostile::{self, Hostile};
+use crate::inputs;
+use crate::support::cluster::Cluster;
+use crate::support::dynamodb::{Answer, Connection, create_table, item, request};
+use crate::support::hostile::{self, Hostile};
 use serde_json::json;
 use slipring::http::dynamodb::Operation;
 
@@ -31,10 +32,6 @@ const MIXED: u64 = 1_000;
 /// The number of connections that send half a body and then stall.
 const STALLED: usize = 20;
 
-fn setting(name: &str, default: u64) -> u64 {
-    std::env::var(name).map_or(default, |text| text.parse().unwrap_or_else(|_| panic!("{name}={text} is not a number")))
-}
-
 #[test]
 fn every_operation_is_asked_for() {
     let asked = hostile::operations();
@@ -43,10 +40,11 @@ fn every_operation_is_asked_for() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn whatever_is_sent_is_answered_and_the_node_lives_on() {
-    let (seed, requests) = (setting("SLIPRING_TEST_SEED", fresh_seed() >> 1), setting("SLIPRING_TEST_REQUESTS", 3_000));
+    let (seed, requests) = (inputs::seed(), inputs::setting("SLIPRING_TEST_REQUESTS", 3_000_u64));
     println!(
-        "again: SLIPRING_TEST_SEED={seed} SLIPRING_TEST_REQUESTS={requests} cargo test --test processes hostile_requests"
+        "again: SLIPRING_TEST_SEED={seed} SLIPRING_TEST_REQUESTS={requests} cargo test --test processes hostile_requests -- --include-ignored"
     );
     let cluster = Cluster::start(1);
     let address = cluster.nodes[0].http.clone();

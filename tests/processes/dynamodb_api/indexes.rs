@@ -4,8 +4,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::cluster::{Cluster, Node, admin, ask};
-use crate::dynamodb::{Connection, create_table};
+use crate::support::cluster::{Cluster, Node, PRODUCTION_PARTITIONS, PRODUCTION_TIMEOUT, admin, ask};
+use crate::support::dynamodb::{Connection, create_table};
 use bytes::Bytes;
 use serde_json::{Value, json};
 use slipring::storage::{Batch, EngineOptions, FjallStorage, Persist, ScanRange, Space, Storage as _};
@@ -143,8 +143,9 @@ fn verified(node: &Node) -> Value {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_index_is_built_while_nodes_die() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = Cluster::start_with(3, &[PRODUCTION_TIMEOUT, PRODUCTION_PARTITIONS]);
     create_table(&cluster.nodes[0].http, "people");
     let mut connection = Connection::open(&cluster.nodes[0].http).expect("the node takes connections");
     for first in (0..6_000).step_by(25) {
@@ -180,6 +181,7 @@ fn an_index_is_built_while_nodes_die() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn it_is_shown_how_far_an_index_is_behind() {
     const LAG: &str = "slipring_index_lag_seconds";
     let mut cluster = Cluster::start(3);
@@ -262,6 +264,7 @@ fn plant(node: &Node) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_consistent_query_of_a_local_index_finds_an_item_whose_index_key_keeps_changing() {
     let key_schema =
         |sort| json!([{"AttributeName": "id", "KeyType": "HASH"}, {"AttributeName": sort, "KeyType": "RANGE"}]);

@@ -6,7 +6,7 @@ mod needs_node {
     use std::path::Path;
     use std::process::Command;
 
-    use crate::cluster::{self, Cluster};
+    use crate::support::cluster::{self, Cluster};
 
     #[test]
     #[ignore = "needs Node.js 20 and packages from npm"]

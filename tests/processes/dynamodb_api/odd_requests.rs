@@ -3,8 +3,8 @@
 
 use std::io::Write as _;
 
-use crate::cluster::{Cluster, admin};
-use crate::dynamodb::{Answer, Connection, create_table, request};
+use crate::support::cluster::{Cluster, admin};
+use crate::support::dynamodb::{Answer, Connection, create_table, request};
 use flate2::Compression;
 use flate2::write::ZlibEncoder;
 use serde_json::{Value, json};

@@ -8,8 +8,9 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, fresh_seed};
-use crate::dynamodb::Connection;
+use crate::inputs;
+use crate::support::cluster::Cluster;
+use crate::support::dynamodb::Connection;
 
 const STEPS: usize = 400;
 
@@ -103,11 +104,12 @@ fn pages(connection: &mut Connection, mut statement: Value, limit: u64) -> Vec<V
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_select_returns_refuses_and_reads_what_its_queries_do() {
     let cluster = Cluster::start_with(1, &[("ring.partitions", "8")]);
     let mut connection = Connection::open(&cluster.nodes[0].http).expect("a connection");
     create(&mut connection);
-    let seed = fresh_seed();
+    let seed = inputs::seed();
     let (mut rng, mut refusals, mut finds) = (StdRng::seed_from_u64(seed), 0, 0);
     for _ in 0..STEPS {
         let (statement, queries) = twins(&mut rng);

@@ -4,8 +4,8 @@ use std::cell::Cell;
 
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, admin, ask};
-use crate::dynamodb::Connection;
+use crate::support::cluster::{Cluster, admin, ask};
+use crate::support::dynamodb::Connection;
 
 /// The table `songs` has the keys `artist` and `n`, and three items for each of `a`, `b` and `c`.
 struct Songs {

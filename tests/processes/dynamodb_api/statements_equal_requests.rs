@@ -7,8 +7,9 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, ask, fresh_seed};
-use crate::dynamodb::Connection;
+use crate::inputs;
+use crate::support::cluster::{Cluster, ask};
+use crate::support::dynamodb::Connection;
 
 const STEPS: usize = 600;
 
@@ -180,6 +181,7 @@ fn outcome(answer: &Value) -> (String, Vec<Value>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_statement_does_what_its_request_does() {
     let cluster = Cluster::start_with(1, &[("ring.partitions", "8")]);
     for table in ["statements", "requests"] {
@@ -189,7 +191,7 @@ fn each_statement_does_what_its_request_does() {
     let mut call = |operation: &str, parameters: &Value| {
         outcome(&connection.ask(operation, parameters).expect("an answer").json())
     };
-    let seed = fresh_seed();
+    let seed = inputs::seed();
     let (mut dice, mut seen) = (Dice(StdRng::seed_from_u64(seed)), BTreeMap::<&str, BTreeSet<String>>::new());
     for _ in 0..STEPS {
         let (p, kind) = (dice.below(3), dice.below(5));

@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use crate::cluster::Cluster;
-use crate::dynamodb::{Connection, create_table};
+use crate::support::cluster::Cluster;
+use crate::support::dynamodb::{Connection, create_table};
 
 #[test]
 fn an_arn_names_its_table_and_is_echoed() {

@@ -2,11 +2,13 @@
 //! in turn: the sum stays, for every reader at every time.
 //!
 //! The long form: `SLIPRING_TEST_KILLS=60 cargo test --test processes
-//! dynamodb_api::transactions_survive_kill`.
+//! dynamodb_api::transactions_survive_kill -- --ignored`.
 
-use crate::cluster::{Cluster, fresh_seed};
-use crate::dynamodb::writers::{Client, Outcome, Run, Running};
-use crate::dynamodb::{Connection, create_table, item};
+use crate::inputs;
+use crate::support::block_on;
+use crate::support::cluster::{Cluster, PRODUCTION_TIMEOUT};
+use crate::support::dynamodb::writers::{Client, Outcome, Run, Running};
+use crate::support::dynamodb::{Connection, create_table, item};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
@@ -26,10 +28,6 @@ struct Tally {
     counted: u64,
 }
 
-fn setting(name: &str, default: u64) -> u64 {
-    std::env::var(name).map_or(default, |text| text.parse().unwrap_or_else(|_| panic!("{name}={text} is not a number")))
-}
-
 fn id(number: u64) -> String {
     format!("account-{number}")
 }
@@ -43,8 +41,8 @@ fn update(account: u64, change: &str, amount: i64) -> Value {
 }
 
 /// Moves money, and counts all of it now and then.
-fn move_money(number: u64, mut client: Client, run: &Run) -> Tally {
-    let mut rng = StdRng::seed_from_u64(number);
+fn move_money(_number: u64, mut client: Client, run: &Run) -> Tally {
+    let mut rng = StdRng::seed_from_u64(client.rng.random());
     let mut tally = Tally::default();
     let all: Vec<Value> =
         (0..ACCOUNTS).map(|account| json!({"Get": {"TableName": TABLE, "Key": {"id": {"S": id(account)}}}})).collect();
@@ -92,8 +90,7 @@ fn open_accounts(address: &str) {
 
 /// How many transactions have not come to an end.
 fn left_over(cluster: &Cluster) -> usize {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-    runtime.block_on(async {
+    block_on(async {
         let client = cluster.nodes[0].client().await;
         let (mut left, mut cursor) = (0, None);
         loop {
@@ -110,12 +107,13 @@ fn left_over(cluster: &Cluster) -> usize {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_sum_stays_while_all_nodes_are_killed_in_turn() {
-    let (seed, kills) = (setting("SLIPRING_TEST_SEED", fresh_seed()), setting("SLIPRING_TEST_KILLS", 9));
+    let (seed, kills) = (inputs::seed(), inputs::setting("SLIPRING_TEST_KILLS", 9_u64));
     println!(
-        "again: SLIPRING_TEST_SEED={seed} SLIPRING_TEST_KILLS={kills} cargo test --test processes dynamodb_api::transactions_survive_kill"
+        "again: SLIPRING_TEST_SEED={seed} SLIPRING_TEST_KILLS={kills} cargo test --test processes dynamodb_api::transactions_survive_kill -- --include-ignored"
     );
-    let mut cluster = Cluster::start_with(3, &[("storage.durability", "\"always\"")]);
+    let mut cluster = Cluster::start_with(3, &[PRODUCTION_TIMEOUT, ("storage.durability", "\"always\"")]);
     let addresses: Vec<String> = cluster.nodes.iter().map(|node| node.http.clone()).collect();
     create_table(&addresses[0], TABLE);
     open_accounts(&addresses[0]);

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use crate::cluster::Cluster;
-use crate::dynamodb::{Connection, create_table};
+use crate::support::cluster::Cluster;
+use crate::support::dynamodb::{Connection, create_table};
 use serde_json::{Value, json};
 
 const CHANGES: usize = 20;
@@ -26,6 +26,7 @@ fn the_answer_shows_the_change() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_next_request_sees_the_change_on_every_worker() {
     for nodes in [1, 3] {
         let cluster = Cluster::start_with(nodes, &[("node.workers", "4")]);

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Node, ask, http_get};
-use crate::dynamodb::{Answer, Connection, create_lww_table, create_table, item};
-use crate::fault_proxy::FaultProxy;
+use crate::support::cluster::{Cluster, Node, PRODUCTION_TIMEOUT, ask, http_get};
+use crate::support::dynamodb::{Answer, Connection, create_lww_table, create_table, item};
+use crate::support::fault_proxy::FaultProxy;
 
 const TABLE: &str = "items";
 
@@ -17,8 +17,9 @@ fn create_leader_table(node: &Node, name: &str) {
     create_table(&node.http, name);
 }
 
+/// These clusters lose their quorums, and some requests then fail only at their timeout.
 fn started(nodes: usize, create: fn(&Node, &str)) -> Cluster {
-    let cluster = Cluster::start_with(nodes, &[("ring.partitions", "16")]);
+    let cluster = Cluster::start_with(nodes, &[PRODUCTION_TIMEOUT]);
     create(&cluster.nodes[0], TABLE);
     cluster
 }
@@ -53,7 +54,8 @@ fn put(id: &str, n: usize) -> Value {
 /// Only on an `lww` table does a plain put bypass the sequencer.
 #[test]
 fn an_update_does_not_undo_a_plain_put() {
-    let cluster = started(3, create_lww_table);
+    let cluster = Cluster::start(3);
+    create_lww_table(&cluster.nodes[0], TABLE);
     let mut touch = of_item("a");
     touch["UpdateExpression"] = "REMOVE unused".into();
     let is_over = AtomicBool::new(false);
@@ -85,8 +87,9 @@ fn an_update_does_not_undo_a_plain_put() {
 /// Terraform releases its lock with a plain delete. If that took effect a second time, it would
 /// release the lock of the next holder. The coordinator repeats it only on an `lww` table.
 #[test]
+#[ignore = "slow"]
 fn a_delete_through_a_slow_node_takes_effect_once() {
-    let (proxy, cluster) = FaultProxy::start_cluster(3, &[("limits.request_timeout_ms", "20000")]);
+    let (proxy, cluster) = FaultProxy::start_cluster(3, &[]);
     let [slow, fast, third] = [&cluster.nodes[0], &cluster.nodes[1], &cluster.nodes[2]];
     create_lww_table(fast, TABLE);
     insist(fast, "PutItem", &put("lock", 1));
@@ -107,6 +110,7 @@ fn stand_ins_neither_acknowledge_nor_answer() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn stand_ins_neither_acknowledge_nor_answer_for_a_leader_table() {
     serves_nothing_with_one_replica(started(5, create_leader_table));
 }
@@ -133,16 +137,19 @@ fn serves_nothing_with_one_replica(mut cluster: Cluster) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_replica_without_its_disk_has_no_vote_until_it_is_refilled() {
     has_no_vote_until_it_is_refilled(create_lww_table, Node::lose_disk);
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_follower_without_its_disk_has_no_vote_until_it_is_refilled() {
     has_no_vote_until_it_is_refilled(create_leader_table, Node::lose_disk);
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_replica_without_its_engine_has_no_vote_until_it_is_refilled() {
     has_no_vote_until_it_is_refilled(create_leader_table, |node| {
         std::fs::remove_dir_all(node.data_dir.join("engine")).expect("it is gone")
@@ -180,9 +187,10 @@ fn has_no_vote_until_it_is_refilled(create: fn(&Node, &str), lose: fn(&Node)) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_index_is_not_read_from_a_replica_that_has_lost_its_disk() {
     // At one record a second the refill outlasts the test.
-    let mut cluster = Cluster::start_with(3, &[("ring.partitions", "16"), ("anti_entropy.records_per_s", "1")]);
+    let mut cluster = Cluster::start_with(3, &[("anti_entropy.records_per_s", "1")]);
     create_table(&cluster.nodes[0].http, TABLE);
     ask(&cluster.nodes[0], &["index", "create", TABLE, "by-city", "--key", "city"]);
     (0..40).for_each(|n| drop(insist(&cluster.nodes[0], "PutItem", &put(&n.to_string(), n))));

@@ -7,19 +7,16 @@
 
 use std::collections::BTreeSet;
 
-use crate::cluster::{Cluster, fresh_seed};
-use crate::dynamodb::writers::{Client, Outcome, Run, Running};
-use crate::dynamodb::{create_table, item};
+use crate::inputs;
+use crate::support::cluster::Cluster;
+use crate::support::dynamodb::writers::{Client, Outcome, Run, Running};
+use crate::support::dynamodb::{create_table, item};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
 
 const WRITERS: u64 = 8;
 const TABLE: &str = "writes";
-
-fn setting(name: &str, default: u64) -> u64 {
-    std::env::var(name).map_or(default, |text| text.parse().unwrap_or_else(|_| panic!("{name}={text} is not a number")))
-}
 
 /// What a writer knows of one item of its own.
 #[derive(Clone, Debug, Default)]
@@ -89,9 +86,9 @@ fn write(number: u64, mut client: Client, run: &Run) -> [Written; 2] {
 
 #[test]
 fn every_acknowledged_write_survives() {
-    let (seed, kills) = (setting("SLIPRING_TEST_SEED", fresh_seed()), setting("SLIPRING_TEST_KILLS", 12));
+    let (seed, kills) = (inputs::seed(), inputs::setting("SLIPRING_TEST_KILLS", 12_u64));
     println!(
-        "again: SLIPRING_TEST_SEED={seed} SLIPRING_TEST_KILLS={kills} cargo test --test processes dynamodb_api::writes_survive_kill"
+        "again: SLIPRING_TEST_SEED={seed} SLIPRING_TEST_KILLS={kills} cargo test --test processes dynamodb_api::writes_survive_kill -- --include-ignored"
     );
     let mut cluster = Cluster::start_with(3, &[("storage.durability", "\"always\"")]);
     let addresses: Vec<String> = cluster.nodes.iter().map(|node| node.http.clone()).collect();

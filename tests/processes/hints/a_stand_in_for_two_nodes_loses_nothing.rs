@@ -2,7 +2,7 @@
 //! keeps two copies of which neither knows the other's writes. What it mints in one of them must
 //! not claim to have seen what it minted in the other.
 
-use crate::cluster::{self, Cluster, do_get, do_put, eventually, get, hints, primaries, put, values};
+use crate::support::cluster::{self, Cluster, do_get, do_put, eventually, get, hints, primaries, put, values};
 use slipring::messages::client::Get;
 
 const KEY: &str = "basket";

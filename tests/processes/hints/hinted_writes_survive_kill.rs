@@ -2,13 +2,14 @@
 //! handed over, every acknowledged write is there, whichever stand-ins were killed meanwhile. What
 //! was superseded never comes back.
 
-use crate::cluster::Cluster;
-use crate::history::load::{Load, settings};
+use crate::support::cluster::{Cluster, PRODUCTION_TIMEOUT};
+use crate::support::history::load::{Load, settings};
 
 #[test]
+#[ignore = "slow"]
 fn every_write_that_a_stand_in_acknowledged_survives() {
     let (seed, kills) = settings("hinted_writes_survive_kill", 30);
-    let mut cluster = Cluster::start(5);
+    let mut cluster = Cluster::start_with(5, &[PRODUCTION_TIMEOUT]);
     let load = Load::start(&cluster, seed);
     let killed = load.kill_nodes(&mut cluster, kills, seed);
     let mut complete_from = 0;

@@ -1,7 +1,7 @@
 //! Where no node is left to stand in, the coordinator keeps the hint. It survives the coordinator's
 //! death and is handed over.
 
-use crate::cluster::{Cluster, do_put, eventually, hints, put, wait_until_every_primary_holds};
+use crate::support::cluster::{Cluster, do_put, eventually, hints, put, wait_until_every_primary_holds};
 
 #[tokio::test]
 async fn the_coordinator_keeps_the_hint_where_nobody_can_stand_in() {

@@ -1,7 +1,7 @@
 //! A node is away for longer than the others can keep its writes: they go on, say what is missing,
 //! and hand over what they kept.
 
-use crate::cluster::{self, Cluster, Node, do_put, put, wait_until_every_primary_holds};
+use crate::support::cluster::{self, Cluster, Node, do_put, put, wait_until_every_primary_holds};
 use slipring::messages::admin::{DescribeHints, HintState, HintsRow};
 
 /// `limits.hints_max_bytes`, the least that can be configured.

@@ -5,7 +5,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use super::{InMemory, command, definition, folder, refusal, seeded};
-use crate::dynamodb;
+use crate::support::dynamodb;
 
 const TEMPLATE: &str = "
 Parameters:

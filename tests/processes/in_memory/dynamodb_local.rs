@@ -5,8 +5,8 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use super::{InMemory, command, definition, folder, refusal};
-use crate::cluster::wait_until;
-use crate::{dynamodb, http_client};
+use crate::support::cluster::wait_until;
+use crate::support::{dynamodb, http_client};
 
 fn local(flags: &str) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_slipring-node"));

@@ -3,8 +3,8 @@
 use serde_json::json;
 
 use super::{InMemory, command, definition, folder, seeded};
-use crate::dynamodb::Connection;
-use crate::http_client;
+use crate::support::dynamodb::Connection;
+use crate::support::http_client;
 
 #[test]
 fn a_reset_leaves_only_the_seed() {
@@ -88,7 +88,7 @@ mod needs_python {
     use std::process::Command;
 
     use super::{InMemory, command};
-    use crate::python::{Environment, clients_folder};
+    use crate::support::python::{Environment, clients_folder};
 
     #[test]
     #[ignore = "needs Python, and a network to install boto3"]

@@ -7,8 +7,8 @@ use std::time::SystemTime;
 use serde_json::json;
 
 use super::{InMemory, command, definition, refusal};
-use crate::cluster::{self, Cluster, holds_within};
-use crate::dynamodb;
+use crate::support::cluster::{self, Cluster, PRODUCTION_PARTITIONS, holds_within};
+use crate::support::dynamodb;
 
 /// Every file and folder below `folder`, with its size and the time of its last change.
 fn listing(folder: &Path) -> BTreeMap<PathBuf, (u64, SystemTime)> {
@@ -66,7 +66,7 @@ fn the_data_directory_of_its_configuration_is_left_alone() {
 
 #[test]
 fn it_neither_joins_a_cluster_nor_is_joined_nor_takes_members() {
-    let mut cluster = Cluster::start(1);
+    let mut cluster = Cluster::start_with(1, &[PRODUCTION_PARTITIONS]);
     let at = cluster.add_node();
     let said = refusal(cluster.nodes[at].command().arg("--in-memory"));
     assert!(said.contains("cluster.seeds cannot be used with --in-memory"), "{said}");

@@ -13,10 +13,9 @@ use std::process::{Child, Command, Stdio};
 use serde_json::Value;
 use tempfile::{NamedTempFile, TempDir};
 
-use crate::cluster::{PATIENCE, exit_status_within};
-use crate::dynamodb::Connection;
-use crate::http_client::{self, Answer};
-use crate::machine::{self, Share};
+use crate::support::cluster::{LONG_TIMEOUT, PATIENCE, exit_status_within};
+use crate::support::dynamodb::Connection;
+use crate::support::http_client::{self, Answer};
 
 /// A running in-memory node.
 struct InMemory {
@@ -24,7 +23,6 @@ struct InMemory {
     http: String,
     bridge: String,
     log: NamedTempFile,
-    _share: Share,
 }
 
 fn command() -> Command {
@@ -48,11 +46,12 @@ fn seeded(folder: &Path) -> Command {
 impl InMemory {
     /// Returns as soon as the node has printed its addresses.
     fn start(command: &mut Command) -> Self {
-        let (_share, log) = (machine::share(), NamedTempFile::new().expect("a log file"));
+        let log = NamedTempFile::new().expect("a log file");
+        command.env("SLIPRING__LIMITS__REQUEST_TIMEOUT_MS", LONG_TIMEOUT.1);
         command.stdout(Stdio::piped()).stderr(log.reopen().expect("a log file"));
         let (mut process, mut line) = (command.spawn().expect("slipring-node starts"), String::new());
         BufReader::new(process.stdout.take().expect("a pipe")).read_line(&mut line).expect("its output");
-        let mut node = Self { process, http: String::new(), bridge: String::new(), log, _share };
+        let mut node = Self { process, http: String::new(), bridge: String::new(), log };
         let said: Value = serde_json::from_str(&line).unwrap_or_else(|_| panic!("{line}{}", node.log_text()));
         node.http = said["endpoint"].as_str().and_then(|url| url.strip_prefix("http://")).expect("a URL").to_owned();
         node.bridge = said["bridge"].as_str().expect("an address").to_owned();
@@ -94,7 +93,6 @@ impl Drop for InMemory {
 
 /// Runs a node that must end with exit code 2 without having served. Returns its standard error.
 fn refusal(command: &mut Command) -> String {
-    let _share = machine::share();
     let mut process = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("slipring-node starts");
     if exit_status_within(&mut process, PATIENCE).is_none() {
         process.kill().expect("the process can be killed");

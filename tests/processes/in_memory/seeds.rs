@@ -6,8 +6,8 @@ use std::process::Stdio;
 use serde_json::{Value, json};
 
 use super::{InMemory, definition, folder, refusal, seeded};
-use crate::cluster::{Cluster, admin, http_get, wait_until};
-use crate::dynamodb::{self, Connection};
+use crate::support::cluster::{Cluster, admin, http_get, wait_until};
+use crate::support::dynamodb::{self, Connection};
 
 fn pretty(name: &str) -> String {
     format!("{:#}\n", definition(name))

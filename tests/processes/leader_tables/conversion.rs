@@ -2,15 +2,16 @@
 
 use serde_json::json;
 
-use super::{FEW_PARTITIONS, TABLE, load, mode, wait_for_writes, wait_until_no_task_is_left};
-use crate::cluster::{Cluster, admin, ask};
-use crate::dynamodb::create_lww_table;
+use super::{PARTITIONS, TABLE, load, mode, wait_for_writes, wait_until_no_task_is_left};
+use crate::support::cluster::{Cluster, PRODUCTION_TIMEOUT, admin, ask};
+use crate::support::dynamodb::create_lww_table;
 
 #[test]
+#[ignore = "slow"]
 fn a_conversion_under_writes_outlasts_a_kill_and_loses_nothing() {
-    let mut cluster = Cluster::start_with(3, &[FEW_PARTITIONS, ("storage.durability", "\"always\"")]);
+    let mut cluster = Cluster::start_with(3, &[PRODUCTION_TIMEOUT, PARTITIONS, ("storage.durability", "\"always\"")]);
     create_lww_table(&cluster.nodes[0], TABLE);
-    let clients = load::start(&cluster.nodes);
+    let clients = load::start(0, &cluster.nodes);
     wait_for_writes(&clients);
     assert_eq!(cluster.metric_sum("slipring_leader_applied_writes_total"), 0.0);
 

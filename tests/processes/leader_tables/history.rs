@@ -23,8 +23,9 @@ use rand::RngExt as _;
 use serde_json::{Value, json};
 
 use super::{TABLE, all_items, number, started, wait_for_writes, wait_until_leads};
-use crate::cluster::{Cluster, Node, ask, fresh_seed};
-use crate::dynamodb::writers::{Client, Outcome, Run, Running};
+use crate::inputs;
+use crate::support::cluster::{Cluster, Node, PRODUCTION_TIMEOUT, ask};
+use crate::support::dynamodb::writers::{Client, Outcome, Run, Running};
 
 const CLIENTS: u64 = 9;
 
@@ -220,13 +221,14 @@ fn fail_over(cluster: &mut Cluster, at: usize, clients: &Running<()>, fault: fn(
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_history_is_linearizable_through_kills_a_pause_and_a_lost_disk() {
-    let mut cluster = started(&[("storage.durability", "\"always\"")]);
+    let mut cluster = started(&[PRODUCTION_TIMEOUT, ("storage.durability", "\"always\"")]);
     let addresses: Vec<String> = cluster.nodes.iter().map(|node| node.http.clone()).collect();
     let ids: Vec<String> = cluster.nodes.iter().map(item_led_by).collect();
     let history = Arc::new(History::default());
     let (shared, nodes) = (Arc::clone(&history), addresses.clone());
-    let clients = Running::start(CLIENTS, &addresses, fresh_seed(), move |own: u64, mut any: Client, run: &Run| {
+    let clients = Running::start(CLIENTS, &addresses, inputs::seed(), move |own: u64, mut any: Client, run: &Run| {
         // Each client keeps to one node. Otherwise all of them would soon wait for the paused one.
         let node = nodes[usize::try_from(own % 3).expect("a small number")].clone();
         shared.work(Client::new(vec![node], any.rng.random_range(0..u64::MAX)), &ids, run);

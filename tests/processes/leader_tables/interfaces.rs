@@ -5,13 +5,14 @@ use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde_json::{Value, json};
-use slipring::client::{Router, RouterOptions, requests};
+use slipring::client::{Router, requests};
 use slipring::item::{AttributeValue, Item, TableSchema};
 
-use super::{TABLE, all_items, block_on, mode, started};
-use crate::cluster::{Cluster, Node, admin, ask, values};
-use crate::dynamodb::item;
-use crate::http_client::{self, Answer};
+use super::{TABLE, all_items, mode, started};
+use crate::support::block_on;
+use crate::support::cluster::{Cluster, Node, admin, ask, router_options, values};
+use crate::support::dynamodb::item;
+use crate::support::http_client::{self, Answer};
 
 const IMPORTED: usize = 60;
 
@@ -65,7 +66,7 @@ fn the_kv_api_writes_with_and_without_conditions(cluster: &Cluster) {
 }
 
 async fn the_rust_client_puts_and_deletes(cluster: &Cluster) {
-    let router = Router::connect(&cluster.addresses(), RouterOptions::default()).await.expect("the seeds answer");
+    let router = Router::connect(&cluster.addresses(), router_options()).await.expect("the seeds answer");
     let key = TableSchema::kv().key_from_text("native", None).expect("a key");
     for value in ["first", "second"] {
         let attributes = [("id", "native"), ("value", value)];

@@ -2,9 +2,9 @@
 
 use serde_json::json;
 
-use super::{FEW_PARTITIONS, TABLE, mode, number, partitions_by_leader, started, wait_until_leads};
-use crate::cluster::{Cluster, Node, admin, ask};
-use crate::dynamodb::{Connection, item};
+use super::{PARTITIONS, TABLE, mode, number, partitions_by_leader, started, wait_until_leads};
+use crate::support::cluster::{Cluster, Node, admin, ask};
+use crate::support::dynamodb::{Connection, item};
 
 fn wait_until_evenly_spread(node: &Node) {
     node.wait_until("sees the leaders spread evenly", || {
@@ -42,7 +42,7 @@ fn leaders_are_spread_evenly_and_a_killed_node_leads_nothing_until_it_is_back() 
 
 #[test]
 fn a_table_with_asynchronous_followers_says_so_and_serves_through_all_nodes() {
-    let cluster = Cluster::start_with(3, &[FEW_PARTITIONS]);
+    let cluster = Cluster::start_with(3, &[PARTITIONS]);
     let first = &cluster.nodes[0];
     ask(first, &["create", TABLE, "--key", "id", "--mode", "leader", "--w", "1"]);
     ask(first, &["create", "safe", "--key", "id", "--mode", "leader"]);

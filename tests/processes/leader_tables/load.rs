@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 
 use super::{TABLE, all_items, number};
-use crate::cluster::{Node, fresh_seed};
-use crate::dynamodb::writers::{Client, Outcome, Run, Running};
+use crate::inputs;
+use crate::support::cluster::Node;
+use crate::support::dynamodb::writers::{Client, Outcome, Run, Running};
 
 const CLIENTS: u64 = 4;
 
@@ -80,10 +81,10 @@ impl Account {
     }
 }
 
-/// Starts clients that go through these nodes. No other clients use their items.
-pub fn start<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Running<Account> {
+/// Starts clients that go through these nodes. Each round has items of its own.
+pub fn start<'a>(round: usize, nodes: impl IntoIterator<Item = &'a Node>) -> Running<Account> {
     let addresses: Vec<String> = nodes.into_iter().map(|node| node.http.clone()).collect();
-    let seed = fresh_seed();
+    let seed = inputs::seed() ^ ((round as u64) << 32);
     Running::start(CLIENTS, &addresses, seed, move |own: u64, mut client: Client, run: &Run| {
         let mut account = Account { counter: format!("{seed}-{own}-counter"), ..Account::default() };
         for n in (1_u64..).take_while(|_| run.goes_on()) {

@@ -3,16 +3,17 @@
 use rustix::process::Signal;
 
 use super::{load, partitions_by_leader, started, wait_for_writes, wait_until_leads, wait_until_no_task_is_left};
-use crate::cluster::{admin, ask};
+use crate::support::cluster::{PRODUCTION_TIMEOUT, admin, ask};
 
 #[test]
+#[ignore = "slow"]
 fn clients_of_the_other_nodes_see_no_error_during_a_rolling_restart() {
-    let mut cluster = started(&[]);
+    let mut cluster = started(&[PRODUCTION_TIMEOUT]);
     let mut accounts = Vec::new();
     for at in 0..3 {
         let others = [(at + 1) % 3, (at + 2) % 3];
         wait_until_leads(&cluster.nodes[at], &cluster.nodes[at], true);
-        let clients = load::start(others.map(|other| &cluster.nodes[other]));
+        let clients = load::start(at, others.map(|other| &cluster.nodes[other]));
         wait_for_writes(&clients);
         cluster.nodes[at].tell(Signal::TERM);
         assert_eq!(cluster.nodes[at].wait_until_ended(), Some(0));
@@ -30,9 +31,10 @@ fn clients_of_the_other_nodes_see_no_error_during_a_rolling_restart() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_joins_and_another_leaves_under_writes() {
-    let mut cluster = started(&[]);
-    let clients = load::start([&cluster.nodes[0], &cluster.nodes[2]]);
+    let mut cluster = started(&[PRODUCTION_TIMEOUT]);
+    let clients = load::start(0, [&cluster.nodes[0], &cluster.nodes[2]]);
     wait_for_writes(&clients);
 
     let new = cluster.add_node();

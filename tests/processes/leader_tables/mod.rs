@@ -6,24 +6,26 @@ mod interfaces;
 mod leaders;
 mod load;
 mod membership;
+mod missing_replicas;
 
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 use slipring::messages::leaders::{DescribeLeaders, LeaderRow};
 
-use crate::cluster::{Cluster, Node, admin, ask, wait_until};
-use crate::dynamodb::writers::Running;
-use crate::dynamodb::{Connection, create_table};
+use crate::support::block_on;
+use crate::support::cluster::{Cluster, Node, admin, ask, wait_until};
+use crate::support::dynamodb::writers::Running;
+use crate::support::dynamodb::{Connection, create_table};
 
 const TABLE: &str = "items";
 
-/// Keeps moves and refills short.
-const FEW_PARTITIONS: (&str, &str) = ("ring.partitions", "64");
+/// The tests count how many of these each node leads.
+const PARTITIONS: (&str, &str) = ("ring.partitions", "64");
 
 /// Three nodes, and a table that `CreateTable` has made.
 fn started(settings: &[(&str, &str)]) -> Cluster {
-    let cluster = Cluster::start_with(3, &[&[FEW_PARTITIONS], settings].concat());
+    let cluster = Cluster::start_with(3, &[&[PARTITIONS], settings].concat());
     create_table(&cluster.nodes[0].http, TABLE);
     assert_eq!(mode(&cluster.nodes[0], TABLE), "leader");
     cluster
@@ -31,10 +33,6 @@ fn started(settings: &[(&str, &str)]) -> Cluster {
 
 fn mode(node: &Node, table: &str) -> Value {
     ask(node, &["describe", table])["mode"].take()
-}
-
-fn block_on<T>(work: impl Future<Output = T>) -> T {
-    tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime").block_on(work)
 }
 
 /// How many partitions of the table each leader has, as this node knows it.

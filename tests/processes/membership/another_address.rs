@@ -1,7 +1,7 @@
 //! A node keeps its disk and gets another address: from its provider, or because it began on
 //! loopback and is now to be reached from elsewhere.
 
-use crate::cluster::{self, Cluster, do_get, do_put, get, put, values};
+use crate::support::cluster::{self, Cluster, do_get, do_put, get, put, values};
 
 fn move_node(cluster: &mut Cluster, at: usize) -> String {
     let address = cluster.lease_addresses(1).remove(0);

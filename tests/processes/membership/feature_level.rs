@@ -1,7 +1,7 @@
 //! The cluster remembers what all its members understand.
 
-use crate::cluster::{Cluster, ask};
-use crate::dynamodb::create_table;
+use crate::support::cluster::{Cluster, ask};
+use crate::support::dynamodb::create_table;
 
 #[test]
 fn create_table_makes_a_leader_table_although_a_member_has_been_down_since_the_start() {

@@ -1,6 +1,6 @@
 //! Nodes that the cluster has gone on without, and nodes that it cannot take.
 
-use crate::cluster::{Cluster, admin, ask, refusal};
+use crate::support::cluster::{Cluster, admin, ask, refusal};
 
 /// A machine that was repaired starts its node again by itself. If it did not end, it would say for
 /// ever that it is ready, and acknowledge writes that no read finds.

@@ -8,9 +8,12 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use crate::cluster::{self, Cluster, Node, PATIENCE, admin, ask, get, holds_within_polling, place, put, values};
+use crate::support::block_on;
+use crate::support::cluster::{
+    self, Cluster, Node, PATIENCE, admin, ask, get, holds_within_polling, place, put, router_options, values,
+};
 use serde_json::Value;
-use slipring::client::{Router, RouterOptions};
+use slipring::client::Router;
 
 /// Each client has its own key in every hot partition.
 const CLIENTS: usize = 3;
@@ -29,8 +32,6 @@ fn start(placement: &str) -> Cluster {
         ("replication.r", "2"),
         ("replication.w", "2"),
         ("ring.partitions", "64"),
-        // A machine that is busy with other things is slow, and that is not the point.
-        ("limits.request_timeout_ms", "30000"),
         ("balancing.placement", placement),
         ("balancing.patience_s", "2"),
     ];
@@ -60,10 +61,6 @@ fn of_mean(node: &Node, name: &str) -> f64 {
     let told = ask(node, &["top", "nodes"]);
     let row = told.as_array().and_then(|rows| rows.iter().find(|row| row["node"] == name));
     row.and_then(|row| row["load"]["of_mean_percent"].as_f64()).unwrap_or(100.0)
-}
-
-fn block_on<T>(story: impl Future<Output = T>) -> T {
-    tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime").block_on(story)
 }
 
 /// For each client a key in each of some partitions that n0 owns.
@@ -129,7 +126,7 @@ async fn work(
     stop: &AtomicBool,
     done: &AtomicUsize,
 ) -> BTreeMap<String, String> {
-    let options = RouterOptions { request_timeout: PATIENCE, connect_timeout: PATIENCE, ..RouterOptions::default() };
+    let options = router_options();
     let router = Router::connect(&addresses, options).await.expect("a node answers");
     let mut acknowledged: BTreeMap<String, String> = BTreeMap::new();
     for round in 0.. {
@@ -180,6 +177,7 @@ fn assert_fair(node: &Node) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn automatic_placement_spreads_the_hot_keys_of_one_node() {
     let cluster = start("auto");
     let load = Load::begin(&cluster);
@@ -193,6 +191,7 @@ fn automatic_placement_spreads_the_hot_keys_of_one_node() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_operator_is_told_and_balances_the_load() {
     let cluster = start("propose");
     let quiet = ask(&cluster.nodes[1], &["cluster", "rebalance"]);

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use crate::cluster::{self, Cluster, PATIENCE, get, put, values};
+use crate::inputs;
+use crate::support::block_on;
+use crate::support::cluster::{self, Cluster, PATIENCE, PRODUCTION_TIMEOUT, get, put, values};
 use slipring::client::{RouteError, Router, RouterOptions};
 
 const CLIENTS: usize = 4;
@@ -27,7 +29,8 @@ struct Seen {
 /// Writes and reads keys of its own until it is told to stop. Panics where trying again does not
 /// help.
 async fn work(seeds: Vec<String>, number: usize, stop: Arc<AtomicBool>, writes: Arc<AtomicUsize>) -> Seen {
-    let router = Router::connect(&seeds, RouterOptions::default()).await.expect("the seeds answer");
+    let options = RouterOptions { seed: inputs::seed() ^ number as u64, ..RouterOptions::default() };
+    let router = Router::connect(&seeds, options).await.expect("the seeds answer");
     let mut seen = Seen::default();
     while !stop.load(Ordering::Relaxed) {
         let key = format!("c{number}-{}", seen.requests % 20);
@@ -63,13 +66,10 @@ async fn retry<T, E: std::error::Error>(seen: &mut Seen, request: impl AsyncFn()
     }
 }
 
-fn block_on<T>(story: impl Future<Output = T>) -> T {
-    tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime").block_on(story)
-}
-
 #[test]
+#[ignore = "slow"]
 fn every_node_is_restarted_and_no_client_is_left_without_an_answer() {
-    let mut cluster = Cluster::start_with(3, &[("replication.sloppy", "false")]);
+    let mut cluster = Cluster::start_with(3, &[PRODUCTION_TIMEOUT, ("replication.sloppy", "false")]);
     let stop = Arc::new(AtomicBool::new(false));
     let writes = Arc::new(AtomicUsize::new(0));
     let client = |number| {

@@ -1,15 +1,18 @@
 //! Nodes stay within their memory under any load, and throttle what does not fit.
 
-mod cases;
-mod every_operation;
+mod alone;
 mod single_faults;
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 
+use rand::rngs::StdRng;
+use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
 
-use crate::cluster::{Node, wait_until};
-use crate::dynamodb::{Answer, Connection};
+use crate::inputs;
+use crate::support::cluster::{Node, wait_until};
+use crate::support::dynamodb::{Answer, Connection};
 
 const MEMORY_MIB: u64 = 512;
 const SMALL_NODE: [(&str, &str); 2] = [("node.memory_bytes", "536870912"), ("node.workers", "2")];
@@ -53,9 +56,11 @@ fn together(clients: usize, client: impl Fn(usize) -> Vec<String> + Sync) -> BTr
     outcomes
 }
 
-/// A string that the storage engine cannot compress.
+/// A string that the storage engine cannot compress. Each call returns another one.
 fn text(bytes: usize) -> Value {
-    let parts = std::iter::repeat_with(|| uuid::Uuid::new_v4().simple().to_string());
+    static TEXTS: AtomicU64 = AtomicU64::new(0);
+    let mut rng = StdRng::seed_from_u64(inputs::seed() ^ TEXTS.fetch_add(1, Ordering::Relaxed));
+    let parts = std::iter::repeat_with(|| format!("{:032x}", rng.random::<u128>()));
     json!({"S": parts.take(bytes / 32).collect::<String>()})
 }
 

@@ -1,7 +1,7 @@
 //! A client that writes again with the context of its last put, without a read in between,
 //! supersedes its own write and nothing that others have written meanwhile.
 
-use crate::cluster::{Cluster, do_get, do_put, get, put, values};
+use crate::support::cluster::{Cluster, do_get, do_put, get, put, values};
 
 #[tokio::test]
 async fn a_chain_of_puts_keeps_the_siblings_that_it_has_not_read() {

@@ -1,7 +1,7 @@
 //! A node that was killed and started again takes part in writes as soon as the others see it: its
 //! clock does not run ahead of theirs, however often that happens.
 
-use crate::cluster::{Cluster, do_put, put, wait_until_every_primary_holds};
+use crate::support::cluster::{Cluster, do_put, put, wait_until_every_primary_holds};
 use slipring::messages::client::Put;
 
 #[tokio::test]

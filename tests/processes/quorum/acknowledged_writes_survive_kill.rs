@@ -6,8 +6,8 @@
 //! acknowledged writes and not in time. At the end every read of the whole run and one of every key
 //! through every node is held against the history.
 
-use crate::cluster::Cluster;
-use crate::history::load::{Load, settings};
+use crate::support::cluster::Cluster;
+use crate::support::history::load::{Load, settings};
 
 #[test]
 fn every_acknowledged_write_survives() {

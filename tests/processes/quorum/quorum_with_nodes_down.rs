@@ -2,7 +2,7 @@
 //! nothing hangs. The nodes that were away hold everything once they are back, although no client
 //! has read it.
 
-use crate::cluster::{Cluster, do_get, do_put, get, put, values, wait_until_every_primary_holds};
+use crate::support::cluster::{Cluster, do_get, do_put, get, put, values, wait_until_every_primary_holds};
 use slipring::client::CallError;
 use slipring::messages::client::{GetError, PutError, WriteOutcome};
 

@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use crate::cluster::{Cluster, do_get, do_put, get, held, place, put, values, wait_until_every_primary_holds};
+use crate::support::cluster::{Cluster, do_get, do_put, get, held, place, put, values, wait_until_every_primary_holds};
 use slipring::messages::client::{Get, Put};
 
 fn without_anti_entropy() -> Cluster {

@@ -1,7 +1,7 @@
 //! The shopping cart of the Dynamo paper: two writes that did not see each other are both kept,
 //! through whichever nodes they went, and the next write that has seen both leaves one.
 
-use crate::cluster::{Cluster, do_get, do_put, get, place, put, values};
+use crate::support::cluster::{Cluster, do_get, do_put, get, place, put, values};
 
 #[tokio::test]
 async fn two_writes_with_the_same_context_are_siblings_until_a_write_has_seen_both() {

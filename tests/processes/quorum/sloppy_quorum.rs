@@ -2,7 +2,7 @@
 //! quorums are strict. What they keep survives their own death and is handed to the primaries, and
 //! then it is gone from them.
 
-use crate::cluster::{
+use crate::support::cluster::{
     Cluster, do_get, do_put, eventually, get, hints, primaries, put, values, wait_until_every_primary_holds,
 };
 use slipring::client::CallError;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::cluster::{Cluster, do_get, do_put, get, put, value_of, values, wait_until_every_primary_holds};
+use crate::support::cluster::{Cluster, do_get, do_put, get, put, value_of, values, wait_until_every_primary_holds};
 use slipring::client::Client;
 use slipring::messages::TraceId;
 use slipring::messages::client::Scan;
@@ -15,6 +15,7 @@ fn pair(number: usize, round: usize) -> (String, String) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn every_worker_serves_every_key() {
     let mut cluster = Cluster::start_with(3, &[("node.workers", "2")]);
     write_all(&cluster, &[0, 1, 2], 0).await;

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use crate::cluster::{Cluster, Node, do_put, eventually, put};
+use crate::support::cluster::{Cluster, Node, PRODUCTION_PARTITIONS, do_put, eventually, put};
 use bytes::Bytes;
 use slipring::dynamo::anti_entropy::merkle::{Digest, LEAVES, leaf_of};
 use slipring::dynamo::anti_entropy::tree_log::{SLOTS, TREE_PREFIX, TreeLog};
@@ -69,7 +69,7 @@ fn assert_trees_fit(storage: &dyn Storage) {
 
 #[tokio::test]
 async fn a_node_without_its_disk_becomes_equal_with_no_reads() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = Cluster::start_with(3, &[PRODUCTION_PARTITIONS]);
     fill(&cluster, KEYS, "v").await;
     cluster.kill(&[2]);
     cluster.nodes[2].lose_disk();
@@ -92,6 +92,7 @@ async fn a_node_without_its_disk_becomes_equal_with_no_reads() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_killed_node_has_no_tree_to_rebuild() {
     // Every partition is audited within 3 seconds.
     let mut cluster = Cluster::start_with(3, &[("anti_entropy.audit_interval_s", "3"), ("ring.partitions", "64")]);

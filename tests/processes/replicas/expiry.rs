@@ -1,7 +1,7 @@
 //! An expired value vanishes through every node at once, from gets and from scans; what is left of
 //! it is its place in the history.
 
-use crate::cluster::{Cluster, do_get, do_put, eventually, get, place, put, value_of, values};
+use crate::support::cluster::{Cluster, do_get, do_put, eventually, get, place, put, value_of, values};
 use slipring::client::Client;
 use slipring::dynamo::versions::siblings::Siblings;
 use slipring::messages::TraceId;

@@ -1,7 +1,7 @@
 //! Real processes: what was deleted is gone from every disk after a while, not before a node that
 //! was away is back, and never comes back.
 
-use crate::cluster::{Cluster, Node, do_get, do_put, get, put};
+use crate::support::cluster::{Cluster, Node, PRODUCTION_TIMEOUT, do_get, do_put, get, put};
 use slipring::client::Client;
 use slipring::item::TableSchema;
 use slipring::messages::TraceId;
@@ -35,12 +35,13 @@ fn kept(node: &Node, reason: &str) -> u64 {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn deleted_keys_leave_every_disk_once_all_nodes_agree() {
     let settings = [
         ("garbage.walk_interval_s", "1"),
         ("garbage.tombstones_min_age_s", "1"),
         // Two questions about a tombstone are the further apart the longer a request may take.
-        ("limits.request_timeout_ms", "500"),
+        PRODUCTION_TIMEOUT,
     ];
     let mut cluster = Cluster::start_with(3, &settings);
     let client = cluster.nodes[0].client().await;

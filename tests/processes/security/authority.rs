@@ -5,7 +5,7 @@ use slipring::client::Trust;
 use tempfile::TempDir;
 
 use super::write_private;
-use crate::cluster::Node;
+use crate::support::cluster::Node;
 
 pub struct Authority {
     pub folder: TempDir,

@@ -1,8 +1,10 @@
-//! Roles and TLS on real nodes.
+//! Roles, keys, TLS and foreign web pages on real nodes.
 
 pub mod authority;
+mod keys;
 pub mod roles;
 mod tls;
+mod web_pages;
 mod wiretap;
 
 use std::io::Write as _;

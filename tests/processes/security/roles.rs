@@ -9,9 +9,9 @@ use sha2::{Digest as _, Sha256};
 use slipring::http::dynamodb::Operation;
 
 use super::write_private;
-use crate::cluster::{Cluster, Node, ask};
-use crate::http_client::{Answer, Connection};
-use crate::pages;
+use crate::support::cluster::{Cluster, Node, ask};
+use crate::support::http_client::{Answer, Connection};
+use crate::support::pages;
 
 pub const ROLES: [&str; 3] = ["read", "write", "admin"];
 pub const SECRET: &str = "the-secret-of-all-keys";
@@ -42,7 +42,8 @@ pub fn signed(address: &str, key: &str, (method, path): (&str, &str), operation:
     let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).expect("a date").as_secs() * 1000;
     let date = slipring::calendar::utc(now_ms).replace(['-', ':'], "").replace(".000", "");
     let (scope, names) = (format!("{}/here/dynamodb/aws4_request", &date[..8]), "host;x-amz-date;x-amz-target");
-    let headers = format!("host:localhost\nx-amz-date:{date}\nx-amz-target:{}\n", crate::dynamodb::target(operation));
+    let headers =
+        format!("host:localhost\nx-amz-date:{date}\nx-amz-target:{}\n", crate::support::dynamodb::target(operation));
     let hash = |text: &str| hex::encode(Sha256::digest(text));
     let canonical = format!("{method}\n{path}\n\n{headers}\n{names}\n{}", hash(body));
     let text = format!("AWS4-HMAC-SHA256\n{date}\n{scope}\n{}", hash(&canonical));

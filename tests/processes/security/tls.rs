@@ -8,9 +8,9 @@ use slipring::client::{Router, RouterOptions};
 use super::authority::Authority;
 use super::wiretap::Wiretap;
 use super::write_private;
-use crate::cluster::{Cluster, Node, ask, get, put, refusal, values};
-use crate::dynamodb::Connection;
-use crate::http_client;
+use crate::support::cluster::{Cluster, Node, ask, get, put, refusal, router_options, values};
+use crate::support::dynamodb::Connection;
+use crate::support::http_client;
 
 fn started(authority: &Authority, count: usize, settings: &[(&str, &str)]) -> Cluster {
     let mut cluster = Cluster::prepare(count, settings);
@@ -24,6 +24,7 @@ fn ask_with_tls(node: &Node, authority: &Authority, arguments: &[&str]) -> Value
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_running_cluster_turns_tls_on_node_by_node_and_then_shows_no_item() {
     let (authority, mut cluster) = (Authority::new(), Cluster::prepare(3, &[("ring.partitions", "8")]));
     let wiretap = Wiretap::on(&mut cluster);
@@ -54,7 +55,7 @@ async fn the_rust_client_moves_large_items_while_another_dialler_says_nothing() 
     let cluster = started(&authority, 3, &[]);
     let _mute: Vec<_> =
         cluster.nodes.iter().map(|node| TcpStream::connect(&node.bridge).expect("a connection")).collect();
-    let options = RouterOptions { tls: Some(authority.trust()), ..RouterOptions::default() };
+    let options = RouterOptions { tls: Some(authority.trust()), ..router_options() };
     let router = Router::connect(&cluster.addresses(), options).await.expect("it connects");
     let large = "x".repeat(390_000);
     router.put(put("large", &large, None)).await.expect("it is written");
@@ -113,6 +114,7 @@ fn a_node_does_not_start_with_files_that_cannot_work() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_expired_certificate_is_renewed_without_a_restart_and_a_bad_renewal_changes_nothing() {
     let authority = Authority::new();
     let mut cluster = started(&authority, 2, &[]);
@@ -159,7 +161,7 @@ mod needs_python {
     use std::process::Command;
 
     use super::{Authority, started, write_private};
-    use crate::python::{Environment, clients_folder};
+    use crate::support::python::{Environment, clients_folder};
 
     #[test]
     #[ignore = "needs Python and packages from PyPI"]

@@ -5,7 +5,7 @@ use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-use crate::cluster::Cluster;
+use crate::support::cluster::Cluster;
 
 #[derive(Clone, Default)]
 pub struct Wiretap(Arc<Mutex<Vec<u8>>>);

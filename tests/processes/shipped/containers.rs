@@ -7,7 +7,7 @@
 use std::process::{Command, Output};
 use std::time::Duration;
 
-use crate::cluster::holds_within;
+use crate::support::cluster::holds_within;
 
 /// Containers start more slowly than processes.
 const PATIENCE: Duration = Duration::from_secs(90);
@@ -79,7 +79,7 @@ fn make_image(name: &str) {
 
 mod needs_docker {
     use super::{Composed, compose, make_image};
-    use crate::cluster::Cluster;
+    use crate::support::cluster::Cluster;
 
     #[test]
     #[ignore = "needs Docker with Compose, and curl"]

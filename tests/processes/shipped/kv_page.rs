@@ -4,8 +4,8 @@ mod needs_curl {
     use std::os::unix::fs::PermissionsExt as _;
     use std::process::Command;
 
-    use crate::cluster::{Cluster, Node};
-    use crate::pages::{KEY, Terminal, read, steps};
+    use crate::support::cluster::{Cluster, Node, PRODUCTION_PARTITIONS};
+    use crate::support::pages::{KEY, Terminal, read, steps};
 
     /// The commands below this heading go to a node that requires signatures.
     const SIGNED: &str = "## Access keys";
@@ -18,14 +18,15 @@ mod needs_curl {
         let (open, signed) = page.split_once(SIGNED).expect("a section about access keys");
         let (open, signed) = (steps(open), steps(signed));
         assert!(open.len() > 20 && signed.len() > 1, "the page has lost its commands");
-        let cluster = Cluster::start(3);
+        let cluster = Cluster::start_with(3, &[PRODUCTION_PARTITIONS]);
         terminal(&cluster).follow(&open).unwrap_or_else(|failure| panic!("{failure}"));
 
         let folder = tempfile::tempdir().expect("a folder");
         let keys = folder.path().join("keys");
         std::fs::write(&keys, KEY.join(" ")).expect("a file");
         std::fs::set_permissions(&keys, std::fs::Permissions::from_mode(0o600)).expect("its mode can be set");
-        let closed = Cluster::start_with(1, &[("http.access_keys_file", keys.to_str().expect("a path"))]);
+        let closed =
+            Cluster::start_with(1, &[PRODUCTION_PARTITIONS, ("http.access_keys_file", keys.to_str().expect("a path"))]);
         terminal(&closed).follow(&signed).unwrap_or_else(|failure| panic!("{failure}"));
         let url = format!("http://{}/kv/kv/signed", closed.nodes[0].http);
         let unsigned = Command::new("curl").args(["-s", &url]).output().expect("curl");

@@ -6,8 +6,7 @@
 use std::path::Path;
 
 use super::playground::Nodes;
-use crate::machine;
-use crate::pages::{Step, Terminal, read, steps};
+use crate::support::pages::{Step, Terminal, read, steps};
 
 /// Pages that have no opening example to run, and why.
 const WITHOUT_EXAMPLE: [(&str, &str); 6] = [
@@ -94,7 +93,6 @@ fn opening_examples() -> Vec<(String, Vec<Step>)> {
 
 /// Starts a fresh playground of three nodes, and opens a terminal for it.
 pub(super) fn on_a_playground(run: impl FnOnce(&mut Terminal) -> Result<(), String>) -> Result<(), String> {
-    let _share = machine::share();
     let (folder, nodes) = (tempfile::tempdir().expect("a folder"), Nodes::new(3));
     let playground = nodes.start_with(folder.path(), &[]);
     playground.wait_until_it_says(READY);
@@ -126,7 +124,6 @@ fn run_readme(follow: impl FnOnce(&mut Terminal, &[Step]) -> Result<(), String>)
     let arguments = start.command.strip_prefix("cargo run -- playground ").expect("a playground");
     assert!(needs(&steps) == Needs::AwsCli, "the README has lost its example");
 
-    let _share = machine::share();
     let (folder, nodes) = (tempfile::tempdir().expect("a folder"), Nodes::new(3));
     let playground = nodes.start_with(folder.path(), &arguments.split_whitespace().collect::<Vec<_>>());
     playground.wait_until_it_says(READY);
@@ -147,11 +144,13 @@ fn every_page_has_an_opening_example_or_a_reason() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn opening_examples_print_what_their_pages_show() {
     run_opening_examples(Needs::Nothing, |_| {});
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_readme_starts_a_cluster_that_can_create_a_table() {
     let create = steps("    $ slipring-admin create todo --key id --mode leader\n    ...");
     run_readme(|terminal, _| terminal.follow(&create));
@@ -169,7 +168,7 @@ mod needs_curl {
 
 mod needs_python {
     use super::{Needs, run_opening_examples, run_readme};
-    use crate::python::Environment;
+    use crate::support::python::Environment;
 
     #[test]
     #[ignore = "needs Python"]

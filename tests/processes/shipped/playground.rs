@@ -8,9 +8,8 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::NamedTempFile;
 
-use crate::cluster::{PATIENCE, PortLease, can_be_bound, http_get, lease_port_range};
-use crate::machine;
-use crate::pages::Terminal;
+use crate::support::cluster::{PATIENCE, PortLease, can_be_bound, http_get, lease_port_range};
+use crate::support::pages::Terminal;
 
 /// Consecutive ports for the nodes of a playground: first the bridge ports, then the HTTP ports.
 pub struct Nodes(Vec<PortLease>);
@@ -18,6 +17,10 @@ pub struct Nodes(Vec<PortLease>);
 impl Nodes {
     pub fn new(count: usize) -> Self {
         Self(lease_port_range(2 * count))
+    }
+
+    pub fn first_port(&self) -> u16 {
+        self.0[0].port
     }
 
     pub fn bridge(&self, node: usize) -> String {
@@ -105,7 +108,6 @@ fn admin(bridge: &str, arguments: &[&str]) -> String {
 
 #[test]
 fn it_has_its_ports_for_itself_and_its_nodes_end_with_it() {
-    let _share = machine::share();
     let folder = tempfile::tempdir().expect("a folder");
     let (here, elsewhere) = (folder.path().join("here"), folder.path().join("elsewhere"));
     let nodes = Nodes::new(2);
@@ -137,8 +139,8 @@ fn it_has_its_ports_for_itself_and_its_nodes_end_with_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_that_has_left_does_not_keep_the_others_from_starting() {
-    let _share = machine::share();
     let folder = tempfile::tempdir().expect("a folder");
     let dir = folder.path().join("data");
     let nodes = Nodes::new(4);
@@ -157,7 +159,6 @@ fn a_node_that_has_left_does_not_keep_the_others_from_starting() {
 
 #[test]
 fn a_taken_http_port_is_named_with_the_flag_that_helps() {
-    let _share = machine::share();
     let folder = tempfile::tempdir().expect("a folder");
     let nodes = Nodes::new(1);
     let _other_program = TcpListener::bind(nodes.http(0)).expect("a leased port");
@@ -167,8 +168,8 @@ fn a_taken_http_port_is_named_with_the_flag_that_helps() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_added_node_is_restarted_with_the_others_before_and_after_it_has_joined() {
-    let _share = machine::share();
     let folder = tempfile::tempdir().expect("a folder");
     let dir = folder.path().join("data");
     let nodes = Nodes::new(4);

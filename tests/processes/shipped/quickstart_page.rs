@@ -2,7 +2,7 @@
 //! the sections that restart the playground and add a node.
 
 use super::opening_examples::on_a_playground;
-use crate::pages::{Step, read, steps};
+use crate::support::pages::{Step, read, steps};
 
 /// The commands above the section that kills a node, and those of the application at the end.
 fn sections() -> (Vec<Step>, Vec<Step>) {
@@ -26,7 +26,7 @@ mod needs_curl {
 
 mod needs_python {
     use super::{on_a_playground, sections};
-    use crate::cluster::lease_port_range;
+    use crate::support::cluster::lease_port_range;
 
     #[test]
     #[ignore = "needs Python and curl"]

@@ -5,25 +5,29 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::cluster::{Cluster, Node};
-use crate::machine;
+use crate::support::cluster::{Cluster, Node};
+use crate::support::machine;
 
 #[test]
+#[ignore = "slow"]
 fn sales_never_exceed_the_stock() {
     assert_passes("sales");
 }
 
 #[test]
+#[ignore = "slow"]
 fn carts_add_up_and_products_are_offered_once() {
     assert_passes("carts");
 }
 
 #[test]
+#[ignore = "slow"]
 fn orders_are_all_or_nothing() {
     assert_passes("orders");
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_ledger_books_each_order_once() {
     assert_passes("ledger");
 }

@@ -4,8 +4,6 @@
 use std::path::Path;
 use std::process::Command;
 
-use crate::machine;
-
 fn succeed(command: &mut Command) {
     let output = command.env("NO_COLOR", "1").output().expect("it runs");
     let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
@@ -13,7 +11,6 @@ fn succeed(command: &mut Command) {
 }
 
 fn package_and_try(format: &str) {
-    let _share = machine::share();
     let checkout = Path::new(env!("CARGO_MANIFEST_DIR"));
     let programs = Path::new(env!("CARGO_BIN_EXE_slipring-node")).parent().expect("a folder");
 

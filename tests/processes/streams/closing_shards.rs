@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{briefly, call, describe, iterator, place, put, read_on, started};
-use crate::cluster::{Node, ask};
+use crate::support::cluster::{Node, ask};
 
 const SHORT_LIVES: [(&str, &str); 2] = [("streams.shard_lifetime_s", "1"), ("streams.retention_s", "600")];
 
@@ -49,6 +49,7 @@ fn each_change_is_in_one_shard_of_a_chain_although_all_nodes_are_killed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_starting_number_is_valid_in_an_empty_shard_and_in_a_trimmed_one() {
     let (cluster, arn) = started(1, &[("streams.retention_s", "2")]);
     let node = &cluster.nodes[0];
@@ -63,8 +64,8 @@ fn the_starting_number_is_valid_in_an_empty_shard_and_in_a_trimmed_one() {
 
 mod needs_python {
     use super::SHORT_LIVES;
-    use crate::cluster::Cluster;
-    use crate::python::run_client;
+    use crate::support::cluster::Cluster;
+    use crate::support::python::run_client;
 
     #[test]
     #[ignore = "needs Python and packages from PyPI"]

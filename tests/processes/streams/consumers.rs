@@ -9,9 +9,10 @@ use rand::RngExt as _;
 use serde_json::json;
 
 use super::{TABLE, call, key, put, started, text};
-use crate::cluster::{Cluster, Node, ask, exit_status_within, fresh_seed, wait_until};
-use crate::dynamodb::writers::{Outcome, Running};
-use crate::python::clients_folder;
+use crate::inputs;
+use crate::support::cluster::{Cluster, Node, PRODUCTION_TIMEOUT, ask, exit_status_within, wait_until};
+use crate::support::dynamodb::writers::{Outcome, Running};
+use crate::support::python::clients_folder;
 
 const COUNTERS: usize = 8;
 
@@ -21,7 +22,7 @@ fn folder() -> PathBuf {
 
 /// Runs a program of `tests/clients/streams`, whose last argument is the endpoint.
 fn gets_every_change_once(mut consumer: Command) {
-    let (mut cluster, _) = started(3, &[]);
+    let (mut cluster, _) = started(3, &[PRODUCTION_TIMEOUT]);
     let shard_leader = |cluster: &Cluster, asked: usize| {
         cluster.at(&text(&ask(&cluster.nodes[asked], &["streams"])[0]["shards"][0]["leader"]))
     };
@@ -64,7 +65,7 @@ fn addition(counter: usize) -> serde_json::Value {
 
 fn add_to_counters(cluster: &Cluster) -> Running<()> {
     let nodes: Vec<String> = cluster.nodes.iter().map(|node| node.http.clone()).collect();
-    Running::start(4, &nodes, fresh_seed(), |_, mut client, run| {
+    Running::start(4, &nodes, inputs::seed(), |_, mut client, run| {
         while run.goes_on() {
             let addition = addition(client.rng.random_range(0..COUNTERS));
             if let Outcome::Answered(answer) = client.ask("UpdateItem", &addition) {
@@ -106,7 +107,7 @@ mod needs_python {
     use std::process::Command;
 
     use super::{folder, gets_every_change_once};
-    use crate::python::Environment;
+    use crate::support::python::Environment;
 
     fn consumer(name: &str) -> Command {
         let mut python = Command::new(Environment::of(&folder()).python());

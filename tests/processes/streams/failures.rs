@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use super::{TABLE, item, key, put, records, started, switch, text};
-use crate::cluster::{Node, ask, refusal};
-use crate::dynamodb::Connection;
+use crate::support::cluster::{Node, PRODUCTION_TIMEOUT, ask, refusal};
+use crate::support::dynamodb::Connection;
 
 fn try_put(node: &Node, item: &Value) -> bool {
     let mut connection = Connection::open(&node.http).expect("a connection");
@@ -12,6 +12,7 @@ fn try_put(node: &Node, item: &Value) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_entry_larger_than_the_configured_frame_is_replicated() {
     let (cluster, arn) = started(3, &[("bridge.frame_max_bytes", "1048576")]);
     let node = &cluster.nodes[0];
@@ -25,8 +26,9 @@ fn an_entry_larger_than_the_configured_frame_is_replicated() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_full_disk_still_trims_expired_records() {
-    let (mut cluster, _) = started(1, &[]);
+    let (mut cluster, _) = started(1, &[PRODUCTION_TIMEOUT]);
     let node = &mut cluster.nodes[0];
     put(node, "a", 1);
     let kept = |node: &Node| ask(node, &["streams"])[0]["records"].take();
@@ -38,10 +40,12 @@ fn a_full_disk_still_trims_expired_records() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn turning_off_a_stream_whose_shard_is_down_unblocks_its_table() {
     let (mut cluster, _) = started(
         3,
         &[
+            PRODUCTION_TIMEOUT,
             ("bridge.frame_max_bytes", "1048576"),
             ("replication.n", "1"),
             ("replication.r", "1"),
@@ -61,8 +65,9 @@ fn turning_off_a_stream_whose_shard_is_down_unblocks_its_table() {
 
 /// An admin of 0.3.0 would time out if the node first spent ten seconds on the transactions.
 #[test]
+#[ignore = "slow"]
 fn without_a_majority_a_stream_stays_on_and_no_transaction_is_waited_for() {
-    let (mut cluster, _) = started(3, &[]);
+    let (mut cluster, _) = started(3, &[PRODUCTION_TIMEOUT]);
     cluster.kill(&[1, 2]);
     let node = &cluster.nodes[0];
     let (code, message) = refusal(node, &["alter", TABLE, "--no-stream"]);

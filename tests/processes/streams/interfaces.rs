@@ -4,11 +4,11 @@ use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};
 
 use serde_json::{Value, json};
-use slipring::client::{RouteError, Router, RouterOptions, StreamConsumer, StreamPlace};
+use slipring::client::{RouteError, Router, StreamConsumer, StreamPlace};
 use slipring::messages::streams::StreamError;
 
 use super::{TABLE, put, started, switch, text};
-use crate::cluster::{Node, admin, ask, refusal};
+use crate::support::cluster::{Node, admin, ask, refusal, router_options};
 
 fn lines(node: &Node, arguments: &[&str]) -> Vec<Value> {
     let output = admin(node, &[&["stream", TABLE, "--json"], arguments].concat());
@@ -61,8 +61,7 @@ fn follow_prints_each_change_until_the_stream_is_turned_off() {
 #[tokio::test]
 async fn the_rust_client_goes_on_from_a_saved_place_without_its_first_node() {
     let (mut cluster, _) = started(3, &[("streams.shards", "2")]);
-    let connect =
-        async |node: &Node| Router::connect(&[&node.bridge], RouterOptions::default()).await.expect("a router");
+    let connect = async |node: &Node| Router::connect(&[&node.bridge], router_options()).await.expect("a router");
     (1..=3).for_each(|count| put(&cluster.nodes[0], "a", count));
     let router = connect(&cluster.nodes[0]).await;
     let oldest = StreamPlace::oldest(&router.newest_stream(TABLE).await.expect("a stream"));

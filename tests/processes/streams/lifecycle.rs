@@ -6,8 +6,8 @@ use super::{
     BOTH, TABLE, answer, briefly, call, create, describe, error, item, iterator, place, put, read_on, records, started,
     switch, text,
 };
-use crate::cluster::{Node, admin, ask, refusal};
-use crate::dynamodb::{Connection, create_lww_table};
+use crate::support::cluster::{Node, PRODUCTION_TIMEOUT, admin, ask, refusal};
+use crate::support::dynamodb::{Connection, create_lww_table};
 
 fn listed(node: &Node) -> Vec<String> {
     let streams = call(node, "ListStreams", json!({}))["Streams"].take();
@@ -41,6 +41,7 @@ fn a_closed_stream_ends_after_its_last_record_and_a_new_one_begins_empty() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn old_records_are_trimmed_and_a_closed_stream_is_deleted_in_the_end() {
     let (mut cluster, arn) = started(1, &[("streams.retention_s", "2")]);
     let node = &cluster.nodes[0];
@@ -117,7 +118,7 @@ fn backups_and_clients_do_not_see_the_table_that_stores_a_stream() {
 
 #[test]
 fn an_lww_table_says_how_it_gets_a_stream() {
-    let (cluster, _) = started(1, &[]);
+    let (cluster, _) = started(1, &[PRODUCTION_TIMEOUT]);
     let node = &cluster.nodes[0];
     create_lww_table(node, "older");
     let specification = json!({"StreamEnabled": true, "StreamViewType": BOTH});
@@ -129,8 +130,9 @@ fn an_lww_table_says_how_it_gets_a_stream() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn writes_go_on_while_their_shard_is_down_and_status_says_so() {
-    let (mut cluster, arn) = started(3, &[]);
+    let (mut cluster, arn) = started(3, &[PRODUCTION_TIMEOUT]);
     ask(&cluster.nodes[0], &["alter", TABLE, "--n", "1"]);
     cluster.nodes[0].wait_until("moves", || ask(&cluster.nodes[0], &["tasks"]) == json!([]));
     let down = cluster.at(&text(&ask(&cluster.nodes[0], &["streams"])[0]["shards"][0]["leader"]));

@@ -6,15 +6,14 @@ mod failures;
 mod interfaces;
 mod lifecycle;
 mod records;
-mod upgrade;
 
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Node};
-use crate::dynamodb::{Answer, Connection};
+use crate::support::cluster::{Cluster, Node};
+use crate::support::dynamodb::{Answer, Connection};
 
-const TABLE: &str = "counters";
-const BOTH: &str = "NEW_AND_OLD_IMAGES";
+pub const TABLE: &str = "counters";
+pub const BOTH: &str = "NEW_AND_OLD_IMAGES";
 
 /// Starts nodes, and creates [`TABLE`] with both images in its stream.
 fn started(nodes: usize, settings: &[(&str, &str)]) -> (Cluster, String) {
@@ -24,7 +23,7 @@ fn started(nodes: usize, settings: &[(&str, &str)]) -> (Cluster, String) {
 }
 
 /// Creates a table with a stream, and returns the stream's ARN.
-fn create(node: &Node, table: &str, view: &str) -> String {
+pub fn create(node: &Node, table: &str, view: &str) -> String {
     let definition = json!({
         "TableName": table,
         "AttributeDefinitions": [{"AttributeName": "id", "AttributeType": "S"}],
@@ -45,7 +44,7 @@ fn answer(node: &Node, operation: &str, parameters: &Value) -> Answer {
     last.expect("an answer")
 }
 
-fn call(node: &Node, operation: &str, parameters: Value) -> Value {
+pub fn call(node: &Node, operation: &str, parameters: Value) -> Value {
     let answer = answer(node, operation, &parameters);
     assert!(answer.is_done(), "{operation}: {}", String::from_utf8_lossy(&answer.body));
     answer.json()
@@ -59,7 +58,7 @@ fn text(value: &Value) -> String {
     value.as_str().unwrap_or_else(|| panic!("not a text: {value}")).to_owned()
 }
 
-fn key(id: &str) -> Value {
+pub fn key(id: &str) -> Value {
     json!({"id": {"S": id}})
 }
 
@@ -99,12 +98,12 @@ fn read_on(node: &Node, mut iterator: Value) -> (Vec<Value>, Value) {
 }
 
 /// Returns all records of the first shard.
-fn records(node: &Node, arn: &str) -> Vec<Value> {
+pub fn records(node: &Node, arn: &str) -> Vec<Value> {
     read_on(node, iterator(node, place(node, arn, "TRIM_HORIZON", None))).0
 }
 
 /// Describes each record like `MODIFY a 1 2`, with `-` for an image that it lacks.
-fn briefly(records: &[Value]) -> Vec<String> {
+pub fn briefly(records: &[Value]) -> Vec<String> {
     let brief = |record: &Value| {
         let change = &record["dynamodb"];
         let [old, new] = ["OldImage", "NewImage"].map(|image| change[image]["count"]["N"].as_str().unwrap_or("-"));

@@ -8,8 +8,8 @@ use super::{
     BOTH, TABLE, briefly, call, create, describe, error, item, iterator, key, place, put, read_on, records, started,
     text,
 };
-use crate::cluster::ask;
-use crate::dynamodb::create_table;
+use crate::support::cluster::ask;
+use crate::support::dynamodb::create_table;
 
 #[test]
 fn every_way_of_writing_makes_one_record_that_every_node_shows_at_once() {
@@ -152,8 +152,7 @@ fn an_iterator_begins_at_a_time() {
 
 #[test]
 fn the_largest_items_pass_the_smallest_frames_in_pages_of_one_megabyte() {
-    // A write is throttled once it has spent half of its time behind others.
-    let (cluster, arn) = started(3, &[("bridge.frame_max_bytes", "1048576"), ("limits.request_timeout_ms", "20000")]);
+    let (cluster, arn) = started(3, &[("bridge.frame_max_bytes", "1048576")]);
     let write = |count: u64| {
         let mut large = item("a", count);
         large["text"] = json!({"S": "x".repeat(409_000)});

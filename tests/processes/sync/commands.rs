@@ -8,9 +8,9 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::{Job, SMALL};
-use crate::cluster::{Cluster, Node, ask, http_get, wait_until};
-use crate::pages::{Terminal, read, steps};
 use crate::security::write_private;
+use crate::support::cluster::{Cluster, Node, ask, http_get, wait_until};
+use crate::support::pages::{Terminal, read, steps};
 
 const SECRET: &str = "a-secret-that-nobody-may-see";
 
@@ -26,6 +26,7 @@ fn count(node: &Node, table: &str) -> Value {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_commands_of_the_page_work() {
     let (old, new) = (Cluster::start_with(1, &SMALL), Cluster::start_with(1, &SMALL));
     create(&old.nodes[0], "orders", 3);
@@ -75,6 +76,7 @@ fn a_wrong_pair_of_tables_is_refused_and_nothing_changes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_process_runs_a_job_at_its_rate_and_in_one_direction() {
     let mut cluster = Cluster::start_with(1, &SMALL);
     let metrics = cluster.lease_addresses(1).remove(0);
@@ -105,6 +107,7 @@ fn one_process_runs_a_job_at_its_rate_and_in_one_direction() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_trimmed_stream_is_reported_and_repaired() {
     // The job stops before the first record, in the middle of a shard, and before a shard's child.
     for (is_idle, lifetime_s) in [(true, "0"), (false, "0"), (false, "1")] {
@@ -132,6 +135,7 @@ fn a_trimmed_stream_is_reported_and_repaired() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_source_that_is_back_with_an_older_disk_stops_the_job() {
     let target = Cluster::start_with(1, &SMALL);
     // In the second round, the source has used the lost records' numbers again.
@@ -163,6 +167,7 @@ fn a_source_that_is_back_with_an_older_disk_stops_the_job() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn keys_are_renewed_and_never_shown() {
     let mut cluster = Cluster::prepare(1, &SMALL);
     let folder = cluster.nodes[0].log.parent().expect("a folder").to_owned();

@@ -12,7 +12,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::cluster::{PATIENCE, exit_status_within, wait_until};
+use crate::support::cluster::{PATIENCE, exit_status_within, wait_until};
 
 const SMALL: [(&str, &str); 1] = [("ring.partitions", "8")];
 

@@ -3,10 +3,10 @@
 use std::process::{Child, Command, Stdio};
 
 use super::{Job, SMALL};
-use crate::backups_in_a_bucket::Server;
-use crate::cluster::Cluster;
-use crate::dynamodb::create_table;
-use crate::python::{Environment, clients_folder};
+use crate::backups::buckets::Server;
+use crate::support::cluster::{Cluster, PRODUCTION_TIMEOUT};
+use crate::support::dynamodb::create_table;
+use crate::support::python::{Environment, clients_folder};
 
 fn client(arguments: &[&str]) -> Command {
     let mut python = Command::new(Environment::with_requirements().python());
@@ -19,8 +19,9 @@ fn boto3(arguments: &[&str]) {
     assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
 }
 
-fn start_writer(address: &str) -> Child {
-    client(&["write", address]).stdin(Stdio::piped()).spawn().expect("Python runs")
+/// The flags tell the move away from the move back, which must write other values.
+fn start_writer(address: &str, flags: &[&str]) -> Child {
+    client(&["write", address, &flags.concat()]).stdin(Stdio::piped()).spawn().expect("Python runs")
 }
 
 fn stop_writer(mut writer: Child) {
@@ -28,8 +29,10 @@ fn stop_writer(mut writer: Child) {
 }
 
 fn cluster(nodes: usize) -> Cluster {
-    let cluster =
-        Cluster::start_with(nodes, &[SMALL[0], ("streams.shard_lifetime_s", "1"), ("streams.retention_s", "900")]);
+    let cluster = Cluster::start_with(
+        nodes,
+        &[PRODUCTION_TIMEOUT, SMALL[0], ("streams.shard_lifetime_s", "1"), ("streams.retention_s", "900")],
+    );
     create_table(&cluster.nodes[0].http, "ready");
     cluster
 }
@@ -40,7 +43,7 @@ fn move_table(from: &mut Cluster, to: &mut Cluster, flags: &[&str]) {
     let job = Job::new(&source, &target, "orders");
     let first = job.start(flags);
     job.wait_for("the job has begun", |table| table.is_object());
-    let writer = start_writer(&source);
+    let writer = start_writer(&source, flags);
     job.wait_for_changes(50);
     from.kill(&[1]);
     to.kill(&[2]);
@@ -91,7 +94,7 @@ fn a_table_moves_from_moto_and_back() {
         let job = Job::new(source, target, "orders");
         let first = job.start(flags);
         job.wait_for("the table is copied", |table| table["stage"] == "following");
-        let writer = start_writer(source);
+        let writer = start_writer(source, flags);
         job.wait_for_changes(30);
         drop(first);
         cluster.nodes[0].restart();

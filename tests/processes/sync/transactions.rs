@@ -5,7 +5,7 @@ use slipring::messages::TraceId;
 use slipring::messages::modify::Modify;
 
 use super::{Job, SMALL};
-use crate::cluster::{Cluster, Node, ask, item, key_bytes};
+use crate::support::cluster::{Cluster, Node, ask, item, key_bytes};
 
 /// A transaction whose record is in [`RECORDS`].
 const TRANSACTION: TransactionId = TransactionId(1 << 116);
@@ -57,6 +57,7 @@ fn a_committed_transaction_reaches_the_target_through_the_stream() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_cut_over_repairs_if_the_source_cannot_settle_a_transaction() {
     let cluster = Cluster::start_with(1, &SMALL);
     let node = &cluster.nodes[0];
@@ -73,6 +74,7 @@ fn a_cut_over_repairs_if_the_source_cannot_settle_a_transaction() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_cut_over_does_not_repair_from_a_source_with_an_older_disk() {
     let (mut source, target) = (Cluster::start_with(1, &SMALL), Cluster::start_with(1, &SMALL));
     let job = copy_and_prepare(&source.nodes[0], &target.nodes[0]);

@@ -2,12 +2,17 @@
 
 use bytes::Bytes;
 use rustix::process::Signal;
-use serde_json::json;
+use serde_json::{Value, json};
 use slipring::storage::{Batch, EngineOptions, FjallStorage, Persist, ScanRange, Space, Storage as _};
 
 use super::{TABLE, call, definition, from_origin, index, item, nearest, put, refused, started, wait_until_active};
-use crate::cluster::{Cluster, Node, admin, ask};
-use crate::dynamodb::create_table;
+use crate::support::cluster::{Cluster, Node, admin, ask};
+use crate::support::dynamodb::{self, create_table};
+
+fn restore(node: &Node, parameters: &Value) {
+    let (status, answer) = dynamodb::restore(&node.http, "RestoreTableFromBackup", parameters);
+    assert_eq!(status, 200, "{answer}");
+}
 
 fn fill(node: &Node) {
     for (id, x) in [("c", 3.0), ("a", 1.0), ("b", 2.0)] {
@@ -56,9 +61,9 @@ fn restores_keep_the_indexes_unless_they_are_overridden() {
     let overridden =
         |target, indexes| json!({"BackupArn": arn, "TargetTableName": target, "VectorIndexOverride": indexes});
     refused(node, "RestoreTableFromBackup", &overridden("other", vec![index("near", 2, "COSINE")]));
-    call(node, "RestoreTableFromBackup", &overridden("plain", Vec::new()));
+    restore(node, &overridden("plain", Vec::new()));
     assert!(wait_until_active(node, "plain").get("VectorIndexes").is_none());
-    call(node, "RestoreTableFromBackup", &json!({"BackupArn": arn, "TargetTableName": "whole"}));
+    restore(node, &json!({"BackupArn": arn, "TargetTableName": "whole"}));
     ask(node, &["backup", "create", "two", "--table", TABLE]);
     ask(node, &["drop", TABLE, "--confirm", TABLE]);
     ask(node, &["backup", "restore", "two", "--table", "points=again"]);

@@ -6,8 +6,8 @@ mod writes;
 
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Node};
-use crate::dynamodb::{Answer, Connection};
+use crate::support::cluster::{Cluster, Node};
+use crate::support::dynamodb::{Answer, Connection};
 
 const TABLE: &str = "points";
 
@@ -93,8 +93,8 @@ fn wait_until_active(node: &Node, table: &str) -> Value {
 }
 
 mod needs_python {
-    use crate::cluster::Cluster;
-    use crate::python::run_client;
+    use crate::support::cluster::Cluster;
+    use crate::support::python::run_client;
 
     #[test]
     #[ignore = "needs Python and packages from PyPI"]

@@ -7,7 +7,8 @@ use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
 
 use super::{TABLE, call, definition, from_origin, index, item, numbers, put, refused, results, started};
-use crate::cluster::{Cluster, ask, fresh_seed, http_get, refusal};
+use crate::inputs;
+use crate::support::cluster::{Cluster, ask, http_get, refusal};
 
 /// More than one block of the distance functions, and not a whole number of them.
 const DIMENSIONS: usize = 19;
@@ -88,9 +89,9 @@ fn write(cluster: &Cluster, rng: &mut StdRng, table: &mut BTreeMap<String, Point
 
 #[test]
 fn a_search_equals_brute_force() {
-    let cluster = Cluster::start_with(3, &[("ring.partitions", "16")]);
+    let cluster = Cluster::start(3);
     call(&cluster.nodes[0], "CreateTable", &definition(&indexes(), &[("shop", "N"), ("year", "N")]));
-    let (seed, mut table) = (fresh_seed(), BTreeMap::new());
+    let (seed, mut table) = (inputs::seed(), BTreeMap::new());
     let mut rng = StdRng::seed_from_u64(seed);
     (0..250).for_each(|_| write(&cluster, &mut rng, &mut table));
     for round in 0..60 {
@@ -144,7 +145,7 @@ fn results_have_the_vector_only_on_request_and_then_rounded() {
     assert_eq!(shown("near", None), json!({"id": {"S": "a"}, "note": {"S": "x"}}));
     assert_eq!(shown("near", Some("v")), json!({"v": {"L": [{"N": "0.12345679"}, {"N": "1"}]}}));
     assert_eq!(shown("keys", Some("id, note")), json!({"id": {"S": "a"}}));
-    assert_eq!(crate::dynamodb::item(&node.http, TABLE, "a"), exact);
+    assert_eq!(crate::support::dynamodb::item(&node.http, TABLE, "a"), exact);
 }
 
 #[test]

@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use super::{TABLE, answer, call, item, nearest, numbers, put, started};
-use crate::cluster::{ask, refusal};
-use crate::http_client;
+use crate::support::cluster::{ask, refusal};
+use crate::support::http_client;
 
 /// Returns each request that gives the item `a` this vector. Some also write the item `b`.
 fn writes(vector: &Value) -> Vec<(&'static str, Value)> {

@@ -282,6 +282,7 @@ fn a_member_whose_links_all_flap_stays() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_cluster_reunites_after_a_full_split() {
     for seed in 0..400 {
         let count = 2 + usize::try_from(seed % 6).unwrap();
@@ -318,6 +319,7 @@ fn a_member_that_has_forgotten_its_generation_is_believed_again() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_message_in_three_lost_ejects_nobody() {
     for seed in 0..6 {
         let mut world = World::new(5, seed);

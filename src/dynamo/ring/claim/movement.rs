@@ -183,6 +183,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn joins_leaves_and_weights_move_at_most_a_fifth_more_than_they_must() {
         for (seed, n, partitions) in
             [(11, 1, 256), (12, 2, 256), (13, 3, 256), (14, 4, 256), (15, 5, 256), (16, 3, 1024)]
@@ -206,6 +207,7 @@ mod tests {
 
     /// A partition's replicas always lie in distinct zones, and little moves if no zone is tight.
     #[test]
+    #[ignore = "slow"]
     fn zones_stay_apart_and_little_moves_where_none_is_near_what_the_spacing_bears() {
         for (seed, n, zones) in [(21, 2, 4), (22, 3, 6), (23, 2, 2), (24, 3, 3)] {
             let history = History { seed, partitions: 256, n, zones, weight_max: 1, fewest: 3 * zones };

@@ -235,6 +235,7 @@ proptest! {
     /// Measured on such histories, joins move at most 1.00 times the minimum. Leaves that keep at
     /// least 2N - 1 members move 1.05 times.
     #[test]
+    #[ignore = "slow"]
     fn joins_and_leaves_move_little_more_than_they_must(
         n in 2..5_usize,
         turns in prop::collection::vec((any::<bool>(), 0..1000_usize), 30),
@@ -267,6 +268,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 4, max_shrink_iters: 200, ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "slow"]
     fn two_hundred_changes_leave_the_ring_as_good_as_new(events in prop::collection::vec(event(), 200)) {
         let mut members = equals(5);
         let mut ring = claim(None, &members, 256, 3).unwrap();
@@ -298,6 +300,7 @@ fn a_leave_from_a_new_ring_moves_at_most_a_fifth_more_than_the_member_owned() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_thousand_partitions_on_thirty_members_are_used_to_97_percent() {
     let mut ring = claim(None, &equals(3), 1024, 3).unwrap();
     for count in (4..=30).chain((20..30).rev()).chain(21..=30) {

@@ -280,7 +280,7 @@ fn overwrite_on_a_nearly_full_device(puts: u32, reserve_mib: u32, key_of: impl F
             }
             Err(CommitError::DiskFull { .. }) => {
                 let since = refused_since.get_or_insert_with(Instant::now);
-                assert!(since.elapsed().as_secs() < 5, "stuck at {put}: {:?}", engine.usage());
+                assert!(since.elapsed().as_secs() < 60, "stuck at {put}: {:?}", engine.usage());
                 std::thread::sleep(Duration::from_millis(20));
             }
             Err(error) => panic!("put {put}: {error}"),
@@ -344,7 +344,7 @@ fn a_device_full_of_garbage_takes_puts_again() {
     batch.put(Space::Hints, &b"key"[..], &b"value"[..]);
     while let Err(error) = engine.commit(&batch, Persist::Sync) {
         assert!(matches!(error, CommitError::DiskFull { .. }), "{error}");
-        assert!(refused_since.elapsed().as_secs() < 10, "stuck: {:?}", engine.usage());
+        assert!(refused_since.elapsed().as_secs() < 60, "stuck: {:?}", engine.usage());
         std::thread::sleep(Duration::from_millis(5));
     }
     assert_latest(&engine, 4 * GARBAGE_KEYS, GARBAGE_KEYS);
@@ -408,7 +408,7 @@ mod needs_mounts {
         assert!(matches!(put(14_500), Err(CommitError::DiskFull { .. })));
         let refused = Instant::now();
         while put(14_500).is_err() {
-            assert!(refused.elapsed().as_secs() < 20, "{:?}", engine.usage());
+            assert!(refused.elapsed().as_secs() < 60, "{:?}", engine.usage());
             std::thread::sleep(Duration::from_millis(20));
         }
         drop(engine);

@@ -30,6 +30,7 @@ fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
 
 /// Hints come and go: once all are handed over and compacted away, their keyspace has no table.
 #[test]
+#[ignore = "slow"]
 fn a_keyspace_that_was_emptied_holds_no_journal_back() {
     let folder = tempfile::tempdir().unwrap();
     let options = EngineOptions { write_buffer_bytes: 4 * MIB, journal_bytes: 64 * MIB, ..EngineOptions::default() };
@@ -68,6 +69,7 @@ fn stored_bytes(folder: &Path) -> u64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn deleted_and_overwritten_space_comes_back_by_itself() {
     let folder = tempfile::tempdir().unwrap();
     let options = EngineOptions { write_buffer_bytes: 4 * MIB, ..EngineOptions::default() };

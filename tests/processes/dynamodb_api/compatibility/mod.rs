@@ -1,7 +1,7 @@
 //! `docs/reference/dynamodb-compatibility.md` says what a running cluster does with every operation,
 //! parameter and error of the service model.
 //!
-//! `SLIPRING_BLESS=1 cargo test --test processes dynamodb_api::compatibility` rewrites its
+//! `SLIPRING_BLESS=1 cargo test --test processes compatibility -- --ignored` rewrites its
 //! generated parts. What it goes by is in `tests/compatibility`:
 //!
 //! | file | what |
@@ -30,6 +30,7 @@ use server::Server;
 const THREADS: usize = 8;
 
 #[test]
+#[ignore = "slow"]
 fn the_page_says_what_the_server_does() {
     let (model, errors, notes) = (files::model(), files::errors(), files::notes());
     let server = Server::start();

@@ -7,9 +7,9 @@ use super::files::{self, Errors};
 use super::probes::Verdict;
 
 const FILE: &str = "docs/reference/dynamodb-compatibility.md";
-const BLESS: &str = "SLIPRING_BLESS=1 cargo test --test processes dynamodb_api::compatibility";
+const BLESS: &str = "SLIPRING_BLESS=1 cargo test --test processes compatibility -- --ignored";
 const BEGIN: &str =
-    "<!-- generated: SLIPRING_BLESS=1 cargo test --test processes dynamodb_api::compatibility rewrites it -->\n";
+    "<!-- generated: SLIPRING_BLESS=1 cargo test --test processes compatibility -- --ignored rewrites it -->\n";
 const END: &str = "<!-- end of what is generated -->\n";
 
 /// Settings that a table only stores and returns. A probe sees them in the answer, so it takes them

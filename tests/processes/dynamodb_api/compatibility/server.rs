@@ -8,8 +8,8 @@ use std::time::UNIX_EPOCH;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Node};
-use crate::{dynamodb, http_client};
+use crate::support::cluster::{Cluster, Node};
+use crate::support::{dynamodb, http_client};
 
 /// Fields of answers that are different each time.
 const VOLATILE: [&str; 25] = [
@@ -90,9 +90,7 @@ impl Server {
         let runs = AtomicUsize::new(0);
         let backups = tempfile::tempdir().expect("a folder");
         let folder = format!("{:?}", backups.path());
-        // No probe is repeated, so none may time out on a busy machine.
-        let settings =
-            [("backup.directory", folder.as_str()), ("streams.shards", "2"), ("limits.request_timeout_ms", "20000")];
+        let settings = [("backup.directory", folder.as_str()), ("streams.shards", "2")];
         let cluster = Cluster::start_with(3, &settings);
         Self { cluster, _backups: backups, runs, tables: Mutex::default() }
     }
@@ -149,7 +147,11 @@ impl Server {
         let body = body.replace("$BACKUP", backup).replace("\"$NOW\"", &now);
         let body = remembered.iter().fold(body, |body, (placeholder, value)| body.replace(placeholder, value));
         let node = &self.cluster.nodes[*run % self.cluster.nodes.len()];
-        let (status, text) = post(&node.http, operation, &body);
+        let (status, text) = if operation.starts_with("RestoreTable") {
+            restore(node, operation, &body)
+        } else {
+            post(&node.http, operation, &body)
+        };
         for (placeholder, field) in REMEMBERED {
             if let Some((_, rest)) = text.split_once(&format!("\"{field}\":\"")) {
                 remembered.insert(placeholder, rest.split('"').next().unwrap_or_default().to_owned());
@@ -162,9 +164,6 @@ impl Server {
             let described = json!({"BackupArn": arn}).to_string();
             let is_available = || post(&node.http, "DescribeBackup", &described).1.contains("AVAILABLE");
             node.wait_until("finishes the backup", is_available);
-        }
-        if operation.starts_with("RestoreTable") && status == 200 {
-            wait_until_restored(node, &body);
         }
         if operation == "BatchWriteItem" && remembered.contains_key("$ITERATOR") {
             let get = json!({"ShardIterator": remembered["$ITERATOR"]}).to_string();
@@ -230,10 +229,14 @@ fn post(address: &str, operation: &str, body: &str) -> (u16, String) {
     (answer.status, answer.body)
 }
 
-/// A node runs one restore at a time, and a request that queues behind many of them times out.
-fn wait_until_restored(node: &Node, request: &str) {
-    let request: Value = serde_json::from_str(request).expect("the request is JSON");
-    let describe = json!({"TableName": request["TargetTableName"]}).to_string();
-    let is_restored = || !post(&node.http, "DescribeTable", &describe).1.contains(r#""TableStatus":"CREATING""#);
-    node.wait_until("finishes the restore", is_restored);
+/// Waits for the end of the restore, because a node runs one at a time and later ones would queue.
+fn restore(node: &Node, operation: &str, request: &str) -> (u16, String) {
+    let request: Value = serde_json::from_str(request).expect("JSON");
+    let (status, answer) = dynamodb::restore(&node.http, operation, &request);
+    if status == 200 {
+        let describe = json!({"TableName": request["TargetTableName"]}).to_string();
+        let is_restored = || !post(&node.http, "DescribeTable", &describe).1.contains(r#""TableStatus":"CREATING""#);
+        node.wait_until("finishes the restore", is_restored);
+    }
+    (status, answer.to_string())
 }

@@ -6,7 +6,7 @@ use aws_sdk_dynamodb::Client;
 use aws_sdk_dynamodb::types::{AttributeValue, DeleteRequest, KeysAndAttributes, PutRequest, WriteRequest};
 
 use super::{Item, create_table, item, refusal, refused, text};
-use crate::cluster::Cluster;
+use crate::support::cluster::Cluster;
 
 /// A reply has 16 MiB at most: it has no room for so many items of this size.
 const LARGE_BYTES: usize = 390 * 1024;
@@ -80,7 +80,7 @@ async fn writes_that_are_refused_are_handed_back() {
     let (found, handed_back) = read_all(&client, &table, 25).await;
     assert_eq!(found.len(), 25);
     assert!(handed_back > 0, "a node takes one request at a time");
-    cluster.nodes.iter().for_each(crate::cluster::Node::assert_unharmed);
+    cluster.nodes.iter().for_each(crate::support::cluster::Node::assert_unharmed);
 }
 
 async fn mistakes_are_named(client: &Client, table: &str) {

@@ -11,7 +11,7 @@ mod transactions;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use crate::cluster::{self, Cluster};
+use crate::support::cluster::{self, Cluster};
 use aws_sdk_dynamodb::Client;
 use aws_sdk_dynamodb::config::endpoint::{Endpoint, EndpointFuture, Params, ResolveEndpoint};
 use aws_sdk_dynamodb::config::retry::RetryConfig;
@@ -71,7 +71,8 @@ fn client_with(settings: Builder, id: &str, secret: &str) -> Client {
 
 /// A new table with the key `id`, and `at` if there is a sort key. Its name.
 async fn create_table(client: &Client, sort: Option<ScalarAttributeType>) -> String {
-    let name = format!("sdk-{}", uuid::Uuid::new_v4().simple());
+    static TABLES: AtomicUsize = AtomicUsize::new(0);
+    let name = format!("sdk-{:04}", TABLES.fetch_add(1, Ordering::Relaxed));
     let parts = [("id", KeyType::Hash, Some(ScalarAttributeType::S)), ("at", KeyType::Range, sort)];
     let mut create = client.create_table().table_name(&name).billing_mode(BillingMode::PayPerRequest);
     for (attribute, part, kind) in parts {

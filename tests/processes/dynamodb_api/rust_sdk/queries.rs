@@ -10,7 +10,7 @@ use aws_sdk_dynamodb::types::{
 };
 
 use super::{Item, create_table, definition, item, key_part, number, refusal, refused, text};
-use crate::cluster::eventually;
+use crate::support::cluster::eventually;
 
 /// The number of items under each partition key.
 const ITEMS: usize = 40;

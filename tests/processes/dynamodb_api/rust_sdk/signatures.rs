@@ -1,6 +1,6 @@
 //! Access keys: what is signed with one is let in, all else is not.
 
-use crate::cluster::Cluster;
+use crate::support::cluster::Cluster;
 
 use super::{client_with, create_table, item, refusal, refused, settings, text};
 
@@ -28,7 +28,7 @@ async fn only_signed_requests_are_let_in() {
     let unknown = client("AKIANOBODY", "the-secret-of-the-shop").list_tables().send().await;
     let words = "The security token included in the request is invalid.";
     assert_eq!(refusal(unknown), refused("UnrecognizedClientException", words));
-    cluster.nodes.iter().for_each(crate::cluster::Node::assert_unharmed);
+    cluster.nodes.iter().for_each(crate::support::cluster::Node::assert_unharmed);
 }
 
 fn write_for_owner(path: &std::path::Path, text: &str) {

@@ -1,0 +1,8 @@
+//! The commands of `slipring-admin` against real nodes.
+
+mod admin_end_to_end;
+mod csv_files;
+mod damaged_files;
+mod import_export;
+mod import_settles_with_all_replicas;
+mod sql;

@@ -1,0 +1,9 @@
+//! Backups, archives and restores.
+
+mod archives;
+mod at_once;
+pub mod buckets;
+mod create_and_restore;
+mod folders;
+mod restores;
+mod under_faults;

@@ -1,0 +1,6 @@
+//! The protocol between nodes, and of native clients.
+
+mod bad_frames;
+mod bad_requests;
+mod client_router;
+mod large_messages;

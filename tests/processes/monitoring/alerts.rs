@@ -1,0 +1,35 @@
+//! The alerts that operators copy speak of metrics that there are.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use crate::support::cluster::{Cluster, Node, admin};
+
+#[test]
+fn every_alert_asks_for_metrics_that_a_node_shows() {
+    let rules = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("config/prometheus/alerts.yml"));
+    let rules = rules.expect("the rules");
+    let is_part = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
+    let expressions = rules.lines().filter_map(|line| line.trim().strip_prefix("expr: "));
+    let mut missing: BTreeSet<&str> = expressions
+        .flat_map(|expression| expression.split(|letter| !is_part(letter)))
+        .filter(|word| word.starts_with("slipring_"))
+        .collect();
+    assert!(missing.len() >= 7, "{missing:?}");
+    let mut cluster = Cluster::start(2);
+    let mut look = |node: &Node| {
+        let shown = String::from_utf8_lossy(&admin(node, &["metrics"]).stdout).into_owned();
+        // The type of a counter is told without its ending.
+        missing.retain(|metric| !shown.contains(&format!("# TYPE {} ", metric.trim_end_matches("_total"))));
+        missing.iter().copied().collect::<Vec<_>>()
+    };
+    // Some are shown from their first value on: that of another member's clock, and of a write that
+    // is kept for one.
+    let of_hints = "slipring_hints_oldest_seconds";
+    cluster.nodes[0]
+        .wait_until("shows what the alerts ask for", || look(&cluster.nodes[0]).iter().all(|name| *name == of_hints));
+    cluster.kill(&[1]);
+    let written = admin(&cluster.nodes[0], &["put", "kv", "kept", "{}", "--w", "1"]);
+    assert!(written.status.success(), "{written:?}");
+    cluster.nodes[0].wait_until("shows the age of a hint", || look(&cluster.nodes[0]).is_empty());
+}

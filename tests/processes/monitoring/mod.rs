@@ -1,0 +1,6 @@
+//! Health checks, logs, alerts and hot spots.
+
+mod alerts;
+mod health;
+mod log_lines;
+mod top;

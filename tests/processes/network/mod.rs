@@ -1,0 +1,6 @@
+//! Broken links, dead and hung peers, and the load balancer.
+
+mod a_dead_process_is_called_down;
+mod alone;
+mod broken_links;
+mod partitions;

@@ -1,0 +1,5 @@
+//! These loads keep every core busy, so they need the machine to themselves.
+
+mod cases;
+mod every_operation;
+mod heavy_loads;

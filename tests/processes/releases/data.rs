@@ -1,0 +1,279 @@
+//! The data directory of each released version opens whole: three nodes of a playground, and what
+//! its tables exported then. Its backups and archives verify and restore, and its streams continue.
+//!
+//! The nodes know each other by the playground's ports. A preloaded library moves those to leased
+//! ones, so that a test never meets another playground on this machine.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::shipped::playground::Nodes;
+use crate::support::cluster::{LONG_TIMEOUT, PATIENCE, holds_within, wait_until};
+use crate::support::dynamodb::Connection;
+use crate::support::preload;
+
+/// The exit code of a command that succeeded in part.
+const PARTIAL: i32 = 10;
+
+#[test]
+fn a_released_data_directory_opens_whole() {
+    let release = Release::unpack("6910282");
+    for _ in 0..2 {
+        let _playground = release.start();
+        release.assert_whole();
+    }
+}
+
+#[test]
+fn released_indexes_backups_and_archives_still_work() {
+    /// 2026-12-26T17:00:00Z, a few minutes after the directory was written.
+    const THEN_S: i64 = 1_798_304_400;
+    let mut release = Release::unpack("4bc2f75");
+    release.set_clock(THEN_S);
+    {
+        let _playground = release.start();
+        release.assert_whole();
+        release.assert_indexes_are_right("orders", "orders", &["by-city", "by-total"]);
+        assert_eq!(release.ask(&["describe", "orders"])["ttl_attribute"], "until");
+
+        assert_eq!(release.ask(&["backup", "verify", "released"])["problems"], json!([]));
+        release.ask(&["backup", "restore", "released", "--table", "kv=kv-copy", "--table", "orders=copy"]);
+        release.assert_holds("kv-copy", "kv");
+        release.assert_holds("copy", "orders");
+        release.assert_indexes_are_right("copy", "orders", &["by-city", "by-total"]);
+
+        assert_eq!(release.ask(&["archive", "verify", "orders"])[0]["problems"], json!([]));
+        release.ask(&["restore", "orders", "--at", "2026-12-26T16:57:30Z", "--as", "earlier"]);
+        release.assert_holds("earlier", "orders");
+    }
+    let _playground = release.start();
+    release.assert_whole();
+}
+
+#[test]
+fn released_leader_logs_and_streams_still_work() {
+    let (release, stream) = Release::unpack_with_stream("240831e");
+    {
+        let _playground = release.start();
+        release.assert_whole();
+        release.assert_indexes_are_right("orders", "orders", &["by-city"]);
+        assert_eq!(json!(read_stream(&release, &stream)), stream["records"]);
+
+        assert_eq!(release.ask(&["backup", "verify", "released"])["problems"], json!([]));
+        release.ask(&["backup", "restore", "released", "--table", "orders=copy"]);
+        release.assert_holds("copy", "orders");
+    }
+    let _playground = release.start();
+    release.assert_whole();
+    assert_stream_continues(&release, &stream);
+}
+
+/// The last writes to the table `tail` are in log segments, and are newer than the backup.
+#[test]
+fn released_log_segments_and_vector_indexes_still_work() {
+    let (release, stream) = Release::unpack_with_stream("82ae9b5");
+    let assert_indexes_and_siblings = |orders: &str, places: &str, kv: &str| {
+        release.assert_indexes_are_right(orders, "orders", &["by-city"]);
+        release.assert_indexes_are_right(places, "places", &["near"]);
+        release.wait_for(&["index", "search", places, "near", "--vector", "6,0.25", "--limit", "3"], |found| {
+            attributes(&found["results"], "name") == ["p6", "p7", "p5"]
+        });
+        release.wait_for(&["where", kv, "sib"], |found| {
+            let siblings = attributes(&found["replicas"][0]["versions"], "v");
+            siblings == [1, 2] || siblings == [2, 1]
+        });
+    };
+    {
+        let _playground = release.start();
+        release.assert_whole();
+        assert_indexes_and_siblings("orders", "places", "kv");
+        assert_eq!(json!(read_stream(&release, &stream)), stream["records"]);
+
+        assert_eq!(release.ask(&["backup", "verify", "released"])["problems"], json!([]));
+        for table in ["orders", "places", "kv"] {
+            release.ask(&["backup", "restore", "released", "--table", &format!("{table}={table}-copy")]);
+        }
+        release.assert_holds("orders-copy", "orders");
+        release.assert_holds("places-copy", "places");
+        assert_indexes_and_siblings("orders-copy", "places-copy", "kv-copy");
+    }
+    let _playground = release.start();
+    release.assert_whole();
+    assert_indexes_and_siblings("orders", "places", "kv");
+    assert_stream_continues(&release, &stream);
+}
+
+/// Returns one attribute of the item in each row.
+fn attributes(rows: &Value, name: &str) -> Vec<Value> {
+    rows.as_array().into_iter().flatten().map(|row| row["item"][name].clone()).collect()
+}
+
+/// A new write to `orders` follows the released records of its stream.
+fn assert_stream_continues(release: &Release, stream: &Value) {
+    let released_records = stream["records"].as_array().expect("a list of records");
+    let item = json!({"id": {"S": "new"}, "n": {"N": "1"}});
+    call(release, "PutItem", &json!({"TableName": "orders", "Item": item}));
+    wait_until("the stream has the new record", || read_stream(release, stream).len() > released_records.len());
+    let mut records = read_stream(release, stream);
+    let newest = records.pop().expect("the new record");
+    assert_eq!(newest["dynamodb"]["NewImage"], item);
+    assert_eq!(&records, released_records);
+}
+
+/// Calls the DynamoDB API of the playground's first node, and expects success.
+fn call(release: &Release, operation: &str, parameters: &Value) -> Value {
+    let mut connection = Connection::open(&release.nodes.http(0)).expect("the node listens");
+    let answer = connection.ask(operation, parameters).expect("the node answers");
+    assert!(answer.is_done(), "{operation}: {}", answer.json());
+    answer.json()
+}
+
+/// Returns all records of the shard that `stream` names.
+fn read_stream(release: &Release, stream: &Value) -> Vec<Value> {
+    let start = json!({"StreamArn": stream["arn"], "ShardId": stream["shard"], "ShardIteratorType": "TRIM_HORIZON"});
+    let mut iterator = call(release, "GetShardIterator", &start)["ShardIterator"].take();
+    let mut records = Vec::new();
+    loop {
+        let mut page = call(release, "GetRecords", &json!({"ShardIterator": iterator}));
+        let found = page["Records"].as_array_mut().expect("a list of records");
+        if found.is_empty() {
+            return records;
+        }
+        records.append(found);
+        iterator = page["NextShardIterator"].take();
+    }
+}
+
+/// Returns the path of a file that a release has written.
+fn sample(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(name)
+}
+
+/// A running playground. Dropping it stops its nodes.
+struct Playground(Child);
+
+impl Drop for Playground {
+    fn drop(&mut self) {
+        let id = i32::try_from(self.0.id()).ok().and_then(Pid::from_raw).expect("a process id");
+        kill_process(id, Signal::TERM).expect("the playground can be stopped");
+        self.0.wait().expect("the playground ends");
+    }
+}
+
+/// The unpacked data directory of a release.
+struct Release {
+    folder: TempDir,
+    nodes: Nodes,
+    /// The lines that each table exported.
+    expected: BTreeMap<String, Vec<String>>,
+    /// Variables for the nodes and the admin program.
+    environment: Vec<(&'static str, OsString)>,
+}
+
+impl Release {
+    fn unpack(commit: &str) -> Self {
+        let expected = std::fs::read(sample(&format!("{commit}.json"))).expect("what was exported");
+        let folder = tempfile::tempdir().expect("a folder");
+        let mut unpack = Command::new("tar");
+        unpack.arg("-xzf").arg(sample(&format!("{commit}.tar.gz"))).arg("-C").arg(folder.path());
+        assert!(unpack.status().expect("tar starts").success());
+        let nodes = Nodes::new(3);
+        let mut libraries = OsString::from(preload::compiled(folder.path(), include_str!("ports.c")));
+        libraries.push(":");
+        libraries.push(preload::clock(folder.path()));
+        let environment = vec![("LD_PRELOAD", libraries), ("FIRST_PORT", nodes.first_port().to_string().into())];
+        Self {
+            folder,
+            nodes,
+            expected: serde_json::from_slice(&expected).expect("tables and their lines"),
+            environment,
+        }
+    }
+
+    /// Also returns the ARN, the shard and the records of the stream of `orders`.
+    fn unpack_with_stream(commit: &str) -> (Self, Value) {
+        /// 2027-01-05T00:00:00Z, some days after the directories were written.
+        const LATER_S: i64 = 1_799_107_200;
+        let mut release = Self::unpack(commit);
+        // The longest retention is a year, so the clock is set as well.
+        release.set_clock(LATER_S);
+        release.environment.push(("SLIPRING__STREAMS__RETENTION_S", "31536000".into()));
+        let stream = std::fs::read(sample(&format!("{commit}-stream.json"))).expect("the stream");
+        (release, serde_json::from_slice(&stream).expect("JSON"))
+    }
+
+    /// Shows the programs this time, because an archive keeps a time for 35 days only.
+    fn set_clock(&mut self, time_s: i64) {
+        let now_s = std::time::UNIX_EPOCH.elapsed().expect("a clock").as_secs().cast_signed();
+        let ahead = self.folder.path().join("ahead");
+        std::fs::write(&ahead, (time_s - now_s).to_string()).expect("a file");
+        self.environment.push(("CLOCK_AHEAD", ahead.into()));
+    }
+
+    fn start(&self) -> Playground {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_slipring-node"));
+        command.args(["playground", "--nodes", "3", "--dir"]).arg(self.folder.path().join("data"));
+        command.env("SLIPRING__LIMITS__REQUEST_TIMEOUT_MS", LONG_TIMEOUT.1);
+        command.envs(self.environment.clone()).stdout(Stdio::null()).stdin(Stdio::null());
+        let playground = Playground(command.spawn().expect("the playground starts"));
+        self.wait_for(&["status"], |status| status["reachable"] == 3);
+        playground
+    }
+
+    /// The output of an admin command, or its error. Partial success counts as success, because an
+    /// export reports it for items with siblings.
+    fn admin(&self, arguments: &[&str]) -> Result<Value, String> {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_slipring-admin"));
+        command.envs(self.environment.clone()).args(["--connect", &self.nodes.bridge(0), "--json"]);
+        command.args(["--timeout-ms", &PATIENCE.as_millis().to_string()]).args(arguments);
+        let output = command.output().expect("slipring-admin starts");
+        match output.status.code() {
+            Some(0 | PARTIAL) => Ok(serde_json::from_slice(&output.stdout).expect("JSON")),
+            _ => Err(format!("{output:?}")),
+        }
+    }
+
+    fn ask(&self, arguments: &[&str]) -> Value {
+        self.admin(arguments).unwrap_or_else(|complaint| panic!("{arguments:?}: {complaint}"))
+    }
+
+    fn wait_for(&self, arguments: &[&str], holds: impl Fn(&Value) -> bool) {
+        let is_reached = holds_within(PATIENCE, || self.admin(arguments).is_ok_and(|answer| holds(&answer)));
+        assert!(is_reached, "{arguments:?}: {:?}", self.admin(arguments));
+    }
+
+    fn assert_whole(&self) {
+        self.expected.keys().for_each(|table| self.assert_holds(table, table));
+    }
+
+    /// `table` holds what `original` exported.
+    fn assert_holds(&self, table: &str, original: &str) {
+        let file = self.folder.path().join("export.jsonl");
+        self.ask(&["export", table, file.to_str().expect("a path")]);
+        let exported = std::fs::read_to_string(&file).expect("the export");
+        let mut exported: Vec<&str> = exported.lines().collect();
+        exported.sort_unstable();
+        let mut lines: Vec<&str> = self.expected[original].iter().map(String::as_str).collect();
+        lines.sort_unstable();
+        assert!(!lines.is_empty());
+        assert_eq!(exported, lines, "{table}");
+    }
+
+    /// These indexes of `table` have an entry for each item of `original` on each of the three nodes.
+    fn assert_indexes_are_right(&self, table: &str, original: &str, indexes: &[&str]) {
+        let is_active = |index: &Value| index["state"] == "active";
+        self.wait_for(&["index", "list", table], |list| list.as_array().is_some_and(|list| list.iter().all(is_active)));
+        for index in indexes {
+            let entries = 3 * self.expected[original].len();
+            self.wait_for(&["index", "verify", table, index], |found| {
+                found["wrong"] == 0 && found["entries"] == entries
+            });
+        }
+    }
+}

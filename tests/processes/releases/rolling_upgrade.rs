@@ -1,0 +1,101 @@
+//! A rolling upgrade under transactions on a table with a stream loses and repeats nothing.
+
+use rustix::process::Signal;
+use serde_json::{Value, json};
+
+use crate::streams::{BOTH, TABLE, briefly, call, create, key, records};
+use crate::support::cluster::{Cluster, ask, wait_until};
+use crate::support::dynamodb::writers::{Client, Outcome, Run, Running};
+
+const CLIENTS: u64 = 4;
+const PREVIOUS_VERSION: &str = "0.4.0";
+const PREVIOUS_FEATURE_LEVEL: f64 = 3.0;
+
+fn counters(client: u64) -> [String; 2] {
+    ["left", "right"].map(|side| format!("{side}{client}"))
+}
+
+/// Increments both counters of a client.
+fn transaction(client: u64, number: u64) -> Value {
+    let increment = |id: String| {
+        json!({"Update": {
+            "TableName": TABLE,
+            "Key": key(&id),
+            "UpdateExpression": "ADD #count :one",
+            "ExpressionAttributeNames": {"#count": "count"},
+            "ExpressionAttributeValues": {":one": {"N": "1"}},
+        }})
+    };
+    json!({"TransactItems": counters(client).map(increment), "ClientRequestToken": format!("{client}-{number}")})
+}
+
+/// Repeats each transaction until it is acknowledged, and returns their number.
+fn transact(id: u64, mut client: Client, run: &Run) -> u64 {
+    let mut acknowledged = 0;
+    while run.goes_on() {
+        let request = transaction(id, acknowledged);
+        wait_until(
+            "a transaction commits",
+            || matches!(client.ask("TransactWriteItems", &request), Outcome::Answered(answer) if answer.is_done()),
+        );
+        acknowledged += 1;
+        run.count();
+    }
+    acknowledged
+}
+
+fn upgrade_under_load() {
+    let previous = std::env::var_os("SLIPRING_PREVIOUS_NODE").expect("the path of the previous slipring-node");
+    let mut cluster = Cluster::prepare(3, &[("ring.partitions", "64")]);
+    for node in &mut cluster.nodes {
+        node.start_program(&previous);
+    }
+    cluster.wait_until_connected();
+    cluster.wait_for_feature_level();
+    let arn = create(&cluster.nodes[0], TABLE, BOTH);
+    let addresses: Vec<String> = cluster.nodes.iter().map(|node| node.http.clone()).collect();
+    let clients = Running::start(CLIENTS, &addresses, crate::inputs::seed(), transact);
+    let wait_for_transactions = || {
+        let enough = clients.done() + 200;
+        wait_until("transactions commit", || clients.done() >= enough);
+    };
+    for at in 0..3 {
+        wait_for_transactions();
+        cluster.wait_for_feature_level();
+        for node in &cluster.nodes {
+            assert_eq!(node.metric_sum("slipring_feature_level"), PREVIOUS_FEATURE_LEVEL);
+        }
+        assert_eq!(ask(&cluster.nodes[at], &["nodes"])[at]["version"], PREVIOUS_VERSION);
+        cluster.nodes[at].tell(Signal::TERM);
+        assert_eq!(cluster.nodes[at].wait_until_ended(), Some(0));
+        cluster.start_all();
+        assert_eq!(ask(&cluster.nodes[at], &["nodes"])[at]["version"], env!("CARGO_PKG_VERSION"));
+    }
+    cluster.wait_for_feature_level();
+    wait_for_transactions();
+    let counts = clients.stop();
+
+    let node = &cluster.nodes[0];
+    for client in 0..CLIENTS {
+        // The old version has stored this token.
+        call(node, "TransactWriteItems", transaction(client, 0));
+    }
+    node.wait_until("shows all changes", || records(node, &arn).len() as u64 >= 2 * counts.iter().sum::<u64>());
+    let changes = briefly(&records(node, &arn));
+    for (client, count) in (0..).zip(counts) {
+        for id in counters(client) {
+            assert_eq!(crate::support::dynamodb::item(&node.http, TABLE, &id)["count"]["N"], count.to_string());
+            let mut expected = vec![format!("INSERT {id} - 1")];
+            expected.extend((1..count).map(|old| format!("MODIFY {id} {old} {}", old + 1)));
+            assert!(changes.iter().filter(|change| change.contains(&id)).eq(&expected), "{id}: {changes:?}");
+        }
+    }
+}
+
+mod needs_previous_release {
+    #[test]
+    #[ignore = "needs the slipring-node of 0.4.0 (commit 82ae9b5) in SLIPRING_PREVIOUS_NODE"]
+    fn a_rolling_upgrade_loses_and_repeats_no_transaction() {
+        super::upgrade_under_load();
+    }
+}

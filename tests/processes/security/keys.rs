@@ -1,0 +1,112 @@
+//! Secrets, keys and certificates change without a restart, and their use leaves a trace.
+
+use std::process::Command;
+use std::time::{Duration, SystemTime};
+
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, date_time_ymd};
+use serde_json::json;
+
+use crate::security::authority::Authority;
+use crate::security::roles::{self, SECRET, call};
+use crate::security::write_private;
+use crate::support::cluster::{Cluster, Node, admin, ask};
+
+fn write(node: &Node, name: &str, text: &str) -> String {
+    write_private(node.log.parent().expect("the cluster's folder"), name, text)
+}
+
+#[test]
+fn a_key_is_revoked_without_a_restart_and_a_broken_file_changes_nothing() {
+    let cluster = roles::started();
+    let node = &cluster.nodes[0];
+    let works = |key| call(node, key, "ListTables", &json!({})).status == 200;
+    assert!(works("read") && !works("new"));
+    write(node, "keys", &format!("\u{feff}new {SECRET}\r\n"));
+    node.wait_until("has the new keys", || works("new") && !works("read"));
+    write(node, "keys", "");
+    node.wait_until("warns", || ask(node, &["status"])["problems"].to_string().contains("key_file"));
+    assert!(works("new") && !works("read"));
+}
+
+#[test]
+fn both_secrets_work_during_a_rotation_and_only_the_new_one_afterwards() {
+    let mut cluster = Cluster::prepare(1, &[]);
+    let [old, new] = ["the-old-cluster-secret", "the-new-cluster-secret"];
+    let file = write(&cluster.nodes[0], "secret", old);
+    cluster.nodes[0].set("cluster.secret_file", &file);
+    cluster.start_all();
+    let node = &cluster.nodes[0];
+    let works = |secret| admin(node, &["--secret-file", &write(node, "own", secret), "nodes"]).status.success();
+    assert!(works(old) && !works(new));
+    let next = write(node, "secret.next", new);
+    node.wait_until("accepts both secrets", || works(new));
+    assert!(works(old) && !works("yet-another-cluster-secret"));
+    std::fs::rename(next, &file).unwrap();
+    node.wait_until("accepts only the new secret", || !works(old));
+
+    let mut health_check = Command::new(env!("CARGO_BIN_EXE_slipring-admin"));
+    health_check.args(["--connect", &node.bridge, "status"]).env("SLIPRING__CLUSTER__SECRET_FILE", &file);
+    assert!(health_check.output().unwrap().status.success());
+}
+
+#[test]
+fn refused_keys_are_counted_and_administrative_actions_are_logged() {
+    let cluster = roles::started();
+    let node = &cluster.nodes[0];
+    for _ in 0..7 {
+        call(node, "revoked", "ListTables", &json!({}));
+    }
+    assert_eq!(ask(node, &["security"])[0]["security"]["failed_authentications"], 7);
+    call(node, "admin-mine", "DeleteTable", &json!({"TableName": "mine"}));
+    ask(node, &["drop", "other", "--confirm", "other"]);
+    for words in [["DeleteTable", "admin-mine", "127.0.0.1:"], ["Drop", "other", "127.0.0.1:"]] {
+        node.wait_until("logs the drop", || {
+            node.log_text().lines().any(|line| words.iter().all(|word| line.contains(word)))
+        });
+    }
+}
+
+#[test]
+fn security_says_that_a_table_with_kms_is_not_encrypted() {
+    let cluster = roles::started();
+    let node = &cluster.nodes[0];
+    let mut create = roles::parameters(slipring::http::dynamodb::Operation::CreateTable, "payroll");
+    create["SSESpecification"] = json!({"Enabled": true, "SSEType": "KMS"});
+    assert_eq!(call(node, "admin", "CreateTable", &create).status, 200);
+    let said = admin(node, &["security"]);
+    assert!(
+        String::from_utf8_lossy(&[said.stdout, said.stderr].concat())
+            .contains("payroll, but Slipring encrypts no data")
+    );
+}
+
+/// Issues a certificate of six days, whose intermediate expires in this year.
+fn issue_through_intermediate(authority: &Authority, year: i32) {
+    let mut middle = CertificateParams::default();
+    middle.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    middle.distinguished_name.push(DnType::CommonName, "intermediate");
+    middle.not_after = date_time_ymd(year, 1, 1);
+    let middle = CertifiedIssuer::self_signed(middle, KeyPair::generate().expect("a key")).expect("a CA");
+    let now = date_time_ymd(1970, 1, 1) + SystemTime::UNIX_EPOCH.elapsed().expect("a date");
+    let mut own = CertificateParams::new(["127.0.0.1".to_owned()]).expect("a host");
+    own.not_before = now - Duration::from_secs(60);
+    own.not_after = now + Duration::from_secs(6 * 86_400);
+    let key = KeyPair::generate().expect("a key");
+    let chain = own.signed_by(&key, &middle).expect("it is signed").pem() + &middle.pem();
+    write_private(authority.folder.path(), "node.pem", &chain);
+    write_private(authority.folder.path(), "node.key", &key.serialize_pem());
+}
+
+#[test]
+fn a_short_lived_certificate_is_no_problem_but_an_expired_intermediate_is() {
+    let authority = Authority::new();
+    issue_through_intermediate(&authority, 2100);
+    let mut cluster = Cluster::prepare(1, &[]);
+    authority.equip(&mut cluster.nodes[0], "off", "allow");
+    cluster.start_all();
+    let node = &cluster.nodes[0];
+    assert_eq!(node.metric_sum("slipring_tls_certificate_problems"), 0.0);
+    issue_through_intermediate(&authority, 2020);
+    let refuses = |line: &str| line.contains("the earlier files stay in use") && line.contains("expired at 2020");
+    node.wait_until("refuses the renewal", || node.log_text().lines().any(refuses));
+}

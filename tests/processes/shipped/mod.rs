@@ -1,0 +1,11 @@
+//! What comes with the programs: the manual's commands, the playground, packages and examples.
+
+mod containers;
+mod failures_page;
+mod kv_page;
+mod opening_examples;
+pub mod playground;
+mod quickstart_page;
+mod shop;
+mod systemd;
+mod testing_page;
