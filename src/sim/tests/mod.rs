@@ -1,5 +1,5 @@
-//! Tests the simulator. A script provokes each planted defect, whatever the seed. The checkers of
-//! the random runs must report it, and must pass the same script without the defect.
+//! Tests the simulator. A script provokes each planted defect. The checkers of the random runs
+//! must report it, and must pass the same script without the defect.
 
 mod backups;
 mod disks;
