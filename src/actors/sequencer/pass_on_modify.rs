@@ -11,6 +11,7 @@ use crate::actors::coordinator::coordination::ask;
 use crate::actors::views::Views;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
+use crate::dynamo::ring::PartitionId;
 use crate::item::{Key, Mode, TableSchema};
 use crate::messages::LinkError;
 use crate::messages::client::PutError;
@@ -48,6 +49,10 @@ pub(crate) async fn pass_on(paths: SequencerPaths, modify: Modify) -> Result<Mod
     loop {
         let view = paths.views.now();
         let key = record_key(&view, &modify)?;
+        if awaits_a_sequencer(&view, table(&view, &modify)?, key.partition()) && Instant::now() < paths.overdue_at {
+            sleep(RETRY_PAUSE).await;
+            continue;
+        }
         let first = sequencer(&view, &modify, &key)?;
         let sequence = SequenceModify {
             epoch: view.topology.epoch(),
@@ -82,6 +87,13 @@ pub(crate) async fn pass_on(paths: SequencerPaths, modify: Modify) -> Result<Mod
             return Err(refused);
         }
     }
+}
+
+/// Whether all replicas are sidelined although one runs, as after a restart of the whole cluster.
+/// That one soon returns as the sequencer.
+fn awaits_a_sequencer(view: &View, table: &TableSchema, partition: PartitionId) -> bool {
+    let is_replica = |node| view.topology.holds(node, partition, view.declared(Some(table)).n());
+    view.sequencer(partition, Some(table)).is_none() && view.reachable.iter().any(is_replica)
 }
 
 /// Returns the node to ask after this many attempts have not reached the sequencer. Every second

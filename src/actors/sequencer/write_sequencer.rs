@@ -615,4 +615,21 @@ mod tests {
             assert_eq!(answer.await.unwrap(), Err(ModifyError::NoSuchTable { table: "kv".to_owned() }));
         });
     }
+
+    #[test]
+    fn a_change_waits_while_all_replicas_run_but_are_sidelined() {
+        play(async {
+            let stage = Stage::set();
+            let changes = [(&stage.first, true), (&stage.local, true), (&stage.local, false)];
+            stage.sequencer.do_send(ViewChanged(view(&stage.local, &changes[..2])));
+            let answer = stage.sequencer.send(put());
+            tick().await;
+
+            stage.sequencer.do_send(ViewChanged(view(&stage.local, &changes)));
+            tokio::time::sleep(Duration::from_millis(100)).await;
+            assert_eq!(stage.reads_wait(), 1, "the node that has returned takes the change");
+            stage.answer_read();
+            assert!(answer.await.unwrap().is_ok());
+        });
+    }
 }
