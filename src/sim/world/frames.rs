@@ -25,7 +25,8 @@ use crate::dynamo::ring::PartitionId;
 use crate::dynamo::versions::precedence::Insistence;
 use crate::dynamo::versions::siblings::Siblings;
 use crate::item::TableSchema;
-use crate::messages::detection::Gossip;
+use crate::messages::LinkError;
+use crate::messages::detection::{Gossip, Rumours};
 use crate::messages::leaders::{LogError, LogReply, LogStep, StepPartitionLog};
 use crate::messages::replica::{CoordinateWrite, ReadReplica, WriteReplica};
 use crate::messages::streams::FeedShard;
@@ -245,14 +246,30 @@ fn may_be_doubled(frame: &[u8]) -> bool {
 
 /// Injects a defect: a report of links shows none as down, and outranks all true reports.
 fn with_working_links(frame: BytesMut) -> BytesMut {
-    forged(frame, Operation::Gossip, |Gossip(rumours): &mut Gossip| {
-        let Some(row) = &mut rumours.row else { return false };
-        row.revision.0 = u64::MAX;
-        for link in &mut row.links {
-            link.up = true;
-        }
-        true
-    })
+    let frame = reply_with_working_links(&frame).unwrap_or(frame);
+    forged(frame, Operation::Gossip, |Gossip(rumours): &mut Gossip| raise_links(rumours))
+}
+
+fn reply_with_working_links(frame: &BytesMut) -> Option<BytesMut> {
+    if operation(frame) != (FrameKind::Reply as u8, Operation::Gossip.number()) {
+        return None;
+    }
+    let parsed = Frame::take(&mut frame.clone(), FRAME_MAX_BYTES).ok()??;
+    let mut reply: Result<Rumours, LinkError> = parsed.decode().ok()?;
+    raise_links(reply.as_mut().ok()?);
+    let mut changed = BytesMut::new();
+    encode(&mut changed, parsed.kind, parsed.operation, parsed.id, &reply, FRAME_MAX_BYTES).ok()?;
+    Some(changed)
+}
+
+/// Returns whether the rumours have a report of links.
+fn raise_links(rumours: &mut Rumours) -> bool {
+    let Some(row) = &mut rumours.row else { return false };
+    row.revision.0 = u64::MAX;
+    for link in &mut row.links {
+        link.up = true;
+    }
+    true
 }
 
 /// Injects a defect: a read repair carries only the newest value and none of its siblings.
