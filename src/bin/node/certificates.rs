@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use rustls::pki_types::UnixTime;
 use slipring::calendar::utc;
-use slipring::config::{Config, TlsFileError, TlsFiles};
+use slipring::config::{Config, TlsFileError, TlsFiles, TlsMode};
 use slipring::metrics::Metrics;
 use slipring::wire::tls::{Credentials, CurrentCredentials, TlsError, Trust};
 use thiserror::Error;
@@ -58,7 +58,7 @@ impl Certificates {
         self.current.subscribe()
     }
 
-    /// Warns if the certificate in use is not valid, or will expire soon.
+    /// Warns if the certificate in use is not valid, will expire soon, or lacks its issuer.
     pub fn warning(&self) -> Option<String> {
         let credentials = self.current.borrow();
         let until_s = credentials.valid_until().as_secs();
@@ -66,7 +66,8 @@ impl Certificates {
         let expires_soon = until_s < UnixTime::now().as_secs() + notice_s;
         match check(&self.config, &credentials) {
             Err(error) => Some(format!("new connections fail, because {error}")),
-            Ok(()) => expires_soon.then(|| format!("the certificate expires at {}: renew it", utc(until_s * 1000))),
+            Ok(()) if expires_soon => Some(format!("the certificate expires at {}: renew it", utc(until_s * 1000))),
+            Ok(()) => issuer_warning(&self.config, &credentials),
         }
     }
 
@@ -88,11 +89,41 @@ impl Certificates {
         let Some(files) = TlsFiles::read(&self.config)?.filter(|files| *files != self.files) else { return Ok(()) };
         let credentials = parse(&self.config, &files)?;
         check(&self.config, &credentials).map_err(|error| in_own_files(&self.config, error))?;
+        self.check_http_chain(&credentials).map_err(|error| in_own_files(&self.config, error))?;
         info!(valid_until = utc(credentials.valid_until().as_secs() * 1000), "new TLS files are in use");
         self.current.send_replace(credentials);
         self.files = files;
         Ok(())
     }
+
+    /// Checks a renewed chain on a node that has TLS only for HTTP.
+    fn check_http_chain(&self, renewed: &Credentials) -> Result<(), TlsError> {
+        let Some(trust) = http_trust(&self.config) else { return Ok(()) };
+        let earlier = self.current.borrow();
+        renewed.check_intermediates(&earlier, &trust, UnixTime::now())
+    }
+}
+
+/// Returns the CAs of a node that has TLS only for HTTP. Such a node needs no CA file, so one that
+/// is missing or damaged is no error.
+fn http_trust(config: &Config) -> Option<Trust> {
+    if config.tls.bridge != TlsMode::Off || config.tls.ca_file.is_none() {
+        return None;
+    }
+    // `TlsFiles` includes the CA file only for a bridge with TLS.
+    let mut with_bridge = config.clone();
+    with_bridge.tls.bridge = TlsMode::Allow;
+    let files = TlsFiles::read(&with_bridge).ok().flatten()?;
+    let authorities = files.authorities?;
+    Trust::from_pem(&authorities).ok()
+}
+
+/// An unknown issuer is a missing intermediate, or a CA that only the HTTP clients know. The node
+/// cannot tell which, so it uses the certificate and warns.
+fn issuer_warning(config: &Config, credentials: &Credentials) -> Option<String> {
+    let trust = http_trust(config)?;
+    let lacks_issuer = credentials.lacks_issuer(&trust, UnixTime::now());
+    lacks_issuer.then(|| format!("HTTPS clients may fail, because {}", TlsError::UnknownIssuer))
 }
 
 fn parse(config: &Config, files: &TlsFiles) -> Result<Credentials, CertificateError> {

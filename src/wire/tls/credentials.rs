@@ -63,6 +63,29 @@ impl Credentials {
         }
         Ok(())
     }
+
+    /// Refuses a chain that leads to a CA of `trust` only with the intermediates of `earlier`. A
+    /// chain from another CA passes, because HTTP clients may trust more CAs than the node does.
+    pub fn check_intermediates(&self, earlier: &Self, trust: &Trust, now: UnixTime) -> Result<(), TlsError> {
+        if trust.verify_issuer(&self.chain, now).is_ok() {
+            return Ok(());
+        }
+        let mut completed = self.chain.clone();
+        completed.extend_from_slice(&earlier.chain[1..]);
+        if trust.verify_issuer(&completed, now).is_ok() {
+            return Err(TlsError::IntermediateDropped);
+        }
+        Ok(())
+    }
+
+    /// Returns whether the issuer of the node's certificate is neither in the chain nor in `trust`.
+    pub fn lacks_issuer(&self, trust: &Trust, now: UnixTime) -> bool {
+        let parsed: Vec<Certificate> = self.chain.iter().flat_map(|bytes| Certificate::from_der(bytes)).collect();
+        let Some(own) = parsed.first() else { return false };
+        let issuer = own.tbs_certificate().issuer();
+        let is_in_chain = parsed.iter().any(|other| other.tbs_certificate().subject() == issuer);
+        !is_in_chain && trust.verify_issuer(&self.chain, now) == Err(TlsError::UnknownIssuer)
+    }
 }
 
 /// Returns the time in which both the first certificate and its issuer are valid. Later ones do not

@@ -63,6 +63,9 @@ pub enum TlsError {
     /// Any other refusal of the TLS library.
     #[error("TLS failed: {0}")]
     Protocol(rustls::Error),
+    /// A renewed chain needs a certificate that only the earlier chain has.
+    #[error("an intermediate certificate is missing: append it, as in the earlier file")]
+    IntermediateDropped,
 }
 
 fn utc(time: UnixTime) -> String {

@@ -54,6 +54,15 @@ impl Trust {
         self.verifier.verify_server_cert(own, intermediates, &host_of(address)?, &[], at)?;
         Ok(())
     }
+
+    /// Checks that a chain leads to one of the CAs, whichever hosts it is for.
+    pub(super) fn verify_issuer(&self, chain: &[CertificateDer<'_>], at: UnixTime) -> Result<(), TlsError> {
+        // The verifier looks at the host last, so any host will do.
+        match self.verify(chain, "localhost", at) {
+            Err(TlsError::OtherHost { .. }) => Ok(()),
+            verdict => verdict,
+        }
+    }
 }
 
 #[expect(deprecated, reason = "the other provider is a much larger library in C")]

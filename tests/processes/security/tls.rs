@@ -157,6 +157,60 @@ fn status_warns_of_a_member_that_only_its_open_connections_still_reach() {
     cluster.nodes[0].wait_until("names the cause", || warnings().contains("TLS on n1: new connections fail, because"));
 }
 
+fn started_with_https_only(authority: &Authority) -> Cluster {
+    let mut cluster = Cluster::prepare(1, &[]);
+    authority.equip(&mut cluster.nodes[0], "off", "require");
+    cluster.start_all();
+    cluster
+}
+
+/// Waits until the certificate in use expires in this year, and has so many problems.
+fn wait_for_certificate(node: &Node, year: i32, problems: u8) {
+    let expiry_s = rcgen::date_time_ymd(year, 1, 1).unix_timestamp() as f64;
+    node.wait_until(&format!("uses the certificate of {year} with {problems} problems"), || {
+        node.metric_sum("slipring_tls_certificate_problems") == f64::from(problems)
+            && node.metric_sum("slipring_tls_certificate_expiry_seconds") == expiry_s
+    });
+}
+
+#[test]
+fn with_https_only_a_renewal_without_its_intermediate_is_refused() {
+    let authority = Authority::new();
+    let intermediate = authority.intermediate();
+    authority.issue_for_http(&intermediate, 2100, &intermediate.pem());
+    let cluster = started_with_https_only(&authority);
+    let node = &cluster.nodes[0];
+    wait_for_certificate(node, 2100, 0);
+
+    authority.issue_for_http(&intermediate, 2200, "");
+    wait_for_certificate(node, 2100, 1);
+    let warnings = || ask(node, &["status"])["warnings"].to_string();
+    node.wait_until("names the cause", || warnings().contains("an intermediate certificate is missing: append it"));
+
+    authority.issue_for_http(&intermediate, 2200, &intermediate.pem());
+    wait_for_certificate(node, 2200, 0);
+}
+
+#[test]
+fn with_https_only_the_certificate_need_not_come_from_the_ca_file() {
+    let authority = Authority::new();
+    let public = Authority::new().intermediate();
+    let mut cluster = started_with_https_only(&authority);
+    let node = &mut cluster.nodes[0];
+    authority.issue_for_http(&public, 2200, &public.pem());
+    wait_for_certificate(node, 2200, 0);
+
+    // An issuer that is in neither file causes only a warning.
+    authority.issue_for_http(&public, 2300, "");
+    wait_for_certificate(node, 2300, 1);
+    node.restart();
+    wait_for_certificate(node, 2300, 1);
+
+    node.set("tls.ca_file", &authority.path("missing"));
+    node.restart();
+    wait_for_certificate(node, 2300, 0);
+}
+
 mod needs_python {
     use std::process::Command;
 
