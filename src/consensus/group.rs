@@ -234,7 +234,8 @@ impl LogGroup {
         // look for entries that the snapshot replaced, and panic. A single voter becomes leader at
         // once, so its entries must be written too. Vote requests have to wait for the disk anyway.
         let waits_for_disk = !self.outstanding.is_empty();
-        if waits_for_disk || !self.inquiry.allows(self.end()) {
+        // `raft` would let a learner believe in its last leader for ever.
+        if waits_for_disk || !self.node.raft.promotable() || !self.inquiry.allows(self.end()) {
             self.tick_without_campaigning();
         } else if self.electorate().voters == [self.id] {
             // No other member could lead. An error means that the log holds a membership change

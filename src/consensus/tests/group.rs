@@ -406,3 +406,16 @@ fn only_the_leader_takes_proposals_and_one_change_at_a_time() {
     assert!(world.with(leader, |group| group.propose_change(change)).expect("it runs").is_ok());
     assert!(world.with(leader, |group| group.propose_change(change)).expect("it runs").is_err());
 }
+
+/// Otherwise `cluster recover` on it would say that there is nothing to recover.
+#[test]
+fn a_learner_forgets_a_leader_that_has_fallen_silent() {
+    let stored = LogGroup::genesis(Electorate { voters: vec![1, 2, 3], learners: vec![4] }, Bytes::new());
+    let mut learner = LogGroup::recover(4, stored, 7).expect("a log");
+    learner.step(&Message { commit: 1, ..message(Kind::Heartbeat, 1, 4, 1) }).expect("a heartbeat");
+    assert_eq!(learner.role(), LogRole::Follower { leader: 1 });
+    for _ in 0..50 {
+        learner.tick();
+    }
+    assert_eq!(learner.role(), LogRole::Leaderless);
+}
