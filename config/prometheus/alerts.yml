@@ -37,6 +37,26 @@ groups:
         annotations:
           summary: "the disk of {{ $labels.instance }} does not answer"
           action: "check the device, and stop the node if the device does not recover"
+      - alert: SlipringAwaitingRecovery
+        expr: slipring_warnings{code="awaiting_recovery"} > 0
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} has a restored or lost disk, and waits for other members or for cluster recover"
+          action: "slipring-admin status on that node says what it waits for (docs/operate/failures.md#a-disk-is-restored-from-a-snapshot)"
+      - alert: SlipringRolledBack
+        expr: slipring_warnings{code="rolled_back"} > 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} refuses a member whose disk is an older copy, or knows a later ring than the cluster"
+          action: "slipring-admin status names the node and the command (docs/operate/failures.md#a-disk-is-restored-from-a-snapshot)"
+      - alert: SlipringWritesLost
+        expr: slipring_warnings{code="writes_lost"} > 0
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} reports that acknowledged writes may be lost"
+          action: "run slipring-admin status within the hour, and check the tables (docs/operate/failures.md#timelines)"
       - alert: SlipringClockWrong
         expr: max by (node) (slipring_clock_wrong) == 1
         for: 5m
@@ -63,7 +83,7 @@ groups:
         for: 1h
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} has lost its disk and is not being refilled"
+          summary: "{{ $labels.instance }} has a lost or restored disk and is not being refilled"
           action: "slipring-admin repair status names the nodes that it waits for"
       - alert: SlipringPartitionsStuck
         expr: slipring_tasks_stalled > 0
@@ -118,6 +138,12 @@ groups:
         annotations:
           summary: "changes on {{ $labels.instance }} cannot reach their stream"
           action: "slipring-admin streams shows which shard cannot be read; bring its replicas back (docs/use/streams.md)"
+      - alert: SlipringStreamGap
+        expr: slipring_warnings{code="stream_gap"} > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} has found that all replicas have lost records of a stream"
+          action: "bring its consumers up to date from the table (docs/use/streams.md#when-nodes-fail)"
       - alert: SlipringThrottling
         expr: slipring_warnings{code="throttling"} > 0 or slipring_warnings{code="connection_limit"} > 0
         for: 15m

@@ -12,6 +12,10 @@ replicas: 3
 # How many of the pods found the cluster: at least 3. It cannot change after the installation.
 founders: 3
 
+# The pods whose volume was restored from a snapshot, as in [db-2@2026-12-31]. Each restore needs a new
+# label. A change restarts no pod: see docs/operate/installing.md#starting-a-restored-node.
+restored: []
+
 # The sections and keys of node.toml, for all nodes. The chart sets the names, addresses and paths.
 config:
   limits:

@@ -118,6 +118,8 @@ impl AdminSession {
                 doubles: parts.register.doubles(),
                 clocks: parts.time.errors(),
                 last_minute,
+                rolled_back: parts.register.rolled_back_peers(),
+                now_ms: parts.time.wall()(),
             })
         }
     }

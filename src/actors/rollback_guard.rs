@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tokio::sync::mpsc;
 use tokio::time::sleep;
 
 use super::anti_entropy::repair_marks::forget_filled;
 use super::bridge::peer_register::PeerRegister;
+use super::disk_marks;
 use crate::dynamo::failure_detection::watermark::{PeerWatermarks, Watermark};
 use crate::dynamo::meta_keys;
 use crate::dynamo::node_id::NodeId;
@@ -28,7 +28,8 @@ pub enum RollbackError {
     #[error(
         "the data directory is an older copy: `{witness}` knows of later writes that this node has acknowledged. \
          Move the directory away and start with an empty one, which refills from the other replicas. \
-         If they lack data that this copy has, start once with --restored instead; deleted items may then come back"
+         If they lack data that this copy has, start once with --restored (or cluster.restored) instead; \
+         deleted items may then come back"
     )]
     RolledBack { witness: NodeId },
     #[error("the storage cannot be read: {0}")]
@@ -71,6 +72,7 @@ impl RollbackGuard {
         let stored = Stored { own: Watermark::first_of(series), witness: None, ..load(storage, series)? };
         let mut batch = Batch::default();
         forget_filled(storage, &mut batch)?;
+        disk_marks::mark_restored(series, &mut batch);
         save(commit.as_ref(), &stored, batch).await?;
         Ok(Self { stored, commit })
     }
@@ -120,8 +122,5 @@ fn load(storage: &dyn Storage, series: u64) -> Result<Stored, ReadError> {
 /// Syncs the watermarks to the disk, together with `batch`.
 async fn save(commit: &dyn CommitterSource, stored: &Stored, mut batch: Batch) -> Result<(), CommitError> {
     batch.put_into_reserve(Space::Meta, KEY, rmp_serde::to_vec(stored).expect("watermarks are plain data"));
-    batch.demand_sync();
-    let (report, mut results) = mpsc::unbounded_channel();
-    commit.committer(Box::new(move |outcome| drop(report.send(outcome.result)))).submit(1, batch);
-    results.recv().await.unwrap_or(Err(CommitError::ReadOnly))
+    disk_marks::sync(commit, batch).await
 }

@@ -2,9 +2,9 @@
 //! and single damaged records.
 //!
 //! `AntiEntropy` fetches them. Until then the shards answer no reads of them, and backups do not
-//! count this node among their replicas.
+//! count this node among their replicas. The roll call of `MetadataLog` says when that may begin.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -12,8 +12,10 @@ use bytes::Bytes;
 use tokio::sync::Notify;
 
 use crate::dynamo::meta_keys;
+use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
+use crate::dynamo::timelines::roll_call::LossKind;
 
 /// The key prefix of the marks of unfilled records.
 pub(super) const RECORD_MARK_PREFIX: &[u8] = meta_keys::DAMAGED_RECORDS;
@@ -40,6 +42,21 @@ struct Lost {
     records: BTreeSet<RecordKey>,
     /// Those of `records` that only lack an entry which their log has skipped.
     skipped: BTreeSet<RecordKey>,
+    /// Those of `partitions` that only lack the unsynced writes of the last process.
+    unsynced: BTreeSet<PartitionId>,
+    /// `None` unless a roll call is running.
+    roll_call: Option<RollCallProgress>,
+}
+
+/// How far a node that has forgotten writes is with its roll call.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct RollCallProgress {
+    /// The node is restored, and may have outdated metadata. It neither refills nor takes writes.
+    pub(crate) awaits_admission: bool,
+    /// A timeline is due. Until it has begun, streams and archives do without this node.
+    pub(crate) awaits_timeline: bool,
+    /// The members whose losses are accounted for. Logs are copied only from these.
+    pub(crate) heard: BTreeMap<NodeId, Option<LossKind>>,
 }
 
 impl Unfilled {
@@ -62,12 +79,64 @@ impl Unfilled {
             for partition in more {
                 lost.partitions.insert(partition);
                 lost.logs.insert(partition);
+                lost.unsynced.remove(&partition);
             }
         });
     }
 
+    /// Adds all partitions, because the last process may have lost its unsynced writes. It must be
+    /// called before the actors start.
+    pub fn add_unsynced(&self, partitions: u32) {
+        self.add_partitions((0..partitions).map(PartitionId));
+        self.lock().unsynced.extend((0..partitions).map(PartitionId));
+    }
+
+    pub(crate) fn is_unsynced(&self, partition: PartitionId) -> bool {
+        self.lock().unsynced.contains(&partition)
+    }
+
+    /// Whether the node has yet to make up for the unsynced writes of its last process.
+    pub fn has_unsynced(&self) -> bool {
+        !self.lock().unsynced.is_empty()
+    }
+
+    pub(crate) fn set_roll_call(&self, progress: Option<RollCallProgress>) {
+        self.change(|lost| lost.roll_call = progress);
+    }
+
+    /// Whether this node has a loss that it has not made up, or not reported to all members.
+    pub fn has_open_loss(&self) -> bool {
+        self.has_unsynced() || self.roll_call_says(|_| true)
+    }
+
+    /// Whether this node is restored, and the cluster has not admitted it yet.
+    pub fn awaits_admission(&self) -> bool {
+        self.roll_call_says(|progress| progress.awaits_admission)
+    }
+
+    /// Whether this node's loss calls for a timeline that has not begun yet.
+    pub fn awaits_timeline(&self) -> bool {
+        self.roll_call_says(|progress| progress.awaits_timeline)
+    }
+
+    pub(crate) fn awaits_report_of(&self, node: &NodeId) -> bool {
+        self.roll_call_says(|progress| !progress.heard.contains_key(node))
+    }
+
+    pub(crate) fn is_unsynced_too(&self, node: &NodeId) -> bool {
+        self.roll_call_says(|progress| progress.heard.get(node) == Some(&Some(LossKind::Unsynced)))
+    }
+
+    fn roll_call_says(&self, holds: impl FnOnce(&RollCallProgress) -> bool) -> bool {
+        self.has_any.load(Ordering::Acquire) && self.lock().roll_call.as_ref().is_some_and(holds)
+    }
+
     pub(crate) fn remove_partition(&self, partition: PartitionId) {
-        self.change(|lost| (lost.partitions.remove(&partition), lost.logs.remove(&partition)));
+        self.change(|lost| {
+            lost.partitions.remove(&partition);
+            lost.logs.remove(&partition);
+            lost.unsynced.remove(&partition);
+        });
     }
 
     /// Whether this node may have forgotten its votes in the logs of the partition.
@@ -116,8 +185,9 @@ impl Unfilled {
         self.lock().skipped.contains(key)
     }
 
-    pub(crate) fn has_skipped(&self) -> bool {
-        !self.lock().skipped.is_empty()
+    /// Whether a record was skipped in a table with such a storage name.
+    pub(crate) fn has_skipped(&self, is_table: impl Fn(&str) -> bool) -> bool {
+        self.lock().skipped.iter().any(|key| is_table(key.table()))
     }
 
     pub(crate) fn remove_record(&self, key: &RecordKey) {
@@ -127,7 +197,8 @@ impl Unfilled {
     fn change<T>(&self, change: impl FnOnce(&mut Lost) -> T) {
         let mut lost = self.lock();
         change(&mut lost);
-        self.has_any.store(!lost.partitions.is_empty() || !lost.records.is_empty(), Ordering::Release);
+        let has_any = !lost.partitions.is_empty() || !lost.records.is_empty() || lost.roll_call.is_some();
+        self.has_any.store(has_any, Ordering::Release);
     }
 
     fn lock(&self) -> MutexGuard<'_, Lost> {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::calendar::{millis, utc};
 use crate::dynamo::failure_detection::lives::Double;
 use crate::dynamo::load::Balance;
 use crate::dynamo::node_id::NodeId;
@@ -17,7 +18,7 @@ use crate::messages::health::{Warning, WarningCode};
 use crate::messages::hints::HintsPending;
 use crate::messages::metadata::MetadataStatus;
 use crate::messages::repair::RepairStatus;
-use crate::metrics::Metrics;
+use crate::metrics::{LOSS_SHOWN, Metrics};
 use crate::storage::Usage;
 
 /// The state of a node at one moment.
@@ -32,6 +33,9 @@ pub(super) struct Observations {
     pub(super) doubles: Vec<Double>,
     pub(super) clocks: Vec<ClockError>,
     pub(super) last_minute: Refusals,
+    /// The members that this node refuses, because their disks are older copies.
+    pub(super) rolled_back: Vec<NodeId>,
+    pub(super) now_ms: u64,
 }
 
 /// How much a node has turned away.
@@ -48,6 +52,9 @@ impl Observations {
         let mut all = Vec::new();
         all.extend(coded(WarningCode::NodesUnreachable, warning_of_members(view)));
         all.extend(isolation(view));
+        all.extend(metrics.recovery.warnings());
+        all.extend(coded(WarningCode::RolledBack, self.rolled_back.iter().map(warning_of_rollback)));
+        all.extend(coded(WarningCode::WritesLost, warning_of_timeline(view, self.now_ms)));
         all.extend(coded(WarningCode::NoQuorum, warnings_of_quorum(view)));
         all.extend(coded(WarningCode::NoQuorum, warnings_of_majority(view)));
         all.extend(coded(WarningCode::Restoring, restoring.map(warning_of_restore)));
@@ -95,6 +102,30 @@ fn warning_of_members(view: &View) -> Option<String> {
     let members = view.members.iter().map(|known| &known.member.id);
     let down: Vec<String> = members.filter(|node| !view.reachable.contains(node)).map(ToString::to_string).collect();
     (!down.is_empty()).then(|| format!("{} cannot be reached from here: see `nodes`", down.join(", ")))
+}
+
+fn warning_of_rollback(node: &NodeId) -> String {
+    format!(
+        "{node} is refused, because its data directory is an older copy: start it with an empty one, or with \
+         `slipring-node --restored` or cluster.restored"
+    )
+}
+
+fn warning_of_timeline(view: &View, now_ms: u64) -> Option<String> {
+    let timelines = &view.topology.timelines;
+    if timelines.is_empty() || now_ms.abs_diff(timelines.began_ms) >= millis(LOSS_SHOWN) {
+        return None;
+    }
+    let is_concerned = |table: &&TableSchema| timelines.of(table.id) == timelines.newest;
+    let tables: Vec<&TableSchema> = view.listed_tables().filter(is_concerned).collect();
+    let names = (!tables.is_empty()).then(|| TableSchema::list_briefly(&tables))?;
+    let nodes: Vec<&str> = timelines.nodes.iter().map(NodeId::as_str).collect();
+    Some(format!(
+        "a new timeline began at {}, because {names} may lack writes that only {} had: `archive list` and \
+         `backup list` show what can be restored",
+        utc(timelines.began_ms),
+        nodes.join(", "),
+    ))
 }
 
 fn warnings_of_ring(view: &View) -> Vec<Warning> {

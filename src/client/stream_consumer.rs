@@ -74,7 +74,9 @@ impl StreamConsumer {
     ///
     /// # Errors
     ///
-    /// [`StreamError::Trimmed`] if records that were not read have expired. Other errors may pass.
+    /// [`StreamError::Trimmed`] if records that were not read have expired or are lost.
+    /// [`GetError::InvalidKey`] if a recovery has undone records that were read. Other errors may
+    /// pass.
     pub async fn next(&mut self) -> Result<Option<Vec<StreamRecord>>, ConsumeError> {
         loop {
             let (reads, mut have_all_ended) = (self.place.reads(u32::MAX), true);
@@ -117,7 +119,7 @@ async fn ask<M: BridgeRequest<Error = StreamError>>(router: &Router, request: &M
         };
         match client.request(request).await {
             Ok(reply) => return Ok(reply),
-            Err(CallError::Refused(trimmed @ StreamError::Trimmed { .. })) => return Err(RouteError::Refused(trimmed)),
+            Err(CallError::Refused(error)) if is_final(&error) => return Err(RouteError::Refused(error)),
             // Any other failure leaves open whether the stream exists.
             Err(CallError::Refused(error)) if is_missing(&error) => {
                 failure.get_or_insert(RouteError::Refused(error));
@@ -127,4 +129,8 @@ async fn ask<M: BridgeRequest<Error = StreamError>>(router: &Router, request: &M
         }
     }
     Err(failure.unwrap_or_else(|| router.nobody_connected()))
+}
+
+fn is_final(error: &StreamError) -> bool {
+    matches!(error, StreamError::Trimmed { .. } | StreamError::Read(GetError::InvalidKey { .. }))
 }

@@ -5,6 +5,7 @@ use std::str::FromStr;
 
 use thiserror::Error;
 
+use crate::dynamo::timelines::has_leapt;
 use crate::item::TableId;
 use crate::messages::TraceId;
 use crate::messages::streams::{ReadStream, StreamDescription, StreamStart};
@@ -40,7 +41,9 @@ impl StreamPlace {
     pub fn before_last(stream: &StreamDescription, count: u64) -> Result<Self, String> {
         let next = stream.shards.iter().map(|shard| {
             let contents = shard.contents.clone()?;
-            Ok(Some(contents.next.saturating_sub(count)).filter(|next| count == 0 || *next > contents.first))
+            let next = contents.next.saturating_sub(count).max(contents.first);
+            // The oldest records may be those of an earlier timeline.
+            Ok((count == 0 || next > contents.first || has_leapt(next)).then_some(next))
         });
         let next = next.map(|next| next.map(Option::unwrap_or_default)).collect::<Result<_, String>>()?;
         Ok(Self { next, ..Self::oldest(stream) })

@@ -87,6 +87,12 @@ declare_config! {
             unit "", within Rule::Addresses,
             choose "Give every node the same list of advertised addresses, and no seeds. After the first start, \
                 change members with `slipring-admin cluster`.";
+        /// The nodes whose data directory was restored from a snapshot. Such a node starts once for
+        /// each new label as with `--restored`.
+        restored: Vec<String> = Vec::new(),
+            unit "", within Rule::Restores,
+            choose "Add an entry before the restored node starts, with a label that was never used for it. The \
+                node stores the label, so the entry can stay, and all nodes can share the list.";
         /// A file with the shared secret that authenticates nodes and clients on the bridge. Empty
         /// means none.
         secret_file: Option<PathBuf> = None,

@@ -176,6 +176,11 @@ impl Config {
         if is_founder || founders.is_empty() { &self.cluster.seeds } else { founders }
     }
 
+    /// Returns the label of the entry in `cluster.restored` that names this node.
+    pub fn restore_label(&self) -> Option<&str> {
+        self.cluster.restored.iter().find_map(|entry| entry.strip_prefix(self.node.name.as_str())?.strip_prefix('@'))
+    }
+
     /// Reads the secret that the nodes of this cluster share. Returns `None` if
     /// `cluster.secret_file` is not set.
     pub fn secret(&self) -> Result<Option<Secret>, SecretError> {

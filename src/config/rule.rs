@@ -44,6 +44,8 @@ pub enum Rule {
     Origins,
     /// A list of distinct host names. A leading `*.` matches all subdomains.
     Hosts,
+    /// A list of `NODE@LABEL` for distinct nodes. Both parts are names.
+    Restores,
     /// A log filter in the syntax of `tracing`.
     Filter,
 }
@@ -70,6 +72,7 @@ impl Rule {
             (Rule::Hosts, Setting::List(items)) => {
                 items.iter().all(|item| is_host(item.strip_prefix("*.").unwrap_or(item))) && all_differ(items)
             }
+            (Rule::Restores, Setting::List(items)) => are_restores(items),
             (rule, Setting::Text(text)) if rule.takes_text() => rule.fits_text(text),
             _ => return Verdict::WrongType,
         };
@@ -90,7 +93,8 @@ impl Rule {
             | Rule::PowerOfTwo { .. }
             | Rule::Addresses
             | Rule::Origins
-            | Rule::Hosts => false,
+            | Rule::Hosts
+            | Rule::Restores => false,
         }
     }
 
@@ -109,7 +113,7 @@ impl Rule {
         match self {
             Rule::Switch => "a boolean",
             Rule::Integer { .. } | Rule::PowerOfTwo { .. } => "an integer",
-            Rule::Addresses | Rule::Origins | Rule::Hosts => "an array of strings",
+            Rule::Addresses | Rule::Origins | Rule::Hosts | Rule::Restores => "an array of strings",
             Rule::Choice(_)
             | Rule::Name { .. }
             | Rule::Path { .. }
@@ -148,6 +152,10 @@ impl Rule {
             }
             Rule::Hosts => {
                 "different host names without a port, like \"db.example.com\" or \"*.example.com\"".to_owned()
+            }
+            Rule::Restores => {
+                let name = Rule::Name { optional: false }.allowed();
+                format!("entries \"NODE@LABEL\" for different nodes, like \"c@2026-12-31\", where each part has {name}")
             }
             Rule::Filter => "a log filter, like \"info\" or \"warn,slipring=debug\"".to_owned(),
         }
@@ -208,6 +216,14 @@ fn is_origin(text: &str) -> bool {
     is_address
         && !text.bytes().any(|byte| byte.is_ascii_uppercase())
         && port.is_none_or(|port| port == "*" || is_port(port))
+}
+
+fn are_restores(items: &[String]) -> bool {
+    let mut nodes = BTreeSet::new();
+    items.iter().all(|item| match item.split_once('@') {
+        Some((node, label)) => is_name(node) && is_name(label) && nodes.insert(node),
+        None => false,
+    })
 }
 
 fn all_differ(items: &[String]) -> bool {

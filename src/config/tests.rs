@@ -143,6 +143,32 @@ fn derived_values_follow_their_keys() {
     assert!(!environment().is_empty());
 }
 
+#[test]
+fn a_node_takes_only_its_own_restore_label() {
+    assert_eq!(Config::default().restore_label(), None);
+    let toml = b"[cluster]\nrestored = [\"db-10@first\", \"db-1@2026-12-31\", \"c@first\"]\n";
+    for (node, label) in [("db-1", Some("2026-12-31")), ("c", Some("first")), ("db", None), ("first", None)] {
+        let config = load(toml, &[variable("NODE__NAME", node)]).unwrap();
+        assert_eq!(config.restore_label(), label, "{node}");
+    }
+    let config = load(toml, &[variable("CLUSTER__RESTORED", r#"["node-1@second"]"#)]).unwrap();
+    assert_eq!(config.restore_label(), Some("second"));
+}
+
+#[test]
+fn malformed_restores_and_a_node_named_twice_are_refused() {
+    let long = format!("c@{}", "x".repeat(64));
+    for entry in ["", "c", "c@", "@1", "C@1", "c@1@2", "c@a b", long.as_str(), "a@1", "a@2"] {
+        let mut config = Config::default();
+        config.cluster.restored = vec!["a@1".to_owned(), entry.to_owned()];
+        let expected = format!(
+            "cluster.restored = [\"a@1\", \"{entry}\"] is not allowed: must be entries \"NODE@LABEL\" for different \
+             nodes, like \"c@2026-12-31\", where each part has 1..=63 characters a-z, 0-9 or -"
+        );
+        assert_eq!(config.validate().unwrap_err().to_string(), expected);
+    }
+}
+
 /// A value that the key's own rule allows.
 fn allowed(rule: Rule) -> BoxedStrategy<Setting> {
     let text = |regex: &'static str| {
@@ -172,6 +198,9 @@ fn allowed(rule: Rule) -> BoxedStrategy<Setting> {
             .boxed(),
         Rule::Addresses => collection::btree_set("[a-z]{1,9}:[1-9][0-9]{0,3}", 0..5)
             .prop_map(|items| Setting::List(items.into_iter().collect()))
+            .boxed(),
+        Rule::Restores => collection::btree_set("[a-z0-9-]{1,63}", 0..5)
+            .prop_map(|nodes| Setting::List(nodes.into_iter().map(|node| format!("{node}@2026-12-31")).collect()))
             .boxed(),
         Rule::Filter => text("(info|warn|debug|error)(,slipring(::[a-z]{1,5})?=trace)?"),
     }

@@ -63,7 +63,13 @@ impl LogGroup {
     /// that hold part of the old log see it as more recent.
     #[must_use]
     pub fn anew(&self, id: u64, state: Bytes) -> Stored {
-        let (index, term) = (self.last().saturating_add(LEAP), self.term().saturating_add(LEAP));
+        self.anew_from(0, id, state)
+    }
+
+    /// Like [`anew`](Self::anew), with an index and a term of at least `first`.
+    pub(crate) fn anew_from(&self, first: u64, id: u64, state: Bytes) -> Stored {
+        let index = self.last().saturating_add(LEAP).max(first);
+        let term = self.term().saturating_add(LEAP).max(first);
         let electorate = Electorate { voters: vec![id], learners: Vec::new() };
         let hard = HardState { term, vote: 0, commit: index };
         Stored { hard, snapshot: Snapshot { index, term, electorate, state }, entries: Vec::new() }

@@ -49,8 +49,9 @@ pub(super) fn remedies(code: WarningCode) -> Vec<Remedy> {
         Code::Refilling | Code::RepairOff => open("Repair", "repair"),
         Code::RepairPaused => Remedy::Run { label: "Resume repair", command: "repair resume" },
         Code::Imbalance => open("Load", "load"),
-        Code::Backups => open("Backups", "backups"),
-        Code::StreamStuck => open("Tables", "tables"),
+        Code::AwaitingRecovery | Code::RolledBack => open("Nodes", "nodes"),
+        Code::Backups | Code::WritesLost => open("Backups", "backups"),
+        Code::StreamStuck | Code::StreamGap => open("Tables", "tables"),
         Code::Restoring => return vec![open("Tasks", "nodes#tasks"), open("Tables", "tables")],
         Code::ReplicasDiffer => {
             return vec![open("Hints", "repair"), Remedy::Run { label: "Repair now", command: "repair run" }];

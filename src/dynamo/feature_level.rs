@@ -28,8 +28,10 @@ impl FeatureLevel {
     /// of replicas, `ConfirmWrite`, and the loss of several nodes at once.
     pub(crate) const FAILURE_RECOVERY: Self = Self(3);
 
+    /// Version 0.5.0, with timelines, and followers that reach their leader through other nodes.
+    pub(crate) const TIMELINES: Self = Self(4);
     /// The level of this version.
-    pub(crate) const CURRENT: Self = Self::FAILURE_RECOVERY;
+    pub(crate) const CURRENT: Self = Self::TIMELINES;
 
     pub(crate) fn is_base(&self) -> bool {
         *self == Self::BASE

@@ -30,9 +30,12 @@ keys! {
     FILLED_PARTITIONS = b"repair/filled/",
     REPAIR_PAUSED = b"repair/paused",
     VERIFIED_RANGES = b"repair/verified/",
+    RESTORED_ID = b"restored/id",
+    RESTORE_LABEL = b"restored/label",
     RING_EPOCHS = b"ring_epoch/",
     SWEEP_MARKS = b"swept/",
     TREES = b"tree/",
+    UNSYNCED = b"unsynced",
     WATERMARKS = b"watermarks",
 }
 

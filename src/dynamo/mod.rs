@@ -20,6 +20,7 @@ pub mod record_key;
 pub mod replicas;
 pub mod ring;
 pub(crate) mod streams;
+pub mod timelines;
 pub mod tombstones;
 pub mod versions;
 mod words;

@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use crate::actors::warnings::isolation;
 use crate::messages::cluster::View;
 use crate::messages::health::{Warning, WarningCode};
-use crate::metrics::ReadMetrics;
+use crate::metrics::{Metrics, ReadMetrics, RecoveryMetrics};
 
 /// Whether the node is serving and, if not, what it is waiting for.
 #[derive(Clone, Default)]
@@ -22,6 +22,7 @@ pub struct Health {
     asked: Arc<Mutex<Option<Instant>>>,
     /// Tells whether the disk is stalled.
     reads: ReadMetrics,
+    recovery: RecoveryMetrics,
     connecting: Arc<AtomicBool>,
     views: Arc<OnceLock<watch::Receiver<Arc<View>>>>,
 }
@@ -54,8 +55,8 @@ impl Health {
         self.asked.lock().unwrap_or_else(PoisonError::into_inner).is_some_and(|asked| asked.elapsed() < time)
     }
 
-    pub(super) fn with_reads(self, reads: ReadMetrics) -> Self {
-        Self { reads, ..self }
+    pub(super) fn with_metrics(self, metrics: &Metrics) -> Self {
+        Self { reads: metrics.reads.clone(), recovery: metrics.recovery.clone(), ..self }
     }
 
     /// From now on, the node is ready only while it reaches enough members.
@@ -87,7 +88,7 @@ impl Health {
 
     /// Returns why a load balancer should avoid this node.
     pub(super) fn unready(&self) -> Option<Warning> {
-        if let Some(trouble) = self.own_trouble() {
+        if let Some(trouble) = self.own_trouble().or_else(|| self.recovery.warning(WarningCode::RolledBack)) {
             return Some(trouble);
         }
         if self.connecting.load(Ordering::Relaxed) {

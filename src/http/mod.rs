@@ -255,7 +255,7 @@ pub fn serve(
     admission: Admission,
     started: UnboundedSender<Worker>,
 ) -> std::io::Result<Server> {
-    let health = health.with_reads(metrics.reads.clone());
+    let health = health.with_metrics(&metrics);
     server::start(listener, workers, &Site { health, metrics, admission, client_timeout: CLIENT_TIMEOUT }, &started)
 }
 

@@ -10,6 +10,7 @@
 //! ```
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU64;
 
 use actix::Message;
 use bytes::Bytes;
@@ -50,6 +51,9 @@ pub struct ReadChanges {
     pub table: TableId,
     /// Start after this entry.
     pub after: Option<Bytes>,
+    /// The table's timeline, unless that is 0. A node that knows another one refuses.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timeline: Option<NonZeroU64>,
 }
 
 /// A page of a node's change log.

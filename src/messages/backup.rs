@@ -18,7 +18,7 @@
 //!  ShowBackup           local HTTP API: describe the contents of a backup
 //! ```
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use actix::{Message, Recipient};
 use bytes::Bytes;
@@ -34,7 +34,7 @@ use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::versions::siblings::Siblings;
 use crate::item::VectorIndexes;
-use crate::item::{TableSchema, TableSettings};
+use crate::item::{TableId, TableSchema, TableSettings};
 
 // These aliases keep the names of released versions working.
 #[doc(hidden)]
@@ -55,6 +55,9 @@ pub struct PauseWrites {
 pub struct HoldInstant {
     /// Identifies the snapshot.
     pub number: u64,
+    /// The tables that will be read from it. `None` stands for all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tables: Option<BTreeSet<TableId>>,
 }
 
 /// Ends the pause. The reply says whether the node was still paused.

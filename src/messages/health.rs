@@ -96,6 +96,10 @@ codes! {
     LogFailing = "log_failing",
     Certificate = "certificate",
     KeyFile = "key_file",
+    AwaitingRecovery = "awaiting_recovery",
+    RolledBack = "rolled_back",
+    WritesLost = "writes_lost",
+    StreamGap = "stream_gap",
     #[serde(other)]
     Other = "other",
 }
@@ -105,9 +109,21 @@ impl WarningCode {
         Warning { code: self, message: message.into() }
     }
 
-    /// Whether `status` shows such a warning through every member. Its message names its node.
+    /// Whether `status` shows such a warning through every member. Its message names its node, or
+    /// is the same on all of them.
     pub(crate) const fn concerns_cluster(self) -> bool {
-        matches!(self, Self::Backups | Self::Certificate | Self::KeyFile | Self::Throttling | Self::ConnectionLimit)
+        matches!(
+            self,
+            Self::Backups
+                | Self::Certificate
+                | Self::KeyFile
+                | Self::Throttling
+                | Self::ConnectionLimit
+                | Self::AwaitingRecovery
+                | Self::RolledBack
+                | Self::WritesLost
+                | Self::StreamGap
+        )
     }
 
     /// What the first line of `status` says of such a warning, beyond its own figures.
@@ -117,6 +133,9 @@ impl WarningCode {
             Self::Backups => Some("backups need attention"),
             Self::Certificate => Some("certificates need attention"),
             Self::KeyFile => Some("keys need attention"),
+            Self::AwaitingRecovery | Self::RolledBack => Some("a recovery needs attention"),
+            Self::WritesLost => Some("writes may be lost"),
+            Self::StreamGap => Some("a stream has lost records"),
             _ => None,
         }
     }

@@ -7,6 +7,7 @@
 //!                                                    Node of each follower
 //! ```
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use actix::Message;
@@ -58,6 +59,15 @@ pub enum LogStep {
     },
     /// Any node asks how far the replica has come. It catches up if it lacks the `expected` entry.
     Poll { fence: u64, expected: Position },
+    /// Like `Prod`, for a follower that hears nothing from the leader. Any node passes it on, and
+    /// the reply brings the news.
+    Inquire {
+        fence: u64,
+        from: NodeId,
+        leader: NodeId,
+        /// The end of the follower's log.
+        last: Position,
+    },
 }
 
 /// The reply to a [`LogStep`]. All that it states is on the replica's disk.
@@ -77,6 +87,8 @@ pub enum LogReply {
     Progress(ReplicaProgress),
     /// The prod was received, but the leader cannot commit this entry of its own, nor a later one.
     Stalled(Position),
+    /// The reply to an inquiry: an append without entries, and what `Stalled` would say.
+    News { append: Append, stalled: Option<Position> },
 }
 
 /// Why a replica did not take a [`LogStep`].
@@ -144,6 +156,8 @@ pub(crate) struct LeaderRead {
     pub(crate) latest: Option<Siblings>,
     /// The table's open stream. It is the same for the whole ballot.
     pub(crate) stream: Option<(TableId, StreamView)>,
+    /// The table's timeline, which is also the same for the whole ballot.
+    pub(crate) timeline: u64,
 }
 
 /// Appends a write to a log, and replies when the write may be acknowledged.
@@ -214,8 +228,8 @@ pub(crate) struct PollReplicas {
 #[rtype(result = "()")]
 pub(crate) struct CountKeys(pub(crate) Vec<RecordKey>);
 
-/// Replies once some entries that a shard holds now are applied or discarded. The reply is `false`
-/// if that takes longer than `patience`.
+/// Replies once some entries that a shard holds now are applied, discarded or known to be
+/// uncommitted. The reply is `false` if that takes longer than `patience`.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "bool")]
 pub struct DrainLogs {
@@ -226,8 +240,8 @@ pub struct DrainLogs {
 /// The entries that a [`DrainLogs`] waits for, by their reader.
 #[derive(Clone, Debug)]
 pub(crate) enum Drained {
-    /// All of them, even those that cannot be committed now.
-    Snapshot,
+    /// Those of these tables, and the decisions of transactions. `None` stands for all tables.
+    Snapshot(Option<BTreeSet<TableId>>),
     /// Those of this table, and the decisions of transactions.
     Archive(TableId),
     /// Those of these logs whose keys begin with `prefix`.

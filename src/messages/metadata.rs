@@ -7,6 +7,7 @@
 //!  ReadEpoch        node to node: report the current revision
 //!  FetchMetadata    a node cut off from the leader to a peer that is ahead: send the metadata
 //!  RecoverMetadata  operator to a node that kept its disk: continue without the lost voters
+//!  DescribeDisk     a node that has forgotten writes to all others: say whether you have, too
 //!  EnrolLog         a member with a new disk to all others: announce its new id in the log
 //! ```
 
@@ -22,6 +23,7 @@ use super::admin::AdminError;
 use super::cluster::ReadView;
 use crate::consensus::{self, VoterState};
 use crate::dynamo::node_id::NodeId;
+use crate::dynamo::timelines::roll_call::DiskReport;
 use crate::metadata::{Command, CommandError, Metadata, TableChange};
 
 /// How long a node tries to get a change committed. An election takes up to four seconds, and the
@@ -50,6 +52,12 @@ pub struct FetchedMetadata {
     /// [`Metadata::to_bytes`](crate::metadata::Metadata::to_bytes).
     pub state: Bytes,
 }
+
+/// The question of a roll call.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<DiskReport, LinkError>")]
+#[non_exhaustive]
+pub struct DescribeDisk;
 
 /// A request of this node was refused because the ring has a newer epoch.
 #[derive(Clone, Copy, Debug, Message)]

@@ -20,6 +20,7 @@ use crate::dynamo::leaders::feed::FedEntry;
 use crate::dynamo::leaders::log::LogId;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::PartitionId;
+pub use crate::dynamo::streams::gaps::Gaps;
 pub use crate::dynamo::streams::page::{StreamPage, StreamRecord};
 pub use crate::dynamo::streams::periods::Period;
 use crate::item::{StreamSettings, TableId, TableName};
@@ -30,6 +31,10 @@ pub(crate) const SETTLE_PATIENCE: Duration = Duration::from_secs(10);
 /// Slipring's own member in the reply to an `UpdateTable` that turns a stream off. It holds the
 /// answer to [`SettleTransactions`].
 pub(crate) const TRANSACTIONS_SETTLED: &str = "SlipringTransactionsSettled";
+
+/// The error for a place that follows records which are no longer part of the table's history.
+pub(crate) const UNDONE_PLACE: &str = "a recovery has undone the records before this place in the stream: \
+                                       the table may lack changes that you have read, so compare or copy it again";
 
 /// Appends the changes of a partition to its shard, except those that the shard has already. The
 /// reply comes once all of them are committed there.
@@ -47,6 +52,9 @@ pub struct FeedShard {
     pub failures: u32,
     /// How many links the message has crossed.
     pub hops: u8,
+    /// Set by a reader that has found the record before this number lost on all replicas.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lost_before: Option<u64>,
 }
 
 /// Asks the leader of a log whether a closed stream has all of the log's changes. The leader takes
@@ -104,6 +112,15 @@ pub struct ListPeriods {
     pub shard: u16,
 }
 
+/// Lists the numbers of one shard that have no records. It stays within a process.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "Result<Gaps, StreamError>")]
+#[non_exhaustive]
+pub struct ListGaps {
+    pub stream: TableId,
+    pub shard: u16,
+}
+
 /// Settles the transactions that have begun on a table, so that its stream gets their changes. The
 /// answer says whether that has succeeded in time. It stays within a process.
 #[derive(Clone, Debug, Message)]
@@ -148,7 +165,7 @@ pub struct ShardDescription {
 /// What a shard holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShardContents {
-    /// The number of the oldest record that is kept.
+    /// The number of the oldest record that is kept, and from which on the numbers are consecutive.
     pub first: u64,
     /// The number of the next record.
     pub next: u64,
@@ -166,7 +183,7 @@ pub enum StreamError {
     /// The stream has expired or was dropped with its table, or it has no such shard.
     #[error("there is no such stream or shard; a stream is deleted with its table, or once it is off and empty")]
     NotFound,
-    /// The records have expired, or have made room for newer ones.
+    /// The records have expired, have made room for newer ones, or were lost with their disks.
     #[error("the records from {asked} on are no longer kept: the oldest is {first}")]
     Trimmed {
         /// The number at which the page was to begin.
@@ -174,7 +191,8 @@ pub enum StreamError {
         /// The number of the oldest record that is kept.
         first: u64,
     },
-    /// The shard could not be read now. Try again.
+    /// The shard could not be read now. Try again, except after [`GetError::InvalidKey`], which
+    /// says that a recovery has undone the records before the place.
     #[error(transparent)]
     Read(#[from] GetError),
 }
@@ -184,6 +202,7 @@ pub enum StreamError {
 pub struct StreamRecipients {
     pub read: Recipient<ReadStream>,
     pub periods: Recipient<ListPeriods>,
+    pub gaps: Recipient<ListGaps>,
     pub describe: Recipient<DescribeStreams>,
     pub settle: Recipient<SettleTransactions>,
     /// The number of shards of a new stream.

@@ -1,6 +1,6 @@
 //! The commands that change the metadata.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -9,6 +9,7 @@ use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::ring::topology::Substitutes;
+use crate::dynamo::timelines::{Counters, Losses};
 use crate::item::{
     ConversionStage, SettingChange, StreamSettings, TableBinding, TableId, TableName, TableSchema, VectorIndex,
 };
@@ -278,4 +279,20 @@ pub enum Command {
     /// Records that all members have this feature level. It is void if a node outside `members`
     /// has joined or is staged to.
     RaiseFeatureLevel { level: FeatureLevel, members: Vec<NodeId> },
+    /// Admits restored nodes, and begins a timeline for the tables that may have lost writes.
+    RecoverDisks(DiskRecovery),
+    /// Like `ChangeRing`, and begins a timeline if the change gives up too many nodes.
+    ChangeRingAt { change: RingChange, now_ms: u64 },
+}
+
+/// What a roll call has found.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct DiskRecovery {
+    pub(crate) losses: Losses,
+    /// The restored nodes, each with its new id in the log.
+    pub(crate) restored: BTreeMap<NodeId, u64>,
+    /// The highest numbers that any disk has seen.
+    pub(crate) used: Counters,
+    pub(crate) now_ms: u64,
 }

@@ -11,14 +11,17 @@
 
 mod command;
 mod command_error;
+mod log_ids;
 mod membership;
 mod state;
 mod streams;
+mod timelines;
 mod transaction_tables;
 mod vector_indexes;
 
-pub use command::{Alteration, Command, QuorumChoice, RingChange, StageReport, TableChange};
+pub use command::{Alteration, Command, DiskRecovery, QuorumChoice, RingChange, StageReport, TableChange};
 pub use command_error::{CommandError, TABLES_MAX};
+pub(crate) use log_ids::{is_log_id_of, next_log_id};
 pub use membership::{Enrolled, MemberAddress, Plan, Share, StagedChange};
 pub use state::{LiveTables, Metadata};
 pub(crate) use transaction_tables::has_too_wide_transaction_table;

@@ -32,7 +32,7 @@ const FIRST_REVISION: u64 = 1;
 pub struct Metadata {
     /// Counts the changes.
     #[serde(rename = "epoch")]
-    revision: u64,
+    pub(super) revision: u64,
     /// The default N, R and W. They also complete a table's own values for validation.
     defaults: [u8; 3],
     members: BTreeMap<NodeId, Enrolled>,
@@ -204,7 +204,11 @@ impl Metadata {
         if let Some((_, outcome)) = self.recent.iter().find(|(known, _)| *known == number) {
             return outcome.clone();
         }
+        let before = self.counters();
         let outcome = self.change(command).map(|()| self.revision);
+        debug_assert_eq!(self.counters().join(before), self.counters(), "no counter goes back");
+        debug_assert!(self.revision > before.revision || self.counters() == before, "each change has a revision");
+        debug_assert!(self.tables.is_sorted_by(|one, next| one.name.as_str() < next.name.as_str()));
         self.recent.push_back((number, outcome.clone()));
         if self.recent.len() > RECENT_MAX {
             self.recent.pop_front();
@@ -217,38 +221,42 @@ impl Metadata {
             Command::Enrol { node, log_id } => self.enrol(node, *log_id)?,
             Command::RaiseFeatureLevel { level, members } => self.raise_feature_level(*level, members),
             Command::ChangeTables(change) => self.change_tables(change)?,
-            Command::ChangeRing(RingChange::Dismiss { node }) => self.dismiss(node)?,
-            Command::ChangeRing(RingChange::Readdress { node, address }) => self.readdress(node, address)?,
-            Command::ChangeRing(RingChange::Stage(change)) => self.stage(change)?,
-            Command::ChangeRing(RingChange::Abort) => !std::mem::take(&mut self.staged).is_empty(),
-            Command::ChangeRing(RingChange::Commit { planned_at, owners }) => self.commit(*planned_at, owners)?,
-            Command::ChangeRing(RingChange::Sideline { node, sidelined }) => {
-                self.topology.ring().member(node).is_some() && self.sideline(node, *sidelined)
-            }
-            Command::ChangeRing(RingChange::SidelineAt { node, sidelined, epoch }) => {
-                self.topology.epoch() == *epoch && self.sideline(node, *sidelined)
-            }
-            Command::ChangeRing(RingChange::Resign { node, epoch }) => {
-                let can_spare = self.topology.can_spare(node, self.topology.ring().n());
-                self.topology.epoch() == *epoch && can_spare && self.sideline(node, true)
-            }
-            Command::ChangeRing(RingChange::Substitute { substitutes, epoch }) => {
-                self.topology.epoch() == *epoch && Arc::make_mut(&mut self.topology).substitute(substitutes)
-            }
-            Command::ChangeRing(RingChange::Cancel { began }) => self.cancel(*began)?,
-            Command::ChangeRing(RingChange::DeclareLost { nodes }) => self.declare_lost(nodes)?,
-            Command::ChangeRing(RingChange::Arrived { node, ring_epoch, partitions }) => {
-                self.arrived(node, *ring_epoch, partitions)
-            }
-            Command::ChangeRing(RingChange::Release { ring_epoch, partitions }) => {
-                self.release(*ring_epoch, partitions)
-            }
+            Command::ChangeRing(change) => self.change_ring(change)?,
+            Command::ChangeRingAt { change, now_ms } => self.change_ring_at(change, *now_ms)?,
+            Command::RecoverDisks(recovery) => self.recover_disks(recovery),
         };
         if changed {
             self.widen_transaction_table(None);
             self.revision += 1;
         }
         Ok(())
+    }
+
+    pub(super) fn change_ring(&mut self, change: &RingChange) -> Result<bool, CommandError> {
+        Ok(match change {
+            RingChange::Dismiss { node } => self.dismiss(node)?,
+            RingChange::Readdress { node, address } => self.readdress(node, address)?,
+            RingChange::Stage(change) => self.stage(change)?,
+            RingChange::Abort => !std::mem::take(&mut self.staged).is_empty(),
+            RingChange::Commit { planned_at, owners } => self.commit(*planned_at, owners)?,
+            RingChange::Sideline { node, sidelined } => {
+                self.topology.ring().member(node).is_some() && self.sideline(node, *sidelined)
+            }
+            RingChange::SidelineAt { node, sidelined, epoch } => {
+                self.topology.epoch() == *epoch && self.sideline(node, *sidelined)
+            }
+            RingChange::Resign { node, epoch } => {
+                let can_spare = self.topology.can_spare(node, self.topology.ring().n());
+                self.topology.epoch() == *epoch && can_spare && self.sideline(node, true)
+            }
+            RingChange::Substitute { substitutes, epoch } => {
+                self.topology.epoch() == *epoch && Arc::make_mut(&mut self.topology).substitute(substitutes)
+            }
+            RingChange::Cancel { began } => self.cancel(*began)?,
+            RingChange::DeclareLost { nodes } => self.declare_lost(nodes)?,
+            RingChange::Arrived { node, ring_epoch, partitions } => self.arrived(node, *ring_epoch, partitions),
+            RingChange::Release { ring_epoch, partitions } => self.release(*ring_epoch, partitions),
+        })
     }
 
     /// Returns the metadata for a log that restarts after losing most of its voters, with `node`
@@ -284,7 +292,7 @@ impl Metadata {
         rises
     }
 
-    fn enrol(&mut self, node: &NodeId, log_id: u64) -> Result<bool, CommandError> {
+    pub(super) fn enrol(&mut self, node: &NodeId, log_id: u64) -> Result<bool, CommandError> {
         let known = self.members.get_mut(node).ok_or_else(|| CommandError::NotAMember { node: node.clone() })?;
         Ok(std::mem::replace(&mut known.log_id, log_id) != log_id)
     }

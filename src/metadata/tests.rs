@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use proptest::prelude::*;
 
 use super::{
-    Alteration, Command, CommandError, Enrolled, MemberAddress, Metadata, QuorumChoice, RingChange, StageReport,
-    StagedChange, TABLES_MAX, TableChange,
+    Alteration, Command, CommandError, DiskRecovery, Enrolled, MemberAddress, Metadata, QuorumChoice, RingChange,
+    StageReport, StagedChange, TABLES_MAX, TableChange,
 };
 use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::load::placement::objection;
@@ -695,4 +695,27 @@ fn a_table_wider_than_the_cluster_does_not_raise_the_quorum_of_all_transactions(
     let mut metadata = founded().with_feature_level(FeatureLevel::CURRENT);
     metadata.apply(1, &create(TableSchema { n: Some(5), ..table("wide").with_leader() })).expect("it is created");
     assert_eq!(TransactionTables::among(metadata.tables()).current.n, Some(3));
+}
+
+fn lose_disks(losses: &[(&str, u64)]) -> Command {
+    let losses = losses.iter().map(|(name, id)| (node(name), *id)).collect();
+    Command::RecoverDisks(DiskRecovery { losses, now_ms: 1_800_000_000_000, ..DiskRecovery::default() })
+}
+
+#[test]
+fn each_loss_of_w_disks_begins_one_timeline_of_a_table() {
+    let mut metadata = founded().with_feature_level(FeatureLevel::CURRENT);
+    metadata.apply(1, &create(TableSchema { w: Some(1), ..table("cache") })).expect("it is created");
+    let cache = metadata.tables()[0].id;
+    let mut timelines_after = |number, losses: &[(&str, u64)]| {
+        metadata.apply(number, &lose_disks(losses)).expect("it is applied");
+        [cache, TableId::BUILT_IN].map(|table| metadata.topology().timelines.of(table))
+    };
+
+    let [first, unconcerned] = timelines_after(2, &[("a", 10)]);
+    assert!(first > 0 && unconcerned == 0);
+    let both = timelines_after(3, &[("a", 10), ("b", 20)]);
+    assert!(both[0] > first && both[0] == both[1]);
+    assert_eq!(timelines_after(4, &[("a", 10), ("b", 20)]), both);
+    assert_eq!(Metadata::from_bytes(&metadata.to_bytes()), Some(metadata));
 }

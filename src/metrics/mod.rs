@@ -21,6 +21,7 @@ mod memory;
 mod metadata;
 mod process;
 mod reads;
+mod recovery;
 mod registry;
 mod repair;
 mod ring;
@@ -70,6 +71,7 @@ pub use load::LoadMetrics;
 pub use metadata::MetadataMetrics;
 pub use process::ProcessMetrics;
 pub(crate) use reads::ReadMetrics;
+pub(crate) use recovery::{LOSS_SHOWN, RecoveryMetrics};
 pub use registry::Described;
 use registry::Registry;
 pub use repair::RepairMetrics;
@@ -323,6 +325,7 @@ pub struct Registered {
     pub backups: BackupMetrics,
     pub indexes: IndexMetrics,
     pub metadata: MetadataMetrics,
+    pub(crate) recovery: RecoveryMetrics,
     pub ring: RingMetrics,
     pub load: LoadMetrics,
     pub kv: KvMetrics,
@@ -461,6 +464,7 @@ impl Metrics {
             indexes: IndexMetrics::new(&mut registry),
             backups: BackupMetrics::new(&mut registry),
             metadata: MetadataMetrics::new(&mut registry),
+            recovery: RecoveryMetrics::new(&mut registry),
             ring: RingMetrics::new(&mut registry),
             load: LoadMetrics::new(&mut registry),
             kv: KvMetrics::new(&mut registry),

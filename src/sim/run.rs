@@ -96,6 +96,9 @@ pub fn run(seed: u64, defect: Option<Defect>) -> Result<Report, SimError> {
         }
         // With fewer nodes, a cut leaves every leader its majority.
         Some(Defect::CutOffLeaderStays) => plan = Plan { defect, nodes: 5, ..Plan::of_operator(seed) },
+        Some(Defect::RestoredNodeVotes | Defect::ArchiveKeepsUndoneWrites | Defect::FollowerAsksOnlyItsLeader) => {
+            plan = Plan { defect, nodes: 3, n: 3, r: 2, w: 2, ..Plan::of_operator(seed) }
+        }
         Some(defect) if defect.concerns_operator() => plan = Plan { defect: Some(defect), ..Plan::of_operator(seed) },
         Some(defect) => defect.prepare(&mut plan),
         None => plan = plan.with_slow_reads(seed),
@@ -117,18 +120,18 @@ async fn simulate(seed: u64, plan: &Plan) -> Result<Report, SimError> {
     network.spread(plan.spread);
     network.forge(plan.defect.and_then(Defect::forger));
     let mut cluster = Cluster::found(plan, &network, &trace, fork_rng(&mut rng))?;
-    if plan.has_operator {
-        let stage = set_stage(plan, &cluster, &network, &trace);
-        let tally = operate(plan, &mut cluster, &stage, rng).await;
-        let report = report(seed, plan, &cluster, &stage);
-        return Ok(Report { writes: tally.writes, acknowledged: tally.acknowledged, reads: tally.reads, ..report });
-    }
     let backups = tempfile::tempdir()?;
     trace.ignore(backups.path());
     cluster.configure(|config| {
         config.backup.directory = Some(backups.path().to_owned());
         config.backup.archive_interval_s = 8;
     });
+    if plan.has_operator {
+        let stage = set_stage(plan, &cluster, &network, &trace);
+        let tally = operate(plan, &mut cluster, &stage, rng).await;
+        let report = report(seed, plan, &cluster, &stage);
+        return Ok(Report { writes: tally.writes, acknowledged: tally.acknowledged, reads: tally.reads, ..report });
+    }
     (0..cluster.count()).for_each(|at| cluster.start(at));
     sleep(SETTLING).await;
     let stage = set_stage(plan, &cluster, &network, &trace);

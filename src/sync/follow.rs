@@ -13,6 +13,7 @@ use super::mirror::Mirror;
 use super::rate::Lane;
 use super::state::CutOver;
 use super::stream::{Record, Records, Stream};
+use crate::messages::streams::UNDONE_PLACE;
 use crate::system::now_ms;
 
 /// A shard is read this often, unless its last page had at least [`BUSY_RECORDS`].
@@ -102,6 +103,7 @@ impl Follower<'_> {
             let page = match self.next_page(&id, iterator.take()).await {
                 Ok(page) => page,
                 Err(error) if error.code() == "ExpiredIteratorException" => continue,
+                Err(error) if error.to_string().contains(UNDONE_PLACE) => return Err(self.mirror.source_went_back()),
                 Err(error) if PLACE_IS_GONE.contains(&error.code()) => {
                     return Err(SyncError::Gap(format!("records of {id} are gone ({})", error.code())));
                 }

@@ -266,4 +266,6 @@ operations! {
     RankEntries = 145 for Peer, vectors::RankEntries => vectors::RankedSlice, index::ReadIndexError;
     /// List the definitions of vector indexes.
     DescribeVectorIndexes = 146 for Admin, vectors::DescribeVectorIndexes => crate::item::VectorIndexes, admin::AdminError;
+    /// Ask whether the node has forgotten writes.
+    DescribeDisk = 150 for Peer, metadata::DescribeDisk => crate::dynamo::timelines::roll_call::DiskReport, crate::messages::LinkError;
 }

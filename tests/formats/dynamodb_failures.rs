@@ -40,8 +40,8 @@ use slipring::messages::index::{DescribeIndexes, IndexRow, QueryIndex, QueryInde
 use slipring::messages::metadata::{ChangeError, ChangeTables};
 use slipring::messages::modify::{Modified, Modify, ModifyError, ReadSurely};
 use slipring::messages::streams::{
-    DescribeStreams, ListPeriods, Period, ReadStream, SettleTransactions, StreamDescription, StreamError, StreamPage,
-    StreamRecipients,
+    DescribeStreams, Gaps, ListGaps, ListPeriods, Period, ReadStream, SettleTransactions, StreamDescription,
+    StreamError, StreamPage, StreamRecipients,
 };
 use slipring::messages::together::Together;
 use slipring::messages::transaction::{TransactError, TransactGet, TransactGetError, TransactWrite, Transacted};
@@ -224,6 +224,14 @@ async fn run(store: &Store, operation: Operation, body: &str) -> Result<String, 
     Ok(String::from_utf8(reply.as_bytes().to_vec()).expect("JSON"))
 }
 
+impl Handler<ListGaps> for Behind {
+    type Result = Result<Gaps, StreamError>;
+
+    fn handle(&mut self, _: ListGaps, _: &mut Context<Self>) -> Self::Result {
+        Err(StreamError::NotFound)
+    }
+}
+
 impl Handler<ListPeriods> for Behind {
     type Result = Result<Vec<Period>, StreamError>;
 
@@ -286,6 +294,7 @@ fn store(failure: Failure) -> Store {
         streams: StreamRecipients {
             read: behind.clone().recipient(),
             periods: behind.clone().recipient(),
+            gaps: behind.clone().recipient(),
             settle: behind.clone().recipient(),
             describe: behind.clone().recipient(),
             default_shards: 1,

@@ -95,6 +95,7 @@ const DECODERS: &[(u16, Decode)] = decoders![
     archive::ListArchives,
     vectors::SearchVectors,
     vectors::RankEntries,
+    metadata::DescribeDisk,
 ];
 
 fn decode_message<M: BridgeRequest>(kind: FrameKind, payload: &[u8]) -> Parsed {

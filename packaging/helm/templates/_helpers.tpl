@@ -18,6 +18,9 @@ cluster:
     {{- range until (int .Values.founders) }}
     - {{ $.Release.Name }}-{{ . }}.{{ include "slipring.domain" $ }}:7400
     {{- end }}
+  {{- with .Values.restored }}
+  restored: {{ toJson . }}
+  {{- end }}
 bridge:
   listen: 0.0.0.0:7400
 http:
@@ -34,4 +37,12 @@ http:
 {{ $key }} = {{ toJson $value }}
 {{- end }}
 {{- end }}
+{{- end }}
+
+{{/*
+Leaves out `restored`, so that it starts no rolling update. That would stop intact members which a
+restored node needs, or wait for a pod that cannot become ready alone.
+*/}}
+{{- define "slipring.configChecksum" -}}
+{{ include "slipring.config" (dict "Release" .Release "Values" (omit .Values "restored")) | sha256sum }}
 {{- end }}

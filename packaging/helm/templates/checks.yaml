@@ -13,3 +13,24 @@
 {{- fail (printf "founders must stay %s, because the cluster exists. Change replicas instead" .) }}
 {{- end }}
 {{- end }}
+
+{{- if dig "cluster" "restored" "" .Values.config }}
+{{- fail "config.cluster.restored would restart all pods. Set restored instead" }}
+{{- end }}
+
+{{- /* No pod restarts for this value, so a mistake would show only at some later start. */}}
+{{- $restored := .Values.restored | default list }}
+{{- if not (kindIs "slice" $restored) }}
+{{- fail (printf "restored must be a list, as in --set 'restored={%s-2@2026-12-31}'" .Release.Name) }}
+{{- end }}
+{{- $pods := list }}
+{{- range toStrings $restored }}
+{{- if not (regexMatch (printf "^%s-(0|[1-9][0-9]*)@[a-z0-9-]{1,63}$" $.Release.Name) .) }}
+{{- fail (printf "restored has %q, but needs POD@LABEL, like %s-2@2026-12-31. A label has 1 to 63 characters a-z, 0-9 or -" . $.Release.Name) }}
+{{- end }}
+{{- $pod := splitList "@" . | first }}
+{{- if has $pod $pods }}
+{{- fail (printf "restored names %s twice. Keep only its new label" $pod) }}
+{{- end }}
+{{- $pods = append $pods $pod }}
+{{- end }}

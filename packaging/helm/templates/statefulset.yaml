@@ -6,7 +6,7 @@ metadata:
 spec:
   serviceName: {{ .Release.Name }}-peers
   replicas: {{ .Values.replicas }}
-  # The founders wait for each other. Updates still replace one pod at a time.
+  # Founders and restored nodes wait for each other. Updates still replace one pod at a time.
   podManagementPolicy: Parallel
   # A restarted node gets time to catch up before the next one stops.
   minReadySeconds: 10
@@ -17,7 +17,7 @@ spec:
       labels: {{- include "slipring.labels" . | nindent 8 }}
       annotations:
         # A node reads its configuration only when it starts.
-        checksum/config: {{ include "slipring.config" . | sha256sum }}
+        checksum/config: {{ include "slipring.configChecksum" . }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

@@ -171,6 +171,20 @@ pub(super) async fn fetch_partition(
     read(&recipients.read, state.epoch(), &[any_key]).await.map(drop)
 }
 
+/// Whether this node and the peer have the same Merkle leaves of a partition.
+pub(super) async fn has_same_leaves(
+    state: &ComparisonState,
+    peer: &NodeId,
+    recipients: &RepairRecipients,
+    partition: PartitionId,
+) -> bool {
+    let range = Range { state, peer, recipients, partition, peer_speed: Cell::new(1.0) };
+    let are_same = range.read_leaves().await.is_ok_and(|leaves| leaves.ours == leaves.theirs);
+    // A peer that knows a later ring may have handed the partition over.
+    let is_proof = |root: RootState| root.trusted && root.epoch <= state.epoch();
+    are_same && ask(Some(&recipients.root), ReadRoot { partition }).await.is_ok_and(is_proof)
+}
+
 /// Fetches the records of one table that differ in a partition. It reads no other table's keys.
 pub(super) async fn fetch_table(
     state: &ComparisonState,

@@ -12,7 +12,6 @@ use super::ComparisonState;
 use super::exchange_range::{fetch_partition, fetch_record};
 use crate::actors::bridge::peer_register::PeerRegister;
 use crate::actors::coordinator::coordination::ask;
-use crate::dynamo::anti_entropy::refill::sources;
 use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::leaders::log::LogId;
 use crate::dynamo::leaders::voters::Voters;
@@ -20,6 +19,7 @@ use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 use crate::item::TableSchema;
+use crate::messages::cluster::View;
 use crate::messages::leaders::{CopyLogs, FetchRecords, LogCopy, LogError, RestoreLog};
 use crate::messages::repair::{ReadRoot, RepairError};
 use crate::messages::together::Together;
@@ -77,14 +77,16 @@ pub(super) async fn fetch_from_majority(state: &ComparisonState, key: &RecordKey
     voters.is_majority(|voter| fetched[voter])
 }
 
-/// Replaces the lost logs of a partition with the most recent ones of all other replicas. Returns
-/// whether this node may vote in them again.
+/// Replaces the lost logs of a partition with the most recent ones of the sources. Returns whether
+/// this node may vote in them again.
 ///
-/// All replicas are needed, because any of them may be a leader that still counts a vote of the
-/// lost disk.
-pub(super) async fn restore_logs(state: &ComparisonState, partition: PartitionId) -> bool {
-    let view = Arc::clone(&state.view.borrow());
-    let sources = sources(&view.topology, &view.local, partition, view.widest());
+/// All sources are needed, because any of them may be a leader that still counts a lost vote.
+pub(super) async fn restore_logs(
+    state: &ComparisonState,
+    view: &View,
+    partition: PartitionId,
+    sources: Vec<&NodeId>,
+) -> bool {
     if !sources.iter().all(|source| view.reachable.contains(*source)) {
         return false;
     }

@@ -139,7 +139,7 @@ pub(super) struct ComparisonState {
     run_requested: tokio::sync::Notify,
     /// The wall clock at `started`.
     started_ms: u64,
-    started: Instant,
+    pub(super) started: Instant,
     rng: RefCell<StdRng>,
 }
 
@@ -230,9 +230,11 @@ impl ComparisonState {
         self.rng.borrow_mut().random_range(0.0..1.0)
     }
 
-    /// Whether anti-entropy is neither paused nor stopped.
+    /// Whether anti-entropy is neither paused nor stopped. A pause does not keep a node from coming
+    /// back after a power cut.
     pub(super) fn works(&self) -> bool {
-        !self.stopped.get() && !self.paused.get()
+        let is_catching_up = || self.unfilled.get().is_some_and(|unfilled| unfilled.has_unsynced());
+        !self.stopped.get() && (!self.paused.get() || is_catching_up())
     }
 
     pub(super) fn shard(&self, partition: PartitionId) -> &RepairRecipients {

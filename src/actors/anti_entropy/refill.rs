@@ -3,6 +3,9 @@
 //!
 //! `dynamo::anti_entropy::refill` chooses the source replicas. Refilling shares the rate limits of
 //! anti-entropy, and stops while that is paused.
+//!
+//! A node that may only have lost its unsynced writes must come back without an operator. So it
+//! does without the replicas that are down, and fetches no records from those that lost power too.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -14,7 +17,7 @@ use tokio::time::sleep;
 use tracing::{debug, info, warn};
 
 use super::ComparisonState;
-use super::exchange_range::{fetch_partition, fetch_record};
+use super::exchange_range::{fetch_partition, fetch_record, has_same_leaves};
 use super::leader_tables::{fetch_from_majority, restore_logs};
 use crate::actors::unfilled::Unfilled;
 use crate::dynamo::anti_entropy::refill::{Fetched, sources};
@@ -34,15 +37,20 @@ const LOGS_AT_ONCE: usize = 32;
 /// The pause before retrying partitions whose replicas did not answer.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
+/// A node has reached all running members this long after its start.
+const MEETING_MAX: Duration = Duration::from_secs(5);
+
 /// Ends when no partition is unfilled, or when the actor stops.
 pub(super) async fn refill(state: Rc<ComparisonState>, unfilled: Arc<Unfilled>) {
     let progress: BTreeMap<_, _> = unfilled.partitions().into_iter().map(|left| (left, Fetched::default())).collect();
     if progress.is_empty() {
         return;
     }
-    warn!(
-        "this node has lost its disk: it serves reads of each partition only after fetching it from the other replicas"
-    );
+    let loss = if unfilled.has_unsynced() { "may have lost unsynced writes" } else { "has lost its disk" };
+    warn!("this node {loss}: it serves reads of each partition only after fetching it from the other replicas");
+    while unfilled.awaits_admission() {
+        sleep(RETRY_PAUSE).await;
+    }
     let refill = Refill { state: &state, unfilled: &unfilled };
     // Writes of leader tables need this node's votes, so the logs never wait for the records.
     refill.restore_all_logs().await;
@@ -119,7 +127,8 @@ async fn fetch_from_all(state: &ComparisonState, key: &RecordKey) -> bool {
 /// Returns the progress of the refill, or `None` if it is complete.
 pub(super) fn status(view: &View, unfilled: &Unfilled) -> Option<RefillStatus> {
     let held = held(view, unfilled);
-    let sources = held.iter().flat_map(|partition| sources(&view.topology, &view.local, *partition, view.widest()));
+    let lost = held.iter().filter(|partition| !unfilled.is_unsynced(**partition));
+    let sources = lost.flat_map(|partition| sources(&view.topology, &view.local, *partition, view.widest()));
     let away: BTreeSet<&NodeId> = sources.filter(|node| !view.reachable.contains(*node)).collect();
     let waits_for = away.into_iter().cloned().collect();
     (!held.is_empty()).then_some(RefillStatus { partitions_left: held.len() as u64, waits_for })
@@ -153,9 +162,25 @@ impl Refill<'_> {
     }
 
     async fn restore_logs(&self, partition: PartitionId) {
-        if restore_logs(self.state, partition).await {
+        let view = Arc::clone(&self.state.view.borrow());
+        let mut holders = view.holders(partition).into_iter().filter(|node| self.waits_for(&view, partition, node));
+        if holders.any(|node| self.unfilled.awaits_report_of(node)) {
+            return;
+        }
+        if restore_logs(self.state, &view, partition, self.sources(&view, partition)).await {
             self.unfilled.logs_restored(partition);
         }
+    }
+
+    fn sources<'a>(&self, view: &'a View, partition: PartitionId) -> Vec<&'a NodeId> {
+        let mut sources = sources(&view.topology, &view.local, partition, view.widest());
+        sources.retain(|source| self.waits_for(view, partition, source));
+        sources
+    }
+
+    fn waits_for(&self, view: &View, partition: PartitionId, node: &NodeId) -> bool {
+        let may_be_up = view.reachable.contains(node) || self.state.started.elapsed() < MEETING_MAX;
+        may_be_up || !self.unfilled.is_unsynced(partition)
     }
 
     /// Fetches a partition from the reachable replicas that it has not been fetched from yet.
@@ -163,19 +188,28 @@ impl Refill<'_> {
         let view = Arc::clone(&self.state.view.borrow());
         // A fetch counts only after the logs are copied, because an entry may become a record and
         // leave its log in between. Until then it still makes another copy of the data.
-        let fence = if self.unfilled.lacks_logs(partition) { 0 } else { view.topology.fence(partition) };
-        let sources = sources(&view.topology, &view.local, partition, view.widest());
+        let lacks_logs = self.unfilled.lacks_logs(partition);
+        let fence = if lacks_logs { 0 } else { view.topology.fence(partition) };
+        let is_unsynced = self.unfilled.is_unsynced(partition);
+        let mut sources = self.sources(&view, partition);
+        if is_unsynced {
+            sources.retain(|source| !lacks_logs && !self.unfilled.is_unsynced_too(source));
+        }
         for &source in &sources {
             let is_due = self.state.works() && view.reachable.contains(source) && !fetched.has(source, fence);
             let recipients = self.state.peers.borrow().get(source).cloned();
             let Some(recipients) = recipients.filter(|_| is_due) else { continue };
+            if is_unsynced && has_same_leaves(self.state, source, &recipients, partition).await {
+                fetched.add(source, fence);
+                continue;
+            }
             match fetch_partition(self.state, source, &recipients, partition, |key| keeps(&view, key)).await {
                 Ok(()) => fetched.add(source, fence),
                 Err(error) => debug!(%source, %partition, %error, "a partition could not be fetched"),
             }
         }
         let present_fence = self.state.view.borrow().topology.fence(partition);
-        if sources.iter().all(|source| fetched.has(source, present_fence)) {
+        if !lacks_logs && sources.iter().all(|source| fetched.has(source, present_fence)) {
             self.finish(partition);
             sources.iter().for_each(|source| self.state.look_again(source, partition));
         }

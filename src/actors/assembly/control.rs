@@ -38,6 +38,7 @@ use crate::actors::membership::planner::{Planner, PlannerParts};
 use crate::actors::membership::ring_manager::RingManager;
 use crate::actors::metadata_log::log_on_disk::LogWritten;
 use crate::actors::metadata_log::log_recipients::LogRecipients;
+use crate::actors::metadata_log::roll_call::RollCall;
 use crate::actors::metadata_log::{MetadataLog, MetadataLogParts};
 use crate::actors::sequencer::disk_watch::DiskWatch;
 use crate::actors::sequencer::sideliner::Sideliner;
@@ -53,7 +54,7 @@ use crate::messages::detection::FollowSilence;
 use crate::messages::health::DescribeHealth;
 use crate::messages::hints::HintedPartitions;
 use crate::messages::leaders::{CopyLogs, HandOverLeadership};
-use crate::messages::metadata::{AwaitViewOf, FollowMetadata, MetadataChanged};
+use crate::messages::metadata::{AwaitViewOf, DescribeDisk, FollowMetadata, MetadataChanged};
 use crate::storage::ReadError;
 use crate::wire::transport::Connector;
 
@@ -126,8 +127,7 @@ pub fn start_control(
     links.do_send(FollowLinks::new(detector.clone().recipient(), |peer| peer.clone().recipient()));
     let lives = LifeWatch::new(view.local.clone(), Arc::clone(&blueprint.connected), metrics.clone()).start();
     links.do_send(FollowLinks::new(lives.clone().recipient(), |peer| peer.clone().recipient()));
-    let log = start_metadata_log(blueprint, view, rng.random())?;
-    links.do_send(FollowLinks::new(log.clone().recipient(), LogRecipients::of));
+    let log = start_metadata_log(blueprint, view, &links, rng.random())?;
     ring.do_send(Subscribe(log.clone().recipient()));
     log.do_send(FollowMetadata(ring.clone().recipient()));
     log.do_send(AwaitViewOf(ring.clone().recipient()));
@@ -411,7 +411,12 @@ fn start_planner(
     Planner::new(parts).start()
 }
 
-fn start_metadata_log(blueprint: &Blueprint, view: &Arc<View>, seed: u64) -> Result<Addr<MetadataLog>, ReadError> {
+fn start_metadata_log(
+    blueprint: &Blueprint,
+    view: &Arc<View>,
+    links: &Addr<Links>,
+    seed: u64,
+) -> Result<Addr<MetadataLog>, ReadError> {
     let context = Context::<MetadataLog>::new();
     let written: Recipient<LogWritten> = context.address().recipient();
     let log = MetadataLog::open(MetadataLogParts {
@@ -425,7 +430,11 @@ fn start_metadata_log(blueprint: &Blueprint, view: &Arc<View>, seed: u64) -> Res
         seed,
         metrics: blueprint.metrics.clone(),
     })?;
-    Ok(context.run(log.with_register(Arc::clone(&blueprint.connected))))
+    let roll_call = RollCall::load(blueprint)?;
+    let log = context.run(log.with_register(Arc::clone(&blueprint.connected)).with_roll_call(roll_call));
+    links.do_send(FollowLinks::new(log.clone().recipient(), LogRecipients::of));
+    links.do_send(FollowLinks::new(log.clone().recipient(), link::<DescribeDisk>));
+    Ok(log)
 }
 
 fn start_anti_entropy(

@@ -31,7 +31,7 @@ use crate::messages::leaders::{CopyLogs, DescribeLeaders, StepPartitionLog};
 use crate::messages::lives::ReadLives;
 use crate::messages::load::{DescribeLoad, ReadLoad};
 use crate::messages::metadata::{
-    ChangeTables, DescribeMetadata, EnrolLog, FetchMetadata, Propose, ReadEpoch, RecoverMetadata, StepLog,
+    ChangeTables, DescribeDisk, DescribeMetadata, EnrolLog, FetchMetadata, Propose, ReadEpoch, RecoverMetadata, StepLog,
 };
 use crate::messages::modify::{Modify, SequenceModify};
 use crate::messages::repair::{ControlRepair, DescribeRepair, DistrustTree, ListBuckets, ReadLeaves, ReadRoot};
@@ -85,6 +85,7 @@ pub(super) fn routes(
         .from_sender::<EnrolLog>(log.clone(), |enrol| &enrol.from)
         .together::<Propose>(log.clone())
         .together::<ReadEpoch>(log.clone())
+        .together::<DescribeDisk>(log.clone())
         .together::<FetchMetadata>(log.clone())
         .together::<HintedPartitions>(handoff.clone())
         .together::<TendMove>(transfer.clone())

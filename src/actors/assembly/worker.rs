@@ -111,7 +111,7 @@ pub fn start_worker(
         control.backups.do_send(AttachClients(RestoreClients { put, get, scan }));
     }
     let statements = StatementRelay::default().start();
-    let streams = start_stream_reader(blueprint, &coordinator, &settler, &views);
+    let streams = start_stream_reader(blueprint, &foundation.shards[worker], &coordinator, &settler, &views);
     let routes = routes(foundation, &clients, &streams, &coordinator, &statements, &settler);
     let listener = start_listener(foundation, routes, acceptor, rng);
     let indexes = control.indexer.clone().recipient();
@@ -218,17 +218,20 @@ fn start_stream_writer(
 
 fn start_stream_reader(
     blueprint: &Blueprint,
+    shard: &Shard,
     coordinator: &Addr<ReplicationCoordinator>,
     settler: &Addr<TransactionSettler>,
     views: &watch::Receiver<Arc<View>>,
 ) -> StreamRecipients {
     let (query, metrics) = (coordinator.clone().recipient(), blueprint.metrics.clone());
-    let reader = StreamReader::new(ReaderParts { query, views: views.clone(), metrics }).start();
+    let feed = shard.clone().recipient();
+    let reader = StreamReader::new(ReaderParts { query, feed, views: views.clone(), metrics }).start();
     let settings = &blueprint.config.streams;
     let (default_shards, shards_close) = (settings.shards, settings.shard_lifetime_s > 0);
     let (read, periods) = (reader.clone().recipient(), reader.clone().recipient());
     let settle = settler.clone().recipient();
-    StreamRecipients { read, periods, describe: reader.recipient(), settle, default_shards, shards_close }
+    let gaps = reader.clone().recipient();
+    StreamRecipients { read, periods, gaps, describe: reader.recipient(), settle, default_shards, shards_close }
 }
 
 fn backup_recipients(Foundation { blueprint, control, .. }: &Foundation) -> BackupRecipients {

@@ -1,6 +1,7 @@
 //! Writes one segment of an archive. A round reads the members' logs, copies a base if one is due,
 //! and writes the segment. Only then do the members delete the archived entries.
 
+use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,6 +17,7 @@ use super::own_log::{self, PAGE};
 use crate::actors::coordinator::coordination::ask;
 use crate::backup::archive::{BaseCursor, BaseStep, Chain, Head, Heading, Round, log_entry};
 use crate::backup::{FolderError, decided};
+use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
@@ -23,6 +25,7 @@ use crate::item::{Archiving, Mode, TableSchema};
 use crate::messages::LinkError;
 use crate::messages::archive::{ChangeLogError, ChangePage, ForgetChanges, LoggedChange, ReadChanges};
 use crate::messages::backup::{HeldSlice, ReadBase};
+use crate::messages::health::WarningCode;
 use crate::messages::together::Together;
 
 /// A member that has not answered by then is missing in this round.
@@ -55,8 +58,28 @@ pub(super) async fn run_round(
 ) -> Result<RoundOutcome, BackupError> {
     let table = heading.table.clone();
     let Archiving { id, days } = table.settings.later.archive.ok_or(ArchiveError::NotArchived)?;
-    let asking = ArchiveMembers { backups, members: backups.members(), table: &table, archive: id };
+    let view = backups.view();
+    let table_timeline = view.topology.timelines.of(table.id);
+    let asking = ArchiveMembers { backups, members: backups.members(), table: &table, table_timeline, archive: id };
     let Logs { mut round, pages, mut problem, are_all_logging } = asking.read_logs(&head).await;
+    if heading.dropped_ms.is_none() && heading.timeline.table_timeline() != table_timeline {
+        // This node may be the one that is behind, unless enough members agree with it.
+        if round.absent().count() >= round.w {
+            return Ok(RoundOutcome { head: Some(head), has_more: false, problem });
+        }
+        round.has_gap |= heading.timeline.note_table_timeline(table_timeline);
+    }
+    if view.feature_level >= FeatureLevel::TIMELINES {
+        let mut processes = backups.parts.register.process_watermarks(&view.local);
+        processes.retain(|node, _| pages.iter().any(|(answered, _)| *answered == node));
+        if heading.timeline.note_watermarks(&processes) {
+            round.has_gap = true;
+            backups.parts.metrics.recovery.raise(WarningCode::WritesLost.says(
+                "an archive holds writes that a disk has forgotten: restart the nodes whose disks were rolled back \
+                 with `slipring-node --restored` or cluster.restored",
+            ));
+        }
+    }
     let found_damaged = head.damage.is_some().then_some(heading.timeline.segment);
     if let Some(segment) = found_damaged.max(backups.archive(id).damaged_segment.get()) {
         round.has_gap |= heading.timeline.note_damage(segment);
@@ -134,6 +157,7 @@ struct ArchiveMembers<'a> {
     backups: &'a Backups,
     members: Vec<NodeId>,
     table: &'a TableSchema,
+    table_timeline: u64,
     archive: u64,
 }
 
@@ -181,7 +205,12 @@ impl ArchiveMembers<'_> {
     async fn read_log(&self, node: &NodeId) -> Result<ChangePage, ArchiveError> {
         let (mut log, mut bytes) = (ChangePage::default(), 0);
         loop {
-            let asked = ReadChanges { archive: self.archive, table: self.table.id, after: log.entries.last().cloned() };
+            let asked = ReadChanges {
+                archive: self.archive,
+                table: self.table.id,
+                after: log.entries.last().cloned(),
+                timeline: NonZeroU64::new(self.table_timeline),
+            };
             let mut page = self.ask(node, asked, own_log::read_changes, |peer| peer.changes).await?;
             if page.members != self.members {
                 return Err(ArchiveError::MembersDiffer { node: node.clone() });

@@ -183,7 +183,8 @@ async fn maintain_locked(
 ) -> Result<bool, BackupError> {
     let Some(OpenArchive { chain, head, .. }) = open(backups, place, id).await? else { return Ok(false) };
     known.learn(Some(head.clone()));
-    if head.heading.cluster != backups.parts.cluster {
+    // A restored node would take the tables that it does not know yet for dropped.
+    if head.heading.cluster != backups.parts.cluster || backups.parts.unfilled.awaits_admission() {
         return Ok(false);
     }
     let Some(heading) = next_heading(backups, &head.heading) else {

@@ -223,7 +223,7 @@ impl Handler<Together<HoldInstant>> for BackupManager {
         let members = self.0.view().members.len();
         for (at, asked) in requests.into_iter().enumerate() {
             let (snapshots, answers) = (Rc::clone(&self.0.snapshots), answers.clone());
-            spawn_boxed(async move { answers.give(at, snapshots.hold(asked.number, members).await) });
+            spawn_boxed(async move { answers.give(at, snapshots.hold(asked, members).await) });
         }
     }
 }

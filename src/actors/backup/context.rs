@@ -23,6 +23,7 @@ use super::snapshots::Snapshots;
 use super::tasks::Progress;
 use super::throttle::{Rates, Throttle};
 use crate::actors::blueprint::Blueprint;
+use crate::actors::bridge::peer_register::PeerRegister;
 use crate::actors::coordinator::write_gate::WriteGate;
 use crate::actors::unfilled::Unfilled;
 use crate::backup::Schedule;
@@ -75,6 +76,8 @@ pub struct BackupParts {
     pub gate: Arc<WriteGate>,
     /// The partitions that this node has lost with its disk.
     pub unfilled: Arc<Unfilled>,
+    /// Knows the watermarks of the members' disks.
+    pub(crate) register: Arc<PeerRegister>,
     /// This node's storage.
     pub storage: Arc<dyn Storage>,
     /// Runs the reads of that storage, if it is on a disk.
@@ -120,6 +123,7 @@ impl BackupParts {
             commit: Arc::clone(&blueprint.commit),
             gate: Arc::clone(&blueprint.gate),
             unfilled: Arc::clone(&blueprint.unfilled),
+            register: Arc::clone(&blueprint.connected),
             storage: Arc::clone(&blueprint.storage),
             readers: blueprint.readers.clone(),
             aside: blueprint.aside,

@@ -1,6 +1,7 @@
 //! Serves this node's change log to the node that archives it. The shards write the log.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU64;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -43,14 +44,20 @@ fn failed(reason: impl ToString) -> ChangeLogError {
 pub(super) async fn read_changes(backups: &Backups, asked: ReadChanges) -> Result<ChangePage, ChangeLogError> {
     // A leader acknowledges a write before it is applied, and only that logs it for the archive.
     let is_drained = asked.after.is_some() || backups.snapshots.drain_logs(Drained::Archive(asked.table)).await;
-    if !is_drained || backups.parts.unfilled.has_skipped() {
+    let unfilled = &backups.parts.unfilled;
+    let is_archived =
+        |table: &str| TableSchema::stored_id(table) == Some(asked.table) || TableSchema::stores_transactions(table);
+    if !is_drained || unfilled.has_skipped(is_archived) {
         return Err(failed("a write of a leader table is still undecided"));
     }
-    let is_unfilled = !backups.parts.unfilled.partitions().is_empty();
+    let is_unfilled = !unfilled.partitions().is_empty() || unfilled.awaits_timeline();
     let page = read_page(backups, asked.archive, asked.after).await?;
     let view = backups.view();
     if view.tables.iter().any(|table| table.id == asked.table && table.archive_id() != Some(asked.archive)) {
         return Err(ChangeLogError::NotLogging);
+    }
+    if NonZeroU64::new(view.topology.timelines.of(asked.table)) != asked.timeline {
+        return Err(failed("it knows another timeline of the table"));
     }
     if view.tables.iter().any(|table| table.archive_id() == Some(asked.archive)) {
         backups.log_reads.borrow_mut().insert(asked.archive, Instant::now());

@@ -157,6 +157,7 @@ pub(super) mod tests {
             commit: Arc::new(GroupCommit::start(storage.clone(), Durability::Always).unwrap()),
             gate: Arc::default(),
             unfilled: Arc::default(),
+            register: Arc::default(),
             storage,
             readers: None,
             aside: Blocking::AtOnce,

@@ -20,6 +20,7 @@ use super::context::Backups;
 use super::error::BarrierError;
 use crate::actors::coordinator::coordination::ask;
 use crate::backup::coverage::Coverage;
+use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::item::{TableSchema, VectorIndexes};
 use crate::messages::LinkError;
@@ -121,12 +122,14 @@ async fn try_to_take(backups: &Backups, view: &View, plan: Plan, number: u64) ->
     let Plan { members, absent, tables, coverage } = plan;
     let own = backups.snapshots();
     let pause = |peer: BackupPeer| async move { ask(Some(&peer.pause_writes), PauseWrites { number }).await };
-    let hold = |peer: BackupPeer| async move { ask(Some(&peer.hold), HoldInstant { number }).await };
+    let chosen = (view.feature_level >= FeatureLevel::TIMELINES).then(|| tables.iter().map(|table| table.id).collect());
+    let instant = &HoldInstant { number, tables: chosen };
+    let hold = |peer: BackupPeer| async move { ask(Some(&peer.hold), instant.clone()).await };
     let resume =
         |peer: BackupPeer| async move { was_paused(ask(Some(&peer.resume_writes), ResumeWrites { number }).await?) };
     let mut held = on_all(backups, &members, Rc::clone(own).pause_writes(number), pause).await;
     if held.is_ok() {
-        held = on_all(backups, &members, own.hold(number, view.members.len()), hold).await;
+        held = on_all(backups, &members, own.hold(instant.clone(), view.members.len()), hold).await;
     }
     // Writes must resume also after a failure.
     let resumed = on_all(backups, &members, async { was_paused(own.resume_writes(number)) }, resume).await;

@@ -27,7 +27,7 @@ use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 use crate::messages::LinkError;
-use crate::messages::backup::{DeleteNothing, HeldError, HeldSlice, ReadHeld, held_prefix};
+use crate::messages::backup::{DeleteNothing, HeldError, HeldSlice, HoldInstant, ReadHeld, held_prefix};
 use crate::messages::leaders::{DrainLogs, Drained};
 use crate::messages::replica::StoredRecord;
 use crate::storage::{ReadError, Readers, ScanPage, ScanRange, Space, Storage};
@@ -125,10 +125,16 @@ impl Snapshots {
 
     /// Takes a snapshot. Each of the `members` takes one backup at a time, so any further snapshots
     /// were abandoned by dead nodes. The least recently read one is evicted.
-    pub(super) async fn hold(&self, number: u64, members: usize) -> Result<(), HeldError> {
+    pub(super) async fn hold(
+        &self,
+        HoldInstant { number, tables }: HoldInstant,
+        members: usize,
+    ) -> Result<(), HeldError> {
         // An acknowledged write of a leader table may still be only in the logs.
-        if !self.drain_logs(Drained::Snapshot).await {
-            return Err(HeldError::Unreadable { reason: "a write of a leader table is still undecided".to_owned() });
+        if !self.drain_logs(Drained::Snapshot(tables)).await {
+            let reason = "a write of a leader table is still undecided: if `status` says that a table lacks a \
+                          majority, back up the others with --table";
+            return Err(HeldError::Unreadable { reason: reason.to_owned() });
         }
         if self.paused_for.get() != Some(number) {
             return Err(HeldError::GoneOn);

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::calendar::millis;
 use crate::dynamo::failure_detection::lives::{Claim, Double, Knock, Lives, Sighting, Verdict};
-use crate::dynamo::failure_detection::watermark::{PeerWatermarks, Watermark};
+use crate::dynamo::failure_detection::watermark::{PeerWatermarks, ProcessWatermarks, Watermark};
 use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::messages::lives::RunsTwice;
@@ -64,6 +64,10 @@ struct State {
     first_watermark: Option<Watermark>,
     watermark: Option<Watermark>,
     peer_watermarks: PeerWatermarks,
+    /// The generation of each peer's latest process, and the watermark with which it started.
+    peer_starts: BTreeMap<NodeId, (u64, Watermark)>,
+    /// The peers whose latest process was refused for its watermark.
+    rolled_back_peers: BTreeSet<NodeId>,
     /// A member that has refused this process because its disk was rolled back.
     rollback_witness: Option<NodeId>,
     connections: BTreeMap<u64, Connection>,
@@ -202,8 +206,11 @@ impl PeerRegister {
             Verdict::Twice { other } => return Err(Refusal::RunsTwice { node: node.clone(), other }),
         }
         if knock.claim.watermark.is_some_and(|first| state.peer_watermarks.is_rolled_back(node, generation, first)) {
+            state.rolled_back_peers.insert(node.clone());
             return Err(Refusal::RolledBack { node: node.clone() });
         }
+        state.rolled_back_peers.remove(node);
+        state.peer_starts.extend(knock.claim.watermark.map(|first| (node.clone(), (generation, first))));
         state.replace(node, generation, link, now);
         state.levels.insert(node.clone(), level);
         let gone = state.lives.enter(node, generation, now);
@@ -267,6 +274,24 @@ impl PeerRegister {
         self.state().peer_watermarks.clone()
     }
 
+    /// Returns the watermarks of this process, and of the latest one of each peer that it has met.
+    pub(crate) fn process_watermarks(&self, local: &NodeId) -> BTreeMap<NodeId, ProcessWatermarks> {
+        let state = self.state();
+        let mut all = BTreeMap::new();
+        for (node, &(generation, at_start)) in &state.peer_starts {
+            let latest = state.peer_watermarks.of(node).map_or(at_start, |heard| at_start.raised_to(heard));
+            all.insert(node.clone(), ProcessWatermarks { generation, at_start, latest });
+        }
+        if let (Some(own), Some(at_start), Some(latest)) = (&state.own, state.first_watermark, state.watermark) {
+            all.insert(local.clone(), ProcessWatermarks { generation: own.generation, at_start, latest });
+        }
+        all
+    }
+
+    pub(crate) fn rolled_back_peers(&self) -> Vec<NodeId> {
+        self.state().rolled_back_peers.iter().cloned().collect()
+    }
+
     /// Records a member's verdict that this process's disk was rolled back.
     pub(crate) fn rolled_back(&self, witness: &NodeId) {
         self.state().rollback_witness = Some(witness.clone());
@@ -307,6 +332,8 @@ impl PeerRegister {
         if let Some(own) = &mut state.own {
             own.open.retain(|node, _| members.contains(node));
         }
+        state.rolled_back_peers.retain(|node| members.contains(node));
+        state.peer_starts.retain(|node, _| members.contains(node));
         state.pings.retain(|node, _| members.contains(node));
         state.members = Some(members.iter().map(|node| (*node).clone()).collect());
     }

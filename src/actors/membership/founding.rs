@@ -35,7 +35,7 @@ use crate::dynamo::ring::Member;
 use crate::dynamo::ring::claim::{ClaimError, claim};
 use crate::messages::admin::DescribeStatus;
 use crate::messages::cluster::{ClusterIdentity, FoundedCluster, MemberAddress};
-use crate::metadata::Metadata;
+use crate::metadata::{Metadata, is_log_id_of};
 use crate::wire::handshake::{HandshakeError, Hello, Refusal, Role, Secret, Welcome, dial, dial_as};
 use crate::wire::question;
 use crate::wire::transport::Connector;
@@ -334,7 +334,7 @@ impl Membership<'_> {
             Some(metadata) => metadata.members().get(node).map(|member| member.log_id),
             None => at_the_beginning(),
         };
-        log_id == Some(directory)
+        log_id.is_some_and(|id| is_log_id_of(directory, id))
     }
 }
 

@@ -25,6 +25,7 @@ use tracing::{info, warn};
 use super::log_recipients::LogRecipients;
 use super::{MetadataLog, newest};
 use crate::actors::coordinator::coordination::ask;
+use crate::calendar::utc;
 use crate::consensus::LogRole;
 use crate::dynamo::node_id::NodeId;
 use crate::messages::LinkError;
@@ -59,6 +60,11 @@ impl MetadataLog {
     pub(super) fn publish_metadata(&mut self, newer: &Arc<Metadata>, index: u64) {
         if newest(&self.told, newer).revision() == self.told.revision() {
             return;
+        }
+        let timelines = &newer.topology().timelines;
+        if timelines.newest > self.told.topology().timelines.newest {
+            let began = utc(timelines.began_ms);
+            warn!(timeline = timelines.newest, began, nodes = ?timelines.nodes, "a recovery may have lost writes, and has begun a new timeline");
         }
         self.told = Arc::clone(newer);
         self.told_index = index;
@@ -116,6 +122,10 @@ impl Handler<CaughtUp> for MetadataLog {
         let Some(metadata) = Metadata::from_bytes(&state) else {
             return warn!(%peer, "ignoring a peer's metadata that this version cannot read");
         };
+        // Such metadata is of another history, and would make this node forget tables.
+        if metadata.counters() < self.told.counters() {
+            return;
+        }
         let before = self.told.revision();
         self.publish_metadata(&Arc::new(metadata), index);
         if self.told.revision() > before {

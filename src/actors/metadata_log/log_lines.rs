@@ -39,7 +39,8 @@ pub(super) fn log_command(command: &Command, refused: Option<&CommandError>, epo
         Command::Enrol { node, .. } => Event::about_node("member enrolled in the metadata log", node),
         Command::RaiseFeatureLevel { .. } => Event::new("feature level raised: older versions cannot join any more"),
         Command::ChangeTables(change) => table_event(change),
-        Command::ChangeRing(change) => ring_event(change),
+        Command::ChangeRing(change) | Command::ChangeRingAt { change, .. } => ring_event(change),
+        Command::RecoverDisks(_) => Event::new("lost or restored disks recorded"),
     };
     let (table, node) = (table.map(tracing::field::display), node.map(tracing::field::display));
     match refused {

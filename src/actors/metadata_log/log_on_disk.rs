@@ -16,6 +16,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
+use crate::actors::disk_marks;
 use crate::actors::sequencer::disk_watch::STALLED_AFTER;
 use crate::consensus::{Change, Electorate, Entry, LogGroup, Snapshot, Stored};
 use crate::dynamo::meta_keys;
@@ -65,6 +66,7 @@ struct Queued {
     then: Option<u64>,
     /// The entries that are on the disk once it is written.
     entries: Extent,
+    begins_anew: bool,
 }
 
 impl LogOnDisk {
@@ -114,6 +116,20 @@ impl LogOnDisk {
         self.add(&mut batch, Change::Restore(begun.snapshot.clone()));
         self.add(&mut batch, Change::Hard(begun.hard));
         self.push(batch, None);
+        self.queue.back_mut().expect("the batch is queued").begins_anew = true;
+    }
+
+    /// Whether the log of [`begin_anew`](Self::begin_anew) is still on its way to the disk.
+    pub(crate) fn is_beginning_anew(&self) -> bool {
+        self.queue.iter().any(|queued| queued.begins_anew)
+    }
+
+    /// Deletes the mark of a restored disk, after the queued writes have replaced its log.
+    pub(crate) fn unmark_restored(&mut self) {
+        let mut batch = Batch::default();
+        batch.demand_sync();
+        disk_marks::unmark_restored(&mut batch);
+        self.push(batch, None);
     }
 
     /// Discards the whole log. From now on this node takes part under the new id.
@@ -154,7 +170,7 @@ impl LogOnDisk {
     fn push(&mut self, mut batch: Batch, then: Option<u64>) {
         // Dropping a table is the way out of a full disk. Compaction bounds the size of this log.
         batch.allow_reserve();
-        self.queue.push_back(Queued { batch, then, entries: self.entries });
+        self.queue.push_back(Queued { batch, then, entries: self.entries, begins_anew: false });
         self.write_next();
     }
 

@@ -14,6 +14,7 @@ pub mod log_on_disk;
 pub mod log_recipients;
 mod mixed_versions;
 mod recover;
+pub(super) mod roll_call;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,10 +35,12 @@ use crate::actors::metadata_log::in_force::InForce;
 use crate::actors::metadata_log::log_lines::{log_command, log_leader, log_voter_change};
 use crate::actors::metadata_log::log_on_disk::{LoadedLog, LogOnDisk, LogWritten, by_number};
 use crate::actors::metadata_log::log_recipients::LogRecipients;
+use crate::actors::metadata_log::roll_call::RollCall;
 use crate::consensus::{
     Candidate, Effect, Kind, LogGroup, LogRole, Message as LogMessage, ProposeRefusal, Rank, StepRefusal, demotion,
     next_change,
 };
+use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::messages::LinkError;
 use crate::messages::admin::AdminError;
@@ -50,7 +53,7 @@ use crate::messages::metadata::{
 use crate::messages::ring::ChangeRing;
 use crate::messages::storage::StorageFailed;
 use crate::messages::together::{Answers, Together};
-use crate::metadata::{Command, CommandError, Enrolled, Metadata, RingChange};
+use crate::metadata::{Command, CommandError, Enrolled, Metadata, RingChange, next_log_id};
 use crate::metrics::Metrics;
 use crate::storage::{Committer, ReadError, Space, Storage};
 
@@ -145,6 +148,7 @@ pub struct MetadataLog {
     register: Arc<PeerRegister>,
     /// When this node last proposed a higher feature level.
     level_proposed: Option<Instant>,
+    roll_call: RollCall,
     opened: Instant,
     storage_failed: Recipient<StorageFailed>,
     rng: StdRng,
@@ -174,7 +178,7 @@ impl MetadataLog {
     pub fn open(parts: MetadataLogParts) -> Result<Self, ReadError> {
         let MetadataLogParts { view, founded, directory, storage, seed, .. } = parts;
         let mut rng = StdRng::seed_from_u64(seed);
-        let fresh: u64 = rng.random();
+        let fresh = next_log_id(directory, rng.random());
         let metadata = founded.metadata(view.quorum).map_err(|_| damaged())?;
         let (storage, committer) = (storage.as_ref(), parts.committer);
         let local = &view.local;
@@ -212,6 +216,7 @@ impl MetadataLog {
             in_force,
             register: Arc::default(),
             level_proposed: None,
+            roll_call: RollCall::default(),
             opened: Instant::now(),
             storage_failed: parts.storage_failed,
             rng,
@@ -225,6 +230,10 @@ impl MetadataLog {
     /// Sets the register that knows the feature levels of the members.
     pub(crate) fn with_register(self, register: Arc<PeerRegister>) -> Self {
         Self { register, ..self }
+    }
+
+    pub(crate) fn with_roll_call(self, roll_call: RollCall) -> Self {
+        Self { roll_call, ..self }
     }
 
     /// Returns the metadata that the local log has applied.
@@ -318,20 +327,26 @@ impl MetadataLog {
             log_leader(&leader, self.group.term());
         }
         // A node that has just joined already has newer metadata than the first entries of the log
-        // that it replays.
-        self.publish_metadata(&Arc::clone(&self.metadata), self.group.applied());
+        // that it replays. That of a restarted log counts only once it is on the disk.
+        if !self.disk.is_beginning_anew() {
+            self.publish_metadata(&Arc::clone(&self.metadata), self.group.applied());
+        }
+        self.metrics.recovery.timeline.set(self.told.topology().timelines.newest.cast_signed());
         self.metrics.metadata.stands(self.told.revision(), leads, self.group.entries(), changed && leads);
         self.metrics.metadata.feature_level.set(self.told.feature_level().number().into());
         self.register.require_level(self.told.feature_level());
     }
 
-    fn tick(&mut self, ctx: &Context<Self>) {
+    fn tick(&mut self, ctx: &mut Context<Self>) {
         let seems_down = |node: &NodeId| self.silent.contains(node) || !self.view.reachable.contains(node);
         if matches!(&*self.leader.borrow(), Leader::Peer(leader) if seems_down(leader)) {
             self.group.suspect_leader();
         }
         self.resign_if_stalled();
-        self.group.tick();
+        if !self.is_frozen() {
+            self.group.tick();
+        }
+        self.tick_roll_call(ctx);
         self.raise_feature_level();
         self.disk.write_next();
         let now = Instant::now();
@@ -379,18 +394,26 @@ impl MetadataLog {
             self.led = Instant::now();
         }
         self.ask_around(ctx);
-        // A node restored from an old disk may use a log id that the others removed long ago. They
-        // send it nothing, so it has to announce itself.
+        self.check_stored_epoch();
+        if self.is_frozen() {
+            return;
+        }
+        // A node that was away may use a log id that the others removed long ago. They send it
+        // nothing, so it has to announce itself.
         if !self.group.takes_part() || self.led.elapsed() >= LEADERLESS_MAX {
-            let enrol = EnrolLog { from: self.view.local.clone(), log_id: self.group.id() };
-            for peer in self.peers.values() {
-                peer.enrol.do_send(Together { requests: vec![enrol.clone()], answers: Answers::ignored() });
-            }
+            self.announce_id(self.group.id());
         } else if self.group.role() == LogRole::Leader {
             self.care_for_voters();
             self.care_for_leavers();
             self.resign_before_leaving();
             self.go_on(ctx);
+        }
+    }
+
+    fn announce_id(&self, log_id: u64) {
+        let enrol = EnrolLog { from: self.view.local.clone(), log_id };
+        for peer in self.peers.values() {
+            peer.enrol.do_send(Together { requests: vec![enrol.clone()], answers: Answers::ignored() });
         }
     }
 
@@ -474,8 +497,13 @@ impl MetadataLog {
 
     /// Restarts the local log under a new id, because it is not the log that the others know.
     fn begin_anew(&mut self, why: StepRefusal) {
-        let id = self.rng.random();
+        let id = next_log_id(self.group.id(), self.rng.random());
         error!(%why, old = self.group.id(), new = id, "this node rejoins the metadata log under a new id");
+        self.rejoin_as(id);
+    }
+
+    /// Discards the local log, and waits for a leader to add this node under the new id.
+    fn rejoin_as(&mut self, id: u64) {
         match LogGroup::recover(id, crate::consensus::Stored::default(), self.rng.random()) {
             Ok(group) => self.group = group,
             Err(reason) => return error!(reason, "the metadata log could not be recreated"),
@@ -502,7 +530,7 @@ impl MetadataLog {
             term: self.group.term(),
             voters: named(&electorate.voters),
             learners: named(&electorate.learners),
-            takes_part: electorate.rank(self.group.id()) != Rank::None,
+            takes_part: self.group.takes_part() && !self.is_frozen(),
             applied: self.group.applied(),
             entries: self.group.entries() as u64,
         }
@@ -514,8 +542,9 @@ impl Actor for MetadataLog {
 
     fn started(&mut self, ctx: &mut Self::Context) {
         ctx.set_mailbox_capacity(0);
+        self.begin_roll_call();
         self.go_on(ctx);
-        ctx.run_interval(TICK_INTERVAL, |log, ctx| log.tick(ctx));
+        ctx.run_interval(TICK_INTERVAL, Self::tick);
         ctx.run_interval(CARE_INTERVAL, |log, ctx| log.care(ctx));
     }
 }
@@ -543,7 +572,8 @@ impl Handler<Together<StepLog>> for MetadataLog {
 
     fn handle(&mut self, Together { requests, answers }: Together<StepLog>, ctx: &mut Self::Context) {
         for (at, StepLog { from, messages }) in requests.into_iter().enumerate() {
-            for message in &messages {
+            let is_frozen = self.is_frozen();
+            for message in messages.iter().filter(|_| !is_frozen) {
                 if self.metadata.members().get(&from).map(|member| member.log_id) != Some(message.from) {
                     self.heard.insert(message.from, from.clone());
                 }
@@ -659,6 +689,10 @@ impl Handler<ChangeRing> for MetadataLog {
     fn handle(&mut self, ChangeRing { change }: ChangeRing, ctx: &mut Self::Context) -> Self::Result {
         if let Err(refused) = self.check_ring_change(&change) {
             return Box::pin(std::future::ready(Err(refused.into())));
+        }
+        let may_give_up_nodes = matches!(change, RingChange::Commit { .. } | RingChange::DeclareLost { .. });
+        if may_give_up_nodes && self.told.feature_level() >= FeatureLevel::TIMELINES {
+            return self.change(Command::ChangeRingAt { change, now_ms: (self.roll_call.wall)() }, ctx);
         }
         self.change(Command::ChangeRing(change), ctx)
     }

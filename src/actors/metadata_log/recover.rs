@@ -4,7 +4,7 @@
 //! ```text
 //!   RecoverMetadata ──▶ ask all reachable nodes for newer metadata ──▶ count the voters
 //!                         ├─ a majority may still decide: refuse
-//!                         └─ else: a new log with one voter, the newest metadata, and a `LEAP`
+//!                         └─ else: a new log with one voter, the newest metadata, and a timeline
 //! ```
 //!
 //! The other nodes rejoin automatically. A node with part of the old log receives the new one as a
@@ -15,18 +15,24 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{Addr, AsyncContext as _, Context, Handler, Message, ResponseFuture};
+use actix::{
+    ActorFutureExt as _, Addr, AsyncContext as _, Context, Handler, Message, ResponseActFuture, ResponseFuture,
+    WrapFuture as _,
+};
 use rand::RngExt as _;
-use tracing::{error, warn};
+use tracing::warn;
 
 use super::MetadataLog;
 use super::catch_up::ask_the_furthest;
 use super::log_recipients::LogRecipients;
-use crate::consensus::{LEAP, LogGroup, LogRole, Majority, VoterState, may_begin_anew};
+use super::mixed_versions::due_raise;
+use super::roll_call::Findings;
+use crate::consensus::{LogGroup, LogRole, Majority, VoterState, may_begin_anew};
 use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
-use crate::messages::metadata::{ChangeError, RecoverError, RecoverMetadata, Recovery};
-use crate::metadata::Command;
+use crate::dynamo::timelines::roll_call::{NextStep, Reports};
+use crate::messages::metadata::{RecoverError, RecoverMetadata, Recovery};
+use crate::metadata::{Command, DiskRecovery, Metadata, next_log_id};
 
 /// How long an announced log id is trusted. A node without a leader announces its id every second.
 pub(super) const ANNOUNCED_ID_TTL: Duration = Duration::from_secs(5);
@@ -57,28 +63,42 @@ async fn recover(
 }
 
 impl Handler<Decide> for MetadataLog {
-    type Result = ResponseFuture<Result<Recovery, RecoverError>>;
+    type Result = ResponseActFuture<Self, Result<Recovery, RecoverError>>;
 
-    fn handle(&mut self, Decide(request): Decide, ctx: &mut Self::Context) -> Self::Result {
-        let confirmed = self.survey(&request.lost).and_then(|recovery| {
-            let begun = request.confirm.map(|node| self.go_on_alone(&node, &request.lost, ctx)).transpose()?;
-            Ok((recovery, begun))
-        });
-        Box::pin(async move {
-            match confirmed? {
-                (recovery, None) => Ok(recovery),
-                (recovery, Some(is_written)) => match is_written.await {
-                    Ok(_) => Ok(Recovery { is_done: true, ..recovery }),
-                    Err(_) => Err(RecoverError::Unknown),
-                },
-            }
-        })
+    fn handle(&mut self, Decide(request): Decide, _: &mut Self::Context) -> Self::Result {
+        Box::pin(self.call_the_roll().into_actor(self).then(move |findings, log, ctx| {
+            let decided = log.decide(&request, findings, ctx);
+            async move { decided?.await }.into_actor(log)
+        }))
     }
 }
 
 impl MetadataLog {
+    /// The future resolves once the new log is on disk, or at once in a dry run.
+    fn decide(
+        &mut self,
+        request: &RecoverMetadata,
+        findings: Option<Findings>,
+        ctx: &Context<Self>,
+    ) -> Result<ResponseFuture<Result<Recovery, RecoverError>>, RecoverError> {
+        let findings = findings.ok_or(RecoverError::Unknown)?;
+        let recovery = self.survey(&request.lost, &findings.reports)?;
+        let node = self.view.local.clone();
+        match &request.confirm {
+            None => return Ok(Box::pin(std::future::ready(Ok(recovery)))),
+            Some(confirmed) if *confirmed != node => return Err(RecoverError::OtherNode { node }),
+            Some(_) => self.go_on_alone(&recovery, &request.lost, &findings, ctx),
+        }
+        // This command changes nothing. It commits once all earlier writes are on disk.
+        let written = self.change(Command::Enrol { node, log_id: self.group.id() }, ctx);
+        Ok(Box::pin(async move {
+            written.await.map_err(|_| RecoverError::Unknown)?;
+            Ok(Recovery { is_done: true, ..recovery })
+        }))
+    }
+
     /// Returns the state of each voter, or an error if the log can still decide without a recovery.
-    fn survey(&self, lost: &[NodeId]) -> Result<Recovery, RecoverError> {
+    fn survey(&self, lost: &[NodeId], reports: &Reports) -> Result<Recovery, RecoverError> {
         let local = &self.view.local;
         match self.group.role() {
             LogRole::Leader => return Err(RecoverError::HasLeader { leader: local.clone() }),
@@ -94,11 +114,12 @@ impl MetadataLog {
         }
         let lost: BTreeSet<&NodeId> = lost.iter().collect();
         let voters = self.group.electorate().voters.iter();
-        let mut voters: Vec<(Option<NodeId>, VoterState)> = voters.map(|number| self.stands(*number, &lost)).collect();
+        let mut voters: Vec<(Option<NodeId>, VoterState)> =
+            voters.map(|number| self.stands(*number, &lost, reports)).collect();
         voters.sort_by(|(one, _), (other, _)| one.cmp(other));
         let named =
             |node: &NodeId| voters.iter().find(|(voter, _)| voter.as_ref() == Some(node)).map(|(_, state)| *state);
-        for node in lost {
+        for &node in &lost {
             match named(node) {
                 None if self.view.reachable.contains(node) => return Err(RecoverError::NotLost { node: node.clone() }),
                 // An operator names all lost nodes, and need not know which of them vote.
@@ -110,24 +131,33 @@ impl MetadataLog {
                 Some(_) => {}
             }
         }
-        let states: Vec<VoterState> = voters.iter().map(|(_, state)| *state).collect();
-        match may_begin_anew(&states) {
-            Ok(()) => Ok(Recovery { node: local.clone(), voters, epoch: self.told.revision(), is_done: false }),
-            Err(Majority::Answers) => Err(RecoverError::MajorityAnswers),
-            Err(Majority::MayComeBack) => {
-                let silent = voters.into_iter().filter(|(_, state)| *state == VoterState::Silent);
-                Err(RecoverError::MayComeBack { nodes: silent.filter_map(|(node, _)| node).collect() })
-            }
+        if self.is_frozen() {
+            self.check_all_members(&lost, reports)?;
+        } else {
+            check_voters(&voters)?;
+        }
+        Ok(Recovery { node: local.clone(), voters, epoch: self.told.revision(), is_done: false })
+    }
+
+    /// A restored node does not know who votes by now, so every member must answer or be lost.
+    fn check_all_members(&self, lost: &BTreeSet<&NodeId>, reports: &Reports) -> Result<(), RecoverError> {
+        let is_expected = |node: &&NodeId| !lost.contains(node) && !self.told.topology().is_lost(node);
+        match reports.next_step(self.told.members().keys().filter(is_expected)) {
+            NextStep::Propose(leader) => Err(RecoverError::HasLeader { leader }),
+            NextStep::AwaitElection => Err(RecoverError::MajorityAnswers),
+            NextStep::AwaitMembers(nodes) => Err(RecoverError::MayComeBack { nodes }),
+            NextStep::Restart(_) | NextStep::AwaitOperator => Ok(()),
         }
     }
 
-    fn stands(&self, number: u64, lost: &BTreeSet<&NodeId>) -> (Option<NodeId>, VoterState) {
+    fn stands(&self, number: u64, lost: &BTreeSet<&NodeId>, reports: &Reports) -> (Option<NodeId>, VoterState) {
         let known = self.metadata.members().iter().find(|(_, member)| member.log_id == number);
         let Some((node, _)) = known else { return (None, VoterState::Gone) };
         let said = self.numbers.get(node).filter(|(_, since)| since.elapsed() < ANNOUNCED_ID_TTL);
         let state = match said {
             _ if *node == self.view.local => VoterState::Here,
             Some((said, _)) if *said != number => VoterState::Gone,
+            _ if reports.0.get(node).is_some_and(|report| report.log_id != Some(number)) => VoterState::Gone,
             _ if self.view.reachable.contains(node) => VoterState::Answers,
             _ if lost.contains(node) => VoterState::GivenUp,
             _ => VoterState::Silent,
@@ -135,40 +165,46 @@ impl MetadataLog {
         (Some(node.clone()), state)
     }
 
-    /// Makes this node the only voter until others have caught up. The future resolves once the new
-    /// log is on disk.
-    fn go_on_alone(
-        &mut self,
-        confirmed: &NodeId,
-        lost: &[NodeId],
-        ctx: &Context<Self>,
-    ) -> Result<ResponseFuture<Result<u64, ChangeError>>, RecoverError> {
-        if *confirmed != self.view.local {
-            return Err(RecoverError::OtherNode { node: self.view.local.clone() });
-        }
-        let (id, seed) = (self.rng.random(), self.rng.random());
-        let mut metadata = self.told.anew(&self.view.local, id, LEAP);
+    fn go_on_alone(&mut self, survey: &Recovery, lost: &[NodeId], findings: &Findings, ctx: &Context<Self>) {
+        warn!("recreating the metadata log without its lost voters at an operator's request");
+        let mut metadata = Metadata::clone(&findings.newest);
         if metadata.feature_level() >= FeatureLevel::FAILURE_RECOVERY {
             // This is refused if no move is running, which could wait for these nodes.
             let _ = metadata.declare_lost(&lost.iter().cloned().collect());
         }
-        let begun = self.group.anew(id, metadata.to_bytes());
-        let group = LogGroup::recover(id, begun.clone(), seed).map_err(|reason| {
-            error!(reason, "the metadata log could not be recreated");
-            RecoverError::Unknown
-        })?;
-        warn!(
-            old = self.group.id(),
-            new = id,
-            epoch = metadata.revision(),
-            "recreating the metadata log without its lost voters at an operator's request"
-        );
+        let is_gone = |node: &NodeId| survey.voters.contains(&(Some(node.clone()), VoterState::Gone));
+        let mut losses = metadata.losses_of(|node| lost.contains(node) || is_gone(node));
+        losses.extend(metadata.given_up());
+        losses.extend(findings.reports.losses_beside(&self.view.local));
         self.metrics.metadata.recoveries.inc();
+        self.restart_log(&metadata, DiskRecovery { losses, ..self.recovery_of(&findings.reports) }, ctx);
+    }
+
+    /// Makes this node the only voter until others have caught up.
+    pub(super) fn restart_log(&mut self, newest: &Metadata, mut recovery: DiskRecovery, ctx: &Context<Self>) {
+        let id = self.roll_call.restored_id().unwrap_or_else(|| next_log_id(self.group.id(), self.rng.random()));
+        recovery.restored.insert(self.view.local.clone(), id);
+        let mut metadata = newest.clone();
+        // The snapshots may be from a version without timelines.
+        if due_raise(&metadata, &self.view.local, &self.register).is_some() {
+            metadata = metadata.with_feature_level(FeatureLevel::CURRENT);
+        }
+        let metadata = metadata.restarted(&recovery);
+        let begun = self.group.anew_from(metadata.revision(), id, metadata.to_bytes());
         self.disk.begin_anew(id, &begun);
-        self.group = group;
+        self.group = LogGroup::recover(id, begun, self.rng.random()).expect("a log with one voter is sound");
         self.metadata = Arc::new(metadata);
         self.go_on(ctx);
-        // This command changes nothing. It commits once all earlier writes are on disk.
-        Ok(self.change(Command::Enrol { node: self.view.local.clone(), log_id: id }, ctx))
     }
+}
+
+fn check_voters(voters: &[(Option<NodeId>, VoterState)]) -> Result<(), RecoverError> {
+    let states: Vec<VoterState> = voters.iter().map(|(_, state)| *state).collect();
+    may_begin_anew(&states).map_err(|majority| match majority {
+        Majority::Answers => RecoverError::MajorityAnswers,
+        Majority::MayComeBack => {
+            let silent = voters.iter().filter(|(_, state)| *state == VoterState::Silent);
+            RecoverError::MayComeBack { nodes: silent.filter_map(|(node, _)| node.clone()).collect() }
+        }
+    })
 }

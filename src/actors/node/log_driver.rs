@@ -31,7 +31,7 @@ use crate::messages::modify::Modify;
 use crate::messages::replica::{Slot, WriteReplica};
 use crate::messages::storage::StorageFailed;
 use crate::messages::streams::{DrainFeed, FeedError, FeedShard};
-use crate::messages::together::{Answers, Together};
+use crate::messages::together::{Answers, ReplyTo, Together};
 use crate::messages::{LinkError, TraceId};
 use crate::system::boxed_task::spawn_boxed;
 
@@ -121,6 +121,13 @@ impl LogDriver {
         peer.do_send(Together { requests: steps, answers });
     }
 
+    fn relay(&self, peer: &NodeId, step: StepPartitionLog, reply: ReplyTo<Result<LogReply, LogError>>) {
+        let Some(peer) = self.peers.get(peer) else { return reply.give(Err(LinkError::Unreachable.into())) };
+        let (request, answer) = Together::alone(step);
+        peer.do_send(request);
+        spawn_boxed(async move { reply.give(answer.await.unwrap_or(Err(LinkError::Stopped.into()))) });
+    }
+
     fn feed(&self, receipts: Vec<(LogId, Position)>, feeds: Vec<FeedShard>) {
         let Some(attached) = &self.attached else { return };
         let deliver = self.reply_sink();
@@ -172,6 +179,7 @@ impl Node {
                 self.metrics.leaders.messages.inc_by(steps.len() as u64);
                 self.log_driver.send(&peer, receipts, steps);
             }
+            Effect::Relay { peer, step, reply } => self.log_driver.relay(&peer, step, reply),
             Effect::Feed { receipts, feeds } => self.log_driver.feed(receipts, feeds),
             Effect::Fetch { receipt, request } => self.log_driver.fetch(receipt, request),
             Effect::LookUp { id, key, bytes } => {

@@ -4,10 +4,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use bytes::Bytes;
-
 use super::node_parts::StorageKey;
 use super::record_store::RecordStore;
+use crate::actors::disk_marks::stored_epoch;
 use crate::dynamo::meta_keys;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
@@ -18,7 +17,7 @@ use crate::item::TableSchema;
 use crate::messages::replica::{ReadReplica, ReadReplicaError, StaleEpoch, StorageRefusal};
 use crate::messages::together::ReplyTo;
 use crate::metadata::{LiveTables, Metadata};
-use crate::storage::{Batch, ReadError, ScanRange, Space, Storage};
+use crate::storage::{Batch, ReadError, Space, Storage};
 
 /// The key prefix under which each shard stores the newest epoch that it has used or promised.
 const EPOCH_KEY_PREFIX: &[u8] = meta_keys::RING_EPOCHS;
@@ -58,9 +57,7 @@ pub(super) struct BindingRead {
 impl KnownRing {
     /// Loads the newest epoch that any shard has used or promised.
     pub(super) fn load(local: NodeId, storage: &dyn Storage) -> Result<Self, ReadError> {
-        let page = storage.scan(Space::Meta, ScanRange::prefix(EPOCH_KEY_PREFIX), usize::MAX)?;
-        let epoch = |value: &Bytes| <[u8; 8]>::try_from(value.as_ref()).ok().map(u64::from_be_bytes);
-        let inherited = page.entries.iter().filter_map(|(_, value)| epoch(value)).max().unwrap_or(0);
+        let inherited = stored_epoch(storage)?;
         Ok(Self {
             local,
             topology: None,

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use crate::actors::unfilled::{Unfilled, record_mark};
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
-use crate::messages::replica::{ReadReplicaError, Slot};
+use crate::messages::replica::{ReadReplicaError, Slot, StorageRefusal};
 use crate::storage::{Batch, Space};
 
 /// The data that this node has lost. It is not tracked on a node where no actor refills it.
@@ -39,6 +39,19 @@ impl Votes {
 
     pub(super) fn lacks_logs(&self, partition: PartitionId) -> bool {
         self.0.as_ref().is_some_and(|unfilled| unfilled.lacks_logs(partition))
+    }
+
+    /// Fails on a restored node, whose ring may still name it as the owner of other nodes' keys.
+    pub(super) fn check_admitted(&self) -> Result<(), StorageRefusal> {
+        if self.0.as_ref().is_some_and(|unfilled| unfilled.awaits_admission()) {
+            let reason = "the node was restored, and the cluster has not admitted it yet".to_owned();
+            return Err(StorageRefusal::Failed { reason });
+        }
+        Ok(())
+    }
+
+    pub(super) fn awaits_timeline(&self) -> bool {
+        self.0.as_ref().is_some_and(|unfilled| unfilled.awaits_timeline())
     }
 
     /// Marks a damaged copy as unfilled, in the batch of the write that overwrites it.

@@ -27,6 +27,7 @@ impl Node {
         if let Some(stale) = self.ring.refuses(write.key.partition(), write.epoch) {
             return Err(stale.into());
         }
+        self.records.votes().check_admitted()?;
         let WriteBase { record: base, is_damaged } = self.records.write_base(latest)?;
         let mut siblings = base.siblings.clone();
         if write.conflict == Conflict::Lww
@@ -117,6 +118,7 @@ impl Node {
     /// Merges a write into the stored copy. Returns the ticket to wait for before acknowledging it,
     /// or `None` if nothing has to reach the disk.
     pub(super) fn merge(&mut self, write: WriteReplica, latest: Found) -> Result<Option<u64>, WriteReplicaError> {
+        self.records.votes().check_admitted().map_err(WriteReplicaError::Storage)?;
         // A hint is accepted from a stale ring, because handoff finds the current owners.
         if write.slot == Slot::Own
             && let Some(stale) = self.ring.refuses(write.key.partition(), write.epoch)

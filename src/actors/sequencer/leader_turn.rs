@@ -60,7 +60,7 @@ impl LeaderTurn {
         read: Result<LeaderRead, LeadError>,
     ) -> Result<Option<(Taken, ProposeWrite)>, ModifyError> {
         let log = self.log()?;
-        let LeaderRead { ballot, latest, stream } = read.map_err(|error| log.failure(error))?;
+        let LeaderRead { ballot, latest, stream, .. } = read.map_err(|error| log.failure(error))?;
         let timeout = self.subject.time_left();
         if timeout.is_zero() {
             return Err(log.failure(LeadError::Retry));

@@ -24,7 +24,7 @@ use crate::dynamo::versions::siblings::Change;
 use crate::dynamo::versions::version::VersionVector;
 use crate::messages::client::Query;
 use crate::messages::cluster::WallClock;
-use crate::messages::leaders::{LeadError, ProposeWrite, ReadAsLeader};
+use crate::messages::leaders::{LeadError, LeaderRead, ProposeWrite, ReadAsLeader};
 use crate::messages::metadata::ChangeTables;
 use crate::messages::streams::{FeedError, FeedShard};
 use crate::messages::together::Answers;
@@ -126,11 +126,16 @@ struct Leading<'a> {
 impl<'a> Leading<'a> {
     /// Commits an empty entry first, so that no earlier write can take effect after the load.
     async fn begin(cx: &'a ShardContext, stored: &'a StoredShard, retention: Retention) -> Result<Self, Lost> {
-        let ballot = present_ballot(cx, stored).await?;
+        let LeaderRead { ballot, timeline, .. } = read_as_leader(cx, stored).await?;
         propose(cx, stored, ballot, HEAD_NUMBER, VersionVector::new(), None).await?;
         let loaded = stored.load(&cx.query).await.inspect_err(|error| debug!(%error, "a shard could not be loaded"));
         let Found { value: shard, seen: head_seen } = loaded.map_err(|_| Lost)?;
-        Ok(Self { cx, stored, ballot, shard, head_seen, retention, shown_bytes: 0 })
+        let mut leading = Self { cx, stored, ballot, shard, head_seen, retention, shown_bytes: 0 };
+        let division = Division { created_ms: stored.created_ms, lifetime_ms: cx.lifetime_ms };
+        if leading.shard.enter_timeline(timeline, division, (cx.wall)()) {
+            leading.checkpoint().await?;
+        }
+        Ok(leading)
     }
 
     async fn write(&self, number: u64, seen: VersionVector, value: Option<&Stored>) -> Result<(), Lost> {
@@ -140,6 +145,10 @@ impl<'a> Leading<'a> {
 
     async fn append(&mut self, jobs: &[Job]) -> Result<(), Lost> {
         let feeds = jobs.iter().filter_map(|job| if let Job::Feed(feed, ..) = job { Some(feed) } else { None });
+        let lost_before = feeds.clone().filter_map(|feed| feed.lost_before).max();
+        if lost_before.is_some_and(|before| self.shard.note_loss(before)) {
+            self.checkpoint().await?;
+        }
         let entries = feeds.flat_map(|feed| feed.entries.iter().map(|entry| (feed.source, entry)));
         while let Some(block) = self.shard.next_block(entries.clone(), (self.cx.wall)()) {
             let (records, block) = (block.records.len() as u64, Stored::Block(block));
@@ -194,7 +203,8 @@ impl<'a> Leading<'a> {
         let due = &blocks[..self.shard.trim(&blocks, self.retention, (self.cx.wall)())];
         if self.shard.head().first > first {
             self.checkpoint().await?;
-            self.cx.metrics.streams.trimmed.inc_by(self.shard.head().first - first);
+            let head = self.shard.head();
+            self.cx.metrics.streams.trimmed.inc_by(head.gaps.count(first..head.first));
         }
         try_join_all(due.iter().zip(seen).map(|(block, seen)| self.write(block.number(), seen, None))).await?;
         self.shard.swept(due);
@@ -213,9 +223,9 @@ impl Drop for Leading<'_> {
 }
 
 /// Returns this node's ballot for the shard's log, after taking the log over if necessary.
-async fn present_ballot(cx: &ShardContext, stored: &StoredShard) -> Result<Ballot, Lost> {
+async fn read_as_leader(cx: &ShardContext, stored: &StoredShard) -> Result<LeaderRead, Lost> {
     let read = ReadAsLeader { log: stored.log, key: stored.record_key(HEAD_NUMBER), timeout: cx.request_timeout };
-    Ok(cx.logs.read.send(read).await.map_err(|_| Lost)?.map_err(|_| Lost)?.ballot)
+    cx.logs.read.send(read).await.map_err(|_| Lost)?.map_err(|_| Lost)
 }
 
 async fn propose(
@@ -233,7 +243,7 @@ async fn propose(
         match cx.logs.propose.send(write.clone()).await.map_err(|_| Lost)? {
             Ok(()) => return Ok(()),
             Err(LeadError::Retry | LeadError::Backlog(_))
-                if Instant::now() < deadline && present_ballot(cx, stored).await? == ballot =>
+                if Instant::now() < deadline && read_as_leader(cx, stored).await?.ballot == ballot =>
             {
                 sleep(RETRY_PAUSE).await;
             }

@@ -25,8 +25,12 @@ const LOADED_BLOCKS: u32 = 128;
 pub(super) struct StoredShard {
     pub(super) log: LogId,
     pub(super) number: u16,
+    /// When the stream was turned on.
+    pub(super) created_ms: u64,
     /// The storage name of the stream's table, which is also its binding.
     table: String,
+    /// How many replicas a read asks, if more than a majority.
+    r: Option<u8>,
 }
 
 /// A stored value, with the context of a write that replaces it.
@@ -48,7 +52,20 @@ pub(super) struct Slice {
 impl StoredShard {
     pub(super) fn of(view: &View, stream: &TableSchema, number: u16) -> Self {
         let partition = view.ring().partition_of(&shard_key(stream.id.0, number, 0).partition_bytes());
-        Self { log: LogId { partition, table: stream.id }, number, table: stream.storage_name().into_owned() }
+        let created_ms = stream.stream().map_or(0, |stream| stream.settings.created_ms);
+        Self {
+            log: LogId { partition, table: stream.id },
+            number,
+            table: stream.storage_name().into_owned(),
+            created_ms,
+            r: None,
+        }
+    }
+
+    /// Makes all further reads ask every replica.
+    pub(super) fn ask_all_replicas(&mut self, view: &View) {
+        let table = view.stream(self.stream()).map(|(table, _)| table);
+        self.r = u8::try_from(view.declared(table).n()).ok();
     }
 
     pub(super) fn stream(&self) -> TableId {
@@ -69,7 +86,7 @@ impl StoredShard {
         let first = shard_key(self.stream().0, self.number, from);
         let range = KeyRange { from: Bound::Included(first.to_bytes()), ..KeyRange::prefix(first.partition_bytes()) };
         let (trace, table, partition_key) = (TraceId::default(), self.table.clone(), first.partition_bytes());
-        let reply = query.send(Query { trace, table, partition_key, range, limit, r: None, timeout_ms: None }).await;
+        let reply = query.send(Query { trace, table, partition_key, range, limit, r: self.r, timeout_ms: None }).await;
         let reply = reply.map_err(|_| GetError::Unavailable { reason: "the node is stopping".to_owned() })??;
         let mut slice = Slice { is_last: reply.next.is_none(), ..Slice::default() };
         for version in reply.items.into_iter().filter_map(|versions| versions.into_iter().max_by_key(Version::rank)) {

@@ -9,17 +9,23 @@ use std::sync::Arc;
 use actix::{Actor, Context, Handler, Recipient, ResponseFuture};
 use futures_util::{StreamExt as _, stream};
 use tokio::sync::watch;
+use tracing::warn;
 
 use super::stored_shard::StoredShard;
+use crate::actors::coordinator::coordination::ask;
+use crate::dynamo::feature_level::FeatureLevel;
+use crate::dynamo::ring::PartitionId;
 use crate::dynamo::streams::block::Head;
 use crate::dynamo::streams::page::{Absence, Filling};
 use crate::item::{Stream, TableId, TableSchema};
 use crate::messages::client::{GetError, Query};
 use crate::messages::cluster::View;
+use crate::messages::health::WarningCode;
 use crate::messages::streams::{
-    DescribeStreams, ListPeriods, Period, ReadStream, ShardContents, ShardDescription, StreamDescription, StreamError,
-    StreamPage, StreamStart,
+    DescribeStreams, FeedShard, Gaps, ListGaps, ListPeriods, Period, ReadStream, ShardContents, ShardDescription,
+    StreamDescription, StreamError, StreamPage, StreamStart, UNDONE_PLACE,
 };
+use crate::messages::together::Together;
 use crate::metrics::Metrics;
 
 /// A page begins with this many blocks. Each further read asks for as many times more, so that few
@@ -28,7 +34,10 @@ const FIRST_BLOCKS: u32 = 6;
 
 /// How often a page is read. The oldest record may be trimmed meanwhile, or a block be committed
 /// between the replies of two replicas.
-const ATTEMPTS: usize = 3;
+const ATTEMPTS: usize = 5;
+
+/// Of these attempts, so many ask a majority. The others ask all replicas.
+const MAJORITY_ATTEMPTS: usize = 3;
 
 /// How many streams, and how many shards of each, are described at once.
 const DESCRIBED_AT_ONCE: usize = 8;
@@ -36,6 +45,8 @@ const DESCRIBED_AT_ONCE: usize = 8;
 /// The dependencies of a [`StreamReader`].
 pub(crate) struct ReaderParts {
     pub(crate) query: Recipient<Query>,
+    /// Takes reports of lost records to their shard's leader.
+    pub(crate) feed: Recipient<Together<FeedShard>>,
     pub(crate) views: watch::Receiver<Arc<View>>,
     pub(crate) metrics: Metrics,
 }
@@ -64,29 +75,76 @@ impl ReaderParts {
     async fn periods(&self, list: ListPeriods) -> Result<Vec<Period>, StreamError> {
         let (shard, stream) = self.shard(list.stream, list.shard)?;
         let head = shard.head(&self.query).await?.value;
-        Ok(head.periods.list(stream.settings.created_ms, head.ended_ms.map(|_| head.next)))
+        Ok(head.periods.list(stream.settings.created_ms, head.ended_ms.map(|_| head.end())))
+    }
+
+    async fn gaps(&self, list: ListGaps) -> Result<Gaps, StreamError> {
+        let (shard, _) = self.shard(list.stream, list.shard)?;
+        Ok(shard.head(&self.query).await?.value.gaps)
     }
 
     async fn read(&self, read: ReadStream) -> Result<StreamPage, StreamError> {
-        let (shard, _) = self.shard(read.stream, read.shard)?;
-        for _ in 0..ATTEMPTS {
-            let asked = match read.start {
-                StreamStart::At(number) => number.max(1),
-                StreamStart::Oldest => shard.head(&self.query).await?.value.first,
-                StreamStart::Latest => {
-                    let next = shard.load(&self.query).await?.value.head().next;
-                    return Ok(StreamPage { records: Vec::new(), next, has_ended: false });
-                }
-            };
-            match self.page(&shard, Filling::new(asked, read.limit)).await? {
+        let (mut shard, stream) = self.shard(read.stream, read.shard)?;
+        if read.start == StreamStart::Latest {
+            let next = shard.load(&self.query).await?.value.head().next;
+            return Ok(StreamPage { records: Vec::new(), next, has_ended: false });
+        }
+        let has_leapt = self.view().topology.timelines.of(read.stream) > 0;
+        let mut missing = None;
+        for attempt in 0..ATTEMPTS {
+            if attempt == MAJORITY_ATTEMPTS {
+                shard.ask_all_replicas(&self.view());
+            }
+            let needs_head = has_leapt || attempt > 0 || read.start == StreamStart::Oldest;
+            let head = if needs_head { shard.head(&self.query).await?.value } else { Head::default() };
+            let place = if let StreamStart::At(number) = read.start { number.max(1) } else { head.oldest() };
+            if head.gaps.is_undone(place) {
+                return Err(GetError::InvalidKey { reason: UNDONE_PLACE.to_owned() }.into());
+            }
+            // A disk that was restored later may have brought undone blocks back.
+            let run = head.gaps.run_from(place);
+            let limit = u32::try_from(run.end - run.start).unwrap_or(u32::MAX).min(read.limit);
+            match self.page(&shard, Filling::new(run.start, limit)).await? {
                 Ok(page) => return Ok(page),
                 Err(Absence::Trimmed { first }) if read.start != StreamStart::Oldest => {
-                    return Err(StreamError::Trimmed { asked, first });
+                    return Err(StreamError::Trimmed { asked: place, first });
                 }
-                Err(Absence::Trimmed { .. } | Absence::Missing) => {}
+                Err(Absence::Missing { before }) if missing == Some(place) => {
+                    self.report_loss(&shard, &stream, before).await?;
+                    return Err(StreamError::Trimmed { asked: place, first: before });
+                }
+                Err(Absence::Missing { .. }) if attempt >= MAJORITY_ATTEMPTS => missing = Some(place),
+                Err(_) => {}
             }
         }
-        Err(GetError::Unavailable { reason: "the replicas that answered lack the next record".to_owned() }.into())
+        Err(lacks_next_record())
+    }
+
+    /// Warns, and has the shard's leader move the oldest place past the lost records.
+    async fn report_loss(&self, shard: &StoredShard, stream: &Stream, before: u64) -> Result<(), StreamError> {
+        let view = self.view();
+        let table = &view.table_with_id(TableId(stream.table)).ok_or(StreamError::NotFound)?.name;
+        let message = format!(
+            "all replicas have lost some records of the stream of `{table}`: its consumers must copy the table \
+             again, and `stream {table} --from oldest` shows the records after the gap"
+        );
+        if self.metrics.recovery.raise(WarningCode::StreamGap.says(&message)) {
+            warn!(shard = shard.number, before, "{message}");
+        }
+        if view.feature_level < FeatureLevel::TIMELINES {
+            return Ok(());
+        }
+        let report = FeedShard {
+            stream: shard.stream(),
+            // The partition with a shard's number is among those that feed it.
+            source: PartitionId(shard.number.into()),
+            target: shard.log.partition,
+            entries: Vec::new(),
+            failures: 0,
+            hops: 0,
+            lost_before: Some(before),
+        };
+        ask(Some(&self.feed), report).await.map_err(|_| lacks_next_record())
     }
 
     async fn page(&self, shard: &StoredShard, mut page: Filling) -> Result<Result<StreamPage, Absence>, GetError> {
@@ -133,8 +191,13 @@ impl ReaderParts {
     }
 }
 
+fn lacks_next_record() -> StreamError {
+    GetError::Unavailable { reason: "the replicas that answered lack the next record".to_owned() }.into()
+}
+
 fn contents(head: &Head) -> ShardContents {
-    let Head { first, next, oldest_ms, .. } = *head;
+    let Head { next, oldest_ms, .. } = *head;
+    let first = head.oldest().max(head.gaps.timeline());
     ShardContents { first, next, bytes: head.bytes(), oldest_ms, has_ended: head.ended_ms.is_some() }
 }
 
@@ -172,6 +235,15 @@ impl Handler<ListPeriods> for StreamReader {
     fn handle(&mut self, list: ListPeriods, _: &mut Self::Context) -> Self::Result {
         let parts = Rc::clone(&self.0);
         Box::pin(async move { parts.periods(list).await.map_err(not_found_if_dropped) })
+    }
+}
+
+impl Handler<ListGaps> for StreamReader {
+    type Result = ResponseFuture<Result<Gaps, StreamError>>;
+
+    fn handle(&mut self, list: ListGaps, _: &mut Self::Context) -> Self::Result {
+        let parts = Rc::clone(&self.0);
+        Box::pin(async move { parts.gaps(list).await.map_err(not_found_if_dropped) })
     }
 }
 

@@ -169,6 +169,7 @@ impl WriteTransaction<'_> {
             let now_ms = (self.cx.wall)();
             modifications.push(token.remember(now_ms, now_ms.saturating_add(TOKEN_LIFE_MS)));
         }
+        assert_eq!(record.parts.len(), modifications.len(), "the record names every item that gets an intent");
         let prepare = |(part, modification): (&Part, _)| {
             let step = Step::Prepare { transaction: record.id, deadline_ms, modification };
             self.cx.ask(*trace, part.clone(), step, self.time_left_ms())
@@ -181,6 +182,7 @@ impl WriteTransaction<'_> {
     }
 
     async fn commit(&self, record: &Record<'_>, transacted: Transacted, answer: impl FnOnce(Outcome)) {
+        debug_assert_eq!(transacted.items.len(), self.request.writes.len(), "all items are prepared before a commit");
         let commit = Step::Change(TransactionRecord::decide(record.id, Decision::Committed));
         let (decision, outcome) = match record.change(commit, self.time_left_ms()).await {
             Ok(_) => (Decision::Committed, Ok(transacted)),

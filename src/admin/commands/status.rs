@@ -36,7 +36,11 @@ pub(crate) async fn view(session: &Session) -> Result<StatusView, Failure> {
             );
         }
         disks.extend(disk);
-        problems.extend(warnings.into_iter().filter(|warning| warning.code.concerns_cluster()));
+        for warning in warnings {
+            if warning.code.concerns_cluster() && !problems.contains(&warning) {
+                problems.push(warning);
+            }
+        }
     }
     disks.sort_by(|a, b| a.node.cmp(&b.node));
     let refills = join_all(nodes.iter().map(|row| refill_of(session, row))).await;
@@ -80,7 +84,10 @@ async fn refill_of(session: &Session, row: &NodeRow) -> Option<String> {
         true => "stop no other node until it has fetched them".to_owned(),
         false => format!("it waits for {}, which must come back or be replaced", names.join(", ")),
     };
-    Some(format!("{} has lost its disk and answers no reads of {partitions_left} partition(s): {advice}", row.name))
+    Some(format!(
+        "{} has lost its disk or its last writes, and answers no reads of {partitions_left} partition(s): {advice}",
+        row.name
+    ))
 }
 
 fn disk(status: &Status) -> DiskRow {

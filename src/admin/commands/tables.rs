@@ -12,11 +12,13 @@ use crate::admin::cli::usage::UsageError;
 use crate::admin::connection::session::{Session, now_ms};
 use crate::admin::failure::Failure;
 use crate::admin::view::metadata::MetadataView;
+use crate::admin::view::metrics::MetricsView;
 use crate::admin::view::table::{TableView, TablesView};
 use crate::client::CallError;
 use crate::item::{
     Conflict, KeyAttribute, Mode, SettingChange, TableBinding, TableId, TableName, TableSchema, TableSettings,
 };
+use crate::messages::admin::ReadMetrics;
 use crate::messages::admin::{DescribeStatus, Status};
 use crate::messages::index::DescribeIndexes;
 use crate::messages::leaders::DescribeLeaders;
@@ -268,7 +270,11 @@ pub(crate) async fn drop_table(
 
 /// Shows the state of the metadata log on the connected node.
 pub(crate) async fn metadata(session: &Session, format: Format) -> Result<Answer, Failure> {
-    Ok(Answer::of(&MetadataView::from(session.link.ask(&DescribeMetadata).await?), format))
+    let status = session.link.ask(&DescribeMetadata).await?;
+    // That reply can get no new field, because earlier admins would not read it.
+    let metrics = MetricsView::new(&session.link.ask(&ReadMetrics).await?, Some("slipring_timeline"));
+    let timeline = metrics.samples.first().and_then(|sample| sample.value.parse().ok()).unwrap_or(0);
+    Ok(Answer::of(&MetadataView { timeline, ..status.into() }, format))
 }
 
 /// Waits until the node's view of a table reflects a change. The actor that replies learns of the

@@ -28,6 +28,8 @@ pub struct MetadataView {
     pub applied: u64,
     /// The number of entries since the last snapshot.
     pub entries: u64,
+    /// The number of the newest timeline, which is 0 until a recovery may have lost writes.
+    pub timeline: u64,
 }
 
 impl From<MetadataStatus> for MetadataView {
@@ -44,6 +46,7 @@ impl From<MetadataStatus> for MetadataView {
             takes_part: status.takes_part,
             applied: status.applied,
             entries: status.entries,
+            timeline: 0,
         }
     }
 }
@@ -65,6 +68,7 @@ impl View for MetadataView {
             ("log", log),
             ("this node", part.to_owned()),
         ];
-        vec![Block::fields(11, lines)]
+        let timeline = (self.timeline > 0).then(|| ("timeline", self.timeline.to_string()));
+        vec![Block::fields(11, lines.into_iter().chain(timeline))]
     }
 }

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use crate::dynamo::failure_detection::watermark::{PeerWatermarks, ProcessWatermarks};
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
 use crate::messages::archive::LoggedChange;
@@ -66,6 +67,15 @@ struct Incidents {
     missed_base: BTreeMap<NodeId, u64>,
     /// The newest segment that was found damaged.
     damaged_segment: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    source: Option<Source>,
+}
+
+/// Identifies the history from which the latest changes came: see `dynamo::timelines`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Source {
+    table_timeline: u64,
+    watermarks: PeerWatermarks,
 }
 
 impl Incidents {
@@ -207,6 +217,31 @@ impl Timeline {
         self.incidents.missed_base.get(member).is_some_and(|began_ms| change.at_ms < *began_ms)
     }
 
+    pub(crate) fn table_timeline(&self) -> u64 {
+        self.incidents.source.as_ref().map_or(0, |source| source.table_timeline)
+    }
+
+    /// Records that the table has another timeline. Returns whether the archive needs a new base.
+    pub(crate) fn note_table_timeline(&mut self, number: u64) -> bool {
+        self.incidents.source.get_or_insert_default().table_timeline = number;
+        !self.bases.is_empty() || self.copying.is_some()
+    }
+
+    /// Records how far the members have written. Returns whether one of them has gone back without
+    /// anybody noticing, so that the archive needs a new base.
+    pub(crate) fn note_watermarks(&mut self, processes: &BTreeMap<NodeId, ProcessWatermarks>) -> bool {
+        let known = &mut self.incidents.source.get_or_insert_default().watermarks;
+        let is_rolled_back =
+            processes.iter().any(|(node, process)| known.is_rolled_back(node, process.generation, process.at_start));
+        if is_rolled_back {
+            *known = PeerWatermarks::default();
+        }
+        for (node, process) in processes {
+            known.hear(node, process.generation, process.latest);
+        }
+        is_rolled_back
+    }
+
     /// Records that a segment cannot be read. Returns whether later times would depend on it, so
     /// that the archive needs a new base.
     pub(crate) fn note_damage(&mut self, segment: u64) -> bool {
@@ -278,6 +313,9 @@ impl Timeline {
         }
         self.complete(complete_ms);
         self.forget_older_than(u64::from(days) * DAY_MS);
+        debug_assert!(self.bases.is_sorted_by_key(|base| base.closed_at.is_none()), "a gap closes all earlier bases");
+        debug_assert!(self.bases.is_sorted_by_key(|base| base.begin.segment), "no needed segment is deleted");
+        debug_assert!(self.latest_ms() <= Some(self.complete_ms), "only a complete time can be restored");
         changes
     }
 

@@ -14,6 +14,7 @@ mod peers;
 mod playground;
 mod ports;
 mod process;
+mod recovery;
 mod sizing;
 mod stop;
 mod transport;

@@ -22,9 +22,10 @@ use slipring::actors::backup::blocking::Blocking;
 use slipring::actors::blueprint::{Blueprint, ViewError, memory_of, nobody_connected, shares_of};
 use slipring::actors::bridge::bridge_listener::{Nonces, answer_while_founding};
 use slipring::actors::cluster_time::ClusterTime;
+use slipring::actors::disk_marks::has_restore_label;
 use slipring::actors::membership::founding::{FoundingError, LocalIdentity, check_founded, found_or_join};
 use slipring::actors::node::regroup_logs;
-use slipring::actors::rollback_guard::{RollbackError, RollbackGuard};
+use slipring::actors::rollback_guard::RollbackError;
 use slipring::config::{Config, Durability, LimitsSection};
 use slipring::console::playground::Playground;
 use slipring::console::{Console, ConsoleParts};
@@ -65,6 +66,7 @@ use super::peers::Peers;
 use super::sizing;
 use super::stop::{Connections, StopSignals};
 use super::transport::Transport;
+use crate::recovery;
 
 /// How often the node checks for a failed sync.
 const FAILURE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -166,7 +168,7 @@ pub fn run(mut config: Config, metrics: Metrics, options: Options) -> Result<(),
     let http = listen_patiently("http.listen", config.http.listen)?;
     // The system may have chosen the ports.
     (config.bridge.listen, config.http.listen) = (bridge.local_addr()?, http.local_addr()?);
-    let Home { local, founded, directory, storage } = if options.in_memory {
+    let Home { local, founded, directory, storage, is_restored } = if options.in_memory {
         Home::in_memory(&config)?
     } else {
         Home::on_disk(&config, files.engine, options.is_restored)?
@@ -189,7 +191,7 @@ pub fn run(mut config: Config, metrics: Metrics, options: Options) -> Result<(),
         metrics,
         transport,
         http_connections_max,
-        options,
+        options: Options { is_restored, ..options },
     };
     // Never dropped, because dropping waits for pending DNS lookups, which hang if the name server
     // is gone.
@@ -203,6 +205,8 @@ struct Home {
     founded: Option<FoundedCluster>,
     directory: Option<DataDirectory>,
     storage: Arc<dyn Storage>,
+    /// Whether the data comes from a snapshot.
+    is_restored: bool,
 }
 
 impl Home {
@@ -212,40 +216,49 @@ impl Home {
         let mut founded = stored_cluster(config, &claimed, &local)?;
         // All checks that can refuse the start have passed. The directory is modified from here on.
         let directory = claimed.begin()?;
-        if let Some(founded) = &mut founded {
-            note_lost_records(&directory, founded, is_restored)?;
+        let has_records = has_engine_files(&directory);
+        if !has_records && let Some(founded) = &mut founded {
+            warn!(path = %directory.engine_path().display(), "the engine's files are gone: this node starts without records");
+            // The engine creates new files, so this comes first.
+            note_lost_records(&directory, founded)?;
         }
         let storage = Arc::new(FjallStorage::open(&directory.engine_path(), engine_options(config, files))?);
-        Ok(Self { local, founded, directory: Some(directory), storage })
+        let has_new_label = match config.restore_label() {
+            Some(label) => !has_restore_label(storage.as_ref(), label)?,
+            None => false,
+        };
+        let is_restored = (is_restored || has_new_label) && has_records && founded.is_some();
+        if is_restored && let Some(founded) = &mut founded {
+            note_lost_records(&directory, founded)?;
+        }
+        Ok(Self { local, founded, directory: Some(directory), storage, is_restored })
     }
 
     fn in_memory(config: &Config) -> Result<Self, StartError> {
         warn!("this node keeps its data in memory: all of it is lost when the node ends");
         // The metadata log reserves the id 0.
         let local = identity(config, rng().random_range(1..=u64::MAX))?;
-        Ok(Self { local, founded: None, directory: None, storage: Arc::new(VolatileStorage::default()) })
+        Ok(Self {
+            local,
+            founded: None,
+            directory: None,
+            storage: Arc::new(VolatileStorage::default()),
+            is_restored: false,
+        })
     }
 }
 
-/// A member whose engine folder is missing or empty has lost its records, as if its disk were new,
-/// and a restored one has lost some. Records that in the CLUSTER file before the engine opens.
-fn note_lost_records(
-    directory: &DataDirectory,
-    founded: &mut FoundedCluster,
-    is_restored: bool,
-) -> Result<(), StartError> {
-    let is_lost = match std::fs::read_dir(directory.engine_path()) {
-        Ok(mut files) => files.next().is_none(),
-        Err(error) => error.kind() == std::io::ErrorKind::NotFound,
-    };
-    if is_lost {
-        warn!(path = %directory.engine_path().display(), "the engine's files are gone: this node starts without records");
+fn has_engine_files(directory: &DataDirectory) -> bool {
+    match std::fs::read_dir(directory.engine_path()) {
+        Ok(mut files) => files.next().is_some(),
+        Err(error) => error.kind() != std::io::ErrorKind::NotFound,
     }
-    if is_lost || is_restored {
-        founded.replaces_lost_disk = true;
-        directory.write_file(StateFile::Cluster, &cluster_file(founded)?)?;
-    }
-    Ok(())
+}
+
+/// Records in the CLUSTER file that the node must be refilled, as if its disk were new.
+fn note_lost_records(directory: &DataDirectory, founded: &mut FoundedCluster) -> Result<(), StartError> {
+    founded.replaces_lost_disk = true;
+    Ok(directory.write_file(StateFile::Cluster, &cluster_file(founded)?)?)
 }
 
 /// Raises the limit on open files as far as possible, and caps the connections of both listeners to
@@ -314,7 +327,7 @@ impl Opened {
         while handles.len() < workers {
             handles.push(started.recv().await.ok_or(StartError::WorkerLost)?);
         }
-        let (guard, ended) = EndGuard::start_watching();
+        let (guard, mut ended) = EndGuard::start_watching();
         let local = self.local.clone();
         let secret = self.keys.secret.clone();
         let founded = tokio::select! {
@@ -325,7 +338,7 @@ impl Opened {
         let blueprint = self.blueprint(workers, local, founded, secret, guard);
         let view = Arc::new(blueprint.first_view()?);
         let (gate, is_open) = watch::channel(self.options.seed.is_none());
-        let rollback_guard = self.rollback_guard().await?;
+        let rollback_guard = recovery::open_disk(&blueprint, self.options.is_restored, rng().random()).await?;
         let mut rolled_back = pin!(rollback_guard.watch(Arc::clone(&blueprint.connected), metrics.clone()));
         let starting = start_actors(&blueprint, &view, &handles, (bridge, local_bridge, is_open), &self.transport);
         let Started { stores, listeners, hand_over, reporter, job_relay } = tokio::select! {
@@ -333,6 +346,15 @@ impl Opened {
             error = &mut rolled_back => return Err(error.into()),
             started = starting => started?,
         };
+        actix_rt::spawn(refresh_health(reporter));
+        self.follow_peers(&health, stores[0].views.clone());
+        tokio::select! {
+            biased;
+            () = recovery::wait_for_cluster(&blueprint, &health) => {}
+            error = &mut rolled_back => return Err(error.into()),
+            Some(end) = ended.recv() => return end.outcome(),
+            () = signals.next() => return Ok(()),
+        }
         if let Some(seed) = &self.options.seed {
             let secret = blueprint.secret.clone();
             let bridge = dialler.clone();
@@ -348,8 +370,6 @@ impl Opened {
             let factory = DatabaseFactory::new(blueprint.clone(), self.options.seed.take());
             actix_rt::spawn(factory.serve(orders));
         }
-        actix_rt::spawn(refresh_health(reporter));
-        self.follow_peers(&health, stores[0].views.clone());
         handles.iter().zip(stores).for_each(|(worker, store)| worker.door.open(store));
         if let Some(console) = console {
             console.use_clock(Arc::clone(&blueprint.wall));
@@ -365,10 +385,12 @@ impl Opened {
         let stopped = serve_until_stopped(open_connections, &self.config.limits, signals, ended);
         tokio::select! {
             biased;
-            error = rolled_back => Err(error.into()),
-            reason = failed_sync(&self.commit) => Err(StartError::StorageFailed { reason }),
-            outcome = stopped => outcome,
+            error = rolled_back => return Err(error.into()),
+            reason = failed_sync(&self.commit) => return Err(StartError::StorageFailed { reason }),
+            outcome = stopped => outcome?,
         }
+        recovery::close_disk(&blueprint).await;
+        Ok(())
     }
 
     /// Makes `/health` depend on the other members.
@@ -383,15 +405,6 @@ impl Opened {
             health.set_connecting(false);
             peers.keep_announcing().await;
         });
-    }
-
-    async fn rollback_guard(&self) -> Result<RollbackGuard, RollbackError> {
-        let commit = Arc::clone(&self.commit);
-        if self.options.is_restored {
-            RollbackGuard::restore(self.storage.as_ref(), commit, rng().random()).await
-        } else {
-            RollbackGuard::open(self.storage.as_ref(), commit, rng().random())
-        }
     }
 
     /// Starts the console, if it is enabled.

@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 
 use super::candidate::Candidate;
-use super::log::{Append, Ballot, Entry, PartitionLog, Position};
+use super::log::{Append, Ballot, Entry, Fate, PartitionLog, Position};
 use super::voters::Voters;
 use crate::dynamo::node_id::NodeId;
 
@@ -103,6 +103,22 @@ impl Leader {
         self.hurry(log.last().index);
         if let Some(voter) = self.voters.number(node) {
             (self.replicas[voter].link, self.replicas[voter].told) = (Link::Open, None);
+        }
+    }
+
+    /// Returns what decides the entries of a follower whose log ends at `last`. It brings no new
+    /// ones, because that follower could not learn their fate either.
+    pub(crate) fn news_for(&self, log: &PartitionLog, last: Position) -> Append {
+        let previous = match log.fate(last) {
+            Fate::Committed => last,
+            _ => log.position(last.index.min(log.committed())).unwrap_or(log.base()),
+        };
+        Append {
+            ballot: self.ballot,
+            previous,
+            entries: Vec::new(),
+            committed: log.committed(),
+            trimmed: log.base().index,
         }
     }
 

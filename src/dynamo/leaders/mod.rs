@@ -43,6 +43,7 @@
 //! A replica stops waiting for an entry if, after the read has begun, the leader that wrote it says
 //! that it is uncommitted, and the replica has promised no higher ballot. It was then in no
 //! majority that committed the entry before the read. So a write that cannot commit blocks no read.
+//! Nor does a broken link: a replica that hears nothing asks its leader through each other node.
 //!
 //! # Complete replicas
 //!

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::gaps::Gaps;
 use super::periods::Periods;
 use crate::dynamo::leaders::log::Position;
 use crate::dynamo::ring::PartitionId;
@@ -73,12 +74,24 @@ pub(crate) struct Head {
     pub(super) taken: Taken,
     #[serde(default, skip_serializing_if = "Periods::is_undivided")]
     pub(crate) periods: Periods,
+    #[serde(default, skip_serializing_if = "Gaps::is_empty")]
+    pub(crate) gaps: Gaps,
 }
 
 impl Default for Head {
     fn default() -> Self {
-        let (oldest_ms, ended_ms, taken, periods) = (None, None, Taken::new(), Periods::default());
-        Self { first: 1, next: 1, swept: 1, first_offset: 0, next_offset: 0, oldest_ms, ended_ms, taken, periods }
+        Self {
+            first: 1,
+            next: 1,
+            swept: 1,
+            first_offset: 0,
+            next_offset: 0,
+            oldest_ms: None,
+            ended_ms: None,
+            taken: Taken::new(),
+            periods: Periods::default(),
+            gaps: Gaps::default(),
+        }
     }
 }
 
@@ -88,6 +101,16 @@ impl Head {
         (self.next, self.next_offset) = (block.end(), block.end_offset());
         self.oldest_ms.get_or_insert(block.at_ms);
         self.taken.extend(&block.taken);
+    }
+
+    /// Returns the place of the oldest record after which none is lost.
+    pub(crate) fn oldest(&self) -> u64 {
+        self.gaps.run_from(self.first.max(self.gaps.lost_before)).start
+    }
+
+    /// Returns the number after that of the last record.
+    pub(crate) fn end(&self) -> u64 {
+        self.gaps.rewind(self.next)
     }
 
     /// Returns the size of the kept blocks.
@@ -114,7 +137,12 @@ impl Stored {
     /// The first byte begins a map, so the value is never mistaken for an item or an intent.
     pub(crate) fn to_bytes(&self) -> Bytes {
         let mut bytes = Vec::with_capacity(if let Self::Block(block) = self { block.bytes() } else { 0 });
-        rmp_serde::encode::write(&mut bytes, self).expect("a shard is plain data");
+        let written = match self {
+            // Without names, the gaps would be taken for the periods if those are left out.
+            Self::Head(head) if !head.gaps.is_empty() => rmp_serde::encode::write_named(&mut bytes, self),
+            _ => rmp_serde::encode::write(&mut bytes, self),
+        };
+        written.expect("a shard is plain data");
         bytes.into()
     }
 

@@ -23,8 +23,10 @@
 //!    only under that ballot, one block at a time. A node that leads the shard again first waits
 //!    for its earlier work to end, because both would get the same ballot. So no number is skipped
 //!    or used twice.
+//! 5. If the replicas may have lost blocks, the numbers leap to a new timeline (`gaps`).
 
 pub(crate) mod block;
+pub(crate) mod gaps;
 pub(crate) mod page;
 pub(crate) mod periods;
 pub(crate) mod retention;

@@ -13,7 +13,8 @@ const PAGE_BYTES: usize = 1_000_000;
 /// One change in a stream.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StreamRecord {
-    /// The sequence number within the shard. The first record has 1, and no number is skipped.
+    /// The sequence number within the shard. The first record has 1. Numbers are consecutive,
+    /// except that they leap after a recovery that may have lost writes.
     pub number: u64,
     /// When the change entered the stream, in ms since the Unix epoch.
     pub at_ms: u64,
@@ -39,8 +40,10 @@ pub struct StreamPage {
 pub(crate) enum Absence {
     /// The oldest record that is kept has this number.
     Trimmed { first: u64 },
-    /// The replicas that answered lack it, although it was written.
-    Missing,
+    /// A new timeline has left its number out.
+    LeftOut,
+    /// The replicas that answered lack it, although it was written. They have none before this one.
+    Missing { before: u64 },
 }
 
 /// A page that is being filled.
@@ -49,14 +52,14 @@ pub(crate) struct Filling {
     limit: usize,
     bytes: usize,
     is_full: bool,
-    /// Whether a block began beyond the next record.
-    has_gap: bool,
+    /// The beginning of the first block that began beyond the next record.
+    gap_end: Option<u64>,
 }
 
 impl Filling {
     pub(crate) fn new(from: u64, limit: u32) -> Self {
         let page = StreamPage { records: Vec::new(), next: from, has_ended: false };
-        Self { page, limit: limit.clamp(1, PAGE_RECORDS_MAX) as usize, bytes: 0, is_full: false, has_gap: false }
+        Self { page, limit: limit.clamp(1, PAGE_RECORDS_MAX) as usize, bytes: 0, is_full: false, gap_end: None }
     }
 
     pub(crate) fn next(&self) -> u64 {
@@ -64,11 +67,13 @@ impl Filling {
     }
 
     pub(crate) fn wants_more(&self) -> bool {
-        !self.is_full && !self.has_gap
+        !self.is_full && self.gap_end.is_none()
     }
 
     pub(crate) fn add(&mut self, block: Block) {
-        self.has_gap |= block.first > self.page.next;
+        if block.first > self.page.next {
+            self.gap_end.get_or_insert(block.first);
+        }
         let from = self.page.next;
         for (number, (key, change)) in (block.first..).zip(block.records).filter(|(number, _)| *number >= from) {
             self.bytes += key.len() + change.bytes();
@@ -89,8 +94,11 @@ impl Filling {
     /// Explains an empty page by the stored head.
     pub(crate) fn explain(self, head: &Head) -> Result<StreamPage, Absence> {
         match self.page.next {
-            next if next < head.first => Err(Absence::Trimmed { first: head.first }),
-            next if self.has_gap || next < head.next => Err(Absence::Missing),
+            next if head.gaps.run_from(next).start != next => Err(Absence::LeftOut),
+            next if next < head.oldest() => Err(Absence::Trimmed { first: head.oldest() }),
+            next if self.gap_end.is_some() || next < head.next => {
+                Err(Absence::Missing { before: self.gap_end.unwrap_or(head.next) })
+            }
             _ => Ok(StreamPage { has_ended: head.ended_ms.is_some(), ..self.page }),
         }
     }

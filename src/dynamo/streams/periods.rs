@@ -7,6 +7,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::retention::Retention;
+use crate::dynamo::timelines::seconds_of;
 
 /// How the leader of a shard divides it.
 #[derive(Clone, Copy, Debug)]
@@ -20,7 +21,7 @@ pub(crate) struct Division {
 /// A run of consecutive records in a shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Period {
-    /// How many periods have come before it.
+    /// Counts the periods before it, and leaps with a new timeline.
     pub(crate) number: u64,
     /// The time in its id, which is later than its parent's even if a clock is wrong.
     pub(crate) id_ms: u64,
@@ -64,24 +65,28 @@ impl Periods {
 
     /// Closes the open period before the record `next` if it is due, and returns whether it was. A
     /// period without records stays open, so an idle stream gains no shards.
-    pub(super) fn close(&mut self, next: u64, division: Division, now_ms: u64) -> bool {
+    pub(super) fn close(&mut self, next: u64, timeline: u64, division: Division, now_ms: u64) -> bool {
         let open = self.0.last().copied().unwrap_or(Period::initial(division.created_ms));
         // A period that a fast clock has opened must not stay open until that time has come.
         let age_ms = now_ms.abs_diff(open.opened_ms);
         if next == open.first || division.lifetime_ms.is_none_or(|lifetime_ms| age_ms < lifetime_ms) {
             return false;
         }
-        self.0.pop();
+        self.close_at_once(next, timeline, division.created_ms, now_ms);
+        true
+    }
+
+    pub(super) fn close_at_once(&mut self, next: u64, timeline: u64, created_ms: u64, now_ms: u64) {
+        let open = self.0.pop().unwrap_or(Period::initial(created_ms));
         self.0.push(Period { end: Some(next), ..open });
         self.0.push(Period {
-            number: open.number + 1,
+            number: seconds_of(timeline).max(open.number + 1),
             id_ms: now_ms.max(open.id_ms + 1),
             parent_id_ms: Some(open.id_ms),
             opened_ms: now_ms,
             first: next,
             end: None,
         });
-        true
     }
 
     /// Forgets the periods that have no record from `first_kept` on, and whose closing has expired

@@ -69,6 +69,31 @@ impl Shard {
         Some(block)
     }
 
+    /// Goes on with the numbers of this timeline. Returns whether they leap. The head must then be
+    /// stored before any further block.
+    pub(crate) fn enter_timeline(&mut self, timeline: u64, division: Division, now_ms: u64) -> bool {
+        let head = &mut self.head;
+        if head.next >= timeline {
+            return false;
+        }
+        // The open period may have closed in the undone history, and its readers do not come back.
+        if division.lifetime_ms.is_some() && head.ended_ms.is_none() {
+            head.periods.close_at_once(head.end(), timeline, division.created_ms, now_ms);
+        }
+        head.gaps.add_leap(head.next..timeline);
+        head.next = timeline;
+        true
+    }
+
+    /// Records that all replicas lack the record before this number. Returns whether that is news.
+    pub(crate) fn note_loss(&mut self, before: u64) -> bool {
+        let is_news = self.head.gaps.lost_before < before && before <= self.head.next;
+        if is_news {
+            self.head.gaps.lost_before = before;
+        }
+        is_news
+    }
+
     pub(crate) fn needs_checkpoint(&self) -> bool {
         self.unsaved.0 >= CHECKPOINT_BLOCKS || self.unsaved.1 >= CHECKPOINT_BYTES
     }
@@ -120,7 +145,8 @@ impl Shard {
 
     /// Closes the open period if it is due. The head must then be stored before any further block.
     pub(crate) fn close_period(&mut self, division: Division, now_ms: u64) -> bool {
-        self.head.ended_ms.is_none() && self.head.periods.close(self.head.next, division, now_ms)
+        let (end, timeline) = (self.head.end(), self.head.gaps.timeline());
+        self.head.ended_ms.is_none() && self.head.periods.close(end, timeline, division, now_ms)
     }
 
     /// Forgets the periods that have expired, and returns whether there were any.

@@ -210,7 +210,7 @@ proptest! {
             next += written;
             first_kept = next.min(first_kept + trimmed);
             let before = periods.list(50, None);
-            let has_closed = periods.close(next, division, now_ms);
+            let has_closed = periods.close(next, 0, division, now_ms);
             prop_assert_eq!(periods.list(50, None).len(), before.len() + usize::from(has_closed));
             periods.forget(first_kept, retention, now_ms);
             let listed = periods.list(50, None);
@@ -233,7 +233,7 @@ fn a_page_never_jumps_over_a_missing_block() {
     let mut disk = three_blocks().disk;
     disk.blocks.remove(&4);
     assert_eq!(disk.page(1, 10).map(|page| page.next), Ok(3));
-    assert_eq!(disk.page(3, 10), Err(Absence::Missing));
+    assert_eq!(disk.page(3, 10), Err(Absence::Missing { before: 5 }));
 }
 
 #[test]
@@ -260,4 +260,34 @@ fn what_is_stored_is_read_back_and_is_no_intent() {
         assert!(!Intent::is_one(&stored.to_bytes()));
         assert_eq!(Stored::from_bytes(&stored.to_bytes()), Some(stored));
     }
+}
+
+#[test]
+fn a_lost_block_counts_as_trimmed_and_earlier_ones_stay_readable() {
+    let World { mut shard, mut disk, .. } = three_blocks();
+    disk.blocks.remove(&4);
+    assert!(shard.note_loss(5));
+    disk.head = shard.checkpoint();
+    assert_eq!(disk.page(1, 10).map(|page| page.next), Ok(3));
+    assert_eq!(disk.page(3, 10), Err(Absence::Trimmed { first: 5 }));
+}
+
+#[test]
+fn only_the_place_after_the_last_surviving_record_leads_into_a_new_timeline() {
+    let World { mut shard, .. } = three_blocks();
+    let division = Division { created_ms: 0, lifetime_ms: None };
+    assert_eq!([1_000, 1_000, 5_000].map(|timeline| shard.enter_timeline(timeline, division, 9)), [true, false, true]);
+    let stored = Stored::from_bytes(&Stored::Head(shard.checkpoint()).to_bytes());
+    let Some(Stored::Head(head)) = stored else { panic!("{stored:?}") };
+    assert_eq!([7, 8, 1_000, 1_001].map(|place| head.gaps.is_undone(place)), [false, true, false, true]);
+    assert_eq!([2, 7].map(|place| head.gaps.run_from(place)), [2..7, 5_000..u64::MAX]);
+    assert_eq!((head.end(), head.gaps.count(head.first..head.next)), (7, 6));
+}
+
+#[test]
+fn where_periods_close_a_new_timeline_begins_with_a_new_one() {
+    let World { mut shard, .. } = three_blocks();
+    shard.enter_timeline(5_000_000, Division { created_ms: 0, lifetime_ms: Some(1_000) }, 9);
+    let periods = shard.head().periods.list(0, None);
+    assert_eq!(Vec::from_iter(periods.iter().map(|period| (period.number, period.end))), [(0, Some(7)), (5, None)]);
 }

@@ -40,8 +40,8 @@ use crate::messages::index::{DescribeIndexes, IndexRow, QueryIndex, QueryIndexEr
 use crate::messages::metadata::{ChangeError, ChangeTables};
 use crate::messages::modify::{Modified, Modify, ModifyError, ReadSurely};
 use crate::messages::streams::{
-    DescribeStreams, ListPeriods, Period, ReadStream, SettleTransactions, StreamDescription, StreamError, StreamPage,
-    StreamRecipients,
+    DescribeStreams, Gaps, ListGaps, ListPeriods, Period, ReadStream, SettleTransactions, StreamDescription,
+    StreamError, StreamPage, StreamRecipients,
 };
 use crate::messages::together::Together;
 use crate::messages::transaction::{TransactError, TransactGet, TransactGetError, TransactWrite};
@@ -103,6 +103,7 @@ pub(super) fn open() -> (Shared, Door) {
         },
         streams: StreamRecipients {
             read: unused.clone().recipient(),
+            gaps: unused.clone().recipient(),
             periods: unused.clone().recipient(),
             settle: unused.clone().recipient(),
             describe: unused.clone().recipient(),
@@ -147,6 +148,7 @@ macro_rules! refuse {
 refuse! {
     StreamError = StreamError::NotFound;
     ReadStream => StreamPage,
+    ListGaps => Gaps,
     ListPeriods => Vec<Period>,
     DescribeStreams => Vec<StreamDescription>
 }

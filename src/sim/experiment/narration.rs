@@ -112,7 +112,7 @@ impl Narrator {
         let Append { entries, previous, committed, .. } = match step {
             LogStep::Promise { ballot, .. } => return format!("{from} asks {to} to follow it, with ballot {ballot}."),
             LogStep::Poll { .. } => return format!("{from} asks {to} how far its log has come."),
-            LogStep::Prod { .. } => {
+            LogStep::Prod { .. } | LogStep::Inquire { .. } => {
                 return format!("{from} asks {to} what became of the entries that it holds.");
             }
             LogStep::Append { append, .. } => append,
@@ -174,6 +174,7 @@ fn reply(operation: Operation, frame: &Frame, [from, to]: [&str; 2]) -> Option<(
             LogReply::Stored { matched, .. } => format!("it has the log up to entry {matched} on its disk"),
             LogReply::Progress(progress) => format!("its log ends at entry {}", progress.last.index),
             LogReply::Stalled(first) => format!("it cannot commit entry {}", first.index),
+            LogReply::News { append, .. } => format!("the log is committed up to entry {}", append.committed),
             LogReply::Noted => "it will see to it".to_owned(),
         }),
         _ => None,

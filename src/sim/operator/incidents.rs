@@ -3,7 +3,6 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use futures_util::future::{join_all, try_join_all};
 use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 use tokio::time::sleep;
@@ -30,6 +29,7 @@ enum Incident {
     LostNodes,
     LostDisk,
     RolledBackDisk,
+    RestoredDisks,
     FullDisks,
     CutLinks,
     OtherN,
@@ -38,7 +38,7 @@ enum Incident {
 impl Incident {
     /// Returns the incidents that a cluster of this size survives. The frequent ones come twice.
     fn possible_with(members: usize) -> Vec<Self> {
-        let mut possible = vec![Self::FullDisks, Self::OtherN];
+        let mut possible = vec![Self::FullDisks, Self::OtherN, Self::RestoredDisks, Self::RestoredDisks];
         if members <= GROWING_MEMBERS_MAX {
             possible.extend([Self::Growth, Self::CancelledGrowth, Self::LostJoiner]);
         }
@@ -69,6 +69,7 @@ impl Operator<'_> {
             Incident::LostNodes => self.lose_nodes(&members).await,
             Incident::LostDisk => self.replace_disk(members[0]).await,
             Incident::RolledBackDisk => self.roll_back(members[0], members[1]).await,
+            Incident::RestoredDisks => self.restore_twice(&members).await,
             Incident::FullDisks => self.fill_disks(&members).await,
             Incident::CutLinks => self.cut_links(members[0], &members[1..]).await,
             Incident::OtherN => self.change_n().await,
@@ -101,7 +102,10 @@ impl Operator<'_> {
     /// Joins nodes, and returns the first of them once this share of the partitions is copied.
     pub(super) async fn grow_by(&mut self, joiners: usize, percent: usize) -> Progress<usize> {
         // The joiners copy so slowly that the move can be interrupted, however few the items are.
-        self.set_repair_rate(self.application.tally().acknowledged as u64 / 10 + 1);
+        // But they must outrun a stream, whose records all go to one partition.
+        let has_stream = self.stage.roster.newest().tables().iter().any(|table| table.stream().is_some());
+        let seconds = if has_stream { 2 } else { 10 };
+        self.set_repair_rate(self.application.tally().acknowledged as u64 / seconds + 1);
         let first = self.next_spare;
         for _ in 0..joiners {
             self.stage_spare(None).await?;
@@ -217,21 +221,17 @@ impl Operator<'_> {
         self.replace_disk(node).await
     }
 
-    /// While disks are full, every item must stay readable, and a table can be dropped.
+    /// While disks are full, every item must stay readable, and tables can be backed up or dropped.
     async fn fill_disks(&mut self, members: &[usize]) -> Progress {
         self.create_table("ballast", 3).await?;
         let full = &members[..self.rng.random_range(1..=members.len())];
         for node in full {
             self.cluster.disk(*node).storage.set_full(true);
         }
-        let application = self.application;
-        let probes = self.probes();
-        join_all(probes.iter().map(|(table, key)| application.put(members[0], table, key))).await;
+        self.write_probes_through(members[0]).await;
         sleep(Duration::from_secs(self.rng.random_range(0..10))).await;
-        let reads = probes
-            .iter()
-            .map(|(table, key)| within(REACTION_MAX, async || application.get(members[0], table, key, true).await));
-        try_join_all(reads).await?;
+        self.expect_reads_through(members[0]).await?;
+        self.back_up_through(members[0]).await?;
         self.change_tables(TableChange::Drop { table: table_name("ballast") }).await?;
         for node in full {
             self.cluster.disk(*node).storage.set_full(false);
@@ -248,6 +248,8 @@ impl Operator<'_> {
     }
 
     pub(super) async fn cut_zones(&mut self, hub: usize, west: &[usize], east: &[usize]) -> Progress {
+        // The followers have not heard yet that these writes are committed.
+        self.write_probes_through(hub).await;
         let addresses = &self.stage.addresses;
         for one in west {
             for other in east {
@@ -258,6 +260,13 @@ impl Operator<'_> {
         self.tell(&format!("{west:?} are cut off from {east:?}"));
         self.rest().await;
         self.expect_progress_through(hub).await?;
+        if let (&[one], &[other]) = (west, east) {
+            for node in [one, other, hub] {
+                self.expect_reads_through(node).await?;
+                self.archive_through(node).await?;
+                self.back_up_through(node).await?;
+            }
+        }
         self.rest().await;
         self.stage.network.heal_all();
         Ok(())

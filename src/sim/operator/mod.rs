@@ -8,15 +8,20 @@
 //! | file | idea |
 //! |---|---|
 //! | `incidents` | what goes wrong, and what the operator does about it |
+//! | `restores` | the incident in which disks go back to snapshots |
+//! | `copies` | the checks of archives, backups and streams |
 //! | `procedures` | the operator's commands, and the waits for their effects |
 //! | `application` | the clients, which notice lost writes, stale reads and partial transactions |
 
 mod application;
+mod copies;
 mod incidents;
 mod procedures;
+mod restores;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use rand::RngExt as _;
@@ -36,7 +41,15 @@ pub(super) async fn operate(plan: &Plan, cluster: &mut Cluster, stage: &Stage, m
         cluster.start(founder);
     }
     let application = Rc::new(Application::new(stage.clone(), cluster.api_ports(), fork_rng(&mut rng)));
-    let mut operator = Operator { plan, cluster, stage, application: &application, next_spare: plan.nodes, rng };
+    let mut operator = Operator {
+        plan,
+        cluster,
+        stage,
+        application: &application,
+        next_spare: plan.nodes,
+        seen: BTreeMap::new(),
+        rng,
+    };
     if let Err(stuck) = work(&mut operator).await {
         stage.report(stuck);
     }
@@ -49,14 +62,24 @@ async fn work(operator: &mut Operator<'_>) -> Progress {
     let other_n = if operator.rng.random() { 3 } else { 5 };
     operator.create_table(TABLES[0], 3).await?;
     operator.create_table(TABLES[1], other_n).await?;
+    operator.turn_archive_and_stream_on().await?;
     operator.application.start();
     for _ in 0..INCIDENTS {
         operator.rest().await;
         operator.handle_an_incident().await?;
         let node = operator.pick(1)[0];
         operator.expect_progress_through(node).await?;
+        operator.check_stream().await?;
     }
+    conclude(operator).await
+}
+
+/// Checks that the cluster survives a restart of all nodes, and that nothing is lost.
+async fn conclude(operator: &mut Operator<'_>) -> Progress {
+    operator.restart_all().await;
+    let node = operator.pick(1)[0];
+    operator.expect_progress_through(node).await?;
     operator.stage.over.set(true);
     operator.application.read_everything().await;
-    Ok(())
+    operator.expect_restore_to_equal_table().await
 }

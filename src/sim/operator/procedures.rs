@@ -5,7 +5,7 @@ use std::error::Error;
 use std::rc::Rc;
 use std::time::Duration;
 
-use futures_util::future::try_join_all;
+use futures_util::future::{join_all, try_join_all};
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
@@ -18,6 +18,7 @@ use crate::item::{TableName, TableSchema};
 use crate::messages::metadata::{ChangeTables, RecoverError, RecoverMetadata};
 use crate::messages::repair::DescribeRepair;
 use crate::messages::ring::{ChangeRing, CommitPlan, DescribePlan, StageNode};
+use crate::messages::streams::StreamRecord;
 use crate::metadata::{RingChange, TableChange};
 use crate::sim::workloads::stage::Stage;
 use crate::sim::world::cluster::Cluster;
@@ -65,6 +66,8 @@ pub(super) struct Operator<'a> {
     pub(super) application: &'a Rc<Application>,
     /// The first machine that has never been started.
     pub(super) next_spare: usize,
+    /// Every record that the stream has ever shown, by its number.
+    pub(super) seen: BTreeMap<u64, StreamRecord>,
     pub(super) rng: StdRng,
 }
 
@@ -89,7 +92,7 @@ impl Operator<'_> {
         nodes.iter().map(|node| self.stage.roster.name(*node)).collect()
     }
 
-    async fn ask<M>(&mut self, node: usize, request: &M) -> Progress<Result<M::Reply, CallError<M::Error>>>
+    pub(super) async fn ask<M>(&mut self, node: usize, request: &M) -> Progress<Result<M::Reply, CallError<M::Error>>>
     where
         M: BridgeRequest<Error: Error + 'static>,
     {
@@ -198,9 +201,13 @@ impl Operator<'_> {
     pub(super) async fn replace_disk(&mut self, node: usize) -> Progress {
         self.stage.roster.renew(node);
         self.cluster.obey().await;
+        self.wait_until_refilled(node).await
+    }
+
+    pub(super) async fn wait_until_refilled(&mut self, node: usize) -> Progress {
         let is_refilled = async || {
             let status = self.ask(node, &DescribeRepair).await?;
-            ensure(status.is_ok_and(|status| status.refill.is_none()), "the new disk is not refilled")
+            ensure(status.is_ok_and(|status| status.refill.is_none()), &format!("n{node} is not refilled"))
         };
         within(COPYING_MAX, is_refilled).await
     }
@@ -215,6 +222,31 @@ impl Operator<'_> {
             }
         }
         keys.into_values().flat_map(|key| TABLES.map(|table| (table, key.clone()))).collect()
+    }
+
+    pub(super) async fn restart_all(&mut self) {
+        let members = self.pick(usize::MAX);
+        self.cluster.crash(&members, false).await;
+        for node in members {
+            self.cluster.start(node);
+        }
+    }
+
+    /// Writes to every partition once, whether or not that succeeds.
+    pub(super) async fn write_probes_through(&self, node: usize) {
+        join_all(self.probes().iter().map(|(table, key)| self.application.put(node, table, key))).await;
+    }
+
+    /// Checks that every partition answers a consistent read through this node.
+    pub(super) async fn expect_reads_through(&self, node: usize) -> Progress {
+        let application = self.application;
+        let reads = self.probes().into_iter().map(|(table, key)| {
+            within(REACTION_MAX, async move || {
+                let get = application.get(node, table, &key, true).await;
+                get.map_err(|error| format!("{key} of {table} cannot be read through n{node}: {error}"))
+            })
+        });
+        try_join_all(reads).await.map(drop)
     }
 
     /// Checks that every partition takes a write through this node, and that transactions go on.

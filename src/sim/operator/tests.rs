@@ -1,13 +1,17 @@
 //! Scripts that provoke the planted defects which only an operator's incidents and clients show.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use tokio::time::sleep;
 
 use super::application::{Application, TABLES};
+use super::conclude;
 use super::procedures::{Operator, Progress};
-use crate::sim::tests::{self, keys, provokes};
+use crate::messages::metadata::DescribeMetadata;
+use crate::sim::tests::{self, assert_holds, keys, provokes};
 use crate::sim::{Defect, Plan, Scene};
 
 fn plan(nodes: usize) -> Plan {
@@ -19,7 +23,15 @@ async fn operate(scene: &mut Scene, incident: impl AsyncFnOnce(&mut Operator<'_>
     let application = Rc::new(Application::new(scene.stage.clone(), scene.cluster.api_ports(), scene.fork_rng()));
     let rng = scene.fork_rng();
     let Scene { plan, cluster, stage, .. } = scene;
-    let mut operator = Operator { plan, cluster, stage, application: &application, next_spare: plan.nodes, rng };
+    let mut operator = Operator {
+        plan,
+        cluster,
+        stage,
+        application: &application,
+        next_spare: plan.nodes,
+        seen: BTreeMap::new(),
+        rng,
+    };
     for table in TABLES {
         operator.create_table(table, 3).await.unwrap();
     }
@@ -30,6 +42,81 @@ async fn operate(scene: &mut Scene, incident: impl AsyncFnOnce(&mut Operator<'_>
     }
     stage.over.set(true);
     application.read_everything().await;
+}
+
+/// Like [`operate`], with a backup location, an archive, a stream, and the final checks of a run.
+async fn operate_with_copies(scene: &mut Scene, incident: impl AsyncFnOnce(&mut Operator<'_>) -> Progress) {
+    let backups = tempfile::tempdir().unwrap();
+    scene.cluster.configure(|config| {
+        config.backup.directory = Some(backups.path().to_owned());
+        config.backup.archive_interval_s = 8;
+    });
+    operate(scene, async |operator| {
+        operator.restart_all().await;
+        operator.turn_archive_and_stream_on().await?;
+        incident(operator).await?;
+        operator.application.set_at_risk(false);
+        conclude(operator).await?;
+        operator.check_stream().await
+    })
+    .await;
+}
+
+#[test]
+fn restored_nodes_that_outvote_the_intact_one() {
+    provokes(Defect::RestoredNodeVotes, "of an intact node is gone", plan(3), async |scene| {
+        operate_with_copies(scene, async |operator| {
+            operator.take_snapshots(&[1, 2]).await;
+            operator.restore(&[1, 2], &[1, 2, 0], Duration::from_secs(10)).await
+        })
+        .await;
+    });
+}
+
+#[test]
+fn an_archive_that_keeps_undone_writes() {
+    provokes(Defect::ArchiveKeepsUndoneWrites, "a restore to the last second", plan(3), async |scene| {
+        operate_with_copies(scene, async |operator| {
+            operator.application.set_at_risk(true);
+            operator.rest().await;
+            for node in 0..3 {
+                operator.cluster.copy_disk(node);
+            }
+            operator.restore(&[0, 1, 2], &[0, 1, 2], Duration::ZERO).await
+        })
+        .await;
+    });
+}
+
+#[test]
+fn a_follower_that_asks_only_its_leader() {
+    provokes(Defect::FollowerAsksOnlyItsLeader, "cannot be read through", plan(3), async |scene| {
+        operate_with_copies(scene, async |operator| {
+            operator.rest().await;
+            let leader = operator.attempt(&DescribeMetadata).await?.leader.ok_or("no leader")?;
+            let hub = operator.stage.roster.place(&leader).unwrap();
+            operator.cut_zones(hub, &[(hub + 1) % 3], &[(hub + 2) % 3]).await
+        })
+        .await;
+    });
+}
+
+#[test]
+fn a_table_without_its_majority_does_not_block_the_backup_of_others() {
+    assert_holds(&plan(3), &async |scene: &mut Scene| {
+        operate_with_copies(scene, async |operator| {
+            operator.create_table("narrow", 2).await?;
+            operator.rest().await;
+            let application = operator.application;
+            let write_all = || join_all(keys().map(async |key| application.put(0, "narrow", &key).await));
+            write_all().await;
+            operator.cluster.crash(&[2], true).await;
+            write_all().await;
+            operator.rest().await;
+            operator.back_up_through(0).await
+        })
+        .await;
+    });
 }
 
 #[test]

@@ -68,7 +68,7 @@ fn timeline(ending: &Ending) -> String {
     lines.join("\n")
 }
 
-fn assert_holds(plan: &Plan, script: &impl AsyncFn(&mut Scene)) {
+pub(super) fn assert_holds(plan: &Plan, script: &impl AsyncFn(&mut Scene)) {
     let ending = play(plan, script);
     assert_eq!(ending.violations, [], "{}", timeline(&ending));
 }

@@ -42,28 +42,29 @@ pub(crate) async fn restored(stage: &Stage, rng: &mut StdRng, task: BackupTask, 
     let node = stage.roster.serving().first().copied().unwrap_or_default();
     let read = async {
         run_task(stage, rng, node, task).await.ok_or("the task has no end")??;
-        let (mut items, mut cursor, began) = (Vec::new(), None, Instant::now());
-        loop {
-            let (trace, table) = (TraceId::default(), table.to_owned());
-            let scan =
-                Scan { trace, table, cursor: cursor.clone(), until: None, limit: 1_000, r: None, timeout_ms: None };
-            let reply = stage.ask("archivist", node, rng.random(), &scan).await.ok_or("the node is gone")?;
-            // A request occasionally times out even in a healed network.
-            if reply.is_err() && began.elapsed() < TASK_TIMEOUT {
-                sleep(Duration::from_millis(200)).await;
-                continue;
-            }
-            let reply = reply.map_err(|error| error.to_string())?;
-            items.extend(
-                reply.items.iter().flatten().filter_map(|version| Item::from_bytes(version.value.as_ref()?).ok()),
-            );
-            cursor = reply.next;
-            if cursor.is_none() {
-                return Ok::<_, String>(items);
-            }
-        }
+        scan_table(stage, rng, node, table).await
     };
     read.await.map_err(|why| stage.report(format!("{table} cannot be restored after the healing: {why}"))).ok()
+}
+
+pub(crate) async fn scan_table(stage: &Stage, rng: &mut StdRng, node: usize, table: &str) -> Result<Vec<Item>, String> {
+    let (mut items, mut cursor, began) = (Vec::new(), None, Instant::now());
+    loop {
+        let (trace, table) = (TraceId::default(), table.to_owned());
+        let scan = Scan { trace, table, cursor: cursor.clone(), until: None, limit: 1_000, r: None, timeout_ms: None };
+        let reply = stage.ask("archivist", node, rng.random(), &scan).await.ok_or("the node is gone")?;
+        // A request occasionally times out even in a healed network.
+        if reply.is_err() && began.elapsed() < TASK_TIMEOUT {
+            sleep(Duration::from_millis(200)).await;
+            continue;
+        }
+        let reply = reply.map_err(|error| error.to_string())?;
+        items.extend(reply.items.iter().flatten().filter_map(|version| Item::from_bytes(version.value.as_ref()?).ok()));
+        cursor = reply.next;
+        if cursor.is_none() {
+            return Ok(items);
+        }
+    }
 }
 
 /// Returns the items that a restore would write.

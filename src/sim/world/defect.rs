@@ -71,10 +71,16 @@ pub enum Defect {
     TransactGetIgnoresTombstones,
     /// Leaders are judged only by the links of the node that leads the metadata log.
     CutOffLeaderStays,
+    /// A restored node keeps its vote on the metadata, so two of them outvote an intact one.
+    RestoredNodeVotes,
+    /// Restored nodes begin no timeline, so an archive mixes the undone writes with the new ones.
+    ArchiveKeepsUndoneWrites,
+    /// A follower learns the fate of its entries only over its own link to the leader.
+    FollowerAsksOnlyItsLeader,
 }
 
 impl Defect {
-    pub const ALL: [Self; 26] = [
+    pub const ALL: [Self; 29] = [
         Self::AcknowledgedBeforeSync,
         Self::EpochNotDurable,
         Self::HintGoneBeforeItsAcknowledgement,
@@ -101,6 +107,9 @@ impl Defect {
         Self::SurvivorDoesNotCopy,
         Self::TransactGetIgnoresTombstones,
         Self::CutOffLeaderStays,
+        Self::RestoredNodeVotes,
+        Self::ArchiveKeepsUndoneWrites,
+        Self::FollowerAsksOnlyItsLeader,
     ];
 
     /// Returns the defect's name on the command line.
@@ -133,6 +142,9 @@ impl Defect {
             Self::SurvivorDoesNotCopy => "survivor-does-not-copy",
             Self::TransactGetIgnoresTombstones => "transact-get-ignores-tombstones",
             Self::CutOffLeaderStays => "cut-off-leader-stays",
+            Self::RestoredNodeVotes => "restored-node-votes",
+            Self::ArchiveKeepsUndoneWrites => "archive-keeps-undone-writes",
+            Self::FollowerAsksOnlyItsLeader => "follower-asks-only-its-leader",
         }
     }
 
@@ -161,7 +173,18 @@ impl Defect {
 
     /// Whether the defect shows in runs with an operator.
     pub(crate) const fn concerns_operator(self) -> bool {
-        matches!(self, Self::SurvivorDoesNotCopy | Self::TransactGetIgnoresTombstones | Self::CutOffLeaderStays)
+        matches!(
+            self,
+            Self::SurvivorDoesNotCopy
+                | Self::TransactGetIgnoresTombstones
+                | Self::CutOffLeaderStays
+                | Self::FollowerAsksOnlyItsLeader
+        ) || self.loses_restored_mark()
+    }
+
+    /// Whether a disk forgets that it was restored, except that it is refilled.
+    pub(crate) const fn loses_restored_mark(self) -> bool {
+        matches!(self, Self::RestoredNodeVotes | Self::ArchiveKeepsUndoneWrites)
     }
 
     /// Whether the defect shows in restored data.
@@ -185,6 +208,8 @@ impl Defect {
             Self::OldBallotCounted => Some(Forger::Refusal),
             Self::FeedRepeatsAfterFailover => Some(Forger::Feed),
             Self::CutOffLeaderStays => Some(Forger::Links),
+            Self::ArchiveKeepsUndoneWrites => Some(Forger::Losses),
+            Self::FollowerAsksOnlyItsLeader => Some(Forger::Inquiries),
             _ => None,
         }
     }

@@ -25,9 +25,9 @@ use crate::dynamo::ring::PartitionId;
 use crate::dynamo::versions::precedence::Insistence;
 use crate::dynamo::versions::siblings::Siblings;
 use crate::item::TableSchema;
-use crate::messages::LinkError;
 use crate::messages::detection::{Gossip, Rumours};
 use crate::messages::leaders::{LogError, LogReply, LogStep, StepPartitionLog};
+use crate::messages::metadata::DescribeDisk;
 use crate::messages::replica::{CoordinateWrite, ReadReplica, WriteReplica};
 use crate::messages::streams::FeedShard;
 use crate::sim::workloads::api_request;
@@ -76,6 +76,10 @@ pub(crate) enum Forger {
     Feed,
     /// Gossip says that all links of other nodes work.
     Links,
+    /// No answer to a roll call reports a loss.
+    Losses,
+    /// The inquiries of followers are lost.
+    Inquiries,
 }
 
 enum Fate {
@@ -148,7 +152,6 @@ impl Framer {
                 Some(Forger::Epoch) => with_newest_epoch(part),
                 Some(Forger::Insistence) => without_insistence(part),
                 Some(Forger::Future(began)) if is_from_the_future(&part, began) => continue,
-                Some(Forger::Future(_)) => part,
                 Some(Forger::Impatience) => without_binding(part),
                 Some(Forger::Refusal) => {
                     self.note_append(&part);
@@ -156,7 +159,11 @@ impl Framer {
                 }
                 Some(Forger::Feed) => self.forged_feed(&part).unwrap_or(part),
                 Some(Forger::Links) => with_working_links(part),
-                None => part,
+                Some(Forger::Losses) => {
+                    forged_reply::<DescribeDisk>(&part, |report| report.loss = None).unwrap_or(part)
+                }
+                Some(Forger::Inquiries) if is_inquiry(&part) => continue,
+                Some(Forger::Future(_) | Forger::Inquiries) | None => part,
             };
             match faults.draw(rng) {
                 Fate::Lost => {}
@@ -246,20 +253,8 @@ fn may_be_doubled(frame: &[u8]) -> bool {
 
 /// Injects a defect: a report of links shows none as down, and outranks all true reports.
 fn with_working_links(frame: BytesMut) -> BytesMut {
-    let frame = reply_with_working_links(&frame).unwrap_or(frame);
+    let frame = forged_reply::<Gossip>(&frame, |rumours| _ = raise_links(rumours)).unwrap_or(frame);
     forged(frame, Operation::Gossip, |Gossip(rumours): &mut Gossip| raise_links(rumours))
-}
-
-fn reply_with_working_links(frame: &BytesMut) -> Option<BytesMut> {
-    if operation(frame) != (FrameKind::Reply as u8, Operation::Gossip.number()) {
-        return None;
-    }
-    let parsed = Frame::take(&mut frame.clone(), FRAME_MAX_BYTES).ok()??;
-    let mut reply: Result<Rumours, LinkError> = parsed.decode().ok()?;
-    raise_links(reply.as_mut().ok()?);
-    let mut changed = BytesMut::new();
-    encode(&mut changed, parsed.kind, parsed.operation, parsed.id, &reply, FRAME_MAX_BYTES).ok()?;
-    Some(changed)
 }
 
 /// Returns whether the rumours have a report of links.
@@ -312,6 +307,11 @@ fn is_from_the_future(frame: &BytesMut, began: Instant) -> bool {
     })
 }
 
+fn is_inquiry(frame: &BytesMut) -> bool {
+    let found = request::<StepPartitionLog>(frame, Operation::StepPartitionLog);
+    found.is_some_and(|(_, request)| matches!(request.step, LogStep::Inquire { .. }))
+}
+
 fn is_raised(epoch: &mut u64) -> bool {
     std::mem::replace(epoch, u64::MAX) != u64::MAX
 }
@@ -324,6 +324,19 @@ fn forged<M: BridgeRequest>(frame: BytesMut, operation: Operation, change: impl 
     let is_changed = change(&mut request)
         && encode(&mut changed, parsed.kind, parsed.operation, parsed.id, &request, FRAME_MAX_BYTES).is_ok();
     if is_changed { changed } else { frame }
+}
+
+/// Applies `change` to the frame if it is a successful reply to such a request.
+fn forged_reply<M: BridgeRequest>(frame: &BytesMut, change: impl FnOnce(&mut M::Reply)) -> Option<BytesMut> {
+    if operation(frame) != (FrameKind::Reply as u8, M::OPERATION.number()) {
+        return None;
+    }
+    let parsed = Frame::take(&mut frame.clone(), FRAME_MAX_BYTES).ok()??;
+    let mut reply: Result<M::Reply, M::Error> = parsed.decode().ok()?;
+    change(reply.as_mut().ok()?);
+    let mut changed = BytesMut::new();
+    encode(&mut changed, parsed.kind, parsed.operation, parsed.id, &reply, FRAME_MAX_BYTES).ok()?;
+    Some(changed)
 }
 
 /// The request in a frame, if it is one of this operation.

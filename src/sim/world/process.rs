@@ -18,6 +18,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use tokio::task::{JoinHandle, LocalSet};
 
 use super::api_port::ApiPorts;
+use super::defect::Defect;
 use super::disk::DiskWriter;
 use super::network::Network;
 use super::roster::Roster;
@@ -25,15 +26,16 @@ use super::stream::{VirtualAcceptor, VirtualConnector};
 use crate::actors::assembly::{Foundation, Shard, start_control, start_sequencer, start_shard, start_worker};
 use crate::actors::blueprint::Blueprint;
 use crate::actors::bridge::bridge_listener::{Nonces, answer_while_founding};
+use crate::actors::disk_marks;
 use crate::actors::membership::founding::{FoundingError, LocalIdentity, found_or_join};
-use crate::actors::rollback_guard::RollbackGuard;
+use crate::actors::rollback_guard::{RollbackError, RollbackGuard};
 use crate::http::item_counts::Census;
 use crate::http::store::Store;
 use crate::messages::cluster::{FoundedCluster, LeftCluster};
 use crate::messages::lives::RunsTwice;
 use crate::messages::metadata::MetadataChanged;
 use crate::messages::storage::StorageFailed;
-use crate::storage::Storage;
+use crate::storage::{Batch, Storage};
 use crate::system::boxed_task::spawn_boxed;
 use crate::wire::transport::Connector;
 
@@ -81,6 +83,9 @@ pub(crate) struct ProcessSetup {
     pub(crate) api_ports: Option<ApiPorts>,
     /// Whether the node ends if its disk is found rolled back. Only an operator can then go on.
     pub(crate) detects_rollback: bool,
+    /// Whether the operator has passed `--restored`.
+    pub(crate) is_restored: bool,
+    pub(crate) defect: Option<Defect>,
     pub(crate) seed: u64,
 }
 
@@ -131,7 +136,7 @@ impl Process {
                         twice: guard.recipient(),
                     };
                     let blueprint = blueprint(founded, ends);
-                    start_actors(&blueprint, &setup, &acceptor)
+                    start_actors(&blueprint, &setup, &acceptor).await
                 }
                 Err(error) => Err(error.to_string()),
             };
@@ -216,10 +221,10 @@ async fn load_or_join(setup: &ProcessSetup, acceptor: &VirtualAcceptor) -> Resul
     Ok(founded)
 }
 
-fn start_actors(blueprint: &Blueprint, setup: &ProcessSetup, acceptor: &VirtualAcceptor) -> Result<(), String> {
+async fn start_actors(blueprint: &Blueprint, setup: &ProcessSetup, acceptor: &VirtualAcceptor) -> Result<(), String> {
     let mut rng = StdRng::seed_from_u64(setup.seed);
     if setup.detects_rollback {
-        guard_against_rollback(blueprint, rng.random())?;
+        guard_against_rollback(blueprint, setup, rng.random()).await.map_err(|error| error.to_string())?;
     }
     let shards: Result<Vec<Shard>, _> = (0..blueprint.workers).map(|shard| start_shard(blueprint, shard)).collect();
     let shards = shards.map_err(|error| error.to_string())?;
@@ -241,10 +246,20 @@ fn start_actors(blueprint: &Blueprint, setup: &ProcessSetup, acceptor: &VirtualA
     Ok(())
 }
 
-fn guard_against_rollback(blueprint: &Blueprint, series: u64) -> Result<(), String> {
-    let guard = RollbackGuard::open(blueprint.storage.as_ref(), Arc::clone(&blueprint.commit), series);
+async fn guard_against_rollback(blueprint: &Blueprint, setup: &ProcessSetup, series: u64) -> Result<(), RollbackError> {
+    let Blueprint { storage, commit, .. } = blueprint;
+    let guard = if setup.is_restored {
+        RollbackGuard::restore(storage.as_ref(), Arc::clone(commit), series).await?
+    } else {
+        RollbackGuard::open(storage.as_ref(), Arc::clone(commit), series)?
+    };
+    if setup.is_restored && setup.defect.is_some_and(Defect::loses_restored_mark) {
+        let mut batch = Batch::default();
+        disk_marks::unmark_restored(&mut batch);
+        disk_marks::sync(commit.as_ref(), batch).await?;
+    }
     let register = Arc::clone(&blueprint.connected);
-    let watching = guard.map_err(|error| error.to_string())?.watch(Arc::clone(&register), blueprint.metrics.clone());
+    let watching = guard.watch(Arc::clone(&register), blueprint.metrics.clone());
     let exit = blueprint.storage_failed.clone();
     spawn_boxed(async move { exit.do_send(StorageFailed { reason: watching.await.to_string() }) });
     spawn_boxed(async move { register.cleared().await });

@@ -1,5 +1,7 @@
 //! The messages about backups.
 
+use std::num::NonZeroU64;
+
 use slipring::dynamo::node_id::NodeId;
 use slipring::dynamo::record_key::RecordKey;
 use slipring::dynamo::ring::PartitionId;
@@ -22,7 +24,8 @@ use super::Records;
 pub fn backup_operations(records: &mut Records) {
     let (number, key) = (0xBEEF, RecordKey::new(PartitionId(7), "orders#3", b"\x01a\x00\x01"));
     records.operation(&PauseWrites { number }, &(), &[HeldError::Busy, HeldError::Link(LinkError::Stopped)]);
-    records.operation(&HoldInstant { number }, &(), &[HeldError::GoneOn]);
+    records.operation(&HoldInstant { number, tables: None }, &(), &[HeldError::GoneOn]);
+    records.another("tables", &HoldInstant { number, tables: Some([TableId(3)].into()) });
     records.operation(&ResumeWrites { number }, &true, &[LinkError::Stopped]);
     let (partition, table) = (PartitionId(7), Some("orders#3".to_owned()));
     let read = ReadHeld { number, partition, table, after: Some(key.clone()) };
@@ -83,8 +86,9 @@ pub fn archive_operations(records: &mut Records) {
         members: vec![NodeId::new("a").expect("a name")],
         is_unfilled: false,
     };
-    let read = ReadChanges { archive, table: TableId(3), after: entries.first().cloned() };
+    let read = ReadChanges { archive, table: TableId(3), after: entries.first().cloned(), timeline: None };
     records.operation(&read, &page, &[ChangeLogError::NotLogging]);
+    records.another("timeline", &ReadChanges { timeline: NonZeroU64::new(1_700_000_000_000_000), ..read });
     let failed = ChangeLogError::Storage { reason: "the disk is gone".to_owned() };
     records.operation(&ForgetChanges { archive, segment: 6, entries }, &(), &[failed]);
     let read = ReadBase { archive, partition: PartitionId(7), table: "orders#3".to_owned(), after: Some(key) };

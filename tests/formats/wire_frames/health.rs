@@ -5,14 +5,21 @@ use slipring::messages::health::{DescribeHealth, HealthReport, MemoryUse, Warnin
 
 use super::Records;
 
+/// These codes are newer than the first record, so they have their own.
+const RECOVERY_CODES: [WarningCode; 4] =
+    [WarningCode::AwaitingRecovery, WarningCode::RolledBack, WarningCode::WritesLost, WarningCode::StreamGap];
+
 pub fn operations(records: &mut Records) {
     let mut replies = MemoryUse::default();
     replies.name = "replies".to_owned();
     replies.limit_bytes = 64;
     replies.used_bytes = Some(8);
     let mut report = HealthReport::default();
-    report.warnings = WarningCode::ALL.iter().map(|code| code.says("why")).collect();
+    let first_codes = WarningCode::ALL.iter().filter(|code| !RECOVERY_CODES.contains(code));
+    report.warnings = first_codes.map(|code| code.says("why")).collect();
     report.memory.budget_bytes = 512;
     report.memory.uses.push(replies);
     records.operation(&DescribeHealth, &report, &[AdminError::Stopping]);
+    report.warnings = RECOVERY_CODES.iter().map(|code| code.says("why")).collect();
+    records.another_answer(&DescribeHealth, "recovery", &report);
 }

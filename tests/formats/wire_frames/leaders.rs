@@ -48,6 +48,11 @@ pub fn log_operations(records: &mut Records) {
     records.another_answer(&prod, "noted", &LogReply::Noted);
     records.another_answer(&prod, "stalled", &LogReply::Stalled(base));
     records.another("poll", &StepPartitionLog { log, step: LogStep::Poll { fence: 41, expected: base } });
+    let step = LogStep::Inquire { fence: 41, from: node("n2"), leader: node("n1"), last: base };
+    let inquire = StepPartitionLog { log, step };
+    records.another("inquire", &inquire);
+    let append = Append { ballot: BALLOT, previous: base, entries: Vec::new(), committed: 11, trimmed: 9 };
+    records.another_answer(&inquire, "news", &LogReply::News { append, stalled: Some(base) });
     let copy = CopyLogs { epoch: 41, partition: PartitionId(7), after: Some(TableId(2)) };
     records.operation(&copy, &vec![LogCopy { log, promised: BALLOT, tail }], &[LogError::Unfilled]);
 }

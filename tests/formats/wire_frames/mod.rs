@@ -14,6 +14,7 @@ mod modify;
 mod samples;
 mod statements;
 mod streams;
+mod timelines;
 mod vectors;
 
 use std::collections::BTreeSet;
@@ -120,6 +121,7 @@ const NUMBERS: &[(&str, u16)] = &[
     ("SearchVectors", 144),
     ("RankEntries", 145),
     ("DescribeVectorIndexes", 146),
+    ("DescribeDisk", 150),
 ];
 
 const FRAME_MAX_BYTES: usize = 1 << 20;
@@ -282,6 +284,7 @@ fn record_operations() -> Records {
     streams::reads(&mut records);
     streams::metadata_changes(&mut records);
     vectors::operations(&mut records);
+    timelines::operations(&mut records);
     records
 }
 

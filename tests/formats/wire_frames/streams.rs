@@ -35,9 +35,17 @@ pub fn feeds(records: &mut Records) {
     let append = Append { ballot: POSITION.ballot, previous: POSITION, entries, committed: 11, trimmed: 9 };
     records.another("captured", &StepPartitionLog { log: LOG, step: LogStep::Append { append, is_paused: false } });
     let entries = vec![FedEntry { position: POSITION, key: Bytes::from_static(b"key"), changes: changes() }];
-    let feed =
-        FeedShard { stream: STREAM, source: LOG.partition, target: PartitionId(9), entries, failures: 3, hops: 1 };
+    let feed = FeedShard {
+        stream: STREAM,
+        source: LOG.partition,
+        target: PartitionId(9),
+        entries,
+        failures: 3,
+        hops: 1,
+        lost_before: None,
+    };
     records.operation(&feed, &(), &[FeedError::NotReady, FeedError::Link(LinkError::TimedOut)]);
+    records.another("lost", &FeedShard { entries: Vec::new(), lost_before: Some(8), ..feed });
     records.operation(&DrainFeed { log: LOG, stream: STREAM }, &(), &[FeedError::NotReady]);
 }
 

@@ -9,7 +9,7 @@ use crate::support::cluster::{Cluster, Node, admin, ask, http_get, refusal};
 
 /// A timestamp strictly between earlier and later writes. The pauses let the clock advance,
 /// because timestamps count whole milliseconds.
-fn now() -> String {
+pub fn now() -> String {
     std::thread::sleep(Duration::from_millis(5));
     let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("a date");
     std::thread::sleep(Duration::from_millis(5));
@@ -27,7 +27,7 @@ fn restore(node: &Node, at: &str, table: &str) -> Value {
     json!([restored["items"], ask(node, &["get", table, "a"])["siblings"][0]["sum"]])
 }
 
-fn wait_until_held(node: &Node, time: &str) {
+pub fn wait_until_held(node: &Node, time: &str) {
     node.wait_until("archives by itself", || {
         let listed = ask(node, &["archive", "list"]);
         listed[0]["spans"].as_array().and_then(|spans| spans.last()?["until"].as_str()) >= Some(time)

@@ -1,6 +1,6 @@
 //! Backups, archives and restores.
 
-mod archives;
+pub mod archives;
 mod at_once;
 pub mod buckets;
 mod create_and_restore;

@@ -1,6 +1,10 @@
 //! Disks that are full, slow, failing or rolled back.
 
 mod alone;
+mod power_failure;
+mod recovery;
+mod restored_nodes;
 mod rolled_back_disk;
 #[cfg(target_os = "linux")]
 mod slow_disk;
+mod timelines;

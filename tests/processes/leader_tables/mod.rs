@@ -44,12 +44,12 @@ fn partitions_by_leader(node: &Node) -> BTreeMap<String, u32> {
 }
 
 /// Waits until `node` knows that `peer` leads some partitions, or that it leads none.
-fn wait_until_leads(node: &Node, peer: &Node, leads: bool) {
+pub fn wait_until_leads(node: &Node, peer: &Node, leads: bool) {
     let what = format!("sees {} lead {} partitions", peer.name, if leads { "some" } else { "no" });
     node.wait_until(&what, || partitions_by_leader(node).contains_key(&peer.name) == leads);
 }
 
-fn wait_until_no_task_is_left(node: &Node) {
+pub fn wait_until_no_task_is_left(node: &Node) {
     node.wait_until("finishes its tasks", || admin(node, &["tasks", "--json"]).stdout.trim_ascii() == b"[]");
 }
 
@@ -60,7 +60,7 @@ fn wait_for_writes<T: Send + 'static>(clients: &Running<T>) {
 }
 
 /// All items of a table by their ids, from a consistent scan.
-fn all_items(node: &Node, table: &str) -> BTreeMap<String, Value> {
+pub fn all_items(node: &Node, table: &str) -> BTreeMap<String, Value> {
     let mut connection = Connection::open(&node.http).expect("the node takes connections");
     let (mut scan, mut items) = (json!({"TableName": table, "ConsistentRead": true}), BTreeMap::new());
     loop {

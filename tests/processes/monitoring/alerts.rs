@@ -33,3 +33,16 @@ fn every_alert_asks_for_metrics_that_a_node_shows() {
     assert!(written.status.success(), "{written:?}");
     cluster.nodes[0].wait_until("shows the age of a hint", || look(&cluster.nodes[0]).is_empty());
 }
+
+#[test]
+fn recoveries_have_alerts_and_the_manual_lists_every_alert() {
+    let rules = include_str!("../../../config/prometheus/alerts.yml");
+    for code in ["awaiting_recovery", "rolled_back", "writes_lost", "stream_gap"] {
+        assert!(rules.contains(&format!("code={code:?}")), "{code}");
+    }
+    let manual = include_str!("../../../docs/operate/monitoring.md");
+    let shipped: Vec<&str> = rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: Slipring")).collect();
+    let rows = manual.lines().filter_map(|line| line.strip_prefix("| `Slipring"));
+    let listed: Vec<&str> = rows.filter_map(|row| row.split('`').next()).collect();
+    assert_eq!(shipped, listed);
+}

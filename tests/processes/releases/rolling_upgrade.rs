@@ -10,6 +10,7 @@ use crate::support::dynamodb::writers::{Client, Outcome, Run, Running};
 const CLIENTS: u64 = 4;
 const PREVIOUS_VERSION: &str = "0.4.0";
 const PREVIOUS_FEATURE_LEVEL: f64 = 3.0;
+const FEATURE_LEVEL: f64 = 4.0;
 
 fn counters(client: u64) -> [String; 2] {
     ["left", "right"].map(|side| format!("{side}{client}"))
@@ -71,7 +72,9 @@ fn upgrade_under_load() {
         cluster.start_all();
         assert_eq!(ask(&cluster.nodes[at], &["nodes"])[at]["version"], env!("CARGO_PKG_VERSION"));
     }
-    cluster.wait_for_feature_level();
+    for node in &cluster.nodes {
+        node.wait_until("raises the feature level", || node.metric_sum("slipring_feature_level") == FEATURE_LEVEL);
+    }
     wait_for_transactions();
     let counts = clients.stop();
 

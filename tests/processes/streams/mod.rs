@@ -35,7 +35,7 @@ pub fn create(node: &Node, table: &str, view: &str) -> String {
 }
 
 /// Repeats a request while the cluster is unavailable.
-fn answer(node: &Node, operation: &str, parameters: &Value) -> Answer {
+pub fn answer(node: &Node, operation: &str, parameters: &Value) -> Answer {
     let mut last = None;
     node.wait_until(&format!("serves {operation}"), || {
         let answer = Connection::open(&node.http).and_then(|mut connection| connection.ask(operation, parameters));
@@ -50,11 +50,11 @@ pub fn call(node: &Node, operation: &str, parameters: Value) -> Value {
     answer.json()
 }
 
-fn error(node: &Node, operation: &str, parameters: Value) -> String {
+pub fn error(node: &Node, operation: &str, parameters: Value) -> String {
     answer(node, operation, &parameters).error()
 }
 
-fn text(value: &Value) -> String {
+pub fn text(value: &Value) -> String {
     value.as_str().unwrap_or_else(|| panic!("not a text: {value}")).to_owned()
 }
 
@@ -66,7 +66,7 @@ fn item(id: &str, count: u64) -> Value {
     json!({"id": {"S": id}, "count": {"N": count.to_string()}})
 }
 
-fn put(node: &Node, id: &str, count: u64) {
+pub fn put(node: &Node, id: &str, count: u64) {
     call(node, "PutItem", json!({"TableName": TABLE, "Item": item(id, count)}));
 }
 
@@ -75,17 +75,17 @@ fn describe(node: &Node, arn: &str) -> Value {
 }
 
 /// Returns the parameters of `GetShardIterator` for the first shard.
-fn place(node: &Node, arn: &str, kind: &str, number: Option<&Value>) -> Value {
+pub fn place(node: &Node, arn: &str, kind: &str, number: Option<&Value>) -> Value {
     let shard = describe(node, arn)["Shards"][0]["ShardId"].take();
     json!({"StreamArn": arn, "ShardId": shard, "ShardIteratorType": kind, "SequenceNumber": number})
 }
 
-fn iterator(node: &Node, place: Value) -> Value {
+pub fn iterator(node: &Node, place: Value) -> Value {
     call(node, "GetShardIterator", place)["ShardIterator"].take()
 }
 
 /// Reads up to the first empty page. Returns the records and that page's next iterator.
-fn read_on(node: &Node, mut iterator: Value) -> (Vec<Value>, Value) {
+pub fn read_on(node: &Node, mut iterator: Value) -> (Vec<Value>, Value) {
     let mut records = Vec::new();
     loop {
         let mut page = call(node, "GetRecords", json!({"ShardIterator": iterator}));

@@ -6,7 +6,7 @@ use crate::dynamo::leaders::voters::Voters;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::versions::siblings::Siblings;
-use crate::messages::leaders::{DrainLogs, FetchRecords, StepPartitionLog, TakeTurn};
+use crate::messages::leaders::{DrainLogs, FetchRecords, LogError, LogReply, StepPartitionLog, TakeTurn};
 use crate::messages::replica::{CompareReplica, ReadReplica, ReadReplicaError, ScanReplica, ScanSlice};
 use crate::messages::streams::FeedShard;
 use crate::messages::together::{Answers, ReplyTo};
@@ -15,6 +15,8 @@ use crate::messages::together::{Answers, ReplyTo};
 pub(crate) enum Effect {
     /// Each reply goes to `Logs::replied`, with the receipt of its step.
     Send { peer: NodeId, receipts: Vec<Sent>, steps: Vec<StepPartitionLog> },
+    /// Another node's step goes on to the peer, and its reply goes back.
+    Relay { peer: NodeId, step: StepPartitionLog, reply: ReplyTo<Result<LogReply, LogError>> },
     /// Each reply goes to `Logs::fed`, with the log and the last position of its feed.
     Feed { receipts: Vec<(LogId, Position)>, feeds: Vec<FeedShard> },
     /// The reply goes to `Logs::fetched`.

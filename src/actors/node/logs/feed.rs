@@ -51,7 +51,10 @@ impl Logs {
         };
         let shard = shard_key(stream.0, shard_fed_by(id.partition, settings.shards), 0);
         let (source, target) = (id.partition, ring.partition_of(&shard.partition_bytes()));
-        Some(((id, last), FeedShard { stream, source, target, entries, failures: feed.failures(), hops: 0 }))
+        Some((
+            (id, last),
+            FeedShard { stream, source, target, entries, failures: feed.failures(), hops: 0, lost_before: None },
+        ))
     }
 
     /// Makes room in a table's logs at the expense of the streams that have been turned off.

@@ -3,7 +3,7 @@
 
 use super::Logs;
 use super::effect::{Effect, Sent};
-use super::replica::{Reply, Role, StepReply};
+use super::replica::{Log, Reply, Role, StepReply};
 use super::reserve::may_use_reserve;
 use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::leaders::log::{Append, Ballot, Entry, LogId, Position, Tail};
@@ -16,6 +16,9 @@ use crate::messages::together::Answers;
 
 /// The size of a [`LogCopy`] without entries, in bytes.
 const COPY_OVERHEAD_BYTES: usize = 64;
+
+/// A follower turns to other nodes once its leader has left this many prods unanswered.
+const DIRECT_PRODS: usize = 2;
 
 impl Logs {
     /// Takes a step of another replica. `is_overloaded` says that the readers are far behind.
@@ -31,6 +34,9 @@ impl Logs {
                 Err(refused) => to.give(Err(refused)),
             },
             LogStep::Append { append, is_paused } => {
+                if let Some(log) = self.all.get_mut(&id) {
+                    log.unanswered_prods = 0;
+                }
                 let is_busy = (self.paused_for_snapshot && !is_paused) || self.is_behind_with(id, is_overloaded);
                 match self.accept(id, append, is_busy) {
                     Ok(matched) => self.when_saved(id, Reply::Stored { to, matched }),
@@ -38,7 +44,16 @@ impl Logs {
                 }
             }
             LogStep::Poll { fence, expected } => to.give(self.polled(id, fence, expected).map(LogReply::Progress)),
-            LogStep::Prod { fence, from } => to.give(self.prodded(id, fence, &from)),
+            LogStep::Prod { fence, from } => {
+                to.give(
+                    self.prodded(id, fence, &from).map(|stalled| stalled.map_or(LogReply::Noted, LogReply::Stalled)),
+                );
+            }
+            LogStep::Inquire { ref leader, .. } if *leader != self.local => {
+                let peer = leader.clone();
+                self.effects.push_back(Effect::Relay { peer, step: StepPartitionLog { log: id, step }, reply: to });
+            }
+            LogStep::Inquire { fence, from, last, .. } => to.give(self.inquired(id, fence, &from, last)),
         }
     }
 
@@ -52,7 +67,9 @@ impl Logs {
             self.heard_of(fence);
             return Err(LogError::NotReady);
         }
-        if self.votes.lacks_logs(id.partition) { Err(LogError::Unfilled) } else { Ok(()) }
+        // Until the next timeline begins, a stream would use the numbers of lost records again.
+        let awaits_timeline = self.votes.awaits_timeline() && self.streams.contains_key(&id.table);
+        if awaits_timeline || self.votes.lacks_logs(id.partition) { Err(LogError::Unfilled) } else { Ok(()) }
     }
 
     fn promise(&mut self, id: LogId, ballot: Ballot, last: Position) -> Result<Option<Tail>, LogError> {
@@ -104,7 +121,8 @@ impl Logs {
         refused.map_or(Ok(matched), Err)
     }
 
-    fn prodded(&mut self, id: LogId, fence: u64, from: &NodeId) -> Result<LogReply, LogError> {
+    /// Returns the first entry that this leader cannot commit, if there is one.
+    fn prodded(&mut self, id: LogId, fence: u64, from: &NodeId) -> Result<Option<Position>, LogError> {
         self.check_fence(id, fence)?;
         self.take_over(id);
         if let Some(log) = self.all.get_mut(&id)
@@ -114,8 +132,36 @@ impl Logs {
             self.progressed(id);
         }
         let stalled = self.all.get(&id).and_then(|log| log.first_stalled(self.tables.get(&id.table)));
-        let stalled = stalled.filter(|_| self.feature_level >= FeatureLevel::FAILURE_RECOVERY);
-        Ok(stalled.map_or(LogReply::Noted, LogReply::Stalled))
+        Ok(stalled.filter(|_| self.feature_level >= FeatureLevel::FAILURE_RECOVERY))
+    }
+
+    fn inquired(&mut self, id: LogId, fence: u64, from: &NodeId, last: Position) -> Result<LogReply, LogError> {
+        let stalled = self.prodded(id, fence, from)?;
+        Ok(match self.all.get(&id) {
+            Some(Log { role: Role::Leader(leader), state, .. }) => {
+                LogReply::News { append: leader.news_for(state, last), stalled }
+            }
+            _ => LogReply::Noted,
+        })
+    }
+
+    /// Takes the leader's reply to a prod that was sent after the read `last_read` began.
+    pub(super) fn prod_answered(&mut self, id: LogId, last_read: u64, reply: LogReply) {
+        let stalled = match reply {
+            LogReply::Stalled(first) => Some(first),
+            LogReply::News { append, stalled } if self.all.contains_key(&id) => {
+                // News that does not fit this log does once the leader has trimmed its own.
+                let _ = self.accept(id, append, false);
+                stalled
+            }
+            _ => None,
+        };
+        if let Some(first) = stalled
+            && let Some(log) = self.all.get_mut(&id)
+        {
+            log.pass_over(first, last_read);
+            self.touch(id);
+        }
     }
 
     /// Has the entries that this node holds decided and applied as soon as possible.
@@ -134,11 +180,29 @@ impl Logs {
             && let Some((leader, fence)) = appointed
             && leader != self.local
         {
-            let steps = vec![StepPartitionLog { log: id, step: LogStep::Prod { fence, from: self.local.clone() } }];
+            log.unanswered_prods += 1;
+            let prods = log.unanswered_prods;
+            let from = self.local.clone();
+            let (peer, step) = match self.detour(prods) {
+                Some(peer) => (peer, LogStep::Inquire { fence, from, leader, last }),
+                None => (leader, LogStep::Prod { fence, from }),
+            };
             let receipts = vec![Sent::Prod { id, last_read: self.last_read }];
-            self.effects.push_back(Effect::Send { peer: leader, receipts, steps });
+            self.effects.push_back(Effect::Send { peer, receipts, steps: vec![StepPartitionLog { log: id, step }] });
         }
         self.touch(id);
+    }
+
+    /// Returns the node that gets this prod as an inquiry. The leader has its turn too, because its
+    /// link may be down in one direction only.
+    fn detour(&self, prods: usize) -> Option<NodeId> {
+        if prods <= DIRECT_PRODS || self.feature_level < FeatureLevel::TIMELINES {
+            return None;
+        }
+        let mut others = self.topology.as_ref()?.nodes();
+        others.remove(&self.local);
+        let turn = prods.checked_rem(others.len())?;
+        others.into_iter().nth(turn).cloned()
     }
 
     /// Sends the reply once all changes of the log are on disk.

@@ -104,11 +104,8 @@ impl Logs {
             Sent::Step { id, ballot, request } => self.follower_replied(id, ballot, request, reply),
             // A prod that fails is repeated.
             Sent::Prod { id, last_read } => {
-                if let Ok(LogReply::Stalled(first)) = reply
-                    && let Some(log) = self.all.get_mut(&id)
-                {
-                    log.pass_over(first, last_read);
-                    self.touch(id);
+                if let Ok(reply) = reply {
+                    self.prod_answered(id, last_read, reply);
                 }
             }
         }

@@ -54,6 +54,7 @@ use crate::dynamo::replicas::copies::Quorums;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::ring::topology::{Phase, Topology};
 use crate::item::{StreamSettings, StreamView, TableId, TableSchema};
+use crate::messages::health::WarningCode;
 use crate::messages::replica::{StorageRefusal, StoredRecord};
 use crate::metadata::{LiveTables, Metadata};
 use crate::metrics::Metrics;
@@ -385,6 +386,11 @@ impl Logs {
     fn after_splice(&self, id: LogId, accepted: Accepted) {
         if accepted.contradicts {
             self.metrics.leaders.contradictions.inc();
+            self.metrics.recovery.raise(WarningCode::WritesLost.says(format!(
+                "a leader has contradicted writes that {} knew to be committed, so they may be lost: run `repair run`, \
+                 and start any node whose disk was rolled back with `slipring-node --restored`",
+                self.local
+            )));
             error!(partition = %id.partition, table = id.table.0, "a leader contradicts a committed entry, so acknowledged writes may be lost: was a disk rolled back?");
         }
         let Some(dropped) = accepted.skipped else { return };

@@ -43,8 +43,9 @@ impl Logs {
         };
         let ballot = leader.ballot();
         let stream = self.tables.get(&id.table).and_then(|table| table.stream);
+        let timeline = self.topology.as_ref().map_or(0, |topology| topology.timelines.of(id.table));
         if let Some((_, written)) = state.last_write(0, |written| written == key) {
-            return Ok(LeaderRead { ballot, latest: Some(written.clone()), stream });
+            return Ok(LeaderRead { ballot, latest: Some(written.clone()), stream, timeline });
         }
         let is_unfilled = self.votes.check_record(key, &Slot::Own).is_err();
         let is_complete = self.complete_through(id).is_some();
@@ -54,7 +55,7 @@ impl Logs {
         let latest = latest.ok().filter(|_| is_complete && !is_unfilled);
         self.metrics.leaders.majority_reads.inc_by(u64::from(latest.is_none()));
         let latest = latest.map(|record| record.map(|record| record.siblings.clone()).unwrap_or_default());
-        Ok(LeaderRead { ballot, latest, stream })
+        Ok(LeaderRead { ballot, latest, stream, timeline })
     }
 
     /// Appends a write, and answers once its fate is known. `replaces` is the record on disk.

@@ -78,15 +78,14 @@ impl Logs {
         if awaited.is_empty() {
             return Some(read);
         }
-        let is_for_snapshot = matches!(read, Read::Drain(DrainLogs { entries: Drained::Snapshot, .. }, _));
+        let is_for_snapshot = matches!(read, Read::Drain(DrainLogs { entries: Drained::Snapshot(_), .. }, _));
         self.metrics.leaders.waiting_reads.inc_by(u64::from(!is_for_snapshot));
         self.last_read += 1;
         let number = self.last_read;
         let deadline = Instant::now() + read.patience();
         self.reads.insert(number, WaitingRead { read, logs: awaited.len() });
         for Awaited { id, position } in awaited {
-            let until =
-                if is_for_snapshot { Until::Readable(position) } else { Until::Harmless { position, read: number } };
+            let until = Until::Harmless { position, read: number };
             self.wait(id, Waiter { until, deadline, then: Then::Read(number) });
             self.prod(id);
         }
@@ -125,10 +124,13 @@ impl Logs {
 
     fn awaited_by_drain(&self, entries: &Drained) -> Vec<Awaited> {
         let whole = |id: &LogId| self.awaited(*id, |_| true);
+        let decides = |id: &LogId| self.tables.get(&id.table).is_some_and(|table| table.stores_transactions);
         match entries {
-            Drained::Snapshot => self.all.keys().filter_map(whole).collect(),
+            Drained::Snapshot(tables) => {
+                let is_chosen = |id: &LogId| tables.as_ref().is_none_or(|tables| tables.contains(&id.table));
+                self.all.keys().filter(|id| is_chosen(id) || decides(id)).filter_map(whole).collect()
+            }
             Drained::Archive(table) => {
-                let decides = |id: &LogId| self.tables.get(&id.table).is_some_and(|table| table.stores_transactions);
                 self.all.keys().filter(|id| id.table == *table || decides(id)).filter_map(whole).collect()
             }
             Drained::Index { logs, prefix } => {

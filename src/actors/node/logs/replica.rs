@@ -27,6 +27,8 @@ pub(super) struct Log {
     pub(super) quiet_ticks: u32,
     /// The last entry for which the leader has been prodded since the last tick.
     pub(super) prodded_for: Option<Position>,
+    /// The prods since the last message from the leader.
+    pub(super) unanswered_prods: usize,
     /// Whether the disk holds an unreadable copy, which the next write replaces.
     pub(super) is_damaged: bool,
     pub(super) replaced: Replaced,
@@ -114,10 +116,8 @@ pub(super) enum Then {
 pub(super) enum Until {
     /// This node has taken the log over.
     Leading,
-    /// The entry is in the records on disk, or discarded.
-    Readable(Position),
-    /// Like `Readable`, or the entry is known to have been uncommitted after the read with this
-    /// number began.
+    /// The entry is in the records on disk, discarded, or known to have been uncommitted after the
+    /// read with this number began.
     Harmless { position: Position, read: u64 },
     /// A proposed entry is on the leader's disk, or committed.
     Stored(Position),
@@ -134,7 +134,7 @@ impl Waiter {
     pub(super) fn proposed(&self) -> Option<Position> {
         match self.until {
             Until::Stored(position) | Until::Committed(position) | Until::Applied { position, .. } => Some(position),
-            Until::Leading | Until::Readable(_) | Until::Harmless { .. } | Until::Fed(_) => None,
+            Until::Leading | Until::Harmless { .. } | Until::Fed(_) => None,
         }
     }
 
@@ -150,12 +150,12 @@ impl Waiter {
 
     /// Whether this is a write whose time is up.
     pub(super) fn is_late_write(&self, now: Instant) -> bool {
-        now >= self.deadline && !matches!(self.until, Until::Readable(_) | Until::Harmless { .. } | Until::Fed(_))
+        now >= self.deadline && !matches!(self.until, Until::Harmless { .. } | Until::Fed(_))
     }
 
     pub(super) fn failure(&self) -> LeadError {
         match self.until {
-            Until::Leading | Until::Readable(_) | Until::Harmless { .. } | Until::Fed(_) => LeadError::Retry,
+            Until::Leading | Until::Harmless { .. } | Until::Fed(_) => LeadError::Retry,
             Until::Stored(_) | Until::Committed(_) | Until::Applied { .. } => LeadError::Unknown,
         }
     }
@@ -225,7 +225,7 @@ impl Log {
                 Role::Candidate(_) => None,
                 Role::Follower => Some(Err(LeadError::Retry)),
             },
-            Until::Readable(position) | Until::Harmless { position, .. } => {
+            Until::Harmless { position, .. } => {
                 (self.readable.index >= position.index || self.readable.ballot > position.ballot).then_some(Ok(()))
             }
             Until::Stored(position) => {

@@ -46,6 +46,7 @@ use serde::{Deserialize, Serialize};
 use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::{PartitionId, Ring};
+use crate::dynamo::timelines::Timelines;
 
 /// How far a partition has come from the old ring to the new one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -83,6 +84,8 @@ pub struct Topology {
     /// The epoch in which each partition's current sequencer took over.
     tenures: Vec<u64>,
     substitutes: Substitutes,
+    /// A timeline begins with a leap of the epoch.
+    pub(crate) timelines: Timelines,
 }
 
 /// The replicas that are sequencers out of turn, by partition and by the N of the tables.
@@ -194,6 +197,7 @@ impl Topology {
             sidelined: BTreeSet::new(),
             tenures: vec![epoch; slots],
             substitutes: Substitutes::new(),
+            timelines: Timelines::default(),
         }
     }
 
@@ -662,8 +666,11 @@ struct TopologyRecord {
     sidelined: BTreeSet<NodeId>,
     #[serde(default)]
     tenures: Vec<u64>,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    substitutes: Vec<((PartitionId, usize), NodeId)>,
+    /// Fields are stored by position, so this is `None` only if the next one is left out too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    substitutes: Option<Vec<((PartitionId, usize), NodeId)>>,
+    #[serde(default, skip_serializing_if = "Timelines::is_empty")]
+    timelines: Timelines,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -680,20 +687,22 @@ struct TransitionRecord {
 
 impl From<Topology> for TopologyRecord {
     fn from(topology: Topology) -> Self {
-        let Topology { epoch, ring, fences, transition, sidelined, tenures, substitutes } = topology;
-        let substitutes = substitutes.into_iter().collect();
+        let Topology { epoch, ring, fences, transition, sidelined, tenures, substitutes, timelines } = topology;
+        let is_needed = !substitutes.is_empty() || !timelines.is_empty();
+        let substitutes = is_needed.then(|| substitutes.into_iter().collect());
         let record = |Transition { began, returns, from, phases, levels, resized, lost, arrived, .. }| {
             TransitionRecord { began, returns, from: Ring::clone(&from), phases, levels, resized, lost, arrived }
         };
         let transition = transition.map(record);
-        Self { epoch, ring: Ring::clone(&ring), fences, transition, sidelined, tenures, substitutes }
+        Self { epoch, ring: Ring::clone(&ring), fences, transition, sidelined, tenures, substitutes, timelines }
     }
 }
 
 impl From<TopologyRecord> for Topology {
     fn from(record: TopologyRecord) -> Self {
-        let TopologyRecord { epoch, ring, mut fences, transition, sidelined, mut tenures, substitutes } = record;
-        let substitutes = substitutes.into_iter().collect();
+        let TopologyRecord { epoch, ring, mut fences, transition, sidelined, mut tenures, substitutes, timelines } =
+            record;
+        let substitutes = substitutes.into_iter().flatten().collect();
         let partitions = ring.partitions() as usize;
         // Missing entries get the current epoch, so that damage refuses too many requests, not too
         // few.
@@ -714,7 +723,7 @@ impl From<TopologyRecord> for Topology {
             arrived,
         };
         let transition = transition.filter(fits).map(moving);
-        Self { epoch, ring: Arc::new(ring), fences, transition, sidelined, tenures, substitutes }
+        Self { epoch, ring: Arc::new(ring), fences, transition, sidelined, tenures, substitutes, timelines }
     }
 }
 

@@ -48,6 +48,11 @@ pub(super) fn parse_shard_id(id: &str) -> Option<(u16, u64)> {
     (shard_id(shard, id_ms) == id).then_some((shard, id_ms))
 }
 
+/// Returns the record's number in a sequence number of any shard.
+pub(super) fn record_number(text: &str) -> Option<u64> {
+    text.get(text.len().checked_sub(NUMBER_DIGITS)?..)?.parse().ok()
+}
+
 /// A shard of the API, which is one period of a stored shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ShardName {
@@ -63,7 +68,7 @@ impl ShardName {
 
     /// Returns the record's number, if the text is a sequence number of this shard.
     pub(super) fn parse_sequence_number(self, text: &str) -> Option<u64> {
-        let number = text.get(text.len().checked_sub(NUMBER_DIGITS)?..)?.parse().ok()?;
+        let number = record_number(text)?;
         (self.sequence_number(number) == text.trim_start_matches('0')).then_some(number)
     }
 }

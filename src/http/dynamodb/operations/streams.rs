@@ -16,7 +16,9 @@ use crate::http::dynamodb::requests::{
 use crate::http::dynamodb::stored_item::StoredItem;
 use crate::item::{ChangeKind, Item, Key, Stream, TableId, TableSchema};
 use crate::messages::cluster::View;
-use crate::messages::streams::{ListPeriods, Period, ReadStream, StreamPage, StreamRecord, StreamStart};
+use crate::messages::streams::{
+    Gaps, ListGaps, ListPeriods, Period, ReadStream, StreamPage, StreamRecord, StreamStart, UNDONE_PLACE,
+};
 
 /// The most streams or shards in one reply.
 const LISTED_MAX: u32 = 100;
@@ -169,21 +171,33 @@ impl Store {
         Ok(periods.map_err(failures::of_stream)?.into_iter().map(|period| Shard { stored, period }).collect())
     }
 
-    async fn shard_with_id(&self, named: &Named, id: &str) -> Result<Shard, ApiError> {
+    /// A shard that a recovery has undone must not pass for an expired one. The reader's `place`, a
+    /// sequence number, tells them apart.
+    async fn shard_with_id(&self, named: &Named, id: &str, place: Option<&str>) -> Result<Shard, ApiError> {
         let unknown =
             || ApiError::ResourceNotFound { message: "Requested resource not found: Shard does not exist".into() };
         let parsed = names::parse_shard_id(id).filter(|(stored, _)| *stored < named.stream.settings.shards);
         let (stored, id_ms) = parsed.ok_or_else(unknown)?;
         let shards = self.shards(named, stored).await?;
-        shards.into_iter().find(|shard| shard.period.id_ms == id_ms).ok_or_else(unknown)
+        if let Some(shard) = shards.into_iter().find(|shard| shard.period.id_ms == id_ms) {
+            return Ok(shard);
+        }
+        let number = place.and_then(names::record_number).ok_or_else(unknown)?;
+        match self.read_stream(named, stored, StreamStart::At(number.saturating_add(1)), 1).await {
+            Ok(_) | Err(ApiError::TrimmedDataAccess { .. }) => Err(unknown()),
+            Err(error) => Err(error),
+        }
     }
 
     /// Returns the present state of an iterator's period.
     async fn period(&self, named: &Named, name: ShardName) -> Result<Period, ApiError> {
         let shards = self.shards(named, name.stored).await?;
-        let found = shards.into_iter().find(|shard| shard.name() == name);
-        let expired = || ApiError::TrimmedDataAccess { message: "The shard and all its records have expired".into() };
-        Ok(found.ok_or_else(expired)?.period)
+        match shards.iter().rfind(|shard| shard.period.number <= name.period) {
+            Some(shard) if shard.name() == name => Ok(shard.period),
+            // Periods expire in order, and an earlier one is still there.
+            Some(_) => Err(ApiError::validation(UNDONE_PLACE)),
+            None => Err(ApiError::TrimmedDataAccess { message: "The shard and all its records have expired".into() }),
+        }
     }
 
     pub(super) async fn get_shard_iterator(
@@ -192,7 +206,7 @@ impl Store {
         caller: &Caller<'_>,
     ) -> Result<Reply, ApiError> {
         let named = self.named_stream(&get.stream_arn).await?;
-        let shard = self.shard_with_id(&named, &get.shard_id).await?;
+        let shard = self.shard_with_id(&named, &get.shard_id, get.sequence_number.as_deref()).await?;
         let next = match (get.shard_iterator_type, get.sequence_number.as_deref(), get.timestamp) {
             (ShardIteratorType::TrimHorizon, None, None) => 0,
             (ShardIteratorType::Latest, None, None) => self.end_of(&named, shard).await?,
@@ -219,22 +233,27 @@ impl Store {
         }
     }
 
+    async fn gaps(&self, named: &Named, shard: Shard) -> Result<Gaps, ApiError> {
+        self.streams.gaps.send(ListGaps { stream: named.id, shard: shard.stored }).await?.map_err(failures::of_stream)
+    }
+
     /// Finds the first record from a time on by bisection. Returns 0 for the oldest record.
     async fn first_since(&self, named: &Named, shard: Shard, since_ms: u64) -> Result<u64, ApiError> {
         if since_ms > (self.wall)().saturating_add(CLIENT_CLOCK_ERROR_MS) {
             return Err(ApiError::validation("The Timestamp is in the future"));
         }
         let (mut low, mut high, mut is_oldest) = (shard.period.first, self.end_of(named, shard).await?, true);
+        let gaps = self.gaps(named, shard).await?;
         while low < high {
             let middle = low.midpoint(high);
-            match self.read_stream(named, shard.stored, StreamStart::At(middle), 1).await {
+            match self.read_stream(named, shard.stored, StreamStart::At(gaps.run_from(middle).start), 1).await {
                 Ok(page) if page.records.iter().all(|record| record.at_ms >= since_ms) => high = middle,
                 Ok(_) => (low, is_oldest) = (middle + 1, false),
                 Err(ApiError::TrimmedDataAccess { .. }) => (low, is_oldest) = (middle + 1, true),
                 Err(error) => return Err(error),
             }
         }
-        Ok(if is_oldest { 0 } else { low })
+        Ok(if is_oldest { 0 } else { gaps.run_from(low).start })
     }
 
     /// Returns the number that lies `offset` after a sequence number. Refuses a place that is
@@ -246,7 +265,11 @@ impl Store {
             return Ok(0);
         }
         let next = number.saturating_add(offset);
-        if number < shard.period.first || next > self.end_of(named, shard).await? {
+        let gaps = self.gaps(named, shard).await?;
+        if gaps.is_undone(next) {
+            return Err(ApiError::validation(UNDONE_PLACE));
+        }
+        if number < shard.period.first || gaps.rewind(next) > self.end_of(named, shard).await? {
             return Err(invalid());
         }
         let after = number.saturating_add(1);
@@ -261,12 +284,21 @@ impl Store {
         let read = |start| self.read_stream(named, shard.stored, start, limit);
         let page = match next {
             0 if shard.period == 0 => read(StreamStart::Oldest).await,
-            0 => match read(StreamStart::At(self.period(named, shard).await?.first)).await {
-                Err(ApiError::TrimmedDataAccess { .. }) => read(StreamStart::Oldest).await,
-                page => page,
-            },
+            0 => {
+                let first = self.period(named, shard).await?.first;
+                let oldest = self.read_stream(named, shard.stored, StreamStart::Oldest, 1).await?;
+                let start = if oldest.next > first { StreamStart::Oldest } else { StreamStart::At(first) };
+                match read(start).await {
+                    Err(ApiError::TrimmedDataAccess { .. }) => read(StreamStart::Oldest).await,
+                    page => page,
+                }
+            }
             _ => read(StreamStart::At(next)).await,
         };
+        // A place in an undone history must not pass for the end of its period.
+        if !matches!(page, Ok(_) | Err(ApiError::TrimmedDataAccess { .. })) {
+            return page;
+        }
         // The period may have closed while the page was read, so it is looked up afterwards.
         let period = self.period(named, shard).await?;
         if period.ends_before(next) {

@@ -41,6 +41,8 @@ impl Cluster {
             roster: None,
             api_ports: None,
             detects_rollback: false,
+            is_restored: false,
+            defect: None,
             seed: self.rng.random(),
         };
         self.beside.push(Beside { process: Process::start(setup, blueprint, &storage, writer), disk });

@@ -73,6 +73,19 @@ impl Cluster {
         }
     }
 
+    /// Starts a stopped node with `--restored` on the copy of its disk, which can be used again.
+    pub(crate) fn start_restored(&mut self, at: usize) {
+        self.trace.tell(None, format!("n{at} is restored from its snapshot"));
+        let node = &mut self.nodes[at];
+        let copy = node.copy.as_ref().expect("the disk has been copied");
+        node.disk.replace(copy.storage.copy());
+        let founded = copy.cluster_file.clone().map(|founded| FoundedCluster { replaces_lost_disk: true, ..founded });
+        node.cluster_file = Rc::new(RefCell::new(founded));
+        node.life = copy.life;
+        node.forgettings += 1;
+        self.start_as(at, true);
+    }
+
     /// Corrupts one stored value by flipping a bit, or with `misdirected` by overwriting it with
     /// another value.
     pub fn rot(&mut self, at: usize, misdirected: bool) {

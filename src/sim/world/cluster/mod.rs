@@ -214,6 +214,10 @@ impl Cluster {
 
     /// Starts a node on its current disk, unless it is running or permanently shut down.
     pub fn start(&mut self, at: usize) {
+        self.start_as(at, false);
+    }
+
+    fn start_as(&mut self, at: usize, is_restored: bool) {
         if self.nodes[at].process.is_some() || self.roster.is_retired(at) {
             return;
         }
@@ -242,6 +246,8 @@ impl Cluster {
             roster: Some(self.roster.clone()),
             api_ports: Some(self.api_ports.clone()),
             detects_rollback: self.plan.has_operator,
+            is_restored,
+            defect: self.plan.defect,
             seed: self.rng.random(),
         };
         let process = Process::start(setup, blueprint, &storage, writer);

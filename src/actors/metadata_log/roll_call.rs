@@ -1,0 +1,360 @@
+//! Runs the roll call of a node that has forgotten writes, from its start until it is refilled.
+//! `dynamo::timelines` has the rules.
+//!
+//! ```text
+//!   ask all members ──▶ fetch the newest metadata ──▶ is this node restored, or a timeline due?
+//!                                                      ├─ no: the refill goes on
+//!                                                      └─ yes: propose that, or restart the log
+//! ```
+//!
+//! The log of a restored node is *frozen*: it stays on the disk, because it may hold the only copy
+//! of the metadata, but it neither votes nor follows. It is discarded once the node is admitted.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::{ActorFutureExt as _, AsyncContext as _, Context, Handler, Recipient, WrapFuture as _};
+use futures_util::future::join_all;
+use rand::RngExt as _;
+use tokio::time::Instant;
+use tracing::{info, warn};
+
+use super::MetadataLog;
+use crate::actors::blueprint::Blueprint;
+use crate::actors::coordinator::coordination::ask;
+use crate::actors::disk_marks;
+use crate::actors::unfilled::{RollCallProgress, Unfilled};
+use crate::consensus::LogRole;
+use crate::dynamo::feature_level::FeatureLevel;
+use crate::dynamo::node_id::NodeId;
+use crate::dynamo::timelines::Losses;
+use crate::dynamo::timelines::roll_call::{DiskReport, Loss, LossKind, NextStep, Reports};
+use crate::messages::cluster::{LinksChanged, WallClock};
+use crate::messages::health::WarningCode;
+use crate::messages::metadata::{DescribeDisk, FetchMetadata, Propose};
+use crate::messages::together::{Answers, Together};
+use crate::metadata::{Command, DiskRecovery, Metadata, next_log_id};
+use crate::storage::ReadError;
+
+/// The pause between two roll calls while the refill waits for them, and afterwards.
+const SHORT_PAUSE: Duration = Duration::from_millis(200);
+const LONG_PAUSE: Duration = Duration::from_secs(2);
+
+/// A node that follows a leader has caught up with it after this time.
+const CATCH_UP_MAX: Duration = Duration::from_secs(10);
+
+/// What a node knows of its own disk, and how it asks about the others.
+pub(crate) struct RollCall {
+    unfilled: Arc<Unfilled>,
+    pub(super) wall: WallClock,
+    peers: BTreeMap<NodeId, Recipient<Together<DescribeDisk>>>,
+    stored_epoch: u64,
+    /// Since when the log has had a leader, but not that epoch.
+    behind_since: Option<Instant>,
+    /// This node's loss. The roll call runs for as long as there is one.
+    loss: Option<Loss>,
+    progress: RollCallProgress,
+    caught_up_with: BTreeSet<NodeId>,
+    /// All losses that it has found, and those that need no further timeline.
+    found: Losses,
+    settled: Losses,
+    is_asking: bool,
+    answered: Option<Instant>,
+}
+
+/// What the members have answered.
+pub(super) struct Findings {
+    pub(super) reports: Reports,
+    /// The newest metadata among them, and an index of the log that it includes.
+    pub(super) newest: Arc<Metadata>,
+    index: u64,
+}
+
+impl Default for RollCall {
+    fn default() -> Self {
+        Self {
+            unfilled: Arc::default(),
+            wall: Arc::new(|| 0),
+            peers: BTreeMap::new(),
+            stored_epoch: 0,
+            behind_since: None,
+            loss: None,
+            progress: RollCallProgress::default(),
+            caught_up_with: BTreeSet::new(),
+            found: Losses::new(),
+            settled: Losses::new(),
+            is_asking: false,
+            answered: None,
+        }
+    }
+}
+
+impl RollCall {
+    /// Reads the marks on the disk, and holds the refill back until the log has started.
+    pub(crate) fn load(blueprint: &Blueprint) -> Result<Self, ReadError> {
+        let storage = blueprint.storage.as_ref();
+        let (unfilled, wall) = (Arc::clone(&blueprint.unfilled), Arc::clone(&blueprint.wall));
+        let id = disk_marks::restored_id(storage)?.map(|random| next_log_id(blueprint.local.directory, random));
+        let loss = id.map(|id| Loss { kind: LossKind::Restored, id });
+        let progress = RollCallProgress { awaits_admission: loss.is_some(), ..RollCallProgress::default() };
+        unfilled.set_roll_call(Some(progress.clone()));
+        let stored_epoch = disk_marks::stored_epoch(storage)?;
+        Ok(Self { unfilled, wall, stored_epoch, loss, progress, ..Self::default() })
+    }
+
+    pub(super) fn restored_id(&self) -> Option<u64> {
+        self.loss.filter(|loss| loss.kind == LossKind::Restored).map(|loss| loss.id)
+    }
+
+    fn is_waiting(&self) -> bool {
+        self.progress.awaits_admission || self.progress.awaits_timeline
+    }
+
+    fn publish(&self) {
+        self.unfilled.set_roll_call(self.loss.map(|_| self.progress.clone()));
+    }
+}
+
+impl MetadataLog {
+    pub(super) fn is_frozen(&self) -> bool {
+        self.roll_call.restored_id().is_some_and(|id| id != self.group.id())
+    }
+
+    /// Finds out whether this node needs a roll call. By now, all actors have loaded their state.
+    pub(super) fn begin_roll_call(&mut self) {
+        let call = &mut self.roll_call;
+        if call.unfilled.has_unsynced() {
+            call.loss.get_or_insert(Loss { kind: LossKind::Unsynced, id: self.rng.random() });
+        } else if !call.unfilled.partitions().is_empty() {
+            call.loss.get_or_insert(Loss { kind: LossKind::Refilling, id: self.group.id() });
+        }
+        call.publish();
+    }
+
+    pub(super) fn tick_roll_call(&mut self, ctx: &mut Context<Self>) {
+        let call = &self.roll_call;
+        if call.loss.is_none() || call.is_asking {
+            return;
+        }
+        let has_unheard = self.view.reachable.iter().any(|node| !call.progress.heard.contains_key(node));
+        let is_urgent = call.is_waiting() || has_unheard;
+        let pause = if is_urgent { SHORT_PAUSE } else { LONG_PAUSE };
+        let is_due = call.answered.is_none_or(|answered| answered.elapsed() >= pause);
+        if !is_urgent && call.unfilled.partitions().is_empty() {
+            self.note_refilled();
+        }
+        if !is_due || self.roll_call.loss.is_none() {
+            return;
+        }
+        self.roll_call.is_asking = true;
+        ctx.spawn(self.call_the_roll().into_actor(self).map(|findings, log, ctx| {
+            log.roll_call.is_asking = false;
+            log.roll_call.answered = Some(Instant::now());
+            if let Some(findings) = findings {
+                log.act_on(&findings, ctx);
+            }
+        }));
+    }
+
+    /// Ends the roll call. A node with unsynced writes goes on until it has heard the members that
+    /// were down, because they may have lost the same writes.
+    fn note_refilled(&mut self) {
+        let call = &mut self.roll_call;
+        let is_unsynced = call.loss.is_some_and(|loss| loss.kind == LossKind::Unsynced);
+        if is_unsynced && self.told.members().keys().any(|node| !call.progress.heard.contains_key(node)) {
+            call.caught_up_with = call.progress.heard.keys().cloned().collect();
+        } else {
+            call.caught_up_with.clear();
+            call.loss = None;
+            call.publish();
+        }
+    }
+
+    fn report(&self) -> DiskReport {
+        DiskReport {
+            loss: self.roll_call.loss,
+            caught_up_with: self.roll_call.caught_up_with.clone(),
+            counters: self.told.counters(),
+            stored_epoch: self.roll_call.stored_epoch,
+            log_id: (!self.is_frozen()).then(|| self.group.id()),
+            applied: self.group.applied(),
+            voters: self.group.electorate().voters.clone(),
+            leads: self.group.role() == LogRole::Leader,
+        }
+    }
+
+    fn knows_roll_calls(&self, node: &NodeId) -> bool {
+        self.told.feature_level() >= FeatureLevel::TIMELINES
+            || self.register.level_of(node) >= Some(FeatureLevel::TIMELINES)
+    }
+
+    /// Asks the reachable members. It yields `None` if their newest metadata cannot be fetched.
+    pub(super) fn call_the_roll(&self) -> impl Future<Output = Option<Findings>> + use<> {
+        let mut asked = self.roll_call.peers.clone();
+        asked.retain(|node, _| self.view.reachable.contains(node) && self.knows_roll_calls(node));
+        let mut reports = Reports([(self.view.local.clone(), self.report())].into());
+        let (own, index, peers) = (Arc::clone(&self.told), self.told_index, self.peers.clone());
+        async move {
+            let answers = join_all(asked.values().map(|peer| ask(Some(peer), DescribeDisk))).await;
+            reports.0.extend(asked.into_keys().zip(answers).filter_map(|(node, answer)| Some((node, answer.ok()?))));
+            let Some(ahead) = reports.newest_beyond(own.counters()) else {
+                return Some(Findings { reports, newest: own, index });
+            };
+            let fetched = ask(Some(&peers.get(ahead)?.fetch), FetchMetadata { known: 0 }).await.ok()??;
+            let newest = Arc::new(Metadata::from_bytes(&fetched.state)?);
+            Some(Findings { reports, newest, index: fetched.index })
+        }
+    }
+
+    fn act_on(&mut self, findings: &Findings, ctx: &Context<Self>) {
+        self.publish_metadata(&findings.newest, findings.index);
+        // The shards must know of a timeline before they vote in it.
+        if self.in_force.revision().get() < self.told.topology().timelines.newest {
+            return;
+        }
+        self.join_if_admitted();
+        self.count_losses(&findings.reports);
+        if self.roll_call.is_waiting() {
+            self.pursue_recovery(findings, ctx);
+        } else {
+            self.metrics.recovery.withdraw(WarningCode::AwaitingRecovery);
+        }
+    }
+
+    fn join_if_admitted(&mut self) {
+        let Some(id) = self.roll_call.restored_id() else { return };
+        if self.told.members().get(&self.view.local).is_none_or(|member| member.log_id != id) {
+            return;
+        }
+        info!("the cluster has admitted this restored node");
+        if self.is_frozen() {
+            self.rejoin_as(id);
+        }
+        self.disk.unmark_restored();
+        self.roll_call.loss = Some(Loss { kind: LossKind::Refilling, id });
+        self.roll_call.progress.awaits_admission = false;
+    }
+
+    /// Decides whether a timeline is due, and tells the refill.
+    fn count_losses(&mut self, reports: &Reports) {
+        let given_up = self.told.given_up();
+        let too_old = self.view.reachable.iter().filter(|node| !self.knows_roll_calls(node));
+        let excused: Vec<NodeId> = too_old.chain(given_up.keys()).cloned().collect();
+        let call = &mut self.roll_call;
+        for node in excused {
+            call.progress.heard.entry(node).or_default();
+        }
+        for (node, report) in &reports.0 {
+            let kind = call.progress.heard.entry(node.clone()).or_default();
+            *kind = report.loss.filter(|_| report.caught_up_with.is_empty()).map(|loss| loss.kind).or(*kind);
+        }
+        call.found.extend(reports.losses_beside(&self.view.local));
+        call.found.extend(given_up);
+        // A table that is created during the refill has lost nothing.
+        if call.found != call.settled && self.told.tables_due_a_timeline(&call.found).is_empty() {
+            call.settled.clone_from(&call.found);
+        }
+        call.progress.awaits_timeline = call.found != call.settled;
+        call.publish();
+    }
+
+    pub(super) fn recovery_of(&self, reports: &Reports) -> DiskRecovery {
+        let now_ms = (self.roll_call.wall)();
+        DiskRecovery {
+            losses: reports.losses_beside(&self.view.local),
+            restored: reports.restored(),
+            used: reports.used(),
+            now_ms,
+        }
+    }
+
+    fn pursue_recovery(&mut self, Findings { reports, newest, .. }: &Findings, ctx: &Context<Self>) {
+        let recovery = DiskRecovery { losses: self.roll_call.found.clone(), ..self.recovery_of(reports) };
+        let knows_timelines = newest.feature_level() >= FeatureLevel::TIMELINES;
+        if !knows_timelines && let Some(id) = self.roll_call.restored_id() {
+            self.announce_id(id);
+        }
+        let step = reports.next_step(newest.members().keys().filter(|node| !newest.topology().is_lost(node)));
+        self.show_wait(&step);
+        match step {
+            NextStep::Propose(leader) if knows_timelines => {
+                let own = || ctx.address().recipient();
+                let leader = self.peers.get(&leader).map_or_else(own, |peer| peer.propose.clone());
+                let proposal = Propose { number: self.rng.random(), command: Command::RecoverDisks(recovery) };
+                // The next roll call shows the outcome.
+                leader.do_send(Together { requests: vec![proposal], answers: Answers::ignored() });
+            }
+            NextStep::Restart(node) if node == self.view.local && self.is_frozen() => {
+                warn!("most voters were restored: restarting the metadata log from the newest metadata of all members");
+                self.restart_log(newest, recovery, ctx);
+            }
+            _ => {}
+        }
+    }
+
+    fn show_wait(&self, step: &NextStep) {
+        let is_too_old = |node| self.view.reachable.contains(node) && !self.knows_roll_calls(node);
+        let awaited = match step {
+            NextStep::AwaitMembers(absent) if absent.iter().any(is_too_old) => {
+                "members of an earlier version: upgrade them, see `nodes`".to_owned()
+            }
+            NextStep::AwaitMembers(absent) => {
+                let names: Vec<&str> = absent.iter().map(NodeId::as_str).collect();
+                format!(
+                    "{}: start all members, or run `cluster recover --lost {}` if their disks are gone for good",
+                    names.join(", "),
+                    names.join(",")
+                )
+            }
+            NextStep::AwaitOperator => "you to run `cluster recover` on a node that has kept its disk".to_owned(),
+            _ => "the metadata log: see `metadata` and `links`".to_owned(),
+        };
+        let state = match self.roll_call.progress.awaits_admission {
+            true => "was restored, and serves nothing",
+            false => "may have lost writes, and holds up streams and archives",
+        };
+        let message = format!("{} {state} while it waits for {awaited}", self.view.local);
+        if self.metrics.recovery.raise(WarningCode::AwaitingRecovery.says(&message)) {
+            info!("{message}");
+        }
+    }
+
+    /// Warns if the shards refuse all requests, because the metadata has gone back without them.
+    pub(super) fn check_stored_epoch(&mut self) {
+        let call = &mut self.roll_call;
+        if self.told.topology().epoch() >= call.stored_epoch || self.group.role() == LogRole::Leaderless {
+            call.behind_since = None;
+            return self.metrics.recovery.withdraw(WarningCode::RolledBack);
+        }
+        if call.behind_since.get_or_insert_with(Instant::now).elapsed() < CATCH_UP_MAX {
+            return;
+        }
+        let message = format!(
+            "{} refuses requests, because its disk knows a later ring than the cluster, whose metadata was rolled \
+             back: restart it with `slipring-node --restored` or cluster.restored",
+            self.view.local
+        );
+        if self.metrics.recovery.raise(WarningCode::RolledBack.says(&message)) {
+            warn!("{message}");
+        }
+    }
+}
+
+impl Handler<Together<DescribeDisk>> for MetadataLog {
+    type Result = ();
+
+    fn handle(&mut self, Together { requests, answers }: Together<DescribeDisk>, _: &mut Self::Context) {
+        for at in 0..requests.len() {
+            answers.give(at, Ok(self.report()));
+        }
+    }
+}
+
+impl Handler<LinksChanged<Recipient<Together<DescribeDisk>>>> for MetadataLog {
+    type Result = ();
+
+    fn handle(&mut self, changed: LinksChanged<Recipient<Together<DescribeDisk>>>, _: &mut Self::Context) {
+        self.roll_call.peers = changed.0;
+    }
+}

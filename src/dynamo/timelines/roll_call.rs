@@ -1,0 +1,131 @@
+//! What a node that has forgotten writes learns by asking all members about their disks.
+//!
+//! A restored node has lost its vote on the metadata, as if its disk were new. If the other voters
+//! are still a majority, their leader admits it under a new id. Otherwise the log must restart from
+//! the newest metadata. Any member may be the only one that has it, so all of them must answer.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::{Counters, Losses};
+use crate::dynamo::node_id::NodeId;
+
+/// Why a disk may lack writes that its node has acknowledged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum LossKind {
+    /// It comes from a snapshot, and the cluster has not admitted it yet.
+    Restored,
+    /// It is new, or restored and admitted, and has not been refilled yet.
+    Refilling,
+    /// Its last process acknowledged writes before it synced them, and did not stop cleanly.
+    Unsynced,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Loss {
+    pub(crate) kind: LossKind,
+    /// A random number. For a restored node, it is also its next id in the metadata log.
+    pub(crate) id: u64,
+}
+
+/// A member's answer to a roll call.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct DiskReport {
+    pub(crate) loss: Option<Loss>,
+    /// Empty until the member has caught up. Then these are the nodes that it has heard, itself
+    /// among them. What they lose from now on, it has not lost too.
+    pub(crate) caught_up_with: BTreeSet<NodeId>,
+    /// The counters of the metadata that the member uses.
+    pub(crate) counters: Counters,
+    /// The newest epoch that its shards had stored when it started.
+    pub(crate) stored_epoch: u64,
+    /// Its id in the metadata log, unless it has lost its vote by being restored.
+    pub(crate) log_id: Option<u64>,
+    /// The last entry that its log has applied, and the voters as of that entry.
+    pub(crate) applied: u64,
+    pub(crate) voters: Vec<u64>,
+    pub(crate) leads: bool,
+}
+
+impl DiskReport {
+    fn restored_id(&self) -> Option<u64> {
+        self.loss.filter(|loss| loss.kind == LossKind::Restored).map(|loss| loss.id)
+    }
+}
+
+/// How a recovery gets into the metadata.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum NextStep {
+    /// This leader takes it as a proposal.
+    Propose(NodeId),
+    /// This restored node restarts the log.
+    Restart(NodeId),
+    AwaitElection,
+    /// These members must start, unless an operator gives them up.
+    AwaitMembers(Vec<NodeId>),
+    /// Most voters have lost their logs, so an operator must restart it.
+    AwaitOperator,
+}
+
+/// The answers to one roll call, with that of the asking node.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Reports(pub(crate) BTreeMap<NodeId, DiskReport>);
+
+impl Reports {
+    /// Returns the loss of this node, and those that may have taken the same writes.
+    pub(crate) fn losses_beside(&self, local: &NodeId) -> Losses {
+        let has_caught_up = |one, other| self.0.get(one).is_some_and(|report| report.caught_up_with.contains(other));
+        let overlaps = |node| node == local || !(has_caught_up(local, node) || has_caught_up(node, local));
+        let reports = self.0.iter().filter(|(node, _)| overlaps(*node));
+        reports.filter_map(|(node, report)| Some((node.clone(), report.loss?.id))).collect()
+    }
+
+    /// Returns the restored nodes, each with its next id in the metadata log.
+    pub(crate) fn restored(&self) -> BTreeMap<NodeId, u64> {
+        self.0.iter().filter_map(|(node, report)| Some((node.clone(), report.restored_id()?))).collect()
+    }
+
+    /// Returns the highest numbers that any of the disks has seen.
+    pub(crate) fn used(&self) -> Counters {
+        let mut used = Counters::default();
+        for report in self.0.values() {
+            used = used.join(report.counters);
+            used.epoch = used.epoch.max(report.stored_epoch);
+        }
+        used
+    }
+
+    /// Returns the member with the newest metadata, if that is newer than `known`.
+    pub(crate) fn newest_beyond(&self, known: Counters) -> Option<&NodeId> {
+        let (node, report) = self.0.iter().max_by_key(|(_, report)| report.counters)?;
+        (report.counters > known).then_some(node)
+    }
+
+    /// Whether a majority of the voters has answered, and still has its votes.
+    pub(crate) fn has_majority(&self) -> bool {
+        let running = self.0.values().filter(|report| report.log_id.is_some());
+        let Some(furthest) = running.clone().max_by_key(|report| report.applied) else { return false };
+        let votes = running.filter(|report| report.log_id.is_some_and(|id| furthest.voters.contains(&id)));
+        votes.count() > furthest.voters.len() / 2
+    }
+
+    /// `members` are those of the newest metadata, without the ones that were given up.
+    pub(crate) fn next_step<'a>(&self, members: impl Iterator<Item = &'a NodeId>) -> NextStep {
+        if self.has_majority() {
+            let leader = self.0.iter().find(|(_, report)| report.leads);
+            return leader.map_or(NextStep::AwaitElection, |(node, _)| NextStep::Propose(node.clone()));
+        }
+        let absent: Vec<NodeId> = members.filter(|node| !self.0.contains_key(node)).cloned().collect();
+        if !absent.is_empty() {
+            return NextStep::AwaitMembers(absent);
+        }
+        // Without any log, the newest metadata would be that of the founding, which has no tables.
+        let has_log = self.0.values().any(|report| report.applied > 0);
+        match self.restored().into_keys().next() {
+            Some(first) if has_log => NextStep::Restart(first),
+            _ => NextStep::AwaitOperator,
+        }
+    }
+}

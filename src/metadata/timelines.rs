@@ -1,0 +1,116 @@
+//! When the loss of disks or nodes begins a timeline. `dynamo::timelines` says what that is for.
+
+use std::sync::Arc;
+
+use super::command::{DiskRecovery, RingChange};
+use super::command_error::CommandError;
+use super::state::Metadata;
+use crate::dynamo::feature_level::FeatureLevel;
+use crate::dynamo::node_id::NodeId;
+use crate::dynamo::replicas::copies::Quorum;
+use crate::dynamo::ring::Ring;
+use crate::dynamo::timelines::{Counters, Losses};
+use crate::item::{TableId, TableSchema};
+
+impl Metadata {
+    pub(crate) fn counters(&self) -> Counters {
+        Counters { next_table: self.next_table, revision: self.revision, epoch: self.topology.epoch() }
+    }
+
+    /// Returns the losses of these members. Their ids differ from the log ids, which stand for the
+    /// loss of the disks before.
+    pub(crate) fn losses_of(&self, is_lost: impl Fn(&NodeId) -> bool) -> Losses {
+        let lost = self.members().iter().filter(|(node, _)| is_lost(node));
+        lost.map(|(node, member)| (node.clone(), !member.log_id)).collect()
+    }
+
+    /// Returns the members that the running move has given up.
+    pub(crate) fn given_up(&self) -> Losses {
+        self.losses_of(|node| self.topology.is_lost(node))
+    }
+
+    /// Returns the tables that still need a new timeline after these losses.
+    pub(crate) fn tables_due_a_timeline(&self, losses: &Losses) -> Vec<TableId> {
+        if self.feature_level() < FeatureLevel::TIMELINES || self.topology.timelines.follow(losses) {
+            return Vec::new();
+        }
+        self.tables_at_risk(losses)
+    }
+
+    /// Returns the tables of which a write may have been acknowledged by these nodes alone.
+    fn tables_at_risk(&self, losses: &Losses) -> Vec<TableId> {
+        let has_lost = |ring: &Ring, quorum: Quorum| {
+            let lost = losses.keys().filter(|node| ring.member(node).is_some());
+            lost.count() >= quorum.in_cluster_of(ring.owners()).w()
+        };
+        let is_at_risk = |table: &&TableSchema| {
+            let Some(quorums) = self.quorums(table) else { return true };
+            let old_ring = self.topology.transition().map(|moving| moving.from());
+            has_lost(self.topology.ring(), quorums.now) || old_ring.is_some_and(|ring| has_lost(ring, quorums.before))
+        };
+        self.tables.iter().filter(is_at_risk).map(|table| table.id).collect()
+    }
+
+    /// Returns whether anything has changed. A repeated recovery changes nothing.
+    pub(super) fn recover_disks(&mut self, recovery: &DiskRecovery) -> bool {
+        let tables = self.tables_concerned_by(recovery);
+        let has_admitted = self.admit(recovery);
+        if tables.is_empty() {
+            return has_admitted;
+        }
+        self.begin_timeline(&tables, recovery);
+        true
+    }
+
+    /// Returns the metadata for a log that restarts without most of its voters. The counters leap
+    /// even if no table has lost a write, because some node may use changes that only they knew.
+    pub(crate) fn restarted(&self, recovery: &DiskRecovery) -> Self {
+        let mut restarted = self.clone();
+        restarted.admit(recovery);
+        restarted.begin_timeline(&self.tables_concerned_by(recovery), recovery);
+        restarted
+    }
+
+    pub(super) fn change_ring_at(&mut self, change: &RingChange, now_ms: u64) -> Result<bool, CommandError> {
+        let before = self.given_up();
+        let has_changed = self.change_ring(change)?;
+        let losses = self.given_up();
+        let tables = self.tables_at_risk(&losses);
+        if losses != before && !tables.is_empty() {
+            self.begin_timeline(&tables, &DiskRecovery { losses, now_ms, ..DiskRecovery::default() });
+        }
+        Ok(has_changed)
+    }
+
+    /// A disk that has seen higher numbers than this metadata comes from another history.
+    fn tables_concerned_by(&self, recovery: &DiskRecovery) -> Vec<TableId> {
+        if self.counters().join(recovery.used) == self.counters() {
+            self.tables_due_a_timeline(&recovery.losses)
+        } else {
+            self.tables.iter().map(|table| table.id).collect()
+        }
+    }
+
+    fn admit(&mut self, recovery: &DiskRecovery) -> bool {
+        let mut has_changed = false;
+        for (node, log_id) in &recovery.restored {
+            has_changed |= self.enrol(node, *log_id) == Ok(true);
+        }
+        has_changed
+    }
+
+    /// Lets the counters leap, and puts these tables on the timeline of that number.
+    fn begin_timeline(&mut self, tables: &[TableId], recovery: &DiskRecovery) {
+        let leapt = self.counters().join(recovery.used).leap(recovery.now_ms);
+        self.revision = leapt.revision;
+        self.next_table = leapt.next_table;
+        let is_recorded = !tables.is_empty() && self.feature_level() >= FeatureLevel::TIMELINES;
+        let live = self.live_tables();
+        let topology = Arc::make_mut(&mut self.topology);
+        topology.leap(leapt.epoch - topology.epoch());
+        if is_recorded {
+            topology.timelines.forget_tables(|table| live.is_dropped(table));
+            topology.timelines.begin(leapt.epoch, recovery.now_ms, tables, &recovery.losses);
+        }
+    }
+}
