@@ -14,7 +14,7 @@
 //!
 //! | what keeps a position | how it learns that the history has changed |
 //! |---|---|
-//! | metadata | Its revision, the ring's epoch and the table ids leap ([`Counters`]). |
+//! | metadata | Its revision, the ring's epoch and the table ids leap (`Counters`). |
 //! | metadata log | A restored node never votes under its old id. A restarted log leaps too. |
 //! | partition logs, versions | Ballots and tenures are epochs, so new ones outrank undone ones. |
 //! | sequence numbers | A shard goes on at the timeline's number, and remembers the leap. |
