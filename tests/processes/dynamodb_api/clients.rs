@@ -31,7 +31,7 @@ impl Drop for Failures {
 fn assert_model_is_that_of(python: &Path) {
     let folder = clients_folder().with_file_name("compatibility");
     let model = folder.join("service_model.json");
-    let output = Command::new(python).arg("-B").arg(folder.join("service_model.py")).output().expect("it runs");
+    let output = Command::new(python).arg(folder.join("service_model.py")).output().expect("it runs");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let written = std::fs::read(&model).expect("tests/compatibility/service_model.json");
     assert!(output.stdout == written, "write {} anew, as service_model.py says", model.display());
@@ -73,7 +73,7 @@ mod needs_python {
         let cluster = Cluster::start_with(3, &[("backup.directory", &format!("{:?}", backups.path()))]);
         let endpoints: Vec<String> = cluster.nodes.iter().map(|node| format!("http://{}", node.http)).collect();
         let mut suite = Command::new(python);
-        suite.arg("-B").arg(clients_folder().join("run.py")).args(["--endpoints", &endpoints.join(",")]);
+        suite.arg(clients_folder().join("run.py")).args(["--endpoints", &endpoints.join(",")]);
         let folder = tempfile::tempdir().expect("a temporary folder");
         let output = folder.path().join("output");
         let status = run_to_the_end(suite, &output);
