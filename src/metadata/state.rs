@@ -47,7 +47,7 @@ pub struct Metadata {
     /// The id of the next table. Ids are never reused.
     pub(super) next_table: u32,
     /// The outcomes of the latest proposals, by number, so that a retried proposal is applied once.
-    recent: VecDeque<(u64, Result<u64, CommandError>)>,
+    pub(super) recent: VecDeque<(u64, Result<u64, CommandError>)>,
     #[serde(default, skip_serializing_if = "FeatureLevel::is_base")]
     feature_level: FeatureLevel,
     #[serde(default, skip_serializing_if = "VectorIndexes::is_empty")]

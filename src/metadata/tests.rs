@@ -29,7 +29,7 @@ fn enrolled(name: &str, log_id: u64) -> Enrolled {
     Enrolled { known: MemberAddress { member, address: format!("{name}:7400") }, log_id }
 }
 
-fn founded() -> Metadata {
+pub(super) fn founded() -> Metadata {
     founded_by(&["a", "b", "c"])
 }
 
@@ -40,11 +40,11 @@ fn founded_by(names: &[&str]) -> Metadata {
     Metadata::founded(enrolled, ring, Quorum::new(3, 2, 2).expect("a quorum"))
 }
 
-fn table(name: &str) -> TableSchema {
+pub(super) fn table(name: &str) -> TableSchema {
     TableSchema { name: TableName::new(name).expect("a name"), ..TableSchema::kv() }
 }
 
-fn create(table: TableSchema) -> Command {
+pub(super) fn create(table: TableSchema) -> Command {
     Command::ChangeTables(TableChange::Create(table))
 }
 
@@ -52,11 +52,11 @@ fn alter(table: TableName, r: QuorumChoice, w: QuorumChoice) -> Command {
     Command::ChangeTables(TableChange::Alter(Alteration { table, n: QuorumChoice::Keep, r, w }))
 }
 
-fn drop_table(table: TableName) -> Command {
+pub(super) fn drop_table(table: TableName) -> Command {
     Command::ChangeTables(TableChange::Drop { table })
 }
 
-fn command() -> impl Strategy<Value = Command> {
+pub(super) fn command() -> impl Strategy<Value = Command> {
     let name = (0..6_u8).prop_map(|at| format!("table-{at}"));
     let choice = || {
         prop_oneof![Just(QuorumChoice::Keep), Just(QuorumChoice::Default), (0..6_u8).prop_map(QuorumChoice::Exactly),]

@@ -123,7 +123,7 @@ impl Handler<CaughtUp> for MetadataLog {
             return warn!(%peer, "ignoring a peer's metadata that this version cannot read");
         };
         // Such metadata is of another history, and would make this node forget tables.
-        if metadata.counters() < self.told.counters() {
+        if metadata.counters() < self.told.counters() || !self.told.tables_lost_to(&metadata).is_empty() {
             return;
         }
         let before = self.told.revision();

@@ -82,6 +82,9 @@ impl MetadataLog {
         ctx: &Context<Self>,
     ) -> Result<ResponseFuture<Result<Recovery, RecoverError>>, RecoverError> {
         let findings = findings.ok_or(RecoverError::Unknown)?;
+        if let Some(node) = findings.forked.keys().next() {
+            return Err(RecoverError::NotLost { node: node.clone() });
+        }
         let recovery = self.survey(&request.lost, &findings.reports)?;
         let node = self.view.local.clone();
         match &request.confirm {

@@ -21,6 +21,7 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 
 use super::MetadataLog;
+use super::log_recipients::LogRecipients;
 use crate::actors::blueprint::Blueprint;
 use crate::actors::coordinator::coordination::ask;
 use crate::actors::disk_marks;
@@ -30,6 +31,7 @@ use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::timelines::Losses;
 use crate::dynamo::timelines::roll_call::{DiskReport, Loss, LossKind, NextStep, Reports};
+use crate::item::TableName;
 use crate::messages::cluster::{LinksChanged, WallClock};
 use crate::messages::health::WarningCode;
 use crate::messages::metadata::{DescribeDisk, FetchMetadata, Propose};
@@ -69,6 +71,8 @@ pub(super) struct Findings {
     /// The newest metadata among them, and an index of the log that it includes.
     pub(super) newest: Arc<Metadata>,
     index: u64,
+    /// The members whose tables that metadata would delete, because it is of another history.
+    pub(super) forked: BTreeMap<NodeId, Vec<TableName>>,
 }
 
 impl Default for RollCall {
@@ -189,25 +193,36 @@ impl MetadataLog {
             || self.register.level_of(node) >= Some(FeatureLevel::TIMELINES)
     }
 
-    /// Asks the reachable members. It yields `None` if their newest metadata cannot be fetched.
+    /// Asks the reachable members. It yields `None` if their metadata cannot be fetched.
     pub(super) fn call_the_roll(&self) -> impl Future<Output = Option<Findings>> + use<> {
         let mut asked = self.roll_call.peers.clone();
         asked.retain(|node, _| self.view.reachable.contains(node) && self.knows_roll_calls(node));
-        let mut reports = Reports([(self.view.local.clone(), self.report())].into());
+        let local = self.view.local.clone();
+        let mut reports = Reports([(local.clone(), self.report())].into());
         let (own, index, peers) = (Arc::clone(&self.told), self.told_index, self.peers.clone());
         async move {
             let answers = join_all(asked.values().map(|peer| ask(Some(peer), DescribeDisk))).await;
             reports.0.extend(asked.into_keys().zip(answers).filter_map(|(node, answer)| Some((node, answer.ok()?))));
-            let Some(ahead) = reports.newest_beyond(own.counters()) else {
-                return Some(Findings { reports, newest: own, index });
-            };
-            let fetched = ask(Some(&peers.get(ahead)?.fetch), FetchMetadata { known: 0 }).await.ok()??;
-            let newest = Arc::new(Metadata::from_bytes(&fetched.state)?);
-            Some(Findings { reports, newest, index: fetched.index })
+            let ahead = reports.newest_beyond(own.counters()).unwrap_or(&local);
+            // Only a restored node can bring another history, because the members refuse any other.
+            let may_have_forked = !reports.restored().is_empty();
+            let sources = reports.0.keys().filter(|node| **node != local && (may_have_forked || *node == ahead));
+            let mut known = BTreeMap::from([(&local, (own, index))]);
+            let fetched = join_all(sources.clone().map(|node| fetch_metadata(peers.get(node)))).await;
+            for (node, metadata) in sources.zip(fetched) {
+                known.insert(node, metadata?);
+            }
+            let (newest, index) = known.remove(ahead)?;
+            let lost = known.into_iter().map(|(node, (metadata, _))| (node.clone(), metadata.tables_lost_to(&newest)));
+            let forked = lost.filter(|(_, tables)| !tables.is_empty()).collect();
+            Some(Findings { reports, newest, index, forked })
         }
     }
 
     fn act_on(&mut self, findings: &Findings, ctx: &Context<Self>) {
+        if !findings.forked.is_empty() {
+            return self.show_fork(&findings.forked);
+        }
         self.publish_metadata(&findings.newest, findings.index);
         // The shards must know of a timeline before they vote in it.
         if self.in_force.revision().get() < self.told.topology().timelines.newest {
@@ -320,6 +335,20 @@ impl MetadataLog {
         }
     }
 
+    fn show_fork(&self, forked: &BTreeMap<NodeId, Vec<TableName>>) {
+        let nodes = Vec::from_iter(forked.keys().map(NodeId::as_str)).join(", ");
+        let tables: BTreeSet<&str> = forked.values().flatten().map(TableName::as_str).collect();
+        let tables = Vec::from_iter(tables).join(", ");
+        let message = format!(
+            "the recovery has stopped, because rolled-back disks have run without --restored and the members now \
+             have different tables. Only {nodes} would keep {tables}. Stop the nodes whose tables you give up, and \
+             run `cluster recover --lost` with their names. To keep all tables, see \"Two histories\" in the manual"
+        );
+        if self.metrics.recovery.raise(WarningCode::AwaitingRecovery.says(&message)) {
+            warn!("{message}");
+        }
+    }
+
     /// Warns if the shards refuse all requests, because the metadata has gone back without them.
     pub(super) fn check_stored_epoch(&mut self) {
         let call = &mut self.roll_call;
@@ -339,6 +368,12 @@ impl MetadataLog {
             warn!("{message}");
         }
     }
+}
+
+/// Returns a peer's metadata, and an index of the log that it includes.
+async fn fetch_metadata(peer: Option<&LogRecipients>) -> Option<(Arc<Metadata>, u64)> {
+    let fetched = ask(Some(&peer?.fetch), FetchMetadata { known: 0 }).await.ok()??;
+    Some((Arc::new(Metadata::from_bytes(&fetched.state)?), fetched.index))
 }
 
 impl Handler<Together<DescribeDisk>> for MetadataLog {

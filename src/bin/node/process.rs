@@ -643,7 +643,10 @@ impl End {
             Self::StorageFailed { reason } => Err(StartError::StorageFailed { reason }),
             Self::RunsTwice(RunsTwice { said_by, other }) => Err(StartError::RunsTwice { said_by, other }),
             Self::LeftCluster => {
-                info!("this node has left the cluster: its data directory can be deleted");
+                info!(
+                    "this node has left the cluster: its data directory can be deleted, unless the other nodes were \
+                     restored from snapshots that are older than its join"
+                );
                 Ok(())
             }
         }

@@ -24,7 +24,8 @@
 //! | watermarks | A new or restored disk begins a series, which supersedes the earlier ones. |
 //!
 //! A disk cannot tell that it is a copy, so an operator must say that it was restored. Watermarks
-//! (`failure_detection::watermark`) let peers and archives notice when that was forgotten.
+//! (`failure_detection::watermark`) let peers and archives notice when that was forgotten. If
+//! the metadata has forked by then (`metadata::forks`), an operator chooses between its branches.
 
 pub mod roll_call;
 #[cfg(test)]

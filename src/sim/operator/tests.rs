@@ -10,9 +10,11 @@ use tokio::time::sleep;
 use super::application::{Application, TABLES};
 use super::conclude;
 use super::procedures::{Operator, Progress};
+use crate::dynamo::meta_keys;
 use crate::messages::metadata::DescribeMetadata;
 use crate::sim::tests::{self, assert_holds, keys, provokes};
 use crate::sim::{Defect, Plan, Scene};
+use crate::storage::{Batch, Persist, Space, Storage as _};
 
 fn plan(nodes: usize) -> Plan {
     Plan { has_operator: true, compared_every_s: Some(5), ..tests::plan(nodes) }
@@ -164,5 +166,29 @@ fn a_leader_that_stays_without_its_majority() {
         followers.retain(|node| *node != leader);
         let west: Vec<usize> = (0..5).filter(|node| *node != hub && !followers.contains(node)).collect();
         operate(scene, async |operator| operator.cut_zones(hub, &west, &followers).await).await;
+    });
+}
+
+#[test]
+fn a_disk_that_knows_a_later_ring_than_the_cluster_warns_and_has_a_way_out() {
+    assert_holds(&plan(3), &async |scene: &mut Scene| {
+        let warns = |scene: &Scene| {
+            let warnings = scene.cluster.metrics(2).recovery.warnings();
+            warnings.iter().any(|warning| warning.message.contains("knows a later ring"))
+        };
+        scene.crash(2).await;
+        let mut later = Batch::default();
+        later.put(Space::Meta, [meta_keys::RING_EPOCHS, b"0"].concat(), 1_000_u64.to_be_bytes().to_vec());
+        scene.cluster.disk(2).storage.commit(&later, Persist::Sync).unwrap();
+        scene.start(2);
+        scene.settle().await;
+        assert!(warns(scene));
+
+        scene.crash(2).await;
+        scene.copy_disk(2);
+        scene.cluster.start_restored(2);
+        scene.wait(Duration::from_secs(30)).await;
+        assert!(!warns(scene));
+        assert!(scene.client("reader", 2).get("basket", Some(3)).await.is_some());
     });
 }

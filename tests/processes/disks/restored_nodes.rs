@@ -11,7 +11,7 @@ use super::recovery::{
 use crate::leader_tables::all_items;
 use crate::streams::{call, key};
 use crate::support::block_on;
-use crate::support::cluster::{Cluster, Node, ask, http_get};
+use crate::support::cluster::{Cluster, Node, ask, http_get, refusal};
 use crate::support::dynamodb::create_table;
 
 /// Kills all nodes, and starts n1 and n2 from their snapshots. They then wait for n0.
@@ -81,4 +81,50 @@ fn two_restored_nodes_serve_their_snapshots_once_the_third_is_given_up() {
     }
     write_all(&cluster, "newer");
     assert_all_are(&cluster.nodes[1], "newer");
+}
+
+fn create_with_item(node: &Node, table: &str) {
+    create_table(&node.http, table);
+    call(node, "PutItem", json!({"TableName": table, "Item": key("first")}));
+}
+
+#[test]
+#[ignore = "slow"]
+fn after_a_forgotten_flag_an_operator_can_keep_the_tables_of_both_histories() {
+    let (mut cluster, snapshots) = cluster_with_snapshots();
+    create_with_item(&cluster.nodes[0], "orders");
+    write_all(&cluster, "new");
+    block_on(cluster.wait_until_replicas_are_equal());
+
+    cluster.kill(&[0, 1, 2]);
+    for at in [1, 2] {
+        roll_back(&mut cluster.nodes[at], &snapshots[at]);
+        cluster.nodes[at].start();
+    }
+    cluster.nodes[1..].iter().for_each(Node::wait_until_healthy);
+    // With one more table, this history counts as the newer one.
+    for table in ["carts", "users"] {
+        create_with_item(&cluster.nodes[1], table);
+    }
+
+    cluster.kill(&[1, 2]);
+    cluster.nodes[0].start();
+    cluster.nodes[1..].iter_mut().for_each(|node| node.start_with(&["--restored"]));
+    for node in &cluster.nodes[1..] {
+        wait_for_warning(node, "awaiting_recovery", "Only n0 would keep orders.");
+    }
+    let (_, message) = refusal(&cluster.nodes[1], &["cluster", "recover", "--confirm", "n1"]);
+    assert!(message.contains("n0 is reachable"), "{message}");
+
+    cluster.nodes[0].kill();
+    cluster.nodes[1].wait_until_sees("n0", false);
+    give_up(&cluster.nodes[1], &["n0"]);
+    cluster.nodes[1].wait_until_healthy();
+    assert!(all_items(&cluster.nodes[1], "carts").contains_key("first"));
+
+    restore_two_nodes(&mut cluster, &snapshots);
+    cluster.start_all();
+    cluster.nodes.iter().for_each(|node| wait_for_voters(node, 3));
+    block_on(cluster.wait_until_replicas_are_equal());
+    cluster.nodes.iter().for_each(assert_has_newer_writes);
 }

@@ -26,9 +26,10 @@ fn snapshot_and_restart(node: &mut Node) -> PathBuf {
 
 fn restore_with_label(node: &mut Node, snapshot: &Path, label: &str) {
     roll_back(node, snapshot);
-    node.set("cluster.restored", &format!(r#"["{}@{label}"]"#, node.name));
+    node.set("cluster.restored", &format!(r#"["{}@{label}", "misspelt@{label}"]"#, node.name));
     node.start();
     node.wait_until_ready();
+    node.wait_until("warns of the other name", || node.log_text().contains("check its spelling"));
 }
 
 fn id_of(record: &Value) -> String {
