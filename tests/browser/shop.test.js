@@ -131,7 +131,7 @@ inBrowser("a long scan goes on with progress, and offers the index", async (tab)
   const groups = admin("export", "large").trim().split("\n").map((line) => JSON.parse(line).group);
   await tab.open("items", { table: "large", where: `group = "${groups.at(-1)}"` });
   await tab.sees(/No match among the first 3,\d+ items/);
-  await tab.sees(/about [67],\d00 items/, ".size");
+  await tab.sees(/^7,000 items/, ".size");
   await tab.inspect("items scanning");
   await tab.press("Keep searching");
   await tab.sees("read 7,000, returned 1");
@@ -199,6 +199,8 @@ inBrowser("an item is duplicated, several are deleted, and an emptied table is r
   await tab.press("Delete");
   await tab.sees("2 items deleted; 1 kept", ".outcome.attention");
   await tab.sees("11 items", ".size");
+  // The size is loaded by itself, and can be newer than the list.
+  await tab.page.locator(".items tr", { hasText: /french-press|kettle/ }).first().waitFor({ state: "detached" });
   assert.deepEqual((await column(tab, 1)).sort(), ["bread-knife", "teapot"]);
   assert.equal(await tab.page.locator(".items :checked").count(), 0);
 

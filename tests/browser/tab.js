@@ -136,14 +136,15 @@ class Tab {
     return this.page.screenshot({ path, fullPage: true, caret: "initial" });
   }
 
-  /** Checks the page's accessibility and its width, and saves a screenshot, in each of four looks. */
+  /** Checks the page's accessibility and its width in each of four looks. */
   async inspect(name) {
     await this.page.evaluate(axe.source);
     for (const [width, colorScheme] of [[390, "light"], [390, "dark"], [1280, "dark"], [1280, "light"]]) {
       const look = `${name} ${width} ${colorScheme}`;
       await this.page.setViewportSize({ width, height: 800 });
       await this.page.emulateMedia({ colorScheme });
-      await this.photograph(look);
+      await this.page.evaluate(() => new Promise((painted) => requestAnimationFrame(() => requestAnimationFrame(painted))));
+      if (process.env.SLIPRING_TEST_SCREENSHOTS) await this.photograph(look);
       const { violations } = await this.page.evaluate(() => window.axe.run({ resultTypes: ["violations"] }));
       assert.deepEqual(violations.flatMap(({ id, nodes }) => nodes.map((it) => `${id}: ${it.html}`)), [], look);
       assert.ok(await this.page.evaluate(() => document.body.scrollWidth <= innerWidth), `${look} is too wide`);
