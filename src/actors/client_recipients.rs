@@ -7,8 +7,9 @@ use tokio::sync::watch;
 
 use super::statement_relay::AttachEvaluator;
 use crate::messages::backup::BackupRecipients;
-use crate::messages::client::{Delete, EventualQuery, Get, GetFromPrimaries, Put, Query, Scan};
+use crate::messages::client::{Delete, EventualQuery, Get, GetFromPrimaries, Put, Query, QueryRanges, Scan};
 use crate::messages::cluster::{TakeLeave, View};
+use crate::messages::counts::CountItems;
 use crate::messages::index::{DescribeIndexes, QueryIndex};
 use crate::messages::metadata::ChangeTables;
 use crate::messages::modify::{Modify, ReadSurely};
@@ -53,6 +54,10 @@ pub struct WorkerDoors {
     pub get_from_primaries: Recipient<Together<GetFromPrimaries>>,
     /// Queries that need not see the latest writes.
     pub eventual_query: Recipient<EventualQuery>,
+    /// Queries of several partition keys.
+    pub query_ranges: Recipient<QueryRanges>,
+    /// Counts the items of a table.
+    pub count_items: Recipient<CountItems>,
     /// Reads that see every acknowledged write.
     pub surely: Recipient<ReadSurely>,
     /// Reports the progress of index builds.

@@ -16,6 +16,7 @@ pub mod failure_detector;
 pub mod hints;
 mod history;
 pub mod indexes;
+mod item_counter;
 mod job_relay;
 mod leaders;
 pub mod load;

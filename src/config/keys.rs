@@ -420,8 +420,8 @@ declare_config! {
         /// differences.
         enabled: bool = true,
             unit "", within Rule::Switch,
-            choose "Leave it true, because nothing else repairs items that are never read. If you turn it back on, \
-                the node reads all records once.";
+            choose "Leave it true, because nothing else repairs items that are never read. While it is off, every \
+                start reads all records to count them. If you turn it back on, the node reads them once more.";
         /// Every partition is compared with each of its other replicas within this time.
         interval_s: u64 = 600,
             unit "s", within Rule::Integer { min: 1, max: 7 * 86_400 },
@@ -445,8 +445,8 @@ declare_config! {
 
     /// The background removal of expired values and tombstones.
     [garbage] GarbageSection {
-        /// The pause between passes over tombstones, expiring values, and tables with a TTL
-        /// attribute.
+        /// The pause between passes over tombstones, expiring values, and items whose TTL attribute
+        /// is due.
         walk_interval_s: u64 = 60,
             unit "s", within Rule::Integer { min: 1, max: 7 * 86_400 },
             choose "It determines how soon items with a TTL attribute are deleted and disk space is reclaimed. \

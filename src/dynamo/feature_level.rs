@@ -30,6 +30,9 @@ impl FeatureLevel {
 
     /// Version 0.5.0, with timelines, and followers that reach their leader through other nodes.
     pub(crate) const TIMELINES: Self = Self(4);
+    /// Also version 0.5.0: reads of many partitions at once, and the counts and digests of tables.
+    pub(crate) const BATCHED_READS: Self = Self::TIMELINES;
+
     /// The level of this version.
     pub(crate) const CURRENT: Self = Self::TIMELINES;
 

@@ -13,6 +13,8 @@ macro_rules! keys {
 keys! {
     ARCHIVED_SEGMENTS = b"archived/",
     BACKUP_FOLDERS = b"backup-folder/",
+    CENSUS_JOURNAL = b"census/journal/",
+    CENSUS_TALLIES = b"census/tally/",
     CHANGE_LOG = b"changes/",
     GARBAGE = b"garbage/",
     LOST_HINTS = b"hints_dirty/",

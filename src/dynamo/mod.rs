@@ -2,6 +2,7 @@
 
 pub mod anti_entropy;
 mod baselines;
+pub(crate) mod census;
 pub mod failure_detection;
 pub(crate) mod fair_share;
 pub mod feature_level;

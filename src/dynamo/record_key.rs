@@ -9,6 +9,7 @@
 //! The partition comes first, so that it is one contiguous range that can be scanned, moved and
 //! dropped as a whole.
 
+use std::borrow::Borrow;
 use std::fmt;
 
 use bytes::Bytes;
@@ -77,6 +78,11 @@ impl RecordKey {
         &rest[end + 1..]
     }
 
+    /// Returns the bytes that all keys of this table and partition begin with.
+    pub(crate) fn table_prefix(&self) -> &[u8] {
+        &self.0[..self.0.len() - self.key().len()]
+    }
+
     /// The whole storage key.
     pub fn as_bytes(&self) -> &Bytes {
         &self.0
@@ -85,6 +91,12 @@ impl RecordKey {
 
 impl AsRef<[u8]> for RecordKey {
     fn as_ref(&self) -> &[u8] {
+        &self.0
+    }
+}
+
+impl Borrow<[u8]> for RecordKey {
+    fn borrow(&self) -> &[u8] {
         &self.0
     }
 }

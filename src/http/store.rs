@@ -18,8 +18,9 @@ use crate::actors::blueprint::Blueprint;
 use crate::actors::client_recipients::WorkerDoors;
 use crate::messages::TraceId;
 use crate::messages::backup::BackupRecipients;
-use crate::messages::client::{Delete, EventualQuery, Get, GetFromPrimaries, Put, Query, Scan};
+use crate::messages::client::{Delete, EventualQuery, Get, GetFromPrimaries, Put, Query, QueryRanges, Scan};
 use crate::messages::cluster::View;
+use crate::messages::counts::CountItems;
 use crate::messages::index::{DescribeIndexes, QueryIndex};
 use crate::messages::metadata::ChangeTables;
 use crate::messages::modify::{Modify, ReadSurely};
@@ -46,6 +47,10 @@ pub struct Store {
     pub get_from_primaries: Gathering<GetFromPrimaries>,
     /// Queries that need not see the latest writes.
     pub eventual_query: Recipient<EventualQuery>,
+    /// Queries of several partition keys.
+    pub query_ranges: Recipient<QueryRanges>,
+    /// Counts the items of a table.
+    pub count_items: Recipient<CountItems>,
     /// Quorum deletes.
     pub delete: Recipient<Delete>,
     /// Consistent gets, which see every acknowledged write.
@@ -78,7 +83,7 @@ pub struct Store {
     pub wall: Arc<dyn Fn() -> u64 + Send + Sync>,
     /// Generates the trace ids of requests.
     pub traces: Traces,
-    /// The estimated item counts of tables.
+    /// The last complete item counts of tables.
     pub census: Census,
     /// Bounds the memory of queries, scans and batch gets.
     pub large_reads: LargeReads,
@@ -110,6 +115,8 @@ impl Store {
             get: Gathering::new(clients.get),
             get_from_primaries: Gathering::new(get_from_primaries),
             eventual_query,
+            query_ranges: doors.query_ranges,
+            count_items: doors.count_items,
             delete: clients.delete,
             query: clients.query,
             query_index: clients.query_index,

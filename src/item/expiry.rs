@@ -13,7 +13,7 @@ use super::value::{AttributeValue, Item};
 
 /// As in DynamoDB, a TTL value more than five years in the past is ignored, because it is probably
 /// not meant as a time.
-const TOO_OLD_S: u64 = 5 * 365 * 86_400;
+pub(super) const TOO_OLD_S: u64 = 5 * 365 * 86_400;
 
 /// Returns the value of the TTL attribute if the item has expired at `now_ms` (ms since the Unix
 /// epoch).

@@ -43,6 +43,7 @@
 #[cfg(test)]
 pub(crate) mod arbitrary;
 mod codec;
+pub(crate) mod due_list;
 pub mod expiry;
 pub mod expression;
 mod fingerprint;

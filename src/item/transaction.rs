@@ -42,13 +42,13 @@ const NONE: u32 = u32::MAX;
 
 const ID: &str = "id";
 const OWNER: &str = "transaction";
-const STATE: &str = "state";
-const DEADLINE: &str = "deadline_ms";
+pub(super) const STATE: &str = "state";
+pub(super) const DEADLINE: &str = "deadline_ms";
 const PARTS: &str = "parts";
 const TABLE: &str = "table";
 const KEY: &str = "key";
 const FINGERPRINT: &str = "fingerprint";
-const EXPIRES: &str = "expires_ms";
+pub(super) const EXPIRES: &str = "expires_ms";
 
 /// The prefix of the key of a transaction's record.
 const RECORD_PREFIX: &str = "transaction/";

@@ -430,6 +430,21 @@ pub struct EventualQuery {
     pub query: Query,
 }
 
+/// Reads the ranges of several partition keys in their order, with shared round trips. The reply
+/// has a page for each range that was begun. Only the last one can have a next page.
+#[derive(Clone, Debug, PartialEq, Message)]
+#[rtype(result = "Result<Vec<QueryReply>, GetError>")]
+#[non_exhaustive]
+pub struct QueryRanges {
+    pub(crate) trace: TraceId,
+    pub(crate) table: String,
+    pub(crate) ranges: Vec<(PartitionId, KeyRange)>,
+    /// The most items in all pages together.
+    pub(crate) limit: u32,
+    pub(crate) r: Option<u8>,
+    pub(crate) is_eventual: bool,
+}
+
 #[cfg(test)]
 mod tests {
     use super::{FailureReason, GetError, ReplicaFailure};

@@ -217,10 +217,8 @@ impl View {
 
     /// The table whose items are stored under this name.
     pub fn stored_table(&self, storage_name: &str) -> Option<&TableSchema> {
-        match TableSchema::stored_id(storage_name)? {
-            TableId::TRANSACTIONS => Some(TableSchema::transactions()),
-            id => self.table_with_id(id),
-        }
+        let known = self.any_table(TableSchema::shown_name(storage_name));
+        known.filter(|table| TableSchema::stored_id(storage_name) == Some(table.id))
     }
 
     /// Returns a table's N, R and W, adjusted to the size of the cluster. `None` gives the
@@ -233,8 +231,7 @@ impl View {
     /// of its own. While the table's N is changing, an explicit R is raised for the old replicas so
     /// that it overlaps every write to them.
     pub fn quorums(&self, storage_name: &str, r: Option<u8>, w: Option<u8>) -> Quorums {
-        let known = self.any_table(TableSchema::shown_name(storage_name));
-        let known = known.filter(|table| TableSchema::stored_id(storage_name) == Some(table.id));
+        let known = self.stored_table(storage_name);
         let now = self.declared(known).wanting(r, w);
         let resized =
             self.topology.transition().zip(known).and_then(|(moving, table)| moving.resized().get(&table.id.0));

@@ -57,8 +57,7 @@ pub struct ReapSlice {
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<SweptSlice, ReadReplicaError>")]
 pub struct SweepRecords {
-    /// Start after this storage key. `None` begins a sweep, which ends at once if the previous
-    /// sweep left nothing to do.
+    /// Start after this storage key. `None` begins a sweep.
     pub after: Option<Bytes>,
     /// Read at most this many records.
     pub limit: usize,

@@ -23,14 +23,16 @@ use super::admin::AdminError;
 use super::client::GetError;
 use super::replica::{ReadReplicaError, StaleEpoch};
 use super::{LinkError, Overloaded, TraceId};
-use crate::dynamo::indexes::entry::EntryPlace;
+use crate::dynamo::indexes::entry::{EntryPlace, IndexOwner};
 use crate::dynamo::indexes::partition_set::PartitionSet;
 use crate::dynamo::key_range::KeyRange;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::replicas::copies::QuorumError;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::versions::siblings::{Siblings, Version};
-use crate::item::{IndexId, TableId};
+use crate::item::due_list::DueList;
+use crate::item::expression::KeySpan;
+use crate::item::{IndexId, TableId, TableSchema};
 
 /// Reads the next items in the order of an index.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
@@ -139,6 +141,40 @@ pub struct IndexSlice {
     /// Whether the replica holds a write that the slice may lack. A consistent read asks again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_behind: bool,
+}
+
+/// Reads the next due items that this node holds in some partitions. They are only candidates,
+/// because this replica may be behind.
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "Result<DueItems, ReadReplicaError>")]
+#[non_exhaustive]
+pub struct ListDue {
+    /// The name under which the table is stored.
+    pub(crate) table: String,
+    pub(crate) owner: IndexOwner,
+    pub(crate) partitions: PartitionSet,
+    pub(crate) range: KeyRange,
+    /// Set if the records are read in place of a list that is not built, to the last of them.
+    pub(crate) walked: Option<Bytes>,
+}
+
+impl ListDue {
+    /// Returns the request for the first page, or `None` if the table has no such list.
+    pub(crate) fn first(list: DueList, table: &TableSchema, partitions: PartitionSet, now_ms: u64) -> Option<Self> {
+        let owner = IndexOwner { table: table.id.0, index: list.keys_in(table)?.id().0 };
+        let KeySpan { prefix, from, to } = list.due_at(now_ms);
+        let range = KeyRange { prefix, from, to, descends: false };
+        Some(Self { table: table.storage_name().into_owned(), owner, partitions, range, walked: None })
+    }
+}
+
+/// The reply to [`ListDue`]. It is small enough for all its items to be changed at once.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct DueItems {
+    /// The newest visible value of each record.
+    pub(crate) items: Vec<(PartitionId, Bytes)>,
+    pub(crate) next: Option<ListDue>,
 }
 
 /// Why a replica could not read an index.

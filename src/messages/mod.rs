@@ -11,6 +11,7 @@ pub mod balancing;
 pub mod client;
 pub mod cluster;
 pub mod console;
+pub mod counts;
 pub mod detection;
 pub mod garbage;
 pub mod health;

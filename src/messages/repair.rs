@@ -11,6 +11,8 @@
 //!
 //! The records themselves move as ordinary `ReadReplica` and `WriteReplica`.
 
+use std::collections::BTreeMap;
+
 use actix::Message;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
@@ -50,6 +52,20 @@ pub struct ReadLeaves {
     pub partition: PartitionId,
 }
 
+/// Reads the digests of a partition's tables. The reply comes once all writes that it covers are on
+/// disk. It is `None` unless the digests add up to a trusted root.
+#[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<Option<TableDigests>, RepairError>")]
+#[non_exhaustive]
+pub struct ReadTableDigests {
+    pub(crate) partition: PartitionId,
+    /// The storage names of the only tables to report, or none for all.
+    pub(crate) tables: Vec<String>,
+}
+
+/// The digests of the tables that have records, by their storage names.
+pub type TableDigests = BTreeMap<String, Digest>;
+
 /// Lists the keys in some buckets, each with the digest of its record.
 #[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<BucketSlice, RepairError>")]
@@ -60,9 +76,12 @@ pub struct ListBuckets {
     pub after: Option<RecordKey>,
     /// Look at no more than this many records of the partition.
     pub limit: u32,
+    /// The sorted storage names of the only tables to read, or none for all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tables: Vec<String>,
 }
 
-/// The reply to [`ListBuckets`].
+/// The reply to [`ListBuckets`]. Its records are small enough to be transferred together.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BucketSlice {
     /// Keys and digests, in key order. An unreadable record counts as missing.

@@ -8,6 +8,7 @@
 //!  ReadReplica       return the copy
 //!  CompareReplica    return the copy, unless it equals the sender's
 //!  ScanReplica       return a slice of a table in a partition
+//!  ScanRanges        return such slices of many partitions
 //! ```
 //!
 //! A replica message travels unchanged to the local `Node` or through a `Peer`.
@@ -283,6 +284,23 @@ pub struct ScanSlice {
     /// Set for a leader table if the slice may lack records, because their copies are damaged.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_gaps: bool,
+}
+
+/// Reads ranges of a table one after the other, as [`ScanReplica`] does, until a limit is reached.
+/// The reply has a slice for each range that was begun. Only the last one can be incomplete.
+#[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<Vec<ScanSlice>, ReadReplicaError>")]
+#[non_exhaustive]
+pub struct ScanRanges {
+    pub(crate) trace: TraceId,
+    pub(crate) epoch: u64,
+    /// The name under which the table is stored.
+    pub(crate) table: String,
+    pub(crate) ranges: Vec<(PartitionId, KeyRange)>,
+    /// The most records, and their most bytes, in all slices together.
+    pub(crate) limit: u32,
+    pub(crate) max_bytes: usize,
+    pub(crate) is_consistent: bool,
 }
 
 /// Why the storage did not accept a write.

@@ -190,6 +190,7 @@ pub trait ReadReply {}
 impl ReadReply for GetReply {}
 impl ReadReply for ScanReply {}
 impl ReadReply for QueryReply {}
+impl ReadReply for Vec<QueryReply> {}
 
 #[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
 struct RequestLabels {

@@ -21,6 +21,8 @@ pub(crate) struct ReadMetrics {
     pub(crate) large_queued: Counter,
     pub(crate) write_batches: Counter,
     pub(crate) writes: Counter,
+    pub(crate) recounted: Counter,
+    pub(crate) vector_cache_bytes: Gauge,
     pub(crate) waiting: Gauge,
     pub(crate) stalled_s: Gauge,
 }
@@ -45,12 +47,19 @@ impl ReadMetrics {
             ),
             ("disk_writes", "Puts and deletes in the batches for the storage engine", &metrics.writes),
             ("large_reads_queued", "Queries, scans and batch gets that waited for their turn", &metrics.large_queued),
+            (
+                "records_recounted",
+                "Records that were read to count the items of tables and indexes",
+                &metrics.recounted,
+            ),
         ];
         counters.into_iter().for_each(|(name, help, counter)| registry.register(name, help, counter.clone()));
         let help = "Reads of the storage engine that are queued or running";
         registry.register("disk_reads_waiting", help, metrics.waiting.clone());
         let help = "How long a read or a write of the disk has hung; 0 unless the disk counts as stalled";
         registry.register("disk_stalled_seconds", help, metrics.stalled_s.clone());
+        let help = "Size of the vectors that are kept in memory, up to storage.vector_cache_bytes";
+        registry.register("vector_cache_bytes", help, metrics.vector_cache_bytes.clone());
         metrics
     }
 

@@ -322,6 +322,8 @@ pub struct Usage {
     /// How often the engine was reopened because one of its threads had failed, as on a full
     /// device.
     pub reopenings: u64,
+    /// Bytes of index entries that are kept in memory for repeated scans.
+    pub scan_cache_bytes: u64,
 }
 
 #[cfg(test)]

@@ -26,6 +26,10 @@ impl PageBudget {
         Self { max_bytes: self.max_bytes.min(max_bytes), ..self }
     }
 
+    pub(crate) fn free_bytes(&self) -> usize {
+        self.max_bytes.saturating_sub(self.used_bytes)
+    }
+
     /// Counts a record of this size if it fits. The first record always fits, or a reader could
     /// never get past a large one.
     pub(crate) fn admit(&mut self, bytes: usize) -> bool {

@@ -12,8 +12,8 @@ use serde::de::DeserializeOwned;
 
 use super::handshake::Role;
 use crate::messages::{
-    admin, archive, backup, balancing, client, console, detection, garbage, health, hints, history, index, leaders,
-    lives, load, metadata, modify, repair, replica, ring, statement, streams, transaction, vectors,
+    admin, archive, backup, balancing, client, console, counts, detection, garbage, health, hints, history, index,
+    leaders, lives, load, metadata, modify, repair, replica, ring, statement, streams, transaction, vectors,
 };
 
 /// A message that travels over the bridge.
@@ -268,4 +268,12 @@ operations! {
     DescribeVectorIndexes = 146 for Admin, vectors::DescribeVectorIndexes => crate::item::VectorIndexes, admin::AdminError;
     /// Ask whether the node has forgotten writes.
     DescribeDisk = 150 for Peer, metadata::DescribeDisk => crate::dynamo::timelines::roll_call::DiskReport, crate::messages::LinkError;
+    /// Read a page of copies from many partitions.
+    ScanRanges = 151 for Peer, replica::ScanRanges => Vec<replica::ScanSlice>, replica::ReadReplicaError;
+    /// Read the digest of each table in a partition.
+    ReadTableDigests = 152 for Peer, repair::ReadTableDigests => Option<repair::TableDigests>, repair::RepairError;
+    /// Count a table's items in some of the node's partitions.
+    ReadCounts = 153 for Peer, counts::ReadCounts => counts::PartialCounts, crate::messages::LinkError;
+    /// Count a table's items.
+    CountItems = 154 for Admin, counts::CountItems => counts::ItemCounts, admin::AdminError;
 }

@@ -32,10 +32,11 @@ use slipring::messages::backup::{
     StartBackupTask,
 };
 use slipring::messages::client::{
-    Delete, EventualQuery, Get, GetError, GetFromPrimaries, GetReply, Put, PutError, PutReply, Query, QueryReply, Scan,
-    ScanReply, WriteOutcome,
+    Delete, EventualQuery, Get, GetError, GetFromPrimaries, GetReply, Put, PutError, PutReply, Query, QueryRanges,
+    QueryReply, Scan, ScanReply, WriteOutcome,
 };
 use slipring::messages::cluster::{MemberAddress, View};
+use slipring::messages::counts::{CountItems, ItemCounts};
 use slipring::messages::index::{DescribeIndexes, IndexRow, QueryIndex, QueryIndexError, QueryIndexReply};
 use slipring::messages::metadata::{ChangeError, ChangeTables};
 use slipring::messages::modify::{Modified, Modify, ModifyError, ReadSurely};
@@ -274,6 +275,8 @@ fn store(failure: Failure) -> Store {
         get: Gathering::new(behind.clone().recipient()),
         get_from_primaries: Gathering::new(behind.clone().recipient()),
         eventual_query: behind.clone().recipient(),
+        query_ranges: behind.clone().recipient(),
+        count_items: behind.clone().recipient(),
         surely: behind.clone().recipient(),
         transact_write: behind.clone().recipient(),
         transact_get: behind.clone().recipient(),
@@ -449,6 +452,22 @@ impl Handler<Delete> for Behind {
 
     fn handle(&mut self, _: Delete, _: &mut Context<Self>) -> Self::Result {
         self.write()
+    }
+}
+
+impl Handler<QueryRanges> for Behind {
+    type Result = Result<Vec<QueryReply>, GetError>;
+
+    fn handle(&mut self, _: QueryRanges, _: &mut Context<Self>) -> Self::Result {
+        self.read(|version| vec![QueryReply { items: vec![vec![version]], next: None }])
+    }
+}
+
+impl Handler<CountItems> for Behind {
+    type Result = Result<ItemCounts, AdminError>;
+
+    fn handle(&mut self, _: CountItems, _: &mut Context<Self>) -> Self::Result {
+        Err(AdminError::Stopping)
     }
 }
 

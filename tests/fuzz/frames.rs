@@ -5,8 +5,8 @@ use std::path::Path;
 
 use bytes::BytesMut;
 use slipring::messages::{
-    admin, archive, backup, balancing, client, detection, garbage, hints, index, lives, load, metadata, modify, repair,
-    replica, ring, transaction, vectors,
+    admin, archive, backup, balancing, client, counts, detection, garbage, hints, index, lives, load, metadata, modify,
+    repair, replica, ring, transaction, vectors,
 };
 use slipring::wire::frame::{Frame, FrameKind, count_frames, decode};
 use slipring::wire::operation::BridgeRequest;
@@ -96,6 +96,10 @@ const DECODERS: &[(u16, Decode)] = decoders![
     vectors::SearchVectors,
     vectors::RankEntries,
     metadata::DescribeDisk,
+    replica::ScanRanges,
+    repair::ReadTableDigests,
+    counts::ReadCounts,
+    counts::CountItems,
 ];
 
 fn decode_message<M: BridgeRequest>(kind: FrameKind, payload: &[u8]) -> Parsed {

@@ -1,7 +1,7 @@
 //! Repairs the additional replicas of tables whose N is greater than the cluster's.
 //!
 //! A Merkle tree covers all tables of a partition, and an additional replica holds only some of
-//! them, so its tree never equals those of the others. Such a pair compares the keys of its shared
+//! them, so its tree never equals those of the others. Such a pair compares its shared
 //! tables instead, and each side fetches what it lacks. The trees only show that neither side has
 //! changed since the last time.
 
@@ -16,7 +16,7 @@ use tokio::time::timeout;
 use tracing::debug;
 
 use super::ComparisonState;
-use super::exchange_range::{ExchangeError, fetch_table};
+use super::copy_records::{Copier, ExchangeError};
 use super::repair_recipients::RepairRecipients;
 use crate::actors::coordinator::coordination::ask;
 use crate::dynamo::anti_entropy::merkle::Digest;
@@ -82,9 +82,7 @@ impl Comparer<'_> {
         let roots = [ours.root, theirs.root];
         let is_known = ours.root == theirs.root || self.last_roots.borrow().get(&range) == Some(&roots);
         if !(is_known && ours.trusted && theirs.trusted) {
-            for table in &tables {
-                fetch_table(self.state, peer, recipients, partition, table).await?;
-            }
+            Copier { state: self.state, peer: recipients, partition }.fetch_tables(tables).await?;
         }
         self.last_roots.borrow_mut().insert(range, roots);
         Ok(())

@@ -1,35 +1,27 @@
-//! Compares one range with a peer: roots, then leaves, then keys, then records. Each step fetches
-//! only what the previous one found to differ.
+//! Compares one range with a peer: roots, then leaves and tables, then keys, then records. Each
+//! step fetches only what the previous one found to differ.
 //!
 //! A comparison is not atomic. Transferred records stay, and an aborted comparison starts again
 //! with whatever still differs.
 
-use std::cell::Cell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
 use tokio::time::sleep;
 use tracing::{debug, info, warn};
 
+use super::copy_records::{Copied, Copier, ExchangeError};
 use super::repair_recipients::RepairRecipients;
 use crate::actors::anti_entropy::ComparisonState;
 use crate::actors::coordinator::coordination::{ask, ask_all};
-use crate::dynamo::anti_entropy::exchange::{Differences, Listed, Reading, differences, still_differing, untouched};
+use crate::dynamo::anti_entropy::exchange::{Reading, still_differing, untouched};
 use crate::dynamo::anti_entropy::merkle::LeafSet;
 use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::ring::topology::Phase;
-use crate::dynamo::versions::precedence::Insistence;
-use crate::dynamo::versions::siblings::Siblings;
-use crate::item::TableSchema;
-use crate::messages::TraceId;
 use crate::messages::hints::HintedPartitions;
-use crate::messages::repair::{
-    AuditPartition, BucketSlice, DistrustTree, ListBuckets, ReadLeaves, ReadRoot, RepairError, RootState,
-};
-use crate::messages::replica::{ReadReplica, ReadReplicaError, Slot, WriteReplica, WriteReplicaError};
+use crate::messages::repair::{AuditPartition, DistrustTree, ReadLeaves, ReadRoot, RepairError, RootState};
 use crate::messages::ring::RangeCompared;
 
 /// How many partitions' roots are asked for at once.
@@ -39,36 +31,8 @@ const ROOTS: usize = 64;
 /// replicas.
 const SETTLE: Duration = Duration::from_millis(300);
 
-/// How many records a replica scans per message. This blocks its thread for about 0.2 ms.
-const LIST_SLICE: u32 = 32;
-
 /// How many records an audit scans per message.
 const AUDIT_SLICE: usize = 32;
-
-/// How many records are transferred per message. Reading and merging a record costs several times
-/// as much as scanning it.
-const MOVE_SLICE: usize = 2;
-
-/// Scanning this many records costs about as much as transferring one.
-const LOOKS_PER_MOVE: u32 = 8;
-
-/// The size of a record beyond its key and payload, in bytes.
-const RECORD_OVERHEAD_BYTES: usize = 64;
-
-/// Why a comparison was aborted. Records that were already transferred stay.
-#[derive(Debug, thiserror::Error)]
-pub(super) enum ExchangeError {
-    #[error(transparent)]
-    Ask(#[from] RepairError),
-    #[error(transparent)]
-    Read(#[from] ReadReplicaError),
-    #[error(transparent)]
-    Write(#[from] WriteReplicaError),
-    #[error("anti-entropy is paused, or the node is stopping")]
-    Paused,
-    #[error("the Merkle trees differ although their records match: checking both trees")]
-    TreesDoNotFit,
-}
 
 /// Compares the ranges that are due with this peer.
 pub(crate) async fn compare_due(state: &ComparisonState, peer: &NodeId, peer_recipients: &RepairRecipients) {
@@ -91,7 +55,7 @@ pub(crate) async fn compare_due(state: &ComparisonState, peer: &NodeId, peer_rec
         if !state.works() {
             return;
         }
-        let range = Range { state, peer, recipients: peer_recipients, partition, peer_speed: Cell::new(1.0) };
+        let range = Range { state, peer, recipients: peer_recipients, partition };
         settle_roots(&range, now_ms, (ours, theirs), &hinted).await;
     }
 }
@@ -144,33 +108,6 @@ async fn settle_roots(range: &Range<'_>, at_ms: u64, roots: (Roots, Roots), hint
     }
 }
 
-/// Fetches the `wanted` records of a partition that the peer holds and this node lacks. It needs no
-/// trees, and writes nothing to the peer.
-pub(super) async fn fetch_partition(
-    state: &ComparisonState,
-    peer: &NodeId,
-    recipients: &RepairRecipients,
-    partition: PartitionId,
-    wanted: impl Fn(&RecordKey) -> bool,
-) -> Result<(), ExchangeError> {
-    let range = Range { state, peer, recipients, partition, peer_speed: Cell::new(1.0) };
-    let mut after = None;
-    loop {
-        let Differences { mut pull, compared_up_to, .. } = range.compare_keys((0..=u8::MAX).collect(), after).await?;
-        pull.retain(&wanted);
-        let records = read(&recipients.read, state.epoch(), &pull).await?;
-        range.store(&state.shard(partition).write, &records).await?;
-        after = compared_up_to;
-        if after.is_none() {
-            break;
-        }
-    }
-    // Listing keys ignores the ring epoch, but this read does not. A peer that has handed the
-    // partition over refuses it, so its empty list is not mistaken for an empty partition.
-    let any_key = RecordKey::new(partition, TableSchema::kv().name.as_str(), &[0]);
-    read(&recipients.read, state.epoch(), &[any_key]).await.map(drop)
-}
-
 /// Whether this node and the peer have the same Merkle leaves of a partition.
 pub(super) async fn has_same_leaves(
     state: &ComparisonState,
@@ -178,45 +115,11 @@ pub(super) async fn has_same_leaves(
     recipients: &RepairRecipients,
     partition: PartitionId,
 ) -> bool {
-    let range = Range { state, peer, recipients, partition, peer_speed: Cell::new(1.0) };
+    let range = Range { state, peer, recipients, partition };
     let are_same = range.read_leaves().await.is_ok_and(|leaves| leaves.ours == leaves.theirs);
     // A peer that knows a later ring may have handed the partition over.
     let is_proof = |root: RootState| root.trusted && root.epoch <= state.epoch();
     are_same && ask(Some(&recipients.root), ReadRoot { partition }).await.is_ok_and(is_proof)
-}
-
-/// Fetches the records of one table that differ in a partition. It reads no other table's keys.
-pub(super) async fn fetch_table(
-    state: &ComparisonState,
-    peer: &NodeId,
-    recipients: &RepairRecipients,
-    partition: PartitionId,
-    table: &str,
-) -> Result<(), ExchangeError> {
-    let range = Range { state, peer, recipients, partition, peer_speed: Cell::new(1.0) };
-    let mut after = Some(RecordKey::new(partition, table, &[]));
-    while after.as_ref().is_some_and(|key| key.table() == table) {
-        let Differences { mut pull, compared_up_to, .. } = range.compare_keys((0..=u8::MAX).collect(), after).await?;
-        pull.retain(|key| key.table() == table);
-        range.pull(pull).await?;
-        after = compared_up_to;
-    }
-    Ok(())
-}
-
-/// Merges the peer's copy of one record into this node's. A peer whose copy is damaged too has
-/// nothing to add.
-pub(super) async fn fetch_record(
-    state: &ComparisonState,
-    peer: &NodeId,
-    recipients: &RepairRecipients,
-    key: &RecordKey,
-) -> Result<(), ExchangeError> {
-    let range = Range { state, peer, recipients, partition: key.partition(), peer_speed: Cell::new(1.0) };
-    match range.pull(vec![key.clone()]).await {
-        Ok(_) | Err(ExchangeError::Read(ReadReplicaError::Corrupt)) => Ok(()),
-        Err(error) => Err(error),
-    }
 }
 
 /// Returns the partitions for which any node keeps hints for this node or the peer. Hints go first,
@@ -291,9 +194,6 @@ struct Range<'a> {
     peer: &'a NodeId,
     recipients: &'a RepairRecipients,
     partition: PartitionId,
-    /// The fraction of full speed that the peer allows itself. The peer may have clients to protect
-    /// even when this node has none.
-    peer_speed: Cell<f64>,
 }
 
 impl Range<'_> {
@@ -320,17 +220,8 @@ impl Range<'_> {
         if leaves.is_empty() {
             return Ok(());
         }
-        let (mut after, mut pulled, mut pushed) = (None, 0, 0);
-        loop {
-            let Differences { push, pull, compared_up_to } = self.compare_keys(leaves, after.take()).await?;
-            let fetched = self.pull(pull).await?;
-            pulled += fetched.len();
-            pushed += self.push(push, &fetched).await?;
-            match compared_up_to {
-                Some(end) => after = Some(end),
-                None => break,
-            }
-        }
+        let copier = Copier { state: self.state, peer: self.recipients, partition: self.partition };
+        let Copied { pulled, pushed, .. } = copier.exchange(leaves).await?;
         if pulled + pushed > 0 {
             info!(peer = %self.peer, partition = %self.partition, pulled, pushed, at_ms, "a partition was repaired");
             return Ok(());
@@ -357,83 +248,6 @@ impl Range<'_> {
         Ok(Reading { ours: ours?, theirs: theirs? })
     }
 
-    async fn compare_keys(&self, leaves: LeafSet, after: Option<RecordKey>) -> Result<Differences, ExchangeError> {
-        let list = ListBuckets { partition: self.partition, leaves, after, limit: LIST_SLICE };
-        let local = &self.state.shard(self.partition).list;
-        let (ours, theirs) = join(ask(Some(local), list.clone()), ask(Some(&self.recipients.list), list)).await;
-        let listed = |slice: BucketSlice| Listed { records: slice.records, covers_up_to: slice.covers_up_to };
-        let (ours, theirs) = (ours?, theirs?);
-        self.peer_speed.set(f64::from(theirs.speed_percent) / 100.0);
-        let (ours, theirs) = (listed(ours), listed(theirs));
-        self.state.spend(u64::from(LIST_SLICE / LOOKS_PER_MOVE), 0, self.peer_speed.get()).await;
-        let found = differences(&ours, &theirs);
-        if !self.state.works() {
-            return Err(ExchangeError::Paused);
-        }
-        Ok(found)
-    }
-
-    /// Merges the peer's copies into this node's. Returns the peer's copies.
-    async fn pull(&self, keys: Vec<RecordKey>) -> Result<BTreeMap<RecordKey, Siblings>, ExchangeError> {
-        let mut fetched = BTreeMap::new();
-        for keys in keys.chunks(MOVE_SLICE) {
-            let records = read(&self.recipients.read, self.state.epoch(), keys).await?;
-            self.store(&self.state.shard(self.partition).write, &records).await?;
-            fetched.extend(records);
-        }
-        Ok(fetched)
-    }
-
-    /// Merges this node's copies into the peer's, except those that equal the copies just fetched.
-    async fn push(
-        &self,
-        keys: Vec<RecordKey>,
-        fetched: &BTreeMap<RecordKey, Siblings>,
-    ) -> Result<usize, ExchangeError> {
-        let mut pushed = 0;
-        for keys in keys.chunks(MOVE_SLICE) {
-            let own = &self.state.shard(self.partition).read;
-            let mut records = read(own, self.state.epoch(), keys).await?;
-            records.retain(|(key, siblings)| fetched.get(key) != Some(siblings));
-            self.store(&self.recipients.write, &records).await?;
-            pushed += records.len();
-        }
-        Ok(pushed)
-    }
-
-    async fn store(
-        &self,
-        to: &actix::Recipient<crate::messages::together::Together<WriteReplica>>,
-        records: &[(RecordKey, Siblings)],
-    ) -> Result<(), ExchangeError> {
-        let write = |(key, siblings): &(RecordKey, Siblings)| WriteReplica {
-            trace: TraceId::BACKGROUND,
-            epoch: self.state.epoch(),
-            key: key.clone(),
-            slot: Slot::Own,
-            siblings: siblings.clone(),
-            conflict: self.state.conflict(key.table()),
-            insists: Insistence::Nothing,
-        };
-        if records.is_empty() {
-            return Ok(());
-        }
-        let outcomes = ask_all(Some(to), records.iter().map(write).collect()).await;
-        let size = |(key, siblings): &(RecordKey, Siblings)| {
-            (key.as_bytes().len() + siblings.payload_bytes() + RECORD_OVERHEAD_BYTES) as u64
-        };
-        let (count, bytes) = (records.len() as u64, records.iter().map(size).sum());
-        self.state
-            .metrics
-            .repair
-            .keys_repaired
-            .inc_by(outcomes.iter().filter(|outcome| outcome.is_ok()).count() as u64);
-        self.state.metrics.repair.bytes_repaired.inc_by(bytes);
-        self.state.spend(count, bytes, self.peer_speed.get()).await;
-        outcomes.into_iter().collect::<Result<(), _>>()?;
-        Ok(())
-    }
-
     /// Called when no key differs. If unchanged leaves still differ, one of the trees is wrong.
     async fn check_trees(&self, leaves: LeafSet, before: &Reading) -> Result<(), ExchangeError> {
         let now = self.read_leaves().await?;
@@ -449,31 +263,4 @@ impl Range<'_> {
         ours.and(theirs)?;
         Err(ExchangeError::TreesDoNotFit)
     }
-}
-
-/// Reads the copies of these keys, and leaves out the empty ones.
-async fn read(
-    from: &actix::Recipient<crate::messages::together::Together<ReadReplica>>,
-    epoch: u64,
-    keys: &[RecordKey],
-) -> Result<Vec<(RecordKey, Siblings)>, ExchangeError> {
-    let ask_for_all = |is_for_repair: bool| {
-        let (trace, binds) = (TraceId::BACKGROUND, false);
-        let read =
-            |key: &RecordKey| ReadReplica { trace, epoch, key: key.clone(), slot: Slot::Own, binds, is_for_repair };
-        ask_all(Some(from), keys.iter().map(read).collect())
-    };
-    // Released nodes cannot decode `is_for_repair`, so it is sent only where it is needed.
-    let mut copies = ask_for_all(false).await;
-    if copies.contains(&Err(ReadReplicaError::Unfilled)) {
-        copies = ask_for_all(true).await;
-    }
-    let mut records = Vec::with_capacity(keys.len());
-    for (key, copy) in keys.iter().zip(copies) {
-        let siblings = copy?;
-        if !siblings.is_empty() {
-            records.push((key.clone(), siblings));
-        }
-    }
-    Ok(records)
 }

@@ -9,7 +9,7 @@ use futures_util::future::{join, join_all};
 use tracing::debug;
 
 use super::ComparisonState;
-use super::exchange_range::{fetch_partition, fetch_record};
+use super::copy_records::Copier;
 use crate::actors::bridge::peer_register::PeerRegister;
 use crate::actors::coordinator::coordination::ask;
 use crate::dynamo::feature_level::FeatureLevel;
@@ -18,7 +18,6 @@ use crate::dynamo::leaders::voters::Voters;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
-use crate::item::TableSchema;
 use crate::messages::cluster::View;
 use crate::messages::leaders::{CopyLogs, FetchRecords, LogCopy, LogError, RestoreLog};
 use crate::messages::repair::{ReadRoot, RepairError};
@@ -56,8 +55,9 @@ async fn fetch_from(state: &ComparisonState, source: &NodeId, fetch: &FetchRecor
         // Above all, an unfilled replica is no source.
         (_, Err(_)) => return false,
     }
-    let is_wanted = |key: &RecordKey| TableSchema::stored_id(key.table()).is_some_and(|id| fetch.tables.contains(&id));
-    let fetched = fetch_partition(state, source, &peer, partition, is_wanted).await;
+    let storage_name = |id: &_| Some(state.view.borrow().table_with_id(*id)?.storage_name().into_owned());
+    let Some(tables) = fetch.tables.iter().map(storage_name).collect() else { return false };
+    let fetched = Copier { state, peer: &peer, partition }.fetch_tables(tables).await;
     fetched.inspect_err(|error| debug!(%source, %partition, %error, "records could not be fetched")).is_ok()
 }
 
@@ -70,7 +70,7 @@ pub(super) async fn fetch_from_majority(state: &ComparisonState, key: &RecordKey
     for node in voters.nodes() {
         let peer = state.peers.borrow().get(node).cloned().filter(|_| view.reachable.contains(node));
         fetched.push(match peer {
-            Some(peer) => fetch_record(state, node, &peer, key).await.is_ok(),
+            Some(peer) => Copier { state, peer: &peer, partition: key.partition() }.fetch_record(key).await.is_ok(),
             None => *node == view.local,
         });
     }

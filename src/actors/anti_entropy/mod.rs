@@ -7,6 +7,7 @@
 //! are still marked on disk.
 
 mod additional_replicas;
+mod copy_records;
 pub(super) mod exchange_range;
 mod leader_tables;
 mod refill;
@@ -33,6 +34,7 @@ use crate::actors::anti_entropy::repair_marks::{
 use crate::actors::anti_entropy::repair_recipients::{RepairPeer, RepairRecipients};
 use crate::actors::bridge::peer_register::PeerRegister;
 use crate::calendar::millis;
+use crate::dynamo::anti_entropy::batch_size::BatchSize;
 use crate::dynamo::anti_entropy::exchange::Schedule;
 use crate::dynamo::anti_entropy::pace::Pace;
 use crate::dynamo::latency::Served;
@@ -133,6 +135,7 @@ pub(super) struct ComparisonState {
     enabled: bool,
     interval_s: u64,
     pace: RefCell<Pace<2>>,
+    batch_size: Cell<BatchSize>,
     paused: Cell<bool>,
     stopped: Cell<bool>,
     run: RefCell<Option<Run>>,
@@ -179,6 +182,7 @@ impl AntiEntropy {
             enabled: parts.enabled,
             interval_s: parts.interval_s,
             pace: RefCell::new(Pace::new(parts.rates, 0)),
+            batch_size: Cell::default(),
             paused: Cell::new(paused),
             stopped: Cell::new(false),
             run: RefCell::default(),

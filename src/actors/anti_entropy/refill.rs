@@ -17,7 +17,8 @@ use tokio::time::sleep;
 use tracing::{debug, info, warn};
 
 use super::ComparisonState;
-use super::exchange_range::{fetch_partition, fetch_record, has_same_leaves};
+use super::copy_records::Copier;
+use super::exchange_range::has_same_leaves;
 use super::leader_tables::{fetch_from_majority, restore_logs};
 use crate::actors::unfilled::Unfilled;
 use crate::dynamo::anti_entropy::refill::{Fetched, sources};
@@ -116,7 +117,8 @@ async fn fetch_from_all(state: &ComparisonState, key: &RecordKey) -> bool {
     }
     for source in sources {
         let Some(recipients) = state.peers.borrow().get(source).cloned() else { return false };
-        if let Err(error) = fetch_record(state, source, &recipients, key).await {
+        let copier = Copier { state, peer: &recipients, partition: key.partition() };
+        if let Err(error) = copier.fetch_record(key).await {
             debug!(%source, ?key, %error, "a record could not be fetched");
             return false;
         }
@@ -203,7 +205,8 @@ impl Refill<'_> {
                 fetched.add(source, fence);
                 continue;
             }
-            match fetch_partition(self.state, source, &recipients, partition, |key| keeps(&view, key)).await {
+            let copier = Copier { state: self.state, peer: &recipients, partition };
+            match copier.fetch_partition(&|key| keeps(&view, key)).await {
                 Ok(()) => fetched.add(source, fence),
                 Err(error) => debug!(%source, %partition, %error, "a partition could not be fetched"),
             }

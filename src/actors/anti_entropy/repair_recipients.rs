@@ -4,7 +4,7 @@ use actix::dev::ToEnvelope;
 use actix::{Actor, Addr, Handler, Recipient};
 
 use crate::messages::hints::HintedPartitions;
-use crate::messages::repair::{DistrustTree, ListBuckets, ReadLeaves, ReadRoot};
+use crate::messages::repair::{DistrustTree, ListBuckets, ReadLeaves, ReadRoot, ReadTableDigests};
 use crate::messages::replica::{ReadReplica, WriteReplica};
 use crate::messages::together::Together;
 
@@ -15,6 +15,8 @@ pub struct RepairRecipients {
     pub root: Recipient<Together<ReadRoot>>,
     /// Returns the leaf digests of a partition.
     pub leaves: Recipient<Together<ReadLeaves>>,
+    /// Returns the digests of a partition's tables.
+    pub tables: Recipient<Together<ReadTableDigests>>,
     /// Lists the keys under some leaves, with their digests.
     pub list: Recipient<Together<ListBuckets>>,
     /// Marks a tree as not matching its records.
@@ -30,12 +32,14 @@ impl RepairRecipients {
         A: Actor
             + Handler<Together<ReadRoot>>
             + Handler<Together<ReadLeaves>>
+            + Handler<Together<ReadTableDigests>>
             + Handler<Together<ListBuckets>>
             + Handler<Together<DistrustTree>>
             + Handler<Together<ReadReplica>>
             + Handler<Together<WriteReplica>>,
         A::Context: ToEnvelope<A, Together<ReadRoot>>
             + ToEnvelope<A, Together<ReadLeaves>>
+            + ToEnvelope<A, Together<ReadTableDigests>>
             + ToEnvelope<A, Together<ListBuckets>>
             + ToEnvelope<A, Together<DistrustTree>>
             + ToEnvelope<A, Together<ReadReplica>>
@@ -44,6 +48,7 @@ impl RepairRecipients {
         Self {
             root: address.clone().recipient(),
             leaves: address.clone().recipient(),
+            tables: address.clone().recipient(),
             list: address.clone().recipient(),
             distrust: address.clone().recipient(),
             read: address.clone().recipient(),
@@ -67,6 +72,7 @@ impl RepairPeer {
         A: Actor
             + Handler<Together<ReadRoot>>
             + Handler<Together<ReadLeaves>>
+            + Handler<Together<ReadTableDigests>>
             + Handler<Together<ListBuckets>>
             + Handler<Together<DistrustTree>>
             + Handler<Together<ReadReplica>>
@@ -74,6 +80,7 @@ impl RepairPeer {
             + Handler<Together<HintedPartitions>>,
         A::Context: ToEnvelope<A, Together<ReadRoot>>
             + ToEnvelope<A, Together<ReadLeaves>>
+            + ToEnvelope<A, Together<ReadTableDigests>>
             + ToEnvelope<A, Together<ListBuckets>>
             + ToEnvelope<A, Together<DistrustTree>>
             + ToEnvelope<A, Together<ReadReplica>>

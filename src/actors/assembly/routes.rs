@@ -10,6 +10,7 @@ use crate::actors::bridge::routes::Routes;
 use crate::actors::client_recipients::ClientRecipients;
 use crate::actors::coordinator::coordination::any_shard;
 use crate::actors::coordinator::replication_coordinator::ReplicationCoordinator;
+use crate::actors::item_counter::ItemCounter;
 use crate::actors::statement_relay::StatementRelay;
 use crate::actors::transactions::transaction_settler::TransactionSettler;
 use crate::messages::admin::{DescribeHints, DescribeNodes, DescribeRing, DescribeStatus, ReadMetrics};
@@ -21,6 +22,7 @@ use crate::messages::backup::{
 use crate::messages::balancing::Rebalance;
 use crate::messages::client::{Delete, DescribeTables, Get, ListTables, Put, Query, Scan, Where};
 use crate::messages::console::ReadJob;
+use crate::messages::counts::{CountItems, ReadCounts};
 use crate::messages::detection::{DescribeLinks, Gossip};
 use crate::messages::garbage::{CollectTombstones, DescribeTombstones, ProbeTombstones};
 use crate::messages::health::DescribeHealth;
@@ -34,8 +36,12 @@ use crate::messages::metadata::{
     ChangeTables, DescribeDisk, DescribeMetadata, EnrolLog, FetchMetadata, Propose, ReadEpoch, RecoverMetadata, StepLog,
 };
 use crate::messages::modify::{Modify, SequenceModify};
-use crate::messages::repair::{ControlRepair, DescribeRepair, DistrustTree, ListBuckets, ReadLeaves, ReadRoot};
-use crate::messages::replica::{CompareReplica, ConfirmWrite, CoordinateWrite, ReadReplica, ScanReplica, WriteReplica};
+use crate::messages::repair::{
+    ControlRepair, DescribeRepair, DistrustTree, ListBuckets, ReadLeaves, ReadRoot, ReadTableDigests,
+};
+use crate::messages::replica::{
+    CompareReplica, ConfirmWrite, CoordinateWrite, ReadReplica, ScanRanges, ScanReplica, WriteReplica,
+};
 use crate::messages::ring::{ChangeRing, CommitPlan, DescribePlan, DescribeTasks, StageNode, TendMove};
 use crate::messages::statement::RunStatement;
 use crate::messages::streams::{DescribeStreams, DrainFeed, FeedShard, ReadStream, StreamRecipients};
@@ -51,35 +57,21 @@ pub(super) fn routes(
     coordinator: &Addr<ReplicationCoordinator>,
     statements: &Addr<StatementRelay>,
     settler: &Addr<TransactionSettler>,
+    counter: &Addr<ItemCounter>,
 ) -> Routes {
-    let Foundation { shards, sequencers, control, .. } = foundation;
+    let control = &foundation.control;
     let Control { admin, backups, balancer, detector, garbage, handoff, indexer, lives, load, log, .. } = control;
     let Control { planner, repair, ring, transfer, .. } = control;
-    let routes = of_clients(clients, foundation.blueprint.metrics.history.meter())
+    let routes = of_clients(clients, foundation.blueprint.metrics.history.meter());
+    let routes = with_shards(routes, foundation)
         .each::<Where>(coordinator.clone())
         .each::<ListTables>(coordinator.clone())
         .each::<DescribeTables>(coordinator.clone())
         .each::<ReadStream>(streams.read.clone())
         .each::<DescribeStreams>(streams.describe.clone())
-        .writes::<CoordinateWrite>(all(shards), &foundation.blueprint.gate, |request| request.key.partition())
-        .writes::<WriteReplica>(all(shards), &foundation.blueprint.gate, |request| request.key.partition())
-        .writes::<ConfirmWrite>(all(shards), &foundation.blueprint.gate, |request| request.key.partition())
-        .by_partition::<ReadReplica>(all(shards), |request| request.key.partition())
-        .by_partition::<CompareReplica>(all(shards), |request| request.key.partition())
-        .by_partition::<ScanReplica>(all(shards), |request| request.partition)
-        .by_partition::<ReadIndex>(all(shards), |request| any_shard(request.trace))
-        .by_partition::<RankEntries>(all(shards), |request| any_shard(request.read.trace))
-        .by_partition::<SequenceModify>(all(sequencers), |request| request.partition)
-        .by_partition::<StepPartitionLog>(all(shards), |request| request.log.partition)
-        .by_partition::<CopyLogs>(all(shards), |request| request.partition)
-        .by_partition::<FeedShard>(all(shards), |request| request.target)
-        .by_partition::<DrainFeed>(all(shards), |request| request.log.partition)
-        .by_partition::<ReadRoot>(all(shards), |request| request.partition)
-        .by_partition::<ReadLeaves>(all(shards), |request| request.partition)
-        .by_partition::<ListBuckets>(all(shards), |request| request.partition)
-        .by_partition::<DistrustTree>(all(shards), |request| request.partition)
-        .by_partition::<ProbeTombstones>(all(shards), |request| request.partition)
-        .by_partition::<CollectTombstones>(all(shards), |request| request.partition)
+        .together::<ScanRanges>(coordinator.clone())
+        .together::<ReadCounts>(counter.clone())
+        .each::<CountItems>(counter.clone())
         .from_sender::<Gossip>(detector.clone(), |gossip| &gossip.0.from)
         .from_sender::<StepLog>(log.clone(), |step| &step.from)
         .from_sender::<EnrolLog>(log.clone(), |enrol| &enrol.from)
@@ -139,6 +131,31 @@ pub(super) fn routes(
         .each::<DescribeTasks>(transfer.clone());
     debug_assert!(routes.missing().is_empty(), "operations without a receiver: {:?}", routes.missing());
     routes
+}
+
+/// Adds the operations that go to the worker of their partition.
+fn with_shards(routes: Routes, Foundation { blueprint, shards, sequencers, .. }: &Foundation) -> Routes {
+    routes
+        .writes::<CoordinateWrite>(all(shards), &blueprint.gate, |request| request.key.partition())
+        .writes::<WriteReplica>(all(shards), &blueprint.gate, |request| request.key.partition())
+        .writes::<ConfirmWrite>(all(shards), &blueprint.gate, |request| request.key.partition())
+        .by_partition::<ReadReplica>(all(shards), |request| request.key.partition())
+        .by_partition::<CompareReplica>(all(shards), |request| request.key.partition())
+        .by_partition::<ScanReplica>(all(shards), |request| request.partition)
+        .by_partition::<ReadIndex>(all(shards), |request| any_shard(request.trace))
+        .by_partition::<RankEntries>(all(shards), |request| any_shard(request.read.trace))
+        .by_partition::<SequenceModify>(all(sequencers), |request| request.partition)
+        .by_partition::<StepPartitionLog>(all(shards), |request| request.log.partition)
+        .by_partition::<CopyLogs>(all(shards), |request| request.partition)
+        .by_partition::<FeedShard>(all(shards), |request| request.target)
+        .by_partition::<DrainFeed>(all(shards), |request| request.log.partition)
+        .by_partition::<ReadRoot>(all(shards), |request| request.partition)
+        .by_partition::<ReadLeaves>(all(shards), |request| request.partition)
+        .by_partition::<ListBuckets>(all(shards), |request| request.partition)
+        .by_partition::<DistrustTree>(all(shards), |request| request.partition)
+        .by_partition::<ProbeTombstones>(all(shards), |request| request.partition)
+        .by_partition::<CollectTombstones>(all(shards), |request| request.partition)
+        .by_partition::<ReadTableDigests>(all(shards), |request| request.partition)
 }
 
 fn of_clients(clients: &ClientRecipients, meter: RequestMeter) -> Routes {

@@ -24,6 +24,7 @@ use crate::actors::client_recipients::{ClientRecipients, WorkerDoors};
 use crate::actors::coordinator::coordination::{ReplicaRecipients, Replicas};
 use crate::actors::coordinator::replication_coordinator::{CoordinatorParts, ReplicationCoordinator};
 use crate::actors::expiry::item_expirer::{ExpirerParts, ItemExpirer};
+use crate::actors::item_counter::{CountedShard, ItemCounter};
 use crate::actors::node::AttachLogs;
 use crate::actors::sequencer::leader_log::AttachLeader;
 use crate::actors::sequencer::write_sequencer::Attach;
@@ -36,9 +37,11 @@ use crate::actors::transactions::transaction_settler::TransactionSettler;
 use crate::dynamo::streams::retention::Retention;
 use crate::messages::backup::BackupRecipients;
 use crate::messages::cluster::{Subscribe, View};
+use crate::messages::counts::ReadCounts;
 use crate::messages::leaders::StepPartitionLog;
 use crate::messages::load::Enlist;
 use crate::messages::metadata::{AwaitViewOf, FollowMetadata};
+use crate::messages::replica::ScanRanges;
 use crate::messages::streams::StreamRecipients;
 use crate::wire::transport::{Acceptor, Connector};
 
@@ -74,6 +77,8 @@ pub fn start_worker(
     let coordinator = coordinator.with_follower_reads(shards.iter().map(|shard| shard.clone().recipient()).collect());
     let coordinator = coordinator.with_unfilled(Arc::clone(&blueprint.unfilled)).start();
     links.do_send(FollowLinks::new(coordinator.clone().recipient(), ReplicaRecipients::of));
+    links.do_send(FollowLinks::new(coordinator.clone().recipient(), link::<ScanRanges>));
+    let counter = start_counter(shards, worker, &views, &links);
     control.ring.do_send(Subscribe(coordinator.clone().recipient()));
     control.log.do_send(AwaitViewOf(coordinator.clone().recipient()));
     let sequencer = &sequencers[worker];
@@ -103,16 +108,16 @@ pub fn start_worker(
         change_tables: control.log.clone().recipient(),
     };
     let recovery = || recovery_parts(foundation, &coordinator, sequencer, &views);
-    let settler = TransactionSettler::new(recovery(), coordinator.clone().recipient()).start();
+    let settler = TransactionSettler::new(recovery()).start();
     if worker == 0 {
         TransactionRecovery::new(recovery()).start();
-        start_expiry(blueprint, &coordinator, &clients, &views);
+        start_expiry(blueprint, &shards[worker], &clients, &views);
         let (put, get, scan) = (clients.put.clone(), clients.get.clone(), clients.scan.clone());
         control.backups.do_send(AttachClients(RestoreClients { put, get, scan }));
     }
     let statements = StatementRelay::default().start();
     let streams = start_stream_reader(blueprint, &foundation.shards[worker], &coordinator, &settler, &views);
-    let routes = routes(foundation, &clients, &streams, &coordinator, &statements, &settler);
+    let routes = routes(foundation, &clients, &streams, &coordinator, &statements, &settler, &counter);
     let listener = start_listener(foundation, routes, acceptor, rng);
     let indexes = control.indexer.clone().recipient();
     let backups = backup_recipients(foundation);
@@ -121,6 +126,8 @@ pub fn start_worker(
         clients,
         get_from_primaries,
         eventual_query: coordinator.clone().recipient(),
+        query_ranges: coordinator.clone().recipient(),
+        count_items: counter.recipient(),
         surely: coordinator.recipient(),
         indexes,
         backups,
@@ -234,6 +241,19 @@ fn start_stream_reader(
     StreamRecipients { read, periods, gaps, describe: reader.recipient(), settle, default_shards, shards_close }
 }
 
+fn start_counter(
+    shards: &[Shard],
+    worker: usize,
+    views: &watch::Receiver<Arc<View>>,
+    links: &Addr<Links>,
+) -> Addr<ItemCounter> {
+    let counted = |shard: &Shard| CountedShard { drain: shard.clone().recipient(), read: shard.clone().recipient() };
+    let own_shard = shards[worker].clone().recipient();
+    let counter = ItemCounter::new(views.clone(), shards.iter().map(counted).collect(), own_shard).start();
+    links.do_send(FollowLinks::new(counter.clone().recipient(), link::<ReadCounts>));
+    counter
+}
+
 fn backup_recipients(Foundation { blueprint, control, .. }: &Foundation) -> BackupRecipients {
     BackupRecipients {
         is_ready: BackupLocation::configured(&blueprint.config).is_some(),
@@ -269,7 +289,7 @@ fn start_transactions(
 
 /// Returns what an actor needs to finish transactions in place of their coordinators.
 fn recovery_parts(
-    Foundation { blueprint, control, .. }: &Foundation,
+    Foundation { blueprint, shards, control, .. }: &Foundation,
     coordinator: &Addr<ReplicationCoordinator>,
     sequencer: &Sequencer,
     views: &watch::Receiver<Arc<View>>,
@@ -278,6 +298,8 @@ fn recovery_parts(
         modify: sequencer.clone().recipient(),
         change_tables: control.log.clone().recipient(),
         records: coordinator.clone().recipient(),
+        read: coordinator.clone().recipient(),
+        due: shards[0].clone().recipient(),
         views: views.clone(),
         wall: Arc::clone(&blueprint.wall),
         request_timeout: blueprint.request_timeout(),
@@ -286,14 +308,9 @@ fn recovery_parts(
 }
 
 /// Starts the deletion of expired items. One worker does this for the whole node.
-fn start_expiry(
-    blueprint: &Blueprint,
-    coordinator: &Addr<ReplicationCoordinator>,
-    clients: &ClientRecipients,
-    views: &watch::Receiver<Arc<View>>,
-) {
+fn start_expiry(blueprint: &Blueprint, shard: &Shard, clients: &ClientRecipients, views: &watch::Receiver<Arc<View>>) {
     let parts = ExpirerParts {
-        records: coordinator.clone().recipient(),
+        due: shard.clone().recipient(),
         modify: clients.modify.clone(),
         views: views.clone(),
         wall: Arc::clone(&blueprint.wall),

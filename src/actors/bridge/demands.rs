@@ -2,7 +2,6 @@
 
 use crate::item::MAX_ITEM_BYTES;
 use crate::memory::{Demand, Grant, ITEM_RESERVE, Memory, PAGE_RESERVE, SMALL_BYTES, Shortage, Tenant};
-use crate::messages::LinkError;
 use crate::messages::client::{GetError, PutError};
 use crate::messages::index::{QueryIndexError, ReadIndexError};
 use crate::messages::modify::ModifyError;
@@ -11,6 +10,7 @@ use crate::messages::statement::{StatementFailure, StatementFailureKind};
 use crate::messages::streams::StreamError;
 use crate::messages::transaction::{TransactError, TransactGetError};
 use crate::messages::vectors::SearchError;
+use crate::messages::{LinkError, TraceId};
 use crate::wire::frame::Payload;
 use crate::wire::handshake::Role;
 use crate::wire::operation::Operation;
@@ -33,8 +33,10 @@ pub(super) enum Need {
 impl Need {
     pub(super) fn of(operation: Operation, payload: &[u8], connection: Tenant) -> Self {
         match operation {
+            // Repair knows the sizes of the records that it asks for, and bounds them itself.
+            Operation::ReadReplica if is_background(payload) => Self::Nothing,
             Operation::ReadReplica | Operation::CompareReplica => Self::ReplicaRead(connection, MAX_ITEM_BYTES),
-            Operation::ScanReplica | Operation::ReadIndex | Operation::RankEntries => {
+            Operation::ScanReplica | Operation::ScanRanges | Operation::ReadIndex | Operation::RankEntries => {
                 Self::ReplicaRead(connection, PAGE_RESERVE / 3)
             }
             Operation::SequenceModify => {
@@ -77,6 +79,11 @@ impl Need {
         }
         Ok(grant)
     }
+}
+
+/// The trace id of a request follows the byte that counts its fields.
+fn is_background(payload: &[u8]) -> bool {
+    rmp_serde::from_slice(payload.get(1..).unwrap_or_default()).ok() == Some(TraceId::BACKGROUND)
 }
 
 fn tenant(outline: &Outline<'_>) -> Tenant {
@@ -124,7 +131,7 @@ pub(super) fn refusal(operation: Operation, shortage: Shortage) -> Option<Box<dy
         Operation::TransactWrite => reply(TransactError::Overloaded(limit)),
         Operation::TransactGet => reply(TransactGetError::Overloaded(limit)),
         Operation::RunStatement => reply(StatementFailure { kind: StatementFailureKind::Overloaded, reason }),
-        Operation::ReadReplica | Operation::CompareReplica | Operation::ScanReplica => {
+        Operation::ReadReplica | Operation::CompareReplica | Operation::ScanReplica | Operation::ScanRanges => {
             reply(ReadReplicaError::from(LinkError::Overloaded(limit)))
         }
         Operation::ReadIndex | Operation::RankEntries => reply(ReadIndexError::from(LinkError::Overloaded(limit))),

@@ -1,258 +1,193 @@
-//! Coordinates scans and queries, one partition at a time. It reads R replicas and merges their
-//! slices up to the last key that all of them cover. If one is silent for half of the remaining
-//! time, it asks another.
+//! Coordinates scans and queries. Both fill a page from a sequence of key ranges.
+//!
+//! The reads grow with what they pass in vain: the more tombstones, the longer the next slice, and
+//! the emptier the ranges, the more are read at once. A page ends early when half its time is up.
 
 use std::rc::Rc;
 
 use bytes::Bytes;
-use futures_util::StreamExt as _;
-use futures_util::stream::FuturesUnordered;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
-use super::coordinate_get::newest;
-use super::coordination::{Coordination, Terms, ask};
-use super::leader_tables::await_leader;
-use super::replicas::{may_be_stalled, nearest_first, resolved};
+use super::coordination::Coordination;
+use super::range_reads::{Merged, Range, RangePeers, RangeReader};
 use super::settle_intents::{holds_intent, settle};
 use crate::dynamo::key_range::KeyRange;
-use crate::dynamo::quorum::{ReadTally, Verdict};
 use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::replicas::copies::Quorum;
 use crate::dynamo::ring::PartitionId;
-use crate::dynamo::ring::preference_list::{Replica, Role};
-use crate::dynamo::versions::siblings::{Siblings, Version};
-use crate::item::Conflict;
-use crate::messages::TraceId;
-use crate::messages::client::{
-    FailureReason, GetError, Query, QueryReply, ReplicaFailure, Scan, ScanCursor, ScanReply,
-};
-use crate::messages::replica::{ReadReplicaError, ScanReplica, ScanSlice};
+use crate::dynamo::versions::siblings::Version;
+use crate::messages::client::{GetError, Query, QueryRanges, QueryReply, Scan, ScanCursor, ScanReply};
 use crate::wire::budget::PageBudget;
 
 /// The most records requested from a replica at once.
-const SLICE_MAX: u32 = 1_000;
+const SLICE_MAX: usize = 2_000;
 
-type Tally = ReadTally<ScanSlice, ReadReplicaError>;
+/// A slice has room for this many tombstones for each one that the page has passed.
+const SLICE_GROWTH: usize = 4;
 
-/// A key range to read from one partition.
-struct PartitionRead<'a> {
-    trace: TraceId,
-    /// The name under which the table is stored.
-    table: &'a str,
-    partition: PartitionId,
-    range: KeyRange,
-    terms: Terms,
-    conflict: Conflict,
-    limit: u32,
+/// The most ranges that are read at once.
+const RANGES_MAX: usize = 256;
+
+/// The ranges that are read at once should hold at least this many records.
+const RECORDS_AHEAD_MIN: usize = 16;
+
+/// What all scans and queries of a worker share.
+#[derive(Clone, Default)]
+pub(super) struct Pager {
+    pub(super) budget: PageBudget,
+    pub(super) peers: RangePeers,
 }
 
-/// Collects visible items until the page is full.
-struct Gathered {
+impl Pager {
+    pub(super) async fn scan(self, cx: Rc<Coordination>, scan: Scan) -> Result<ScanReply, GetError> {
+        let end = scan.until.map_or(u32::MAX, |until| until.0).min(cx.view.ring().partitions());
+        let reader = RangeReader::new(cx, self.peers, scan.trace, &scan.table, scan.r)?;
+        let start = scan.cursor.unwrap_or(ScanCursor { partition: PartitionId(0), after: None });
+        let mut after = start.after.as_ref().map(item_key);
+        let mut ranges = (start.partition.0..end).map(|partition| {
+            (PartitionId(partition), after.take().into_iter().fold(KeyRange::default(), KeyRange::after))
+        });
+        let page = Page::fill(reader, &mut ranges, scan.limit, self.budget).await?;
+        let partition = PartitionId(start.partition.0 + page.range_ends.len() as u32);
+        let next = (partition.0 < end).then_some(ScanCursor { partition, after: page.last });
+        Ok(ScanReply { items: page.items, next })
+    }
+
+    pub(super) async fn query(
+        self,
+        cx: Rc<Coordination>,
+        query: Query,
+        is_eventual: bool,
+    ) -> Result<QueryReply, GetError> {
+        let partition = cx.view.ring().partition_of(&query.partition_key);
+        let mut reader = RangeReader::new(cx, self.peers, query.trace, &query.table, query.r)?;
+        if !query.range.prefix.starts_with(&query.partition_key) {
+            let reason = "the range of a query must lie within its partition key".to_owned();
+            return Err(GetError::InvalidKey { reason });
+        }
+        if is_eventual {
+            reader.terms = reader.cx.eventually(reader.terms, &reader.table, partition);
+        }
+        let page = Page::fill(reader, &mut std::iter::once((partition, query.range)), query.limit, self.budget).await?;
+        Ok(QueryReply { items: page.items, next: page.last.as_ref().map(item_key) })
+    }
+
+    pub(super) async fn query_ranges(
+        self,
+        cx: Rc<Coordination>,
+        query: QueryRanges,
+    ) -> Result<Vec<QueryReply>, GetError> {
+        let mut reader = RangeReader::new(cx, self.peers, query.trace, &query.table, query.r)?;
+        if query.is_eventual {
+            reader.terms = reader.terms.without_awaiting_leader();
+        }
+        let page = Page::fill(reader, &mut query.ranges.into_iter(), query.limit, self.budget).await?;
+        let mut items = page.items.into_iter();
+        let mut replies = Vec::new();
+        let mut begin = 0;
+        for end in page.range_ends {
+            replies.push(QueryReply { items: items.by_ref().take(end - begin).collect(), next: None });
+            begin = end;
+        }
+        replies.extend(page.last.map(|last| QueryReply { items: items.collect(), next: Some(item_key(&last)) }));
+        Ok(replies)
+    }
+}
+
+fn item_key(key: &RecordKey) -> Bytes {
+    Bytes::copy_from_slice(key.key())
+}
+
+/// The visible items of the first ranges.
+#[derive(Default)]
+struct Page {
     items: Vec<Vec<Version>>,
+    /// The number of items at the end of each finished range.
+    range_ends: Vec<usize>,
+    /// The last key that is covered in the next range, if that is begun.
+    last: Option<RecordKey>,
+    /// How many records were deleted or expired.
+    passed: usize,
+    limit: usize,
     budget: PageBudget,
-    limit: u32,
-    now_ms: u64,
+    has_left_out: bool,
 }
 
-impl Gathered {
-    fn new(limit: u32, budget: PageBudget, now_ms: u64) -> Self {
-        Self { items: Vec::new(), budget, limit: limit.max(1), now_ms }
+impl Page {
+    /// The page always gets beyond the beginning of the first range.
+    async fn fill(
+        mut reader: RangeReader,
+        ranges: &mut dyn Iterator<Item = Range>,
+        limit: u32,
+        budget: PageBudget,
+    ) -> Result<Self, GetError> {
+        let mut page = Self { limit: limit.max(1) as usize, budget, ..Self::default() };
+        let half_time = reader.half_time();
+        let now_ms = (reader.cx.wall)();
+        let mut ahead = Vec::new();
+        loop {
+            let width = page.ranges_at_once();
+            ahead.extend((&mut *ranges).take(width.saturating_sub(ahead.len())));
+            if ahead.is_empty() {
+                return Ok(page);
+            }
+            let finished_before = page.range_ends.len();
+            for merged in reader.read(&ahead[..width.min(ahead.len())], page.slice_limit(), page.budget).await? {
+                page.take(&reader, merged, now_ms).await?;
+                if page.last.is_some() || page.is_full() {
+                    break;
+                }
+            }
+            // A page without items would look like the end of the range to a stream's leader.
+            let may_end_early = !(reader.stores_stream && page.items.is_empty());
+            if page.is_full() || (may_end_early && Instant::now() >= half_time) {
+                return Ok(page);
+            }
+            ahead.drain(..page.range_ends.len() - finished_before);
+            if let Some(last) = &page.last {
+                let (_, range) = &mut ahead[0];
+                *range = range.clone().after(item_key(last));
+            }
+        }
     }
 
-    /// Returns the limit for the next slice, or 0 if the page is full.
-    fn room(&self) -> u32 {
-        let left = self.limit.saturating_sub(u32::try_from(self.items.len()).unwrap_or(u32::MAX));
-        if self.budget.is_mostly_used() { 0 } else { left.min(SLICE_MAX) }
+    fn is_full(&self) -> bool {
+        self.has_left_out || self.items.len() == self.limit || self.budget.is_mostly_used()
     }
 
-    /// Adds the visible versions of these records, with intents resolved. Returns how many records
-    /// it consumed. The rest do not fit into the reply.
-    async fn take(
-        &mut self,
-        cx: &Rc<Coordination>,
-        trace: TraceId,
-        records: &[(RecordKey, Siblings)],
-    ) -> Result<usize, GetError> {
-        self.items.reserve(records.len());
-        for (taken, (key, siblings)) in records.iter().enumerate() {
-            let mut visible: Vec<Version> = siblings.visible(self.now_ms).cloned().collect();
-            if holds_intent(&visible) {
-                visible = settle(cx, trace, key, visible).await?;
+    fn slice_limit(&self) -> u32 {
+        let room = self.limit - self.items.len();
+        (room + self.passed * SLICE_GROWTH).min(SLICE_MAX) as u32
+    }
+
+    /// Returns how many ranges should hold the next slice, judging by those so far.
+    fn ranges_at_once(&self) -> usize {
+        let wanted = RECORDS_AHEAD_MIN.max(self.slice_limit() as usize);
+        let records = self.items.len() + self.passed;
+        (wanted * self.range_ends.len() / (records + 1)).clamp(1, RANGES_MAX)
+    }
+
+    /// Adds the visible versions of the records that fit, with intents resolved.
+    async fn take(&mut self, reader: &RangeReader, merged: Merged, now_ms: u64) -> Result<(), GetError> {
+        for (key, siblings) in merged.records {
+            let mut visible: Vec<Version> = siblings.visible(now_ms).cloned().collect();
+            let has_room = self.items.len() < self.limit;
+            if has_room && holds_intent(&visible) {
+                visible = settle(&reader.cx, reader.trace, &key, visible).await?;
             }
             if visible.is_empty() {
-                continue;
+                self.passed += 1;
+            } else if has_room && self.budget.admit_record(key.key(), &siblings) {
+                self.items.push(visible);
+            } else {
+                self.has_left_out = true;
+                return Ok(());
             }
-            if !self.budget.admit_record(key.key(), siblings) {
-                return Ok(taken);
-            }
-            self.items.push(visible);
+            self.last = Some(key);
         }
-        Ok(records.len())
+        self.last = merged.covers_up_to;
+        if self.last.is_none() {
+            self.range_ends.push(self.items.len());
+        }
+        Ok(())
     }
-}
-
-pub(crate) async fn coordinate_scan(
-    mut cx: Rc<Coordination>,
-    scan: Scan,
-    budget: PageBudget,
-) -> Result<ScanReply, GetError> {
-    let found = cx.view.served_table(&scan.table)?;
-    let (terms, conflict, stored) = (cx.terms(found, scan.r, None)?, found.conflict, found.storage_name().into_owned());
-    let mut gathered = Gathered::new(scan.limit, budget, (cx.wall)());
-    let mut cursor = scan.cursor.unwrap_or(ScanCursor { partition: PartitionId(0), after: None });
-    // Scanning many partitions is slow. Return a partial page well before the deadline, and let the
-    // client continue from it.
-    let (half_time, mut has_moved) = (half_time(&cx), false);
-    let end = |cx: &Coordination| scan.until.map_or(u32::MAX, |until| until.0).min(cx.view.ring().partitions());
-    while cursor.partition.0 < end(&cx) {
-        let limit = gathered.room();
-        if limit == 0 || (has_moved && Instant::now() >= half_time) {
-            return Ok(ScanReply { items: gathered.items, next: Some(cursor) });
-        }
-        has_moved = true;
-        let all = KeyRange::default();
-        let range = cursor.after.as_ref().map_or(all.clone(), |last| all.after(Bytes::copy_from_slice(last.key())));
-        let (partition, trace, table) = (cursor.partition, scan.trace, stored.as_str());
-        let part = PartitionRead { trace, table, partition, range, terms, conflict, limit };
-        let (records, covers_up_to) = scan_partition(&mut cx, &part).await?;
-        let taken = gathered.take(&cx, trace, &records).await?;
-        if taken < records.len() {
-            let after = records[..taken].last().map(|(key, _)| key.clone()).or(cursor.after);
-            return Ok(ScanReply { items: gathered.items, next: Some(ScanCursor { partition, after }) });
-        }
-        cursor = match covers_up_to {
-            Some(last) => ScanCursor { after: Some(last), ..cursor },
-            None => ScanCursor { partition: PartitionId(cursor.partition.0 + 1), after: None },
-        };
-    }
-    Ok(ScanReply { items: gathered.items, next: None })
-}
-
-fn half_time(cx: &Coordination) -> Instant {
-    let now = Instant::now();
-    now + cx.deadline.saturating_duration_since(now) / 2
-}
-
-pub(crate) async fn coordinate_query(
-    mut cx: Rc<Coordination>,
-    query: Query,
-    is_eventual: bool,
-    budget: PageBudget,
-) -> Result<QueryReply, GetError> {
-    let found = cx.view.served_table(&query.table)?;
-    let (terms, conflict, stored) =
-        (cx.terms(found, query.r, None)?, found.conflict, found.storage_name().into_owned());
-    if !query.range.prefix.starts_with(&query.partition_key) {
-        let reason = "the range of a query must lie within its partition key".to_owned();
-        return Err(GetError::InvalidKey { reason });
-    }
-    let partition = cx.view.ring().partition_of(&query.partition_key);
-    let terms = if is_eventual { cx.eventually(terms, &stored, partition) } else { terms };
-    let mut gathered = Gathered::new(query.limit, budget, (cx.wall)());
-    let (mut range, mut next, half_time) = (query.range, None, half_time(&cx));
-    loop {
-        let limit = gathered.room();
-        // A page without items would look like the end of the range to a stream's leader.
-        if limit == 0 || (!gathered.items.is_empty() && Instant::now() >= half_time) {
-            return Ok(QueryReply { items: gathered.items, next });
-        }
-        let (trace, table) = (query.trace, stored.as_str());
-        let part = PartitionRead { trace, table, partition, range: range.clone(), terms, conflict, limit };
-        let (records, covers_up_to) = scan_partition(&mut cx, &part).await?;
-        let taken = gathered.take(&cx, trace, &records).await?;
-        if taken < records.len() {
-            let next = records[..taken].last().map(|(key, _)| Bytes::copy_from_slice(key.key())).or(next);
-            return Ok(QueryReply { items: gathered.items, next });
-        }
-        match covers_up_to {
-            None => return Ok(QueryReply { items: gathered.items, next: None }),
-            Some(last) => {
-                let last = Bytes::copy_from_slice(last.key());
-                range = range.after(last.clone());
-                next = Some(last);
-            }
-        }
-    }
-}
-
-/// Reads a range, and retries whenever a replica reports a newer ring. Returns the merged records
-/// in order, and the last key that all replicas covered.
-async fn scan_partition(
-    cx: &mut Rc<Coordination>,
-    part: &PartitionRead<'_>,
-) -> Result<(Vec<(RecordKey, Siblings)>, Option<RecordKey>), GetError> {
-    loop {
-        await_leader(cx, part.trace, part.table, part.partition, part.terms).await?;
-        let (tally, order, quorum) = scan_once(cx, part).await;
-        if tally.verdict() == Verdict::Reached {
-            return Ok(merged(tally, part));
-        }
-        let failed = not_reached(&order, &tally, quorum);
-        let Some(stale) = newest(tally.failures().map(|(_, error)| error)) else { return Err(failed) };
-        *cx = cx.caught_up(stale).await.ok_or(failed)?;
-    }
-}
-
-async fn scan_once(cx: &Coordination, part: &PartitionRead<'_>) -> (Tally, Vec<Replica>, Quorum) {
-    let (list, quorum) = cx.replicas_of(part.table, part.partition, part.terms);
-    // A fallback holds only hints, so it cannot tell that a key is absent.
-    let primaries = |replica: &Replica| matches!(replica.role, Role::Primary);
-    let mut order: Vec<Replica> = nearest_first(cx, &list).into_iter().filter(primaries).collect();
-    order.sort_by_key(|replica| may_be_stalled(cx, &replica.node));
-    let read = |at: usize| {
-        let recipient = cx.replicas.of(&order[at].node, part.partition).map(|r| &r.scan);
-        let message = part.message(cx.epoch());
-        async move { (at, ask(recipient, message).await) }
-    };
-    let (mut tally, mut replies) = (Tally::new(quorum.r(), order.len()), FuturesUnordered::new());
-    while tally.verdict() == Verdict::Pending {
-        replies.extend(std::iter::from_fn(|| tally.ask()).map(read));
-        let patience = if tally.can_ask_another() { half_time(cx) } else { cx.deadline };
-        let Ok(Some((at, outcome))) = timeout_at(patience, replies.next()).await else {
-            let Some(spare) = tally.ask_another() else { break };
-            replies.push(read(spare));
-            continue;
-        };
-        if outcome.as_ref().is_ok_and(|slice| slice.has_gaps) {
-            tally.need_another();
-        }
-        tally.record(at, outcome);
-    }
-    (tally, order, quorum)
-}
-
-impl PartitionRead<'_> {
-    fn message(&self, epoch: u64) -> ScanReplica {
-        let (trace, partition, table) = (self.trace, self.partition, self.table.to_owned());
-        let (range, limit, is_consistent) = (self.range.clone(), self.limit, self.terms.awaits_log());
-        ScanReplica { trace, epoch, partition, table, range, limit, is_consistent }
-    }
-}
-
-/// Merges the replies up to the last key that all of them cover. Also returns that key.
-fn merged(tally: Tally, part: &PartitionRead<'_>) -> (Vec<(RecordKey, Siblings)>, Option<RecordKey>) {
-    let PartitionRead { range, conflict, .. } = part;
-    let covered = tally.answers().filter_map(|(_, slice)| slice.covers_up_to.clone());
-    let covers_up_to = covered.reduce(|one, other| range.nearer(one, other));
-    let mut slices = tally.into_answers().map(|slice| slice.records);
-    let mut records = slices.next().unwrap_or_default();
-    records.extend(slices.flatten());
-    records.retain(|(key, _)| covers_up_to.as_ref().is_none_or(|last| range.reaches(key, last)));
-    records.sort_by(|(one, _), (other, _)| if range.descends { other.cmp(one) } else { one.cmp(other) });
-    records.dedup_by(|(key, copy), (kept_key, kept)| {
-        if key == kept_key {
-            kept.merge(copy);
-        }
-        key == kept_key
-    });
-    (records.into_iter().map(|(key, found)| (key, resolved(found, *conflict))).collect(), covers_up_to)
-}
-
-fn not_reached(order: &[Replica], tally: &Tally, quorum: Quorum) -> GetError {
-    let failures = tally
-        .failures()
-        .map(|(at, error)| ReplicaFailure { node: order[at].node.clone(), reason: FailureReason::Read(error.clone()) })
-        .collect();
-    let count = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
-    GetError::QuorumNotReached { needed: count(quorum.r()), got: count(tally.answered()), failures }
 }

@@ -151,6 +151,11 @@ impl Terms {
         Self { strict: true, ..self }
     }
 
+    /// Returns the terms of a read that may miss what only an asynchronous leader has.
+    pub(crate) fn without_awaiting_leader(self) -> Self {
+        if self.has_leader() { Self { mode: Mode::Leader, ..self } } else { self }
+    }
+
     pub(crate) fn has_leader(self) -> bool {
         self.mode != Mode::Leaderless
     }
@@ -228,7 +233,7 @@ impl Coordination {
             self.metrics.leaders.single_replica_reads.inc();
             return Terms { mode: Mode::FollowerRead, ..terms };
         }
-        Terms { mode: Mode::Leader, ..terms }
+        terms.without_awaiting_leader()
     }
 
     /// The ring epoch that replica messages carry.

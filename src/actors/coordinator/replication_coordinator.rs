@@ -21,7 +21,7 @@ use super::coordinate_index::coordinate_index;
 use super::coordinate_put::{
     KeyWrite, PlacedWrite, PutAnswers, WriteGroup, coordinate_put, coordinate_puts, put_back, remove_version,
 };
-use super::coordinate_scan::{coordinate_query, coordinate_scan};
+use super::coordinate_scan::Pager;
 use super::coordinate_vectors::{SEARCH_TIMEOUTS, coordinate_vectors};
 use super::coordinate_where::coordinate_where;
 use super::coordination::{Coordination, Permit, ReplicaRecipients, Replicas, Terms, grouped};
@@ -30,6 +30,7 @@ use super::follower_reads::FollowerReads;
 use super::leader_tables::PlainWrite;
 use super::read_routing::ReadRouting;
 use super::replicas::KeyRead;
+use super::scan_ranges::scan_ranges;
 use super::settle_intents::{holds_intent, not_put_back, settle};
 use super::write_gate::WriteGate;
 use crate::actors::load::load_monitor::{KEYS_MAX, LOAD_DECAY};
@@ -52,7 +53,7 @@ use crate::messages::Overloaded;
 use crate::messages::admin::AdminError;
 use crate::messages::client::{
     Delete, DescribeTables, EventualQuery, FailureReason, Get, GetError, GetFromPrimaries, GetReply, ListTables, Put,
-    PutError, PutReply, Query, QueryReply, ReplicaFailure, Scan, ScanReply, Where, WhereReply,
+    PutError, PutReply, Query, QueryRanges, QueryReply, ReplicaFailure, Scan, ScanReply, Where, WhereReply,
 };
 use crate::messages::cluster::{LinksChanged, ReadView, View, ViewChanged, WallClock};
 use crate::messages::index::{QueryIndex, QueryIndexError, QueryIndexReply};
@@ -60,11 +61,12 @@ use crate::messages::leaders::{CountKeys, PollReplicas};
 use crate::messages::load::RankKeys;
 use crate::messages::metadata::HeardOfRing;
 use crate::messages::modify::{Modify, ReadSurely, WriteSequenced};
-use crate::messages::replica::StaleEpoch;
+use crate::messages::replica::{ScanRanges, StaleEpoch};
 use crate::messages::together::{Answers, Together};
 use crate::messages::transaction::ReadRecords;
 use crate::messages::vectors::{Neighbours, SearchError, SearchVectors};
-use crate::metrics::{Metrics, Outcome};
+use crate::metrics::{Metrics, Outcome, ReadReply};
+use crate::system::boxed_task::spawn_boxed;
 use crate::wire::budget::PageBudget;
 
 /// A read asks one more replica once it has waited for this quantile of the replicas' latency.
@@ -124,8 +126,7 @@ pub struct ReplicationCoordinator {
     /// The keys that this worker's clients request most.
     keys: TopK<RecordKey>,
     rings: Recipient<HeardOfRing>,
-    /// Each scan and query starts with a copy of this.
-    page_budget: PageBudget,
+    pager: Pager,
     unfilled: Arc<Unfilled>,
     sequencer: Option<Recipient<Modify>>,
     follower_reads: Option<Rc<FollowerReads>>,
@@ -151,7 +152,7 @@ impl ReplicationCoordinator {
             gate: parts.gate,
             keys: TopK::new(KEYS_MAX, LOAD_DECAY, 0),
             rings: parts.rings,
-            page_budget: PageBudget::default(),
+            pager: Pager::default(),
             unfilled: Arc::default(),
             sequencer: None,
             follower_reads: None,
@@ -163,7 +164,7 @@ impl ReplicationCoordinator {
 
     /// Keeps the replies to scans and queries within frames of this size.
     pub(crate) fn with_frame_max_bytes(self, frame_max_bytes: usize) -> Self {
-        Self { page_budget: PageBudget::for_frame(frame_max_bytes), ..self }
+        Self { pager: Pager { budget: PageBudget::for_frame(frame_max_bytes), ..self.pager }, ..self }
     }
 
     /// Sets the partitions that this node has lost with its disk and not yet refilled.
@@ -575,20 +576,32 @@ impl Handler<Together<GetFromPrimaries>> for ReplicationCoordinator {
     }
 }
 
-impl Handler<Scan> for ReplicationCoordinator {
-    type Result = ResponseFuture<Result<ScanReply, GetError>>;
-
-    fn handle(&mut self, scan: Scan, _: &mut Self::Context) -> Self::Result {
-        let (begun, budget) = (self.begin(1, scan.timeout_ms), self.page_budget);
-        let measured = self.metrics.request("scan");
+impl ReplicationCoordinator {
+    /// Admits a scan or a query, and counts it as this kind of request.
+    fn read_page<T: ReadReply + 'static>(
+        &self,
+        kind: &'static str,
+        timeout_ms: Option<u32>,
+        read: impl AsyncFnOnce(Pager, Rc<Coordination>) -> Result<T, GetError> + 'static,
+    ) -> ResponseFuture<Result<T, GetError>> {
+        let (begun, pager) = (self.begin(1, timeout_ms), self.pager.clone());
+        let measured = self.metrics.request(kind);
         Box::pin(async move {
             let reply = match begun {
-                Ok(cx) => coordinate_scan(cx, scan, budget).await,
+                Ok(cx) => read(pager, cx).await,
                 Err(overloaded) => Err(overloaded.into()),
             };
             measured.finish(Outcome::of_get(&reply));
             reply
         })
+    }
+}
+
+impl Handler<Scan> for ReplicationCoordinator {
+    type Result = ResponseFuture<Result<ScanReply, GetError>>;
+
+    fn handle(&mut self, scan: Scan, _: &mut Self::Context) -> Self::Result {
+        self.read_page("scan", scan.timeout_ms, async |pager, cx| pager.scan(cx, scan).await)
     }
 }
 
@@ -597,8 +610,8 @@ impl Handler<ReadRecords> for ReplicationCoordinator {
     type Result = ResponseFuture<Result<ScanReply, GetError>>;
 
     fn handle(&mut self, ReadRecords(scan): ReadRecords, _: &mut Self::Context) -> Self::Result {
-        let (begun, budget) = (self.begin(1, scan.timeout_ms), self.page_budget);
-        Box::pin(async move { coordinate_scan(begun?, scan, budget).await })
+        let (begun, pager) = (self.begin(1, scan.timeout_ms), self.pager.clone());
+        Box::pin(async move { pager.scan(begun?, scan).await })
     }
 }
 
@@ -606,7 +619,7 @@ impl Handler<Query> for ReplicationCoordinator {
     type Result = ResponseFuture<Result<QueryReply, GetError>>;
 
     fn handle(&mut self, query: Query, _: &mut Self::Context) -> Self::Result {
-        self.query(query, false)
+        self.read_page("query", query.timeout_ms, async |pager, cx| pager.query(cx, query, false).await)
     }
 }
 
@@ -614,22 +627,36 @@ impl Handler<EventualQuery> for ReplicationCoordinator {
     type Result = ResponseFuture<Result<QueryReply, GetError>>;
 
     fn handle(&mut self, EventualQuery { query }: EventualQuery, _: &mut Self::Context) -> Self::Result {
-        self.query(query, true)
+        self.read_page("query", query.timeout_ms, async |pager, cx| pager.query(cx, query, true).await)
     }
 }
 
-impl ReplicationCoordinator {
-    fn query(&self, query: Query, is_eventual: bool) -> ResponseFuture<Result<QueryReply, GetError>> {
-        let (begun, budget) = (self.begin(1, query.timeout_ms), self.page_budget);
-        let measured = self.metrics.request("query");
-        Box::pin(async move {
-            let reply = match begun {
-                Ok(cx) => coordinate_query(cx, query, is_eventual, budget).await,
-                Err(overloaded) => Err(overloaded.into()),
-            };
-            measured.finish(Outcome::of_get(&reply));
-            reply
-        })
+impl Handler<QueryRanges> for ReplicationCoordinator {
+    type Result = ResponseFuture<Result<Vec<QueryReply>, GetError>>;
+
+    fn handle(&mut self, query: QueryRanges, _: &mut Self::Context) -> Self::Result {
+        self.read_page("query", None, async |pager, cx| pager.query_ranges(cx, query).await)
+    }
+}
+
+/// Another coordinator asks this node as a replica. The ranges may belong to any of its shards.
+impl Handler<Together<ScanRanges>> for ReplicationCoordinator {
+    type Result = ();
+
+    fn handle(&mut self, Together { requests, answers }: Together<ScanRanges>, _: &mut Self::Context) {
+        let (budget, patience) = (self.pager.budget, self.request_timeout / 8);
+        for (at, scan) in requests.into_iter().enumerate() {
+            let (replicas, reply) = (Rc::clone(&self.replicas), answers.to(at));
+            spawn_boxed(async move { reply.give(scan_ranges(&replicas, scan, budget, patience).await) });
+        }
+    }
+}
+
+impl Handler<LinksChanged<Recipient<Together<ScanRanges>>>> for ReplicationCoordinator {
+    type Result = ();
+
+    fn handle(&mut self, changed: LinksChanged<Recipient<Together<ScanRanges>>>, _: &mut Self::Context) {
+        self.pager.peers = Rc::new(changed.0);
     }
 }
 
@@ -637,7 +664,7 @@ impl Handler<QueryIndex> for ReplicationCoordinator {
     type Result = ResponseFuture<Result<QueryIndexReply, QueryIndexError>>;
 
     fn handle(&mut self, query: QueryIndex, _: &mut Self::Context) -> Self::Result {
-        let (begun, budget) = (self.begin(1, query.timeout_ms), self.page_budget);
+        let (begun, budget) = (self.begin(1, query.timeout_ms), self.pager.budget);
         let measured = self.metrics.request("query");
         Box::pin(async move {
             let reply = match begun {

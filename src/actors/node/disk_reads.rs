@@ -29,7 +29,7 @@ const BACKLOG_MAX_BYTES: usize = 32 << 20;
 pub(super) const REQUEST_BYTES: usize = 4 << 10;
 
 /// A page is cut short after this fraction of the request timeout.
-const PAGES_PER_TIMEOUT: u32 = 8;
+pub(super) const PAGES_PER_TIMEOUT: u32 = 8;
 
 /// The rest of a handler, with the result of its read.
 type Continuation = Box<dyn FnOnce(&mut Node) + Send>;

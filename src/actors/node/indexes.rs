@@ -13,6 +13,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -27,8 +28,9 @@ use crate::dynamo::meta_keys;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::versions::siblings::Siblings;
+use crate::item::due_list::DueList;
 use crate::item::vector::VectorLayout;
-use crate::item::{IndexId, IndexKeys, TableId, TableSchema, VectorIndex};
+use crate::item::{IndexId, IndexKeys, TableId, TableSchema, TransactionTables, VectorIndex};
 use crate::messages::index::{BuiltSlice, SweptEntries};
 use crate::messages::replica::{ReadReplicaError, StoredRecord};
 use crate::metadata::{LiveTables, Metadata};
@@ -36,6 +38,9 @@ use crate::storage::{Batch, ReadError, ScanPage, ScanRange, Space, Storage};
 
 /// The key prefix of the build marks. The shard and the index follow.
 const MARK_KEY_PREFIX: &[u8] = meta_keys::INDEX_BUILDS;
+
+/// Builds rest for this long after the disk has refused one of their batches.
+const REFUSAL_PAUSE: Duration = Duration::from_millis(500);
 
 /// What a shard knows of its indexes.
 pub(super) struct NodeIndexes {
@@ -45,6 +50,10 @@ pub(super) struct NodeIndexes {
     partitions: u32,
     tables: LiveTables,
     by_table: BTreeMap<TableId, Vec<ShardIndex>>,
+    /// The indexes that are only due lists. They are built last, because no client waits for them.
+    lists: BTreeSet<IndexOwner>,
+    /// When the disk last refused a batch that a build relied on.
+    refused_at: Option<Instant>,
     /// Tables that this shard took writes for before it received their metadata.
     unheard_of: BTreeSet<TableId>,
     /// Indexes whose marks on disk may overstate the progress, each with the ticket that deletes
@@ -200,6 +209,8 @@ impl NodeIndexes {
             partitions: 0,
             tables: LiveTables::default(),
             by_table,
+            lists: BTreeSet::new(),
+            refused_at: None,
             unheard_of: BTreeSet::new(),
             stale_marks: BTreeMap::new(),
             is_told: false,
@@ -338,13 +349,12 @@ impl NodeIndexes {
         // index entries, not only the changed ones.
         let is_certain = !pending.contains(at);
         for index in indexes {
-            let (before, after) = (index.entry_keys(&record, before), index.entries(&record, after));
-            let gone = before.iter().filter(|entry| !after.contains_key(*entry));
+            let (before, after) = (index.entries(&record, before), index.entries(&record, after));
+            let gone = before.keys().filter(|entry| !after.contains_key(*entry));
             gone.for_each(|entry| pending.batch().delete(Space::Indexes, entry.clone()));
-            // A build skips records with pending writes, so write all entries during a build too. A
-            // vector may change under the same key.
-            let has_those_before = is_certain && index.next.is_none() && index.vectors.is_none();
-            let new = after.into_iter().filter(|(entry, _)| !has_those_before || !before.contains(entry));
+            // A build skips records with pending writes, so write all entries during a build too.
+            let has_those_before = is_certain && index.next.is_none();
+            let new = after.into_iter().filter(|(entry, value)| !has_those_before || before.get(entry) != Some(value));
             new.for_each(|(entry, value)| pending.batch().put(Space::Indexes, entry, value));
         }
     }
@@ -355,9 +365,18 @@ impl NodeIndexes {
         self.partitions = metadata.topology().ring().partitions();
         let mut before = std::mem::take(&mut self.by_table);
         let mut marks = Vec::new();
-        for schema in metadata.tables() {
+        self.lists.clear();
+        let listed = metadata.tables().iter().filter(|table| table.transaction_generation().is_none());
+        for schema in listed.chain(TransactionTables::among(metadata.tables()).all()) {
             let mut present: Vec<ShardIndex> = Vec::new();
-            let ordered = schema.keys_of_indexes().into_iter().map(|keys| (keys, None));
+            let mut ordered = schema.keys_of_indexes();
+            for keys in DueList::ALL.into_iter().filter_map(|list| list.keys_in(schema)) {
+                if !ordered.contains(&keys) {
+                    self.lists.insert(owner_of(schema.id, &keys, None));
+                    ordered.push(keys);
+                }
+            }
+            let ordered = ordered.into_iter().map(|keys| (keys, None));
             let layouts = metadata.vector_indexes.of(schema.id).iter().map(VectorIndex::layout);
             for (keys, vectors) in ordered.chain(layouts.map(|layout| (layout.keys(), Some(layout)))) {
                 let owner = owner_of(schema.id, &keys, vectors.as_ref());
@@ -390,11 +409,20 @@ impl NodeIndexes {
         self.unheard_of.retain(|table| metadata.live_tables().is_unheard_of(*table));
         self.is_told = true;
         for (owner, mark) in marks {
-            let key = self.index_mark_key(owner);
-            let ticket = pending.put(Space::Meta, key, mark);
+            let ticket = self.put_mark(owner, mark, pending);
             self.all_mut().filter(|index| index.owner == owner).for_each(|index| index.uncertain_up_to = ticket);
         }
         self.by_table.values().flatten().for_each(|index| self.note(index));
+    }
+
+    /// A list appears without anybody asking, so its mark must not make a full disk refuse a batch.
+    fn put_mark(&self, owner: IndexOwner, mark: Bytes, pending: &mut Pending) -> u64 {
+        let key = self.index_mark_key(owner);
+        if !self.lists.contains(&owner) {
+            return pending.put(Space::Meta, key, mark);
+        }
+        pending.batch().put_into_reserve(Space::Meta, key.clone(), mark);
+        pending.add(StorageKey { space: Space::Meta, key }, None)
     }
 
     fn delete_mark(&mut self, owner: IndexOwner, pending: &mut Pending) {
@@ -427,6 +455,7 @@ impl NodeIndexes {
             begun_anew.push(index.owner);
         }
         for owner in begun_anew {
+            self.refused_at = Some(Instant::now());
             self.delete_mark(owner, pending);
             self.index(owner).into_iter().for_each(|index| self.note(index));
         }
@@ -438,9 +467,10 @@ impl NodeIndexes {
 
     /// Returns what the build of the first unfinished index does next.
     pub(super) fn next_step(&self, pending: &Pending) -> BuildStep {
-        let unfinished = self.by_table.values().flatten().find(|index| index.next.is_some());
-        let Some(index @ ShardIndex { owner, next: Some(next), .. }) = unfinished.filter(|_| self.partitions > 0)
-        else {
+        let unfinished = self.by_table.values().flatten().filter(|index| index.next.is_some());
+        let unfinished = unfinished.min_by_key(|index| self.lists.contains(&index.owner));
+        let may_build = self.partitions > 0 && self.refused_at.is_none_or(|at| at.elapsed() >= REFUSAL_PAUSE);
+        let Some(index @ ShardIndex { owner, next: Some(next), .. }) = unfinished.filter(|_| may_build) else {
             return BuildStep::Done;
         };
         // Writes that were pending when the index was added have no entries, so wait for the first
@@ -472,13 +502,11 @@ impl NodeIndexes {
             let entries = record.map(|(key, record)| index.entries(&key, &record.siblings)).unwrap_or_default();
             entries.into_iter().for_each(|(entry, value)| pending.batch().put(Space::Indexes, entry, value));
         }
-        let key = self.index_mark_key(owner);
-        let ticket = pending.add(StorageKey { space: Space::Meta, key: key.clone() }, None);
-        let shards = self.shards;
+        let mark = ShardIndex { next: next.clone(), ..index.clone() }.to_mark(self.shards);
+        let ticket = self.put_mark(owner, mark, pending);
         for index in self.all_mut().filter(|index| index.owner == owner) {
             index.next = next.clone();
             index.uncertain_up_to = ticket;
-            pending.batch().put(Space::Meta, key.clone(), index.to_mark(shards));
         }
         self.index(owner).into_iter().for_each(|index| self.note(index));
         BuiltSlice { records: records.len() as u64, is_done: false }

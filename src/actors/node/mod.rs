@@ -11,7 +11,9 @@
 //! message share one atomic batch. The other modules hold the handlers, by topic.
 
 mod change_log;
+mod counts;
 mod disk_reads;
+mod due_lists;
 mod garbage;
 mod hint_handoff;
 pub(super) mod hint_ledger;
@@ -38,6 +40,7 @@ mod sweep;
 mod tests;
 mod vector_reads;
 mod votes;
+mod walk;
 mod writes;
 
 use std::sync::Arc;
@@ -52,7 +55,6 @@ use node_parts::Written;
 use record_store::{RecordStore, StoreParts, refusal_of};
 use ring::KnownRing;
 use sequencer_ceiling::SequencedWrites;
-use sweep::Sweep;
 use tracing::error;
 use votes::Votes;
 
@@ -60,6 +62,7 @@ use crate::actors::indexes::index_register::IndexRegister;
 use crate::actors::unfilled::Unfilled;
 use crate::dynamo::hints::hint::HintBounds;
 use crate::dynamo::node_id::NodeId;
+use crate::dynamo::tombstones::sweep_mark::SweepMark;
 use crate::dynamo::versions::version::ReplicaId;
 use crate::messages::load::TakeCounts;
 use crate::messages::metadata::MetadataChanged;
@@ -120,8 +123,8 @@ pub struct Node {
     sequenced: SequencedWrites,
     lookups: Lookups,
     disk_reads: DiskReads,
-    /// The running sweep through all records, if any.
-    sweep: Option<Sweep>,
+    /// The mark of the running sweep, if that reads all records.
+    full_sweep: Option<SweepMark>,
     /// While set, no record and no hint is deleted.
     paused_for_snapshot: bool,
     limits: NodeLimits,
@@ -185,7 +188,7 @@ impl Node {
             sequenced: SequencedWrites::default(),
             lookups: Lookups::default(),
             disk_reads: DiskReads::default(),
-            sweep: None,
+            full_sweep: None,
             paused_for_snapshot: false,
             records,
             limits,
@@ -206,14 +209,6 @@ impl Node {
             self.disk_reads.overtake(at);
             self.lookups.overtake(at, record.as_ref());
             self.logs.overtake(at, record.as_ref());
-        }
-    }
-
-    fn undo(&mut self, refused: &Written) {
-        self.hints.undo(refused, &mut self.records);
-        // The record that was not deleted may be a leftover, which the sweep must find again.
-        if refused.at.space == Space::Records && refused.record.is_none() {
-            self.sweep_again();
         }
     }
 }
@@ -250,7 +245,7 @@ impl Handler<Committed> for Node {
         for written in self.records.settle(&outcome) {
             match refusal {
                 None => self.overtake(&written),
-                Some(_) => self.undo(&written),
+                Some(_) => self.hints.undo(&written, &mut self.records),
             }
         }
         for read in self.ring.settle(outcome.last, refusal.as_ref(), &mut self.records) {

@@ -9,12 +9,13 @@ use bytes::Bytes;
 use tracing::info;
 
 use super::node_parts::{Pending, StorageKey};
+use super::walk;
 use crate::dynamo::anti_entropy::merkle::{Digest, LEAVES, leaf_of};
 use crate::dynamo::anti_entropy::tree_log::{SLOTS, TREE_PREFIX, TreeLog, trees_are_off};
 use crate::dynamo::anti_entropy::tree_recovery::{Recovered, Standing, recover};
+use crate::dynamo::census::Replacement;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
-use crate::dynamo::versions::siblings::Siblings;
 use crate::messages::repair::{AuditFinding, AuditProgress, RepairError};
 use crate::messages::replica::StoredRecord;
 use crate::storage::{Batch, ReadError, ScanRange, Space, Storage};
@@ -59,9 +60,7 @@ impl AuditSlice {
         after: Option<&[u8]>,
         limit: usize,
     ) -> Result<Self, ReadError> {
-        let prefix = partition.0.to_be_bytes();
-        let all = ScanRange::prefix(&prefix);
-        let page = storage.scan(Space::Records, after.map_or(all, |after| all.after(after)), limit)?;
+        let page = walk::read_records(storage, &[partition.0.to_be_bytes()], after, limit, None)?;
         let bytes = page.entries.iter().map(|(_, value)| value.len() as u64).sum();
         let readable = page.entries.into_iter().map(|(key, value)| {
             let digest = StoredRecord::from_bytes(&value).map(|record| Digest::of_record(&key, &record.siblings));
@@ -89,13 +88,14 @@ impl NodeTrees {
         self.log.as_ref()
     }
 
-    /// Updates the tree for a record that the current batch replaces. Hints are in no tree.
-    pub(crate) fn replace(&mut self, at: &StorageKey, before: &Siblings, after: &Siblings) {
-        let (Some(log), Some(partition)) = (&mut self.log, partition_of(at)) else { return };
-        let (before, after) = (Digest::of_record(&at.key, before), Digest::of_record(&at.key, after));
-        log.replace(&at.key, partition, before, after);
+    /// Updates the tree for a record that the current batch replaces.
+    pub(crate) fn replace(&mut self, change: &Replacement<'_>) {
+        let Some(log) = &mut self.log else { return };
+        let (key, partition) = (change.key.as_bytes(), change.key.partition());
+        let [before, after] = change.digests;
+        log.replace(key, partition, before, after);
         if let Some(audit) = self.audit.as_mut().filter(|audit| audit.partition == partition) {
-            audit.replace(&at.key, before, after);
+            audit.replace(key, before, after);
         }
     }
 

@@ -4,10 +4,11 @@
 //!   store, remove, put ──▶ the open batch ── submit ──▶ commit thread ──▶ settle
 //! ```
 //!
-//! A record goes into one atomic batch with all that depends on it: its digest, its index entries,
-//! its entries in the garbage list and the change log, and the ceiling of the clock that stamped
-//! it. Until the batch is settled, later writes see the record, but reads do not.
+//! A record goes into one atomic batch with all that depends on it: its digest, its tally, its
+//! index entries, its entries in the garbage list and the change log, and the ceiling of the clock
+//! that stamped it. Until the batch is settled, later writes see the record, but reads do not.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -22,6 +23,7 @@ use super::node_trees::{AuditSlice, NodeTrees};
 use super::votes::Votes;
 use crate::actors::indexes::index_register::IndexRegister;
 use crate::dynamo::anti_entropy::tree_log::TreeLog;
+use crate::dynamo::census::{self, Census, CountedIndex, CountedIndexes, Definitions, Replacement};
 use crate::dynamo::meta_keys;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
@@ -30,6 +32,7 @@ use crate::dynamo::versions::hlc::HlcTime;
 use crate::dynamo::versions::minter::{Ground, Minter};
 use crate::dynamo::versions::siblings::{Mint, Siblings};
 use crate::dynamo::versions::version::ReplicaId;
+use crate::item::VectorIndex;
 use crate::messages::cluster::WallClock;
 use crate::messages::index::{BuiltSlice, SweptEntries};
 use crate::messages::repair::{AuditProgress, RepairError};
@@ -78,6 +81,7 @@ pub(super) struct RecordStore {
     ceiling_write: CeilingWrite,
     /// They include the pending records.
     trees: NodeTrees,
+    census: Census,
     indexes: NodeIndexes,
     changes: ChangeLog,
     votes: Votes,
@@ -99,6 +103,7 @@ impl RecordStore {
             minter: Minter::new(replica, stored_ceiling(disk)?, wall(), limits.max_clock_skew_ms),
             ceiling_write: CeilingWrite::default(),
             trees: NodeTrees::open(disk, shard, shards, replica.epoch, limits.keeps_trees)?,
+            census: Census::load(stored_census(disk, shard), shard, shards, replica.epoch),
             indexes: NodeIndexes::load(disk, [shard, shards], indexes)?,
             changes: ChangeLog::load(disk, replica.epoch, shard, limits.change_log_bytes, metrics.clone()),
             load: LoadCounts::default(),
@@ -131,6 +136,19 @@ impl RecordStore {
 
     pub(super) fn trees(&self) -> Option<&TreeLog> {
         self.trees.log()
+    }
+
+    pub(super) fn census(&self) -> &Census {
+        &self.census
+    }
+
+    /// Whether the partition's tree vouches for its tallies.
+    pub(super) fn has_proven_tallies(&self, partition: PartitionId) -> bool {
+        self.trees().is_some_and(|trees| trees.trusts(partition) && trees.root(partition) == self.census.sum(partition))
+    }
+
+    pub(super) fn is_counted(&self, partition: PartitionId) -> bool {
+        self.has_proven_tallies(partition) || self.census.is_recounted(partition)
     }
 
     pub(super) fn indexes(&self) -> &NodeIndexes {
@@ -172,6 +190,7 @@ impl RecordStore {
     /// Adds and drops indexes and archives.
     pub(super) fn follow(&mut self, metadata: &Metadata) {
         self.indexes.follow(metadata, &mut self.pending);
+        self.census.define(counted_indexes(metadata));
         self.changes.follow(metadata, &mut self.pending);
     }
 
@@ -258,12 +277,12 @@ impl RecordStore {
         self.pending.delete(at.space, at.key);
     }
 
-    /// Updates a record's Merkle tree, index entries and garbage list entry in the open batch.
+    /// Updates a record's sums, index entries and garbage list entry in the open batch.
     fn replace(&mut self, at: &StorageKey, before: &Siblings, after: &Siblings) {
-        self.trees.replace(at, before, after);
         if at.space != Space::Records {
             return;
         }
+        self.replace_in_sums(at, before, after);
         self.indexes.replace_entries(at, before, after, &mut self.pending);
         let (before, after) = (GarbageEntry::of(&at.key, before), GarbageEntry::of(&at.key, after));
         if let Some(before) = before.filter(|before| after.as_ref() != Some(before)) {
@@ -272,6 +291,14 @@ impl RecordStore {
         if let Some(after) = after {
             self.pending.batch().put(Space::Meta, after.to_key(), Bytes::new());
         }
+    }
+
+    /// Updates a record's Merkle tree and its tally.
+    fn replace_in_sums(&mut self, at: &StorageKey, before: &Siblings, after: &Siblings) {
+        let Ok(key) = RecordKey::try_from(at.key.clone()) else { return };
+        let change = Replacement::new(&key, before, after);
+        self.trees.replace(&change);
+        self.census.replace(&change);
     }
 
     /// Takes a damaged copy out of read quorums. The write that overwrites it must follow.
@@ -327,6 +354,7 @@ impl RecordStore {
         // A batch that only deletes hints and marks changes no tree.
         if bears_stamps || batch.writes().iter().any(|write| write.space() == Space::Records) {
             self.trees.join(&mut batch, self.pending.last_ticket());
+            self.add_tallies(&mut batch);
         }
         if may_use_reserve {
             batch.allow_reserve();
@@ -347,6 +375,15 @@ impl RecordStore {
         self.metrics.reads.write_batches.inc();
         self.metrics.reads.writes.inc_by(batch.len() as u64);
         self.committer.submit(self.pending.last_ticket(), batch);
+    }
+
+    fn add_tallies(&mut self, batch: &mut Batch) {
+        for (key, value) in self.census.take_writes(self.pending.last_ticket()) {
+            match value {
+                Some(value) => batch.put_into_reserve(Space::Meta, key, value),
+                None => batch.delete(Space::Meta, key),
+            }
+        }
     }
 
     fn add_ceiling(&mut self, batch: &mut Batch) {
@@ -375,6 +412,7 @@ impl RecordStore {
     pub(super) fn settle(&mut self, outcome: &CommitOutcome) -> Vec<Written> {
         let refusal = refusal_of(outcome);
         self.trees.settle(outcome.last, refusal.is_some());
+        self.census.settle(outcome.last, refusal.is_some());
         self.ceiling_write.settle(outcome.last, refusal.is_some());
         if refusal.is_some() {
             // Dots that were minted but not stored are forgotten here, yet may exist on other
@@ -403,7 +441,7 @@ impl RecordStore {
         settled
     }
 
-    /// Rolls the tree back after a refused write or deletion, because the old record is still
+    /// Rolls the sums back after a refused write or deletion, because the old record is still
     /// stored.
     fn take_back(&mut self, at: &StorageKey, refused: Option<&StoredRecord>) {
         if at.space != Space::Records {
@@ -418,7 +456,7 @@ impl RecordStore {
         };
         let held = held.map(|record| record.siblings).unwrap_or_default();
         let nothing = Siblings::default();
-        self.trees.replace(at, refused.map_or(&nothing, |record| &record.siblings), &held);
+        self.replace_in_sums(at, refused.map_or(&nothing, |record| &record.siblings), &held);
     }
 
     /// Tells anti-entropy of the damaged records that a read has met.
@@ -444,10 +482,15 @@ impl RecordStore {
         self.trees.begin_slice(&self.pending, partition)
     }
 
-    pub(super) fn audited(&mut self, slice: Result<AuditSlice, RepairError>) -> Result<AuditProgress, RepairError> {
+    pub(super) fn audited(
+        &mut self,
+        partition: PartitionId,
+        slice: Result<AuditSlice, RepairError>,
+    ) -> Result<AuditProgress, RepairError> {
         let progress = self.trees.end_slice(slice)?;
         if let Some(finding) = progress.finding {
             self.metrics.corrupt_records.inc_by(finding.corrupt);
+            self.census.doubt(partition);
             if finding.corrupt + finding.corrected > 0 {
                 // The cache may still hold a record that the disk has lost. A repair write would
                 // then look redundant and be skipped.
@@ -460,6 +503,61 @@ impl RecordStore {
         }
         Ok(progress)
     }
+
+    /// Returns the prefix of the records to recount next, and the key after which they begin.
+    pub(super) fn begin_recount(&mut self, uncounted: Option<PartitionId>) -> Option<(Bytes, Option<Bytes>)> {
+        self.census.begin_slice(uncounted, |prefix| {
+            let pending = self.pending.records(prefix).filter_map(|(key, record)| {
+                let siblings = record.as_ref().map(|record| record.siblings.clone());
+                Some((RecordKey::try_from(key.clone()).ok()?, siblings.unwrap_or_default()))
+            });
+            pending.collect()
+        })
+    }
+
+    pub(super) fn abandon_recount(&mut self) {
+        self.census.abandon_recount();
+    }
+
+    /// Takes the records that were read up to `last`, or up to the end of their prefix.
+    pub(super) fn recounted(&mut self, records: BTreeMap<RecordKey, Siblings>, last: Option<Bytes>) {
+        self.submit();
+        self.census.end_slice(records, last);
+        if self.census.has_writes() {
+            let mut batch = Batch::default();
+            self.pending.next_ticket();
+            self.add_tallies(&mut batch);
+            self.commit(batch);
+        }
+    }
+}
+
+/// What cannot be read is left out, which leads to a recount.
+fn stored_census(storage: &dyn Storage, shard: usize) -> impl Iterator<Item = (Bytes, Bytes)> {
+    census::stored_prefixes(shard).into_iter().flat_map(move |prefix| {
+        let mut position = Some(Bytes::copy_from_slice(&prefix));
+        let pages = std::iter::from_fn(move || {
+            let page =
+                storage.scan(Space::Meta, ScanRange::prefix(&prefix).after(&position.take()?), usize::MAX).ok()?;
+            position = page.resume_after;
+            Some(page.entries)
+        });
+        pages.flatten()
+    })
+}
+
+fn counted_indexes(metadata: &Metadata) -> Definitions {
+    let mut definitions = Definitions::new();
+    for table in metadata.tables() {
+        let mut indexes = CountedIndexes::new();
+        indexes.extend(table.keys_of_indexes().into_iter().map(|keys| (keys.id(), CountedIndex::Ordered(keys))));
+        let layouts = metadata.vector_indexes.of(table.id).iter().map(VectorIndex::layout);
+        indexes.extend(layouts.map(|layout| (layout.id(), CountedIndex::Vectors(layout))));
+        if !indexes.is_empty() {
+            definitions.insert(table.storage_name().into_owned(), indexes);
+        }
+    }
+    definitions
 }
 
 /// Returns why the disk has refused these writes, if it has.

@@ -1,18 +1,22 @@
 //! A `Node` shard's part in anti-entropy. It serves its trees and keys, and audits that they match.
 
 use actix::{Handler, ResponseFuture};
+use bytes::Bytes;
+use tokio::time::Instant;
 
-use super::Node;
-use super::disk_reads::Reply;
+use super::disk_reads::{PAGES_PER_TIMEOUT, Reply};
 use super::node_trees::AuditSlice;
+use super::{Node, walk};
+use crate::dynamo::anti_entropy::exchange::Listed;
 use crate::dynamo::anti_entropy::merkle::{Digest, leaf_of};
 use crate::dynamo::record_key::RecordKey;
 use crate::messages::repair::{
-    AuditPartition, AuditProgress, BucketSlice, DistrustTree, ListBuckets, ReadLeaves, ReadRoot, RepairError, RootState,
+    AuditPartition, AuditProgress, BucketSlice, DistrustTree, ListBuckets, ReadLeaves, ReadRoot, ReadTableDigests,
+    RepairError, RootState, TableDigests,
 };
 use crate::messages::replica::StoredRecord;
 use crate::messages::together::{Answers, Together};
-use crate::storage::{Priority, ReadError, ScanPage, ScanRange, Space, Storage};
+use crate::storage::{Priority, ReadError, Storage};
 
 impl Node {
     /// Replies once all records that the answer covers are on disk, because a peer takes it as
@@ -37,24 +41,38 @@ impl Node {
             .unwrap_or(100)
     }
 
-    fn list_buckets(&mut self, list: &ListBuckets, page: ScanPage) -> BucketSlice {
-        self.records.note_damaged(list.partition, page.corrupt.len());
-        let in_buckets = page.entries.into_iter().filter(|(key, _)| list.leaves.contains(leaf_of(key)));
-        let record = |(key, value): (bytes::Bytes, bytes::Bytes)| {
-            let digest = Digest::of_record(&key, &StoredRecord::from_bytes(&value)?.siblings);
-            Some((RecordKey::try_from(key).ok()?, digest))
-        };
-        let covers_up_to = page.resume_after.and_then(|key| RecordKey::try_from(key).ok());
-        let records = in_buckets.filter_map(record).collect();
-        BucketSlice { records, covers_up_to, speed_percent: self.repair_speed_percent() }
+    fn table_digests(&self, ReadTableDigests { partition, tables }: ReadTableDigests) -> TableDigests {
+        let census = self.records.census();
+        if !tables.is_empty() {
+            let digest_of = |table: String| census.tally(partition, &table).map(|tally| (table, tally.digest));
+            return tables.into_iter().filter_map(digest_of).collect();
+        }
+        let tallies = census.starting_at(&partition.0.to_be_bytes());
+        let tallies = tallies.take_while(|(prefix, _)| prefix.partition() == partition);
+        tallies.map(|(prefix, tally)| (prefix.table().to_owned(), tally.digest)).collect()
     }
 }
 
-fn read_listed(storage: &dyn Storage, list: &ListBuckets) -> Result<ScanPage, RepairError> {
-    let prefix = list.partition.0.to_be_bytes();
-    let all = ScanRange::prefix(&prefix);
-    let range = list.after.as_ref().map_or(all, |key| all.after(key.as_bytes()));
-    storage.scan(Space::Records, range, list.limit as usize).map_err(unreadable)
+/// Returns the listed records, and the number of damaged ones.
+fn read_listed(
+    storage: &dyn Storage,
+    list: &ListBuckets,
+    due_at: Option<Instant>,
+) -> Result<(Listed, usize), RepairError> {
+    let prefix_of = |table: &String| RecordKey::new(list.partition, table, &[]).into();
+    let mut prefixes: Vec<Bytes> = list.tables.iter().map(prefix_of).collect();
+    if prefixes.is_empty() {
+        prefixes.push(Bytes::copy_from_slice(&list.partition.0.to_be_bytes()));
+    }
+    let after = list.after.as_ref().map(AsRef::as_ref);
+    let page = walk::read_records(storage, &prefixes, after, list.limit as usize, due_at).map_err(unreadable)?;
+    let in_buckets = page.entries.into_iter().filter(|(key, _)| list.leaves.contains(leaf_of(key)));
+    let records = in_buckets.filter_map(|(key, value)| {
+        let digest = Digest::of_record(&key, &StoredRecord::from_bytes(&value)?.siblings);
+        Some((RecordKey::try_from(key).ok()?, digest))
+    });
+    let covers_up_to = page.resume_after.and_then(|key| RecordKey::try_from(key).ok());
+    Ok((Listed { records: records.collect(), covers_up_to }, page.corrupt.len()))
 }
 
 fn unreadable(error: ReadError) -> RepairError {
@@ -103,10 +121,26 @@ impl Handler<Together<ListBuckets>> for Node {
 
     fn handle(&mut self, Together { requests, answers }: Together<ListBuckets>, _: &mut Self::Context) {
         for (at, list) in requests.into_iter().enumerate() {
-            let (read, answers) = (|storage: &dyn Storage| (read_listed(storage, &list), list), answers.clone());
-            self.read_disk(Priority::Background, read, move |node, (page, list)| {
-                answers.give(at, page.map(|page| node.list_buckets(&list, page)));
+            let (partition, reply) = (list.partition, answers.to(at));
+            let due_at = self.disk_reads.patience().map(|timeout| Instant::now() + timeout / PAGES_PER_TIMEOUT);
+            let read = move |storage: &dyn Storage| read_listed(storage, &list, due_at);
+            self.read_disk(Priority::Background, read, move |node, listed| {
+                reply.give(listed.map(|(Listed { records, covers_up_to }, damaged)| {
+                    node.records.note_damaged(partition, damaged);
+                    BucketSlice { records, covers_up_to, speed_percent: node.repair_speed_percent() }
+                }));
             });
+        }
+    }
+}
+
+impl Handler<Together<ReadTableDigests>> for Node {
+    type Result = ();
+
+    fn handle(&mut self, Together { requests, answers }: Together<ReadTableDigests>, _: &mut Self::Context) {
+        for (at, read) in requests.into_iter().enumerate() {
+            let digests = self.records.has_proven_tallies(read.partition).then(|| self.table_digests(read));
+            self.answer_when_durable(&answers, at, digests);
         }
     }
 }
@@ -129,7 +163,7 @@ impl Handler<AuditPartition> for Node {
         Reply::of(|reply| match self.records.begin_audit(partition) {
             Ok(after) => self.read_in_background(
                 move |storage| AuditSlice::read(storage, partition, after.as_deref(), limit),
-                move |node, slice, _| reply.send(node.records.audited(slice.map_err(unreadable))),
+                move |node, slice, _| reply.send(node.records.audited(partition, slice.map_err(unreadable))),
             ),
             Err(refused) => reply.send(Err(refused)),
         })

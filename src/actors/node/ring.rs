@@ -117,7 +117,7 @@ impl KnownRing {
     }
 
     /// Whether the partition has been handed over to others for good.
-    fn has_left(&self, partition: PartitionId) -> bool {
+    pub(super) fn has_left(&self, partition: PartitionId) -> bool {
         let Some(topology) = self.up_to_date() else { return false };
         topology.phase(partition) == Phase::Settled && !topology.holds(&self.local, partition, self.widest)
     }

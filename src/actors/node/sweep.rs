@@ -1,33 +1,27 @@
-//! Sweeps through all records of a shard. It deletes leftovers, and adds the garbage list entries
-//! that an older release did not write.
+//! Deletes a shard's leftover records. The census says where they are, so no others are read.
 //!
-//! A sweep reads everything, so it runs only if [`SweepMark`] says that there may be something to
-//! find.
+//! Now and then, as [`SweepMark`] says, a sweep reads all records. It adds the garbage list entries
+//! that an older release did not write.
 
 use actix::{Handler, ResponseFuture};
 use bytes::Bytes;
 
 use super::disk_reads::{Overtaken, Reply};
 use super::node_parts::StorageKey;
-use super::{Node, unreadable};
+use super::{Node, unreadable, walk};
 use crate::dynamo::meta_keys;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::tombstones::garbage_list::GarbageEntry;
 use crate::dynamo::tombstones::sweep_mark::SweepMark;
 use crate::messages::garbage::{SweepRecords, SweptSlice};
 use crate::messages::replica::{ReadReplicaError, StoredRecord};
-use crate::storage::{ScanRange, Space, Storage};
+use crate::storage::{Space, Storage};
 
 /// The key prefix of the shards' sweep marks.
 const MARK_KEY_PREFIX: &[u8] = meta_keys::SWEEP_MARKS;
 
-/// A running sweep.
-pub(super) struct Sweep {
-    /// The state of the tables and the ring when the sweep began.
-    began_with: SweepMark,
-    /// Whether the sweep has met a leftover record that it could not delete yet.
-    has_missed: bool,
-}
+/// How many tallies are looked at for one slice.
+const TALLIES_MAX: usize = 4_096;
 
 /// A record that a sweep has read.
 struct Met {
@@ -39,9 +33,12 @@ struct Met {
 }
 
 /// Returns the next records, and the key after which the sweep goes on.
-fn read_slice(storage: &dyn Storage, sweep: &SweepRecords) -> Result<(Vec<Met>, Option<Bytes>), ReadReplicaError> {
-    let range = sweep.after.as_deref().map_or(ScanRange::all(), |last| ScanRange::all().after(last));
-    let page = storage.scan(Space::Records, range, sweep.limit).map_err(unreadable)?;
+fn read_slice(
+    storage: &dyn Storage,
+    prefixes: &[Bytes],
+    sweep: &SweepRecords,
+) -> Result<(Vec<Met>, Option<Bytes>), ReadReplicaError> {
+    let page = walk::read_records(storage, prefixes, sweep.after.as_deref(), sweep.limit, None).map_err(unreadable)?;
     let readable = page.entries.into_iter().map(|(key, value)| {
         let record = StoredRecord::from_bytes(&value);
         let entry = record.as_ref().and_then(|record| GarbageEntry::of(&key, &record.siblings));
@@ -68,24 +65,26 @@ impl Node {
         })
     }
 
-    /// Returns `None` if there is nothing to sweep since the `last` one.
-    fn begin_sweep(&self, last: Option<SweepMark>) -> Option<Sweep> {
-        let began_with = self.present_mark()?;
-        let is_covered = last.is_some_and(|last| last.covers(&began_with));
-        (!is_covered).then_some(Sweep { began_with, has_missed: false })
-    }
-
     fn end_sweep(&mut self) {
-        let Some(sweep) = self.sweep.take().filter(|sweep| !sweep.has_missed) else { return };
+        let Some(mark) = self.full_sweep.take() else { return };
         // A full disk takes the deletions, but not together with the mark.
         self.records.submit();
-        self.records.put(Space::Meta, self.mark_key(), sweep.began_with.to_bytes());
+        self.records.put(Space::Meta, self.mark_key(), mark.to_bytes());
     }
 
-    /// Invalidates the last sweep, because there is a new leftover.
-    pub(super) fn sweep_again(&mut self) {
-        self.sweep.iter_mut().for_each(|sweep| sweep.has_missed = true);
-        self.records.delete(Space::Meta, self.mark_key());
+    /// Returns the prefixes of the next leftovers, and the place where the search goes on.
+    fn next_leftovers(&self, after: Option<Bytes>) -> (Vec<Bytes>, Option<Bytes>) {
+        let after = after.and_then(|key| RecordKey::try_from(key).ok());
+        let tallies = self.records.census().starting_at(after.as_ref().map_or(&[], RecordKey::table_prefix));
+        let mut prefixes = tallies.map(|(prefix, _)| prefix);
+        let examined: Vec<&RecordKey> = prefixes.by_ref().take(TALLIES_MAX).collect();
+        let mut leftovers = Vec::new();
+        for tables in examined.chunk_by(|one, next| one.partition() == next.partition()) {
+            let has_left = self.ring.has_left(tables[0].partition());
+            let left_over = tables.iter().filter(|prefix| has_left || self.ring.is_of_dropped_table(prefix));
+            leftovers.extend(left_over.map(|prefix| prefix.as_bytes().clone()));
+        }
+        (leftovers, prefixes.next().map(|prefix| prefix.as_bytes().clone()))
     }
 
     /// Returns whether the record was deleted as a leftover.
@@ -97,8 +96,7 @@ impl Node {
         let at = StorageKey { space: Space::Records, key };
         let is_left_over = self.ring.is_left_over(&record_key);
         if self.is_outdated(&at, overtaken) || self.paused_for_snapshot {
-            // A newer write adds its own garbage list entry.
-            self.sweep.iter_mut().for_each(|sweep| sweep.has_missed |= is_left_over);
+            // A newer write adds its own garbage list entry, and the next sweep finds a leftover.
             return false;
         }
         if is_left_over {
@@ -111,14 +109,18 @@ impl Node {
     }
 
     fn sweep_slice(&mut self, sweep: SweepRecords, reply: Reply<SweptSlice>) {
-        let read = move |storage: &dyn Storage| read_slice(storage, &sweep);
+        let (prefixes, next) = match self.full_sweep {
+            Some(_) => (vec![Bytes::new()], None),
+            None => self.next_leftovers(sweep.after.clone()),
+        };
+        let read = move |storage: &dyn Storage| read_slice(storage, &prefixes, &sweep);
         self.read_in_background(read, move |node, read, overtaken| {
             reply.send(read.map(|(records, resume_after)| {
                 let left_over = records.into_iter().map(|met| u64::from(node.sweep_record(met, overtaken))).sum();
                 if resume_after.is_none() {
                     node.end_sweep();
                 }
-                SweptSlice { left_over, resume_after }
+                SweptSlice { left_over, resume_after: resume_after.or(next) }
             }));
         });
     }
@@ -128,8 +130,9 @@ impl Node {
         // A mark that cannot be read costs another sweep.
         let read = move |storage: &dyn Storage| SweepMark::from_bytes(&storage.get(Space::Meta, &key).ok()??);
         self.read_in_background(read, move |node, last, _| {
-            node.sweep = node.begin_sweep(last);
-            if node.sweep.is_some() { node.sweep_slice(sweep, reply) } else { reply.send(Ok(SweptSlice::default())) }
+            let Some(now) = node.present_mark() else { return reply.send(Ok(SweptSlice::default())) };
+            node.full_sweep = last.is_none_or(|last| !last.covers(&now)).then_some(now);
+            node.sweep_slice(sweep, reply);
         });
     }
 }

@@ -68,10 +68,6 @@ impl Node {
             self.records.withhold_vote(&write.key, &write.slot);
         }
         self.store(&write.key, &write.slot, &base.siblings, record);
-        if self.ring.is_of_dropped_table(&write.key) {
-            // The sender does not know yet that the table was dropped.
-            self.sweep_again();
-        }
         Ok(siblings)
     }
 

@@ -3,12 +3,14 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 
 use actix::dev::ToEnvelope;
 use actix::{Actor, Addr, Handler, Recipient};
 use futures_util::future::join_all;
+use futures_util::{StreamExt as _, stream};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info};
 
@@ -24,6 +26,9 @@ use crate::metrics::Metrics;
 /// The most tombstones of one partition in one message. A replica reads each from disk, and must
 /// not block its thread for long.
 const BUNDLE_MAX: usize = 64;
+
+/// How many bundles share a round trip and a sync.
+const BUNDLES_AT_ONCE: usize = 4;
 
 /// The settling time is slept in steps of this length. A step that takes much longer shows that
 /// this process was suspended.
@@ -59,27 +64,25 @@ impl Bundle {
 /// Returns how many tombstones this node deleted. The others are counted in `kept`, by reason.
 pub(crate) async fn collect(members: &Members, candidates: Vec<DeadRecord>, kept: &mut KeptCounts) -> u64 {
     let disturbances = members.disturbances.get();
-    let mut agreed = Vec::new();
-    for bundle in bundles(candidates) {
-        agreed.extend(agreed_on(members, bundle, kept).await);
-    }
+    let kept = &RefCell::new(kept);
+    let probes = stream::iter(bundles(candidates)).map(|bundle| agreed_on(members, bundle, kept));
+    let agreed: Vec<Bundle> = probes.buffered(BUNDLES_AT_ONCE).filter_map(ready).collect().await;
     if agreed.is_empty() {
         return 0;
     }
-    let has_settled = settle(members, disturbances).await;
-    let mut collected = 0;
-    for bundle in agreed {
-        if !has_settled {
-            keep(bundle.candidates, &Kept::Settling, kept);
-            continue;
-        }
-        let Some(bundle) = agreed_on(members, bundle, kept).await else { continue };
+    if !settle(members, disturbances).await {
+        agreed.into_iter().for_each(|bundle| keep(bundle.candidates, &Kept::Settling, kept));
+        return 0;
+    }
+    let deletions = stream::iter(agreed).map(async |bundle| {
+        let Some(bundle) = agreed_on(members, bundle, kept).await else { return 0 };
         if members.disturbances.get() != disturbances {
             keep(bundle.candidates, &Kept::Settling, kept);
-            continue;
+            return 0;
         }
-        collected += delete_everywhere(members, bundle).await;
-    }
+        delete_everywhere(members, bundle).await
+    });
+    let collected = deletions.buffered(BUNDLES_AT_ONCE).fold(0, |sum, deleted| ready(sum + deleted)).await;
     if collected > 0 {
         info!(collected, "tombstones collected");
     }
@@ -106,7 +109,7 @@ fn bundles(candidates: Vec<DeadRecord>) -> Vec<Bundle> {
 
 /// Probes all members, and returns the candidates that they agree on. The rest are counted in
 /// `kept`, by reason.
-async fn agreed_on(members: &Members, bundle: Bundle, kept: &mut KeptCounts) -> Option<Bundle> {
+async fn agreed_on(members: &Members, bundle: Bundle, kept: &RefCell<&mut KeptCounts>) -> Option<Bundle> {
     let Bundle { partition, .. } = bundle;
     let view = std::sync::Arc::clone(&members.view.borrow());
     if let Some(away) =
@@ -175,9 +178,9 @@ fn everybody(members: &Members, partition: PartitionId) -> impl Iterator<Item = 
     std::iter::once((local, shard)).chain(peers)
 }
 
-fn keep(candidates: Vec<DeadRecord>, why: &Kept, kept: &mut KeptCounts) {
+fn keep(candidates: Vec<DeadRecord>, why: &Kept, kept: &RefCell<&mut KeptCounts>) {
     for dead in candidates {
-        kept.add(why.clone(), dead.is_expired, dead.since_ms);
+        kept.borrow_mut().add(why.clone(), dead.is_expired, dead.since_ms);
     }
 }
 

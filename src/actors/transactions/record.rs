@@ -13,7 +13,7 @@ use crate::actors::sequencer::modify_in_turn::decision_after_abort;
 use crate::item::{Decision, Item, Part, Step, TableName, Token, TransactionId, TransactionRecord};
 use crate::messages::cluster::{View, WallClock};
 use crate::messages::metadata::ChangeTables;
-use crate::messages::modify::{Modified, Modify, ModifyError};
+use crate::messages::modify::{Modified, Modify, ModifyError, ReadSurely};
 use crate::messages::{LinkError, TraceId};
 use crate::metadata::TableChange;
 use crate::metrics::Metrics;
@@ -67,6 +67,19 @@ impl<'a> Record<'a> {
     pub(super) fn found(cx: &'a TransactionContext, record: TransactionRecord, item: &Item) -> Self {
         let TransactionRecord { id, parts, .. } = record;
         Self { cx, trace: TraceId((id.0 >> 64) as u64), id, parts, fingerprint: Token::fingerprint_in(item) }
+    }
+
+    /// Returns the request that reads the record from a quorum.
+    pub(super) fn read(&self) -> ReadSurely {
+        ReadSurely {
+            trace: self.trace,
+            table: TableName::of_transactions(self.id.generation()).to_string(),
+            key: TransactionRecord::key(self.id).to_bytes(),
+            least_epoch: 0,
+            as_stored: true,
+            puts_back: false,
+            timeout_ms: None,
+        }
     }
 
     pub(super) async fn change(&self, step: Step, timeout_ms: u32) -> StepReply {

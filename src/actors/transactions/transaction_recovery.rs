@@ -1,14 +1,16 @@
 //! Finishes transactions whose coordinator is gone. It aborts the undecided ones, settles their
 //! items, and deletes their records. It also deletes expired tokens.
 //!
-//! It cycles through the partitions of the transaction tables that this node sequences. It decides
-//! nothing: the records do. Nothing is lost if it dies, because readers see a decided transaction's
-//! outcome whether or not it has been recovered.
+//! It reads this node's lists of unfinished transactions, so it sends nothing unless one is
+//! overdue. It decides nothing: the records do. Nothing is lost if it dies, because readers see a
+//! decided transaction's outcome whether or not it has been recovered.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, AsyncContext as _, Context, Recipient, WrapFuture as _};
+use bytes::Bytes;
+use futures_util::{StreamExt as _, stream};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -17,26 +19,27 @@ use super::record::{Record, TransactionContext};
 use crate::actors::sequencer::modify_in_turn::newest;
 use crate::calendar::millis_u32;
 use crate::dynamo::ring::PartitionId;
+use crate::item::due_list::DueList;
 use crate::item::{Item, Part, Step, TableSchema, Token, TransactionRecord};
 use crate::messages::TraceId;
-use crate::messages::client::{Scan, ScanCursor};
 use crate::messages::cluster::{View, WallClock};
+use crate::messages::index::ListDue;
 use crate::messages::metadata::ChangeTables;
-use crate::messages::modify::Modify;
+use crate::messages::modify::{Modify, ReadSurely};
 use crate::messages::transaction::ReadRecords;
 use crate::metrics::Metrics;
 
-/// The duration of one round through all partitions, unless `PAUSE_MIN` makes it longer.
-const ROUND: Duration = Duration::from_secs(10);
-
-/// The shortest pause between two slices.
-const PAUSE_MIN: Duration = Duration::from_millis(100);
+/// The pause between two rounds.
+const PAUSE: Duration = Duration::from_secs(5);
 
 /// How long after its deadline a transaction's own coordinator may still be working on it, in ms.
 const GRACE_MS: u64 = 2_000;
 
-/// How many records are read at once.
-const SLICE: u32 = 100;
+/// The sequencer of a record may have missed it. The other replicas step in after this time, in ms.
+const REPLICA_GRACE_MS: u64 = 8_000;
+
+/// How many records and tokens are dealt with at once.
+const AT_ONCE: usize = 16;
 
 /// The dependencies and settings of a [`TransactionRecovery`].
 pub struct RecoveryParts {
@@ -46,6 +49,10 @@ pub struct RecoveryParts {
     pub change_tables: Recipient<ChangeTables>,
     /// Scans the transaction tables.
     pub records: Recipient<ReadRecords>,
+    /// Reads one record from a quorum.
+    pub read: Recipient<ReadSurely>,
+    /// Finds unfinished transactions and expired tokens.
+    pub due: Recipient<ListDue>,
     /// The current view of the cluster.
     pub views: watch::Receiver<Arc<View>>,
     pub wall: WallClock,
@@ -59,59 +66,55 @@ pub struct RecoveryParts {
 pub struct TransactionRecovery {
     cx: TransactionContext,
     records: Recipient<ReadRecords>,
+    read: Recipient<ReadSurely>,
+    due: Recipient<ListDue>,
 }
 
 impl TransactionRecovery {
-    /// The scan begins when the actor starts.
+    /// The first round begins when the actor starts.
     pub fn new(parts: RecoveryParts) -> Self {
-        let RecoveryParts { modify, change_tables, records, views, wall, request_timeout, metrics } = parts;
+        let RecoveryParts { modify, change_tables, records, read, due, views, wall, request_timeout, metrics } = parts;
         let timeout_ms = millis_u32(request_timeout);
-        Self { cx: TransactionContext { modify, change_tables, views, wall, timeout_ms, metrics }, records }
+        Self { cx: TransactionContext { modify, change_tables, views, wall, timeout_ms, metrics }, records, read, due }
     }
 
-    async fn keep_scanning(self) {
+    async fn keep_recovering(self) {
         loop {
-            sleep(PAUSE_MIN).await;
+            sleep(PAUSE).await;
             let view = self.cx.view();
-            let own = sequenced_here(&view);
-            let pause = ROUND.div_f64(own.len().max(1) as f64).max(PAUSE_MIN);
-            for (table, partition) in own {
-                self.scan(table, partition).await;
-                sleep(pause).await;
+            for table in view.transaction_tables().all() {
+                for list in [DueList::Unfinished, DueList::Tokens] {
+                    self.work_off(list, table, &view).await;
+                }
             }
         }
     }
 
     /// The next round repeats whatever fails.
-    async fn scan(&self, table: &TableSchema, partition: PartitionId) {
-        let mut cursor = ScanCursor { partition, after: None };
-        loop {
-            let scan = Scan {
-                trace: TraceId::BACKGROUND,
-                table: table.name.to_string(),
-                limit: SLICE,
-                until: Some(PartitionId(partition.0 + 1)),
-                cursor: Some(cursor),
-                r: None,
-                timeout_ms: None,
+    async fn work_off(&self, list: DueList, table: &TableSchema, view: &View) {
+        let mut next = ListDue::first(list, table, view.ring().partition_ids().collect(), (self.cx.wall)());
+        while let Some(list) = next {
+            let Ok(Ok(page)) = self.due.send(list).await else { return };
+            let finish = async |(partition, stored): (PartitionId, Bytes)| {
+                if let Ok(item) = Item::from_bytes(&stored) {
+                    let is_sequencer = view.sequencer(partition, Some(table)) == Some(&view.local);
+                    self.finish_if_overdue(table, &item, is_sequencer).await;
+                }
             };
-            let Ok(Ok(slice)) = self.records.send(ReadRecords(scan)).await else { return };
-            let now_ms = (self.cx.wall)();
-            for item in slice.items.into_iter().filter_map(newest).filter_map(|bytes| Item::from_bytes(&bytes).ok()) {
-                self.finish_if_overdue(table, &item, now_ms).await;
-            }
-            let Some(next) = slice.next else { return };
-            cursor = next;
-            sleep(PAUSE_MIN).await;
+            stream::iter(page.items).for_each_concurrent(AT_ONCE, finish).await;
+            next = page.next;
         }
     }
 
-    async fn finish_if_overdue(&self, table: &TableSchema, item: &Item, now_ms: u64) {
+    async fn finish_if_overdue(&self, table: &TableSchema, item: &Item, is_sequencer: bool) {
+        let now_ms = (self.cx.wall)();
         if let Some(record) = TransactionRecord::of_item(item) {
-            if record.id.is_overdue(record.deadline_ms.saturating_add(GRACE_MS), now_ms) {
-                Record::found(&self.cx, record, item).recover().await;
+            let grace_ms = if is_sequencer { GRACE_MS } else { REPLICA_GRACE_MS };
+            if record.id.is_overdue(record.deadline_ms.saturating_add(grace_ms), now_ms) {
+                self.recover(&Record::found(&self.cx, record, item)).await;
             }
-        } else if Token::expiry_in(item).is_some_and(|expiry| expiry <= now_ms)
+        } else if is_sequencer
+            && Token::expiry_in(item).is_some_and(|expiry| expiry <= now_ms)
             && let Ok(key) = table.key_of(item)
         {
             let token = Part { table: table.name.to_string(), key: key.to_bytes() };
@@ -119,23 +122,23 @@ impl TransactionRecovery {
             let _ = self.cx.ask(TraceId::default(), token, forget, self.cx.timeout_ms).await;
         }
     }
-}
 
-/// Returns the partitions of the transaction tables whose sequencer is this node.
-fn sequenced_here(view: &View) -> Vec<(&TableSchema, PartitionId)> {
-    let mut own = Vec::new();
-    for table in view.transaction_tables().all() {
-        let is_own = |partition: &PartitionId| view.sequencer(*partition, Some(table)) == Some(&view.local);
-        own.extend(view.ring().partition_ids().filter(is_own).map(|partition| (table, partition)));
+    /// Goes by the record that a quorum has, because this replica may have missed its end. The read
+    /// repairs that.
+    async fn recover(&self, listed: &Record<'_>) {
+        let Ok(Ok(reply)) = self.read.send(listed.read()).await else { return };
+        let Some(item) = newest(reply.versions).and_then(|bytes| Item::from_bytes(&bytes).ok()) else { return };
+        if let Some(record) = TransactionRecord::of_item(&item).filter(|record| record.id == listed.id) {
+            Record::found(&self.cx, record, &item).recover().await;
+        }
     }
-    own
 }
 
 impl Actor for TransactionRecovery {
     type Context = Context<Self>;
 
     fn started(&mut self, ctx: &mut Self::Context) {
-        ctx.spawn(self.clone().keep_scanning().into_actor(self));
+        ctx.spawn(self.clone().keep_recovering().into_actor(self));
         ctx.spawn(retire_former_tables(self.cx.clone(), self.records.clone()).into_actor(self));
     }
 }

@@ -44,8 +44,8 @@ pub(crate) struct TransactionSettler {
 }
 
 impl TransactionSettler {
-    pub(crate) fn new(parts: RecoveryParts, read: Recipient<ReadSurely>) -> Self {
-        let RecoveryParts { modify, change_tables, records, views, wall, request_timeout, metrics } = parts;
+    pub(crate) fn new(parts: RecoveryParts) -> Self {
+        let RecoveryParts { modify, change_tables, records, read, views, wall, request_timeout, metrics, .. } = parts;
         let timeout_ms = millis_u32(request_timeout);
         Self { cx: TransactionContext { modify, change_tables, views, wall, timeout_ms, metrics }, records, read }
     }
@@ -131,23 +131,11 @@ impl TransactionSettler {
                 return record.settle(decision).await;
             }
             sleep(RETRY_PAUSE).await;
-            let Ok(Ok(reply)) = self.read.send(read_of(&record)).await else { return false };
+            let Ok(Ok(reply)) = self.read.send(record.read()).await else { return false };
             standing = standing_in(record.id, reply.versions);
         }
         // A record ends only after all its items are settled.
         true
-    }
-}
-
-fn read_of(record: &Record<'_>) -> ReadSurely {
-    ReadSurely {
-        trace: record.trace,
-        table: TableName::of_transactions(record.id.generation()).to_string(),
-        key: TransactionRecord::key(record.id).to_bytes(),
-        least_epoch: 0,
-        as_stored: true,
-        puts_back: false,
-        timeout_ms: None,
     }
 }
 

@@ -1,7 +1,5 @@
 //! `count`: reads the items that match a condition, to count them and add up their sizes.
 
-use std::time::Duration;
-
 use serde::Serialize;
 
 use super::import::progress::Progress;
@@ -14,10 +12,7 @@ use crate::admin::failure::Failure;
 use crate::admin::view::units::{bytes, count};
 use crate::dynamo::versions::siblings::Version;
 use crate::item::{Item, TableSchema};
-use crate::messages::admin::DescribeRing;
-
-/// An estimate reads at most about this much.
-const SAMPLE: CountView = CountView { items: 5_000, bytes: 8 << 20 };
+use crate::messages::counts::{CountItems, ItemCounts};
 
 #[derive(Clone, Copy, Default, Serialize)]
 struct CountView {
@@ -60,31 +55,9 @@ pub(super) async fn run(session: &Session, arguments: &CountArguments, format: F
     Ok(Answer::of(&counted, format))
 }
 
-/// Says how large a table is: exactly if it is small, and else judging by its first partitions.
-pub(crate) async fn estimate(session: &Session, table: &TableSchema) -> Result<String, Failure> {
-    /// Fewer partitions could be dominated by one large item collection.
-    const PARTITIONS_MIN: u32 = 4;
-
-    let mut matches = Matches::of(session, table, None, None).await?;
-    matches.retry_for = Duration::ZERO;
-    let mut counted = CountView::default();
-    // The count when the scan last entered another partition.
-    let mut basis = (counted, 0);
-    while !matches.is_over() && counted.items < SAMPLE.items && counted.bytes < SAMPLE.bytes {
-        counted.add(&matches.next().await?.unwrap_or_default())?;
-        if let Some(scanned) = matches.scanned_partitions.filter(|scanned| *scanned > basis.1) {
-            basis = (counted, scanned);
-        }
-    }
-    if matches.is_over() {
-        return Ok(counted.in_words());
-    }
-    let (part, scanned) = basis;
-    if scanned < PARTITIONS_MIN || 2 * part.items < counted.items {
-        return Ok(format!("at least {}", counted.in_words()));
-    }
-    let partitions = session.link.ask(&DescribeRing).await?.owners.len() as u64;
-    let [items, bytes] = [part.items, part.bytes].map(|part| part * partitions / u64::from(scanned));
-    let precision = 10_u64.pow(items.max(10).ilog10() - 1);
-    Ok(format!("about {}", CountView { items: items - items % precision, bytes }.in_words()))
+/// Says how large a table is by the counts that its replicas keep, without reading it.
+pub(crate) async fn size_of_table(session: &Session, table: &TableSchema) -> Result<String, Failure> {
+    let ItemCounts { counts, is_complete } = session.link.ask(&CountItems { table: table.id }).await?;
+    let size = CountView { items: counts.table.items, bytes: counts.table.bytes }.in_words();
+    Ok(if is_complete { size } else { format!("at least {size}") })
 }

@@ -11,7 +11,7 @@ use crate::client::CallError;
 use crate::dynamo::versions::siblings::Version;
 use crate::item::TableSchema;
 use crate::messages::index::QueryIndexError;
-use crate::messages::search::{Found, Search, SearchPlace, Slice};
+use crate::messages::search::{Found, Search, Slice};
 
 /// How many items one request asks for.
 const SLICE_ITEMS: u32 = 500;
@@ -30,8 +30,6 @@ pub(super) struct Matches<'a> {
     may_scan: bool,
     is_over: bool,
     pub(super) retry_for: Duration,
-    /// How many partitions a scan has finished.
-    pub(super) scanned_partitions: Option<u32>,
 }
 
 impl<'a> Matches<'a> {
@@ -51,12 +49,7 @@ impl<'a> Matches<'a> {
             may_scan: query.index.is_none(),
             is_over: false,
             retry_for: RETRY_FOR,
-            scanned_partitions: None,
         })
-    }
-
-    pub(super) fn is_over(&self) -> bool {
-        self.is_over
     }
 
     /// Returns the matching siblings of some more keys, or `None` after the last ones.
@@ -69,9 +62,6 @@ impl<'a> Matches<'a> {
             return Ok(Some(Vec::new()));
         };
         self.may_scan = false;
-        if let Some(SearchPlace::Scanned(cursor)) = &next {
-            self.scanned_partitions = Some(cursor.partition.0);
-        }
         match next {
             Some(place) => self.search.go_on(place),
             None => self.is_over = true,

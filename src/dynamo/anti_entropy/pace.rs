@@ -49,7 +49,7 @@ impl<const K: usize> Pace<K> {
     /// share that the other side allows.
     pub fn spend(&mut self, spent: [u64; K], at_most: f64, now_ms: u64) -> u64 {
         self.worked = true;
-        let share = self.share.min(at_most).max(LEAST_SHARE);
+        let share = self.share_within(at_most);
         let elapsed_s = now_ms.saturating_sub(self.at_ms) as f64 / 1_000.0;
         self.at_ms = self.at_ms.max(now_ms);
         let mut wait_s = 0.0_f64;
@@ -60,6 +60,15 @@ impl<const K: usize> Pace<K> {
             wait_s = wait_s.max(-*left / rate);
         }
         (wait_s * 1_000.0).ceil().max(0.0) as u64
+    }
+
+    fn share_within(&self, at_most: f64) -> f64 {
+        self.share.min(at_most).max(LEAST_SHARE)
+    }
+
+    /// Returns what may be spent in a second now.
+    pub(crate) fn rates(&self, at_most: f64) -> [f64; K] {
+        self.per_s.map(|rate| rate * self.share_within(at_most))
     }
 
     /// Records the current latencies of reads and writes. The share halves if either is above

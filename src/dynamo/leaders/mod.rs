@@ -75,6 +75,7 @@ pub(crate) mod backlog;
 pub mod candidate;
 pub mod feed;
 pub(crate) mod freshness;
+pub(crate) mod handover;
 pub mod leader;
 pub mod log;
 pub(crate) mod substitutes;

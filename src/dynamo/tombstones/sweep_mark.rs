@@ -1,8 +1,5 @@
-//! Records the conditions of a shard's last sweep (a scan of all its records), so that the sweep is
-//! repeated only when needed.
-//!
-//! Only dropping a table or handing over a partition leaves records behind. A sweep still runs once
-//! a week, because a build without the garbage list may have written in the meantime.
+//! Records when a shard last swept all its records. It does so once a week, because a build without
+//! the garbage list may have written in the meantime.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -16,7 +13,7 @@ const NUMBERS: usize = 4;
 pub struct SweepMark {
     /// The node's number of shards. A different number redistributes the records.
     pub shards: u64,
-    /// Counts the tables that were dropped.
+    /// Counts the tables that were dropped. Only versions before 0.5.0 compare this and the epoch.
     pub dropped_tables: u64,
     /// The epoch of the ring.
     pub ring_epoch: u64,
@@ -25,10 +22,10 @@ pub struct SweepMark {
 }
 
 impl SweepMark {
-    /// Whether the sweep marked by `self` makes a sweep under the conditions `now` unnecessary.
+    /// Whether the sweep marked by `self` makes another one of all records unnecessary `now`.
     #[must_use]
     pub fn covers(&self, now: &Self) -> bool {
-        Self { at_ms: now.at_ms, ..*self } == *now && self.at_ms.abs_diff(now.at_ms) < REPEATED_AFTER_MS
+        self.shards == now.shards && self.at_ms.abs_diff(now.at_ms) < REPEATED_AFTER_MS
     }
 
     #[must_use]
@@ -57,14 +54,13 @@ mod tests {
     const MARK: SweepMark = SweepMark { shards: 2, dropped_tables: 3, ring_epoch: 4, at_ms: REPEATED_AFTER_MS };
 
     #[test]
-    fn a_sweep_is_repeated_only_where_something_may_be_left_over() {
+    fn a_sweep_is_repeated_after_a_week_or_with_other_shards() {
         assert!(MARK.covers(&MARK));
         assert!(MARK.covers(&SweepMark { at_ms: MARK.at_ms + REPEATED_AFTER_MS - 1, ..MARK }));
         assert!(!MARK.covers(&SweepMark { at_ms: MARK.at_ms + REPEATED_AFTER_MS, ..MARK }));
         assert!(!MARK.covers(&SweepMark { at_ms: 0, ..MARK }), "the clock was ahead by more than a week");
         assert!(!MARK.covers(&SweepMark { shards: 1, ..MARK }));
-        assert!(!MARK.covers(&SweepMark { dropped_tables: 4, ..MARK }));
-        assert!(!MARK.covers(&SweepMark { ring_epoch: 5, ..MARK }));
+        assert!(MARK.covers(&SweepMark { dropped_tables: 4, ring_epoch: 5, ..MARK }), "the census finds leftovers");
     }
 
     #[test]

@@ -32,10 +32,11 @@ use crate::messages::backup::{
     StartBackupTask,
 };
 use crate::messages::client::{
-    Delete, EventualQuery, Get, GetError, GetFromPrimaries, GetReply, Put, PutError, PutReply, Query, QueryReply, Scan,
-    ScanReply,
+    Delete, EventualQuery, Get, GetError, GetFromPrimaries, GetReply, Put, PutError, PutReply, Query, QueryRanges,
+    QueryReply, Scan, ScanReply,
 };
 use crate::messages::cluster::{MemberAddress, View};
+use crate::messages::counts::{CountItems, ItemCounts};
 use crate::messages::index::{DescribeIndexes, IndexRow, QueryIndex, QueryIndexError, QueryIndexReply};
 use crate::messages::metadata::{ChangeError, ChangeTables};
 use crate::messages::modify::{Modified, Modify, ModifyError, ReadSurely};
@@ -88,6 +89,8 @@ pub(super) fn open() -> (Shared, Door) {
         get: Gathering::new(replica.clone().recipient()),
         get_from_primaries: Gathering::new(replica.clone().recipient()),
         eventual_query: replica.clone().recipient(),
+        query_ranges: unused.clone().recipient(),
+        count_items: unused.clone().recipient(),
         delete: replica.clone().recipient(),
         query: replica.clone().recipient(),
         query_index: replica.clone().recipient(),
@@ -151,6 +154,16 @@ refuse! {
     ListGaps => Gaps,
     ListPeriods => Vec<Period>,
     DescribeStreams => Vec<StreamDescription>
+}
+
+refuse! {
+    GetError = GetError::Unavailable { reason: "unused".to_owned() };
+    QueryRanges => Vec<QueryReply>
+}
+
+refuse! {
+    AdminError = AdminError::Stopping;
+    CountItems => ItemCounts
 }
 
 impl Handler<SettleTransactions> for Unused {

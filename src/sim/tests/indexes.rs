@@ -39,6 +39,9 @@ fn an_index_that_comes_back_on_a_full_disk_does_not_count_as_built() {
         configure(scene, vec![addition(INDEX, "shelf")]).await;
         scene.start(2);
         scene.settle().await;
-        assert_eq!(built_on(&scene.cluster.disk(2).storage, 1).unwrap().len(), 2);
+        let metadata = scene.stage.roster.newest();
+        let table = metadata.tables().iter().find(|table| table.name.as_str() == TABLE).unwrap();
+        let built = built_on(&scene.cluster.disk(2).storage, 1).unwrap();
+        assert_eq!(built.iter().filter(|owner| owner.table == table.id.0).count(), 2);
     });
 }

@@ -2,6 +2,7 @@
 //! must report it, and must pass the same script without the defect.
 
 mod backups;
+mod costs;
 mod disks;
 mod indexes;
 mod linearizability;

@@ -2,7 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
 
@@ -21,6 +21,7 @@ pub(crate) struct Device {
     pub(crate) storage: MemoryStorage,
     pub(crate) faults: Arc<DiskFaults>,
     pub(crate) defect: Option<Defect>,
+    pub(crate) records_read: Arc<AtomicU64>,
 }
 
 impl Device {
@@ -29,6 +30,12 @@ impl Device {
             return Err(ReadError::Io { space, source: Arc::new(io::Error::other("simulated read error")) });
         }
         Ok(())
+    }
+
+    fn count(&self, space: Space, values: usize) {
+        if space == Space::Records {
+            self.records_read.fetch_add(values as u64, Ordering::Relaxed);
+        }
     }
 
     /// Injects a defect: deletes a hint that has just been read.
@@ -44,6 +51,7 @@ impl Storage for Device {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, ReadError> {
         self.refuse_if_unreadable(space)?;
         let found = self.storage.get(space, key)?;
+        self.count(space, found.iter().len());
         let forgets = self.defect == Some(Defect::HintGoneBeforeItsAcknowledgement) && space == Space::Hints;
         if forgets && found.is_some() {
             self.forget(key);
@@ -54,6 +62,7 @@ impl Storage for Device {
     fn scan(&self, space: Space, range: ScanRange<'_>, limit: usize) -> Result<ScanPage, ReadError> {
         self.refuse_if_unreadable(space)?;
         let mut page = self.storage.scan(space, range, limit)?;
+        self.count(space, page.entries.len());
         if self.defect == Some(Defect::PartitionsNotArchived) && space == Space::Meta {
             page.entries.retain(|(key, value)| {
                 log_entry::change(key, value).is_none_or(|change| change.key.partition().0 % 2 == 0)

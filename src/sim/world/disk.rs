@@ -43,6 +43,8 @@ const LATE_ONE_IN: u32 = 4;
 /// One node's disk. It outlives the processes that write to it.
 pub struct Disk {
     pub storage: MemoryStorage,
+    /// How many records its processes have read.
+    pub(crate) records_read: Arc<AtomicU64>,
     /// The group that is being written.
     writing: Arc<Mutex<Option<Batch>>>,
     faults: Arc<DiskFaults>,
@@ -53,7 +55,14 @@ pub struct Disk {
 impl Disk {
     #[must_use]
     pub fn empty(habits: DiskHabits, defect: Option<Defect>) -> Self {
-        Self { storage: MemoryStorage::new(), writing: Arc::default(), faults: Arc::default(), habits, defect }
+        Self {
+            storage: MemoryStorage::new(),
+            records_read: Arc::default(),
+            writing: Arc::default(),
+            faults: Arc::default(),
+            habits,
+            defect,
+        }
     }
 
     /// Returns the committer for a new process, and the writer that must run in that process.
@@ -78,7 +87,12 @@ impl Disk {
 
     /// Returns the disk as a process reads it.
     pub(crate) fn reader(&self) -> Arc<dyn Storage> {
-        Arc::new(Device { storage: self.storage.clone(), faults: Arc::clone(&self.faults), defect: self.defect })
+        Arc::new(Device {
+            storage: self.storage.clone(),
+            faults: Arc::clone(&self.faults),
+            defect: self.defect,
+            records_read: Arc::clone(&self.records_read),
+        })
     }
 
     /// Returns the readers of a process, whose reads of `storage` take this long.

@@ -34,6 +34,7 @@ struct Record {
     began: Instant,
     hasher: Xxh3,
     events: u64,
+    bytes_sent: u64,
     lines: Vec<Line>,
     /// Text that differs from run to run, and is left out of the hash.
     ignored: Option<String>,
@@ -43,7 +44,14 @@ impl Trace {
     /// An empty record whose time starts now.
     #[must_use]
     pub fn begin() -> Self {
-        let record = Record { began: Instant::now(), hasher: Xxh3::new(), events: 0, lines: Vec::new(), ignored: None };
+        let record = Record {
+            began: Instant::now(),
+            hasher: Xxh3::new(),
+            events: 0,
+            bytes_sent: 0,
+            lines: Vec::new(),
+            ignored: None,
+        };
         Self(Arc::new(Mutex::new(record)))
     }
 
@@ -65,6 +73,7 @@ impl Trace {
     /// Records that bytes are sent. They are hashed here, because they may arrive in pieces.
     pub(crate) fn sent(&self, bytes: &[u8]) {
         let mut record = self.lock();
+        record.bytes_sent += bytes.len() as u64;
         let is_in_bytes = |text: &[u8]| bytes.windows(text.len()).any(|at| at[0] == text[0] && at == text);
         if !record.ignored.as_deref().map(str::as_bytes).is_some_and(is_in_bytes) {
             record.hasher.update(bytes);
@@ -95,6 +104,11 @@ impl Trace {
     #[must_use]
     pub fn events(&self) -> u64 {
         self.lock().events
+    }
+
+    #[cfg(test)]
+    pub(crate) fn bytes_sent(&self) -> u64 {
+        self.lock().bytes_sent
     }
 
     /// The lines so far.

@@ -69,6 +69,10 @@ impl ScanCache {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    pub(crate) fn bytes(&self) -> u64 {
+        self.runs().bytes as u64
+    }
+
     /// Returns the first entries of a range. `read` scans the engine, with a limit of its own.
     pub(crate) fn scan(
         &self,

@@ -349,6 +349,7 @@ impl Storage for FjallStorage {
     fn usage(&self) -> Usage {
         let (table_bytes, write_buffer_bytes) =
             self.engine().as_ref().map_or((0, 0), |engine| (engine.table_bytes(), engine.database.write_buffer_size()));
+        let scan_cache_bytes = self.engine().as_ref().map_or(0, |engine| engine.index_cache.bytes());
         let journal_bytes = journal_bytes(&self.path);
         let reading = (self.probe)().ok();
         let gate = self.gate.lock().unwrap_or_else(PoisonError::into_inner);
@@ -358,6 +359,7 @@ impl Storage for FjallStorage {
             write_buffer_bytes,
             refuses_puts: reading.is_some_and(|reading| gate.refuses_puts(reading, write_buffer_bytes)),
             journal_bytes,
+            scan_cache_bytes,
             reopenings: self.reopen_state.lock().unwrap_or_else(PoisonError::into_inner).count,
         }
     }

@@ -6,6 +6,7 @@
 //! no record yet; `SLIPRING_BLESS=overwrite` replaces records.
 
 mod backups;
+mod batched_reads;
 mod console;
 mod health;
 mod indexes;
@@ -122,6 +123,10 @@ const NUMBERS: &[(&str, u16)] = &[
     ("RankEntries", 145),
     ("DescribeVectorIndexes", 146),
     ("DescribeDisk", 150),
+    ("ScanRanges", 151),
+    ("ReadTableDigests", 152),
+    ("ReadCounts", 153),
+    ("CountItems", 154),
 ];
 
 const FRAME_MAX_BYTES: usize = 1 << 20;
@@ -285,6 +290,7 @@ fn record_operations() -> Records {
     streams::metadata_changes(&mut records);
     vectors::operations(&mut records);
     timelines::operations(&mut records);
+    batched_reads::operations(&mut records);
     records
 }
 

@@ -73,7 +73,8 @@ fn a_property_that_matters_must_be_resolved() {
 fn the_description_of_a_table_defines_an_equal_one() {
     let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/seed");
     let original = describe(&InMemory::start(&mut seeded(&example)), "orders");
-    let seed = folder(&[("orders.table.json", original.to_string().as_bytes())]);
+    let items = std::fs::read(example.join("orders.jsonl")).expect("the example's items");
+    let seed = folder(&[("orders.table.json", original.to_string().as_bytes()), ("orders.jsonl", &items)]);
     let node = InMemory::start(&mut seeded(seed.path()));
     let copy = describe(&node, "orders");
     for member in ["KeySchema", "AttributeDefinitions", "GlobalSecondaryIndexes", "ProvisionedThroughput"] {

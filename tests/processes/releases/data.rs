@@ -64,6 +64,7 @@ fn released_leader_logs_and_streams_still_work() {
         release.assert_whole();
         release.assert_indexes_are_right("orders", "orders", &["by-city"]);
         assert_eq!(json!(read_stream(&release, &stream)), stream["records"]);
+        wait_until_counted(&release, "orders");
 
         assert_eq!(release.ask(&["backup", "verify", "released"])["problems"], json!([]));
         release.ask(&["backup", "restore", "released", "--table", "orders=copy"]);
@@ -94,6 +95,7 @@ fn released_log_segments_and_vector_indexes_still_work() {
         release.assert_whole();
         assert_indexes_and_siblings("orders", "places", "kv");
         assert_eq!(json!(read_stream(&release, &stream)), stream["records"]);
+        wait_until_counted(&release, "orders");
 
         assert_eq!(release.ask(&["backup", "verify", "released"])["problems"], json!([]));
         for table in ["orders", "places", "kv"] {
@@ -107,6 +109,11 @@ fn released_log_segments_and_vector_indexes_still_work() {
     release.assert_whole();
     assert_indexes_and_siblings("orders", "places", "kv");
     assert_stream_continues(&release, &stream);
+}
+
+fn wait_until_counted(release: &Release, table: &str) {
+    let count = || call(release, "DescribeTable", &json!({"TableName": table}))["Table"]["ItemCount"].take();
+    wait_until("the released items are counted", || count() == release.expected[table].len());
 }
 
 /// Returns one attribute of the item in each row.

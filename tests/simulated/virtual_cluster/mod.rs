@@ -782,6 +782,7 @@ carries!(
     vectors::RankEntries => replica.rank,
     repair::ReadRoot => repair.root,
     repair::ReadLeaves => repair.leaves,
+    repair::ReadTableDigests => repair.tables,
     repair::ListBuckets => repair.list,
     repair::DistrustTree => repair.distrust,
     garbage::ProbeTombstones => garbage.probe,

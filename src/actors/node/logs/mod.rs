@@ -17,6 +17,7 @@ mod feed;
 mod flush;
 mod follow;
 mod lead;
+mod moves;
 mod propose;
 mod reads;
 mod replaced;
@@ -46,19 +47,19 @@ use super::record_store::RecordStore;
 use super::votes::Votes;
 use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::leaders::backlog::Backlog;
+use crate::dynamo::leaders::handover::Handover;
 use crate::dynamo::leaders::log::{Accepted, LogId};
-use crate::dynamo::leaders::voters::Voters;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::replicas::copies::Quorums;
 use crate::dynamo::ring::PartitionId;
-use crate::dynamo::ring::topology::{Phase, Topology};
+use crate::dynamo::ring::topology::Topology;
 use crate::item::{StreamSettings, StreamView, TableId, TableSchema};
 use crate::messages::health::WarningCode;
 use crate::messages::replica::{StorageRefusal, StoredRecord};
 use crate::metadata::{LiveTables, Metadata};
 use crate::metrics::Metrics;
-use crate::storage::{Batch, ReadError, Space, Storage};
+use crate::storage::{Batch, ReadError, Space};
 use crate::wire::frame::PEER_FRAME_MIN_BYTES;
 
 pub(super) use effect::{Effect, Fetching, Read, ReadReply, Sent};
@@ -90,6 +91,7 @@ pub(super) struct Logs {
     touched: BTreeSet<LogId>,
     /// The logs that the next tick looks at.
     active: BTreeSet<LogId>,
+    handover: Handover,
     /// The logs that go into the next batch.
     unsaved: BTreeSet<LogId>,
     /// The deletions of logs that go into the next batch, ahead of any new log with the same id.
@@ -120,7 +122,7 @@ pub(super) struct Logs {
 }
 
 /// What the logs need to know of a leader table.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq)]
 struct LeaderTable {
     quorums: Quorums,
     is_asynchronous: bool,
@@ -182,6 +184,7 @@ impl Logs {
             streams: BTreeMap::new(),
             touched: BTreeSet::new(),
             active: BTreeSet::new(),
+            handover: Handover::default(),
             unsaved: BTreeSet::new(),
             deletions: Vec::new(),
             flush: None,
@@ -219,7 +222,7 @@ impl Logs {
 
     /// The ticks stop when all logs are empty.
     pub(super) fn needs_tick(&self) -> bool {
-        !self.active.is_empty() || !self.deletions.is_empty() || !self.segments.is_empty()
+        !self.active.is_empty() || !self.deletions.is_empty() || !self.segments.is_empty() || !self.handover.is_empty()
     }
 
     /// Begins an advance: ends the waits that are over. Returns the logs that have changed.
@@ -251,6 +254,7 @@ impl Logs {
         for id in std::mem::take(&mut self.active) {
             self.tick_log(id);
         }
+        self.tick_handover();
         self.is_due |= self.is_checkpoint_due || !self.deletions.is_empty();
     }
 
@@ -322,66 +326,6 @@ impl Logs {
         }
     }
 
-    /// Gives up the ballots of older fences, and deletes the logs that this node no longer keeps.
-    pub(super) fn follow(&mut self, metadata: &Metadata, topology: Option<Arc<Topology>>, records: &RecordStore) {
-        self.topology.clone_from(&topology);
-        self.follow_tables(metadata);
-        let Some(topology) = topology else { return };
-        let mut obsolete = Vec::new();
-        let mut concerned = Vec::new();
-        for (id, log) in &mut self.all {
-            let fence = topology.fence(id.partition);
-            if log.role.ballot().is_some_and(|ballot| ballot.fence != fence) {
-                log.role = Role::Follower;
-            }
-            let has_moved = |table: &LeaderTable| {
-                let is_replica = || Voters::of(&topology, id.partition, table.quorums).number(&self.local).is_some();
-                (log.state.promised().fence < fence || log.is_busy()) && !is_replica()
-            };
-            if self.live_tables.is_dropped(id.table) || self.tables.get(&id.table).is_some_and(has_moved) {
-                obsolete.push(*id);
-            } else if log.is_busy() || holds_up_move(&topology, self.tables.get(&id.table), *id, log) {
-                concerned.push(*id);
-            }
-        }
-        for id in obsolete {
-            self.delete_log(id, records.storage());
-        }
-        for id in concerned {
-            self.prod(id);
-        }
-    }
-
-    fn delete_log(&mut self, id: LogId, storage: &dyn Storage) {
-        let Some(log) = self.all.remove(&id) else { return };
-        self.count_backlog(id);
-        let mut deletion = Batch::default();
-        if log.is_damaged {
-            disk::delete_damaged(storage, id, &log.state, &mut deletion);
-        } else {
-            let in_flight = self.flush.iter().flat_map(|flush| flush.removed(id));
-            disk::delete(id, log.state.saved_indexes().chain(in_flight), &mut deletion);
-        }
-        self.deletions.push((id, deletion));
-        self.is_due = true;
-        // A stopping node waits until it has answered every request.
-        for reply in self.flush.iter_mut().flat_map(|flush| flush.forget(id)).chain(log.replies) {
-            reply.send(Err(StorageRefusal::Failed { reason: "the log was deleted".to_owned() }));
-        }
-        for waiter in log.waiters {
-            self.give_up(id, waiter);
-        }
-    }
-
-    /// Returns the epoch that this shard vouches for in a comparison. A move takes it as proof that
-    /// all writes of older epochs are in the records, so it stays below the fence until they are.
-    pub(super) fn vouched_epoch(&self, partition: PartitionId, epoch: u64) -> u64 {
-        let Some(topology) = self.topology.as_ref() else { return epoch };
-        let mut logs = self.of_partition(partition);
-        let is_held_up = logs.any(|(id, log)| holds_up_move(topology, self.tables.get(&id.table), *id, log));
-        if is_held_up { epoch.min(topology.fence(partition).saturating_sub(1)) } else { epoch }
-    }
-
     /// Withholds the votes of the keys whose entries were dropped in a skip.
     fn after_splice(&self, id: LogId, accepted: Accepted) {
         if accepted.contradicts {
@@ -401,10 +345,12 @@ impl Logs {
     }
 
     fn tick_log(&mut self, id: LogId) {
-        let topology = self.topology.as_ref();
+        let holds_up_move = self.holds_up_move(id);
+        if holds_up_move {
+            self.handover.add(id);
+        }
         let Some(log) = self.all.get_mut(&id) else { return };
-        let is_needed = log.is_busy()
-            || topology.is_some_and(|topology| holds_up_move(topology, self.tables.get(&id.table), id, log));
+        let is_needed = log.is_busy() || (holds_up_move && self.handover.has_turn(id));
         log.quiet_ticks += 1;
         log.prodded_for = None;
         log.feed.tick();
@@ -428,17 +374,4 @@ impl Logs {
             Role::Follower => {}
         }
     }
-}
-
-/// Whether a move waits for this log to commit an entry under the partition's present fence.
-/// If all its old replicas are lost, it has no leader until the partition has switched.
-fn holds_up_move(topology: &Topology, table: Option<&LeaderTable>, id: LogId, log: &Log) -> bool {
-    let has_survivor = |table: &LeaderTable| {
-        let mut replicas = topology.rings(id.partition).reading.primaries(id.partition, table.quorums.before.n());
-        replicas.any(|node| !topology.is_lost(node))
-    };
-    topology.phase(id.partition) == Phase::Copying
-        && log.state.last().index > 0
-        && log.state.applied().ballot.fence < topology.fence(id.partition)
-        && table.is_none_or(has_survivor)
 }

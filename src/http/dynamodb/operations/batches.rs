@@ -73,6 +73,37 @@ struct TableResults {
 }
 
 impl TableResults {
+    /// Takes the outcomes of the first keys, as far as their items fit into `room`.
+    fn of(
+        reading: &TableReads,
+        outcomes: Vec<Result<Option<StoredItem>, ApiError>>,
+        room: &mut usize,
+    ) -> Result<Self, ApiError> {
+        let consistent = reading.asked.consistent_read;
+        let attempted = outcomes.len();
+        let mut found = Self::default();
+        for (at, outcome) in outcomes.into_iter().enumerate() {
+            let item = match outcome {
+                Ok(item) => item,
+                Err(error) if may_be_tried_again(&error) => {
+                    found.unprocessed.push(at);
+                    continue;
+                }
+                Err(error) => return Err(error),
+            };
+            let size = item.as_ref().map_or(0, StoredItem::size);
+            if size > *room {
+                found.unprocessed.push(at);
+                continue;
+            }
+            *room -= size;
+            found.cost += capacity::of_read(size, consistent).into();
+            found.items.extend(item.map(|item| (at, item)));
+        }
+        found.unprocessed.extend(attempted..reading.keys.len());
+        Ok(found)
+    }
+
     /// Items that no longer fit into the reply become unprocessed.
     fn write(&mut self, out: &mut JsonWriter, projection: Option<&Projection>) {
         for (at, item) in self.items.drain(..) {
@@ -116,11 +147,14 @@ impl Store {
         // One table may be named both by its name and by its ARN.
         check_distinct(readings.iter().flat_map(|it| it.keys.iter().map(|key| (it.table.id, key))))?;
         let _turn = self.large_reads.admit(LargeRead::BatchGet).await.map_err(failures::of_get)?;
+        let reads = readings.iter().map(|reading| {
+            let attempted = &reading.keys[..quota.take(&reading.table, reading.keys.len())];
+            join_all(attempted.iter().map(|key| self.read(&reading.table, key, reading.asked.consistent_read)))
+        });
         let mut room = REPLY_MAX_BYTES;
         let mut found = Vec::with_capacity(readings.len());
-        for reading in &readings {
-            let attempted = quota.take(&reading.table, reading.keys.len());
-            found.push(self.read_all(reading, attempted, &mut room).await?);
+        for (reading, outcomes) in readings.iter().zip(join_all(reads).await) {
+            found.push(TableResults::of(reading, outcomes, &mut room)?);
         }
         Ok(Reply::object(|out| {
             out.name("Responses").object(|out| {
@@ -139,55 +173,21 @@ impl Store {
         }))
     }
 
-    async fn read_all(
-        &self,
-        reading: &TableReads,
-        attempted: usize,
-        room: &mut usize,
-    ) -> Result<TableResults, ApiError> {
-        let consistent = reading.asked.consistent_read;
-        let read = reading.keys.iter().take(attempted).map(|key| self.read(&reading.table, key, consistent));
-        let mut found = TableResults::default();
-        for (at, outcome) in join_all(read).await.into_iter().enumerate() {
-            let item = match outcome {
-                Ok(item) => item,
-                Err(error) if may_be_tried_again(&error) => {
-                    found.unprocessed.push(at);
-                    continue;
-                }
-                Err(error) => return Err(error),
-            };
-            let size = item.as_ref().map_or(0, StoredItem::size);
-            if size > *room {
-                found.unprocessed.push(at);
-                continue;
-            }
-            *room -= size;
-            found.cost += capacity::of_read(size, consistent).into();
-            found.items.extend(item.map(|item| (at, item)));
-        }
-        found.unprocessed.extend(attempted..reading.keys.len());
-        Ok(found)
-    }
-
     pub(super) async fn batch_write(&self, batch: BatchWriteItem, mut quota: Quota) -> Result<Reply, ApiError> {
         if batch.request_items.values().map(Vec::len).sum::<usize>() > WRITES_MAX {
             return Err(ApiError::validation("Too many items requested for the BatchWriteItem call"));
         }
         let writings = self.writings(batch.request_items).await?;
-        let mut outcomes = Vec::with_capacity(writings.len());
-        for writing in &writings {
-            let tells = capacity::is_asked(batch.return_consumed_capacity);
-            let write =
-                writing.requests.iter().map(|(request, key)| self.write_one(&writing.table, request, key, tells));
-            let attempted = quota.take(&writing.table, writing.requests.len());
-            let mut results = join_all(write.take(attempted)).await;
-            results.resize_with(writing.requests.len(), || Err(ApiError::ProvisionedThroughputExceeded));
-            outcomes.push(results);
-        }
+        let tells = capacity::is_asked(batch.return_consumed_capacity);
+        let writes = writings.iter().map(|writing| {
+            let attempted = &writing.requests[..quota.take(&writing.table, writing.requests.len())];
+            join_all(attempted.iter().map(|(request, key)| self.write_one(&writing.table, request, key, tells)))
+        });
+        let outcomes = join_all(writes).await;
         let mut unprocessed: BTreeMap<&str, Vec<&WriteRequest>> = BTreeMap::new();
         let (mut costs, mut collections) = (BTreeMap::<&str, Cost>::new(), Collections::default());
-        for (writing, outcomes) in writings.iter().zip(outcomes) {
+        for (writing, mut outcomes) in writings.iter().zip(outcomes) {
+            outcomes.resize_with(writing.requests.len(), || Err(ApiError::ProvisionedThroughputExceeded));
             for ((request, key), outcome) in writing.requests.iter().zip(outcomes) {
                 match outcome {
                     Ok(cost) => {

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 
 use super::stream_names;
 use super::throughput::{UNLIMITED, Units, in_mode_of, limits_in_force, on_demand_in_force};
+use crate::dynamo::census::Count;
 use crate::http::dynamodb::endpoint::Caller;
 use crate::http::dynamodb::json_out::JsonWriter;
-use crate::http::item_counts::{Count, Counts};
+use crate::http::item_counts::Counts;
 use crate::item::vector::with_search_attributes;
 use crate::item::{Billing, IndexSchema, Projected, RestoreSource, Stream, TableSchema, TableSettings, VectorIndex};
 

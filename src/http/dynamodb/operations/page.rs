@@ -1,7 +1,10 @@
 //! Collects the items of a query or scan until the page is full. An item is decoded only if a
 //! filter or a nested projection needs its attributes.
 
+use std::time::Duration;
+
 use bytes::Bytes;
+use tokio::time::Instant;
 
 use super::capacity::Cost;
 use super::index_view::IndexView;
@@ -13,13 +16,16 @@ use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::json_out::JsonWriter;
 use crate::http::dynamodb::requests::ReturnConsumedCapacity;
 use crate::item::expression::{Condition, Projection};
-use crate::item::{CodecError, Item, Projected};
+use crate::item::{CodecError, Item, Key, Projected};
 
 /// The size limit of a page, measured by `Item::size`.
 const PAGE_MAX_BYTES: usize = 1024 * 1024;
 
 /// The maximum number of items in one read from the replicas.
 const SLICE_ITEMS: u32 = 300;
+
+/// After this time, a page that is still passing deleted items ends with what it has.
+const PASSING_MAX: Duration = Duration::from_secs(2);
 
 /// The parameters of a request that decide what a page contains.
 pub(super) struct PageSpec<'a> {
@@ -38,14 +44,24 @@ pub(super) struct Page<'a> {
     items: Vec<Bytes>,
     scanned: u32,
     bytes: usize,
-    /// The last evaluated item.
+    /// The last evaluated item, or the key of a deleted one after it.
     last: Option<Bytes>,
     is_full: bool,
+    began: Instant,
 }
 
 impl<'a> Page<'a> {
     pub(super) fn new(table: &'a Table, wanted: PageSpec<'a>) -> Self {
-        Self { table, wanted, items: Vec::new(), scanned: 0, bytes: 0, last: None, is_full: false }
+        Self {
+            table,
+            wanted,
+            items: Vec::new(),
+            scanned: 0,
+            bytes: 0,
+            last: None,
+            is_full: false,
+            began: Instant::now(),
+        }
     }
 
     pub(super) fn index(&self) -> Option<&'a IndexView<'a>> {
@@ -103,6 +119,25 @@ impl<'a> Page<'a> {
             }
         }
         Ok(next)
+    }
+
+    /// Like [`take`](Self::take), for a slice in the table's order that covers the keys up to
+    /// `covered`. A short slice has run out of time, and ends a page that is late too.
+    pub(super) fn take_in_time(&mut self, slice: Vec<Vec<Version>>, covered: Option<&[u8]>) -> Result<(), ApiError> {
+        let is_late = slice.len() < self.room() as usize && self.began.elapsed() >= PASSING_MAX;
+        let covered = self.take(slice, covered)?;
+        // A place in an index needs attributes that a deleted item no longer has.
+        if let Some(key) = covered.filter(|_| is_late && self.wanted.index.is_none()) {
+            let key = Key::from_bytes(key).map_err(failures::damaged)?;
+            self.last = Some(self.table.key_attributes(&key).to_bytes());
+            self.is_full = true;
+        }
+        Ok(())
+    }
+
+    /// Returns a value that changes whenever the page gets further.
+    pub(super) fn position(&self) -> Option<Bytes> {
+        self.last.clone()
     }
 
     /// Returns the keys after which the next page resumes.

@@ -123,7 +123,8 @@ impl Store {
                 _ => self.eventual_query.send(client::EventualQuery { query: message }).await?,
             };
             let reply = reply.map_err(failures::of_get)?;
-            match page.take(reply.items, reply.next)? {
+            page.take_in_time(reply.items, reply.next.as_deref())?;
+            match reply.next.filter(|_| !page.is_full()) {
                 Some(last) => range = range.after(last),
                 None => return Ok(()),
             }
@@ -194,7 +195,9 @@ impl Store {
                 timeout_ms: None,
             };
             let reply = self.scan.send(message).await?.map_err(failures::of_get)?;
-            match page.take(reply.items, reply.next)? {
+            let covered = reply.next.as_ref().and_then(|next| next.after.as_ref());
+            page.take_in_time(reply.items, covered.map(RecordKey::key))?;
+            match reply.next.filter(|_| !page.is_full()) {
                 Some(next) => cursor = next,
                 None => return Ok(()),
             }

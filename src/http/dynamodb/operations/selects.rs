@@ -1,6 +1,7 @@
 //! One page of a `SELECT`. It reads the keys that the `WHERE` names, or else scans, and applies the
 //! whole `WHERE` as a filter.
 
+use std::collections::VecDeque;
 use std::ops::Bound;
 
 use base64::Engine as _;
@@ -22,7 +23,8 @@ use crate::http::dynamodb::stored_item::StoredItem;
 use crate::http::large_reads::LargeRead;
 use crate::item::expression::{Condition, KeySelection, KeySpan};
 use crate::item::partiql::{CHARS_MAX, Select};
-use crate::item::{IndexKeys, Item, KeyValue};
+use crate::item::{IndexKeys, Item, Key, KeyValue};
+use crate::messages::client::{QueryRanges, QueryReply};
 
 /// A page begins no further partition key after this many reads, even if they have found nothing.
 const READS_MAX: usize = 500;
@@ -44,6 +46,13 @@ struct Plan<'a> {
     partitions: Vec<Vec<KeyValue>>,
     /// Whether the sort keys descend.
     descends: bool,
+}
+
+/// One range of the partition key at position `part` of a plan.
+struct RangeRead<'a> {
+    part: usize,
+    partition: &'a KeyValue,
+    range: KeyRange,
 }
 
 /// Where the next page begins, which is the content of a `NextToken`.
@@ -123,30 +132,77 @@ impl Store {
             (Some(StartKey(start)), None) => Some(page.table.key(&start)?.to_bytes()),
             (None, _) => None,
         };
-        let (mut cost, mut reads) = (Cost::default(), 0);
+        let mut reads = Vec::new();
+        let mut end = End::Finished;
         for (part, partition) in plan.partitions.iter().enumerate().skip(first) {
-            if reads >= READS_MAX {
-                return Ok((End::Before(part), cost));
+            if reads.len() >= READS_MAX {
+                end = End::Before(part);
+                break;
             }
-            let bytes_before_partition = page.bytes();
-            for range in plan.ranges(partition, after.take().as_ref())? {
-                let bytes_before = page.bytes();
-                match page.index() {
-                    Some(index) => {
-                        let r = page.table.replicas_to_read(consistent);
-                        self.read_index(page, index, range, index.partitions(&partition[0]), r).await?;
-                    }
-                    None => self.read_partition(page, &partition[0], range, consistent).await?,
-                }
-                cost += page.cost(page.bytes() - bytes_before, consistent);
-                reads += 1;
-                if page.is_full() {
-                    let has_begun = page.bytes() > bytes_before_partition;
-                    return Ok((if has_begun { End::Within(part) } else { End::Before(part) }, cost));
-                }
+            let ranges = plan.ranges(partition, after.take().as_ref())?;
+            reads.extend(ranges.into_iter().map(|range| RangeRead { part, partition: &partition[0], range }));
+        }
+        let mut cost = Cost::default();
+        let mut ahead = VecDeque::new();
+        let mut before_part = None;
+        for (at, read) in reads.iter().enumerate() {
+            if at > 0 && reads[at - 1].part != read.part {
+                before_part = page.position();
+            }
+            if ahead.is_empty() && page.index().is_none() && at + 1 < reads.len() {
+                ahead = self.read_ahead(page, &reads[at..], consistent).await?.into();
+            }
+            let bytes_before = page.bytes();
+            self.read_range(page, read, ahead.pop_front(), consistent).await?;
+            cost += page.cost(page.bytes() - bytes_before, consistent);
+            if page.is_full() {
+                let has_begun = page.position() != before_part;
+                return Ok((if has_begun { End::Within(read.part) } else { End::Before(read.part) }, cost));
             }
         }
-        Ok((End::Finished, cost))
+        Ok((end, cost))
+    }
+
+    /// Reads the beginnings of the first ranges of a table together.
+    async fn read_ahead(
+        &self,
+        page: &Page<'_>,
+        reads: &[RangeRead<'_>],
+        consistent: Option<bool>,
+    ) -> Result<Vec<QueryReply>, ApiError> {
+        let placed = |read: &RangeRead<'_>| {
+            let key = Key { partition: read.partition.clone(), sort: None };
+            (page.table.partition_of(&key), read.range.clone())
+        };
+        let query = QueryRanges {
+            trace: self.traces.next(),
+            table: page.table.binding(),
+            ranges: reads.iter().take(READS_MAX).map(placed).collect(),
+            limit: page.room(),
+            r: page.table.replicas_to_read(consistent),
+            is_eventual: consistent != Some(true),
+        };
+        self.query_ranges.send(query).await?.map_err(failures::of_get)
+    }
+
+    /// Adds a range to the page. Its `beginning` may have been read ahead.
+    async fn read_range(
+        &self,
+        page: &mut Page<'_>,
+        read: &RangeRead<'_>,
+        beginning: Option<QueryReply>,
+        consistent: Option<bool>,
+    ) -> Result<(), ApiError> {
+        let mut range = read.range.clone();
+        if let Some(index) = page.index() {
+            let r = page.table.replicas_to_read(consistent);
+            return self.read_index(page, index, range, index.partitions(read.partition), r).await;
+        }
+        if let Some(QueryReply { items, next }) = beginning {
+            let Some(last) = page.take(items, next)? else { return Ok(()) };
+            range = range.after(last);
+        }
+        self.read_partition(page, read.partition, range, consistent).await
     }
 }
 

@@ -17,6 +17,7 @@ use crate::item::{
     Billing, Conflict, Echoed, Mode, SettingChange, Stream, StreamSettings, TableBinding, TableId, TableName,
     TableSchema, TableSettings, VectorIndex,
 };
+use crate::messages::counts::CountItems;
 use crate::messages::index::DescribeIndexes;
 use crate::messages::metadata::ChangeTables;
 use crate::messages::streams::{SettleTransactions, TRANSACTIONS_SETTLED};
@@ -55,8 +56,8 @@ impl Store {
 
     pub(super) async fn describe_table(&self, asked: DescribeTable, caller: &Caller<'_>) -> Result<Reply, ApiError> {
         let table = self.known_table(&asked.table_name).await?;
-        let partitions = self.view().ring().partitions();
-        let counts = self.census.look((&table, table.vector_indexes()), partitions, &self.scan, self.traces.next());
+        let latest = self.count_items.send(CountItems { table: table.id }).await?.unwrap_or_default();
+        let counts = self.census.shown(&self.view(), &table, &latest);
         let building = self.unfinished_indexes(&table).await;
         let status = if table.settings.later.is_restoring { "CREATING" } else { "ACTIVE" };
         let (stream, vector_indexes) = (table.latest_stream(), table.vector_indexes().to_vec());

@@ -1,0 +1,113 @@
+//! Lets the logs follow the metadata: they give up old ballots, go to new replicas, and are deleted
+//! with their table or partition.
+
+use std::sync::Arc;
+
+use super::replica::Role;
+use super::{LeaderTable, Logs, disk};
+use crate::actors::node::record_store::RecordStore;
+use crate::dynamo::leaders::log::LogId;
+use crate::dynamo::leaders::voters::Voters;
+use crate::dynamo::ring::PartitionId;
+use crate::dynamo::ring::topology::{Phase, Topology};
+use crate::messages::replica::StorageRefusal;
+use crate::metadata::Metadata;
+use crate::storage::{Batch, Storage};
+
+impl Logs {
+    /// Takes new metadata. A step of a move costs only the logs of its partitions.
+    pub(crate) fn follow(&mut self, metadata: &Metadata, topology: Option<Arc<Topology>>, records: &RecordStore) {
+        let before = std::mem::replace(&mut self.topology, topology.clone());
+        let tables_before = std::mem::take(&mut self.tables);
+        let dropped_before = self.live_tables.dropped();
+        self.follow_tables(metadata);
+        let Some(topology) = topology else { return };
+        let has_same_tables = tables_before == self.tables && dropped_before == self.live_tables.dropped();
+        let before = before.filter(|_| has_same_tables);
+        let mut concerned: Vec<LogId> = self.active.union(&self.touched).copied().collect();
+        for partition in topology.ring().partition_ids() {
+            let step = |topology: &Topology| (topology.fence(partition), topology.phase(partition));
+            if before.as_deref().map(step) != Some(step(&topology)) {
+                concerned.extend(self.of_partition(partition).map(|(id, _)| *id));
+            }
+        }
+        for id in concerned {
+            self.follow_with(id, &topology, records.storage());
+        }
+    }
+
+    fn follow_with(&mut self, id: LogId, topology: &Topology, storage: &dyn Storage) {
+        let Some(log) = self.all.get_mut(&id) else { return };
+        let fence = topology.fence(id.partition);
+        if log.role.ballot().is_some_and(|ballot| ballot.fence != fence) {
+            log.role = Role::Follower;
+        }
+        let has_moved = |table: &LeaderTable| {
+            let is_replica = || Voters::of(topology, id.partition, table.quorums).number(&self.local).is_some();
+            (log.state.promised().fence < fence || log.is_busy()) && !is_replica()
+        };
+        if self.live_tables.is_dropped(id.table) || self.tables.get(&id.table).is_some_and(has_moved) {
+            self.delete_log(id, storage);
+        } else if log.is_busy() {
+            self.prod(id);
+        } else if self.holds_up_move(id) {
+            self.handover.add(id);
+        }
+    }
+
+    fn delete_log(&mut self, id: LogId, storage: &dyn Storage) {
+        let Some(log) = self.all.remove(&id) else { return };
+        self.count_backlog(id);
+        let mut deletion = Batch::default();
+        if log.is_damaged {
+            disk::delete_damaged(storage, id, &log.state, &mut deletion);
+        } else {
+            let in_flight = self.flush.iter().flat_map(|flush| flush.removed(id));
+            disk::delete(id, log.state.saved_indexes().chain(in_flight), &mut deletion);
+        }
+        self.deletions.push((id, deletion));
+        self.is_due = true;
+        // A stopping node waits until it has answered every request.
+        for reply in self.flush.iter_mut().flat_map(|flush| flush.forget(id)).chain(log.replies) {
+            reply.send(Err(StorageRefusal::Failed { reason: "the log was deleted".to_owned() }));
+        }
+        for waiter in log.waiters {
+            self.give_up(id, waiter);
+        }
+    }
+
+    pub(super) fn tick_handover(&mut self) {
+        let mut handover = std::mem::take(&mut self.handover);
+        let begun = handover.tick(|id| self.holds_up_move(id));
+        self.handover = handover;
+        for id in begun {
+            self.prod(id);
+        }
+    }
+
+    /// Returns the epoch that this shard vouches for in a comparison. A move takes it as proof that
+    /// all writes of older epochs are in the records, so it stays below the fence until they are.
+    pub(crate) fn vouched_epoch(&self, partition: PartitionId, epoch: u64) -> u64 {
+        let Some(topology) = self.topology_if_copying(partition) else { return epoch };
+        let is_held_up = self.of_partition(partition).any(|(id, _)| self.holds_up_move(*id));
+        if is_held_up { epoch.min(topology.fence(partition).saturating_sub(1)) } else { epoch }
+    }
+
+    fn topology_if_copying(&self, partition: PartitionId) -> Option<&Topology> {
+        self.topology.as_deref().filter(|topology| topology.phase(partition) == Phase::Copying)
+    }
+
+    /// Whether a move waits for this log to commit an entry under the partition's present fence.
+    /// If all its old replicas are lost, it has no leader until the partition has switched.
+    pub(super) fn holds_up_move(&self, id: LogId) -> bool {
+        let Some(topology) = self.topology_if_copying(id.partition) else { return false };
+        let Some(log) = self.all.get(&id) else { return false };
+        let has_survivor = |table: &LeaderTable| {
+            let mut replicas = topology.rings(id.partition).reading.primaries(id.partition, table.quorums.before.n());
+            replicas.any(|node| !topology.is_lost(node))
+        };
+        log.state.last().index > 0
+            && log.state.applied().ballot.fence < topology.fence(id.partition)
+            && self.tables.get(&id.table).is_none_or(has_survivor)
+    }
+}

@@ -1,0 +1,93 @@
+//! How background work reads the disk: by key prefixes, in pages that are bounded in records, in
+//! bytes and in time.
+
+use bytes::Bytes;
+use tokio::time::Instant;
+
+use super::slices::is_due;
+use crate::storage::{ReadError, ScanPage, ScanRange, Space, Storage};
+
+/// A page ends once it has this size.
+pub(super) const PAGE_BYTES: usize = 1 << 20;
+
+/// How many records are read before their size is known, and at most between two looks at it.
+const STEP_FIRST: usize = 4;
+const STEP_MAX: usize = 64;
+
+/// Returns the next records that have one of these prefixes, which must be sorted.
+pub(super) fn read_records(
+    storage: &dyn Storage,
+    prefixes: &[impl AsRef<[u8]>],
+    after: Option<&[u8]>,
+    limit: usize,
+    due_at: Option<Instant>,
+) -> Result<ScanPage, ReadError> {
+    let mut page = ScanPage::default();
+    let (mut records, mut bytes) = (0, 0);
+    for prefix in prefixes.iter().map(AsRef::as_ref) {
+        let mut position = match after {
+            Some(after) if after.starts_with(prefix) => Some(Bytes::copy_from_slice(after)),
+            Some(after) if after > prefix => continue,
+            // No record has an empty key.
+            _ => Some(Bytes::copy_from_slice(prefix)),
+        };
+        let mut step = STEP_FIRST;
+        while let Some(last) = position {
+            if records > 0 && (records >= limit || bytes >= PAGE_BYTES || is_due(due_at)) {
+                return Ok(ScanPage { resume_after: Some(last), ..page });
+            }
+            let read =
+                storage.scan(Space::Records, ScanRange::prefix(prefix).after(&last), step.min(limit - records))?;
+            let sizes = read.entries.iter().map(|(key, value)| key.len() + value.len());
+            bytes += sizes.clone().sum::<usize>();
+            step = (PAGE_BYTES.saturating_sub(bytes) / sizes.max().unwrap_or(1)).clamp(1, STEP_MAX);
+            records += (read.entries.len() + read.corrupt.len()).max(1);
+            page.entries.extend(read.entries);
+            page.corrupt.extend(read.corrupt);
+            position = read.resume_after;
+        }
+    }
+    Ok(page)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::storage::{Batch, MemoryStorage, Persist};
+
+    proptest! {
+        #[test]
+        fn pages_return_each_record_with_a_prefix_once(
+            keys in prop::collection::btree_set([0..6_u8, 0..30_u8], 0..80),
+            prefixes in prop::collection::btree_set((0..8_u8).prop_map(|byte| [byte]), 0..8),
+            limit in 1..100_usize,
+            is_late: bool,
+        ) {
+            let (storage, mut batch) = (MemoryStorage::new(), Batch::default());
+            keys.iter().for_each(|key| batch.put(Space::Records, key.to_vec(), Bytes::new()));
+            storage.commit(&batch, Persist::Sync).unwrap();
+            let prefixes = Vec::from_iter(prefixes);
+            let (mut found, mut after) = (Vec::new(), None::<Bytes>);
+            loop {
+                let page = read_records(&storage, &prefixes, after.as_deref(), limit, is_late.then(Instant::now)).unwrap();
+                prop_assert!(page.entries.len() <= limit);
+                found.extend(page.entries.iter().map(|(key, _)| [key[0], key[1]]));
+                after = page.resume_after;
+                if after.is_none() {
+                    break;
+                }
+            }
+            prop_assert_eq!(found, Vec::from_iter(keys.into_iter().filter(|key| prefixes.contains(&[key[0]]))));
+        }
+    }
+
+    #[test]
+    fn a_page_of_large_records_ends_by_its_size() {
+        let (storage, mut batch) = (MemoryStorage::new(), Batch::default());
+        (0..20).for_each(|key| batch.put(Space::Records, vec![0, key], vec![0; PAGE_BYTES / 8]));
+        storage.commit(&batch, Persist::Sync).unwrap();
+        assert_eq!(read_records(&storage, &[[0]], None, 500, None).unwrap().entries.len(), 8);
+    }
+}

@@ -1,0 +1,175 @@
+//! The costs of the work that no request waits for.
+
+use std::time::Duration;
+
+use futures_util::{StreamExt as _, stream};
+use serde_json::json;
+use tokio::time::{Instant, sleep};
+
+use super::{TABLE, key, measure, plan, rest, spread, with};
+use crate::http::dynamodb::Operation;
+use crate::messages::ring::{CommitPlan, DescribePlan, StageNode};
+use crate::metrics::Metrics;
+use crate::sim::{Plan, Scene};
+use crate::storage::{ScanRange, Space, Storage as _};
+
+/// Returns the time that a counter takes from its first step until it has reached `total`.
+async fn time_to_count(scene: &Scene, counter: fn(&Metrics) -> u64, total: u64) -> Duration {
+    let mut began = Instant::now();
+    let deadline = began + Duration::from_secs(60);
+    while scene.total(counter) < total {
+        assert!(Instant::now() < deadline, "only {} of {total}", scene.total(counter));
+        if scene.total(counter) == 0 {
+            began = Instant::now();
+        }
+        sleep(Duration::from_millis(10)).await;
+    }
+    began.elapsed()
+}
+
+fn stored_records(scene: &Scene) -> usize {
+    scene.cluster.disk(0).storage.scan(Space::Records, ScanRange::all(), usize::MAX).unwrap().entries.len()
+}
+
+async fn turn_expiry_on(scene: &Scene) {
+    let expiry = json!({"Enabled": true, "AttributeName": "until"});
+    scene.call(Operation::UpdateTimeToLive, json!({"TableName": TABLE, "TimeToLiveSpecification": expiry})).await;
+}
+
+async fn begin_join(scene: &mut Scene) {
+    let address = scene.stage.addresses[3].clone();
+    scene.ask(&StageNode { address, replaces: None }).await.unwrap();
+    let planned_at = scene.ask(&DescribePlan).await.unwrap().planned_at;
+    scene.ask(&CommitPlan { planned_at }).await.unwrap();
+}
+
+fn is_moving(scene: &Scene) -> bool {
+    scene.stage.roster.newest().topology().transition().is_some()
+}
+
+#[test]
+fn finished_transactions_cost_an_idle_cluster_nothing() {
+    measure(&plan(4), async |scene| {
+        scene.create_table("others", json!({})).await;
+        let before = scene.idle_cost().await;
+        scene.transact(0..200).await;
+        rest().await;
+        let after = scene.idle_cost().await;
+        assert!(after.bytes_sent < before.bytes_sent * 12 / 10 && after.records_read == 0, "{before:?}, {after:?}");
+    });
+}
+
+#[test]
+fn expiry_deletes_many_items_at_once_and_reads_no_others() {
+    measure(&plan(4), async |scene| {
+        let now_s = scene.cluster.clock(0).wall()() / 1_000;
+        let until = |time: u64| move |key| with(key, &json!({"until": {"N": time.to_string()}}));
+        scene.fill(TABLE, spread(0..100).map(until(now_s + 86_400))).await;
+        scene.fill(TABLE, spread(100..1_000).map(until(now_s - 60))).await;
+        turn_expiry_on(scene).await;
+        let took = time_to_count(scene, |metrics| metrics.garbage.items_expired.get(), 900).await;
+        assert!(took < Duration::from_secs(8), "{took:?}");
+        rest().await;
+        assert_eq!(scene.idle_cost().await.records_read, 0);
+        assert_eq!(scene.call(Operation::Scan, json!({"TableName": TABLE})).await["Count"], 100);
+    });
+}
+
+#[test]
+fn items_expire_on_disks_that_are_too_full_for_their_list() {
+    measure(&plan(4), async |scene| {
+        let until = json!({"until": {"N": (scene.cluster.clock(0).wall()() / 1_000 - 60).to_string()}});
+        scene.fill(TABLE, spread(0..30).map(|key| with(key, &until))).await;
+        rest().await;
+        (0..3).for_each(|node| scene.fill_disk(node, true));
+        let meter = scene.meter();
+        turn_expiry_on(scene).await;
+        time_to_count(scene, |metrics| metrics.garbage.items_expired.get(), 30).await;
+        assert!(meter(scene).syncs < 300, "{:?}", meter(scene));
+        (0..3).for_each(|node| scene.fill_disk(node, false));
+    });
+}
+
+#[test]
+fn dropping_a_table_reads_no_other() {
+    measure(&plan(4), async |scene| {
+        scene.create_table("others", json!({})).await;
+        scene.fill("others", spread(0..200)).await;
+        scene.fill(TABLE, spread(0..100)).await;
+        rest().await;
+        let meter = scene.meter();
+        scene.call(Operation::DeleteTable, json!({"TableName": TABLE})).await;
+        scene.idle_cost().await;
+        assert_eq!((stored_records(scene), meter(scene).records_read), (200, 3 * 100));
+    });
+}
+
+#[test]
+fn a_node_catches_up_without_reading_the_tables_that_nobody_wrote() {
+    measure(&Plan { hints_max_bytes: 1, ..plan(4) }, async |scene| {
+        for table in ["archive", "others"] {
+            scene.create_table(table, json!({})).await;
+            scene.fill(table, spread(0..500)).await;
+        }
+        rest().await;
+        scene.crash(2).await;
+        scene.settle().await;
+        scene.fill(TABLE, spread(0..20)).await;
+        rest().await;
+        scene.start(2);
+        let meter = scene.meter();
+        scene.settle().await;
+        scene.fill(TABLE, spread(20..40)).await;
+        scene.idle_cost().await;
+        assert!(scene.total(|metrics| metrics.repair.keys_repaired.get()) >= 20);
+        assert!(meter(scene).records_read < 500, "{:?}", meter(scene));
+    });
+}
+
+#[test]
+fn a_join_copies_many_records_in_each_round_trip_and_sync() {
+    measure(&Plan { spares: 1, ..plan(4) }, async |scene| {
+        scene.fill(TABLE, spread(0..2_000)).await;
+        rest().await;
+        let meter = scene.meter();
+        begin_join(scene).await;
+        let took = time_to_count(scene, |metrics| metrics.repair.keys_repaired.get(), 1_400).await;
+        assert!(took < Duration::from_secs(4) && meter(scene).syncs < 200, "{took:?}, {:?}", meter(scene));
+        scene.settle().await;
+        assert!(!is_moving(scene));
+    });
+}
+
+/// Writes during a join, and counts the takeovers between two writes.
+fn assert_join_is_bounded(tables: u32) {
+    measure(&Plan { spares: 1, ..plan(16) }, async |scene| {
+        let add_table = async |number| {
+            let table = format!("table{number}");
+            scene.create_table(&table, json!({})).await;
+            scene.fill(&table, spread(number..number + 1_000_u32.div_ceil(tables))).await;
+        };
+        stream::iter(1..tables).for_each_concurrent(50, add_table).await;
+        rest().await;
+        let takeovers = |scene: &Scene| scene.total(|metrics| metrics.leaders.takeovers.get());
+        let mut seen = vec![takeovers(scene)];
+        begin_join(scene).await;
+        while is_moving(scene) {
+            assert!(seen.len() < 2_000, "the move does not end");
+            scene.call(Operation::PutItem, json!({"TableName": TABLE, "Item": key(seen.len(), 0)})).await;
+            seen.push(takeovers(scene));
+        }
+        let together = seen.windows(2).map(|pair| pair[1] - pair[0]);
+        assert!(together.clone().sum::<u64>() > 400 && together.max() <= Some(200), "{seen:?}");
+    });
+}
+
+#[test]
+fn a_join_takes_over_few_logs_at_a_time() {
+    assert_join_is_bounded(80);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_join_with_2500_tables_takes_over_no_more_at_a_time() {
+    assert_join_is_bounded(2_499);
+}

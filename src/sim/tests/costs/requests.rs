@@ -1,0 +1,218 @@
+//! The costs of requests. `docs/operate/sizing.md` states these round trips.
+
+use serde_json::{Value as Json, json};
+
+use super::{TABLE, key, measure, plan, rest, spread, with};
+use crate::http::dynamodb::Operation;
+use crate::sim::{Delay, Plan, Scene};
+
+const ITEMS: u32 = 10;
+
+/// The tables of a batch.
+const TABLES: [&str; 3] = [TABLE, "second", "third"];
+
+fn query(partition: &str) -> Json {
+    let values = json!({":k": {"S": partition}});
+    json!({"TableName": TABLE, "KeyConditionExpression": "k = :k", "ExpressionAttributeValues": values, "ConsistentRead": true})
+}
+
+fn select(keys: impl Iterator<Item = u32>) -> Json {
+    let keys = Vec::from_iter(keys.map(|key| format!("'{key}'"))).join(", ");
+    json!({"Statement": format!("SELECT * FROM items WHERE k IN [{keys}]"), "ConsistentRead": true})
+}
+
+/// Returns a request for each operation on items, and its most round trips.
+fn sample(operation: Operation) -> Option<(Json, u64)> {
+    let each_key = |entry: fn(Json) -> Json| Json::from_iter(spread(0..ITEMS / 2).map(entry));
+    let each_table = |entry: Json| json!({"RequestItems": Json::from_iter(TABLES.map(|table| (table, entry.clone())))});
+    let selects =
+        each_key(|key| json!({"Statement": "SELECT * FROM items WHERE k = ? AND s = 0", "Parameters": [key["k"]]}));
+    let one = json!({"TableName": TABLE, "Key": key(1, 0)});
+    Some(match operation {
+        Operation::GetItem => (with(one, &json!({"ConsistentRead": true})), 1),
+        Operation::PutItem => (json!({"TableName": TABLE, "Item": key(1, 0)}), 2),
+        Operation::UpdateItem | Operation::DeleteItem => (one, 2),
+        Operation::Query => (query("1"), 1),
+        Operation::Scan => (json!({"TableName": TABLE, "ConsistentRead": true}), 3),
+        Operation::ExecuteStatement => (select(0..ITEMS), 2),
+        Operation::BatchGetItem => (each_table(json!({"Keys": each_key(|key| key), "ConsistentRead": true})), 1),
+        Operation::BatchWriteItem => (each_table(each_key(|item| json!({"PutRequest": {"Item": item}}))), 2),
+        Operation::BatchExecuteStatement => (json!({"Statements": selects}), 1),
+        Operation::ExecuteTransaction => (json!({"TransactStatements": selects}), 2),
+        Operation::TransactGetItems => {
+            (json!({"TransactItems": each_key(|key| json!({"Get": {"TableName": TABLE, "Key": key}}))}), 2)
+        }
+        // One more if the log of its record has to be taken over.
+        Operation::TransactWriteItems => {
+            (json!({"TransactItems": each_key(|item| json!({"Put": {"TableName": TABLE, "Item": item}}))}), 7)
+        }
+        Operation::DescribeTable => (json!({"TableName": TABLE}), 1),
+        _ => return None,
+    })
+}
+
+async fn assert_within_bounds(scene: &Scene) {
+    let mut excesses = Vec::new();
+    for &operation in Operation::ALL {
+        let Some((request, round_trips)) = sample(operation) else { continue };
+        rest().await;
+        let cost = scene.cost_of(scene.call(operation, request)).await;
+        if cost.round_trips > round_trips || cost.records_read > 60 || cost.bytes_sent > 30_000 || cost.syncs > 60 {
+            excesses.push((operation, cost));
+        }
+    }
+    assert!(excesses.is_empty(), "{excesses:?}");
+}
+
+#[test]
+fn requests_keep_their_bounds_beside_more_partitions_tables_items_and_history() {
+    for partitions in [16, 256] {
+        measure(&plan(partitions), async |scene| {
+            for table in [TABLES[1], TABLES[2], "others"] {
+                scene.create_table(table, json!({})).await;
+            }
+            for table in TABLES {
+                scene.fill(table, spread(0..ITEMS)).await;
+            }
+            assert_within_bounds(scene).await;
+            for round in 0..10 {
+                scene.create_table(&format!("more{round}"), json!({})).await;
+                scene.fill(TABLE, spread(0..ITEMS)).await;
+            }
+            scene.fill("others", spread(0..100)).await;
+            scene.fill_and_delete("others", spread(100..200)).await;
+            scene.transact(0..50).await;
+            assert_within_bounds(scene).await;
+        });
+    }
+}
+
+/// Returns the items of all pages, and the number of pages.
+async fn read_all(scene: &Scene, operation: Operation, mut request: Json) -> (Vec<Json>, usize) {
+    let (last, start) = match operation {
+        Operation::ExecuteStatement => ("NextToken", "NextToken"),
+        _ => ("LastEvaluatedKey", "ExclusiveStartKey"),
+    };
+    let (mut items, mut pages) = (Vec::new(), 0);
+    loop {
+        let page = scene.call(operation, request.clone()).await;
+        items.extend_from_slice(page["Items"].as_array().unwrap());
+        pages += 1;
+        let Some(place) = page.get(last) else { return (items, pages) };
+        request[start] = place.clone();
+    }
+}
+
+#[test]
+fn the_head_of_a_queue_passes_deleted_items_in_bulk() {
+    measure(&plan(4), async |scene| {
+        scene.fill_and_delete(TABLE, (0..600).map(|place| key("queue", place))).await;
+        scene.fill(TABLE, (600..610).map(|place| key("queue", place))).await;
+        rest().await;
+        let meter = scene.meter();
+        let head = scene.call(Operation::Query, with(query("queue"), &json!({"Limit": 1}))).await;
+        assert_eq!((&head["Items"], &head["LastEvaluatedKey"]), (&json!([key("queue", 600)]), &key("queue", 600)));
+        assert!(meter(scene).round_trips <= 5, "{:?}", meter(scene));
+    });
+}
+
+#[test]
+fn a_read_that_runs_out_of_time_returns_its_progress() {
+    measure(&Plan { read_latency: Some(Delay { min_ms: 400, max_ms: 400 }), ..plan(4) }, async |scene| {
+        scene.fill_and_delete(TABLE, (0..200).map(|place| key(1, place))).await;
+        scene.fill(TABLE, [key(1, 200)].into_iter()).await;
+        rest().await;
+        let scan = json!({"TableName": TABLE});
+        let reads =
+            [(Operation::Query, query("1")), (Operation::Scan, scan), (Operation::ExecuteStatement, select(0..3))];
+        for (operation, request) in reads {
+            let (items, pages) = read_all(scene, operation, with(request, &json!({"Limit": 2}))).await;
+            assert_eq!(items, [key(1, 200)], "{operation:?}");
+            assert!(pages > 1, "{operation:?}");
+        }
+    });
+}
+
+#[test]
+fn pages_of_any_length_have_each_item_once_although_a_replica_has_missed_writes() {
+    measure(&Plan { nodes: 5, workers: 2, compared_every_s: None, hints_max_bytes: 1, ..plan(32) }, async |scene| {
+        let items = |sort| (0..20).map(move |partition| key(partition, sort));
+        scene.fill(TABLE, items(0).chain(items(1))).await;
+        scene.crash(1).await;
+        scene.settle().await;
+        scene.fill_and_delete(TABLE, items(1)).await;
+        scene.fill(TABLE, items(2)).await;
+        scene.start(1);
+        scene.settle().await;
+        scene.vanish(2).await;
+        let mut expected = Vec::from_iter(items(0).chain(items(2)));
+        expected.sort_by_key(Json::to_string);
+        for limit in [100, 7, 1] {
+            let scan = json!({"TableName": TABLE, "ConsistentRead": true});
+            for (operation, request) in [(Operation::Scan, scan), (Operation::ExecuteStatement, select(0..30))] {
+                let (mut found, _) = read_all(scene, operation, with(request, &json!({"Limit": limit}))).await;
+                found.sort_by_key(Json::to_string);
+                assert_eq!(found, expected, "{operation:?} with the limit {limit}");
+            }
+        }
+        // The final checks expect equal replicas.
+        scene.cluster.configure(|config| config.anti_entropy.enabled = true);
+        scene.restart_all().await;
+        scene.settle().await;
+    });
+}
+
+async fn assert_counts(scene: &Scene, nodes: std::ops::Range<usize>, items: u32, indexed: Option<u32>) {
+    for node in nodes {
+        let table = &scene.call_at(node, Operation::DescribeTable, &json!({"TableName": TABLE})).await["Table"];
+        let counts = [&table["ItemCount"], &table["GlobalSecondaryIndexes"][0]["ItemCount"]];
+        assert_eq!(counts, [&json!(items), &json!(indexed)], "through n{node}");
+    }
+}
+
+#[test]
+fn every_node_counts_exactly_and_reads_nothing_for_it() {
+    measure(&Plan { nodes: 4, workers: 2, ..plan(16) }, async |scene| {
+        scene.fill(TABLE, (0..100).map(|place| with(key("sensor", place), &json!({"g": {"S": "x"}})))).await;
+        scene.fill(TABLE, spread(0..50)).await;
+        scene.fill_and_delete(TABLE, spread(40..60)).await;
+        assert_counts(scene, 0..4, 140, None).await;
+
+        let keys = json!([{"AttributeName": "g", "KeyType": "HASH"}]);
+        let index = json!({"IndexName": "by-g", "KeySchema": keys, "Projection": {"ProjectionType": "ALL"}});
+        let update = json!({
+            "TableName": TABLE,
+            "AttributeDefinitions": [{"AttributeName": "g", "AttributeType": "S"}],
+            "GlobalSecondaryIndexUpdates": [{"Create": index}],
+        });
+        scene.call(Operation::UpdateTable, update).await;
+        rest().await;
+        scene.restart_all().await;
+        assert_eq!(scene.total(|metrics| metrics.reads.recounted.get()), 0);
+        scene.vanish(3).await;
+        assert_eq!(scene.cost_of(assert_counts(scene, 0..3, 140, Some(100))).await.records_read, 0);
+    });
+}
+
+#[test]
+fn an_update_that_leaves_the_vector_alone_rewrites_no_entry() {
+    measure(&plan(4), async |scene| {
+        let index = json!({
+            "IndexName": "nearest",
+            "VectorAttribute": {"AttributeName": "v"},
+            "Dimensions": 1,
+            "DistanceFunction": "EUCLIDEAN",
+            "Projection": {"ProjectionType": "ALL"},
+        });
+        scene.create_table("documents", json!({"VectorIndexes": [index]})).await;
+        let put_all = async |vector: &str, hits: &str| {
+            let attributes = json!({"v": {"L": [{"N": vector}]}, "hits": {"N": hits}});
+            scene.fill("documents", spread(0..100).map(|key| with(key, &attributes))).await;
+            rest().await;
+        };
+        put_all("1", "1").await;
+        let with_vectors = scene.cost_of(put_all("2", "1")).await;
+        let without = scene.cost_of(put_all("2", "2")).await;
+        assert!(without.writes + 250 < with_vectors.writes, "{without:?}, {with_vectors:?}");
+    });
+}

@@ -1,0 +1,46 @@
+//! The messages about many partitions, and about whole tables. They are built from JSON, because
+//! their fields are private.
+
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use slipring::dynamo::anti_entropy::merkle::Digest;
+use slipring::dynamo::key_range::KeyRange;
+use slipring::dynamo::ring::PartitionId;
+use slipring::messages::LinkError;
+use slipring::messages::admin::AdminError;
+use slipring::messages::counts::{CountItems, ReadCounts};
+use slipring::messages::repair::{ListBuckets, ReadTableDigests, RepairError};
+use slipring::messages::replica::{ReadReplicaError, ScanRanges, ScanSlice};
+
+use super::Records;
+
+const TABLE: &str = "orders#4";
+
+fn built<T: DeserializeOwned>(fields: Value) -> T {
+    serde_json::from_value(fields).expect("the fields of the type")
+}
+
+pub fn operations(records: &mut Records) {
+    let scan: ScanRanges = built(json!({
+        "trace": 7,
+        "epoch": 3,
+        "table": TABLE,
+        "ranges": [[17, KeyRange::default()]],
+        "limit": 300,
+        "max_bytes": 4096,
+        "is_consistent": true,
+    }));
+    records.operation(&scan, &vec![ScanSlice::default()], &[ReadReplicaError::Unfilled]);
+
+    let read: ReadTableDigests = built(json!({"partition": 17, "tables": [TABLE]}));
+    let digests = [(TABLE.to_owned(), Digest::from_bytes([9; 16]))];
+    records.operation(&read, &Some(digests.into()), &[RepairError::Unsettled]);
+    let (leaves, tables) = ((0..9).collect(), vec![TABLE.to_owned()]);
+    records.another("tables", &ListBuckets { partition: PartitionId(17), leaves, after: None, limit: 256, tables });
+
+    let counts = json!({"table": {"items": 5, "bytes": 600}, "indexes": [[77, {"items": 2, "bytes": 240}]]});
+    let read: ReadCounts = built(json!({"table": TABLE, "partitions": [17, 18]}));
+    records.operation(&read, &built(json!({"counts": counts, "partitions": [17]})), &[LinkError::Stopped]);
+    let count: CountItems = built(json!({"table": 4}));
+    records.operation(&count, &built(json!({"counts": counts, "is_complete": true})), &[AdminError::Stopping]);
+}
