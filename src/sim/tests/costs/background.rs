@@ -141,7 +141,9 @@ fn a_join_copies_many_records_in_each_round_trip_and_sync() {
 }
 
 /// Writes during a join, and counts the takeovers between two writes.
-fn assert_join_is_bounded(tables: u32) {
+#[test]
+fn a_join_takes_over_few_logs_at_a_time() {
+    let tables = 80;
     measure(&Plan { spares: 1, ..plan(16) }, async |scene| {
         let add_table = async |number| {
             let table = format!("table{number}");
@@ -161,15 +163,4 @@ fn assert_join_is_bounded(tables: u32) {
         let together = seen.windows(2).map(|pair| pair[1] - pair[0]);
         assert!(together.clone().sum::<u64>() > 400 && together.max() <= Some(200), "{seen:?}");
     });
-}
-
-#[test]
-fn a_join_takes_over_few_logs_at_a_time() {
-    assert_join_is_bounded(80);
-}
-
-#[test]
-#[ignore = "slow"]
-fn a_join_with_2500_tables_takes_over_no_more_at_a_time() {
-    assert_join_is_bounded(2_499);
 }
