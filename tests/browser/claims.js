@@ -89,8 +89,9 @@ export const CLAIMS = {
       pairs(it.of("put", "p99", /crashes/), it.of("put", "p99", /pauses/)).every(([crashes, pauses]) => crashes < pauses) &&
       isNear(growth(it.of("put", "p99", /crashes/)), 2, 0.25) &&
       growth(it.of("put", "mean ms", /crashes/)) < 1.2,
-    "But from 20 crashes per second, some puts fail despite their three attempts.": (it) =>
-      it.with("failed", { case: /crashes/ }).every((row) => (row.failed > 0) === (parseInt(row.case) >= 20)),
+    "But some puts fail despite their three attempts: hardly any up to 10 crashes per second, and more with each step above.": (it) =>
+      it.of("put", "failed", /^(1|5|10) crashes/).every((failed) => failed <= 0.002 * 1500) &&
+      rises(it.of("put", "failed", /^[1-5]0 crashes/)),
   },
   Availability: {
     "A ring with one position per node survives n − ⌈n/N⌉ failures at best, which the table calls the claim.": (it) =>
