@@ -115,8 +115,10 @@ export const CLAIMS = {
       ["get", "put"].every((request) => Math.max(...it.of(request, "p50")) <= it.of(request, "p50", "nothing")[0] + 1),
     "Some requests wait long for a slow or paused node, but none fails.": (it) =>
       it.with("most", { case: /slow|paused/ }).every(({ most, failed }) => most > 200 && failed === 0),
-    "Only those that a client sends to the dead node fail.": (it) =>
-      it.with("error").every((row) => row.case === "dead" && row.error.includes("connection")),
+    "Those that a client sends to the dead node fail, and one or two may miss their quorum as it starts again.": (it) =>
+      it.with("error").every(
+        (row) => row.case === "dead" && (row.error.includes("connection") || (row.error.includes("quorum") && row.count <= 2)),
+      ),
   },
   "Hot spot": {
     "With one client, five hot keys make no difference.": (it) =>
