@@ -110,10 +110,17 @@ fn a_table_without_its_majority_does_not_block_the_backup_of_others() {
             operator.create_table("narrow", 2).await?;
             operator.rest().await;
             let application = operator.application;
-            let write_all = || join_all(keys().map(async |key| application.put(0, "narrow", &key).await));
-            write_all().await;
+            let write_through =
+                |node| join_all(keys().map(move |key| async move { application.put(node, "narrow", &key).await }));
+            write_through(0).await;
+            // The followers of n2 get entries whose fate nobody can tell them, and its leaders stall.
+            let addresses = &operator.stage.addresses;
+            for survivor in [0, 1] {
+                operator.stage.network.cut(&addresses[survivor], &addresses[2]);
+            }
+            join_all([0, 2].map(write_through)).await;
             operator.cluster.crash(&[2], true).await;
-            write_all().await;
+            operator.stage.network.heal_all();
             operator.rest().await;
             operator.back_up_through(0).await
         })
