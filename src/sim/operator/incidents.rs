@@ -261,7 +261,10 @@ impl Operator<'_> {
         self.rest().await;
         self.expect_progress_through(hub).await?;
         if let (&[one], &[other]) = (west, east) {
-            for node in [one, other, hub] {
+            // The quorum of five replicas is three, which only the hub reaches in a cluster of three.
+            let needs_all = self.has_wide_table() && self.stage.roster.serving().len() == N;
+            let readers = if needs_all { vec![hub] } else { vec![one, other, hub] };
+            for node in readers {
                 self.expect_reads_through(node).await?;
                 self.archive_through(node).await?;
                 self.back_up_through(node).await?;
@@ -272,9 +275,12 @@ impl Operator<'_> {
         Ok(())
     }
 
+    fn has_wide_table(&self) -> bool {
+        self.stage.table(TABLES[1]).is_some_and(|table| table.n == Some(5))
+    }
+
     async fn change_n(&mut self) -> Progress {
-        let is_wide = self.stage.table(TABLES[1]).is_some_and(|table| table.n == Some(5));
-        let n = QuorumChoice::Exactly(if is_wide { 3 } else { 5 });
+        let n = QuorumChoice::Exactly(if self.has_wide_table() { 3 } else { 5 });
         let alteration = Alteration { table: table_name(TABLES[1]), n, r: QuorumChoice::Keep, w: QuorumChoice::Keep };
         self.change_tables(TableChange::Alter(alteration)).await
     }
