@@ -261,7 +261,7 @@ impl Operator<'_> {
         self.rest().await;
         self.expect_progress_through(hub).await?;
         if let (&[one], &[other]) = (west, east) {
-            // The quorum of five replicas is three, which only the hub reaches in a cluster of three.
+            // Five replicas have a quorum of three. Among three nodes, only the hub reaches it.
             let needs_all = self.has_wide_table() && self.stage.roster.serving().len() == N;
             let readers = if needs_all { vec![hub] } else { vec![one, other, hub] };
             for node in readers {
