@@ -113,7 +113,7 @@ fn a_table_without_its_majority_does_not_block_the_backup_of_others() {
             let write_through =
                 |node| join_all(keys().map(move |key| async move { application.put(node, "narrow", &key).await }));
             write_through(0).await;
-            // The followers of n2 get entries whose fate nobody knows, and its leaders stall.
+            // n2 dies before its followers learn whether its last entries are committed.
             let addresses = &operator.stage.addresses;
             for survivor in [0, 1] {
                 operator.stage.network.cut(&addresses[survivor], &addresses[2]);
