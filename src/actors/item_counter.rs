@@ -18,7 +18,7 @@ use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::leaders::log::LogId;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::PartitionId;
-use crate::item::{TableId, TableSchema};
+use crate::item::TableSchema;
 use crate::messages::admin::AdminError;
 use crate::messages::cluster::{LinksChanged, View};
 use crate::messages::counts::{CountItems, ItemCounts, PartialCounts, ReadCounts, RecountRecords};
@@ -79,7 +79,7 @@ impl ItemCounter {
         }
     }
 
-    async fn count(self, table: TableId) -> ItemCounts {
+    async fn count(self, CountItems { table, awaits_logs }: CountItems) -> ItemCounts {
         let view = Arc::clone(&self.views.borrow());
         let Some(table) = view.table_with_id(table).map(TableSchema::storage_name) else {
             return ItemCounts::default();
@@ -96,7 +96,7 @@ impl ItemCounter {
                 }
             }
             let requests = shares.into_iter().map(async |(node, partitions)| {
-                let read = ReadCounts { table: table.to_string(), partitions };
+                let read = ReadCounts { table: table.to_string(), partitions, awaits_logs };
                 if *node == view.local {
                     return Some(self.count_here(read).await);
                 }
@@ -115,7 +115,9 @@ impl ItemCounter {
         let logs = read.partitions.iter().map(|&partition| LogId { partition, table }).collect();
         let entries = Drained::Index { logs, prefix: Bytes::new() };
         let requests = self.shards.iter().map(async |shard| {
-            shard.drain.send(DrainLogs { entries: entries.clone(), patience: DRAIN_PATIENCE }).await.ok()?;
+            if read.awaits_logs {
+                shard.drain.send(DrainLogs { entries: entries.clone(), patience: DRAIN_PATIENCE }).await.ok()?;
+            }
             shard.read.send(read.clone()).await.ok()?.ok()
         });
         let mut sum = PartialCounts::default();
@@ -148,9 +150,9 @@ impl Actor for ItemCounter {
 impl Handler<CountItems> for ItemCounter {
     type Result = ResponseFuture<Result<ItemCounts, AdminError>>;
 
-    fn handle(&mut self, CountItems { table }: CountItems, _: &mut Self::Context) -> Self::Result {
+    fn handle(&mut self, count: CountItems, _: &mut Self::Context) -> Self::Result {
         let counter = self.clone();
-        Box::pin(async move { Ok(counter.count(table).await) })
+        Box::pin(async move { Ok(counter.count(count).await) })
     }
 }
 

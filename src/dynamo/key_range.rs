@@ -50,6 +50,15 @@ impl KeyRange {
         }
     }
 
+    /// Like [`after`](Self::after), but the rest includes `first`.
+    pub(crate) fn starting_at(self, first: Bytes) -> Self {
+        if self.descends {
+            Self { to: Bound::Included(first), ..self }
+        } else {
+            Self { from: Bound::Included(first), ..self }
+        }
+    }
+
     pub(crate) fn contains(&self, key: &Bytes) -> bool {
         key.starts_with(&self.prefix) && RangeBounds::<Bytes>::contains(&(self.from.as_ref(), self.to.as_ref()), key)
     }

@@ -4,14 +4,18 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use super::table_sizes::TableSizes;
 use crate::dynamo::census::{self, Count};
 use crate::item::{TableId, TableSchema};
 use crate::messages::cluster::View;
 use crate::messages::counts::ItemCounts;
 
-/// The last complete counts of the tables, shared by all workers.
+/// What all workers remember of the counts of the tables.
 #[derive(Clone, Default)]
-pub struct Census(Arc<Mutex<BTreeMap<TableId, census::Counts>>>);
+pub struct Census {
+    last_complete: Arc<Mutex<BTreeMap<TableId, census::Counts>>>,
+    pub(super) sizes: TableSizes,
+}
 
 /// The counts of a table and its indexes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -23,7 +27,7 @@ pub(super) struct Counts {
 
 impl Census {
     pub(super) fn shown(&self, view: &View, table: &TableSchema, latest: &ItemCounts) -> Counts {
-        let mut complete = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut complete = self.last_complete.lock().unwrap_or_else(PoisonError::into_inner);
         if complete.len() > 2 * view.tables.len() {
             complete.retain(|table, _| view.table_with_id(*table).is_some());
         }

@@ -28,6 +28,7 @@ pub(crate) mod relay;
 mod server;
 pub mod store;
 mod surface;
+mod table_sizes;
 mod testing;
 
 use std::net::TcpListener;
@@ -46,6 +47,7 @@ use self::entrance::Entrance;
 use self::health::{show_liveness, show_readiness};
 use crate::actors::statement_relay::AttachEvaluator;
 use crate::config::AccessKeyPair;
+use crate::dynamo::census::RecordSizes;
 use crate::memory::Memory;
 use crate::messages::Overloaded;
 use crate::messages::statement::{RunStatement, StatementFailure, StatementPage};
@@ -243,6 +245,13 @@ impl Api for Door {
 
     fn has_table(&self, name: &str) -> bool {
         self.store().is_some_and(|store| store.views.borrow().table(name).is_some())
+    }
+
+    async fn record_sizes(&self, table: &str) -> Option<RecordSizes> {
+        if self.testing.as_ref().is_some_and(Testing::separates_databases) {
+            return None;
+        }
+        self.store()?.sizes_of(table).await
     }
 }
 

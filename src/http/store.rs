@@ -16,6 +16,7 @@ use super::item_counts::Census;
 use super::large_reads::LargeReads;
 use crate::actors::blueprint::Blueprint;
 use crate::actors::client_recipients::WorkerDoors;
+use crate::dynamo::census::RecordSizes;
 use crate::messages::TraceId;
 use crate::messages::backup::BackupRecipients;
 use crate::messages::client::{Delete, EventualQuery, Get, GetFromPrimaries, Put, Query, QueryRanges, Scan};
@@ -145,6 +146,12 @@ impl Store {
 
     pub(super) fn view(&self) -> Arc<View> {
         Arc::clone(&*self.views.borrow())
+    }
+
+    /// Returns how large the records of a table have recently been, if that can be told.
+    pub(super) async fn sizes_of(&self, table: &str) -> Option<RecordSizes> {
+        let table = self.views.borrow().table(table)?.id;
+        self.census.sizes.of(table, &self.count_items).await
     }
 
     /// Returns the current view. If the view lacks the table, waits briefly first, because other

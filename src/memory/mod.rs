@@ -9,16 +9,20 @@
 //! Work only waits for a pool to the right of those that it holds, so pools cannot deadlock, not
 //! even across nodes. Replication, probes and the admin take no permit, because they free memory.
 //!
-//! The size of a reply is unknown until it is read, so a request reserves the worst case. A stored
-//! item can take a hundred times its size once it is decoded. So no task keeps one decoded while it
-//! waits, and each thread decodes one at a time.
+//! The size of a reply is unknown until it is read, so a request reserves the worst case. Unless
+//! memory is plentiful, that is the worst case for the sizes that the items of its tables have.
+//!
+//! A stored item can take a hundred times its size once it is decoded. So no task keeps one decoded
+//! while it waits, and each thread decodes one at a time.
 //!
 //! | file | contents |
 //! |---|---|
 //! | `shares` | how the budget is divided |
+//! | `extent` | what a request reserves for stored items |
 //! | `ledger` | who may take bytes from a pool, and in which order |
 //! | `pool` | permits, and waiting for them |
 
+mod extent;
 mod ledger;
 mod pool;
 mod shares;
@@ -28,22 +32,16 @@ use std::time::Duration;
 
 use thiserror::Error;
 
+pub(crate) use self::extent::{Extent, ITEM_RESERVE, PAGE_RESERVE, SLICE_ITEMS};
 pub(crate) use self::ledger::Tenant;
 pub(crate) use self::pool::{Permit, Pool, STALL_MAX};
 pub use self::shares::Shares;
-use crate::item::MAX_ITEM_BYTES;
+use crate::dynamo::census::RecordSizes;
 use crate::messages::Overloaded;
 use crate::messages::health::{MemoryReport, MemoryUse};
 
 /// The setting that a throttled client is told about.
 pub(crate) const MEMORY_SETTING: &str = "node.memory_bytes";
-
-/// What a request reserves for each stored item: a write has an old and a new image, and a read has
-/// a frame and its content.
-pub(crate) const ITEM_RESERVE: usize = 2 * MAX_ITEM_BYTES;
-
-/// What a query or a scan reserves: a slice from each of two replicas, and the page.
-pub(crate) const PAGE_RESERVE: usize = 12 << 20;
 
 /// Bodies and values up to this size need no permit of their own.
 pub(crate) const SMALL_BYTES: usize = 16 << 10;
@@ -135,6 +133,17 @@ impl Memory {
     pub(crate) fn check_size(&self, needed: usize) -> Result<(), Shortage> {
         let max = self.shares.request_max;
         if needed > max { Err(Shortage::TooLarge { needed, max }) } else { Ok(()) }
+    }
+
+    /// Whether a request should reserve by the sizes of its tables. Fetching those costs more than
+    /// reserving too much of a pool that stays half empty.
+    pub(crate) fn needs_sizes(&self, extent: Extent) -> bool {
+        self.replies.used() + extent.worst_case() > self.shares.replies / 2
+    }
+
+    /// Returns what a request reserves of the pool `replies`.
+    pub(crate) fn reserve_for(&self, extent: Extent, sizes: Option<RecordSizes>) -> usize {
+        sizes.map_or(extent.worst_case(), |sizes| extent.within(&sizes, &self.shares))
     }
 
     /// Admits a client's request, unless it would have to wait.

@@ -105,6 +105,10 @@ impl Pool {
         self.0.refusal.clone()
     }
 
+    pub(super) fn used(&self) -> usize {
+        self.state().ledger.used()
+    }
+
     /// Whether work waits for this pool, or has just been refused.
     pub(crate) fn is_short(&self) -> bool {
         let state = self.state();

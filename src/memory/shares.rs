@@ -18,6 +18,12 @@ const WRITE_BUFFER_MAX: u64 = 16 * MIB;
 /// out with an unknown outcome, whereas a request that waits for a permit can still be refused.
 const VALUES_PER_WORKER_MAX: u64 = 32 * MIB;
 
+/// Likewise for the number of items, however small they are.
+const ITEMS_PER_WORKER_MAX: u64 = 2_048;
+
+/// What the tasks and messages for one item in flight may take.
+const ITEM_MIN: u64 = 32 << 10;
+
 /// The most bytes of each use. The rest is for the program, for replication and background work,
 /// and for the item that each thread is decoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,6 +42,8 @@ pub struct Shares {
     pub(crate) bodies: usize,
     pub(crate) values: usize,
     pub(crate) replies: usize,
+    /// What a request reserves of `replies` for each item, beside its size.
+    pub(crate) item_min: usize,
     pub(crate) forwarded: usize,
     pub(crate) replica_reads: usize,
     /// The values of one request. One that exceeds its pool runs without other large ones.
@@ -58,6 +66,7 @@ impl Shares {
         let rest = total.saturating_sub(record_cache + engine_cache + vector_cache).max(total / 4);
         let bytes = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX);
         let values = (rest / 12).min(VALUES_PER_WORKER_MAX * workers as u64);
+        let replies = rest / 8;
         Self {
             total,
             record_cache,
@@ -70,7 +79,8 @@ impl Shares {
             console: bytes(rest / 16),
             bodies: bytes(rest / 16),
             values: bytes(values),
-            replies: bytes(rest / 8),
+            replies: bytes(replies),
+            item_min: bytes(ITEM_MIN.max(replies / ITEMS_PER_WORKER_MAX / workers.max(1) as u64)),
             forwarded: bytes(values),
             replica_reads: bytes(rest / 16),
             request_max: bytes(rest / 5),

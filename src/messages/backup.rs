@@ -348,6 +348,11 @@ pub struct ShareBackupFolder {
 }
 
 impl HeldSlice {
+    /// Returns the size of the keys and values.
+    pub(crate) fn bytes(&self) -> usize {
+        self.records.iter().map(|(key, siblings)| key.as_bytes().len() + siblings.payload_bytes()).sum()
+    }
+
     /// Merges slices that several replicas read from the same start. The result ends where the
     /// shortest slice ends, and holds at most about `max_bytes`.
     #[must_use]

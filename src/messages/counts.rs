@@ -16,6 +16,8 @@ use crate::item::TableId;
 #[non_exhaustive]
 pub struct CountItems {
     pub(crate) table: TableId,
+    /// Whether the replicas first wait briefly for the writes in their logs.
+    pub(crate) awaits_logs: bool,
 }
 
 /// The reply to [`CountItems`].
@@ -35,6 +37,7 @@ pub struct ReadCounts {
     /// The name under which the table is stored.
     pub(crate) table: String,
     pub(crate) partitions: Vec<PartitionId>,
+    pub(crate) awaits_logs: bool,
 }
 
 /// The sum of the partitions that the replica could count.
@@ -44,6 +47,11 @@ pub struct PartialCounts {
     pub(crate) counts: Counts,
     pub(crate) partitions: Vec<PartitionId>,
 }
+
+/// Asks a shard how many items it stores in all tables.
+#[derive(Message)]
+#[rtype(result = "u64")]
+pub(crate) struct CountStoredItems;
 
 /// Has a shard recount its next records. The reply is their number, or `None` if all are counted.
 #[derive(Message)]

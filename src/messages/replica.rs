@@ -266,7 +266,8 @@ pub struct ScanReplica {
     pub table: String,
     /// Only these keys, in this order.
     pub range: KeyRange,
-    /// At most this many records.
+    /// At most this many records. With 0, the replica only passes its tombstones: the slice is
+    /// empty, and no key before its `covers_up_to` has a value.
     pub limit: u32,
     /// Set for a consistent read of a leader table. The replica then waits for the writes in its
     /// log, and fails rather than miss one.
@@ -337,6 +338,11 @@ pub struct StoredRecord {
 const STORED_OVERHEAD_BYTES: usize = 256;
 
 impl StoredRecord {
+    /// Whether any version has a value, even an expired one.
+    pub(crate) fn has_value(&self) -> bool {
+        self.siblings.versions().iter().any(|version| version.value.is_some())
+    }
+
     /// Encodes the record for storage.
     pub fn to_bytes(&self) -> Bytes {
         // Allocate about the right size once, instead of growing the buffer.

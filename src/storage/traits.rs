@@ -1,10 +1,11 @@
 //! The `Storage` trait and its types. The contract tests in `tests` check both engines against it.
 
-use std::ops::Bound;
+use std::ops::{Bound, Range};
 
 use bytes::Bytes;
 
 use super::{Batch, CommitError, MAX_KEY_BYTES, Persist, ReadError, Space};
+use crate::dynamo::key_range::StorageRange;
 
 /// A scan page ends after this many bytes of keys and values, even below its entry limit. So a page
 /// exceeds this size by at most one item.
@@ -157,6 +158,30 @@ impl<'a> ScanRange<'a> {
         Self { start, end, ..self }
     }
 
+    pub(crate) fn within(range: &'a StorageRange) -> Self {
+        Self::prefix(&range.prefix)
+            .between(range.from.as_ref().map(AsRef::as_ref), range.to.as_ref().map(AsRef::as_ref))
+    }
+
+    pub(crate) fn of_span(span: &'a Range<Vec<u8>>) -> Self {
+        Self::all().between(Bound::Included(&span.start), Bound::Excluded(&span.end))
+    }
+
+    /// Returns the least key of the range and the first one behind it, if there are such.
+    pub(crate) fn span(self) -> Option<Range<Vec<u8>>> {
+        let (lower, upper) = self.bounds()?;
+        let start = match lower {
+            Bound::Included(key) => key,
+            Bound::Excluded(key) => successor(&key),
+            Bound::Unbounded => Vec::new(),
+        };
+        match upper {
+            Bound::Included(key) => Some(start..successor(&key)),
+            Bound::Excluded(key) => Some(start..key),
+            Bound::Unbounded => None,
+        }
+    }
+
     /// From the greatest key down.
     #[must_use]
     pub const fn descending(self) -> Self {
@@ -230,6 +255,10 @@ fn upper_of_stored(bound: Bound<Vec<u8>>) -> Bound<Vec<u8>> {
         }
         bound => bound,
     }
+}
+
+pub(super) fn successor(key: &[u8]) -> Vec<u8> {
+    [key, &[0]].concat()
 }
 
 /// Returns the upper bound of all keys with `prefix`.

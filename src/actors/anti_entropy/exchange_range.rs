@@ -31,6 +31,10 @@ const ROOTS: usize = 64;
 /// replicas.
 const SETTLE: Duration = Duration::from_millis(300);
 
+/// A round that fetches partitions ends after this long. A partition arrives only after comparisons
+/// with all its replicas, and those that were passed over wait for the next round.
+const FETCHING_ROUND_MS: u64 = 5_000;
+
 /// How many records an audit scans per message.
 const AUDIT_SLICE: usize = 32;
 
@@ -56,20 +60,24 @@ pub(crate) async fn compare_due(state: &ComparisonState, peer: &NodeId, peer_rec
             return;
         }
         let range = Range { state, peer, recipients: peer_recipients, partition };
-        settle_roots(&range, now_ms, (ours, theirs), &hinted).await;
+        let has_exchanged = settle_roots(&range, now_ms, (ours, theirs), &hinted).await;
+        if has_exchanged && range.is_fetched() && state.now_ms() - now_ms > FETCHING_ROUND_MS {
+            return;
+        }
     }
 }
 
 /// One side's reply to `ReadRoot`.
 type Roots = Result<RootState, RepairError>;
 
-async fn settle_roots(range: &Range<'_>, at_ms: u64, roots: (Roots, Roots), hinted: &BTreeSet<PartitionId>) {
+/// Returns whether the roots differed and the exchange of records succeeded.
+async fn settle_roots(range: &Range<'_>, at_ms: u64, roots: (Roots, Roots), hinted: &BTreeSet<PartitionId>) -> bool {
     let &Range { state, peer, partition, .. } = range;
     let epochs = roots.0.as_ref().ok().zip(roots.1.as_ref().ok()).map(|(ours, theirs)| [ours.epoch, theirs.epoch]);
     if state.repairing.borrow().values().any(|busy| *busy == partition) {
         // The partition is being repaired with another peer, which may bring the same records. The
         // range stays due.
-        return;
+        return false;
     }
     match roots {
         (Ok(ours), _) if !ours.trusted => {
@@ -91,6 +99,7 @@ async fn settle_roots(range: &Range<'_>, at_ms: u64, roots: (Roots, Roots), hint
                 Ok(()) => {
                     state.verified(peer, partition, at_ms);
                     range.report(epochs, Ok(()));
+                    return true;
                 }
                 Err(error) => {
                     debug!(%peer, %partition, %error, "a comparison was broken off");
@@ -106,6 +115,7 @@ async fn settle_roots(range: &Range<'_>, at_ms: u64, roots: (Roots, Roots), hint
             range.report(epochs, Err(why));
         }
     }
+    false
 }
 
 /// Whether this node and the peer have the same Merkle leaves of a partition.

@@ -135,7 +135,7 @@ pub fn start_control(
     let belonging = start_belonging(blueprint, view, &log, connector, rng.random());
     log.do_send(FollowMetadata(belonging.clone().recipient()));
     ring.do_send(Subscribe(belonging.recipient()));
-    let planner = start_planner(blueprint, &log, connector, rng.random());
+    let planner = start_planner(blueprint, shards, &log, connector, rng.random());
     log.do_send(FollowMetadata(planner.clone().recipient()));
     let handoff_context = Context::<HintedHandoff>::new();
     let handoff_address = handoff_context.address();
@@ -393,6 +393,7 @@ fn start_detector(blueprint: &Blueprint, view: &View, ring: &Addr<RingManager>, 
 
 fn start_planner(
     blueprint: &Blueprint,
+    shards: &[Shard],
     log: &Addr<MetadataLog>,
     connector: &Rc<dyn Connector>,
     seed: u64,
@@ -408,7 +409,8 @@ fn start_planner(
         bytes_per_s: blueprint.config.anti_entropy.bytes_per_s,
         seed,
     };
-    Planner::new(parts).start()
+    let shards = shards.iter().map(|shard| shard.clone().recipient()).collect();
+    Planner::new(parts).counting_items(shards, blueprint.config.anti_entropy.records_per_s).start()
 }
 
 fn start_metadata_log(

@@ -14,6 +14,7 @@ use super::backup_peer::BackupPeer;
 use super::context::Backups;
 use super::error::{ArchiveError, BackupError};
 use super::own_log::{self, PAGE};
+use super::read_ahead::ReadAhead;
 use crate::actors::coordinator::coordination::ask;
 use crate::backup::archive::{BaseCursor, BaseStep, Chain, Head, Heading, Round, log_entry};
 use crate::backup::{FolderError, decided};
@@ -255,6 +256,8 @@ impl ArchiveMembers<'_> {
         let mut throttle = self.backups.throttle();
         let sources: Vec<&NodeId> =
             self.members.iter().filter(|node| round.absent().all(|absent| absent != *node)).collect();
+        let mut ahead = ReadAhead::new(1);
+        let mut table_ahead = String::new();
         while bytes < BASE_BYTES && began.elapsed() < BASE_TIME {
             let is_of_items = cursor.step >= partitions;
             let partition = PartitionId(cursor.step % partitions);
@@ -262,13 +265,23 @@ impl ArchiveMembers<'_> {
                 true => (self.table.storage_name().into_owned(), None),
                 false => self.transaction_tables_from(cursor.after.as_ref()),
             };
-            let after = cursor.after.filter(|after| after.table() == table);
-            let asked = ReadBase { archive: self.archive, partition, table, after };
-            let slices = join_all(
-                sources.iter().map(|node| self.ask(node, asked.clone(), own_log::read_base, |peer| peer.base)),
-            )
-            .await;
-            let slice = HeldSlice::joined(slices.into_iter().collect::<Result<_, _>>()?, usize::MAX);
+            let read = async |step: usize, after| {
+                let partition = PartitionId(step as u32 % partitions);
+                let asked = ReadBase { archive: self.archive, partition, table: table.clone(), after };
+                self.read_base(&sources, &asked).await
+            };
+            let step = cursor.step as usize;
+            let slice = match cursor.after {
+                Some(after) => read(step, Some(after).filter(|after| after.table() == table)).await?,
+                None => {
+                    if table != table_ahead {
+                        ahead = ReadAhead::new(1);
+                        table_ahead.clone_from(&table);
+                    }
+                    let steps_of_table = step..(step + 1).next_multiple_of(partitions as usize);
+                    ahead.first_slice(steps_of_table, async |step| read(step, None).await).await?
+                }
+            };
             throttle.pay_for(&slice).await;
             if let Some(key) = slice.damaged.first().filter(|_| is_of_items) {
                 return Err(ArchiveError::DamagedItem { key: key.clone() });
@@ -290,6 +303,12 @@ impl ArchiveMembers<'_> {
             round.base = Some(BaseStep::Reached(cursor.clone()));
         }
         Ok(())
+    }
+
+    async fn read_base(&self, sources: &[&NodeId], asked: &ReadBase) -> Result<HeldSlice, ArchiveError> {
+        let reads = sources.iter().map(|node| self.ask(node, asked.clone(), own_log::read_base, |peer| peer.base));
+        let slices: Result<_, _> = join_all(reads).await.into_iter().collect();
+        Ok(HeldSlice::joined(slices?, usize::MAX))
     }
 
     async fn ask<M, T: Send + 'static>(

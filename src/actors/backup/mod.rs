@@ -16,6 +16,7 @@ mod mount_guard;
 mod own_log;
 mod peer_tasks;
 mod pending_backups;
+mod read_ahead;
 mod restore_backup;
 mod restore_plan;
 mod restore_tables;

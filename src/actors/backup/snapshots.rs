@@ -44,7 +44,7 @@ const DRAIN_MAX: Duration = Duration::from_millis(700);
 const UNREAD_MAX: Duration = Duration::from_secs(600);
 
 /// How many records of one kind are read at once.
-const PAGE: usize = 256;
+const PAGE: usize = 1_024;
 
 /// The size at which a reply is cut off.
 const SLICE_BYTES: usize = 2 * 1024 * 1024;

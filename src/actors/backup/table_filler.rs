@@ -11,7 +11,7 @@ use tokio::time::sleep;
 use super::context::{Backups, RestoreClients};
 use super::error::{BackupError, RestoreError};
 use super::tasks::Progress;
-use crate::backup::{ContentDigest, Entries, Entry, SavedValue};
+use crate::backup::{ContentDigest, Entries, Entry, FolderError, SavedValue};
 use crate::dynamo::versions::siblings::Version;
 use crate::item::expiry::is_hidden_by;
 use crate::item::footprint::Footprint;
@@ -21,7 +21,10 @@ use crate::messages::client::{Get, Put, Scan, ScanCursor, ScanReply};
 use crate::messages::together::Together;
 
 /// How many entries are put together.
-const BATCH_ENTRIES: usize = 64;
+const BATCH_ENTRIES: usize = 256;
+
+/// Small parts of the source are gathered for a batch until they have this size.
+const GATHERED_BYTES: usize = 1 << 20;
 
 /// The memory that the puts of one task take at a time, unless one alone takes more.
 const IN_FLIGHT_BYTES: usize = 16 << 20;
@@ -84,9 +87,9 @@ impl<'a> TableFiller<'a> {
     ) -> Result<Content, BackupError> {
         let mut content = Content::default();
         loop {
-            let (entries, returned) = self.backups.blocking(move || (source.next_entries(), source)).await?;
+            let (entries, returned) = self.backups.blocking(move || (gather(source.as_mut()), source)).await?;
             source = returned;
-            let Some(entries) = entries? else { return Ok(content) };
+            let (entries, is_last) = entries?;
             for batch in entries.chunks(BATCH_ENTRIES) {
                 let mut values = Vec::with_capacity(batch.len());
                 for entry in batch {
@@ -101,6 +104,9 @@ impl<'a> TableFiller<'a> {
             }
             let [part, parts] = source.parts();
             reach(part, parts);
+            if is_last {
+                return Ok(content);
+            }
         }
     }
 
@@ -235,6 +241,18 @@ impl<'a> TableFiller<'a> {
         sleep(pause.ok_or(error)?).await;
         Ok(())
     }
+}
+
+/// Returns the next entries, and whether they are the last.
+fn gather(source: &mut dyn Entries) -> Result<(Vec<Entry>, bool), FolderError> {
+    let mut gathered = Vec::new();
+    let mut bytes = 0;
+    while gathered.len() < BATCH_ENTRIES && bytes < GATHERED_BYTES {
+        let Some(entries) = source.next_entries()? else { return Ok((gathered, true)) };
+        bytes += entries.iter().flat_map(Entry::values).map(|value| value.item.len()).sum::<usize>();
+        gathered.extend(entries);
+    }
+    Ok((gathered, false))
 }
 
 /// Divides values, each with its key, into groups that may be put at once.

@@ -10,11 +10,10 @@ use super::context::Backups;
 use super::error::BackupError;
 use super::mount_guard::open_to_write;
 use super::snapshot_barrier::{ClusterSnapshot, release, take_snapshot};
-use super::snapshot_reader::SnapshotReader;
+use super::snapshot_reader::{SnapshotReader, SnapshotWalk};
 use super::tasks::{Progress, summary};
 use crate::backup::{BackupName, BackupWriter, Decisions, decided, visible_entry};
 use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
 use crate::dynamo::versions::siblings::Siblings;
 use crate::item::{Intent, TableId, TableSchema};
 use crate::messages::backup::{BackupSummary, HeldSlice};
@@ -71,7 +70,7 @@ pub(super) async fn take_backup(
     let writer = begun.await??.titled(request.title.to_owned()).on_demand(request.origin == Origin::Request);
     let writer = Some(if request.is_full { writer.in_full() } else { writer });
     let snapshot = take_snapshot(backups, request.tables).await?;
-    let reader = SnapshotReader::new(backups, &snapshot);
+    let reader = &SnapshotReader::new(backups, &snapshot);
     let mut run = BackupRun { backups, snapshot: &snapshot, progress, partitions, writer, reader };
     let copied = run.copy_tables(&request).await;
     release(backups, snapshot.number);
@@ -86,7 +85,7 @@ struct BackupRun<'a> {
     partitions: u32,
     /// It is absent while a blocking thread works with it.
     writer: Option<BackupWriter>,
-    reader: SnapshotReader<'a>,
+    reader: &'a SnapshotReader<'a>,
 }
 
 impl BackupRun<'_> {
@@ -106,24 +105,23 @@ impl BackupRun<'_> {
         let vector_indexes = self.snapshot.vector_indexes.clone();
         self.with_writer(move |writer| writer.set_vector_indexes(vector_indexes)).await?;
         let (mut throttle, mut decisions) = (self.backups.throttle(), None);
-        for partition in (0..self.partitions).map(PartitionId) {
-            let mut after = None;
-            loop {
-                let slice = self.reader.read(partition, None, after).await?;
+        let names = tables.values().map(|table| table.storage_name().into_owned()).collect();
+        let mut walk = match request.tables {
+            [] => SnapshotWalk::of_most(self.reader, self.partitions, names),
+            _ => SnapshotWalk::of_some(self.reader, self.partitions, names),
+        };
+        for partition in 0..self.partitions {
+            while let Some(slice) = walk.next_in(partition).await? {
                 if decisions.is_none() && slice.records.iter().any(|(_, siblings)| holds_intent(siblings)) {
                     decisions = Some(Arc::new(self.read_decisions().await?));
                 }
                 throttle.pay_for(&slice).await;
-                after = slice.covers_up_to.clone();
                 self.progress.add(slice.records.len() as u64);
                 let (tables, decided) = (Arc::clone(&tables), decisions.clone().unwrap_or_default());
                 self.with_writer(move |writer| write_slice(writer, slice, &tables, &decided, at_ms)).await??;
-                if after.is_none() {
-                    break;
-                }
             }
             self.with_writer(BackupWriter::end_partition).await??;
-            self.progress.reach(partition.0 + 1, self.partitions);
+            self.progress.reach(partition + 1, self.partitions);
         }
         Ok(())
     }
@@ -149,27 +147,14 @@ impl BackupRun<'_> {
         Ok(result)
     }
 
-    async fn read_decisions(&mut self) -> Result<Decisions, BackupError> {
+    async fn read_decisions(&self) -> Result<Decisions, BackupError> {
         let mut decisions = Decisions::new();
         for table in &self.snapshot.transaction_tables {
-            decisions.extend(self.read_decisions_in(table).await?);
-        }
-        Ok(decisions)
-    }
-
-    async fn read_decisions_in(&mut self, table: &str) -> Result<Decisions, BackupError> {
-        let mut decisions = Decisions::new();
-        for partition in (0..self.partitions).map(PartitionId) {
-            let mut after = None;
-            loop {
-                let slice = self.reader.read(partition, Some(table.to_owned()), after).await?;
-                let records = slice.records.into_iter().map(|(_, siblings)| siblings);
-                decisions.extend(
-                    records.filter_map(|siblings| decided(&siblings)).map(|(record, decision)| (record.id, decision)),
-                );
-                after = slice.covers_up_to;
-                if after.is_none() {
-                    break;
+            let mut walk = SnapshotWalk::of_some(self.reader, self.partitions, vec![table.clone()]);
+            for partition in 0..self.partitions {
+                while let Some(slice) = walk.next_in(partition).await? {
+                    let decided = slice.records.iter().filter_map(|(_, siblings)| decided(siblings));
+                    decisions.extend(decided.map(|(record, decision)| (record.id, decision)));
                 }
             }
         }

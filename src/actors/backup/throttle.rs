@@ -39,8 +39,7 @@ impl<'a> Throttle<'a> {
 
     /// Waits until the budget has paid for this slice.
     pub(super) async fn pay_for(&mut self, slice: &HeldSlice) {
-        let bytes = slice.records.iter().map(|(key, siblings)| key.as_bytes().len() + siblings.payload_bytes());
-        self.spend([slice.records.len() as u64, bytes.sum::<usize>() as u64]).await;
+        self.spend([slice.records.len() as u64, slice.bytes() as u64]).await;
     }
 
     async fn spend(&mut self, spent: [u64; 2]) {

@@ -24,6 +24,9 @@ const SLICE_MAX: usize = 2_000;
 /// A slice has room for this many tombstones for each one that the page has passed.
 const SLICE_GROWTH: usize = 4;
 
+/// If a slice ends with this many tombstones, the replicas pass the following ones by themselves.
+const SEEK_AFTER: usize = 6;
+
 /// The most ranges that are read at once.
 const RANGES_MAX: usize = 256;
 
@@ -107,6 +110,8 @@ struct Page {
     last: Option<RecordKey>,
     /// How many records were deleted or expired.
     passed: usize,
+    /// How many of those came since the last item or the beginning of the range.
+    passed_in_a_row: usize,
     limit: usize,
     budget: PageBudget,
     has_left_out: bool,
@@ -122,6 +127,8 @@ impl Page {
     ) -> Result<Self, GetError> {
         let mut page = Self { limit: limit.max(1) as usize, budget, ..Self::default() };
         let half_time = reader.half_time();
+        // A seek takes two rounds, for which a slow disk leaves no time later on.
+        let seek_until = half_time - half_time.saturating_duration_since(Instant::now()) / 2;
         let now_ms = (reader.cx.wall)();
         let mut ahead = Vec::new();
         loop {
@@ -131,7 +138,12 @@ impl Page {
                 return Ok(page);
             }
             let finished_before = page.range_ends.len();
-            for merged in reader.read(&ahead[..width.min(ahead.len())], page.slice_limit(), page.budget).await? {
+            let slices = if page.passed_in_a_row >= SEEK_AFTER && Instant::now() < seek_until {
+                vec![Box::pin(reader.read_past_tombstones(&ahead[0], page.limit_after_seek())).await?]
+            } else {
+                reader.read(&ahead[..width.min(ahead.len())], page.slice_limit(), page.budget).await?
+            };
+            for merged in slices {
                 page.take(&reader, merged, now_ms).await?;
                 if page.last.is_some() || page.is_full() {
                     break;
@@ -159,6 +171,12 @@ impl Page {
         (room + self.passed * SLICE_GROWTH).min(SLICE_MAX) as u32
     }
 
+    /// The tombstones at a queue's head say nothing about the records behind them.
+    fn limit_after_seek(&self) -> u32 {
+        let most = if self.items.is_empty() { self.limit + SEEK_AFTER * SLICE_GROWTH } else { SLICE_MAX };
+        (self.slice_limit() as usize).min(most) as u32
+    }
+
     /// Returns how many ranges should hold the next slice, judging by those so far.
     fn ranges_at_once(&self) -> usize {
         let wanted = RECORDS_AHEAD_MIN.max(self.slice_limit() as usize);
@@ -176,8 +194,10 @@ impl Page {
             }
             if visible.is_empty() {
                 self.passed += 1;
+                self.passed_in_a_row += 1;
             } else if has_room && self.budget.admit_record(key.key(), &siblings) {
                 self.items.push(visible);
+                self.passed_in_a_row = 0;
             } else {
                 self.has_left_out = true;
                 return Ok(());
@@ -187,6 +207,7 @@ impl Page {
         self.last = merged.covers_up_to;
         if self.last.is_none() {
             self.range_ends.push(self.items.len());
+            self.passed_in_a_row = 0;
         }
         Ok(())
     }

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use actix::Recipient;
+use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
@@ -102,6 +103,18 @@ impl RangeReader {
             }
         }
         Ok(vec![self.read_alone(&ranges[0], limit).await?])
+    }
+
+    /// Like [`read`](Self::read) of one range, but first has the replicas pass its tombstones. A
+    /// key that has no value on any replica of a quorum has none in their merge either.
+    pub(super) async fn read_past_tombstones(&mut self, range: &Range, limit: u32) -> Result<Merged, GetError> {
+        if self.cx.view.feature_level < FeatureLevel::BATCHED_READS {
+            return self.read_alone(range, limit).await;
+        }
+        let passed = self.read_alone(range, 0).await?;
+        let Some(first) = &passed.covers_up_to else { return Ok(passed) };
+        let (partition, keys) = range.clone();
+        self.read_alone(&(partition, keys.starting_at(Bytes::copy_from_slice(first.key()))), limit).await
     }
 
     /// Returns the replicas in the order in which they are asked, and how many must answer.

@@ -39,7 +39,7 @@ use crate::messages::{LinkError, TraceId};
 use crate::wire::frame::FRAME_LIMIT;
 
 /// How many hints travel to one target at once.
-const BATCH_MAX: usize = 64;
+const BATCH_MAX: usize = 256;
 
 /// The recipients of one local `Node` shard.
 #[derive(Clone)]
@@ -85,6 +85,8 @@ pub(crate) struct Handover {
     pub(crate) too_old_before_ms: u64,
     /// The number of hints settled so far.
     pub(crate) settled: Rc<Cell<u64>>,
+    /// The shortest time that a batch has taken.
+    pub(crate) round_trip: Cell<Option<Duration>>,
 }
 
 impl Handover {
@@ -136,6 +138,7 @@ impl Handover {
             let (strays, owned): (Vec<_>, Vec<_>) =
                 hints.into_iter().map(|hint| (self.owners(&hint), hint)).partition(|(owners, _)| owners.is_some());
             let strays = strays.into_iter().map(|(owners, hint)| (hint, owners.unwrap_or_default())).collect();
+            let began = Instant::now();
             complete &= self.retarget(shard, strays).await;
             match self.deliver(shard, owned.into_iter().map(|(_, hint)| hint).collect()).await {
                 Ok(all) => complete &= all,
@@ -144,12 +147,13 @@ impl Handover {
                     return false;
                 }
             }
+            self.round_trip.update(|shortest| Some(began.elapsed().min(shortest.unwrap_or(Duration::MAX))));
         }
     }
 
     /// Returns the next hints once the rate limit allows, or `None` if they cannot be read.
     async fn next(&self, shard: &HintShard, which: WhichHints) -> Option<Vec<Hint>> {
-        let limit = self.pacing.borrow().rate.batch(BATCH_MAX);
+        let limit = self.pacing.borrow().rate.batch_across(self.round_trip.get().unwrap_or_default(), BATCH_MAX);
         let next = NextHints { target: self.target.clone(), which, limit };
         let hints = shard.next.send(next).await.ok()?.ok()?;
         let wait = self.pacing.borrow_mut().wait_for(hints.len());

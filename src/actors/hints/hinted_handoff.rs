@@ -236,6 +236,7 @@ impl HintedHandoff {
                 pacing: Rc::clone(&self.pacing),
                 too_old_before_ms: self.bounds.too_old_before_ms(now_ms),
                 settled: Rc::clone(&target.settled),
+                round_trip: Cell::default(),
             };
             let here = ctx.address();
             spawn_boxed(async move {

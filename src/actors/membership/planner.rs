@@ -11,6 +11,7 @@ use std::sync::Arc;
 use actix::{
     Actor, ActorFutureExt as _, Context, Handler, Recipient, ResponseActFuture, ResponseFuture, WrapFuture as _,
 };
+use futures_util::future::join_all;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use tokio::time::timeout;
@@ -19,9 +20,11 @@ use tracing::info;
 use super::founding::{LocalIdentity, ask_node};
 use crate::actors::backup::blocking::Blocking;
 use crate::actors::disk_usage::DiskUsage;
+use crate::dynamo::census::Count;
 use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::messages::cluster::ClusterIdentity;
+use crate::messages::counts::CountStoredItems;
 use crate::messages::metadata::{ChangeError, MetadataChanged};
 use crate::messages::ring::{
     ChangeRing, CommitPlan, DescribePlan, NEWCOMER_PATIENCE, PlanDescription, PlannedNode, StageError, StageNode,
@@ -55,6 +58,8 @@ pub struct Planner {
     parts: Rc<PlannerParts>,
     metadata: Option<Arc<Metadata>>,
     usage: DiskUsage,
+    shards: Vec<Recipient<CountStoredItems>>,
+    records_per_s: u64,
     rng: StdRng,
 }
 
@@ -63,7 +68,19 @@ impl Planner {
     pub fn new(parts: PlannerParts) -> Self {
         let rng = StdRng::seed_from_u64(parts.seed);
         let usage = DiskUsage::of(&parts.storage, parts.aside);
-        Self { parts: Rc::new(parts), metadata: None, usage, rng }
+        Self { parts: Rc::new(parts), metadata: None, usage, shards: Vec::new(), records_per_s: 1, rng }
+    }
+
+    /// Lets the estimates also count the items, whose rate limits a move of small ones.
+    pub(crate) fn counting_items(self, shards: Vec<Recipient<CountStoredItems>>, records_per_s: u64) -> Self {
+        Self { shards, records_per_s, ..self }
+    }
+
+    /// Returns the bytes and the items that this node stores.
+    fn stored(&self) -> impl Future<Output = Count> + use<> {
+        let usage = self.usage.clone().read();
+        let counts = join_all(self.shards.iter().map(|shard| shard.send(CountStoredItems)));
+        async move { Count { bytes: usage.await.used_bytes, items: counts.await.into_iter().flatten().sum() } }
     }
 
     fn plan(&self) -> Result<(Plan, RingChange), ChangeError> {
@@ -71,15 +88,17 @@ impl Planner {
         Ok(metadata.plan()?)
     }
 
-    fn describe(&self, used_bytes: u64) -> Result<PlanDescription, ChangeError> {
+    fn describe(&self, stored: Count) -> Result<PlanDescription, ChangeError> {
         let (plan, commit) = self.plan()?;
         let RingChange::Commit { planned_at, .. } = commit else { return Err(ChangeError::NoLeader) };
         let copies_here = plan.nodes.get(&self.parts.local.member.member.id).map_or(0, |[before, _]| before.copies);
-        let bytes_per_copy = used_bytes / u64::from(copies_here.max(1));
+        let bytes_per_copy = stored.bytes / u64::from(copies_here.max(1));
         let bytes = bytes_per_copy * plan.fetches.len() as u64;
         let fetches_of = |node: &NodeId| plan.fetches.iter().filter(|(_, fetcher)| fetcher == node).count();
         // Nodes fetch in parallel, so the busiest one determines the duration.
         let most = plan.nodes.keys().map(fetches_of).max().unwrap_or(0) as u64;
+        let seconds_for_bytes = (bytes_per_copy * most).div_ceil(self.parts.bytes_per_s.max(1));
+        let seconds_for_items = (stored.items / u64::from(copies_here.max(1)) * most).div_ceil(self.records_per_s);
         let count = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
         let planned = |(node, [before, after]): (&NodeId, &[crate::metadata::Share; 2])| PlannedNode {
             node: node.clone(),
@@ -93,7 +112,7 @@ impl Planner {
             owners: [count(plan.movement.owners), count(plan.movement.owners_least)],
             copies: [count(plan.movement.copies), count(plan.movement.copies_least)],
             bytes,
-            seconds: (bytes_per_copy * most).div_ceil(self.parts.bytes_per_s.max(1)),
+            seconds: seconds_for_bytes.max(seconds_for_items),
             nodes: plan.nodes.iter().map(planned).collect(),
             fewest_replicas: count(plan.fewest_replicas),
             balance: plan.ring.balance(),
@@ -176,8 +195,7 @@ impl Handler<DescribePlan> for Planner {
     type Result = ResponseActFuture<Self, Result<PlanDescription, ChangeError>>;
 
     fn handle(&mut self, _: DescribePlan, _: &mut Self::Context) -> Self::Result {
-        let usage = self.usage.clone().read().into_actor(self);
-        Box::pin(usage.map(|usage, planner, _| planner.describe(usage.used_bytes)))
+        Box::pin(self.stored().into_actor(self).map(|stored, planner, _| planner.describe(stored)))
     }
 }
 

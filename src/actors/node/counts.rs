@@ -10,7 +10,7 @@ use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::versions::siblings::Siblings;
 use crate::messages::LinkError;
-use crate::messages::counts::{PartialCounts, ReadCounts, RecountRecords};
+use crate::messages::counts::{CountStoredItems, PartialCounts, ReadCounts, RecountRecords};
 use crate::messages::replica::{ReadReplicaError, StoredRecord};
 use crate::storage::{ScanPage, Storage};
 
@@ -59,7 +59,7 @@ impl Handler<RecountRecords> for Node {
 impl Handler<ReadCounts> for Node {
     type Result = Result<PartialCounts, LinkError>;
 
-    fn handle(&mut self, ReadCounts { table, mut partitions }: ReadCounts, _: &mut Self::Context) -> Self::Result {
+    fn handle(&mut self, ReadCounts { table, mut partitions, .. }: ReadCounts, _: &mut Self::Context) -> Self::Result {
         partitions.retain(|&partition| {
             let is_here = self.records.owns(partition) && !self.ring.has_left(partition);
             is_here && self.records.is_counted(partition) && self.records.votes().check_partition(partition).is_ok()
@@ -69,5 +69,15 @@ impl Handler<ReadCounts> for Node {
             sum.counts.add(&tally.counts);
         }
         Ok(sum)
+    }
+}
+
+impl Handler<CountStoredItems> for Node {
+    type Result = u64;
+
+    fn handle(&mut self, _: CountStoredItems, _: &mut Self::Context) -> u64 {
+        let tallies = self.records.census().starting_at(&[]);
+        let counted = tallies.filter(|(prefix, _)| self.records.is_counted(prefix.partition()));
+        counted.map(|(_, tally)| tally.counts.table.items).fold(0, u64::wrapping_add)
     }
 }

@@ -12,6 +12,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use actix::{Handler, Message, Recipient, ResponseFuture};
+use bytes::Bytes;
 use tokio::time::Instant;
 use tracing::warn;
 
@@ -20,7 +21,7 @@ use super::node_parts::StorageKey;
 use crate::messages::replica::ReadReplicaError;
 use crate::messages::together::Answers;
 use crate::messages::{LinkError, Overloaded, TraceId};
-use crate::storage::{Priority, Readers, Storage};
+use crate::storage::{Priority, Readers, Space, Storage};
 
 /// Requests that need the disk are refused while those that wait for it take this much memory.
 const BACKLOG_MAX_BYTES: usize = 32 << 20;
@@ -71,6 +72,12 @@ impl Inbox {
 #[derive(Default)]
 pub(super) struct Overtaken(BTreeSet<StorageKey>);
 
+impl Overtaken {
+    pub(super) fn records(&self) -> impl Iterator<Item = &Bytes> {
+        self.0.iter().filter(|at| at.space == Space::Records).map(|at| &at.key)
+    }
+}
+
 /// A shard's reads that are under way.
 #[derive(Default)]
 pub(super) struct DiskReads {
@@ -78,7 +85,7 @@ pub(super) struct DiskReads {
     inbox: Option<Arc<Inbox>>,
     /// The memory of the requests that wait for the disk.
     backlog_bytes: usize,
-    /// What has overtaken each background read, by its number.
+    /// What has overtaken each watched read, by its number.
     watched: BTreeMap<u64, Overtaken>,
 }
 
@@ -88,6 +95,17 @@ impl DiskReads {
         for Overtaken(keys) in self.watched.values_mut() {
             keys.insert(at.clone());
         }
+    }
+
+    /// Begins to collect the writes that overtake a read, and returns its number.
+    pub(super) fn watch(&mut self) -> u64 {
+        let number = self.watched.last_key_value().map_or(0, |(last, _)| last + 1);
+        self.watched.insert(number, Overtaken::default());
+        number
+    }
+
+    pub(super) fn end_watch(&mut self, number: u64) -> Overtaken {
+        self.watched.remove(&number).unwrap_or_default()
     }
 
     pub(super) fn add_backlog(&mut self, bytes: usize) {
@@ -191,10 +209,9 @@ impl Node {
         read: impl FnOnce(&dyn Storage) -> T + Send + 'static,
         then: impl FnOnce(&mut Self, T, &Overtaken) + Send + 'static,
     ) {
-        let number = self.disk_reads.watched.last_key_value().map_or(0, |(last, _)| last + 1);
-        self.disk_reads.watched.insert(number, Overtaken::default());
+        let number = self.disk_reads.watch();
         self.read_disk(Priority::Background, read, move |node, found| {
-            let overtaken = node.disk_reads.watched.remove(&number).unwrap_or_default();
+            let overtaken = node.disk_reads.end_watch(number);
             node.records.submit();
             then(node, found, &overtaken);
             node.records.submit();

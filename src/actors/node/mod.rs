@@ -32,6 +32,7 @@ mod reads;
 mod record_store;
 mod repair;
 mod ring;
+mod seek;
 mod sequencer_ceiling;
 mod slices;
 mod standstill;
@@ -62,6 +63,7 @@ use crate::actors::indexes::index_register::IndexRegister;
 use crate::actors::unfilled::Unfilled;
 use crate::dynamo::hints::hint::HintBounds;
 use crate::dynamo::node_id::NodeId;
+use crate::dynamo::tombstones::dead_runs::DeadRuns;
 use crate::dynamo::tombstones::sweep_mark::SweepMark;
 use crate::dynamo::versions::version::ReplicaId;
 use crate::messages::load::TakeCounts;
@@ -123,6 +125,7 @@ pub struct Node {
     sequenced: SequencedWrites,
     lookups: Lookups,
     disk_reads: DiskReads,
+    dead_runs: DeadRuns,
     /// The mark of the running sweep, if that reads all records.
     full_sweep: Option<SweepMark>,
     /// While set, no record and no hint is deleted.
@@ -188,6 +191,7 @@ impl Node {
             sequenced: SequencedWrites::default(),
             lookups: Lookups::default(),
             disk_reads: DiskReads::default(),
+            dead_runs: DeadRuns::default(),
             full_sweep: None,
             paused_for_snapshot: false,
             records,
@@ -209,6 +213,9 @@ impl Node {
             self.disk_reads.overtake(at);
             self.lookups.overtake(at, record.as_ref());
             self.logs.overtake(at, record.as_ref());
+        }
+        if at.space == Space::Records && record.as_ref().is_some_and(|record| record.has_value()) {
+            self.dead_runs.revive(&at.key);
         }
     }
 }

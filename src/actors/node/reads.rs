@@ -3,12 +3,14 @@
 
 use actix::{Handler, ResponseFuture};
 
-use super::Node;
 use super::logs::{Read, ReadReply};
 use super::lookups::Demand;
 use super::node_parts::{Found, Record, StorageKey};
 use super::ring::BindingRead;
+use super::seek::Seek;
 use super::slices::{Scanned, read_slice};
+use super::{Node, unreadable};
+use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::versions::siblings::Siblings;
 use crate::messages::TraceId;
@@ -94,19 +96,40 @@ impl Node {
     }
 
     /// Checks the scan again after its read, because the partition may have moved away meanwhile.
+    fn finish_scan(&mut self, scan: &ScanReplica, scanned: Scanned) -> Result<ScanSlice, ReadReplicaError> {
+        self.records.note_damaged(scan.partition, scanned.damaged);
+        self.check_scan(scan)?;
+        let lacks_records = scanned.damaged > 0 || self.records.votes().lacks_a_record(scan.partition, &scan.table);
+        Ok(ScanSlice { has_gaps: lacks_records && self.logs.are_kept_for(&scan.table), ..scanned.slice })
+    }
+
+    fn seek(&mut self, scan: ScanReplica, reply: ReadReply<ScanSlice>) {
+        let range = scan.range.in_storage(scan.partition, &scan.table);
+        let mut seek = Seek::new(&range, scan.range.descends, &self.dead_runs);
+        let watch = self.disk_reads.watch();
+        let read = move |storage: &dyn Storage, due_at| Ok((seek.run(storage, due_at).map_err(unreadable)?, seek));
+        self.read_page(scan.trace, read, move |node, read| {
+            let overtaken = node.disk_reads.end_watch(watch);
+            reply.give(read.and_then(|(first, seek)| {
+                seek.finish(&mut node.dead_runs, overtaken.records());
+                let covers_up_to = first.map(|key| RecordKey::try_from(key).expect("it begins with a table's prefix"));
+                let slice = ScanSlice { covers_up_to, ..ScanSlice::default() };
+                node.finish_scan(&scan, Scanned { slice, damaged: 0 })
+            }));
+        });
+    }
+
     fn scan(&mut self, scan: ScanReplica, reply: ReadReply<ScanSlice>) {
         if let Err(refused) = self.check_scan(&scan) {
             return reply.give(Err(refused));
         }
+        if scan.limit == 0 {
+            return self.seek(scan, reply);
+        }
         let (trace, partition, budget) = (scan.trace, scan.partition, self.limits.page_budget());
         let read = move |storage: &dyn Storage, due_at| Ok((read_slice(storage, &scan, budget, due_at)?, scan));
         self.read_page(trace, read, move |node, read| {
-            let slice = read.and_then(|(Scanned { slice, damaged }, scan)| {
-                node.records.note_damaged(partition, damaged);
-                let has_gaps = (damaged > 0 || node.records.votes().lacks_a_record(partition, &scan.table))
-                    && node.logs.are_kept_for(&scan.table);
-                node.check_scan(&scan).map(|()| ScanSlice { has_gaps, ..slice })
-            });
+            let slice = read.and_then(|(scanned, scan)| node.finish_scan(&scan, scanned));
             // The periodic sweeps would make an idle cluster look busy.
             if trace != TraceId::BACKGROUND {
                 node.records.load().count_scan(partition, &slice);

@@ -34,8 +34,7 @@ pub(super) fn read_slice(
     due_at: Option<Instant>,
 ) -> Result<Scanned, ReadReplicaError> {
     let stored = scan.range.in_storage(scan.partition, &scan.table);
-    let up = ScanRange::prefix(&stored.prefix)
-        .between(stored.from.as_ref().map(AsRef::as_ref), stored.to.as_ref().map(AsRef::as_ref));
+    let up = ScanRange::within(&stored);
     let range = if scan.range.descends { up.descending() } else { up };
     let (mut entries, mut damaged, mut last) = (Vec::new(), 0, None::<Bytes>);
     loop {

@@ -23,6 +23,7 @@ use super::sweeper::Sweeper;
 use crate::actors::backup::blocking::Blocking;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::tombstones::collection::{Kept, KeptCounts};
+use crate::dynamo::tombstones::garbage_list::GarbageEntry;
 use crate::item::TableSchema;
 use crate::messages::admin::AdminError;
 use crate::messages::cluster::{LinksChanged, View, ViewChanged, WallClock};
@@ -49,6 +50,10 @@ const COLLECTIONS: usize = 3;
 
 /// The smallest number of tombstones that one shard collects at once.
 const COLLECTION_SIZE_MIN: usize = 65_536;
+
+/// Young tombstones are listed only to be counted. A walk leaps over them unless that comes to at
+/// most this many for each walk since the last count.
+const YOUNG_PER_WALK: u64 = 10_000;
 
 /// The dependencies and settings of a [`GarbageCollector`].
 pub struct GarbageParts {
@@ -101,6 +106,9 @@ struct Found {
 /// The state of a running walk through one shard.
 #[derive(Default)]
 struct Walk {
+    counts_young: bool,
+    /// Whether it has left out young tombstones.
+    has_leapt: bool,
     kept: KeptCounts,
     /// Tombstones that the other members have to be asked about.
     candidates: Vec<DeadRecord>,
@@ -136,14 +144,24 @@ impl GarbageCollector {
 impl CollectorState {
     /// Walks a shard's garbage list repeatedly, until the shard stops.
     async fn walk_for_ever(self: Rc<Self>, shard: usize) {
+        let mut young = KeptCounts::default();
+        let mut walks_since_count = 0;
         loop {
             sleep(self.walk_interval).await;
-            let mut walk = Walk::default();
+            walks_since_count += 1;
+            let mut walk =
+                Walk { counts_young: young.total() <= walks_since_count * YOUNG_PER_WALK, ..Walk::default() };
             if self.walk(shard, &mut walk).await.is_err() {
                 return;
             }
             self.collect_those_of(&mut walk).await;
             self.wait_for_all_but(0, &mut walk).await;
+            let met = walk.kept.take_young();
+            if !walk.has_leapt {
+                young = met;
+                walks_since_count = 0;
+            }
+            walk.kept.merge(&young);
             self.found.borrow_mut()[shard] = Found { kept: walk.kept, ended: Some(Instant::now()) };
             self.members.metrics.garbage.kept(&self.kept());
         }
@@ -192,6 +210,13 @@ impl CollectorState {
                 self.collect_those_of(walk).await;
             }
             after = slice.resume_after;
+            if !walk.counts_young
+                && let Some(last) = after.as_ref().and_then(GarbageEntry::from_key)
+                && last.is_young((self.wall)(), self.min_age)
+            {
+                after = Some(last.fate.end());
+                walk.has_leapt = true;
+            }
             if after.is_none() {
                 return Ok(());
             }
@@ -242,7 +267,8 @@ impl Handler<ViewChanged> for GarbageCollector {
     fn handle(&mut self, ViewChanged(view): ViewChanged, _: &mut Self::Context) {
         let before = self.0.members.view.replace(Arc::clone(&view));
         let is_same_cluster = before.topology.epoch() == view.topology.epoch() && before.members == view.members;
-        let is_dropped = |table: &TableSchema| !view.tables.iter().any(|known| known.id == table.id);
+        let tables: BTreeSet<_> = view.tables.iter().map(|table| table.id).collect();
+        let is_dropped = |table: &TableSchema| !tables.contains(&table.id);
         let has_moved = before.topology.transition().is_some() && view.topology.transition().is_none();
         if has_moved || before.tables.iter().any(is_dropped) {
             self.0.sweeper.sweep_now();

@@ -57,7 +57,8 @@ pub(super) async fn run(session: &Session, arguments: &CountArguments, format: F
 
 /// Says how large a table is by the counts that its replicas keep, without reading it.
 pub(crate) async fn size_of_table(session: &Session, table: &TableSchema) -> Result<String, Failure> {
-    let ItemCounts { counts, is_complete } = session.link.ask(&CountItems { table: table.id }).await?;
+    let ItemCounts { counts, is_complete } =
+        session.link.ask(&CountItems { table: table.id, awaits_logs: true }).await?;
     let size = CountView { items: counts.table.items, bytes: counts.table.bytes }.in_words();
     Ok(if is_complete { size } else { format!("at least {size}") })
 }

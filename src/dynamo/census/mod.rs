@@ -9,6 +9,7 @@
 //! that gets another index.
 
 mod journal;
+mod sizes;
 mod tally;
 #[cfg(test)]
 mod tests;
@@ -26,6 +27,7 @@ use super::ring::PartitionId;
 use super::versions::siblings::Siblings;
 
 pub(crate) use journal::stored_prefixes;
+pub use sizes::RecordSizes;
 pub(crate) use tally::{Count, CountedIndex, CountedIndexes, Counts, Replacement};
 
 /// The indexes of the tables that have any, by the storage name of the table.

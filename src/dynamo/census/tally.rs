@@ -6,6 +6,7 @@ use std::ops::{AddAssign, Sub};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::sizes::RecordSizes;
 use crate::dynamo::anti_entropy::merkle::Digest;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::versions::siblings::Siblings;
@@ -60,6 +61,7 @@ pub(crate) struct Counts {
     pub(crate) table: Count,
     /// An index that is missing here has not been counted.
     indexes: Vec<(IndexId, Count)>,
+    pub(crate) sizes: RecordSizes,
 }
 
 impl Counts {
@@ -69,6 +71,7 @@ impl Counts {
 
     pub(crate) fn add(&mut self, other: &Self) {
         self.table += other.table;
+        self.sizes += &other.sizes;
         for &(index, count) in &other.indexes {
             match self.indexes.iter_mut().find(|(id, _)| *id == index) {
                 Some((_, sum)) => *sum += count,
@@ -134,6 +137,8 @@ impl Tally {
         }
         self.digest = self.digest.replaced(change.digests[0], change.digests[1]);
         self.counts.table += Count::of(change.after, item_size) - Count::of(change.before, item_size);
+        self.counts.sizes.count(change.after.payload_bytes(), 1);
+        self.counts.sizes.count(change.before.payload_bytes(), -1);
         // A dropped index may come back, and would then have missed this change.
         self.counts.indexes.retain(|(index, _)| indexes.contains_key(index));
         for (index, count) in &mut self.counts.indexes {

@@ -13,6 +13,8 @@
 //! the floor the baseline adapts, so that the rate recovers.
 
 use crate::dynamo::baselines::Baselines;
+use std::time::Duration;
+
 pub use crate::dynamo::baselines::TOLERATED;
 use crate::dynamo::latency::Latencies;
 
@@ -102,6 +104,13 @@ impl HandoffRate {
     pub fn batch(&self, max: usize) -> usize {
         let max = if self.serving { max.min(SERVED_BATCH_MAX) } else { max };
         ((self.rate * BATCH_S) as usize).clamp(1, max.max(1))
+    }
+
+    /// Like [`batch`](Self::batch), but large enough to reach the rate with one batch in each round
+    /// trip.
+    pub(crate) fn batch_across(&self, round_trip: Duration, max: usize) -> usize {
+        let in_flight = (self.rate * round_trip.as_secs_f64()) as usize;
+        in_flight.min(max).max(self.batch(max))
     }
 }
 

@@ -149,6 +149,10 @@ impl KeptCounts {
         }
     }
 
+    pub(crate) fn take_young(&mut self) -> Self {
+        Self(self.0.extract_if(.., |(why, _), _| *why == Kept::Young).collect())
+    }
+
     /// Returns each reason, whether it concerns expired values, and its count.
     pub fn iter(&self) -> impl Iterator<Item = (&Kept, bool, Count)> {
         self.0.iter().map(|((why, is_expired), count)| (why, *is_expired, *count))

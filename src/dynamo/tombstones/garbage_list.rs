@@ -10,6 +10,8 @@
 //! records. A refused write may leave an older entry behind. So each entry is checked against its
 //! record before it is acted on.
 
+use std::time::Duration;
+
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::collection::dead_since_ms;
@@ -74,6 +76,11 @@ impl GarbageEntry {
             }
         };
         Some(Self { fate, at_ms, record: record.clone() })
+    }
+
+    /// Whether this is a tombstone below the minimum age. All later ones of its fate are too.
+    pub(crate) fn is_young(&self, now_ms: u64, min_age: Duration) -> bool {
+        self.fate != Fate::Expires && Duration::from_millis(now_ms.saturating_sub(self.at_ms)) < min_age
     }
 
     /// Returns the storage key. An entry has no value.

@@ -1,21 +1,24 @@
 //! Estimates the memory of a request from its JSON tree, before any value is built. It goes by the
 //! names of members and not by the operation, so it also covers an operation that is added later.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Operation;
 use super::json::Json;
 use super::shapes::{table_of, whole_of};
 use crate::item::expression::MAX_SUBSTITUTED_BYTES;
 use crate::item::footprint::{Footprint, NODE_BYTES, SLOT_BYTES};
-use crate::item::partiql::{CHARS_MAX, without_leading_comments};
-use crate::memory::{Demand, ITEM_RESERVE, PAGE_RESERVE};
+use crate::item::partiql::{CHARS_MAX, possible_tables, without_leading_comments};
+use crate::memory::Extent;
 
 /// An operand of an expression is copied this often on its way to the item. An item is shared.
 const OPERAND_COPIES: usize = 3;
 
 /// A write cannot be throttled once it is applied, so it reserves more if it returns its item.
-const RETURNED_ITEM_RESERVE: usize = 3 * ITEM_RESERVE;
+const RETURNED_ITEM: Extent = Extent::Any(3);
+
+/// No valid request has more items, and so more tables.
+const TABLES_MAX: usize = 100;
 
 const EXPRESSIONS: [&str; 7] = [
     "ConditionExpression",
@@ -27,15 +30,52 @@ const EXPRESSIONS: [&str; 7] = [
     "Statement",
 ];
 
-pub(super) fn demand(operation: Operation, json: &Json<'_>) -> Demand {
-    let values = footprint(json).in_flight() + OPERAND_COPIES * operand_bytes(json);
-    let reply = match operation {
-        Operation::Query | Operation::Scan | Operation::ExecuteStatement | Operation::GetRecords => PAGE_RESERVE,
-        Operation::SearchVectors => results(json) * ITEM_RESERVE,
-        _ if json.get("ReturnValues").is_some() => RETURNED_ITEM_RESERVE,
-        _ => items(json).max(1) * ITEM_RESERVE,
-    };
-    Demand { values, reply }
+/// Returns the memory of a request's own values.
+pub(super) fn value_bytes(json: &Json<'_>) -> usize {
+    footprint(json).in_flight() + OPERAND_COPIES * operand_bytes(json)
+}
+
+pub(super) fn extent(operation: Operation, json: &Json<'_>) -> Extent {
+    match operation {
+        Operation::Query | Operation::Scan | Operation::ExecuteStatement | Operation::GetRecords => {
+            Extent::Page(number(json, "Limit").unwrap_or(usize::MAX))
+        }
+        Operation::SearchVectors => Extent::Distinct(number(json, "TopK").unwrap_or(1).clamp(1, 100)),
+        _ => match items(json) {
+            0 if json.get("ReturnValues").is_some() => RETURNED_ITEM,
+            0 => Extent::Any(1),
+            items if operation.runs_statements() => Extent::Any(items),
+            items => Extent::Distinct(items),
+        },
+    }
+}
+
+/// Returns all tables whose items a request may read. It is empty if they cannot be told.
+pub(super) fn tables(json: &Json<'_>) -> BTreeSet<String> {
+    let mut tables = BTreeSet::new();
+    add_tables(json, &mut tables);
+    // The records of a stream have other sizes than the items of any table.
+    if tables.len() > TABLES_MAX || json.get("ShardIterator").is_some() { BTreeSet::new() } else { tables }
+}
+
+fn add_tables(json: &Json<'_>, tables: &mut BTreeSet<String>) {
+    let Json::Object(fields) = json else { return };
+    for (name, value) in fields {
+        match (name.as_ref(), value) {
+            ("TableName", Json::Text(table)) => _ = tables.insert(table_of(table).to_owned()),
+            ("RequestItems", Json::Object(asked)) => {
+                tables.extend(asked.iter().map(|(table, _)| table_of(table).to_owned()));
+            }
+            ("Statement", Json::Text(statement)) => {
+                tables.extend(possible_tables(statement).iter().map(|table| table_of(table).to_owned()));
+            }
+            ("TransactItems" | "TransactStatements" | "Statements", Json::Array(elements)) => {
+                elements.iter().for_each(|element| add_tables(element, tables));
+            }
+            ("Get" | "Put" | "Update" | "Delete" | "ConditionCheck", _) => add_tables(value, tables),
+            _ => {}
+        }
+    }
 }
 
 /// Returns the first table that a request names.
@@ -63,10 +103,9 @@ fn table_of_statement(statement: &str) -> Option<&str> {
     name.split('"').find(|part| !part.is_empty()).map(table_of)
 }
 
-/// Returns how many items a search asks for, within the range that it may ask for.
-fn results(json: &Json<'_>) -> usize {
-    let asked = if let Some(Json::Number(number)) = json.get("TopK") { whole_of(number) } else { None };
-    asked.unwrap_or(1).clamp(1, 100) as usize
+fn number(json: &Json<'_>, member: &str) -> Option<usize> {
+    let Json::Number(number) = json.get(member)? else { return None };
+    usize::try_from(whole_of(number)?).ok()
 }
 
 /// Counts the items of a batch or a transaction.
@@ -148,21 +187,21 @@ mod tests {
 
     use super::*;
 
-    fn demand_of(operation: Operation, request: &Value) -> Demand {
-        demand(operation, &Json::parse(request.to_string().as_bytes()).unwrap())
+    fn parsed<T>(request: &Value, read: impl Fn(&Json<'_>) -> T) -> T {
+        read(&Json::parse(request.to_string().as_bytes()).unwrap())
     }
 
     #[test]
     fn a_placeholder_counts_each_time_that_it_is_used() {
         let filter = format!("a IN ({})", [":v"; 50].join(","));
         let scan = json!({"FilterExpression": filter, "ExpressionAttributeValues": {":v": {"S": "x".repeat(10_000)}}});
-        assert!(demand_of(Operation::Scan, &scan).values > 50 * 10_000);
+        assert!(parsed(&scan, value_bytes) > 50 * 10_000);
     }
 
     #[test]
     fn a_batch_reserves_for_each_of_its_items() {
         let batch = json!({"RequestItems": {"a": {"Keys": [{}, {}]}, "b": {"Keys": [{}]}}});
-        assert_eq!(demand_of(Operation::BatchGetItem, &batch).reply, 3 * ITEM_RESERVE);
+        assert_eq!(parsed(&batch, |json| extent(Operation::BatchGetItem, json)), Extent::Distinct(3));
     }
 
     #[test]
@@ -176,6 +215,19 @@ mod tests {
         ];
         for request in requests.map(|request| request.to_string()) {
             assert_eq!(first_table(&Json::parse(request.as_bytes()).unwrap()), Some("orders"), "{request}");
+        }
+    }
+
+    #[test]
+    fn no_table_of_a_request_is_overlooked() {
+        let statements = ["SELECT \"x FROM c\" FROM/**/\"a\".\"by-day\"", "update b set v = ' from c '"];
+        let requests = [
+            json!({"RequestItems": {"a": [], "arn:aws:dynamodb:local:000000000000:table/b": []}}),
+            json!({"TransactItems": [{"Put": {"TableName": "a"}}, {"ConditionCheck": {"TableName": "b"}}]}),
+            json!({"Statements": statements.map(|statement| json!({"Statement": statement}))}),
+        ];
+        for request in requests {
+            assert_eq!(Vec::from_iter(parsed(&request, tables)), ["a", "b"], "{request}");
         }
     }
 }

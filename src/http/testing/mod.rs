@@ -52,6 +52,10 @@ impl Testing {
         self.databases.set_main(database);
     }
 
+    pub(super) fn separates_databases(&self) -> bool {
+        self.databases.are_separate
+    }
+
     /// Runs a request in its caller's database. `own` is this worker's store of the main one.
     pub(super) async fn run(&self, own: &Store, request: Request, caller: &Caller<'_>) -> Result<Reply, ApiError> {
         let separate = self.databases.separate_for(caller).await?;

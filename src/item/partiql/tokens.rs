@@ -160,6 +160,24 @@ pub(crate) fn without_leading_comments(text: &str) -> &str {
     }
 }
 
+/// Returns the names that stand where a table can, without building any value. If the statement is
+/// valid, its table is among them.
+pub(crate) fn possible_tables(text: &str) -> Vec<String> {
+    let mut tables = Vec::new();
+    let mut rest = without_leading_comments(&text[..text.floor_char_boundary(4 * CHARS_MAX)]);
+    let mut expects_table = false;
+    while let Ok((token, length)) = first_token(rest) {
+        match token {
+            Token::Word(name) if expects_table => tables.push(name.to_owned()),
+            Token::Quoted(name) if expects_table => tables.push(name),
+            _ => {}
+        }
+        expects_table = ["FROM", "INTO", "UPDATE"].iter().any(|word| word.eq_ignore_ascii_case(&rest[..length]));
+        rest = without_leading_comments(&rest[length..]);
+    }
+    tables
+}
+
 /// Returns the token with which `rest` begins, and its length.
 fn first_token(rest: &str) -> Result<(Token<'_>, usize), &'static str> {
     let end_of = |belongs: fn(char) -> bool| rest.find(|c| !belongs(c)).unwrap_or(rest.len());

@@ -86,7 +86,7 @@ impl Storage for Device {
         if self.defect == Some(Defect::InstantOfEachNode) {
             return self.storage.scan(space, range, limit);
         }
-        self.storage.scan_held(number, space, range, limit)
+        self.storage.scan_held(number, space, range, limit).inspect(|page| self.count(space, page.entries.len()))
     }
 
     fn release(&self, number: u64) {

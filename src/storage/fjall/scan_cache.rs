@@ -10,12 +10,13 @@
 //! oldest ones, a scan of more than fits would evict each run just before its next use.
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
+use std::ops::{Bound, Range};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
 
+use crate::storage::traits::successor;
 use crate::storage::{ReadError, ScanPage, ScanRange};
 
 /// A run that no scan has used for this long makes room for others.
@@ -80,7 +81,7 @@ impl ScanCache {
         now: Instant,
         read: impl Fn(ScanRange<'_>) -> Result<ScanPage, ReadError>,
     ) -> Result<ScanPage, ReadError> {
-        let Some((mut start, end)) = interval(range) else { return read(range) };
+        let Some(Range { mut start, end }) = range.span().filter(|_| !range.descends()) else { return read(range) };
         while start < end {
             let found = self.runs().find(&start, now);
             let (mut page, covered) = match found {
@@ -175,25 +176,6 @@ impl Runs {
             self.by_start.insert(start, run);
         }
     }
-}
-
-/// Returns the first key of an ascending range, and the first one behind it, if there are such.
-fn interval(range: ScanRange<'_>) -> Option<(Vec<u8>, Vec<u8>)> {
-    let (lower, upper) = range.bounds().filter(|_| !range.descends())?;
-    let start = match lower {
-        Bound::Included(key) => key,
-        Bound::Excluded(key) => successor(&key),
-        Bound::Unbounded => Vec::new(),
-    };
-    match upper {
-        Bound::Included(key) => Some((start, successor(&key))),
-        Bound::Excluded(key) => Some((start, key)),
-        Bound::Unbounded => None,
-    }
-}
-
-fn successor(key: &[u8]) -> Vec<u8> {
-    [key, &[0]].concat()
 }
 
 /// Copies entries into one block, which the processor can prefetch, and whose size is known.

@@ -38,9 +38,10 @@ pub fn operations(records: &mut Records) {
     let (leaves, tables) = ((0..9).collect(), vec![TABLE.to_owned()]);
     records.another("tables", &ListBuckets { partition: PartitionId(17), leaves, after: None, limit: 256, tables });
 
-    let counts = json!({"table": {"items": 5, "bytes": 600}, "indexes": [[77, {"items": 2, "bytes": 240}]]});
-    let read: ReadCounts = built(json!({"table": TABLE, "partitions": [17, 18]}));
+    let counts =
+        json!({"table": {"items": 5, "bytes": 600}, "indexes": [[77, {"items": 2, "bytes": 240}]], "sizes": [0, 1]});
+    let read: ReadCounts = built(json!({"table": TABLE, "partitions": [17, 18], "awaits_logs": true}));
     records.operation(&read, &built(json!({"counts": counts, "partitions": [17]})), &[LinkError::Stopped]);
-    let count: CountItems = built(json!({"table": 4}));
+    let count: CountItems = built(json!({"table": 4, "awaits_logs": true}));
     records.operation(&count, &built(json!({"counts": counts, "is_complete": true})), &[AdminError::Stopping]);
 }

@@ -18,14 +18,18 @@ const MEMORY_MIB: u64 = 512;
 const SMALL_NODE: [(&str, &str); 2] = [("node.memory_bytes", "536870912"), ("node.workers", "2")];
 
 /// Returns the most memory that the process has occupied since the last call, with its program.
-fn peak_mib(node: &Node) -> u64 {
-    let process = format!("/proc/{}", node.process_id().expect("the node was started"));
+pub(crate) fn peak_mib_of(process: u32) -> Option<u64> {
+    let process = format!("/proc/{process}");
     let status = std::fs::read_to_string(format!("{process}/status")).expect("a status");
     let peak =
         status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.trim().strip_suffix(" kB")?.parse::<u64>().ok());
     // A kernel that cannot reset the peak only makes the test stricter.
     let _ = std::fs::write(format!("{process}/clear_refs"), "5");
-    peak.unwrap_or_else(|| panic!("{} has ended", node.name)) >> 10
+    Some(peak? >> 10)
+}
+
+fn peak_mib(node: &Node) -> u64 {
+    peak_mib_of(node.process_id().expect("the node was started")).unwrap_or_else(|| panic!("{} has ended", node.name))
 }
 
 fn call(node: &Node, operation: &str, parameters: &Value) -> Answer {

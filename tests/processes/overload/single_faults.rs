@@ -5,10 +5,13 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::{SMALL_NODE, call, insist, maps, peak_mib, text};
+use super::{SMALL_NODE, call, insist, maps, peak_mib, text, together};
 use crate::security::roles;
-use crate::support::cluster::{Cluster, LONG_TIMEOUT, PRODUCTION_PARTITIONS, PRODUCTION_TIMEOUT, ask, http_get_within};
+use crate::support::cluster::{
+    Cluster, LONG_TIMEOUT, PRODUCTION_PARTITIONS, PRODUCTION_TIMEOUT, ask, http_get_within, wait_until,
+};
 use crate::support::dynamodb::{self, create_table};
+use crate::support::fault_proxy::FaultProxy;
 use crate::support::http_client::Connection;
 
 pub(super) fn key(id: usize) -> Value {
@@ -117,4 +120,31 @@ fn a_client_that_does_not_read_blocks_neither_other_tables_nor_its_own_for_long(
     let status = ask(node, &["status"]);
     assert_eq!(status["memory"]["budget_bytes"], 512 << 20);
     node.wait_until("warns", || node.metric_sum(r#"slipring_warnings{code="throttling"}"#) > 0.0);
+}
+
+/// By their worst case, at most three would run at once, and the others would wait too long.
+#[test]
+#[ignore = "slow"]
+fn small_requests_run_side_by_side_although_their_table_has_a_large_item() {
+    let (proxy, cluster) = FaultProxy::start_cluster(3, &[SMALL_NODE[0], ("limits.request_timeout_ms", "4000")]);
+    let node = &cluster.nodes[0];
+    create_table(&node.http, "items");
+    insist(node, "PutItem", &put("items", 1_000, &text(390_000)));
+    for peer in &cluster.nodes[1..] {
+        proxy.delay(&node.name, &peer.name, Duration::from_millis(400));
+    }
+    let deletes: Value = (0..25).map(|id| json!({"DeleteRequest": {"Key": key(id)}})).collect();
+    let keys: Value = (0..100).map(key).collect();
+    let requests = [
+        ("BatchWriteItem", json!({"RequestItems": {"items": deletes}})),
+        ("BatchGetItem", json!({"RequestItems": {"items": {"Keys": keys, "ConsistentRead": true}}})),
+        ("TransactGetItems", transact_get(25)),
+        ("Scan", json!({"TableName": "items", "Limit": 10, "ConsistentRead": true})),
+    ];
+    for (operation, request) in requests {
+        // A busy machine may need longer for the sizes than requests wait for them.
+        wait_until(&format!("16 of {operation} run at once"), || {
+            together(16, |_| vec![call(node, operation, &request).status.to_string()]).get("200") == Some(&16)
+        });
+    }
 }

@@ -1,33 +1,38 @@
 //! Lets the logs follow the metadata: they give up old ballots, go to new replicas, and are deleted
 //! with their table or partition.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::replica::Role;
+use super::replica::{Log, Role};
 use super::{LeaderTable, Logs, disk};
 use crate::actors::node::record_store::RecordStore;
 use crate::dynamo::leaders::log::LogId;
 use crate::dynamo::leaders::voters::Voters;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::ring::topology::{Phase, Topology};
+use crate::item::TableId;
 use crate::messages::replica::StorageRefusal;
 use crate::metadata::Metadata;
 use crate::storage::{Batch, Storage};
 
 impl Logs {
-    /// Takes new metadata. A step of a move costs only the logs of its partitions.
+    /// Takes new metadata. A change costs only the logs of its partitions or tables.
     pub(crate) fn follow(&mut self, metadata: &Metadata, topology: Option<Arc<Topology>>, records: &RecordStore) {
         let before = std::mem::replace(&mut self.topology, topology.clone());
         let tables_before = std::mem::take(&mut self.tables);
-        let dropped_before = self.live_tables.dropped();
+        let live_before = std::mem::take(&mut self.live_tables);
         self.follow_tables(metadata);
         let Some(topology) = topology else { return };
-        let has_same_tables = tables_before == self.tables && dropped_before == self.live_tables.dropped();
-        let before = before.filter(|_| has_same_tables);
+        let known = tables_before.keys().chain(self.tables.keys());
+        let altered = known.filter(|table| tables_before.get(table) != self.tables.get(table)).copied();
+        let changed: BTreeSet<TableId> = altered.chain(self.live_tables.dropped_since(&live_before)).collect();
         let mut concerned: Vec<LogId> = self.active.union(&self.touched).copied().collect();
         for partition in topology.ring().partition_ids() {
             let step = |topology: &Topology| (topology.fence(partition), topology.phase(partition));
-            if before.as_deref().map(step) != Some(step(&topology)) {
+            if before.as_deref().map(step) == Some(step(&topology)) {
+                concerned.extend(changed.iter().map(|&table| LogId { partition, table }));
+            } else {
                 concerned.extend(self.of_partition(partition).map(|(id, _)| *id));
             }
         }
@@ -89,7 +94,7 @@ impl Logs {
     /// all writes of older epochs are in the records, so it stays below the fence until they are.
     pub(crate) fn vouched_epoch(&self, partition: PartitionId, epoch: u64) -> u64 {
         let Some(topology) = self.topology_if_copying(partition) else { return epoch };
-        let is_held_up = self.of_partition(partition).any(|(id, _)| self.holds_up_move(*id));
+        let is_held_up = self.of_partition(partition).any(|(id, log)| self.is_awaited(topology, *id, log));
         if is_held_up { epoch.min(topology.fence(partition).saturating_sub(1)) } else { epoch }
     }
 
@@ -101,7 +106,10 @@ impl Logs {
     /// If all its old replicas are lost, it has no leader until the partition has switched.
     pub(super) fn holds_up_move(&self, id: LogId) -> bool {
         let Some(topology) = self.topology_if_copying(id.partition) else { return false };
-        let Some(log) = self.all.get(&id) else { return false };
+        self.all.get(&id).is_some_and(|log| self.is_awaited(topology, id, log))
+    }
+
+    fn is_awaited(&self, topology: &Topology, id: LogId, log: &Log) -> bool {
         let has_survivor = |table: &LeaderTable| {
             let mut replicas = topology.rings(id.partition).reading.primaries(id.partition, table.quorums.before.n());
             replicas.any(|node| !topology.is_lost(node))

@@ -1,14 +1,18 @@
 //! Takes an authenticated request from its body to its reply, within the node's memory.
 
+use std::collections::BTreeSet;
 use std::time::Instant;
 
 use actix_web::HttpRequest;
+use futures_util::FutureExt as _;
+use futures_util::future::join_all;
 use tracing::info;
 
 use super::{Api, Caller, Reply};
 use crate::config::{Role, Scope};
+use crate::dynamo::census::RecordSizes;
 use crate::http::body::{self, Body};
-use crate::http::dynamodb::demand::{demand, first_table};
+use crate::http::dynamodb::demand::{self, first_table};
 use crate::http::dynamodb::json::Json;
 use crate::http::dynamodb::requests::parsed;
 use crate::http::dynamodb::signature::AccessKey;
@@ -17,7 +21,7 @@ use crate::http::entrance::{Answered, Entrance, client_address};
 use crate::http::held_reply;
 use crate::item::footprint::{Footprint, SLOT_BYTES};
 use crate::item::partiql::without_leading_comments;
-use crate::memory::{Grant, Memory, Shortage, Tenant};
+use crate::memory::{Demand, Grant, Memory, Shortage, Tenant};
 use crate::system::AUDIT;
 
 /// The longest name of a table.
@@ -64,7 +68,7 @@ impl<'a> Call<'a> {
     }
 
     pub(super) async fn run(&mut self, api: &impl Api, body: Body, caller: &Caller<'_>) -> Result<Reply, ApiError> {
-        let (request, grant) = self.admit(body).await?;
+        let (request, grant) = self.admit(api, body).await?;
         if self.operation.role() == Role::Admin {
             // The action goes on if the client disconnects, so it is logged before it runs.
             self.audit("an administrative action was requested", None);
@@ -78,20 +82,26 @@ impl<'a> Call<'a> {
     }
 
     /// A request that has to wait keeps only its body meanwhile, and is parsed again afterwards.
-    async fn admit(&mut self, body: Body) -> Result<(Request, Grant), ApiError> {
+    async fn admit(&mut self, api: &impl Api, body: Body) -> Result<(Request, Grant), ApiError> {
         let memory = &self.entrance.memory;
-        let (tenant, demand) = {
+        let (tenant, values, extent, tables) = {
             let text = body::unpacked(self.http, &body.bytes)?;
             let json = parse(&text, memory)?;
             self.look_over(&json)?;
             let tenant = Tenant::of(self.key.map_or("", AccessKey::id), &self.table);
-            let demand = demand(self.operation, &json);
-            if let Some(grant) = memory.try_admit(tenant, demand) {
+            let values = demand::value_bytes(&json);
+            let extent = demand::extent(self.operation, &json);
+            let tables = if memory.needs_sizes(extent) { demand::tables(&json) } else { BTreeSet::new() };
+            if let Some(sizes) = record_sizes(api, &tables).now_or_never()
+                && let Some(grant) =
+                    memory.try_admit(tenant, Demand { values, reply: memory.reserve_for(extent, sizes) })
+            {
                 return Ok((Request::from_json(self.operation, json)?, grant));
             }
-            (tenant, demand)
+            (tenant, values, extent, tables)
         };
-        let grant = Box::pin(memory.admit(tenant, demand)).await?;
+        let reply = memory.reserve_for(extent, record_sizes(api, &tables).await);
+        let grant = Box::pin(memory.admit(tenant, Demand { values, reply })).await?;
         let text = body::unpacked(self.http, &body.bytes)?;
         Ok((Request::read(self.operation, &text)?, grant))
     }
@@ -141,6 +151,15 @@ impl<'a> Call<'a> {
             "{message}"
         );
     }
+}
+
+/// Returns the sizes of these tables together, unless there is no table or one is unknown.
+async fn record_sizes(api: &impl Api, tables: &BTreeSet<String>) -> Option<RecordSizes> {
+    let mut sum = None::<RecordSizes>;
+    for sizes in join_all(tables.iter().map(|table| api.record_sizes(table))).await {
+        *sum.get_or_insert_default() += &sizes?;
+    }
+    sum
 }
 
 /// Returns what is known of a request without its body.

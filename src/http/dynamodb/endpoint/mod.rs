@@ -35,6 +35,7 @@ use super::json_out::JsonWriter;
 use super::operation::Operation;
 use super::requests::Request;
 use super::signature::{self, AccessKey};
+use crate::dynamo::census::RecordSizes;
 use crate::http::Health;
 use crate::http::body::{self, BODY_DEADLINE, Body, BodyError};
 use crate::http::entrance::Entrance;
@@ -61,6 +62,11 @@ pub trait Api {
     /// Only a table that exists becomes a label of metrics.
     fn has_table(&self, _name: &str) -> bool {
         false
+    }
+
+    /// Returns how large the records of a table are. Without that, requests reserve the worst case.
+    fn record_sizes(&self, _table: &str) -> impl Future<Output = Option<RecordSizes>> {
+        std::future::ready(None)
     }
 }
 

@@ -17,12 +17,10 @@ use crate::http::dynamodb::json_out::JsonWriter;
 use crate::http::dynamodb::requests::ReturnConsumedCapacity;
 use crate::item::expression::{Condition, Projection};
 use crate::item::{CodecError, Item, Key, Projected};
+use crate::memory::SLICE_ITEMS;
 
 /// The size limit of a page, measured by `Item::size`.
 const PAGE_MAX_BYTES: usize = 1024 * 1024;
-
-/// The maximum number of items in one read from the replicas.
-const SLICE_ITEMS: u32 = 300;
 
 /// After this time, a page that is still passing deleted items ends with what it has.
 const PASSING_MAX: Duration = Duration::from_secs(2);

@@ -56,7 +56,8 @@ impl Store {
 
     pub(super) async fn describe_table(&self, asked: DescribeTable, caller: &Caller<'_>) -> Result<Reply, ApiError> {
         let table = self.known_table(&asked.table_name).await?;
-        let latest = self.count_items.send(CountItems { table: table.id }).await?.unwrap_or_default();
+        let latest =
+            self.count_items.send(CountItems { table: table.id, awaits_logs: true }).await?.unwrap_or_default();
         let counts = self.census.shown(&self.view(), &table, &latest);
         let building = self.unfinished_indexes(&table).await;
         let status = if table.settings.later.is_restoring { "CREATING" } else { "ACTIVE" };

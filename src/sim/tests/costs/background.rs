@@ -1,12 +1,15 @@
 //! The costs of the work that no request waits for.
 
+use std::pin::pin;
 use std::time::Duration;
 
+use futures_util::future::{join_all, select};
 use futures_util::{StreamExt as _, stream};
-use serde_json::json;
+use serde_json::{Value as Json, json};
 use tokio::time::{Instant, sleep};
 
 use super::{TABLE, key, measure, plan, rest, spread, with};
+use crate::dynamo::ring::topology::Phase;
 use crate::http::dynamodb::Operation;
 use crate::messages::ring::{CommitPlan, DescribePlan, StageNode};
 use crate::metrics::Metrics;
@@ -36,11 +39,13 @@ async fn turn_expiry_on(scene: &Scene) {
     scene.call(Operation::UpdateTimeToLive, json!({"TableName": TABLE, "TimeToLiveSpecification": expiry})).await;
 }
 
-async fn begin_join(scene: &mut Scene) {
+/// Returns how many seconds the plan estimates.
+async fn begin_join(scene: &mut Scene) -> u64 {
     let address = scene.stage.addresses[3].clone();
     scene.ask(&StageNode { address, replaces: None }).await.unwrap();
-    let planned_at = scene.ask(&DescribePlan).await.unwrap().planned_at;
-    scene.ask(&CommitPlan { planned_at }).await.unwrap();
+    let plan = scene.ask(&DescribePlan).await.unwrap();
+    scene.ask(&CommitPlan { planned_at: plan.planned_at }).await.unwrap();
+    plan.seconds
 }
 
 fn is_moving(scene: &Scene) -> bool {
@@ -140,10 +145,25 @@ fn a_join_copies_many_records_in_each_round_trip_and_sync() {
     });
 }
 
-/// Writes during a join, and counts the takeovers between two writes.
 #[test]
-fn a_join_takes_over_few_logs_at_a_time() {
-    let tables = 80;
+fn the_partitions_of_a_long_move_arrive_while_others_are_copied() {
+    measure(&Plan { spares: 1, ..plan(32) }, async |scene| {
+        scene.cluster.configure(|config| config.anti_entropy.records_per_s = 10);
+        scene.restart_all().await;
+        scene.fill(TABLE, spread(0..600)).await;
+        rest().await;
+        begin_join(scene).await;
+        let copying =
+            |scene: &Scene| scene.stage.roster.newest().topology().transition().unwrap().count(Phase::Copying);
+        let all = copying(scene);
+        time_to_count(scene, |metrics| metrics.repair.keys_repaired.get(), 350).await;
+        assert!(copying(scene) + 5 < all, "{} of {all}", copying(scene));
+        scene.wait(Duration::from_secs(40)).await;
+    });
+}
+
+/// Writes during a join, and counts the takeovers between two writes.
+fn join_beside(tables: u32) {
     measure(&Plan { spares: 1, ..plan(16) }, async |scene| {
         let add_table = async |number| {
             let table = format!("table{number}");
@@ -162,5 +182,50 @@ fn a_join_takes_over_few_logs_at_a_time() {
         }
         let together = seen.windows(2).map(|pair| pair[1] - pair[0]);
         assert!(together.clone().sum::<u64>() > 400 && together.max() <= Some(200), "{seen:?}");
+    });
+}
+
+#[test]
+fn a_join_takes_over_few_logs_at_a_time() {
+    join_beside(80);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_join_beside_the_most_tables_takes_over_no_more_at_a_time() {
+    join_beside(2_500);
+}
+
+#[test]
+fn hints_reach_their_rate_at_a_distance_while_clients_are_served() {
+    measure(&plan(4), async |scene| {
+        scene.cluster.configure(|config| config.hinted_handoff.rate_min = 1_000);
+        scene.restart_all().await;
+        scene.crash(2).await;
+        scene.settle().await;
+        scene.fill(TABLE, spread(0..600)).await;
+        scene.settle().await;
+        scene.start(2);
+        let read = json!({"RequestItems": {TABLE: {"Keys": Json::from_iter(spread(0..5)), "ConsistentRead": true}}});
+        let clients = pin!(async {
+            loop {
+                join_all((0..2).map(|node| scene.call_at(node, Operation::BatchGetItem, &read))).await;
+            }
+        });
+        let handoff = pin!(time_to_count(scene, |metrics| metrics.hints_delivered.get(), 600));
+        let (took, _) = select(handoff, clients).await.factor_first();
+        assert!(took < Duration::from_secs(2), "{took:?}");
+    });
+}
+
+#[test]
+fn the_estimate_of_a_move_follows_the_rate_of_small_items() {
+    measure(&Plan { spares: 1, ..plan(4) }, async |scene| {
+        scene.cluster.configure(|config| config.anti_entropy.records_per_s = 50);
+        scene.restart_all().await;
+        scene.fill(TABLE, spread(0..200)).await;
+        rest().await;
+        assert_eq!(begin_join(scene).await, 3);
+        scene.wait(Duration::from_secs(30)).await;
     });
 }

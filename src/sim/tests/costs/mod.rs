@@ -4,6 +4,7 @@
 
 mod background;
 mod requests;
+mod table_life;
 
 use std::ops::Range;
 use std::sync::atomic::Ordering;
@@ -73,6 +74,39 @@ fn with(mut object: Json, more: &Json) -> Json {
     object
 }
 
+fn definition(name: &str) -> Json {
+    json!({
+        "TableName": name,
+        "BillingMode": "PAY_PER_REQUEST",
+        "KeySchema": [{"AttributeName": "k", "KeyType": "HASH"}, {"AttributeName": "s", "KeyType": "RANGE"}],
+        "AttributeDefinitions": [
+            {"AttributeName": "k", "AttributeType": "S"},
+            {"AttributeName": "s", "AttributeType": "N"},
+        ],
+    })
+}
+
+fn vector_index() -> Json {
+    json!({
+        "IndexName": "nearest",
+        "VectorAttribute": {"AttributeName": "v"},
+        "Dimensions": 1,
+        "DistanceFunction": "EUCLIDEAN",
+        "Projection": {"ProjectionType": "ALL"},
+    })
+}
+
+/// Returns the request that adds an index on `g`.
+fn new_index(table: &str) -> Json {
+    let keys = json!([{"AttributeName": "g", "KeyType": "HASH"}]);
+    let index = json!({"IndexName": "by-g", "KeySchema": keys, "Projection": {"ProjectionType": "ALL"}});
+    json!({
+        "TableName": table,
+        "AttributeDefinitions": [{"AttributeName": "g", "AttributeType": "S"}],
+        "GlobalSecondaryIndexUpdates": [{"Create": index}],
+    })
+}
+
 /// Waits for long enough that followers apply their logs.
 async fn rest() {
     sleep(Duration::from_secs(2)).await;
@@ -86,9 +120,19 @@ impl Scene {
         sleep(Duration::from_secs(8)).await;
     }
 
+    /// Turns anti-entropy on, because the final checks expect equal replicas.
+    async fn repair_all(&mut self) {
+        self.cluster.configure(|config| config.anti_entropy.enabled = true);
+        self.restart_all().await;
+        self.settle().await;
+    }
+
     async fn call_at(&self, node: usize, operation: Operation, body: &Json) -> Json {
         let reply = self.cluster.api_ports().connect(node, 0).unwrap().call(operation, body.to_string()).await.unwrap();
-        serde_json::from_slice(reply.unwrap_or_else(|error| panic!("{operation:?}: {error:?}")).as_bytes()).unwrap()
+        match reply.unwrap_or_else(|error| panic!("{operation:?}: {error:?}")).as_bytes() {
+            [] => Json::Null,
+            text => serde_json::from_slice(text).unwrap(),
+        }
     }
 
     async fn call(&self, operation: Operation, body: Json) -> Json {
@@ -96,16 +140,7 @@ impl Scene {
     }
 
     async fn create_table(&self, name: &str, more: Json) {
-        let table = json!({
-            "TableName": name,
-            "BillingMode": "PAY_PER_REQUEST",
-            "KeySchema": [{"AttributeName": "k", "KeyType": "HASH"}, {"AttributeName": "s", "KeyType": "RANGE"}],
-            "AttributeDefinitions": [
-                {"AttributeName": "k", "AttributeType": "S"},
-                {"AttributeName": "s", "AttributeType": "N"},
-            ],
-        });
-        self.call(Operation::CreateTable, with(table, &more)).await;
+        self.call(Operation::CreateTable, with(definition(name), &more)).await;
     }
 
     async fn write_all(&self, table: &str, requests: Vec<Json>) {

@@ -2,7 +2,7 @@
 
 use serde_json::{Value as Json, json};
 
-use super::{TABLE, key, measure, plan, rest, spread, with};
+use super::{TABLE, key, measure, new_index, plan, rest, spread, vector_index, with};
 use crate::http::dynamodb::Operation;
 use crate::sim::{Delay, Plan, Scene};
 
@@ -22,7 +22,7 @@ fn select(keys: impl Iterator<Item = u32>) -> Json {
 }
 
 /// Returns a request for each operation on items, and its most round trips.
-fn sample(operation: Operation) -> Option<(Json, u64)> {
+pub(super) fn sample(operation: Operation) -> Option<(Json, u64)> {
     let each_key = |entry: fn(Json) -> Json| Json::from_iter(spread(0..ITEMS / 2).map(entry));
     let each_table = |entry: Json| json!({"RequestItems": Json::from_iter(TABLES.map(|table| (table, entry.clone())))});
     let selects =
@@ -103,16 +103,45 @@ async fn read_all(scene: &Scene, operation: Operation, mut request: Json) -> (Ve
     }
 }
 
+async fn head(scene: &Scene, ascends: bool) -> Json {
+    let request = with(query("queue"), &json!({"Limit": 1, "ScanIndexForward": ascends}));
+    scene.call(Operation::Query, request).await["Items"][0].take()
+}
+
 #[test]
-fn the_head_of_a_queue_passes_deleted_items_in_bulk() {
+fn both_ends_of_a_queue_leap_over_its_deleted_items() {
     measure(&plan(4), async |scene| {
-        scene.fill_and_delete(TABLE, (0..600).map(|place| key("queue", place))).await;
-        scene.fill(TABLE, (600..610).map(|place| key("queue", place))).await;
+        scene.fill_and_delete(TABLE, (0..800).map(|place| key("queue", place))).await;
+        for (ascends, places) in [(true, [400, 200]), (false, [400, 600])] {
+            for place in places {
+                scene.fill(TABLE, [key("queue", place)].into_iter()).await;
+                rest().await;
+                assert_eq!(head(scene, ascends).await, key("queue", place));
+                let cost = scene.cost_of(head(scene, ascends)).await;
+                assert!(cost.round_trips <= 4 && cost.records_read < 100, "{cost:?}");
+            }
+        }
+    });
+}
+
+#[test]
+fn a_leap_neither_revives_nor_hides_an_item_whose_write_a_replica_has_missed() {
+    measure(&Plan { compared_every_s: None, hints_max_bytes: 1, ..plan(4) }, async |scene| {
+        scene.fill_and_delete(TABLE, (0..300).map(|place| key("queue", place))).await;
+        scene.fill(TABLE, [key("queue", 100)].into_iter()).await;
         rest().await;
-        let meter = scene.meter();
-        let head = scene.call(Operation::Query, with(query("queue"), &json!({"Limit": 1}))).await;
-        assert_eq!((&head["Items"], &head["LastEvaluatedKey"]), (&json!([key("queue", 600)]), &key("queue", 600)));
-        assert!(meter(scene).round_trips <= 5, "{:?}", meter(scene));
+        scene.crash(1).await;
+        scene.settle().await;
+        scene.fill_and_delete(TABLE, [key("queue", 100)].into_iter()).await;
+        scene.fill(TABLE, [key("queue", 200)].into_iter()).await;
+        scene.settle().await;
+        scene.start(1);
+        scene.crash(2).await;
+        scene.settle().await;
+        for ascends in [true, true, false, false] {
+            assert_eq!(head(scene, ascends).await, key("queue", 200));
+        }
+        scene.repair_all().await;
     });
 }
 
@@ -155,10 +184,7 @@ fn pages_of_any_length_have_each_item_once_although_a_replica_has_missed_writes(
                 assert_eq!(found, expected, "{operation:?} with the limit {limit}");
             }
         }
-        // The final checks expect equal replicas.
-        scene.cluster.configure(|config| config.anti_entropy.enabled = true);
-        scene.restart_all().await;
-        scene.settle().await;
+        scene.repair_all().await;
     });
 }
 
@@ -178,14 +204,7 @@ fn every_node_counts_exactly_and_reads_nothing_for_it() {
         scene.fill_and_delete(TABLE, spread(40..60)).await;
         assert_counts(scene, 0..4, 140, None).await;
 
-        let keys = json!([{"AttributeName": "g", "KeyType": "HASH"}]);
-        let index = json!({"IndexName": "by-g", "KeySchema": keys, "Projection": {"ProjectionType": "ALL"}});
-        let update = json!({
-            "TableName": TABLE,
-            "AttributeDefinitions": [{"AttributeName": "g", "AttributeType": "S"}],
-            "GlobalSecondaryIndexUpdates": [{"Create": index}],
-        });
-        scene.call(Operation::UpdateTable, update).await;
+        scene.call(Operation::UpdateTable, new_index(TABLE)).await;
         rest().await;
         scene.restart_all().await;
         assert_eq!(scene.total(|metrics| metrics.reads.recounted.get()), 0);
@@ -197,14 +216,7 @@ fn every_node_counts_exactly_and_reads_nothing_for_it() {
 #[test]
 fn an_update_that_leaves_the_vector_alone_rewrites_no_entry() {
     measure(&plan(4), async |scene| {
-        let index = json!({
-            "IndexName": "nearest",
-            "VectorAttribute": {"AttributeName": "v"},
-            "Dimensions": 1,
-            "DistanceFunction": "EUCLIDEAN",
-            "Projection": {"ProjectionType": "ALL"},
-        });
-        scene.create_table("documents", json!({"VectorIndexes": [index]})).await;
+        scene.create_table("documents", json!({"VectorIndexes": [vector_index()]})).await;
         let put_all = async |vector: &str, hits: &str| {
             let attributes = json!({"v": {"L": [{"N": vector}]}, "hits": {"N": hits}});
             scene.fill("documents", spread(0..100).map(|key| with(key, &attributes))).await;

@@ -311,3 +311,16 @@ mod needs_mounts {
         engine.commit(&batch_of(0..1, 10), Persist::Sync).unwrap();
     }
 }
+
+/// A scan steps over every version that the engine still has, so this bounds its cost.
+#[test]
+fn the_old_versions_of_overwritten_keys_are_bounded_by_the_write_buffers() {
+    const BUFFER_VALUES: usize = 1_000;
+    let folder = tempfile::tempdir().unwrap();
+    let options = EngineOptions { write_buffer_bytes: 100 * BUFFER_VALUES as u64, ..EngineOptions::default() };
+    let engine = FjallStorage::open(folder.path(), options).unwrap();
+    for _ in 0..2 * BUFFER_VALUES {
+        engine.commit(&batch_of(0..25, 100), Persist::Buffer).unwrap();
+    }
+    eventually("the old versions stay", || engine.keyspace(Space::Records).approximate_len() < 5 * BUFFER_VALUES);
+}

@@ -1,0 +1,47 @@
+//! Recent sizes of the records in tables, by which requests reserve their memory. They are fetched
+//! only while memory is scarce, and all requests for a table share one fetch.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use actix::Recipient;
+use futures_util::FutureExt as _;
+use futures_util::future::{BoxFuture, Shared};
+use tokio::time::{Instant, timeout};
+
+use crate::dynamo::census::RecordSizes;
+use crate::item::TableId;
+use crate::messages::counts::CountItems;
+
+/// Older sizes are fetched again. A request may meet larger records that were written since.
+const AGE_MAX: Duration = Duration::from_millis(500);
+
+/// A request does without the sizes if some replica takes longer.
+const PATIENCE: Duration = Duration::from_millis(200);
+
+type Fetch = Shared<BoxFuture<'static, Option<RecordSizes>>>;
+
+/// The latest fetch for each table, and when it began. Clones share them.
+#[derive(Clone, Default)]
+pub(super) struct TableSizes(Arc<Mutex<BTreeMap<TableId, (Instant, Fetch)>>>);
+
+impl TableSizes {
+    /// The result is `None` unless all partitions are counted.
+    pub(super) fn of(&self, table: TableId, counter: &Recipient<CountItems>) -> Fetch {
+        let now = Instant::now();
+        let mut fetches = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((_, fetch)) = fetches.get(&table).filter(|(began, _)| now < *began + AGE_MAX) {
+            return fetch.clone();
+        }
+        fetches.retain(|_, (began, _)| now < *began + AGE_MAX);
+        let reply = timeout(PATIENCE, counter.send(CountItems { table, awaits_logs: false }));
+        let sizes = reply.map(|reply| match reply {
+            Ok(Ok(Ok(counted))) if counted.is_complete => Some(counted.counts.sizes),
+            _ => None,
+        });
+        let fetch = sizes.boxed().shared();
+        fetches.insert(table, (now, fetch.clone()));
+        fetch
+    }
+}
