@@ -20,6 +20,13 @@ COSTS = {
     "`PutItem` with a stream": "streamed put",
     "transaction of two puts": "transact-write",
 }
+PHASES = {
+    "a new cluster with one small table": "new",
+    "the aged cluster": "aged",
+    "a node restarts": "restart",
+    "a node joins": "join",
+    "a node leaves": "leave",
+}
 # The README's rows, each with its question, peer and request.
 HEADLINES = {
     "durable, linearizable `PutItem` on three nodes": ("three-nodes", "etcd", "put"),
@@ -124,6 +131,21 @@ def index_queries(report: Report) -> Iterator[str]:
         yield row([cluster, report.with_range(cluster, "cpu_us")])
 
 
+def aged(report: Report) -> Iterator[str]:
+    requests = sum(report.median(line, "requests") for line in report.lines)
+    gets = report.times("join", "new", "get_p99_ms")
+    puts = report.times("join", "new", "put_p99_ms")
+    yield paragraph(
+        f"All {requests:,.0f} requests succeeded. During the join, the p99 of gets was {gets} that of a new cluster, "
+        f"and the p99 of puts {puts}."
+    )
+    yield "| phase | seconds | p99 of gets, in ms | p99 of puts, in ms | running nodes suspected |"
+    yield "|---|--:|--:|--:|--:|"
+    for title, line in PHASES.items():
+        latencies = [report.with_range(line, figure, digits=1) for figure in ["get_p99_ms", "put_p99_ms"]]
+        yield row([title, report.with_range(line, "seconds"), *latencies, report.with_range(line, "suspicions")])
+
+
 def beside(report: Report, peer: str, requests: dict[str, str]) -> Iterator[str]:
     yield "| request | server | per second | p99, in ms |"
     yield "|---|---|--:|--:|"
@@ -137,7 +159,7 @@ def conditions(reports: dict[str, Report]) -> Iterator[str]:
     """Yields one list item for each run."""
     runs: dict[str, list[str]] = {}
     for question, report in reports.items():
-        rounds = f"{len(report.rounds)} × {report.duration_s:g} s per measurement"
+        rounds = f"{len(report.rounds)} × {report.duration_s:g} s per measurement" if report.duration_s else "one run"
         run = f"commit {report.commit} on {report.date}, {rounds}. The machine had {report.machine}."
         link = f"[{question}](../../benches/reports/{question}.json)"
         runs.setdefault(run, []).append(link)

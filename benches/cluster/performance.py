@@ -20,6 +20,7 @@ from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import NamedTuple
 
+import aged
 import answers
 import questions
 from answers import Report
@@ -42,6 +43,8 @@ class Question(NamedTuple):
     measure: Callable[[Options], Lines]
     answer: Callable[[Report], Iterator[str]]
     connections: int
+    # A long question has one round without a time limit, and runs only if `--only` names it.
+    is_long: bool = False
 
 
 QUESTIONS = {
@@ -50,6 +53,7 @@ QUESTIONS = {
     "one-node": Question(questions.one_node, answers.one_node, connections=64),
     "costs": Question(questions.costs, answers.costs, connections=32),
     "index-queries": Question(questions.index_queries, answers.index_queries, connections=32),
+    "aged": Question(aged.measure, answers.aged, connections=aged.CONNECTIONS, is_long=True),
 }
 
 
@@ -88,12 +92,14 @@ def arguments() -> Options:
     action = parser.add_mutually_exclusive_group(required=True)
     action.add_argument("programs", nargs="?", type=programs_folder, help="a folder with a build of this commit")
     action.add_argument("--render", action="store_true", help="only generate the figures from the stored reports")
-    parser.add_argument("--only", nargs="+", choices=QUESTIONS, default=list(QUESTIONS), help="measure only these")
+    short = [name for name, question in QUESTIONS.items() if not question.is_long]
+    parser.add_argument("--only", nargs="+", choices=QUESTIONS, default=short, help="measure only these")
     parser.add_argument("--rounds", type=int, default=3, help="how often to measure (default 3)")
     parser.add_argument("--duration", type=float, default=4, help="seconds per measurement (default 4)")
     parser.add_argument("--time-limit", type=int, default=90, help="seconds after which a round fails (default 90)")
     parser.add_argument("--dir", type=Path, default=ROOT / "target", help="a folder on the disk to measure")
     parser.add_argument("--dynoxide", type=Path, default=RIVALS / "bin" / "dynoxide", help="the program of Dynoxide")
+    parser.add_argument("--aged-data", type=Path, help="a new folder that keeps the aged cluster for later runs")
     parser.add_argument("--allow-dirty", action="store_true", help="measure although the checkout has changes")
     parser.add_argument("--allow-busy", action="store_true", help="measure although the machine is busy")
     parser.set_defaults(**SETUP)
@@ -169,6 +175,8 @@ def cpu_ticks() -> tuple[int, int]:
 def measure(name: str, options: Options, conditions: Conditions) -> Report:
     peer = questions.peer_version(name, options)
     connections = QUESTIONS[name].connections
+    if QUESTIONS[name].is_long:
+        options = questions.changed(options, rounds=1, time_limit=0, duration=0)
     rounds = []
     for number in range(options.rounds):
         begun = time.monotonic()

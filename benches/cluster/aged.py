@@ -1,0 +1,267 @@
+"""Ages a cluster, and then restarts, adds and removes a node under a steady load."""
+
+import contextlib
+import http.client
+import json
+import random
+import shutil
+import statistics
+import sys
+import threading
+import time
+import uuid
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import Future, ThreadPoolExecutor
+from pathlib import Path
+from typing import Any, TypeVar
+
+from cluster import Cluster
+from compare import say
+from relay import HOST, relay
+from workloads import Figures, Lines, Options, scratch
+
+Json = dict[str, Any]
+T = TypeVar("T")
+
+ROUND_TRIP_MS = 2
+# Under load, a move uses at most a tenth of its rate. At the default rate, the join would take an hour.
+SETTINGS = {"NODE__MEMORY_BYTES": str(4 << 30), "ANTI_ENTROPY__RECORDS_PER_S": "60000"}
+VALUE_BYTES = 100
+BATCH = 25
+WRITERS = 48
+
+# The number of items in each table. Two more tables hold only history.
+AGED_TABLES = {"large": 1_006_000} | {f"small{number}": 2_000 for number in range(497)}
+NEW_TABLES = {"large": 10_000}
+DELETES = 100_000
+EXPIRIES = 50_000
+TRANSACTIONS = 10_000
+
+REQUESTS_PER_S = 200
+CONNECTIONS = 256
+QUIET_S = 30
+DOWN_S = 10
+
+# The load goes to the first two nodes, which stay throughout.
+SERVING = [0, 1]
+LEAVING = 2
+JOINING = 3
+
+
+class DistantCluster(Cluster):
+    """Nodes that reach each other through a relay."""
+
+    def __init__(self, work: Path, options: Options) -> None:
+        super().__init__(work, options.programs, options.base_port, **SETTINGS)
+        self.links = threading.local()
+
+    def http_port(self, n: int) -> int:
+        return int(self.base_port) + 10 + n
+
+    def relay_port(self, n: int) -> int:
+        return int(self.base_port) + 20 + n
+
+    def address(self, n: int) -> str:
+        return f"{HOST}:{self.relay_port(n)}"
+
+    def start(self, n: int) -> None:
+        founders = json.dumps([self.address(founder) for founder in range(3)])
+        self.settings["BRIDGE__ADVERTISE"] = self.address(n)
+        self.settings["CLUSTER__FOUNDERS"] = "[]" if n == JOINING else founders
+        self.settings["CLUSTER__SEEDS"] = founders if n == JOINING else "[]"
+        super().start(n)
+
+    def call(self, operation: str, request: Json) -> Json:
+        """Sends a request once, on the connection of this thread."""
+        link = vars(self.links).pop("link", None)
+        if link is None or time.monotonic() - self.links.used > 4:
+            link = http.client.HTTPConnection(HOST, self.http_port(random.choice(SERVING)), timeout=30)
+        headers = {"X-Amz-Target": f"DynamoDB_20120810.{operation}", "Content-Type": "application/x-amz-json-1.0"}
+        link.request("POST", "/", json.dumps(request).encode(), headers)
+        response = link.getresponse()
+        reply: Json = json.load(response)
+        self.links.link = link
+        self.links.used = time.monotonic()
+        if response.status != 200:
+            raise OSError(f"{operation}: {reply}")
+        return reply
+
+    def insist(self, operation: str, request: Json) -> Json:
+        """Retries a request that only prepares the measurement."""
+        for _ in range(30):
+            with contextlib.suppress(OSError):
+                return self.call(operation, request)
+            time.sleep(random.random())
+        return self.call(operation, request)
+
+    def create(self, table: str) -> None:
+        request = {
+            "TableName": table,
+            "BillingMode": "PAY_PER_REQUEST",
+            "KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}],
+            "AttributeDefinitions": [{"AttributeName": "id", "AttributeType": "S"}],
+        }
+        self.call("CreateTable", request)
+
+    def write(self, tables: dict[str, int], request_of: Callable[[int], Json]) -> None:
+        def send(batch: tuple[str, int]) -> None:
+            table, first = batch
+            numbers = range(first, min(first + BATCH, tables[table]))
+            left = {table: [request_of(number) for number in numbers]}
+            while left:
+                left = self.insist("BatchWriteItem", {"RequestItems": left})["UnprocessedItems"]
+
+        for_each(send, [(table, first) for table, items in tables.items() for first in range(0, items, BATCH)])
+
+    def fill(self, tables: dict[str, int], **attributes: Json) -> None:
+        for table in tables:
+            self.create(table)
+        self.write(tables, lambda number: {"PutRequest": {"Item": item(number) | attributes}})
+
+    def count(self, table: str) -> int:
+        return int(self.call("DescribeTable", {"TableName": table})["Table"]["ItemCount"])
+
+    def restart(self) -> None:
+        self.stop(LEAVING)
+        time.sleep(DOWN_S)
+        self.start(LEAVING)
+        self.wait_for("the node is back", lambda: self.is_healthy(LEAVING))
+        time.sleep(QUIET_S)
+
+    def join(self) -> None:
+        self.start(JOINING)
+        self.move("join", self.address(JOINING))
+
+    def move(self, *change: str) -> None:
+        self.wait_for("the change is staged", lambda: self.admin(0, "cluster", *change))
+        self.wait_for("the change is committed", lambda: self.admin(0, "cluster", "commit"))
+        while json.loads(self.admin(0, "tasks", "--json") or "null") != []:
+            time.sleep(2)
+
+
+def measure(options: Options) -> Lines:
+    with scratch(options) as work, running(work, options) as cluster:
+        cluster.fill(NEW_TABLES)
+        yield "new", under_load(cluster, NEW_TABLES, lambda: time.sleep(QUIET_S))
+    with scratch(options) as work:
+        prepare(work, options)
+        with running(work, options) as cluster:
+            yield from disturb(cluster)
+
+
+def disturb(cluster: DistantCluster) -> Lines:
+    phases: dict[str, Callable[[], None]] = {
+        "aged": lambda: time.sleep(QUIET_S),
+        "restart": cluster.restart,
+        "join": cluster.join,
+        "leave": lambda: cluster.move("leave", f"node-{LEAVING}"),
+    }
+    for name, phase in phases.items():
+        figures = under_load(cluster, AGED_TABLES, phase)
+        say(f"{name}: {figures}")
+        yield name, figures
+    if {table: cluster.count(table) for table in AGED_TABLES} != AGED_TABLES:
+        sys.exit("the tables no longer have all their items")
+
+
+@contextlib.contextmanager
+def running(work: Path, options: Options) -> Iterator[DistantCluster]:
+    cluster = DistantCluster(work, options)
+    targets = {cluster.relay_port(n): options.base_port + n for n in range(4)}
+    with relay(targets, ROUND_TRIP_MS), cluster:
+        cluster.start_all()
+        cluster.wait_for("the nodes reach each other", lambda: cluster.sum("peer_up") == 9)
+        cluster.wait_for("the nodes are ready", lambda: all(map(cluster.is_healthy, range(3))))
+        cluster.wait_for("each node leads its partitions", lambda: cluster.sum("nodes_sidelined") == 0)
+        yield cluster
+
+
+def prepare(work: Path, options: Options) -> None:
+    """Leaves the directories of three aged nodes in `work`."""
+    if options.aged_data and options.aged_data.exists():
+        shutil.copytree(options.aged_data, work, dirs_exist_ok=True)
+        return
+    with running(work, options) as cluster:
+        age(cluster)
+        for n in range(3):
+            cluster.stop(n)
+    if options.aged_data:
+        shutil.copytree(work, options.aged_data)
+
+
+def age(cluster: DistantCluster) -> None:
+    def transact(number: int) -> None:
+        puts = [{"Put": {"TableName": "large", "Item": item(2 * number + offset)}} for offset in range(2)]
+        cluster.insist("TransactWriteItems", {"TransactItems": puts, "ClientRequestToken": str(uuid.uuid4())})
+
+    say("writing the history")
+    cluster.fill({"deleted": DELETES})
+    cluster.write({"deleted": DELETES}, lambda number: {"DeleteRequest": {"Key": key(number)}})
+    cluster.fill({"expired": EXPIRIES}, until={"N": str(int(time.time()))})
+    expiry = {"Enabled": True, "AttributeName": "until"}
+    cluster.call("UpdateTimeToLive", {"TableName": "expired", "TimeToLiveSpecification": expiry})
+    say("writing the items")
+    cluster.fill(AGED_TABLES)
+    for_each(transact, range(TRANSACTIONS))
+    cluster.wait_for("the items have expired", lambda: cluster.count("expired") == 0)
+
+
+def under_load(cluster: DistantCluster, tables: dict[str, int], phase: Callable[[], None]) -> Figures:
+    """Sends gets and puts at a fixed rate. A latency begins when its request was due."""
+    latencies_ms: dict[str, list[float]] = {"GetItem": [], "PutItem": []}
+    requests: list[Future[None]] = []
+    is_over = threading.Event()
+
+    def send(due: float) -> None:
+        [table] = random.choices(list(tables), list(tables.values()))
+        number = random.randrange(tables[table])
+        operation = random.choice(list(latencies_ms))
+        if operation == "PutItem":
+            cluster.call(operation, {"TableName": table, "Item": item(number)})
+        elif "Item" not in cluster.call(operation, {"TableName": table, "Key": key(number), "ConsistentRead": True}):
+            raise OSError(f"the item {number} of {table} is missing")
+        latencies_ms[operation].append((time.monotonic() - due) * 1_000)
+
+    def keep_sending() -> None:
+        due = time.monotonic()
+        with ThreadPoolExecutor(CONNECTIONS) as clients:
+            while not is_over.wait(due - time.monotonic()):
+                requests.append(clients.submit(send, due))
+                due += 1 / REQUESTS_PER_S
+
+    def suspicions() -> float:
+        return float(sum(cluster.metric(n, "suspicions_total") for n in [*SERVING, JOINING]))
+
+    suspected_before = suspicions()
+    began = time.monotonic()
+    sender = threading.Thread(target=keep_sending)
+    sender.start()
+    try:
+        phase()
+    finally:
+        is_over.set()
+        sender.join()
+    failures = [failure for request in requests if (failure := request.exception())]
+    for failure in failures[:5]:
+        say(str(failure))
+    return {
+        "seconds": time.monotonic() - began,
+        "requests": len(requests),
+        "failed": len(failures),
+        "suspicions": suspicions() - suspected_before,
+        "get_p99_ms": statistics.quantiles(latencies_ms["GetItem"], n=100)[-1],
+        "put_p99_ms": statistics.quantiles(latencies_ms["PutItem"], n=100)[-1],
+    }
+
+
+def key(number: int) -> Json:
+    return {"id": {"S": str(number)}}
+
+
+def item(number: int) -> Json:
+    return key(number) | {"value": {"S": random.randbytes(VALUE_BYTES // 2).hex()}}
+
+
+def for_each(work: Callable[[T], None], values: Sequence[T]) -> None:
+    with ThreadPoolExecutor(WRITERS) as writers:
+        list(writers.map(work, values))
