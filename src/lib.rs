@@ -16,6 +16,7 @@ pub mod item;
 pub mod actors;
 #[doc(hidden)]
 pub mod admin;
+mod backoff;
 #[doc(hidden)]
 pub mod backup;
 #[doc(hidden)]

@@ -246,11 +246,16 @@ fn sync_exit(error: &SyncError) -> Exit {
         SyncError::NoTable { .. } | SyncError::NotStarted { .. } => Exit::NotFound,
         SyncError::Conflict(_)
         | SyncError::Gap(_)
+        | SyncError::LargeSurplus { .. }
+        | SyncError::BeingFinished { .. }
         | SyncError::SourceWentBack { .. }
         | SyncError::StreamChanged { .. } => Exit::Conflict,
         SyncError::Request { .. } if error.is_about_access() => Exit::Auth,
         SyncError::Request { .. } if error.is_outage() => Exit::Unavailable,
-        SyncError::Request { .. } | SyncError::BadReply { .. } | SyncError::State { .. } => Exit::Failed,
+        SyncError::Request { .. }
+        | SyncError::BadReply { .. }
+        | SyncError::State { .. }
+        | SyncError::NotSaved { .. } => Exit::Failed,
     }
 }
 

@@ -17,12 +17,15 @@ use object_store::ClientOptions;
 use object_store::aws::{AwsAuthorizer, AwsCredential};
 use object_store::client::{HttpClient, HttpConnector as _, HttpError, HttpRequest, ReqwestConnector};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use rand::SeedableRng as _;
+use rand::rngs::StdRng;
 use reqwest::header::{CONTENT_LENGTH, HeaderMap, HeaderName};
 use reqwest::{Method, StatusCode, Url};
 use tokio::runtime::{Builder, Runtime};
 use tracing::info;
 
 use super::files::is_outage;
+use crate::backoff::Backoff;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -30,9 +33,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_TIMEOUTS: u32 = 3;
 const RETRY_TIME_MIN: Duration = Duration::from_secs(15);
 
-/// The pause between two attempts doubles from the first value up to the second.
-const PAUSE_MIN: Duration = Duration::from_millis(50);
-const PAUSE_MAX: Duration = Duration::from_secs(4);
+/// The pauses between the attempts.
+const PAUSES: Backoff = Backoff::between(Duration::from_millis(50), Duration::from_secs(4));
 
 /// At most this much of an error's body is read.
 const ERROR_BYTES_MAX: u64 = 64 * 1024;
@@ -153,7 +155,9 @@ impl S3Client {
     /// The server may carry it out more than once.
     pub(super) fn send(&self, request: &Request<'_>) -> io::Result<Response> {
         let runtime = self.runtime.as_ref().ok_or(ErrorKind::NotConnected)?;
-        let (began, mut pause) = (Instant::now(), PAUSE_MIN);
+        let began = Instant::now();
+        let mut backoff = PAUSES;
+        let mut rng = StdRng::seed_from_u64(getrandom::u64().unwrap_or_default());
         loop {
             let error = match runtime.block_on(self.attempt(request)) {
                 Err(error) if is_outage(&error) => error,
@@ -162,15 +166,16 @@ impl S3Client {
                     return answer;
                 }
             };
+            let is_first = backoff == PAUSES;
+            let pause = backoff.failed(&mut rng);
             if self.has_given_up.load(Ordering::Relaxed) || began.elapsed() + pause > self.access.retry_for {
                 self.has_given_up.store(true, Ordering::Relaxed);
                 return Err(error);
             }
-            if pause == PAUSE_MIN {
+            if is_first {
                 info!(method = %request.method, key = request.key, %error, "retrying a request to the bucket");
             }
             std::thread::sleep(pause);
-            pause = PAUSE_MAX.min(pause * 2);
         }
     }
 

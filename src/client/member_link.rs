@@ -17,8 +17,8 @@ use rand::rngs::StdRng;
 use tokio::task::AbortHandle;
 use tokio::time::sleep;
 
-use super::backoff::Backoff;
 use super::connection::{Client, ConnectOptions};
+use crate::backoff::Backoff;
 use crate::dynamo::node_id::NodeId;
 
 /// The wait between two pings.

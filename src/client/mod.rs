@@ -69,7 +69,6 @@
 //! ```
 
 mod attempts;
-pub(crate) mod backoff;
 mod connection;
 mod errors;
 #[cfg(test)]

@@ -2,15 +2,70 @@
 
 use serde_json::{Map, Value, json};
 
-/// The members that define each kind of index.
-const INDEXES: [(&str, &[&str]); 3] = [
-    ("GlobalSecondaryIndexes", &["IndexName", "KeySchema", "Projection"]),
-    ("LocalSecondaryIndexes", &["IndexName", "KeySchema", "Projection"]),
-    (
-        "VectorIndexes",
-        &["IndexName", "VectorAttribute", "Dimensions", "DistanceFunction", "SearchSchema", "Projection"],
-    ),
+/// A kind of index, by its names in the API.
+struct Kind {
+    list: &'static str,
+    /// A local index can be neither added nor dropped.
+    updates: Option<&'static str>,
+    /// The members that define an index.
+    members: &'static [&'static str],
+}
+
+const ORDERED: &[&str] = &["IndexName", "KeySchema", "Projection"];
+
+const KINDS: [Kind; 3] = [
+    Kind { list: "GlobalSecondaryIndexes", updates: Some("GlobalSecondaryIndexUpdates"), members: ORDERED },
+    Kind { list: "LocalSecondaryIndexes", updates: None, members: ORDERED },
+    Kind {
+        list: "VectorIndexes",
+        updates: Some("VectorIndexUpdates"),
+        members: &["IndexName", "VectorAttribute", "Dimensions", "DistanceFunction", "SearchSchema", "Projection"],
+    },
 ];
+
+/// An index in a description.
+pub(super) struct Index<'a> {
+    kind: &'static Kind,
+    table: &'a Value,
+    described: &'a Value,
+}
+
+impl Index<'_> {
+    fn name(&self) -> &str {
+        self.described["IndexName"].as_str().unwrap_or_default()
+    }
+
+    fn definition(&self) -> Value {
+        let mut definition = only(self.described, self.kind.members);
+        if let Some(Value::Array(names)) = definition.pointer_mut("/Projection/NonKeyAttributes") {
+            names.sort_by_key(Value::to_string);
+        }
+        definition
+    }
+
+    /// Returns the `UpdateTable` that drops this index, and the one that adds it again.
+    pub(super) fn drop_and_add(&self) -> Option<[Value; 2]> {
+        let updates = self.kind.updates?;
+        let mut definition = self.definition();
+        let throughput = &self.described["ProvisionedThroughput"];
+        if throughput["ReadCapacityUnits"].as_u64() > Some(0) {
+            definition["ProvisionedThroughput"] = only(throughput, &["ReadCapacityUnits", "WriteCapacityUnits"]);
+        }
+        let keys = || elements(&definition["KeySchema"]).chain(elements(&definition["SearchSchema"]));
+        let is_used = |defined: &&Value| keys().any(|key| key["AttributeName"] == defined["AttributeName"]);
+        let attributes: Vec<&Value> = elements(&self.table["AttributeDefinitions"]).filter(is_used).collect();
+        let table = &self.table["TableName"];
+        let mut add = json!({"TableName": table, updates: [{"Create": definition}]});
+        if !attributes.is_empty() {
+            add["AttributeDefinitions"] = json!(attributes);
+        }
+        Some([json!({"TableName": table, updates: [{"Delete": {"IndexName": self.name()}}]}), add])
+    }
+
+    pub(super) fn is_being_dropped(&self) -> bool {
+        self.described["IndexStatus"] == "DELETING"
+    }
+}
 
 /// The `Table` in a reply to `DescribeTable`.
 pub(super) struct Description(pub(super) Value);
@@ -64,13 +119,42 @@ impl Description {
         let mut request = only(&self.0, &["KeySchema", "AttributeDefinitions"]);
         request["TableName"] = json!(name);
         request["BillingMode"] = json!("PAY_PER_REQUEST");
-        for (kind, members) in INDEXES {
-            let indexes: Vec<Value> = elements(&self.0[kind]).map(|index| only(index, members)).collect();
+        for Kind { list, members, .. } in KINDS {
+            let indexes: Vec<Value> = elements(&self.0[list]).map(|index| only(index, members)).collect();
             if !indexes.is_empty() {
-                request[kind] = indexes.into();
+                request[list] = indexes.into();
             }
         }
         request
+    }
+
+    fn indexes(&self) -> impl Iterator<Item = Index<'_>> {
+        let table = &self.0;
+        KINDS
+            .iter()
+            .flat_map(move |kind| elements(&table[kind.list]).map(move |described| Index { kind, table, described }))
+    }
+
+    pub(super) fn index(&self, name: &str) -> Option<Index<'_>> {
+        self.indexes().find(|index| index.name() == name)
+    }
+
+    /// Says for each of this table's indexes what the target needs until it serves the same one.
+    pub(super) fn indexes_lacking_in(&self, target: &Self) -> Vec<String> {
+        let step = |index: Index<'_>| {
+            let name = index.name();
+            match target.index(name).filter(|other| !other.is_being_dropped()) {
+                None => Some(format!("create the index `{name}` at the target")),
+                Some(other) if other.definition() != index.definition() => {
+                    Some(format!("replace the index `{name}` at the target, whose definition differs"))
+                }
+                Some(other) if other.described["IndexStatus"] == "CREATING" => {
+                    Some(format!("wait until the target has built the index `{name}`"))
+                }
+                Some(_) => None,
+            }
+        };
+        self.indexes().filter(|index| !index.is_being_dropped()).filter_map(step).collect()
     }
 
     /// Names the settings of this table that [`definition`](Self::definition) leaves out.

@@ -1,8 +1,10 @@
 //! A server that speaks the DynamoDB API, and the ways in which a request to it can fail.
 
+use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
-use serde_json::Value;
 use thiserror::Error;
+
+use super::raw::Raw;
 
 const THROTTLED: [&str; 4] =
     ["ProvisionedThroughputExceededException", "ThrottlingException", "RequestLimitExceeded", "LimitExceededException"];
@@ -20,9 +22,18 @@ const UNAUTHENTICATED: [&str; 7] = [
     "MissingAuthenticationTokenException",
 ];
 
+/// The code of a refusal without an error of the API begins with this.
+pub(super) const FOREIGN_CODE: &str = "HTTP ";
+
 /// Sends single requests. Tests put a fake behind it.
 pub(super) trait Endpoint {
-    fn send<'a>(&'a self, operation: &'static str, request: &'a Value) -> LocalBoxFuture<'a, Result<Reply, Fault>>;
+    /// Gives up on a reply of more than `reply_max` bytes.
+    fn send(
+        &self,
+        operation: &'static str,
+        request: Bytes,
+        reply_max: usize,
+    ) -> LocalBoxFuture<'_, Result<Reply, Fault>>;
 
     /// Makes the next request get its credentials anew.
     fn forget_credentials(&self);
@@ -30,7 +41,7 @@ pub(super) trait Endpoint {
 
 /// A successful reply.
 pub(super) struct Reply {
-    pub(super) body: Value,
+    pub(super) body: Raw,
     /// The server's time, in ms since the Unix epoch.
     pub(super) date_ms: Option<u64>,
 }
@@ -48,6 +59,8 @@ pub enum Fault {
     NoAnswer(String),
     #[error("it leaves all items unprocessed, as it does when it is overloaded, lacks replicas or has a full disk")]
     Unprocessed,
+    #[error("the reply is too large")]
+    TooLarge,
     #[error("{code}: {message}")]
     Refused { status: u16, code: String, message: String },
 }
@@ -71,6 +84,16 @@ impl Fault {
             || self.leaves_doubt()
             || self.is_among(&CONFLICTS)
             || matches!(self, Self::NotSent(_) | Self::Unprocessed)
+    }
+
+    /// Whether something before the server has answered, such as a load balancer without a route.
+    pub(super) fn is_foreign(&self) -> bool {
+        matches!(self, Self::Refused { code, .. } if code.starts_with(FOREIGN_CODE)) && !self.blames_items()
+    }
+
+    /// Whether the server may have been down.
+    pub(super) fn is_outage(&self) -> bool {
+        self.leaves_doubt() || self.is_foreign() || matches!(self, Self::NotSent(_))
     }
 
     /// Whether other credentials may help.

@@ -33,7 +33,7 @@ pub enum SyncError {
     /// The source's stream no longer has the records that the job has read.
     #[error(
         "`{table}` at the source has gone back to an earlier state, so the target may have the only copies of some \
-         items: `sync finish --source-lost` keeps them, and `sync run --repair` deletes them"
+         items: `sync finish --source-lost` keeps them, and `sync run --repair` moves them into a file"
     )]
     SourceWentBack { table: String },
     /// The source's table has another stream now, or none.
@@ -42,9 +42,36 @@ pub enum SyncError {
          `sync run --repair --enable-stream` follows a new one and repairs the target"
     )]
     StreamChanged { table: String },
+    /// A repair has stopped before it deleted a large share of the target.
+    #[error(
+        "`{table}` at the source lacks {missing} of the target's {items} items, and may have lost them: \
+         `sync finish --source-lost` keeps them, and `sync run --repair` moves them into a file"
+    )]
+    LargeSurplus { table: String, missing: u64, items: u64 },
+    /// `finish` has not ended.
+    #[error("the job of `{table}` is being finished: run `sync finish` again, or return to copying with --repair")]
+    BeingFinished { table: String },
+    /// Items of the target cannot be saved.
+    #[error(
+        "the job has stopped before it replaced items of the target, because it cannot save them to {path}: {reason}"
+    )]
+    NotSaved { path: String, reason: String },
 }
 
 impl SyncError {
+    /// Adds the number of the next repair to advice for which `--repair` alone is not enough.
+    pub(super) fn asking_for_repair(self, number: u32) -> Self {
+        match self {
+            Self::SourceWentBack { .. }
+            | Self::StreamChanged { .. }
+            | Self::LargeSurplus { .. }
+            | Self::BeingFinished { .. } => {
+                Self::Conflict(format!("{self}; confirm that repair with --new-repair {number}"))
+            }
+            other => other,
+        }
+    }
+
     /// Returns the name of the API's error, such as `ValidationException`, or an empty text.
     pub(super) fn code(&self) -> &str {
         match self {

@@ -4,15 +4,19 @@ use std::time::Duration;
 
 use futures_util::future::try_join;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use tokio::sync::{Notify, Semaphore, mpsc};
+use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::error::SyncError;
-use super::lineage::{Place, Shard};
+use super::history::PLACE_IS_GONE;
+use super::lineage::Place;
 use super::mirror::Mirror;
 use super::rate::Lane;
+use super::refresh::Cause;
+use super::side::Interruptions;
 use super::state::CutOver;
 use super::stream::{Record, Records, Stream};
+use super::tip::Tip;
 use crate::messages::streams::UNDONE_PLACE;
 use crate::system::now_ms;
 
@@ -20,8 +24,8 @@ use crate::system::now_ms;
 const POLL_EVERY: Duration = Duration::from_millis(250);
 const BUSY_RECORDS: usize = 100;
 
-/// How many shards hold a page at once.
-const PAGES_MAX: usize = 16;
+/// A shard's place is checked this often, and whenever the source may have been away.
+const CHECK_EVERY: Duration = Duration::from_secs(30);
 
 /// The shards are listed this often, and more often while one is expected to appear.
 const LIST_EVERY: Duration = Duration::from_secs(5);
@@ -30,23 +34,26 @@ const LIST_SOON: Duration = Duration::from_millis(500);
 /// A parent that is not listed this long after its child has expired unread.
 const PARENT_PATIENCE: Duration = Duration::from_secs(30);
 
-/// These errors say that a place in a shard no longer exists.
-const PLACE_IS_GONE: [&str; 2] = ["TrimmedDataAccessException", "ResourceNotFoundException"];
-
 /// A source whose clock seems to be closer than this is taken to agree with ours.
 const CLOCK_ERROR_MS: u64 = 2_000;
 
 struct Follower<'a> {
     mirror: &'a Mirror<'a>,
     stream: Stream<'a>,
-    pages: Semaphore,
     shard_ended: Notify,
+}
+
+/// An open iterator, and what held when its place was last checked.
+struct Cursor {
+    iterator: String,
+    interruptions: Interruptions,
+    checked_at: Instant,
 }
 
 /// Returns once the stream is turned off and all its records are applied.
 pub(super) async fn follow(mirror: &Mirror<'_>, arn: &str) -> Result<(), SyncError> {
     let stream = Stream { side: &mirror.shared.source, arn };
-    let follower = Follower { mirror, stream, pages: Semaphore::new(PAGES_MAX), shard_ended: Notify::new() };
+    let follower = Follower { mirror, stream, shard_ended: Notify::new() };
     let (found, mut to_read) = mpsc::unbounded_channel();
     let ids = stream::poll_fn(move |cx| to_read.poll_recv(cx));
     let reading = ids.map(Ok).try_for_each_concurrent(None, |id| follower.read_shard(id));
@@ -65,6 +72,10 @@ impl Follower<'_> {
                 }
                 listing => listing?,
             };
+            // No reader checks the place at the end of a shard.
+            if self.mirror.state.borrow().shards.awaits_shard() {
+                self.mirror.confirm_history().await?;
+            }
             let is_urgent = {
                 let mut state = self.mirror.state.borrow_mut();
                 let mut new = state.shards.update(&listing.shards, now_ms());
@@ -96,76 +107,84 @@ impl Follower<'_> {
     }
 
     async fn read_shard(&self, id: String) -> Result<(), SyncError> {
-        let mut iterator = self.mirror.iterators.borrow_mut().remove(&id);
+        let first = self.mirror.iterators.borrow_mut().remove(&id);
+        let mut cursor = first.map(|iterator| self.checked(iterator));
+        let mut tip = Tip::default();
         loop {
-            let turn = self.pages.acquire().await;
+            self.mirror.keep_doubts_few().await;
+            let turn = self.mirror.shared.pages.acquire().await;
             let (began, began_ms) = (Instant::now(), now_ms());
-            let page = match self.next_page(&id, iterator.take()).await {
-                Ok(page) => page,
-                Err(error) if error.code() == "ExpiredIteratorException" => continue,
+            let (page, used) = match self.next_page(&id, cursor.take()).await {
+                Ok(read) => read,
+                Err(error) if error.code() == "ExpiredIteratorException" => {
+                    tip = Tip::default();
+                    continue;
+                }
                 Err(error) if error.to_string().contains(UNDONE_PLACE) => return Err(self.mirror.source_went_back()),
                 Err(error) if PLACE_IS_GONE.contains(&error.code()) => {
                     return Err(SyncError::Gap(format!("records of {id} are gone ({})", error.code())));
                 }
                 Err(error) => return Err(error),
             };
-            let applied_ms = page.records.last().and_then(|last| self.own_time_of(last)).unwrap_or(began_ms);
+            let applied_ms = match page.records.last() {
+                Some(last) => Some(tip.record(self.own_time_of(last).unwrap_or(began_ms), began_ms)),
+                None => (tip.empty_page() || self.mirror.state.borrow().shards.is_of_slipring()).then_some(began_ms),
+            };
             self.mirror.state.borrow_mut().polled_ms = Some(now_ms());
-            self.mirror.refresh(page.records.iter().map(|record| record.key.clone()).collect(), Lane::Stream).await?;
+            self.apply(&page.records).await?;
             self.advance(&id, &page, applied_ms)?;
-            drop(turn);
-            if page.next.is_none() {
+            let is_busy = page.records.len() >= BUSY_RECORDS;
+            drop((page.records, turn));
+            let Some(iterator) = page.next else {
                 self.shard_ended.notify_one();
                 return Ok(());
-            }
-            if page.records.len() < BUSY_RECORDS {
+            };
+            if !is_busy {
                 sleep_until(began + POLL_EVERY).await;
             }
-            iterator = page.next;
+            cursor = Some(Cursor { iterator, ..used });
         }
     }
 
-    async fn next_page(&self, id: &str, iterator: Option<String>) -> Result<Records, SyncError> {
+    fn checked(&self, iterator: String) -> Cursor {
+        Cursor { iterator, interruptions: self.stream.side.interruptions(), checked_at: Instant::now() }
+    }
+
+    /// The place is checked after the page is read, so that no rollback can come in between.
+    async fn next_page(&self, id: &str, cursor: Option<Cursor>) -> Result<(Records, Cursor), SyncError> {
         let shard = self.mirror.state.borrow_mut().shards.shard(id).cloned();
         let shard = shard.ok_or_else(|| SyncError::Gap(format!("the place in {id} is unknown")))?;
-        let iterator = match iterator {
-            Some(iterator) => iterator,
-            None => {
-                self.check_place(id, &shard).await?;
-                self.stream.iterator(id, &shard.place).await?
-            }
+        let is_new = cursor.is_none();
+        let cursor = match cursor {
+            Some(cursor) => cursor,
+            None => self
+                .checked(self.stream.iterator(id, &shard.place).await.map_err(|error| self.mirror.about_place(error))?),
         };
-        let (page, was_away) = self.stream.records(&iterator).await?;
-        if was_away {
-            self.check_place(id, &shard).await?;
+        let page = self.stream.records(&cursor.iterator).await?;
+        let may_differ = is_new || page.next.is_none() || cursor.interruptions != self.stream.side.interruptions();
+        if !may_differ && cursor.checked_at.elapsed() < CHECK_EVERY {
+            return Ok((page, cursor));
         }
-        Ok(page)
+        let cursor = self.checked(cursor.iterator);
+        self.mirror.check_place(self.stream, id, &shard).await?;
+        Ok((page, cursor))
     }
 
-    /// Fails if the source is back with an older disk. The shard has then not reached the job's
-    /// place, or has another record there.
-    async fn check_place(&self, id: &str, shard: &Shard) -> Result<(), SyncError> {
-        let found = match (self.stream.iterator(id, &shard.place).await, &shard.place) {
-            (Ok(_), Place::After(number)) => self.stream.record(id, number).await,
-            (iterator, _) => iterator.map(|_| None),
-        };
-        match found {
-            Ok(Some(record)) if Some(record.witness()) != shard.witness => Err(self.mirror.source_went_back()),
-            Err(error) if error.code() == "ValidationException" => Err(self.mirror.source_went_back()),
-            Err(error) if !PLACE_IS_GONE.contains(&error.code()) => Err(error),
-            _ => Ok(()),
-        }
+    async fn apply(&self, records: &[Record]) -> Result<(), SyncError> {
+        let oldest_ms = records.iter().map(|record| record.at_ms).min().flatten();
+        let keys = records.iter().map(|record| record.key.clone()).collect();
+        self.mirror.refresh(keys, oldest_ms.map_or(Cause::CHANGED, Cause::ChangedSince), Lane::Stream).await
     }
 
     /// Records that a page has been applied.
-    fn advance(&self, id: &str, page: &Records, applied_ms: u64) -> Result<(), SyncError> {
+    fn advance(&self, id: &str, page: &Records, applied_ms: Option<u64>) -> Result<(), SyncError> {
         let mut state = self.mirror.state.borrow_mut();
         state.counts.changes += page.records.len() as u64;
         let Some(shard) = state.shards.shard(id) else { return Ok(()) };
         if let Some(last) = page.records.last() {
             (shard.place, shard.witness) = (Place::After(last.number.clone()), Some(last.witness()));
         }
-        shard.applied_ms = applied_ms;
+        shard.applied_ms = applied_ms.unwrap_or(shard.applied_ms);
         if page.next.is_none() && shard.has_unread() {
             return Err(SyncError::Gap(format!("the last records of {id} are gone")));
         }

@@ -1,6 +1,7 @@
 //! Sends signed requests over HTTP or HTTPS. It follows no redirect and uses no proxy, so it only
 //! contacts the endpoints that the user has named.
 
+use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,14 +11,17 @@ use object_store::aws::{AwsAuthorizer, AwsCredential};
 use object_store::client::HttpRequest;
 use reqwest::header::{CONTENT_TYPE, DATE, HeaderMap};
 use reqwest::redirect::Policy;
-use reqwest::{Client, Method, StatusCode, Url};
+use reqwest::{Certificate, Client, Method, Response, StatusCode, Url};
+use rustls::RootCertStore;
 use serde_json::Value;
 
 use super::credentials::Credentials;
-use super::endpoint::{Endpoint, Fault, Reply};
+use super::endpoint::{Endpoint, FOREIGN_CODE, Fault, Reply};
 use super::error::SyncError;
+use super::raw::Raw;
 use super::settings::{SideSettings, aws_region, parse_endpoint};
 use crate::backup::{innermost_cause, install_tls_provider};
+use crate::config::read_text;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -51,6 +55,11 @@ impl HttpEndpoint {
         if tables.scheme() == "http" && streams.scheme() == "http" {
             // Loading certificates fails on a machine without any.
             builder = builder.tls_certs_only([]);
+        } else {
+            builder = builder.tls_certs_merge(hidden_system_roots());
+        }
+        if let Some(path) = &settings.ca_file {
+            builder = builder.tls_certs_merge(read_authorities(path)?);
         }
         let unusable = |error| SyncError::Settings(format!("no client for the {side}: {}", innermost_cause(&error)));
         Ok(Self {
@@ -62,24 +71,23 @@ impl HttpEndpoint {
         })
     }
 
-    async fn post(&self, operation: &'static str, request: &Value) -> Result<Reply, Fault> {
+    async fn post(&self, operation: &'static str, body: Bytes, reply_max: usize) -> Result<Reply, Fault> {
         let (url, service) = match STREAM_OPERATIONS.contains(&operation) {
             true => (&self.streams, "DynamoDBStreams"),
             false => (&self.tables, "DynamoDB"),
         };
         let key = self.credentials.get().await.map_err(Fault::NoCredentials)?;
-        let body = Bytes::from(serde_json::to_vec(request).map_err(|error| Fault::NotSent(error.to_string()))?);
         let headers = self.signed(url, &format!("{service}_20120810.{operation}"), &body, &key);
         let headers = headers.map_err(|error| Fault::NotSent(error.to_string()))?;
         let response =
             self.client.post(url.clone()).headers(headers).body(body).send().await.map_err(transport_fault)?;
         let (status, date_ms) = (response.status(), date_ms(response.headers()));
-        let body = response.bytes().await.map_err(transport_fault)?;
-        match serde_json::from_slice::<Value>(&body) {
-            Ok(body) if status.is_success() => Ok(Reply { body, date_ms }),
-            Err(_) if status.is_success() => Err(Fault::NoAnswer("the reply is not JSON".to_owned())),
-            body => Err(refusal(status, &body.unwrap_or_default(), &key)),
+        let body = Raw::parse(&read_body(response, reply_max).await?);
+        if !status.is_success() {
+            return Err(refusal(status, &body.map(|body| body.to_value()).unwrap_or_default(), &key));
         }
+        let body = body.ok_or_else(|| Fault::NoAnswer("the reply is not JSON".to_owned()))?;
+        Ok(Reply { body, date_ms })
     }
 
     fn signed(
@@ -100,8 +108,13 @@ impl HttpEndpoint {
 }
 
 impl Endpoint for HttpEndpoint {
-    fn send<'a>(&'a self, operation: &'static str, request: &'a Value) -> LocalBoxFuture<'a, Result<Reply, Fault>> {
-        Box::pin(self.post(operation, request))
+    fn send(
+        &self,
+        operation: &'static str,
+        request: Bytes,
+        reply_max: usize,
+    ) -> LocalBoxFuture<'_, Result<Reply, Fault>> {
+        Box::pin(self.post(operation, request, reply_max))
     }
 
     fn forget_credentials(&self) {
@@ -109,10 +122,43 @@ impl Endpoint for HttpEndpoint {
     }
 }
 
+/// `SSL_CERT_FILE` takes the place of the system's authorities, which the other side may need.
+fn hidden_system_roots() -> Vec<Certificate> {
+    if std::env::var_os("SSL_CERT_FILE").is_none() {
+        return Vec::new();
+    }
+    let folders = openssl_probe::candidate_cert_dirs();
+    let found = folders.flat_map(|folder| rustls_native_certs::load_certs_from_paths(None, Some(folder)).certs);
+    let usable = found.filter(|root| RootCertStore::empty().add(root.clone()).is_ok());
+    usable.filter_map(|root| Certificate::from_der(&root).ok()).collect()
+}
+
+fn read_authorities(path: &Path) -> Result<Vec<Certificate>, SyncError> {
+    let unusable = |reason: String| SyncError::Settings(format!("the CA file {}: {reason}", path.display()));
+    let text = read_text(path).map_err(unusable)?;
+    let authorities = Certificate::from_pem_bundle(text.as_bytes()).ok().filter(|found| !found.is_empty());
+    authorities.ok_or_else(|| unusable("it has no certificate in PEM form".to_owned()))
+}
+
+async fn read_body(mut response: Response, max_bytes: usize) -> Result<Bytes, Fault> {
+    let announced = response.content_length().unwrap_or_default();
+    if announced > max_bytes as u64 {
+        return Err(Fault::TooLarge);
+    }
+    let mut body = Vec::with_capacity(announced as usize);
+    while let Some(chunk) = response.chunk().await.map_err(transport_fault)? {
+        if body.len() + chunk.len() > max_bytes {
+            return Err(Fault::TooLarge);
+        }
+        body.extend_from_slice(&chunk);
+    }
+    Ok(body.into())
+}
+
 fn transport_fault(error: reqwest::Error) -> Fault {
     let mut cause = innermost_cause(&error);
     if cause.contains("invalid peer certificate") {
-        cause += " (name a private CA in the variable SSL_CERT_FILE)";
+        cause += " (name a private CA with --ca-file)";
     }
     if error.is_connect() { Fault::NotSent(cause) } else { Fault::NoAnswer(cause) }
 }
@@ -133,7 +179,7 @@ fn refusal(status: StatusCode, body: &Value, key: &AwsCredential) -> Fault {
     let message = message.chars().take_while(|c| !c.is_control()).take(MESSAGE_CHARS).collect();
     Fault::Refused {
         status: status.as_u16(),
-        code: code.map_or_else(|| format!("HTTP {status}"), str::to_owned),
+        code: code.map_or_else(|| format!("{FOREIGN_CODE}{status}"), str::to_owned),
         message,
     }
 }

@@ -1,32 +1,34 @@
 //! The commands of a job: `run`, `verify` and `finish`.
 
 use std::cell::RefCell;
-use std::convert::Infallible;
 use std::pin::pin;
 use std::time::Duration;
 
-use futures_util::future::{join_all, try_join, try_join_all};
+use futures_util::future::{join_all, try_join_all};
 use reqwest::Url;
-use serde_json::Value;
 use tokio::time::{sleep, timeout};
 
-use super::copy::scan;
+use super::catch_up::{alongside, catch_up};
+use super::consent::{Consent, Start};
+use super::cut_over::{
+    Ending, check_cut_over, compare, compare_while_following, drain, refuse_if_followed, refuse_if_refused,
+    refuse_if_written, repair_unless_settled, turn_stream_off,
+};
 use super::endpoint::Endpoint;
 use super::error::SyncError;
-use super::follow::follow;
 use super::https::HttpEndpoint;
-use super::lineage::Lineage;
-use super::mirror::{Mirror, Shared};
-use super::prepare::{self, Start, check_pair, check_target_name, switch_stream};
+use super::mirror::{Mirror, Shared, check_identity};
+use super::prepare::{self, check_pair, check_target_name};
+use super::refresh::Cause;
+use super::saved_items::{Folder, Vault};
 use super::settings::{Names, Settings, aws_region};
 use super::side::Side;
-use super::state::{CutOver, Pass, Scan, State, TableState};
-use super::state_file::Neighbour;
+use super::state::{CutOver, State};
+use super::state_file::{Neighbour, StateFile};
 use super::status::Status;
-use super::stream::{Iterators, Stream};
+use super::stream::Iterators;
 use super::table::Table;
 use super::verify::{Findings, verify};
-use crate::messages::streams::TRANSACTIONS_SETTLED;
 use crate::system::now_ms;
 
 const CHECKPOINT_EVERY: Duration = Duration::from_secs(1);
@@ -39,22 +41,8 @@ const COMMAND_PATIENCE: Duration = Duration::from_secs(120);
 /// A job that is told to stop waits this long for its writes. Their keys then stay in doubt.
 const STOP_PATIENCE: Duration = Duration::from_secs(5);
 
-/// The pause after a gap, so that a stream which keeps failing does not make the job spin.
-const GAP_PAUSE: Duration = Duration::from_secs(1);
-
 /// Makes a state durable.
 pub(crate) type Save<'a> = &'a dyn Fn(&State) -> Result<(), SyncError>;
-
-/// How `finish` makes sure that the target has everything.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Ending {
-    /// It turns the stream off, and reads each shard to its end.
-    Drain,
-    /// It compares all items.
-    Verify,
-    /// It cannot, and does not ask the source.
-    SourceLost,
-}
 
 /// The tables of a job, and the way to both sides.
 pub(crate) struct Job {
@@ -69,18 +57,22 @@ impl Job {
     pub(crate) fn new(settings: &Settings, timeout: Duration, say: Box<dyn Fn(&str)>) -> Result<Self, SyncError> {
         let source = Box::new(HttpEndpoint::new("source", &settings.source, timeout)?);
         let target = Box::new(HttpEndpoint::new("target", &settings.target, timeout)?);
-        Self::between(source, target, settings, say)
+        let vault = Box::new(Folder(StateFile::new(settings.state_path()).beside(".saved")));
+        Self::between([source, target], vault, settings, getrandom::u64().unwrap_or_default(), say)
     }
 
     pub(super) fn between(
-        source: Box<dyn Endpoint>,
-        target: Box<dyn Endpoint>,
+        [source, target]: [Box<dyn Endpoint>; 2],
+        vault: Box<dyn Vault>,
         settings: &Settings,
+        seed: u64,
         say: Box<dyn Fn(&str)>,
     ) -> Result<Self, SyncError> {
-        let sides =
-            [Side::new("source", source, settings.source.rate), Side::new("target", target, settings.target.rate)];
-        let shared = Shared::new(sides, settings.segments()?.into(), settings.late_write()?, say);
+        let sides = [
+            Side::new("source", source, settings.source.rate, seed),
+            Side::new("target", target, settings.target.rate, !seed),
+        ];
+        let shared = Shared::new(sides, settings.segments()?.into(), settings.late_write()?, vault, say);
         let endpoint =
             Url::parse(&settings.source.endpoint).ok().filter(|_| settings.source.streams_endpoint.is_none());
         let lacks_streams_endpoint = endpoint.as_ref().and_then(aws_region).map(str::to_owned);
@@ -103,15 +95,25 @@ impl Job {
                  --source-streams-endpoint, or as streams_endpoint in the job file"
             )));
         }
+        let consent = state.repairs.consent(start)?;
         let mut stop = pin!(stop);
         let mirrors = tokio::select! {
             biased;
             () = &mut stop => return Ok(()),
-            mirrors = self.set_up(state, start, neighbours) => mirrors?,
+            mirrors = self.set_up(state, start, consent, neighbours) => mirrors,
         };
+        let mirrors = mirrors.map_err(|error| state.repairs.advise(error))?;
+        if consent == Consent::Repeated && mirrors.iter().all(|mirror| mirror.state.borrow().scan.is_none()) {
+            let number = state.repairs.next_number();
+            (self.shared.say)(&format!(
+                "the repair has ended, so the job goes on; --new-repair {number} begins another"
+            ));
+        }
+        state.repairs.note(consent);
         self.shared.set_patience(Duration::MAX);
         let work = async |mirror: &Mirror<'_>| {
-            mirror.retry_refused().await?;
+            mirror.confirm_history().await?;
+            mirror.retry_refused(Cause::CHANGED).await?;
             catch_up(mirror).await?;
             mirror.settled().await;
             if start.once { Ok(()) } else { Err(SyncError::StreamChanged { table: mirror.name.clone() }) }
@@ -123,19 +125,22 @@ impl Job {
         &self,
         state: &State,
         start: Start,
+        consent: Consent,
         neighbours: &[Neighbour],
     ) -> Result<Vec<Mirror<'_>>, SyncError> {
         self.shared.set_patience(CHECK_PATIENCE);
         let mut checked = Vec::new();
         for names in &self.names {
-            let table = prepare::check(&self.shared, names, start, state.tables.get(&names.source)).await?;
+            let table = prepare::check(&self.shared, names, start, consent, state.tables.get(&names.source)).await?;
             neighbours.iter().try_for_each(|neighbour| table.check_beside(neighbour))?;
             checked.push(table);
         }
         let mut mirrors = Vec::new();
         for table in checked {
             let (state, iterators) = table.set_up().await?;
-            mirrors.push(Mirror::new(&self.shared, &table.names.source, state, iterators));
+            let mut mirror = Mirror::new(&self.shared, &table.names.source, state, iterators);
+            mirror.consent = table.consent;
+            mirrors.push(mirror);
         }
         self.outwait_crash(state).await;
         Ok(mirrors)
@@ -166,7 +171,7 @@ impl Job {
             let mut state = state.borrow_mut();
             state.tables.extend(mirrors.iter().map(|mirror| (mirror.name.clone(), mirror.checkpoint())));
             (state.may_be_writing, state.problems) = (may_be_writing, problems);
-            save(&state)
+            save(&state).inspect(|()| self.shared.checkpoints.notify_waiters())
         };
         let problems = || [self.shared.source.problems(), self.shared.target.problems()].concat();
         checkpoint(true, Vec::new())?;
@@ -186,6 +191,7 @@ impl Job {
             () = stopping => Ok(()),
             outcome = alongside(checkpoints, working) => outcome.map(drop),
         };
+        let outcome = outcome.map_err(|error| state.borrow().repairs.advise(error));
         // The work has been dropped, so the keys of its last writes are among the doubts.
         let saved = checkpoint(false, Vec::from_iter(outcome.as_ref().err().map(ToString::to_string)));
         outcome.and(saved)
@@ -196,6 +202,24 @@ impl Job {
         let mut status = Status::of(state, is_running, now_ms());
         status.tables.retain(|table| self.names.iter().any(|names| names.source == table.table));
         status
+    }
+
+    /// Whether the state knows all tables, so that other jobs can see where this one writes.
+    pub(crate) fn has_begun(&self, state: &State) -> bool {
+        self.names.iter().all(|names| state.tables.contains_key(&names.source))
+    }
+
+    /// Says what to do about differences. Only a target that is still a copy may be repaired.
+    pub(crate) fn advice(&self, state: &State) -> String {
+        let mut tables = self.names.iter().map(|names| state.tables.get(&names.source));
+        if tables.all(|table| table.is_some_and(|table| table.cut_over != CutOver::Done && !table.source_went_back)) {
+            let number = state.repairs.next_number();
+            format!(
+                "if the job is not just behind, and the source is right, `sync run --repair --new-repair {number}` mends them"
+            )
+        } else {
+            "no job with these options keeps the target a copy, so the target may have the newer items".to_owned()
+        }
     }
 
     /// Compares the tables. It needs no state.
@@ -233,6 +257,32 @@ impl Job {
         Ok(())
     }
 
+    /// Fails if `finish` must leave the job running, because something still uses the source.
+    pub(crate) async fn check_source_is_left(
+        &self,
+        state: &State,
+        ending: Ending,
+        neighbours: &[Neighbour],
+    ) -> Result<(), SyncError> {
+        if ending == Ending::SourceLost {
+            return Ok(());
+        }
+        self.shared.set_patience(CHECK_PATIENCE);
+        let check = async |names: &Names| {
+            let Some(table) = state.tables.get(&names.source).filter(|table| table.cut_over != CutOver::Done) else {
+                return Ok(());
+            };
+            let [source, _] = prepare::tables(&self.shared, names);
+            let described = check_identity(source, source.find().await?, &table.source_identity)?;
+            let Some(arn) = described.open_stream().filter(|_| table.stream.is_some()) else { return Ok(()) };
+            if ending == Ending::Drain {
+                refuse_if_followed(source.name, table, neighbours)?;
+            }
+            refuse_if_written(source, arn).await
+        };
+        try_join_all(self.names.iter().map(check)).await.map(drop)
+    }
+
     /// Ends the job for good. Returns the comparisons that have kept a table from being finished.
     pub(crate) async fn finish(
         &self,
@@ -254,7 +304,11 @@ impl Job {
         self.outwait_crash(state).await;
         self.shared.set_patience(COMMAND_PATIENCE);
         // Nothing is turned off until every table can be finished.
-        let retry = async |mirror: &Mirror<'_>| refuse_if_refused(&mirror.name, mirror.retry_refused().await?);
+        let retry = async |mirror: &Mirror<'_>| {
+            mirror.confirm_history().await?;
+            mirror.compare_definitions().await?;
+            refuse_if_refused(&mirror.name, mirror.retry_refused(Cause::CHANGED).await?)
+        };
         self.drive(state, &mirrors, save, retry, std::future::pending()).await?;
         // Writers may have resumed since an earlier attempt turned the stream off.
         let is_resumed = mirrors.iter().any(|mirror| mirror.state.borrow().cut_over == CutOver::Begun);
@@ -311,143 +365,4 @@ impl Job {
         (state.may_be_writing, state.problems) = (false, Vec::new());
         save(state)
     }
-}
-
-/// Runs `work`, and `background` for as long as that takes. Fails as soon as either does.
-async fn alongside<T>(
-    background: impl Future<Output = Result<Infallible, SyncError>>,
-    work: impl Future<Output = Result<T, SyncError>>,
-) -> Result<T, SyncError> {
-    tokio::select! {
-        biased;
-        outcome = work => outcome,
-        Err(error) = background => Err(error),
-    }
-}
-
-/// Scans what is left, and follows the stream to its end. After a gap it follows anew, and repairs.
-async fn catch_up(mirror: &Mirror<'_>) -> Result<(), SyncError> {
-    let stream = mirror.state.borrow().stream.clone();
-    let Some(arn) = stream else { return scan(mirror).await };
-    loop {
-        let reason = match try_join(follow(mirror, &arn), scan(mirror)).await {
-            Err(SyncError::Gap(reason)) => reason,
-            // A table that was dropped explains this better.
-            Err(error) if error.code() == "ResourceNotFoundException" => {
-                return mirror.check_tables().await.and(Err(error));
-            }
-            outcome => return outcome.map(drop),
-        };
-        sleep(GAP_PAUSE).await;
-        mirror.check_tables().await?;
-        let (shards, iterators) = match (Stream { side: &mirror.shared.source, arn: &arn }).begin().await {
-            Err(error) if error.code() == "ResourceNotFoundException" => {
-                return Err(SyncError::StreamChanged { table: mirror.name.clone() });
-            }
-            begun => begun?,
-        };
-        if mirror.state.borrow().shards.is_reopened_in(&shards) {
-            return Err(mirror.source_went_back());
-        }
-        mirror.say(&format!(
-            "the stream was trimmed before it was read, so the job compares all items and repairs: {reason}"
-        ));
-        mirror.iterators.replace(iterators);
-        let mut state = mirror.state.borrow_mut();
-        state.counts.gaps += 1;
-        (state.shards, state.scan) = (shards, Some(Scan::new(Pass::CheckSource, mirror.shared.segments)));
-    }
-}
-
-/// Fails if another client has turned the stream off. The stream then lacks all later changes.
-async fn check_cut_over(mirror: &Mirror<'_>, ending: Ending) -> Result<(), SyncError> {
-    mirror.check_tables().await?;
-    let source = mirror.source().describe().await?;
-    let state = mirror.state.borrow();
-    let needs_stream = ending == Ending::Drain && state.cut_over == CutOver::NotBegun && state.stream.is_some();
-    if needs_stream && source.open_stream().is_none() {
-        return Err(SyncError::StreamChanged { table: mirror.name.clone() });
-    }
-    Ok(())
-}
-
-fn refuse_if_refused(table: &str, refused: usize) -> Result<(), SyncError> {
-    if refused == 0 {
-        return Ok(());
-    }
-    Err(SyncError::Conflict(format!(
-        "`{table}` cannot be finished: the target refuses {refused} of its items, which `sync status` lists"
-    )))
-}
-
-/// Returns the source's reply, unless that was lost or the stream was off already.
-async fn turn_stream_off(mirror: &Mirror<'_>) -> Result<Option<Value>, SyncError> {
-    if mirror.source().describe().await?.open_stream().is_none() {
-        return Ok(None);
-    }
-    let switched = switch_stream(mirror.source(), false).await;
-    match &switched {
-        Ok(_) => mirror.say("turned the source's stream off"),
-        Err(error) if error.is_about_access() => {
-            mirror.state.borrow_mut().cut_over = CutOver::NotBegun;
-            mirror.say("its stream cannot be turned off, and --keep-stream finishes without that");
-        }
-        Err(_) => {}
-    }
-    switched
-}
-
-/// A stream of Slipring lacks the committed transactions that were not settled when it was turned
-/// off. So it is trusted only if the reply says that there were none.
-async fn repair_unless_settled(mirror: &Mirror<'_>, reply: Option<&Value>) -> Result<(), SyncError> {
-    let are_settled = reply.is_some_and(|reply| reply[TRANSACTIONS_SETTLED] == true);
-    // If the stream was gone, the drain has repaired already.
-    let is_repaired = mirror.state.borrow().stream.is_none();
-    if are_settled || is_repaired || !mirror.state.borrow().shards.is_of_slipring() {
-        return Ok(());
-    }
-    mirror.say("the stream may lack the last transactions, so the job compares all items and repairs");
-    mirror.state.borrow_mut().scan = Some(Scan::new(Pass::CheckSource, mirror.shared.segments));
-    scan(mirror).await?;
-    mirror.settled().await;
-    Ok(())
-}
-
-/// Reads a stream that is turned off to its end.
-async fn drain(mirror: &Mirror<'_>) -> Result<(), SyncError> {
-    match catch_up(mirror).await {
-        // A server may delete a stream as soon as it is off and has no records.
-        Err(SyncError::StreamChanged { .. }) => {
-            mirror.say("the stream is gone, so the job compares all items and repairs");
-            let repair = Scan::new(Pass::CheckSource, mirror.shared.segments);
-            let state =
-                TableState { stream: None, shards: Lineage::default(), scan: Some(repair), ..mirror.state.take() };
-            mirror.state.replace(state);
-            scan(mirror).await?;
-        }
-        drained => drained?,
-    }
-    mirror.check_tables().await?;
-    mirror.settled().await;
-    Ok(())
-}
-
-/// Compares all items. Returns the findings unless they are equal.
-async fn compare(mirror: &Mirror<'_>) -> Result<Option<Findings>, SyncError> {
-    mirror.say("comparing all items");
-    let findings = verify(mirror.source(), mirror.target(), mirror.shared.segments).await?;
-    mirror.check_tables().await?;
-    mirror.settled().await;
-    Ok(Some(findings).filter(|findings| findings.differences() + findings.undecided > 0))
-}
-
-async fn compare_while_following(mirror: &Mirror<'_>) -> Result<Option<Findings>, SyncError> {
-    if mirror.state.borrow().stream.is_none() {
-        scan(mirror).await?;
-    }
-    let following = async {
-        catch_up(mirror).await?;
-        std::future::pending().await
-    };
-    alongside(following, compare(mirror)).await
 }

@@ -83,12 +83,16 @@ impl FromIterator<(String, Shard)> for Lineage {
 }
 
 impl Lineage {
-    /// Takes in a whole listing, and returns the ids of its new shards. They are read from their
-    /// start.
+    /// Takes in a whole listing, and returns the ids of the shards to read. New ones are read from
+    /// their start. A finished one is read on if its end is not the known one.
     pub(super) fn update(&mut self, listing: &[Listed], now_ms: u64) -> Vec<String> {
         let mut new = Vec::new();
         for listed in listing {
             if let Some(known) = self.0.get_mut(&listed.id) {
+                if known.has_ended && (known.ending != listed.ending || listed.ending.is_none()) {
+                    known.has_ended = false;
+                    new.push(listed.id.clone());
+                }
                 known.ending = listed.ending.clone().or(known.ending.take());
                 continue;
             }
@@ -123,10 +127,15 @@ impl Lineage {
         self.0.values().all(|shard| is_of_slipring(&shard.starting))
     }
 
-    /// Whether a shard that was read to its end is open in a later lineage.
-    pub(super) fn is_reopened_in(&self, later: &Self) -> bool {
-        let is_open = |id: &String| later.0.get(id).is_some_and(|shard| shard.ending.is_none() && !shard.has_ended);
-        self.0.iter().any(|(id, shard)| shard.has_ended && is_open(id))
+    /// Whether a later lineage is of an earlier state. Shards expire in order and never reopen.
+    ///
+    /// A parent and its child may both expire between two pages of a listing. So a parent has
+    /// outlived its child only if it is also in the listing made `afterwards`.
+    pub(super) fn is_undone_in(&self, later: &Self, afterwards: &[Listed]) -> bool {
+        self.0.iter().any(|(id, shard)| match later.0.get(id) {
+            Some(now) => shard.has_ended && now.ending.is_none() && !now.has_ended,
+            None => afterwards.iter().any(|listed| Some(&listed.id) == shard.parent.as_ref()),
+        })
     }
 
     /// Returns a shard whose parent has never been listed.
@@ -135,7 +144,7 @@ impl Lineage {
     }
 
     /// Returns the shards that are being read, and those whose child has not appeared yet.
-    fn front(&self) -> impl Iterator<Item = (&String, &Shard)> {
+    pub(super) fn front(&self) -> impl Iterator<Item = (&String, &Shard)> {
         let parents: BTreeSet<&String> = self.0.values().filter_map(|shard| shard.parent.as_ref()).collect();
         self.0.iter().filter(move |(id, shard)| !shard.has_ended || !parents.contains(id))
     }

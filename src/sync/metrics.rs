@@ -22,10 +22,11 @@ const REQUEST_BYTES_MAX: u64 = 16 << 10;
 /// The name, the help and the value of a figure of each table.
 type Figure<T> = (&'static str, &'static str, fn(&TableStatus) -> T);
 
-const COUNTERS: [Figure<u64>; 4] = [
+const COUNTERS: [Figure<u64>; 5] = [
     ("copied_items", "Items that the first copy has written", |table| table.counts.copied),
     ("changes", "Records of the stream that have been applied", |table| table.counts.changes),
     ("repaired_items", "Items that repairs have found different", |table| table.counts.repaired),
+    ("saved_items", "Items of the target that were saved before they were replaced", |table| table.counts.saved),
     ("gaps", "How often the stream was trimmed before it was read", |table| table.counts.gaps),
 ];
 

@@ -11,26 +11,35 @@
 //! The stream only says which keys have changed. So its order and its repeats do no harm, and the
 //! job may repeat any work after a crash. It all runs on one thread.
 //!
+//! The target may have the last copy of an item. So an item leaves it only because the source has
+//! changed it, or after it was saved to a file.
+//!
 //! | file | contents |
 //! |---|---|
-//! | `job` | the commands `run`, `verify` and `finish` |
-//! | `prepare` | the checks before a table is copied, and the creation of its target |
-//! | `follow`, `copy`, `verify` | reading the stream; the first copy and repairs; comparing |
-//! | `mirror`, `claims` | refreshes and writes; no key has two of them under way |
-//! | `lineage`, `numbering` | the place in each shard, and whether a shard may be missing |
+//! | `job`, `cut_over` | the commands `run`, `verify` and `finish`; the steps of `finish` |
+//! | `prepare`, `consent` | the checks before a table is copied; what `--repair` allows |
+//! | `catch_up`, `follow`, `copy` | both together; reading the stream; the first copy and repairs |
+//! | `verify`, `postponed` | comparing; the indexes that wait for the copy |
+//! | `mirror`, `refresh`, `write`, `claims` | a table's refreshes and writes, one for each key |
+//! | `history`, `saved_items` | noticing a rollback of the source; the files of saved items |
+//! | `lineage`, `numbering`, `tip` | the place in each shard, and whether it is the last one |
 //! | `state`, `state_file`, `status`, `metrics` | what is saved, and how it is shown |
-//! | `table`, `stream`, `description`, `items` | the API's requests and replies |
-//! | `side`, `rate` | retries, and the limit on capacity units |
+//! | `table`, `stream`, `description`, `items`, `raw` | the API's requests and replies |
+//! | `side`, `rate`, `room` | retries, and the limits on capacity units and memory |
 //! | `endpoint`, `https`, `credentials` | one signed request |
 //! | `settings`, `error` | the job file; why a job stops |
 
+mod catch_up;
 mod claims;
+mod consent;
 mod copy;
 mod credentials;
+mod cut_over;
 mod description;
 mod endpoint;
 mod error;
 mod follow;
+mod history;
 mod https;
 mod items;
 mod job;
@@ -38,8 +47,13 @@ mod lineage;
 mod metrics;
 mod mirror;
 mod numbering;
+mod postponed;
 mod prepare;
 mod rate;
+mod raw;
+mod refresh;
+mod room;
+mod saved_items;
 mod settings;
 mod side;
 mod state;
@@ -49,12 +63,15 @@ mod stream;
 mod table;
 #[cfg(test)]
 mod tests;
+mod tip;
 mod verify;
+mod write;
 
+pub(crate) use consent::Start;
+pub(crate) use cut_over::Ending;
 pub use error::SyncError;
-pub(crate) use job::{Ending, Job};
+pub(crate) use job::Job;
 pub(crate) use metrics::serve_metrics;
-pub(crate) use prepare::Start;
 pub(crate) use settings::{Settings, SideSettings};
 pub(crate) use state::State;
 pub(crate) use state_file::StateFile;

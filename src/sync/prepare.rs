@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
+use super::consent::{Consent, Start};
 use super::description::Description;
 use super::error::SyncError;
 use super::lineage::Lineage;
@@ -22,20 +23,13 @@ use crate::messages::streams::SETTLE_PATIENCE;
 const READY_POLL: Duration = Duration::from_millis(500);
 const READY_PATIENCE: Duration = Duration::from_secs(600);
 
-/// The flags of `sync run`.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Start {
-    pub(crate) enable_stream: bool,
-    pub(crate) repair: bool,
-    pub(crate) no_copy: bool,
-    pub(crate) once: bool,
-}
-
 /// A table that has passed the checks.
 pub(super) struct Checked<'a> {
     shared: &'a Shared,
     pub(super) names: &'a Names,
     start: Start,
+    /// Above `Repeated` if a repair begins.
+    pub(super) consent: Consent,
     saved: Option<TableState>,
     source: Description,
     target: Option<Description>,
@@ -81,13 +75,15 @@ pub(super) async fn check<'a>(
     shared: &'a Shared,
     names: &'a Names,
     start: Start,
+    consent: Consent,
     saved: Option<&TableState>,
 ) -> Result<Checked<'a>, SyncError> {
+    let consent = consent_for(saved, start, consent);
     let [source_table, target_table] = tables(shared, names);
     let (source, target) = match saved {
         Some(saved) => {
             check_target_name(names, saved)?;
-            check_stage(names, start, saved)?;
+            check_stage(names, start, consent, saved)?;
             let source = check_identity(source_table, source_table.find().await?, &saved.source_identity)?;
             (source, Some(check_identity(target_table, target_table.find().await?, &saved.target_identity)?))
         }
@@ -97,7 +93,7 @@ pub(super) async fn check<'a>(
         check_pair(names, &source, target)?;
     }
     let is_open = |saved: &TableState| saved.stream.is_none() || saved.stream.as_deref() == source.open_stream();
-    if !start.repair && saved.is_some_and(|saved| !is_open(saved)) {
+    if consent <= Consent::Repeated && saved.is_some_and(|saved| !is_open(saved)) {
         return Err(SyncError::StreamChanged { table: names.source.clone() });
     }
     if !start.once && !start.enable_stream && source.open_stream().is_none() {
@@ -117,15 +113,25 @@ pub(super) async fn check<'a>(
             names.target
         )));
     }
-    Ok(Checked { shared, names, start, saved: saved.cloned(), source, target })
+    Ok(Checked { shared, names, start, consent, saved: saved.cloned(), source, target })
 }
 
-fn check_stage(names: &Names, start: Start, saved: &TableState) -> Result<(), SyncError> {
+/// Returns what the job's consent means for one of its tables.
+fn consent_for(saved: Option<&TableState>, start: Start, consent: Consent) -> Consent {
+    let Some(saved) = saved else { return if start.repair { Consent::Full } else { Consent::None } };
+    let changes_kind = start.once != saved.stream.is_none();
+    // A single copy has nothing to go on with, and a schedule repeats it to bring it up to date.
+    let is_next_copy = start.once && saved.scan.is_none();
+    if consent == Consent::Repeated && (changes_kind || is_next_copy) { Consent::Cautious } else { consent }
+}
+
+fn check_stage(names: &Names, start: Start, consent: Consent, saved: &TableState) -> Result<(), SyncError> {
     let reason = match saved.cut_over {
         CutOver::Done => "is finished, and its target may have newer items: remove its state file to begin another job",
-        _ if start.repair => return Ok(()),
+        _ if consent == Consent::Full => return Ok(()),
         _ if saved.source_went_back => return Err(SyncError::SourceWentBack { table: names.source.clone() }),
-        CutOver::Begun => "is being finished: run `sync finish` again, or return to copying with --repair",
+        _ if consent == Consent::Cautious => return Ok(()),
+        CutOver::Begun => return Err(SyncError::BeingFinished { table: names.source.clone() }),
         CutOver::NotBegun if start.once && saved.stream.is_some() => {
             "follows a stream: leave --once out, or add --repair"
         }
@@ -143,12 +149,24 @@ fn check_stage(names: &Names, start: Start, saved: &TableState) -> Result<(), Sy
 }
 
 impl Checked<'_> {
-    /// Fails if another job that is not finished writes to the same target, or copies the other
-    /// way. Either would overwrite new values with old ones.
+    /// Fails if another job writes to the same target, copies the other way, or has handed the
+    /// target over to its own writers. Each would overwrite new values with old ones.
     pub(super) fn check_beside(&self, Neighbour { path, state }: &Neighbour) -> Result<(), SyncError> {
         let Some(target) = self.target.as_ref().map(Description::identity) else { return Ok(()) };
         let (own_source, own_target) = ((&self.names.source, &self.source.identity()), (&self.names.target, &target));
         for (name, other) in &state.tables {
+            let is_same_pair = (name, &other.source_identity) == own_source && self.saved.is_none();
+            if other.cut_over == CutOver::Done
+                && (&other.target, &other.target_identity) == own_target
+                && (is_same_pair || self.consent > Consent::Repeated)
+            {
+                return Err(SyncError::Conflict(format!(
+                    "the job of {} has cut over to `{}`, which may have newer items: remove that file only if the \
+                     table is to become a copy again",
+                    path.display(),
+                    other.target
+                )));
+            }
             let is_live = other.cut_over != CutOver::Done && (other.stream.is_some() || other.scan.is_some());
             let what = match ((name, &other.source_identity), (&other.target, &other.target_identity)) {
                 (_, target) if is_live && target == own_target => "to the same target",
@@ -165,24 +183,33 @@ impl Checked<'_> {
 
     /// Creates what is missing, and returns the state from which the table is copied.
     pub(super) async fn set_up(&self) -> Result<(TableState, Iterators), SyncError> {
-        if let Some(saved) = self.saved.as_ref().filter(|_| !self.start.repair) {
+        if let Some(saved) = self.saved.as_ref().filter(|_| self.consent <= Consent::Repeated) {
             return Ok((saved.clone(), Iterators::new()));
         }
         let stream = if self.start.once { None } else { Some(self.open_stream().await?) };
-        let state = match &self.saved {
+        let mut state = match &self.saved {
             Some(saved) => saved.clone(),
             None => self.first_state().await?,
         };
+        state.scan = match self.consent {
+            Consent::Full => Some(Scan::new(Pass::CheckSource, self.shared.segments)),
+            Consent::Cautious => Some(Scan::guarded_repair(self.shared.segments)),
+            Consent::None | Consent::Repeated => {
+                (!self.start.no_copy).then(|| Scan::new(Pass::Copy, self.shared.segments))
+            }
+        };
+        // The job keeps its places if it can, because they reveal a loss that is still unknown.
+        let is_same_stream = state.stream == stream && self.source.open_stream().is_some();
         let (shards, iterators) = match &stream {
+            Some(_) if is_same_stream && !state.source_went_back => (state.shards.clone(), Iterators::new()),
             Some(arn) => Stream { side: &self.shared.source, arn }.begin().await?,
             None => (Lineage::default(), Iterators::new()),
         };
-        let pass = if self.start.repair { Pass::CheckSource } else { Pass::Copy };
-        let scan = (!self.start.no_copy).then(|| Scan::new(pass, self.shared.segments));
-        Ok((
-            TableState { stream, shards, scan, cut_over: CutOver::NotBegun, source_went_back: false, ..state },
-            iterators,
-        ))
+        if self.start.repair || self.start.no_copy {
+            // The target's items may be newer than the stream's records so far.
+            state.source_ms = state.source_ms.max(Some(self.shared.source.time_ms()));
+        }
+        Ok((TableState { stream, shards, cut_over: CutOver::NotBegun, source_went_back: false, ..state }, iterators))
     }
 
     fn say(&self, text: &str) {
@@ -211,9 +238,17 @@ impl Checked<'_> {
     }
 
     async fn create_target(&self, source: Table<'_>, target: Table<'_>) -> Result<(), SyncError> {
-        match target.side.ask("CreateTable", self.source.definition(target.name)).await {
+        let create = Call::new("CreateTable", &self.source.definition(target.name));
+        match target.side.send(&create).await {
             // An attempt whose answer was lost has created it.
-            Err(error) if error.code() == "ResourceInUseException" => {}
+            Err(error) if error.code() == "ResourceInUseException" && create.is_in_doubt.get() => {}
+            Err(error) if error.code() == "ResourceInUseException" => {
+                let reason = format!(
+                    "another client, perhaps another job, is creating or dropping `{}` at the target",
+                    target.name
+                );
+                return Err(SyncError::Conflict(reason));
+            }
             created => drop(created?),
         }
         let expiry = source.expiry().await.map(|attribute| format!("expiry by `{attribute}`"));
@@ -250,9 +285,9 @@ pub(super) async fn switch_stream(table: Table<'_>, is_on: bool) -> Result<Optio
         request["StreamSpecification"]["StreamViewType"] = json!("KEYS_ONLY");
     }
     let working_time = if is_on { Duration::ZERO } else { SETTLE_PATIENCE };
-    let call = Call { working_time, ..Call::new("UpdateTable", request) };
+    let call = Call { working_time, ..Call::new("UpdateTable", &request) };
     let error = match table.side.send(&call).await {
-        Ok(reply) => return Ok(Some(reply)),
+        Ok(reply) => return Ok(Some(reply.to_value())),
         Err(error) => error,
     };
     // An attempt whose answer was lost may have done it.

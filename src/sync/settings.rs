@@ -40,6 +40,8 @@ pub(crate) struct SideSettings {
     pub(crate) streams_endpoint: Option<String>,
     pub(crate) region: Option<String>,
     pub(crate) key_file: Option<PathBuf>,
+    /// Certificate authorities that are trusted beside the system's.
+    pub(crate) ca_file: Option<PathBuf>,
     pub(crate) credential_process: Option<String>,
     /// Capacity units per second.
     pub(crate) rate: Option<u32>,
@@ -63,7 +65,8 @@ impl Settings {
             invalid(format!("line {}: {}", before.matches('\n').count() + 1, error.message()))
         })?;
         let folder = path.parent().unwrap_or(Path::new(""));
-        for file in [&mut settings.state, &mut settings.source.key_file, &mut settings.target.key_file] {
+        let Self { state, source, target, .. } = &mut settings;
+        for file in [state, &mut source.key_file, &mut target.key_file, &mut source.ca_file, &mut target.ca_file] {
             *file = file.take().map(|file| folder.join(file));
         }
         settings.state.get_or_insert_with(|| path.with_extension(STATE_SUFFIX.trim_start_matches('.')));
@@ -153,8 +156,29 @@ pub(super) fn parse_endpoint(side: &str, text: &str) -> Result<Url, SyncError> {
 
 /// Returns the region in the name of one of AWS's endpoints for tables.
 pub(super) fn aws_region(endpoint: &Url) -> Option<&str> {
-    let mut labels = endpoint.host_str()?.splitn(3, '.');
-    let (service, region, domain) = (labels.next()?, labels.next()?, labels.next()?);
-    let is_aws = domain.starts_with("amazonaws.com") || domain == "api.aws";
-    (is_aws && service.starts_with("dynamodb")).then_some(region)
+    let host = endpoint.host_str()?;
+    let name =
+        [".amazonaws.com", ".amazonaws.com.cn", ".api.aws"].iter().find_map(|domain| host.strip_suffix(domain))?;
+    name.split('.').skip_while(|label| !["dynamodb", "dynamodb-fips", "ddb"].contains(label)).nth(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_region_is_found_in_each_kind_of_name_at_aws() {
+        let hosts = [
+            ("dynamodb.eu-west-1.amazonaws.com", Some("eu-west-1")),
+            ("dynamodb-fips.us-east-2.api.aws", Some("us-east-2")),
+            ("dynamodb.cn-north-1.amazonaws.com.cn", Some("cn-north-1")),
+            ("111122223333.ddb.eu-west-1.amazonaws.com", Some("eu-west-1")),
+            ("vpce-1a2b3c4d-5e6f.dynamodb.eu-west-1.vpce.amazonaws.com", Some("eu-west-1")),
+            ("dynamodb-123.eu-west-1.elb.amazonaws.com", None),
+            ("dynamodb.internal.example.com", None),
+        ];
+        for (host, region) in hosts {
+            assert_eq!(aws_region(&format!("https://{host}").parse().unwrap()), region, "{host}");
+        }
+    }
 }

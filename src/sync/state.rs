@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::consent::Repairs;
+use super::items::Key;
 use super::lineage::Lineage;
 
 /// The format of the state file.
@@ -18,13 +20,21 @@ pub(crate) struct State {
     pub(super) may_be_writing: bool,
     /// The requests that kept failing when it was saved, or why the job stopped.
     pub(super) problems: Vec<String>,
+    #[serde(default)]
+    pub(super) repairs: Repairs,
     /// By their names at the source.
     pub(super) tables: BTreeMap<String, TableState>,
 }
 
 impl Default for State {
     fn default() -> Self {
-        Self { format: FORMAT, may_be_writing: false, problems: Vec::new(), tables: BTreeMap::new() }
+        Self {
+            format: FORMAT,
+            may_be_writing: false,
+            problems: Vec::new(),
+            repairs: Repairs::default(),
+            tables: BTreeMap::new(),
+        }
     }
 }
 
@@ -57,11 +67,23 @@ pub(super) struct TableState {
     /// Whether the source has lost changes that the target has. Only a repair clears it.
     pub(super) source_went_back: bool,
     /// The keys whose earlier write may still take effect.
-    pub(super) doubts: Vec<Value>,
+    pub(super) doubts: Vec<Key>,
     pub(super) refused: Vec<Refusal>,
     pub(super) counts: Counts,
     /// When the stream was last read, in ms since the Unix epoch.
     pub(super) polled_ms: Option<u64>,
+    /// When the source last answered, by its own clock.
+    #[serde(default)]
+    pub(super) source_ms: Option<u64>,
+    /// The target's indexes that wait for the end of the copy, each with the request that adds it.
+    #[serde(default)]
+    pub(super) postponed: BTreeMap<String, Value>,
+    /// What the target's definition lacks.
+    #[serde(default)]
+    pub(super) left_to_do: Vec<String>,
+    /// The latest file with items that the job has saved from the target.
+    #[serde(default)]
+    pub(super) saved_to: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -80,6 +102,23 @@ pub(super) enum CutOver {
 pub(super) struct Scan {
     pub(super) pass: Pass,
     pub(super) segments: Vec<Progress>,
+    /// Set for a repair that no operator has just asked for.
+    #[serde(default)]
+    pub(super) surplus: Option<Surplus>,
+}
+
+/// The items of the target, and those of them that this pass has found missing at the source.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Surplus {
+    pub(super) items: u64,
+    pub(super) missing: u64,
+}
+
+impl Surplus {
+    /// Whether so much is missing that the source may have lost it.
+    pub(super) fn is_large(self) -> bool {
+        self.missing >= 10 && self.missing > self.items / 5
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -87,6 +126,8 @@ pub(super) struct Scan {
 pub(super) enum Pass {
     /// Writes every item of the source to an empty target.
     Copy,
+    /// Counts what a repair would delete, and writes nothing.
+    Count,
     /// The first half of a repair: refreshes the source's keys whose items differ.
     CheckSource,
     /// The second half: refreshes the target's keys that the source lacks.
@@ -104,7 +145,29 @@ pub(super) enum Progress {
 
 impl Scan {
     pub(super) fn new(pass: Pass, segments: usize) -> Self {
-        Self { pass, segments: vec![Progress::NotBegun; segments] }
+        Self { pass, segments: vec![Progress::NotBegun; segments], surplus: None }
+    }
+
+    /// Returns a repair that stops before it deletes a large share of the target.
+    pub(super) fn guarded_repair(segments: usize) -> Self {
+        Self { surplus: Some(Surplus::default()), ..Self::new(Pass::Count, segments) }
+    }
+
+    /// Returns the scan that follows once this one has ended.
+    pub(super) fn next(&self) -> Option<Self> {
+        let (pass, surplus) = match (self.pass, self.surplus) {
+            (Pass::Count, surplus) => (Pass::CheckSource, surplus),
+            // The stream brings the deletes that came after the count.
+            (Pass::CheckSource, Some(Surplus { missing: 0, .. })) | (Pass::Copy | Pass::CheckTarget, _) => return None,
+            (Pass::CheckSource, surplus) => {
+                (Pass::CheckTarget, surplus.map(|counted| Surplus { missing: 0, ..counted }))
+            }
+        };
+        Some(Self { surplus, ..Self::new(pass, self.segments.len()) })
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        self.segments.iter().all(|segment| *segment == Progress::Done)
     }
 }
 
@@ -127,4 +190,7 @@ pub(crate) struct Counts {
     pub(crate) compared: u64,
     pub(crate) repaired: u64,
     pub(crate) gaps: u64,
+    /// The items of the target that were saved before the job replaced them.
+    #[serde(default)]
+    pub(crate) saved: u64,
 }

@@ -70,6 +70,20 @@ impl StateFile {
         Ok(Lock { _files: vec![self.take(".lock", LOCK_PATIENCE).await?] })
     }
 
+    /// Waits until no other job in this folder is between its checks and its first checkpoint. A
+    /// file system that cannot lock a folder gives no such protection.
+    pub(crate) async fn lock_folder(&self) -> Option<Lock> {
+        let folder = File::open(self.folder()).ok()?;
+        while matches!(folder.try_lock(), Err(TryLockError::WouldBlock)) {
+            sleep(LOCK_POLL).await;
+        }
+        Some(Lock { _files: vec![folder] })
+    }
+
+    fn folder(&self) -> &Path {
+        self.0.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
+    }
+
     /// Makes a running job stop, and takes its lock.
     pub(crate) async fn take_over(&self) -> Result<Lock, SyncError> {
         let request = self.take(".finish", LOCK_PATIENCE).await?;
@@ -87,7 +101,7 @@ impl StateFile {
         self.is_held(".lock")
     }
 
-    fn beside(&self, suffix: &str) -> PathBuf {
+    pub(super) fn beside(&self, suffix: &str) -> PathBuf {
         let mut path = self.0.clone().into_os_string();
         path.push(suffix);
         path.into()
@@ -115,8 +129,7 @@ impl StateFile {
 
     /// Returns the other jobs whose state is in the same folder. Each has left a lock file there.
     pub(crate) fn neighbours(&self) -> Vec<Neighbour> {
-        let folder = self.0.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
-        let files = fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
+        let files = fs::read_dir(self.folder()).into_iter().flatten().flatten().map(|entry| entry.path());
         let locks = files.filter(|path| path.extension().is_some_and(|extension| extension == "lock"));
         let others = locks.map(|lock| lock.with_extension("")).filter(|path| path.file_name() != self.0.file_name());
         others.filter_map(|path| Some(Neighbour { state: Self(path.clone()).read().ok()??, path })).collect()

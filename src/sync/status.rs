@@ -30,6 +30,10 @@ pub(crate) struct TableStatus {
     /// How many keys have a write that may still take effect.
     pub(crate) in_doubt: usize,
     pub(crate) refused: Vec<Refusal>,
+    /// The latest file with saved items.
+    pub(crate) saved_to: Option<String>,
+    /// What the target's definition lacks.
+    pub(crate) left_to_do: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -70,7 +74,7 @@ impl TableStatus {
             (CutOver::Done, _) => Stage::Finished,
             (CutOver::Begun, _) => Stage::Finishing,
             (CutOver::NotBegun, Some(Pass::Copy)) => Stage::Copying,
-            (CutOver::NotBegun, Some(Pass::CheckSource | Pass::CheckTarget)) => Stage::Repairing,
+            (CutOver::NotBegun, Some(Pass::Count | Pass::CheckSource | Pass::CheckTarget)) => Stage::Repairing,
             (CutOver::NotBegun, None) if table.stream.is_some() => Stage::Following,
             (CutOver::NotBegun, None) => Stage::Copied,
         };
@@ -85,6 +89,8 @@ impl TableStatus {
             last_poll: table.polled_ms.map(utc),
             in_doubt: table.doubts.len(),
             refused: table.refused.clone(),
+            saved_to: table.saved_to.clone(),
+            left_to_do: table.left_to_do.clone(),
         }
     }
 }

@@ -3,15 +3,17 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use futures_util::future::try_join_all;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::error::SyncError;
-use super::items::{Key, take_array};
+use super::items::Key;
 use super::lineage::{Lineage, Listed, Place, Shard};
-use super::numbering::{counter_of_iterator, number_in};
+use super::numbering::{counter_of_iterator, is_counted, number_in};
+use super::raw::Raw;
 use super::side::{Call, Side};
 use crate::system::now_ms;
 
@@ -25,6 +27,16 @@ const LOOKBACK_S: u64 = 300;
 const TIMESTAMP_PATIENCE: Duration = Duration::from_secs(1);
 
 const PROBES_AT_ONCE: usize = 8;
+
+/// DynamoDB's limit on the records of one page.
+const PAGE_RECORDS_MAX: usize = 1_000;
+
+/// How many empty pages are read in the search for a record.
+const EMPTY_PAGES_MAX: usize = 10;
+
+/// A look for writers covers this many shards, and this many records of each.
+const WATCHED_SHARDS: usize = 256;
+const WATCHED_RECORDS: usize = 100;
 
 /// A stream of the source.
 #[derive(Clone, Copy)]
@@ -46,11 +58,13 @@ pub(super) struct Record {
     pub(super) number: String,
     /// When it was made, rounded down to a second.
     pub(super) at_ms: Option<u64>,
+    /// Whether the server has deleted an expired item.
+    is_expiry: bool,
 }
 
 impl Record {
     pub(super) fn witness(&self) -> u64 {
-        xxh3_64(format!("{} {}", self.key.json, self.at_ms.unwrap_or_default()).as_bytes())
+        xxh3_64(format!("{} {}", self.key.json.to_value(), self.at_ms.unwrap_or_default()).as_bytes())
     }
 }
 
@@ -98,28 +112,55 @@ impl Stream<'_> {
     ) -> Result<String, SyncError> {
         start["StreamArn"] = self.arn.into();
         start["ShardId"] = shard.into();
-        let reply = self.side.send(&Call { patience, ..Call::new("GetShardIterator", start) }).await?;
+        let reply = self.side.send(&Call { patience, ..Call::new("GetShardIterator", &start) }).await?.to_value();
         text(&reply["ShardIterator"]).ok_or_else(|| self.side.bad_reply("GetShardIterator"))
     }
 
-    /// Also returns whether the source was away meanwhile.
-    pub(super) async fn records(self, iterator: &str) -> Result<(Records, bool), SyncError> {
-        let call = Call::new("GetRecords", json!({"ShardIterator": iterator}));
-        Ok((self.read(&call).await?, call.has_met_outage.get()))
+    pub(super) async fn records(self, iterator: &str) -> Result<Records, SyncError> {
+        self.read(iterator, PAGE_RECORDS_MAX, None).await
     }
 
-    /// Returns the record with this number, if the first page from there has it.
+    /// Returns the record with this number, if the first pages from there have it.
     pub(super) async fn record(self, shard: &str, number: &str) -> Result<Option<Record>, SyncError> {
         let iterator = self.iterator(shard, &Place::At(number.to_owned())).await?;
-        let page = self.read(&Call::new("GetRecords", json!({"ShardIterator": iterator, "Limit": 1}))).await?;
-        Ok(page.records.into_iter().find(|record| record.number == number))
+        let records = self.first_records(iterator, 1).await?;
+        Ok(records.into_iter().find(|record| record.number == number))
     }
 
-    async fn read(self, call: &Call) -> Result<Records, SyncError> {
-        let mut reply = self.side.send(call).await?;
-        let records = take_array(&mut reply, "/Records").and_then(|records| records.iter().map(record).collect());
+    /// Reads past a few empty pages.
+    async fn first_records(self, mut iterator: String, limit: usize) -> Result<Vec<Record>, SyncError> {
+        for _ in 0..EMPTY_PAGES_MAX {
+            let Records { records, next } = self.read(&iterator, limit, None).await?;
+            match next {
+                Some(next) if records.is_empty() => iterator = next,
+                _ => return Ok(records),
+            }
+        }
+        Ok(Vec::new())
+    }
+
+    async fn read(self, iterator: &str, limit: usize, patience: Option<Duration>) -> Result<Records, SyncError> {
+        let send = async |limit: usize, reply_max| {
+            let call = Call::new("GetRecords", &json!({"ShardIterator": iterator, "Limit": limit}));
+            self.side.send(&Call { reply_max, patience, ..call }).await
+        };
+        let reply = self.side.records.read(self.arn, limit, send).await?;
+        let records = reply.body.elements_at(&["Records"]).and_then(|all| all.map(|raw| record(&raw)).collect());
         let records = records.ok_or_else(|| self.side.bad_reply("GetRecords"))?;
-        Ok(Records { records, next: text(&reply["NextShardIterator"]) })
+        Ok(Records { records, next: text(&reply.body.value_at(&["NextShardIterator"])) })
+    }
+
+    /// Waits for some time, and returns whether a client has changed an item meanwhile.
+    pub(super) async fn is_written_within(self, time: Duration) -> Result<bool, SyncError> {
+        let watch = async |shard: &Listed| {
+            let iterator = self.iterator_from(&shard.id, json!({"ShardIteratorType": "LATEST"}), None).await?;
+            sleep(time).await;
+            let records = self.first_records(iterator, WATCHED_RECORDS).await?;
+            Ok::<_, SyncError>(records.iter().any(|record| !record.is_expiry))
+        };
+        let listing = self.list().await?;
+        let open = listing.shards.iter().filter(|shard| shard.ending.is_none()).take(WATCHED_SHARDS);
+        Ok(try_join_all(open.map(watch)).await?.contains(&true))
     }
 
     /// Fixes a place in each shard that lies before every change from now on. A scan that begins
@@ -127,32 +168,54 @@ impl Stream<'_> {
     pub(super) async fn begin(self) -> Result<(Lineage, Iterators), SyncError> {
         let (listing, began_ms) = (self.list().await?, now_ms());
         let since_s = self.side.date_ms().map(|date_ms| (date_ms / 1_000).saturating_sub(LOOKBACK_S));
-        let probes = stream::iter(&listing.shards).map(|shard| self.first_page(shard, since_s));
-        let pages: Vec<Records> = probes.buffered(PROBES_AT_ONCE).try_collect().await?;
+        let probes = stream::iter(&listing.shards).map(|listed| self.begin_in(listed, since_s, began_ms));
+        let begun: Vec<_> = probes.buffered(PROBES_AT_ONCE).try_collect().await?;
         let (mut shards, mut iterators) = (Vec::new(), Iterators::new());
-        for (listed, Records { records, next }) in listing.shards.iter().zip(pages) {
-            let has_ended = records.is_empty() && next.is_none();
-            let number = match records.into_iter().next() {
-                Some(first) => first.number,
-                None => {
-                    let counter = next.as_deref().and_then(counter_of_iterator);
-                    iterators.extend(next.map(|iterator| (listed.id.clone(), iterator)));
-                    number_in(&listed.starting, counter)
-                }
-            };
-            let mut shard = Shard::new(listed, Place::At(number), began_ms);
-            shard.has_ended = has_ended;
+        for (listed, (shard, iterator)) in listing.shards.iter().zip(begun) {
             shards.push((listed.id.clone(), shard));
+            iterators.extend(iterator.map(|iterator| (listed.id.clone(), iterator)));
         }
         Ok((shards.into_iter().collect(), iterators))
+    }
+
+    /// Returns the place in one shard, and an iterator if no record follows it yet.
+    async fn begin_in(
+        self,
+        listed: &Listed,
+        since_s: Option<u64>,
+        began_ms: u64,
+    ) -> Result<(Shard, Option<String>), SyncError> {
+        let Records { records, next } = self.first_page(listed, since_s).await?;
+        if let Some(first) = records.into_iter().next() {
+            return Ok((Shard::new(listed, Place::At(first.number), began_ms), None));
+        }
+        let counter = next.as_deref().and_then(counter_of_iterator);
+        let mut shard = Shard::new(listed, Place::At(number_in(&listed.starting, counter)), began_ms);
+        shard.has_ended = next.is_none();
+        if let Some(last) = self.record_before(listed, counter).await? {
+            // Only a known record reveals a rollback after which the same numbers are used again.
+            shard.witness = Some(last.witness());
+            shard.place = Place::After(last.number);
+        }
+        Ok((shard, next))
+    }
+
+    /// Returns `None` if that record is trimmed or belongs to the shard's parent.
+    async fn record_before(self, shard: &Listed, counter: Option<u64>) -> Result<Option<Record>, SyncError> {
+        let Some(counter) = counter.filter(|counter| *counter > 1 && is_counted(&shard.starting)) else {
+            return Ok(None);
+        };
+        match self.record(&shard.id, &number_in(&shard.starting, Some(counter - 1))).await {
+            Err(error) if matches!(error.code(), "TrimmedDataAccessException" | "ValidationException") => Ok(None),
+            found => found,
+        }
     }
 
     /// Reads a shard's first record from a time on, or else its oldest one.
     async fn first_page(self, shard: &Listed, since_s: Option<u64>) -> Result<Records, SyncError> {
         let probe = async |start: Value, patience: Option<Duration>| {
             let iterator = self.iterator_from(&shard.id, start, patience).await?;
-            self.read(&Call { patience, ..Call::new("GetRecords", json!({"ShardIterator": iterator, "Limit": 1})) })
-                .await
+            self.read(&iterator, 1, patience).await
         };
         let at_time = json!({"ShardIteratorType": "AT_TIMESTAMP", "Timestamp": since_s});
         if since_s.is_some()
@@ -189,8 +252,55 @@ fn listed(shard: &Value) -> Option<Listed> {
     })
 }
 
-fn record(record: &Value) -> Option<Record> {
-    let change = record.get("dynamodb")?;
-    let at_ms = change["ApproximateCreationDateTime"].as_f64().map(|seconds| (seconds * 1_000.0) as u64);
-    Some(Record { key: Key::new(change.get("Keys")?.clone()), number: text(&change["SequenceNumber"])?, at_ms })
+fn record(record: &Raw) -> Option<Record> {
+    let change = record.at(&["dynamodb"])?;
+    let seconds = change.value_at(&["ApproximateCreationDateTime"]).as_f64();
+    Some(Record {
+        key: change.at(&["Keys"])?.to_value().into(),
+        number: text(&change.value_at(&["SequenceNumber"]))?,
+        at_ms: seconds.map(|seconds| (seconds * 1_000.0) as u64),
+        is_expiry: record.at(&["userIdentity"]).is_some_and(|identity| identity.is_object()),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use futures_util::future::LocalBoxFuture;
+
+    use super::*;
+    use crate::sync::endpoint::{Endpoint, Fault, Reply};
+
+    const STARTING: &str = "100000000000000000000";
+    const LAST: &str = "100000000000000000007";
+
+    /// A shard of Slipring whose seven records are all old.
+    struct QuietShard;
+
+    impl Endpoint for QuietShard {
+        fn send(&self, operation: &'static str, request: Bytes, _: usize) -> LocalBoxFuture<'_, Result<Reply, Fault>> {
+            let request: Value = serde_json::from_slice(&request).unwrap();
+            let shard = json!({"ShardId": "shard", "SequenceNumberRange": {"StartingSequenceNumber": STARTING}});
+            let last = json!({"dynamodb": {"Keys": {"id": {"N": "1"}}, "SequenceNumber": LAST}});
+            let reply = match operation {
+                "DescribeStream" => json!({"StreamDescription": {"StreamStatus": "ENABLED", "Shards": [shard]}}),
+                "GetShardIterator" if request["SequenceNumber"] == LAST => json!({"ShardIterator": "arn|shard|7"}),
+                "GetShardIterator" => json!({"ShardIterator": "arn|shard|8"}),
+                _ if request["ShardIterator"] == "arn|shard|7" => json!({"Records": [last]}),
+                _ => json!({"Records": [], "NextShardIterator": "arn|shard|8"}),
+            };
+            Box::pin(async move { Ok(Reply { body: Raw::of(&reply), date_ms: Some(1_000_000) }) })
+        }
+
+        fn forget_credentials(&self) {}
+    }
+
+    #[tokio::test]
+    async fn a_job_begins_after_a_known_record_of_a_quiet_shard() {
+        let side = Side::new("source", Box::new(QuietShard), None, 0);
+        let (mut shards, _) = Stream { side: &side, arn: "arn" }.begin().await.unwrap();
+        let shard = shards.shard("shard").unwrap();
+        assert_eq!(shard.place, Place::After(LAST.to_owned()));
+        assert!(shard.witness.is_some());
+    }
 }

@@ -1,15 +1,23 @@
 //! The requests that read one table. All reads of items are consistent.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use serde_json::{Value, json};
+use tokio::sync::SemaphorePermit;
 use tokio::time::Instant;
 
 use super::description::Description;
 use super::error::SyncError;
-use super::items::{Digest, Key, Version, are_equal, take_array};
+use super::items::{Digest, Key, Version, are_equal};
 use super::rate::Lane;
-use super::side::{Backoff, Call, Side};
+use super::raw::Raw;
+use super::room::Placed;
+use super::side::{Call, Side};
+use crate::backoff::Backoff;
+
+/// A job goes on without a table's expiry after this time.
+const EXPIRY_PATIENCE: Duration = Duration::from_secs(5);
 
 /// DynamoDB's limit on the keys of one `BatchGetItem`.
 pub(super) const READ_KEYS_MAX: usize = 100;
@@ -26,9 +34,10 @@ pub(super) struct Table<'a> {
 }
 
 /// A page of a scan. It may be empty without being the last one.
-pub(super) struct Page {
+pub(super) struct Page<'a> {
     pub(super) items: Vec<Version>,
     pub(super) last_key: Option<Value>,
+    _slot: SemaphorePermit<'a>,
 }
 
 /// One part of a parallel scan.
@@ -38,7 +47,7 @@ pub(super) struct Segment {
     pub(super) total: usize,
 }
 
-impl Table<'_> {
+impl<'a> Table<'a> {
     /// Returns `None` if there is no such table.
     pub(super) async fn find(self) -> Result<Option<Description>, SyncError> {
         match self.side.ask("DescribeTable", json!({"TableName": self.name})).await {
@@ -59,15 +68,16 @@ impl Table<'_> {
 
     /// Returns the TTL attribute. Not every key may ask for it, and not every server knows it.
     pub(super) async fn expiry(self) -> Option<String> {
-        let reply = self.side.ask("DescribeTimeToLive", json!({"TableName": self.name})).await.ok()?;
-        let expiry = &reply["TimeToLiveDescription"];
+        let call = Call::new("DescribeTimeToLive", &json!({"TableName": self.name}));
+        let reply = self.side.send(&Call { patience: Some(EXPIRY_PATIENCE), ..call }).await.ok()?;
+        let expiry = reply.value_at(&["TimeToLiveDescription"]);
         expiry["AttributeName"].as_str().filter(|_| expiry["TimeToLiveStatus"] != "DISABLED").map(str::to_owned)
     }
 
-    pub(super) async fn scan(self, segment: Segment, after: Option<Value>) -> Result<Page, SyncError> {
+    pub(super) async fn scan(self, segment: Segment, after: Option<Value>) -> Result<Page<'a>, SyncError> {
         // Under a low rate the pages are short, so that they do not come in bursts.
-        let limit = (self.side.units_per_second() / segment.total as f64).clamp(1.0, PAGE_ITEMS_MAX) as u32;
-        let mut request = json!({"TableName": self.name, "ConsistentRead": true, "Limit": limit});
+        let limit = (self.side.units_per_second() / segment.total as f64).clamp(1.0, PAGE_ITEMS_MAX) as usize;
+        let mut request = json!({"TableName": self.name, "ConsistentRead": true});
         if segment.total > 1 {
             request["Segment"] = segment.number.into();
             request["TotalSegments"] = segment.total.into();
@@ -75,11 +85,17 @@ impl Table<'_> {
         if let Some(key) = after {
             request["ExclusiveStartKey"] = key;
         }
-        let mut reply = self.side.send(&Call::of_items("Scan", request, Lane::Scan, 1)).await?;
+        let send = async |limit: usize, reply_max| {
+            let mut request = request.clone();
+            request["Limit"] = limit.into();
+            self.side.send(&Call { reply_max, ..Call::of_items("Scan", request, Lane::Scan, 1) }).await
+        };
+        let Placed { body, slot, .. } = self.side.scans.read(self.name, limit, send).await?;
         let keyed = |item| Some(Version { key: Key::of_item(&item, self.keys)?, item: Some(item) });
-        let items = take_array(&mut reply, "/Items").and_then(|items| items.into_iter().map(keyed).collect());
-        let last_key = reply.get("LastEvaluatedKey").filter(|key| key.as_object().is_some_and(|key| !key.is_empty()));
-        Ok(Page { items: items.ok_or_else(|| self.side.bad_reply("Scan"))?, last_key: last_key.cloned() })
+        let items = body.elements_at(&["Items"]).and_then(|items| items.map(keyed).collect());
+        let items = items.ok_or_else(|| self.side.bad_reply("Scan"))?;
+        let last_key = body.at(&["LastEvaluatedKey"]).filter(|key| key.members().next().is_some());
+        Ok(Page { items, last_key: last_key.map(|key| key.to_value()), _slot: slot })
     }
 
     pub(super) async fn is_empty(self) -> Result<bool, SyncError> {
@@ -93,51 +109,103 @@ impl Table<'_> {
         }
     }
 
-    /// Returns the items of up to [`READ_KEYS_MAX`] different keys. A key that the result lacks is
-    /// known to have no item.
-    pub(super) async fn get(self, mut keys: Vec<&Key>, lane: Lane) -> Result<BTreeMap<Digest, Value>, SyncError> {
+    /// Reads different keys, and passes them to `take` in parts that fit into memory. A version
+    /// without an item is known to have none.
+    pub(super) async fn get(
+        self,
+        mut keys: Vec<&Key>,
+        lane: Lane,
+        mut take: impl AsyncFnMut(Vec<Version>) -> Result<(), SyncError>,
+    ) -> Result<(), SyncError> {
         const OPERATION: &str = "BatchGetItem";
-        let bad_reply = || self.side.bad_reply(OPERATION);
-        let (mut found, mut stuck_since, mut backoff) = (BTreeMap::new(), Instant::now(), Backoff::new());
+        let mut stuck_since = Instant::now();
+        let mut backoff = Backoff::default();
         while !keys.is_empty() {
-            let asked: Vec<&Value> = keys.iter().map(|key| &key.json).collect();
-            let request = json!({"RequestItems": {self.name: {"Keys": asked, "ConsistentRead": true}}});
-            let mut reply = self.side.send(&Call::of_items(OPERATION, request, lane, keys.len())).await?;
-            if !reply["Responses"].is_object() {
-                return Err(bad_reply());
+            let send = async |count: usize, reply_max| {
+                let asked: Value = keys[..count].iter().map(|key| key.json.to_value()).collect();
+                let request = json!({"RequestItems": {self.name: {"Keys": asked, "ConsistentRead": true}}});
+                self.side.send(&Call { reply_max, ..Call::of_items(OPERATION, request, lane, count) }).await
+            };
+            let Placed { body, asked, slot } =
+                self.side.gets.read(self.name, keys.len().min(READ_KEYS_MAX), send).await?;
+            let versions = self.versions_in(&body, &keys[..asked]).ok_or_else(|| self.side.bad_reply(OPERATION))?;
+            let read: BTreeSet<Digest> = versions.iter().map(|version| version.key.id).collect();
+            keys.retain(|key| !read.contains(&key.id));
+            if !read.is_empty() {
+                take(versions).await?;
+                stuck_since = Instant::now();
+                backoff.succeeded();
             }
-            let ids: BTreeSet<Digest> = keys.iter().map(|key| key.id).collect();
-            // If a reply spelled a key in a way that is not recognized, its item would be deleted.
-            let id_of = |item: &Value| Key::of_item(item, self.keys).map(|key| key.id).filter(|id| ids.contains(id));
-            for item in take_array(&mut reply, &format!("/Responses/{}", self.name)).unwrap_or_default() {
-                found.insert(id_of(&item).ok_or_else(bad_reply)?, item);
-            }
-            let rest = take_array(&mut reply, &format!("/UnprocessedKeys/{}/Keys", self.name)).unwrap_or_default();
-            let rest: BTreeSet<Digest> = rest.iter().map(id_of).collect::<Option<_>>().ok_or_else(bad_reply)?;
-            keys.retain(|key| rest.contains(&key.id));
-            if keys.len() < ids.len() {
-                (stuck_since, backoff) = (Instant::now(), Backoff::new());
-            }
-            if !keys.is_empty() {
+            drop((body, slot));
+            if read.len() < asked {
                 self.side.pause_for_rest(OPERATION, stuck_since, &mut backoff).await?;
             }
         }
-        Ok(found)
+        Ok(())
+    }
+
+    /// Returns the keys that the server has processed, or `None` if its reply is not valid.
+    fn versions_in(self, reply: &Raw, asked: &[&Key]) -> Option<Vec<Version>> {
+        let absent = |key: &&Key| (key.id, Version { key: (*key).clone(), item: None });
+        let mut versions: BTreeMap<Digest, Version> = asked.iter().map(absent).collect();
+        let responses = reply.at(&["Responses"]).filter(Raw::is_object)?;
+        // If a reply spelled a key in a way that is not recognized, its item would be deleted.
+        for item in responses.elements_at(&[self.name]).into_iter().flatten() {
+            let key = Key::of_item(&item, self.keys)?;
+            versions.get_mut(&key.id)?.item = Some(item);
+        }
+        for unprocessed in reply.elements_at(&["UnprocessedKeys", self.name, "Keys"]).into_iter().flatten() {
+            versions.remove(&Key::of_item(&unprocessed, self.keys)?.id)?;
+        }
+        Some(versions.into_values().collect())
+    }
+
+    /// Reads the keys of these versions, and passes on this table's own versions that differ.
+    pub(super) async fn compare(
+        self,
+        versions: impl Iterator<Item = &Version>,
+        lane: Lane,
+        mut take: impl AsyncFnMut(Vec<Version>) -> Result<(), SyncError>,
+    ) -> Result<(), SyncError> {
+        let others: BTreeMap<Digest, &Version> = versions.map(|version| (version.key.id, version)).collect();
+        let take_differing = async |mut own: Vec<Version>| {
+            own.retain(|own| !are_equal(own.item.as_ref(), others[&own.key.id].item.as_ref()));
+            take(own).await
+        };
+        self.get(others.values().map(|version| &version.key).collect(), lane, take_differing).await
     }
 
     /// Returns the keys of those items that this table lacks. With `by_value`, it also returns the
     /// keys that have another item here.
     pub(super) async fn differing(self, items: &[Version], by_value: bool) -> Result<Vec<Key>, SyncError> {
         let mut keys = Vec::new();
-        for batch in items.chunks(READ_KEYS_MAX) {
-            let here = self.get(batch.iter().map(|version| &version.key).collect(), Lane::Scan).await?;
-            for Version { key, item } in batch {
-                let own = here.get(&key.id);
-                if own.is_none() || by_value && !are_equal(own, item.as_ref()) {
-                    keys.push(key.clone());
-                }
-            }
-        }
+        let note = async |own: Vec<Version>| {
+            keys.extend(own.into_iter().filter(|own| by_value || own.item.is_none()).map(|own| own.key));
+            Ok(())
+        };
+        self.compare(items.iter(), Lane::Scan, note).await?;
         Ok(keys)
+    }
+
+    /// Returns the digests of the items that these keys have.
+    pub(super) async fn digests(self, keys: Vec<&Key>) -> Result<BTreeMap<Digest, Digest>, SyncError> {
+        let mut digests = BTreeMap::new();
+        let note = async |versions: Vec<Version>| {
+            digests.extend(versions.iter().filter_map(|found| Some((found.key.id, Digest::of(found.item.as_ref()?)))));
+            Ok(())
+        };
+        self.get(keys, Lane::Scan, note).await?;
+        Ok(digests)
+    }
+
+    /// Says what the target needs before it can take this table's place.
+    pub(super) async fn left_to_do(self, target: Self) -> Result<Vec<String>, SyncError> {
+        let mut steps = self.describe().await?.indexes_lacking_in(&target.describe().await?);
+        if let Some(attribute) = self.expiry().await
+            && target.expiry().await.as_ref() != Some(&attribute)
+        {
+            steps.push(format!("turn on expiry by `{attribute}` at the target, after the cut-over"));
+        }
+        Ok(steps)
     }
 }

@@ -14,14 +14,14 @@ use tokio::time::sleep;
 
 use super::error::SyncError;
 use super::items::{Digest, Key};
-use super::rate::Lane;
 use super::table::{READ_KEYS_MAX, Segment, Table};
 
 /// The pauses before each further comparison of the keys that differ, in seconds.
 const RECHECK_PAUSES_S: [u64; 4] = [0, 1, 2, 4];
 
-/// This many keys wait for their recheck, at most.
+/// At most this many keys, with this many bytes, wait for their recheck.
 const SUSPECTS_MAX: usize = 10_000;
+const SUSPECTS_MAX_BYTES: usize = 1 << 20;
 
 /// With this many differences the verdict is certain, and further keys get no time to arrive.
 const CERTAIN: u64 = 1_000;
@@ -40,6 +40,8 @@ pub(crate) struct Findings {
     /// Keys that never were equal, but kept changing at the source.
     pub(crate) undecided: u64,
     pub(crate) examples: Vec<Example>,
+    /// What the target's definition lacks.
+    pub(crate) left_to_do: Vec<String>,
 }
 
 /// A key that is not equal.
@@ -71,7 +73,7 @@ impl Findings {
         };
         *count += 1;
         if self.examples.len() < EXAMPLES_MAX {
-            self.examples.push(Example { what, key: key.json });
+            self.examples.push(Example { what, key: key.into() });
         }
     }
 }
@@ -90,7 +92,7 @@ pub(super) async fn verify(source: Table<'_>, target: Table<'_>, total: usize) -
         try_join_all((0..total).map(|number| comparison.scan(is_of_source, Segment { number, total }))).await?;
     }
     comparison.recheck().await?;
-    Ok(comparison.findings.into_inner())
+    Ok(Findings { left_to_do: source.left_to_do(target).await?, ..comparison.findings.into_inner() })
 }
 
 impl Comparison<'_> {
@@ -105,7 +107,7 @@ impl Comparison<'_> {
                 true => self.findings.borrow_mut().source_items += page.items.len() as u64,
                 false => self.findings.borrow_mut().target_items += page.items.len() as u64,
             }
-            if self.suspects.borrow().len() >= SUSPECTS_MAX {
+            if self.has_many_suspects() {
                 self.recheck().await?;
             }
             if page.last_key.is_none() {
@@ -113,6 +115,12 @@ impl Comparison<'_> {
             }
             after = page.last_key;
         }
+    }
+
+    fn has_many_suspects(&self) -> bool {
+        let suspects = self.suspects.borrow();
+        let bytes: usize = suspects.values().map(|key| key.json.as_bytes().len()).sum();
+        suspects.len() >= SUSPECTS_MAX || bytes >= SUSPECTS_MAX_BYTES
     }
 
     /// Drops the suspects that become equal, and counts the others.
@@ -136,9 +144,9 @@ impl Comparison<'_> {
 
     async fn compare(&self, batch: &mut [Suspect]) -> Result<(), SyncError> {
         let keys: Vec<&Key> = batch.iter().map(|suspect| &suspect.key).collect();
-        let found = [self.source.get(keys.clone(), Lane::Scan).await?, self.target.get(keys, Lane::Scan).await?];
+        let found = [self.source.digests(keys.clone()).await?, self.target.digests(keys).await?];
         for suspect in batch {
-            let now = found.each_ref().map(|items| items.get(&suspect.key.id).map(Digest::of));
+            let now = found.each_ref().map(|items| items.get(&suspect.key.id).copied());
             suspect.keeps_changing |= suspect.seen.is_some_and(|[source, _]| source != now[0]);
             suspect.seen = Some(now);
         }

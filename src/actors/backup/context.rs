@@ -26,6 +26,7 @@ use crate::actors::blueprint::Blueprint;
 use crate::actors::bridge::peer_register::PeerRegister;
 use crate::actors::coordinator::write_gate::WriteGate;
 use crate::actors::unfilled::Unfilled;
+use crate::backoff::Backoff;
 use crate::backup::Schedule;
 use crate::backup::archive::Head;
 use crate::dynamo::node_id::NodeId;
@@ -349,6 +350,10 @@ impl Backups {
 
     pub(super) fn draw(&self) -> u64 {
         self.rng.borrow_mut().random()
+    }
+
+    pub(super) fn next_pause(&self, backoff: &mut Backoff) -> Duration {
+        backoff.failed(&mut *self.rng.borrow_mut())
     }
 
     pub(super) fn now_ms(&self) -> u64 {

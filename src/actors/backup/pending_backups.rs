@@ -17,6 +17,7 @@ use super::run_task::run_task;
 use super::snapshot_barrier::check_reachable;
 use super::take_backup::Origin;
 use super::tasks::Progress;
+use crate::backoff::Backoff;
 use crate::backup::pending::PendingBackup;
 use crate::messages::backup::{BackupSummary, BackupTask, FailureKind};
 
@@ -24,9 +25,8 @@ use crate::messages::backup::{BackupSummary, BackupTask, FailureKind};
 /// so the client gets the error.
 const REFUSAL_WINDOW: Duration = Duration::from_secs(5);
 
-/// The pause between two tries begins at the first of these and doubles up to the second.
-const PAUSE_MIN: Duration = Duration::from_secs(2);
-const PAUSE_MAX: Duration = Duration::from_secs(300);
+/// The pauses between the tries.
+const PAUSES: Backoff = Backoff::between(Duration::from_secs(2), Duration::from_secs(300));
 
 /// A client's request for a backup of one table.
 pub(super) struct ClientRequest<'a> {
@@ -63,7 +63,7 @@ pub(super) async fn finish(
     progress: &Progress,
 ) -> Result<BackupSummary, BackupError> {
     progress.reach(0, 1);
-    let mut pause = PAUSE_MIN;
+    let mut backoff = PAUSES;
     let outcome = loop {
         let outcome = try_once(backups, note, progress).await;
         let is_final = outcome.as_ref().err().is_none_or(|error| {
@@ -74,8 +74,7 @@ pub(super) async fn finish(
         if is_final {
             break outcome;
         }
-        sleep(pause).await;
-        pause = (pause * 2).min(PAUSE_MAX);
+        sleep(backups.next_pause(&mut backoff)).await;
     };
     if outcome.is_err() {
         progress.withdraw();

@@ -16,18 +16,18 @@ use super::restore_plan::{PlannedTable, unfinished};
 use super::restore_tables::{record_error, restore_tables, run_of, take_back};
 use super::tasks::Progress;
 use super::transfers::run_transfer;
+use crate::backoff::Backoff;
 use crate::item::{Restore, RestoreSource};
 use crate::messages::backup::{BackupSummary, BackupTask};
 
 /// The interval between two checks for interrupted restores, and the first pause between tries.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The pause between two tries doubles up to this.
-const PAUSE_MAX: Duration = Duration::from_secs(300);
+const PAUSES: Backoff = Backoff::between(POLL_INTERVAL, Duration::from_secs(300));
 
-/// When each unfinished restore was last resumed, and how long the next try waits.
+/// When each unfinished restore may be resumed next, and the pauses after that.
 #[derive(Default)]
-pub(super) struct Resumptions(BTreeMap<u64, (Instant, Duration)>);
+pub(super) struct Resumptions(BTreeMap<u64, (Instant, Backoff)>);
 
 impl Resumptions {
     /// The ids of the restores that this node is to resume now.
@@ -38,13 +38,10 @@ impl Resumptions {
         let open = unfinished(&view.tables);
         self.0.retain(|id, _| open.contains(id));
         for restore in restoring.filter_map(|table| table.unfinished_restore()) {
-            let last = self.0.get(&restore.id).copied();
-            if is_resumed_here(backups, restore)
-                && !has_task(backups, restore)
-                && last.is_none_or(|(at, pause)| at.elapsed() >= pause)
-            {
-                let pause = last.map_or(POLL_INTERVAL, |(_, pause)| PAUSE_MAX.min(pause * 2));
-                self.0.insert(restore.id, (Instant::now(), pause));
+            let now = Instant::now();
+            let (due_at, backoff) = self.0.entry(restore.id).or_insert((now, PAUSES));
+            if is_resumed_here(backups, restore) && !has_task(backups, restore) && now >= *due_at {
+                *due_at = now + backups.next_pause(backoff);
                 due.push(restore.id);
             }
         }

@@ -25,6 +25,7 @@ use uuid::Uuid;
 
 use super::peer_register::{Dialled, Entry, PeerRegister};
 use crate::actors::cluster_time::ClusterTime;
+use crate::backoff::Backoff;
 use crate::dynamo::failure_detection::link_meter::{LinkMeter, LinkQuality};
 use crate::dynamo::failure_detection::lives::{Claim, Knock};
 use crate::dynamo::node_id::NodeId;
@@ -34,12 +35,6 @@ use crate::wire::handshake::{HandshakeError, Hello, Refusal, Role, Secret, dial_
 use crate::wire::outbox::{Outbox, ReadStopped, read_replies};
 use crate::wire::tls::TlsError;
 use crate::wire::transport::{ByteStream, Connector};
-
-/// The first wait after a failed dial; it doubles up to [`BACKOFF_MAX`].
-const BACKOFF_MIN: Duration = Duration::from_millis(50);
-
-/// The longest wait between dials. It bounds how late a returned peer is noticed.
-const BACKOFF_MAX: Duration = Duration::from_secs(2);
 
 /// Dial and handshake take no longer than this, or the peer counts as unreachable.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
@@ -100,13 +95,13 @@ pub(crate) struct Link {
 impl Link {
     /// Never ends by itself.
     pub(crate) async fn keep_alive(mut self, connector: Rc<dyn Connector>) {
-        let mut backoff = BACKOFF_MIN;
+        let mut backoff = Backoff::default();
         let mut last_refusal = String::new();
         loop {
             let patience = DIAL_TIMEOUT + connector.lookup_timeout(&self.peer.address);
             match timeout(patience, self.connect(connector.as_ref())).await {
                 Ok(Ok(Connected { stream, outbox, claimed })) => {
-                    backoff = BACKOFF_MIN;
+                    backoff.succeeded();
                     last_refusal.clear();
                     info!(peer = %self.peer.member.id, address = self.peer.address, "connected");
                     let _held = self.register.taken();
@@ -126,13 +121,12 @@ impl Link {
                 Ok(Err(error)) => {
                     self.report_once(&error.to_string(), &mut last_refusal);
                     if matches!(&error, HandshakeError::Refused(Refusal::LifeInDoubt { .. })) {
-                        backoff = backoff.min(DOUBT_MAX);
+                        backoff.shorten(DOUBT_MAX);
                     }
                     self.take_opinion(&error);
                 }
             }
-            sleep(backoff.mul_f64(self.rng.random_range(0.5..1.0))).await;
-            backoff = (backoff * 2).min(BACKOFF_MAX);
+            sleep(backoff.failed(&mut self.rng)).await;
         }
     }
 

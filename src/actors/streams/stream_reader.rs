@@ -18,6 +18,7 @@ use crate::dynamo::ring::PartitionId;
 use crate::dynamo::streams::block::Head;
 use crate::dynamo::streams::page::{Absence, Filling};
 use crate::item::{Stream, TableId, TableSchema};
+use crate::messages::TraceId;
 use crate::messages::client::{GetError, Query};
 use crate::messages::cluster::View;
 use crate::messages::health::WarningCode;
@@ -222,8 +223,11 @@ impl Handler<ReadStream> for StreamReader {
     fn handle(&mut self, read: ReadStream, _: &mut Self::Context) -> Self::Result {
         let parts = Rc::clone(&self.0);
         Box::pin(async move {
+            let is_for_client = read.trace != TraceId::BACKGROUND;
             let page = parts.read(read).await.map_err(not_found_if_dropped)?;
-            parts.metrics.streams.read.inc_by(page.records.len() as u64);
+            if is_for_client {
+                parts.metrics.streams.read.inc_by(page.records.len() as u64);
+            }
             Ok(page)
         })
     }

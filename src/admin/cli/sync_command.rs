@@ -26,9 +26,12 @@ pub struct RunArguments {
     /// Turn on a KEYS_ONLY stream at the source if it has none
     #[arg(long)]
     pub enable_stream: bool,
-    /// Make a target that has items equal to the source; this deletes items that the source lacks
+    /// Make a target that has items equal to the source; what it replaces is saved to a file
     #[arg(long)]
     pub repair: bool,
+    /// Begin the repair with this number, which the job names; the same command only goes on
+    #[arg(long, value_name = "NUMBER", conflicts_with = "no_copy")]
+    pub new_repair: Option<u32>,
     /// Take the target to be equal already, and only pass changes on
     #[arg(long, conflicts_with_all = ["repair", "once"])]
     pub no_copy: bool,

@@ -28,13 +28,20 @@ pub(super) async fn run(session: &Session, command: &SyncCommand, format: Format
         SyncCommand::Finish(finish) => &finish.job,
         SyncCommand::Status(job) | SyncCommand::Verify(job) => job,
     };
-    let settings = settings(arguments)?;
+    let mut settings = settings(arguments)?;
+    for side in [&mut settings.source, &mut settings.target] {
+        side.ca_file = side.ca_file.take().or_else(|| session.link.ca_file.clone());
+    }
     let timeout = session.timeout_ms.map_or(REQUEST_TIMEOUT, |ms| Duration::from_millis(ms.into()));
     let (job, file) = (Job::new(&settings, timeout, Box::new(say))?, StateFile::new(settings.state_path()));
     match command {
         SyncCommand::Run(arguments) => copy(&job, &file, &settings, arguments, format).await,
         SyncCommand::Status(_) => Ok(Answer::of(&job.status(&file.read_existing()?, file.is_in_use()), format)),
-        SyncCommand::Verify(_) => Ok(comparison(job.verify().await?, format)),
+        SyncCommand::Verify(_) => {
+            let findings = job.verify().await?;
+            let state = file.read().ok().flatten().unwrap_or_default();
+            Ok(comparison(findings, job.advice(&state), format))
+        }
         SyncCommand::Finish(arguments) => finish(&job, &file, arguments, format).await,
     }
 }
@@ -49,6 +56,7 @@ fn settings(arguments: &JobArguments) -> Result<Settings, SyncError> {
         streams_endpoint: options.source_streams_endpoint,
         region: options.source_region,
         key_file: options.source_key_file,
+        ca_file: None,
         credential_process: options.source_credential_process,
         rate: options.source_rate,
     };
@@ -57,6 +65,7 @@ fn settings(arguments: &JobArguments) -> Result<Settings, SyncError> {
         streams_endpoint: None,
         region: options.target_region,
         key_file: options.target_key_file,
+        ca_file: None,
         credential_process: options.target_credential_process,
         rate: options.target_rate,
     };
@@ -105,9 +114,11 @@ async fn copy(
     arguments: &RunArguments,
     format: Format,
 ) -> Result<Answer, Failure> {
-    let RunArguments { enable_stream, repair, no_copy, once, .. } = *arguments;
+    let RunArguments { enable_stream, repair, new_repair, no_copy, once, .. } = *arguments;
+    let start = Start { enable_stream, repair: repair || new_repair.is_some(), new_repair, no_copy, once };
     let _lock = file.lock().await?;
     let mut state = file.read()?.unwrap_or_default();
+    let folder_lock = Cell::new(if job.has_begun(&state) { None } else { file.lock_folder().await });
     let listener = match settings.metrics_listen {
         Some(at) => Some(TcpListener::bind(at).await.map_err(|source| Failure::File { path: at.to_string(), source })?),
         None => None,
@@ -129,6 +140,7 @@ async fn copy(
     let status = || job.status(&latest.borrow(), true);
     let save = |state: &State| {
         file.write(state)?;
+        drop(folder_lock.take());
         latest.replace(state.clone());
         if state.is_running() {
             progress.show(status());
@@ -141,7 +153,7 @@ async fn copy(
     };
     tokio::select! {
         biased;
-        outcome = job.run(&mut state, Start { enable_stream, repair, no_copy, once }, &neighbours, &save, stop) => outcome?,
+        outcome = job.run(&mut state, start, &neighbours, &save, stop) => outcome?,
         Some(()) = metrics => {}
     }
     let status = job.status(&state, false);
@@ -151,14 +163,12 @@ async fn copy(
     Ok(answer)
 }
 
-fn comparison(tables: Vec<Findings>, format: Format) -> Answer {
+fn comparison(tables: Vec<Findings>, advice: String, format: Format) -> Answer {
     let differs = tables.iter().any(|table| table.differences() > 0);
     let is_undecided = tables.iter().any(|table| table.undecided > 0);
     let answer = Answer::of(&ComparisonView { equal: !differs && !is_undecided, tables }, format);
     match (differs, is_undecided) {
-        (true, _) => {
-            answer.exit(Exit::VerificationFailed).note("if the job is not just behind, `sync run --repair` mends them")
-        }
+        (true, _) => answer.exit(Exit::VerificationFailed).note(advice),
         (false, true) => {
             answer.exit(Exit::Partial).note("some items keep changing: compare again once the writers have stopped")
         }
@@ -180,6 +190,7 @@ async fn finish(job: &Job, file: &StateFile, arguments: &FinishArguments, format
         );
         return Err(UsageError::Arguments { text }.into());
     }
+    job.check_source_is_left(&file.read_existing()?, ending, &file.neighbours()).await?;
     let _lock = file.take_over().await?;
     let mut state = file.read_existing()?;
     let progress = Progress { format: Format::default(), shown: RefCell::default() };
@@ -196,7 +207,7 @@ async fn finish(job: &Job, file: &StateFile, arguments: &FinishArguments, format
     }
     let unequal = outcome?;
     if !unequal.is_empty() {
-        return Ok(comparison(unequal, format));
+        return Ok(comparison(unequal, job.advice(&state), format));
     }
     let answer = Answer::of(&job.status(&state, false), format);
     Ok(match state.is_incomplete() {

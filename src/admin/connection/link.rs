@@ -2,6 +2,7 @@
 //! next address when one does not respond.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use tokio::sync::Mutex;
@@ -35,6 +36,8 @@ pub struct Link {
     connect_timeout: Duration,
     change_timeout: Duration,
     options: ConnectOptions,
+    /// The file of `--ca-file`.
+    pub(crate) ca_file: Option<PathBuf>,
     /// Reaches the node of this process, in place of `addresses`.
     local: Option<LocalDialler>,
     state: Mutex<State>,
@@ -72,7 +75,8 @@ impl Link {
         }
         let addresses = arguments.connect.iter().map(|address| with_port(address)).collect();
         let (state, members) = Default::default();
-        Ok(Self { addresses, connect_timeout, change_timeout, options, local: None, state, members })
+        let ca_file = arguments.ca_file.clone();
+        Ok(Self { addresses, connect_timeout, change_timeout, options, ca_file, local: None, state, members })
     }
 
     /// Creates a link to the node of this process. Only connections to other members use `tls`.
@@ -83,6 +87,7 @@ impl Link {
             connect_timeout: options.timeout,
             change_timeout: CHANGE_TIMEOUT,
             options,
+            ca_file: None,
             local: Some(dialler),
             state: Mutex::default(),
             members: Mutex::default(),

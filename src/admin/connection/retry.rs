@@ -10,7 +10,7 @@ use uuid::Uuid;
 
 use super::link::Link;
 use crate::admin::failure::Failure;
-use crate::client::backoff::Backoff;
+use crate::backoff::Backoff;
 use crate::client::{CallError, Client};
 use crate::wire::operation::BridgeRequest;
 

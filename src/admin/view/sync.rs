@@ -27,6 +27,11 @@ impl View for Status {
             if let Some(time) = table.applied_until.as_ref().filter(|_| !self.running) {
                 blocks.push(Block::line(format!("{}: has the changes until {time}", table.table)));
             }
+            if let Some(path) = &table.saved_to {
+                let saved = count(table.counts.saved, "replaced item");
+                blocks.push(Block::line(format!("{}: has saved {saved}, most recently to {path}", table.table)));
+            }
+            blocks.extend(left_to_do(&table.table, &table.left_to_do));
             for refusal in &table.refused {
                 blocks.push(Block::line(format!(
                     "{}: the target refuses {}: {}",
@@ -40,6 +45,10 @@ impl View for Status {
         blocks.extend(self.problems.iter().map(Block::line));
         blocks
     }
+}
+
+fn left_to_do(table: &str, steps: &[String]) -> impl Iterator<Item = Block> {
+    steps.iter().map(move |step| Block::line(format!("{table}: left to do: {step}")))
 }
 
 fn delay(ms: u64) -> String {
@@ -80,7 +89,8 @@ impl View for ComparisonView {
         for findings in &self.tables {
             let Findings { table, changed, missing, surplus, undecided, .. } = findings;
             let verdict = match findings.differences() + undecided {
-                0 => "all equal".to_owned(),
+                0 if findings.left_to_do.is_empty() => "all equal".to_owned(),
+                0 => "the items are equal, but the definitions differ".to_owned(),
                 _ => format!("{changed} changed, {missing} missing, {surplus} surplus, {undecided} undecided"),
             };
             let (source, target) = (count(findings.source_items, "item"), grouped(findings.target_items));
@@ -88,6 +98,7 @@ impl View for ComparisonView {
             blocks.extend(
                 findings.examples.iter().map(|example| Block::line(format!("  {:<9}  {}", example.what, example.key))),
             );
+            blocks.extend(left_to_do(table, &findings.left_to_do));
         }
         blocks
     }

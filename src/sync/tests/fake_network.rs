@@ -6,15 +6,14 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use futures_util::future::LocalBoxFuture;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use serde_json::Value;
 use tokio::sync::Notify;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::fake_table::{FakeTable, TABLE, id_of, refused, written};
-use crate::sync::endpoint::{Endpoint, Fault, Reply};
+use crate::sync::endpoint::Fault;
 
 /// A write without an answer lands within this time, or never.
 pub(super) const LATE_WRITE_S: u64 = 2;
@@ -52,7 +51,13 @@ pub(super) struct Server {
     steps: Rc<Steps>,
     /// The batches of writes that are on their way, by when they land unless they are answered.
     travelling: RefCell<BTreeMap<(Instant, u64), Vec<Value>>>,
-    key_has_expired: Cell<bool>,
+    pub(super) key_has_expired: Cell<bool>,
+    /// Until then, requests get this fault. Without one, they are held.
+    pub(super) outage: RefCell<(Instant, Option<Fault>)>,
+    /// The items that punctual writes have replaced with others, and when.
+    pub(super) replaced: RefCell<Vec<(Instant, Value)>>,
+    /// The size of the largest reply that the job has accepted.
+    pub(super) largest_reply: Cell<usize>,
 }
 
 impl Server {
@@ -63,6 +68,9 @@ impl Server {
             steps: Rc::clone(steps),
             travelling: RefCell::default(),
             key_has_expired: Cell::new(false),
+            outage: RefCell::new((Instant::now(), None)),
+            replaced: RefCell::default(),
+            largest_reply: Cell::new(0),
         })
     }
 
@@ -90,7 +98,8 @@ impl Server {
         }
     }
 
-    async fn serve(&self, operation: &'static str, request: &Value) -> Result<Value, Fault> {
+    pub(super) async fn serve(&self, operation: &'static str, request: &Value) -> Result<Value, Fault> {
+        self.steps.pass().await;
         let writes = request["RequestItems"][TABLE]
             .as_array()
             .filter(|writes| writes.iter().all(|write| Some(id_of(written(write))) != self.table.borrow().refuses));
@@ -99,6 +108,11 @@ impl Server {
         self.travelling.borrow_mut().extend(writes.map(|writes| (place, writes.clone())));
         sleep(Duration::from_millis(self.draw(20))).await;
         self.steps.pass().await;
+        let (back_at, fault) = self.outage.borrow().clone();
+        if Instant::now() < back_at {
+            fault.map_or(Ok(()), Err)?;
+            sleep_until(back_at).await;
+        }
         self.land_writes();
         let luck = self.draw(100);
         if luck < 4 {
@@ -115,7 +129,13 @@ impl Server {
         let reply = self.table.borrow_mut().answer(operation, request)?;
         if let Some(unprocessed) = reply["UnprocessedItems"][TABLE].as_array() {
             let writes = request["RequestItems"][TABLE].as_array().unwrap();
-            self.apply(writes.iter().filter(|write| !unprocessed.contains(write)));
+            for write in writes.iter().filter(|write| !unprocessed.contains(write)) {
+                let old = self.table.borrow().items.get(&id_of(written(write))).cloned();
+                self.replaced
+                    .borrow_mut()
+                    .extend(old.filter(|old| old != written(write)).map(|old| (Instant::now(), old)));
+                self.apply([write].into_iter());
+            }
         }
         // A scan's page may be old by the time it arrives.
         sleep(Duration::from_millis(self.draw(if operation == "Scan" { 900 } else { 20 }))).await;
@@ -124,19 +144,5 @@ impl Server {
             return Err(Fault::Refused { status: 500, code: "InternalServerError".to_owned(), message: String::new() });
         }
         Ok(reply)
-    }
-}
-
-impl Endpoint for Rc<Server> {
-    fn send<'a>(&'a self, operation: &'static str, request: &'a Value) -> LocalBoxFuture<'a, Result<Reply, Fault>> {
-        Box::pin(async move {
-            self.steps.pass().await;
-            let body = self.serve(operation, request).await?;
-            Ok(Reply { body, date_ms: Some(self.table.borrow().date_s(Instant::now()) * 1_000) })
-        })
-    }
-
-    fn forget_credentials(&self) {
-        self.key_has_expired.set(false);
     }
 }

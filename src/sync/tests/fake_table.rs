@@ -33,6 +33,7 @@ pub(super) fn id_of(item: &Value) -> usize {
     item["id"]["N"].as_str().unwrap().parse().unwrap()
 }
 
+#[derive(Clone)]
 struct Shard {
     parent: Option<usize>,
     lanes: Vec<usize>,
@@ -52,6 +53,15 @@ fn index_of(number: &Value) -> Result<usize, Fault> {
     Ok(text[25..].parse().unwrap())
 }
 
+/// A copy of a table's disk.
+pub(super) struct Snapshot {
+    pub(super) taken_at: Instant,
+    items: BTreeMap<usize, Value>,
+    shards: Vec<Shard>,
+    stream: Option<String>,
+    is_streaming: bool,
+}
+
 pub(super) struct FakeTable {
     pub(super) rng: StdRng,
     /// `None` if the table does not exist.
@@ -62,7 +72,14 @@ pub(super) struct FakeTable {
     pub(super) retention: Duration,
     /// It refuses the item with this key.
     pub(super) refuses: Option<usize>,
+    /// Every write so far, also those that were rolled back.
+    pub(super) writes: Vec<(Instant, usize, Option<Value>)>,
+    /// This many pages are empty before a reader gets records again.
+    pub(super) empty_pages: u32,
     shards: Vec<Shard>,
+    /// The shards that a rollback has undone. Their ids are not used again.
+    undone: BTreeSet<usize>,
+    stream: Option<String>,
     is_streaming: bool,
     began: Instant,
 }
@@ -76,7 +93,11 @@ impl FakeTable {
             stale: BTreeMap::new(),
             retention: Duration::from_secs(86_400),
             refuses: None,
+            writes: Vec::new(),
+            empty_pages: 0,
             shards: Vec::new(),
+            undone: BTreeSet::new(),
+            stream: None,
             is_streaming: false,
             began: Instant::now(),
         }
@@ -87,6 +108,7 @@ impl FakeTable {
     }
 
     pub(super) fn write(&mut self, id: usize, item: Option<Value>) {
+        self.writes.push((Instant::now(), id, item.clone()));
         let event = if item.is_some() { "MODIFY" } else { "REMOVE" };
         let old = match item {
             Some(item) => self.items.insert(id, item),
@@ -104,6 +126,8 @@ impl FakeTable {
         self.is_streaming = is_on;
         let now = Instant::now();
         if is_on {
+            self.stream = Some(format!("stream {:?}", now - self.began));
+            self.undone.clear();
             self.shards = vec![Shard {
                 parent: None,
                 lanes: (0..LANES).collect(),
@@ -114,6 +138,27 @@ impl FakeTable {
         } else {
             self.shards.iter_mut().for_each(|shard| shard.closed_at = shard.closed_at.or(Some(now)));
         }
+    }
+
+    pub(super) fn snapshot(&self) -> Snapshot {
+        Snapshot {
+            taken_at: Instant::now(),
+            items: self.items.clone(),
+            shards: self.shards.clone(),
+            stream: self.stream.clone(),
+            is_streaming: self.is_streaming,
+        }
+    }
+
+    pub(super) fn roll_back(&mut self, snapshot: Snapshot) {
+        self.switch_stream(false);
+        let later = std::mem::replace(&mut self.shards, snapshot.shards);
+        let kept = self.shards.len();
+        self.undone.extend(kept..later.len());
+        self.shards.extend(later.into_iter().skip(kept));
+        self.items = snapshot.items;
+        self.stream = snapshot.stream;
+        self.is_streaming = snapshot.is_streaming;
     }
 
     /// Closes an open shard, and gives it one child or two.
@@ -154,6 +199,9 @@ impl FakeTable {
             }
             ("CreateTable", Some(_)) => Err(refused("ResourceInUseException")),
             (_, None) => Err(refused("ResourceNotFoundException")),
+            _ if request.get("StreamArn").is_some_and(|arn| *arn != json!(self.stream)) => {
+                Err(refused("ResourceNotFoundException"))
+            }
             ("DescribeTable", Some(id)) => Ok(self.describe(id)),
             ("UpdateTable", _) if request["StreamSpecification"]["StreamEnabled"] == self.is_streaming => {
                 Err(refused("ValidationException"))
@@ -177,7 +225,7 @@ impl FakeTable {
             "TableName": TABLE, "TableId": id.to_string(), "TableStatus": "ACTIVE",
             "KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}],
             "AttributeDefinitions": [{"AttributeName": "id", "AttributeType": "N"}],
-            "LatestStreamArn": self.shards.first().map(|_| "stream"),
+            "LatestStreamArn": self.stream,
             "StreamSpecification": {"StreamEnabled": self.is_streaming},
         }})
     }
@@ -190,7 +238,7 @@ impl FakeTable {
         let [segment, total] = [("Segment", 0), ("TotalSegments", 1)]
             .map(|(name, default)| request[name].as_u64().unwrap_or(default) as usize);
         let from = request.get("ExclusiveStartKey").map_or(0, |key| id_of(key) + 1);
-        let until = from + self.rng.random_range(1..30);
+        let until = from + self.rng.random_range(1..30).min(total * request["Limit"].as_u64().unwrap() as usize);
         let all = self.readable(request);
         let items: Vec<&Value> =
             all.range(from..until).filter(|(id, _)| *id % total == segment).map(|(_, item)| item).collect();
@@ -251,7 +299,7 @@ impl FakeTable {
 
     fn shard(&self, at: usize) -> Result<&Shard, Fault> {
         let shard = self.shards.get(at).filter(|shard| !shard.closed_at.is_some_and(|at| self.has_expired(at)));
-        shard.ok_or_else(|| refused("ResourceNotFoundException"))
+        shard.filter(|_| !self.undone.contains(&at)).ok_or_else(|| refused("ResourceNotFoundException"))
     }
 
     fn first_kept(&self, shard: &Shard) -> usize {
@@ -271,11 +319,18 @@ impl FakeTable {
             "AT_SEQUENCE_NUMBER" => index_of(&request["SequenceNumber"])?,
             _ => index_of(&request["SequenceNumber"])? + 1,
         };
+        if next > shard.records.len() {
+            return Err(refused("ValidationException"));
+        }
         Ok(json!({"ShardIterator": format!("{at} {next}")}))
     }
 
     fn records(&mut self, request: &Value) -> Result<Value, Fault> {
-        if request["Limit"].is_null() && self.rng.random_bool(0.02) {
+        if self.empty_pages > 0 {
+            self.empty_pages -= 1;
+            return Ok(json!({"Records": [], "NextShardIterator": request["ShardIterator"]}));
+        }
+        if request["Limit"] == 1_000 && self.rng.random_bool(0.02) {
             return Err(refused("ExpiredIteratorException"));
         }
         let count =
@@ -285,13 +340,13 @@ impl FakeTable {
         if next < self.first_kept(shard) {
             return Err(refused("TrimmedDataAccessException"));
         }
-        let end = shard.records.len().min(next + count);
+        let end = shard.records.len().min(next + count).max(next);
         let record = |index: usize| {
             let (id, at, event) = shard.records[index];
             let change = json!({"Keys": key(id), "SequenceNumber": sequence_number(index), "ApproximateCreationDateTime": self.date_s(at)});
             json!({"eventName": event, "dynamodb": change})
         };
-        let has_ended = shard.closed_at.is_some() && end == shard.records.len();
+        let has_ended = shard.closed_at.is_some() && end >= shard.records.len();
         let records: Vec<Value> = (next..end).map(record).collect();
         Ok(json!({"Records": records, "NextShardIterator": (!has_ended).then(|| format!("{at} {end}"))}))
     }

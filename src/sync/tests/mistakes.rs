@@ -7,12 +7,15 @@ use std::rc::Rc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use super::fake_network::Server;
 use super::fake_table::{TABLE, id_of};
 use crate::sync::endpoint::{Endpoint, Fault, Reply};
+use crate::sync::raw::Raw;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Mistake {
@@ -123,27 +126,26 @@ impl Mistaken {
         }
     }
 
-    async fn send_with(&self, mistake: Mistake, operation: &'static str, mut request: Value) -> Result<Reply, Fault> {
+    async fn send_with(&self, mistake: Mistake, operation: &'static str, mut request: Value) -> Result<Value, Fault> {
         Self::distort_request(mistake, operation, &mut request);
-        let answer = |body| Ok(Reply { body, date_ms: None });
-        match (mistake, self.server.send(operation, &request).await) {
+        match (mistake, self.server.serve(operation, &request).await) {
             (Mistake::WriteWithoutAnswerHasFailed, Err(Fault::NoAnswer(reason))) => Err(Fault::NotSent(reason)),
             (Mistake::RefusalIsSwallowed, Err(fault)) if operation == "BatchWriteItem" && fault.blames_items() => {
-                answer(json!({}))
+                Ok(json!({}))
             }
             (Mistake::TrimIsSkipped, Err(Fault::Refused { code, .. })) if code == "TrimmedDataAccessException" => {
                 let shard = request["ShardIterator"].as_str().unwrap().split(' ').next();
                 let oldest = json!({"ShardId": shard, "ShardIteratorType": "TRIM_HORIZON"});
                 let iterator = self.server.table.borrow_mut().answer("GetShardIterator", &oldest)?;
-                answer(json!({"Records": [], "NextShardIterator": iterator["ShardIterator"]}))
+                Ok(json!({"Records": [], "NextShardIterator": iterator["ShardIterator"]}))
             }
             (Mistake::TrimIsSkipped, Err(Fault::Refused { code, .. }))
                 if code == "ResourceNotFoundException" && operation == "GetRecords" =>
             {
-                answer(json!({"Records": []}))
+                Ok(json!({"Records": []}))
             }
             (_, outcome) => outcome.map(|mut reply| {
-                self.distort_reply(mistake, operation, &mut reply.body);
+                self.distort_reply(mistake, operation, &mut reply);
                 reply
             }),
         }
@@ -151,16 +153,29 @@ impl Mistaken {
 }
 
 impl Endpoint for Mistaken {
-    fn send<'a>(&'a self, operation: &'static str, request: &'a Value) -> LocalBoxFuture<'a, Result<Reply, Fault>> {
-        match self.mistake {
-            Some(mistake) => Box::pin(self.send_with(mistake, operation, request.clone())),
-            None => self.server.send(operation, request),
-        }
+    fn send(
+        &self,
+        operation: &'static str,
+        request: Bytes,
+        reply_max: usize,
+    ) -> LocalBoxFuture<'_, Result<Reply, Fault>> {
+        Box::pin(async move {
+            let request = serde_json::from_slice(&request).unwrap();
+            let body = Raw::of(&match self.mistake {
+                Some(mistake) => self.send_with(mistake, operation, request).await?,
+                None => self.server.serve(operation, &request).await?,
+            });
+            if body.as_bytes().len() > reply_max {
+                return Err(Fault::TooLarge);
+            }
+            self.server.largest_reply.update(|largest| largest.max(body.as_bytes().len()));
+            Ok(Reply { body, date_ms: Some(self.server.table.borrow().date_s(Instant::now()) * 1_000) })
+        })
     }
 
     fn forget_credentials(&self) {
         if self.mistake != Some(Mistake::CredentialsAreNotRenewed) {
-            self.server.forget_credentials();
+            self.server.key_has_expired.set(false);
         }
     }
 }

@@ -2,7 +2,9 @@
 
 mod fake_network;
 mod fake_table;
+mod last_copies;
 mod mistakes;
+mod servers;
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -15,15 +17,34 @@ use tokio::time::{Instant, sleep, timeout};
 use self::fake_network::{LATE_WRITE_S, Server, Steps};
 use self::fake_table::TABLE;
 use self::mistakes::{Mistake, Mistaken};
+use super::raw::Raw;
+use super::saved_items::Vault;
 use super::state::{CutOver, TableState};
 use super::{Ending, Job, Settings, Start, State, SyncError};
 
 const KEYS: usize = 40;
 
-const FOLLOW: Start = Start { enable_stream: true, repair: false, no_copy: false, once: false };
+const FOLLOW: Start = Start { enable_stream: true, repair: false, new_repair: None, no_copy: false, once: false };
 
 /// A migration that takes longer has got stuck.
 const PATIENCE: Duration = Duration::from_secs(200);
+
+/// The items that a job has saved, each with its time.
+#[derive(Default)]
+struct Saved {
+    items: RefCell<Vec<(Instant, Value)>>,
+    is_full: Cell<bool>,
+}
+
+impl Vault for Rc<Saved> {
+    fn save(&self, file: &str, items: &[Raw]) -> Result<String, SyncError> {
+        if self.is_full.get() {
+            return Err(SyncError::NotSaved { path: file.to_owned(), reason: "the disk is full".to_owned() });
+        }
+        self.items.borrow_mut().extend(items.iter().map(|item| (Instant::now(), item.to_value())));
+        Ok(file.to_owned())
+    }
+}
 
 /// Two servers, and a job's state file between them.
 struct World {
@@ -31,6 +52,7 @@ struct World {
     target: Rc<Server>,
     steps: Rc<Steps>,
     file: RefCell<Option<String>>,
+    saved: Rc<Saved>,
     mistake: Option<Mistake>,
     has_writers: Cell<bool>,
 }
@@ -49,7 +71,15 @@ impl World {
         let (source, target) = (Server::new(seed, &steps), Server::new(!seed, &steps));
         source.table.borrow_mut().table_id = Some(1);
         (0..KEYS).for_each(|id| source.table.borrow_mut().write(id, Some(item(id, 0))));
-        Self { source, target, steps, file: RefCell::default(), mistake, has_writers: Cell::new(true) }
+        Self {
+            source,
+            target,
+            steps,
+            file: RefCell::default(),
+            saved: Rc::default(),
+            mistake,
+            has_writers: Cell::new(true),
+        }
     }
 
     fn job(&self) -> Job {
@@ -57,7 +87,7 @@ impl World {
         let text = format!("tables = ['{TABLE}']\nsegments = 2\nlate_write_s = {LATE_WRITE_S}\n{sides}");
         let settings: Settings = toml::from_str(&text).unwrap();
         let [source, target] = [&self.source, &self.target].map(|server| Mistaken::new(server, self.mistake));
-        Job::between(source, target, &settings, Box::new(|_| ())).unwrap()
+        Job::between([source, target], Box::new(Rc::clone(&self.saved)), &settings, 0, Box::new(|_| ())).unwrap()
     }
 
     fn state(&self) -> State {
@@ -89,6 +119,11 @@ impl World {
         self.job().run(&mut self.state(), start, &[], &|state| self.save(state), stop).await
     }
 
+    async fn run_for(&self, start: Start, seconds: u64) -> Result<(), SyncError> {
+        let began = Instant::now();
+        self.run_until(start, || began.elapsed().as_secs() >= seconds).await
+    }
+
     async fn finish(&self, ending: Ending) -> Result<usize, SyncError> {
         self.job().finish(&mut self.state(), ending, &|state| self.save(state)).await.map(|unequal| unequal.len())
     }
@@ -96,7 +131,8 @@ impl World {
     /// Puts and deletes items, a few of them often, and splits shards.
     async fn write_for(&self, time: Duration) {
         let began = Instant::now();
-        for version in (1..).take_while(|_| began.elapsed() < time) {
+        let first = self.source.table.borrow().writes.len() as u64;
+        for version in (first..).take_while(|_| began.elapsed() < time) {
             let id = self.source.draw(if version % 2 == 0 { 4 } else { KEYS as u64 + 5 }) as usize;
             let (is_put, splits) = (self.source.draw(4) > 0, self.source.draw(12) == 0);
             self.source.table.borrow_mut().write(id, is_put.then(|| item(id, version)));
@@ -111,9 +147,12 @@ impl World {
     /// Does what an operator does: runs the job, finishes it, and repeats a command that crashes.
     async fn operate(&self, ending: Ending) -> Result<(), String> {
         let can_finish = || !self.has_writers.get() && self.is_copied();
+        let mut start = FOLLOW;
         while self.table().is_none_or(|table| table.cut_over != CutOver::Done) {
             let command = async {
-                if can_finish() {
+                if start.new_repair == Some(self.state().repairs.next_number()) {
+                    self.run_until(start, || self.table().is_some_and(|table| table.scan.is_none())).await.map(|()| 0)
+                } else if can_finish() {
                     self.finish(ending).await
                 } else {
                     self.run_until(FOLLOW, can_finish).await.map(|()| 0)
@@ -126,6 +165,10 @@ impl World {
             };
             match self.steps.has_crashed.take() {
                 true => self.after_crash().await,
+                // The writers delete a quarter of the items, and the operator knows that.
+                false if outcome.as_ref().is_err_and(|error| error.to_string().contains("may have lost them")) => {
+                    start = self.new_repair();
+                }
                 // A comparison may find the job behind, but not a stream that was read to its end.
                 false if outcome.map_err(|error| error.to_string())? > 0 && ending == Ending::Drain => {
                     return Err("the cut-over has found differences".to_owned());
@@ -134,6 +177,10 @@ impl World {
             }
         }
         Ok(())
+    }
+
+    fn new_repair(&self) -> Start {
+        Start { repair: true, new_repair: Some(self.state().repairs.next_number()), ..FOLLOW }
     }
 
     /// Changes the very items whose last writes may still land, and waits for the restart.

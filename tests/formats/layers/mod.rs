@@ -19,6 +19,7 @@ const LAYERS: &[(&str, u8)] = &[
     ("consensus", 0),
     ("metadata", 0),
     ("chart", 0),
+    ("backoff", 0),
     ("calendar", 0),
     ("message_pack", 0),
     ("record_reader", 0),

@@ -2,6 +2,7 @@
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpListener;
+use std::os::unix::fs::PermissionsExt as _;
 use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
@@ -14,14 +15,14 @@ use crate::support::pages::{Terminal, read, steps};
 
 const SECRET: &str = "a-secret-that-nobody-may-see";
 
-fn create(node: &Node, table: &str, items: usize) {
+pub(super) fn create(node: &Node, table: &str, items: usize) {
     ask(node, &["create", table, "--key", "id", "--mode", "leader"]);
     let lines: String = (0..items).map(|id| json!({"id": id.to_string(), "n": id}).to_string() + "\n").collect();
     let file = write_private(node.log.parent().expect("a folder"), "items.jsonl", &lines);
     ask(node, &["import", table, &file]);
 }
 
-fn count(node: &Node, table: &str) -> Value {
+pub(super) fn count(node: &Node, table: &str) -> Value {
     ask(node, &["count", table])["items"].clone()
 }
 
@@ -55,6 +56,11 @@ fn verify_finds_each_kind_of_difference_and_a_repair_mends_it() {
     assert!(printed.contains(r#"missing    {"id":{"S":"8"}}"#), "{printed}");
     job.expect(&["run", "--once", "--repair"], 0, "copied");
     assert_eq!((&job.table()["repaired"], &job.json("verify")["equal"]), (&json!(3), &json!(true)));
+
+    let saved = job.folder.path().join(job.table()["saved_to"].as_str().expect("a file"));
+    assert_eq!(std::fs::metadata(&saved).expect("the file").permissions().mode() & 0o777, 0o600);
+    ask(node, &["import", "copy", saved.to_str().expect("a path")]);
+    job.expect(&["verify"], 9, "1 changed, 0 missing, 1 surplus");
 }
 
 #[test]
@@ -92,6 +98,11 @@ fn one_process_runs_a_job_at_its_rate_and_in_one_direction() {
     let page = read("docs/use/sync.md");
     for name in scraped.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.split(['{', ' ']).next()) {
         assert!(page.contains(name), "the page lacks {name}");
+    }
+    let alerts = read("config/prometheus/sync-alerts.yml");
+    let words = alerts.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
+    for name in words.filter(|word| word.starts_with("slipring_")) {
+        assert!(scraped.contains(&format!("\n{name}")), "the job lacks {name}");
     }
     job.expect(&["run"], 4, "another process");
     job.expect(&["finish"], 2, "--confirm");

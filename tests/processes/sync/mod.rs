@@ -1,6 +1,7 @@
 //! `slipring-admin sync` between real servers.
 
 mod commands;
+mod guards;
 mod needs_python;
 mod transactions;
 

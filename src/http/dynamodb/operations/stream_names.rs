@@ -6,16 +6,19 @@
 //!   shard id          shardId-, the period's time in ms (20 digits), -, the shard (8 hex digits)
 //!   sequence number   the period, the shard counted from 1 (3 digits), the record's number
 //!                     (20 digits), without leading zeros
-//!   iterator          ARN|shard|number|time of issue, and |period unless that is 0
+//!   iterator          ARN|shard|number|time of issue, and |period|witness as far as they are needed
 //! ```
 //!
 //! No record has the number 0. It stands for the oldest record that a period still has.
 
 use std::fmt;
 
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
 use crate::calendar::utc;
 use crate::http::dynamodb::shapes::table_of;
 use crate::item::StreamSettings;
+use crate::messages::streams::StreamRecord;
 
 /// An iterator is valid for 15 minutes, as in DynamoDB.
 const ITERATOR_LIFE_MS: u64 = 15 * 60_000;
@@ -73,6 +76,24 @@ impl ShardName {
     }
 }
 
+/// The last record before a place. After disks were rolled back, its number has none or another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Witness {
+    pub(super) number: u64,
+    hash: u64,
+}
+
+impl Witness {
+    pub(super) fn of(record: &StreamRecord) -> Self {
+        Self { number: record.number, hash: xxh3_64_with_seed(&record.key, record.at_ms) }
+    }
+
+    fn parse(text: &str) -> Option<Self> {
+        let (number, hash) = text.split_once('-')?;
+        Some(Self { number: number.parse().ok()?, hash: hash.parse().ok()? })
+    }
+}
+
 /// A place in a shard. It holds no state of a node, so it is valid on all of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ShardIterator<'a> {
@@ -81,17 +102,22 @@ pub(super) struct ShardIterator<'a> {
     /// The number of the next record, or 0 for the oldest one that is kept.
     pub(super) next: u64,
     pub(super) issued_ms: u64,
+    pub(super) witness: Option<Witness>,
 }
 
 impl<'a> ShardIterator<'a> {
     pub(super) fn parse(text: &'a str) -> Option<Self> {
-        let (arn, stored, next, issued_ms, period) = match text.split('|').collect::<Vec<_>>()[..] {
-            [arn, stored, next, issued_ms] => (arn, stored, next, issued_ms, "0"),
-            [arn, stored, next, issued_ms, period] => (arn, stored, next, issued_ms, period),
+        let [arn, stored, next, issued_ms, ref rest @ ..] = text.split('|').collect::<Vec<_>>()[..] else {
+            return None;
+        };
+        let (period, witness) = match *rest {
+            [] => ("0", None),
+            [period] => (period, None),
+            [period, witness] => (period, Some(Witness::parse(witness)?)),
             _ => return None,
         };
         let shard = ShardName { stored: stored.parse().ok()?, period: period.parse().ok()? };
-        Some(Self { arn, shard, next: next.parse().ok()?, issued_ms: issued_ms.parse().ok()? })
+        Some(Self { arn, shard, next: next.parse().ok()?, issued_ms: issued_ms.parse().ok()?, witness })
     }
 
     pub(super) fn has_expired(&self, now_ms: u64) -> bool {
@@ -102,10 +128,11 @@ impl<'a> ShardIterator<'a> {
 impl fmt::Display for ShardIterator<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}|{}|{}|{}", self.arn, self.shard.stored, self.next, self.issued_ms)?;
-        if self.shard.period > 0 {
-            write!(f, "|{}", self.shard.period)?;
+        match (self.shard.period, self.witness) {
+            (0, None) => Ok(()),
+            (period, None) => write!(f, "|{period}"),
+            (period, Some(Witness { number, hash })) => write!(f, "|{period}|{number}-{hash}"),
         }
-        Ok(())
     }
 }
 
@@ -140,7 +167,7 @@ mod tests {
 
     #[test]
     fn an_iterator_expires_after_fifteen_minutes() {
-        let iterator = ShardIterator { arn: TABLE, shard: FIRST, next: 1, issued_ms: 1_000 };
+        let iterator = ShardIterator { arn: TABLE, shard: FIRST, next: 1, issued_ms: 1_000, witness: None };
         assert_eq!([0, 901_000, 901_001].map(|now_ms| iterator.has_expired(now_ms)), [false, false, true]);
     }
 
@@ -162,7 +189,8 @@ mod tests {
 
         #[test]
         fn an_iterator_is_read_as_it_was_written(shard in shard(), next: u64, issued_ms: u64) {
-            let iterator = ShardIterator { arn: TABLE, shard, next, issued_ms };
+            let witness = (next % 2 == 1).then(|| super::Witness { number: next - 1, hash: issued_ms });
+            let iterator = ShardIterator { arn: TABLE, shard, next, issued_ms, witness };
             let text = iterator.to_string();
             prop_assert_eq!(ShardIterator::parse(&text), Some(iterator));
         }

@@ -5,8 +5,9 @@ use std::cmp::Reverse;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::stream_names::{self as names, ShardIterator, ShardName};
+use super::stream_names::{self as names, ShardIterator, ShardName, Witness};
 use super::{Store, describe, failures};
+use crate::dynamo::feature_level::FeatureLevel;
 use crate::http::dynamodb::endpoint::{Caller, Reply};
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::json_out::JsonWriter;
@@ -15,6 +16,7 @@ use crate::http::dynamodb::requests::{
 };
 use crate::http::dynamodb::stored_item::StoredItem;
 use crate::item::{ChangeKind, Item, Key, Stream, TableId, TableSchema};
+use crate::messages::TraceId;
 use crate::messages::cluster::View;
 use crate::messages::streams::{
     Gaps, ListGaps, ListPeriods, Period, ReadStream, StreamPage, StreamRecord, StreamStart, UNDONE_PLACE,
@@ -28,6 +30,9 @@ const DESCRIBED_AT_ONCE: usize = 8;
 
 /// A client whose clock is this far ahead may still ask for the records from now on.
 const CLIENT_CLOCK_ERROR_MS: u64 = 1_000;
+
+/// While a reader gets no records, its witness is checked once in each interval of this length.
+const IDLE_CHECK_MS: u64 = 5_000;
 
 /// A stream that a request has named.
 struct Named {
@@ -179,10 +184,14 @@ impl Store {
         let parsed = names::parse_shard_id(id).filter(|(stored, _)| *stored < named.stream.settings.shards);
         let (stored, id_ms) = parsed.ok_or_else(unknown)?;
         let shards = self.shards(named, stored).await?;
-        if let Some(shard) = shards.into_iter().find(|shard| shard.period.id_ms == id_ms) {
-            return Ok(shard);
+        if let Some(shard) = shards.iter().find(|shard| shard.period.id_ms == id_ms) {
+            return Ok(*shard);
         }
         let number = place.and_then(names::record_number).ok_or_else(unknown)?;
+        // Periods expire in order.
+        if shards.iter().any(|shard| shard.period.id_ms < id_ms) {
+            return Err(ApiError::validation(UNDONE_PLACE));
+        }
         match self.read_stream(named, stored, StreamStart::At(number.saturating_add(1)), 1).await {
             Ok(_) | Err(ApiError::TrimmedDataAccess { .. }) => Err(unknown()),
             Err(error) => Err(error),
@@ -220,9 +229,37 @@ impl Store {
                 ));
             }
         };
-        let iterator =
-            ShardIterator { arn: &named.arn(caller), shard: shard.name(), next, issued_ms: (self.wall)() }.to_string();
-        Ok(Reply::object(|out| out.name("ShardIterator").text(&iterator)))
+        let witness = match next {
+            0 | 1 => None,
+            // The record before this place may be trimmed, or lie before a leap.
+            _ => self.witness_at(&named, shard.stored, next - 1).await.ok().flatten(),
+        };
+        let iterator = ShardIterator { arn: &named.arn(caller), shard: shard.name(), next, issued_ms: 0, witness };
+        Ok(Reply::object(|out| out.name("ShardIterator").text(&self.issue(iterator))))
+    }
+
+    fn issue(&self, iterator: ShardIterator<'_>) -> String {
+        // Older nodes refuse an iterator with a witness.
+        let witness = iterator.witness.filter(|_| self.view().feature_level >= FeatureLevel::TIMELINES);
+        ShardIterator { issued_ms: (self.wall)(), witness, ..iterator }.to_string()
+    }
+
+    /// Returns the witness of the first record from this number on.
+    async fn witness_at(&self, named: &Named, shard: u16, number: u64) -> Result<Option<Witness>, ApiError> {
+        let start = StreamStart::At(number);
+        let read = ReadStream { trace: TraceId::BACKGROUND, stream: named.id, shard, start, limit: 1 };
+        let page = self.streams.read.send(read).await?.map_err(failures::of_stream)?;
+        Ok(page.records.first().map(Witness::of))
+    }
+
+    /// Refuses an iterator of another history, also if no node was told of the rollback.
+    async fn check_witness(&self, named: &Named, iterator: ShardIterator<'_>) -> Result<(), ApiError> {
+        let Some(witness) = iterator.witness else { return Ok(()) };
+        match self.witness_at(named, iterator.shard.stored, witness.number).await {
+            Ok(found) if found != Some(witness) => Err(ApiError::validation(UNDONE_PLACE)),
+            Ok(_) | Err(ApiError::TrimmedDataAccess { .. }) => Ok(()),
+            Err(error) => Err(error),
+        }
     }
 
     /// Returns the number after the last record that a shard has now.
@@ -319,6 +356,11 @@ impl Store {
         }
         let named = self.named_stream(iterator.arn).await?;
         let page = self.read_shard(&named, iterator.shard, iterator.next, get.limit.unwrap_or(u32::MAX)).await?;
+        let is_check_due = iterator.issued_ms / IDLE_CHECK_MS != (self.wall)() / IDLE_CHECK_MS;
+        if !page.records.is_empty() || page.has_ended || is_check_due {
+            self.check_witness(&named, iterator).await?;
+        }
+        let witness = page.records.last().map(Witness::of).or(iterator.witness);
         let records = page.records.iter().map(|record| Decoded::of(&named.table, record));
         let records: Vec<Decoded> = records.collect::<Option<_>>().ok_or_else(|| failures::damaged(()))?;
         Ok(Reply::object(|out| {
@@ -326,8 +368,7 @@ impl Store {
                 records.iter().for_each(|record| out.object(|out| record.write(out, &named, iterator.shard, caller)));
             });
             if !page.has_ended {
-                let next = ShardIterator { next: page.next, issued_ms: (self.wall)(), ..iterator };
-                out.name("NextShardIterator").text(&next.to_string());
+                out.name("NextShardIterator").text(&self.issue(ShardIterator { next: page.next, witness, ..iterator }));
             }
         }))
     }

@@ -1,45 +1,55 @@
-//! Exponential backoff with jitter, for reconnecting to a node.
+//! Exponential backoff with jitter, for everything that is tried again.
 //!
 //! ```text
 //!   failed, failed, failed, ...   50 ms, 100 ms, 200 ms ... 2 s, each cut to a random 50 to 100 %
-//!   connected                     back to 50 ms
+//!   succeeded                     back to 50 ms
 //! ```
 //!
-//! The random part keeps clients that lost a node together from coming back together.
+//! The random part keeps those who failed together from coming back together.
 
 use std::time::Duration;
 
 use rand::{Rng, RngExt as _};
 
-/// The first pause, before jitter. Each later one is twice the one before.
-pub(super) const PAUSE_MIN: Duration = Duration::from_millis(50);
+/// The default bounds of a pause, before jitter. The upper one limits how long a recovered server
+/// goes unnoticed.
+const PAUSE_MIN: Duration = Duration::from_millis(50);
+const PAUSE_MAX: Duration = Duration::from_secs(2);
 
-/// The longest pause, which bounds how long a recovered node goes unnoticed.
-pub(super) const PAUSE_MAX: Duration = Duration::from_secs(2);
-
-/// The pauses between attempts to reach one node.
+/// The pauses between the attempts at one thing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Backoff {
+    first: Duration,
+    longest: Duration,
     longest_now: Duration,
 }
 
 impl Default for Backoff {
     fn default() -> Self {
-        Self { longest_now: PAUSE_MIN }
+        Self::between(PAUSE_MIN, PAUSE_MAX)
     }
 }
 
 impl Backoff {
+    pub const fn between(first: Duration, longest: Duration) -> Self {
+        Self { first, longest, longest_now: first }
+    }
+
+    /// Keeps the next pause within this time.
+    pub fn shorten(&mut self, longest: Duration) {
+        self.longest_now = self.longest_now.min(longest);
+    }
+
     /// Records a failed attempt, and returns how long to wait.
     pub fn failed(&mut self, rng: &mut impl Rng) -> Duration {
         let pause = self.longest_now.mul_f64(rng.random_range(0.5..1.0));
-        self.longest_now = (self.longest_now * 2).min(PAUSE_MAX);
+        self.longest_now = (self.longest_now * 2).min(self.longest);
         pause
     }
 
     /// Resets the pause after a successful attempt.
     pub fn succeeded(&mut self) {
-        *self = Self::default();
+        self.longest_now = self.first;
     }
 }
 
