@@ -74,12 +74,6 @@ impl LiveTables {
         id >= self.next && id != TableId::TRANSACTIONS && id != TableId::BUILT_IN
     }
 
-    /// Returns the dropped tables that were live or unheard of `before`.
-    pub(crate) fn dropped_since<'a>(&'a self, before: &'a Self) -> impl Iterator<Item = TableId> + 'a {
-        let unheard_of = (before.next.0..self.next.0).map(TableId);
-        before.ids.iter().copied().chain(unheard_of).filter(|id| self.is_dropped(*id))
-    }
-
     /// Grows by one with each table that is dropped.
     #[must_use]
     pub fn dropped(&self) -> u64 {

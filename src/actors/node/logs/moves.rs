@@ -17,17 +17,20 @@ use crate::metadata::Metadata;
 use crate::storage::{Batch, Storage};
 
 impl Logs {
-    /// Takes new metadata. A change costs only the logs of its partitions or tables.
+    /// Takes new metadata. Only the logs of changed partitions and tables follow it.
     pub(crate) fn follow(&mut self, metadata: &Metadata, topology: Option<Arc<Topology>>, records: &RecordStore) {
         let before = std::mem::replace(&mut self.topology, topology.clone());
         let tables_before = std::mem::take(&mut self.tables);
-        let live_before = std::mem::take(&mut self.live_tables);
+        let dropped_before = self.live_tables.dropped();
         self.follow_tables(metadata);
         let Some(topology) = topology else { return };
         let known = tables_before.keys().chain(self.tables.keys());
         let altered = known.filter(|table| tables_before.get(table) != self.tables.get(table)).copied();
-        let changed: BTreeSet<TableId> = altered.chain(self.live_tables.dropped_since(&live_before)).collect();
+        let changed: BTreeSet<TableId> = altered.collect();
         let mut concerned: Vec<LogId> = self.active.union(&self.touched).copied().collect();
+        if dropped_before != self.live_tables.dropped() {
+            concerned.extend(self.all.keys().filter(|id| self.live_tables.is_dropped(id.table)));
+        }
         for partition in topology.ring().partition_ids() {
             let step = |topology: &Topology| (topology.fence(partition), topology.phase(partition));
             if before.as_deref().map(step) == Some(step(&topology)) {
