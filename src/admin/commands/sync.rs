@@ -211,7 +211,7 @@ async fn finish(job: &Job, file: &StateFile, arguments: &FinishArguments, format
     }
     let answer = Answer::of(&job.status(&state, false), format);
     Ok(match state.is_incomplete() {
-        true => answer.exit(Exit::Partial).note("the job has ended, but the target lacks items"),
+        true => answer.exit(Exit::Partial).note("the job has ended, but the target may lack items"),
         false => answer.note("the target may now take writes"),
     })
 }
