@@ -56,7 +56,7 @@ pub(super) async fn catch_up(mirror: &Mirror<'_>) -> Result<(), SyncError> {
     }
 }
 
-/// Returns new places after a gap. Fails if the records are gone because the source has lost them.
+/// Returns new places after a gap. Fails if the source has lost the records that are gone.
 async fn begin_anew(mirror: &Mirror<'_>, arn: &str) -> Result<(Lineage, Iterators), SyncError> {
     let stream = Stream { side: &mirror.shared.source, arn };
     let (shards, iterators) = stream.begin().await?;

@@ -1,4 +1,4 @@
-//! One table while it is being copied: its state, and the checks that both sides are still the same.
+//! One table while it is copied: its state, and the checks that both sides are still the same.
 //!
 //! A write without an answer may take effect later, over a newer one. Its key stays in doubt, which
 //! is saved with the state, and is refreshed again once that write can no longer come.

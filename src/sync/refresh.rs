@@ -26,7 +26,7 @@ const CHECK_EVERY: Duration = Duration::from_secs(10);
 const REPAIR: &str = "repair";
 const INTERRUPTION: &str = "interruption";
 
-/// Items that are saved this far apart belong to different interruptions, and so to different files.
+/// Items that are saved this far apart belong to different interruptions and files.
 const INTERRUPTION_GAP: Duration = Duration::from_secs(60);
 
 /// Why keys are written.

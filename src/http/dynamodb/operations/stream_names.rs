@@ -6,7 +6,7 @@
 //!   shard id          shardId-, the period's time in ms (20 digits), -, the shard (8 hex digits)
 //!   sequence number   the period, the shard counted from 1 (3 digits), the record's number
 //!                     (20 digits), without leading zeros
-//!   iterator          ARN|shard|number|time of issue, and |period|witness as far as they are needed
+//!   iterator          ARN|shard|number|time of issue, and |period|witness if needed
 //! ```
 //!
 //! No record has the number 0. It stands for the oldest record that a period still has.
