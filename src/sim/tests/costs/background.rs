@@ -170,7 +170,8 @@ fn join_beside(tables: u32) {
             scene.create_table(&table, json!({})).await;
             scene.fill(&table, spread(number..number + 1_000_u32.div_ceil(tables))).await;
         };
-        stream::iter(1..tables).for_each_concurrent(50, add_table).await;
+        let existing = scene.stage.roster.newest().tables().len() as u32;
+        stream::iter(existing..tables).for_each_concurrent(50, add_table).await;
         rest().await;
         let takeovers = |scene: &Scene| scene.total(|metrics| metrics.leaders.takeovers.get());
         let mut seen = vec![takeovers(scene)];
