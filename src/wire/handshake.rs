@@ -13,10 +13,10 @@
 //! identifies each side's process. It is encoded as a map with field names, and a build that does
 //! not know it skips it.
 //!
-//! Version, cluster name and UUID are checked before anything else is parsed. Until `Ready`, no
-//! message is longer than 64 KiB. If there is a secret, each side proves that it knows it by an
-//! HMAC over both nonces. The secret itself is never sent. During a rotation, the listener appends
-//! a proof of the next secret, and the dialler answers with either.
+//! Version, cluster name and UUID are checked before anything else is parsed. Until `Ready`, a
+//! listener reads no message longer than 64 KiB. If there is a secret, each side proves that it
+//! knows it by an HMAC over both nonces. The secret itself is never sent. During a rotation, the
+//! listener appends a proof of the next secret, and the dialler answers with either.
 
 use std::sync::{Arc, PoisonError, RwLock};
 use std::{fmt, io};
@@ -43,6 +43,9 @@ pub const PROTOCOL_VERSION: u16 = 5;
 
 /// The maximum length of a handshake message.
 const MESSAGE_MAX_BYTES: u32 = 64 * 1024;
+
+/// The maximum length of a welcome to a node that looks for its cluster. It has all the tables.
+const METADATA_MAX_BYTES: u32 = 64 << 20;
 
 /// The secret that the members of a cluster share. Clones see its changes.
 #[derive(Clone)]
@@ -108,6 +111,13 @@ pub struct Hello {
     pub role: Role,
     /// Drawn at random for this connection.
     pub nonce: [u8; 16],
+}
+
+impl Hello {
+    /// Whether the dialler is a node that looks for its cluster, and so is sent the metadata.
+    pub(crate) fn is_looking(&self) -> bool {
+        matches!(self.role, Role::Peer { .. }) && self.cluster_uuid.is_none()
+    }
 }
 
 /// The listener's answer.
@@ -275,7 +285,8 @@ pub async fn dial_as(
     if theirs != PROTOCOL_VERSION {
         return Err(HandshakeError::OtherVersion { theirs });
     }
-    let answer = read_message(stream).await?;
+    let max_bytes = if hello.is_looking() { METADATA_MAX_BYTES } else { MESSAGE_MAX_BYTES };
+    let answer = read_message(stream, max_bytes).await?;
     let (welcome, theirs) = decode::<Result<Welcome, Refusal>>(&answer)?;
     let welcome = welcome?;
     let mut proof = None;
@@ -401,12 +412,12 @@ async fn read<T: DeserializeOwned>(stream: &mut (impl ByteStream + ?Sized)) -> R
 async fn read_with<T: DeserializeOwned>(
     stream: &mut (impl ByteStream + ?Sized),
 ) -> Result<(T, Option<Claim>), HandshakeError> {
-    decode(&read_message(stream).await?)
+    decode(&read_message(stream, MESSAGE_MAX_BYTES).await?)
 }
 
-async fn read_message(stream: &mut (impl ByteStream + ?Sized)) -> Result<Vec<u8>, HandshakeError> {
+async fn read_message(stream: &mut (impl ByteStream + ?Sized), max_bytes: u32) -> Result<Vec<u8>, HandshakeError> {
     let length = stream.read_u32_le().await?;
-    if length > MESSAGE_MAX_BYTES {
+    if length > max_bytes {
         return Err(HandshakeError::NotUnderstood);
     }
     let mut bytes = vec![0; length as usize];

@@ -357,7 +357,7 @@ pub fn admit(
         Role::Client | Role::Admin => {}
         Role::Peer { member, directory } => check_peer(local, membership, connected, member, *directory)?,
     }
-    let is_looking = matches!(hello.role, Role::Peer { .. }) && hello.cluster_uuid.is_none();
+    let is_looking = hello.is_looking();
     if let (Some(membership), Role::Peer { member, directory }) = (membership, &hello.role)
         && is_looking
         && !membership.has_enrolled(&member.member.id, *directory)
