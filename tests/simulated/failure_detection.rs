@@ -77,6 +77,21 @@ fn a_dead_node_is_down_everywhere_in_time_and_up_once_it_is_back() {
 }
 
 #[test]
+fn a_node_that_returns_is_redialled_before_a_probe_can_fail() {
+    for seed in 0..4 {
+        play(seed, 3, async |cluster| {
+            cluster.crash(0, false).await;
+            sleep(Duration::from_secs(10)).await;
+            cluster.start(0);
+            sleep(SPEED.probe_interval).await;
+            assert!(cluster.are_one(&[0, 1, 2]).await, "seed {seed}");
+            sleep(SPEED.suspicion).await;
+            assert_eq!(cluster.metric(0, "slipring_own_refutations_total").await, 0.0, "seed {seed}");
+        });
+    }
+}
+
+#[test]
 #[ignore = "slow"]
 fn a_node_that_stalls_for_two_seconds_is_not_called_down_and_calls_nobody_down() {
     for seed in 0..16 {

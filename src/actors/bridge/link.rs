@@ -69,6 +69,9 @@ pub(crate) struct LinkPinged(pub(crate) LinkQuality);
 /// fall silent.
 const DOUBT_MAX: Duration = Duration::from_millis(250);
 
+/// How often a link that waits to redial checks whether its peer has come back.
+const RETURN_CHECK: Duration = Duration::from_millis(50);
+
 /// The two ends of a link, and where it reports.
 pub(crate) struct Link {
     pub(crate) peer: MemberAddress,
@@ -98,6 +101,7 @@ impl Link {
         let mut backoff = Backoff::default();
         let mut last_refusal = String::new();
         loop {
+            let was_away = !self.register.has_dialled(&self.peer.member.id);
             let patience = DIAL_TIMEOUT + connector.lookup_timeout(&self.peer.address);
             match timeout(patience, self.connect(connector.as_ref())).await {
                 Ok(Ok(Connected { stream, outbox, claimed })) => {
@@ -126,7 +130,23 @@ impl Link {
                     self.take_opinion(&error);
                 }
             }
-            sleep(backoff.failed(&mut self.rng)).await;
+            let pause = backoff.failed(&mut self.rng);
+            if was_away {
+                let _ = timeout(pause, self.peer_returns()).await;
+            } else {
+                sleep(pause).await;
+            }
+        }
+    }
+
+    /// Waits until the peer has dialled this node. It then counts as up, so probes would fail and
+    /// make it a suspect if this link stayed down.
+    async fn peer_returns(&self) {
+        loop {
+            sleep(RETURN_CHECK).await;
+            if self.register.has_dialled(&self.peer.member.id) {
+                return;
+            }
         }
     }
 

@@ -429,6 +429,11 @@ impl PeerRegister {
         *entry = (directory, entry.1 + 1);
     }
 
+    /// Whether a connection that this member has dialled is open.
+    pub(crate) fn has_dialled(&self, node: &NodeId) -> bool {
+        self.state().directories.contains_key(node)
+    }
+
     /// Unregisters a connection that a member has dialled.
     pub fn departed(&self, node: &NodeId) {
         let mut state = self.state();

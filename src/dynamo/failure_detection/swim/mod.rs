@@ -233,8 +233,10 @@ impl Swim {
             && entry.key().0 <= self.now
         {
             let timer = entry.remove();
-            let outcome = self.foca.handle_timer(timer, &mut turn);
-            turn.note(outcome);
+            if !self.ends_refuted_suspicion(&timer) {
+                let outcome = self.foca.handle_timer(timer, &mut turn);
+                turn.note(outcome);
+            }
         }
         let mut spoken_to = Vec::new();
         if self.announce_at <= self.now {
@@ -247,6 +249,12 @@ impl Swim {
         }
         spoken_to.iter().for_each(|node| self.announce_to(node, &mut turn));
         self.finish(turn)
+    }
+
+    /// `foca` keeps such a member up, but would still tell it that it has been declared down.
+    fn ends_refuted_suspicion(&self, timer: &Timer<Life>) -> bool {
+        let Timer::ChangeSuspectToDown { member_id, incarnation, .. } = timer else { return false };
+        self.foca.iter_members().any(|member| member.id() == member_id && member.incarnation() != *incarnation)
     }
 
     /// Announces this process to a peer that has just become reachable.

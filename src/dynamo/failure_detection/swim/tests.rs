@@ -369,3 +369,17 @@ mod nonsense {
         }
     }
 }
+
+#[test]
+fn a_member_that_refutes_a_suspicion_keeps_its_generation() {
+    let mut world = World::new(3, 0);
+    world.run(Duration::from_secs(2));
+    world.stalled.insert(0);
+    while world.state(1, 0) != PeerState::Suspect {
+        world.run(STEP);
+    }
+    world.stalled.clear();
+    world.run(2 * SPEED.suspicion);
+    assert_eq!(world.state(1, 0), PeerState::Up);
+    assert_eq!(world.swims[0].as_ref().unwrap().own().generation, 1 << 32);
+}
