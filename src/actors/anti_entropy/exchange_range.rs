@@ -41,7 +41,7 @@ const AUDIT_SLICE: usize = 32;
 /// Compares the ranges that are due with this peer.
 pub(crate) async fn compare_due(state: &ComparisonState, peer: &NodeId, peer_recipients: &RepairRecipients) {
     let now_ms = state.now_ms();
-    let due = state.schedule.borrow().due(peer, now_ms, ROOTS);
+    let due = state.schedule.borrow().next_round(peer, now_ms, ROOTS);
     if due.is_empty() {
         return;
     }
@@ -87,6 +87,9 @@ async fn settle_roots(range: &Range<'_>, at_ms: u64, roots: (Roots, Roots), hint
         (Ok(ours), Ok(theirs)) if theirs.trusted && ours.root == theirs.root => {
             state.verified(peer, partition, at_ms);
             range.report(epochs, Ok(()));
+        }
+        (Ok(ours), Ok(theirs)) if range.would_be_in_vain(ours.epoch.min(theirs.epoch)) => {
+            state.look_again(peer, partition);
         }
         (Ok(_), Ok(_)) if hinted.contains(&partition) && waits_for_hints(state, peer, partition) => {}
         (Ok(_), Ok(theirs))
@@ -243,6 +246,14 @@ impl Range<'_> {
     /// records, and the move is waiting for them.
     fn is_fetched(&self) -> bool {
         self.state.view.borrow().topology.phase(self.partition) == Phase::Copying
+    }
+
+    /// Whether an exchange would only chase new writes. A move ignores it until both sides vouch
+    /// for the partition's fence.
+    fn would_be_in_vain(&self, vouched_epoch: u64) -> bool {
+        self.is_fetched()
+            && vouched_epoch < self.state.view.borrow().topology.fence(self.partition)
+            && self.state.schedule.borrow().was_just_verified(self.peer, self.partition, self.state.now_ms())
     }
 
     /// Reads the leaves again after a pause, so that writes in flight do not show as differences.

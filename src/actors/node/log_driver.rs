@@ -305,7 +305,7 @@ impl Handler<LogTick> for Node {
 
     fn handle(&mut self, _: LogTick, _: &mut Self::Context) {
         self.log_driver.is_ticking = false;
-        self.logs.tick();
+        self.logs.tick(&self.records);
         self.finish();
     }
 }

@@ -32,6 +32,9 @@ const RETRY_AWAITED_MAX_MS: u64 = 2_000;
 /// The delay before a range is compared again when one side uses an older ring.
 const LOOK_AGAIN_MS: u64 = 300;
 
+/// How often a range is repaired while it waits for the logs of its moving partition.
+const REPAIR_AGAIN_MS: u64 = 30_000;
+
 /// The delay before a range is checked again while hints are bringing it up to date.
 const HINTS_PAUSE_MS: u64 = 1_000;
 
@@ -179,6 +182,29 @@ impl Schedule {
         let mut due: Vec<_> = due.map(|(partition, range)| (!range.dirty, range.verified_ms, partition)).collect();
         due.sort_unstable();
         due.into_iter().take(limit).map(|(.., partition)| partition).collect()
+    }
+
+    /// Returns the [`due`](Self::due) partitions, and up to `limit` more that this node fetches. The
+    /// fetches come last, in the order in which their logs move. So a partition that was copied ahead
+    /// of its logs arrives as soon as they have, and not after all other partitions.
+    pub(crate) fn next_round(&self, peer: &NodeId, now_ms: u64, limit: usize) -> Vec<PartitionId> {
+        let fetched = self.of(peer).filter(|(_, range)| range.mover == Mover::Local && range.due_ms <= now_ms);
+        let mut fetched: Vec<_> = fetched.map(|(partition, _)| partition).collect();
+        fetched.sort_unstable_by_key(|partition| partition.move_rank());
+        let due = self.due(peer, now_ms, limit);
+        let mut round: Vec<_> = due.iter().copied().filter(|partition| !fetched.contains(partition)).collect();
+        for (place, partition) in fetched.into_iter().enumerate() {
+            if place < limit || due.contains(&partition) {
+                round.push(partition);
+            }
+        }
+        round
+    }
+
+    /// Whether the copies were equal so recently that only new writes explain a difference.
+    pub(crate) fn was_just_verified(&self, peer: &NodeId, partition: PartitionId, now_ms: u64) -> bool {
+        let verified_ms = self.range(peer, partition).filter(|range| !range.dirty).and_then(|range| range.verified_ms);
+        verified_ms.is_some_and(|verified_ms| now_ms < verified_ms + REPAIR_AGAIN_MS)
     }
 
     /// Records that both sides have everything that either had at `at_ms`, when the comparison
@@ -379,7 +405,10 @@ mod tests {
 
     use proptest::prelude::*;
 
-    use super::{Differences, Listed, RETRY_MAX_MS, Reading, Schedule, differences, drives, still_differing};
+    use super::{
+        Differences, LOOK_AGAIN_MS, Listed, REPAIR_AGAIN_MS, RETRY_MAX_MS, Reading, Schedule, differences, drives,
+        still_differing,
+    };
     use crate::dynamo::anti_entropy::merkle::{Digest, LEAVES};
     use crate::dynamo::node_id::NodeId;
     use crate::dynamo::record_key::RecordKey;
@@ -601,5 +630,22 @@ mod tests {
         let partition = topology.moving().next().unwrap();
         assert!(schedule.range(&node(1), partition).is_some());
         assert!(!schedule.waits_for_hints(&node(1), partition, 0));
+    }
+
+    #[test]
+    fn a_partition_that_was_copied_ahead_of_its_logs_stays_first_and_holds_up_no_other() {
+        let mut topology = Topology::settled(ring(3));
+        let grown = claim(Some(&ring(3)), ring(4).members(), 16, 3).unwrap();
+        topology.begin(grown, vec![3], [].into()).unwrap();
+        let mut schedule = Schedule::new(100_000);
+        schedule.follow(&topology, &node(3), 3, 0);
+        let peer = node(0);
+        let first = schedule.next_round(&peer, 0, 1)[0];
+        schedule.verified(&peer, first, 0, 0.5);
+        schedule.look_again(&peer, first, 0);
+        let round = schedule.next_round(&peer, LOOK_AGAIN_MS, 1);
+        assert_eq!((round[0], round.len()), (first, 2));
+        assert!(schedule.was_just_verified(&peer, first, LOOK_AGAIN_MS));
+        assert!(!schedule.was_just_verified(&peer, first, REPAIR_AGAIN_MS));
     }
 }

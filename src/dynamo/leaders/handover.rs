@@ -15,19 +15,26 @@ pub(crate) const RUNNING_MAX: usize = 64;
 /// A log that is stuck, perhaps without a majority, makes room after this many ticks.
 const TURN_TICKS: u32 = 40;
 
+/// A log behind its partition's place in the move.
+type Ranked = (u32, LogId);
+
+fn ranked(id: LogId) -> Ranked {
+    (id.partition.move_rank(), id)
+}
+
 /// The logs of one shard that a move waits for.
 #[derive(Default)]
 pub(crate) struct Handover {
-    waiting: BTreeSet<LogId>,
+    waiting: BTreeSet<Ranked>,
     /// Each with the ticks that it has left.
     running: BTreeMap<LogId, u32>,
-    last_begun: Option<LogId>,
+    last_begun: Option<Ranked>,
 }
 
 impl Handover {
     pub(crate) fn add(&mut self, id: LogId) {
         if !self.has_turn(id) {
-            self.waiting.insert(id);
+            self.waiting.insert(ranked(id));
         }
     }
 
@@ -43,7 +50,7 @@ impl Handover {
     pub(crate) fn tick(&mut self, is_awaited: impl Fn(LogId) -> bool) -> Vec<LogId> {
         self.running.retain(|id, _| is_awaited(*id));
         self.running.values_mut().for_each(|ticks| *ticks -= 1);
-        self.waiting.extend(self.running.extract_if(.., |_, ticks| *ticks == 0).map(|(id, _)| id));
+        self.waiting.extend(self.running.extract_if(.., |_, ticks| *ticks == 0).map(|(id, _)| ranked(id)));
         let mut begun = Vec::new();
         while self.running.len() < RUNNING_MAX
             && let Some(id) = self.take_next()
@@ -60,7 +67,7 @@ impl Handover {
         let after = self.last_begun.map_or(Bound::Unbounded, Bound::Excluded);
         let next = self.waiting.range((after, Bound::Unbounded)).next();
         self.last_begun = next.or(self.waiting.first()).copied();
-        self.waiting.take(&self.last_begun?)
+        self.waiting.take(&self.last_begun?).map(|(_, id)| id)
     }
 }
 

@@ -46,6 +46,12 @@ impl PartitionId {
         Self(slice as u32)
     }
 
+    /// Returns the partition's place in the order of a move. Neighbours often go to the same node,
+    /// so they are far apart in it, and all new owners make progress at once.
+    pub(crate) fn move_rank(self) -> u32 {
+        self.0.reverse_bits()
+    }
+
     /// Returns which of a node's `shards` stores this partition.
     pub(crate) fn shard_of(self, shards: usize) -> usize {
         self.0 as usize % shards

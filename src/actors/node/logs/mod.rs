@@ -30,6 +30,7 @@ mod unapplied;
 mod waiting;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -91,6 +92,8 @@ pub(super) struct Logs {
     touched: BTreeSet<LogId>,
     /// The logs that the next tick looks at.
     active: BTreeSet<LogId>,
+    /// The partitions whose idle logs have yet to follow the ring, by their place in a move.
+    unreviewed: BTreeMap<u32, PartitionId>,
     handover: Handover,
     /// The logs that go into the next batch.
     unsaved: BTreeSet<LogId>,
@@ -184,6 +187,7 @@ impl Logs {
             streams: BTreeMap::new(),
             touched: BTreeSet::new(),
             active: BTreeSet::new(),
+            unreviewed: BTreeMap::new(),
             handover: Handover::default(),
             unsaved: BTreeSet::new(),
             deletions: Vec::new(),
@@ -222,7 +226,8 @@ impl Logs {
 
     /// The ticks stop when all logs are empty.
     pub(super) fn needs_tick(&self) -> bool {
-        !self.active.is_empty() || !self.deletions.is_empty() || !self.segments.is_empty() || !self.handover.is_empty()
+        let follows_ring = !self.unreviewed.is_empty() || !self.handover.is_empty() || !self.deletions.is_empty();
+        follows_ring || !self.active.is_empty() || !self.segments.is_empty()
     }
 
     /// Begins an advance: ends the waits that are over. Returns the logs that have changed.
@@ -249,11 +254,12 @@ impl Logs {
         self.send_feeds(touched);
     }
 
-    pub(super) fn tick(&mut self) {
+    pub(super) fn tick(&mut self, records: &RecordStore) {
         self.is_checkpoint_due = self.active.is_empty() && !self.segments.is_empty();
         for id in std::mem::take(&mut self.active) {
             self.tick_log(id);
         }
+        self.review_partitions(records.storage());
         self.tick_handover();
         self.is_due |= self.is_checkpoint_due || !self.deletions.is_empty();
     }
@@ -299,7 +305,7 @@ impl Logs {
     }
 
     fn of_partition(&self, partition: PartitionId) -> impl Iterator<Item = (&LogId, &Log)> {
-        self.all.range(LogId { partition, table: TableId(0) }..=LogId { partition, table: TableId(u32::MAX) })
+        self.all.range(logs_of(partition))
     }
 
     /// Has the log looked at by the next advance, and by the ticks until it is idle.
@@ -374,4 +380,8 @@ impl Logs {
             Role::Follower => {}
         }
     }
+}
+
+fn logs_of(partition: PartitionId) -> RangeInclusive<LogId> {
+    LogId { partition, table: TableId(0) }..=LogId { partition, table: TableId(u32::MAX) }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::replica::{Log, Role};
-use super::{LeaderTable, Logs, disk};
+use super::{LeaderTable, Logs, disk, logs_of};
 use crate::actors::node::record_store::RecordStore;
 use crate::dynamo::leaders::log::LogId;
 use crate::dynamo::leaders::voters::Voters;
@@ -15,6 +15,10 @@ use crate::item::TableId;
 use crate::messages::replica::StorageRefusal;
 use crate::metadata::Metadata;
 use crate::storage::{Batch, Storage};
+
+/// About this many idle logs follow a new ring at once. A shard can have hundreds of thousands, and
+/// its worker answers neither requests nor probes meanwhile.
+pub(super) const REVIEWED_AT_ONCE: usize = 1_024;
 
 impl Logs {
     /// Takes new metadata. Only the logs of changed partitions and tables follow it.
@@ -35,21 +39,43 @@ impl Logs {
             let step = |topology: &Topology| (topology.fence(partition), topology.phase(partition));
             if before.as_deref().map(step) == Some(step(&topology)) {
                 concerned.extend(changed.iter().map(|&table| LogId { partition, table }));
-            } else {
-                concerned.extend(self.of_partition(partition).map(|(id, _)| *id));
+                continue;
+            }
+            self.unreviewed.insert(partition.move_rank(), partition);
+            let fence = topology.fence(partition);
+            for (id, log) in self.all.range_mut(logs_of(partition)) {
+                if log.role.ballot().is_some_and(|ballot| ballot.fence != fence) {
+                    log.role = Role::Follower;
+                }
+                if log.is_busy() {
+                    concerned.push(*id);
+                }
             }
         }
         for id in concerned {
             self.follow_with(id, &topology, records.storage());
         }
+        self.review_partitions(records.storage());
+    }
+
+    /// Finds the idle logs of the next few changed partitions that must move or go.
+    pub(super) fn review_partitions(&mut self, storage: &dyn Storage) {
+        let Some(topology) = self.topology.clone() else { return };
+        let mut logs = Vec::new();
+        while logs.len() < REVIEWED_AT_ONCE
+            && let Some((_, partition)) = self.unreviewed.pop_first()
+        {
+            logs.extend(self.of_partition(partition).map(|(id, _)| *id));
+        }
+        for id in logs {
+            self.follow_with(id, &topology, storage);
+        }
     }
 
     fn follow_with(&mut self, id: LogId, topology: &Topology, storage: &dyn Storage) {
-        let Some(log) = self.all.get_mut(&id) else { return };
+        let Some(log) = self.all.get(&id) else { return };
         let fence = topology.fence(id.partition);
-        if log.role.ballot().is_some_and(|ballot| ballot.fence != fence) {
-            log.role = Role::Follower;
-        }
+        debug_assert!(log.role.ballot().is_none_or(|ballot| ballot.fence == fence), "a ballot ends with its fence");
         let has_moved = |table: &LeaderTable| {
             let is_replica = || Voters::of(topology, id.partition, table.quorums).number(&self.local).is_some();
             (log.state.promised().fence < fence || log.is_busy()) && !is_replica()

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use super::Logs;
 use super::effect::{Effect, Sent};
+use super::moves::REVIEWED_AT_ONCE;
 use crate::actors::node::lookups::load;
 use crate::actors::node::node_parts::{Found, StorageKey};
 use crate::actors::node::record_store::{RecordStore, StoreParts, refusal_of};
@@ -206,7 +207,7 @@ impl Replicas {
     fn sync_until_idle(&mut self) {
         for _ in 0..100 {
             for replica in &mut self.all {
-                replica.logs.tick();
+                replica.logs.tick(&replica.records);
             }
             self.run();
             self.sync(&[0, 1, 2]);
@@ -316,4 +317,33 @@ fn every_replica_archives_the_last_write_of_a_dropped_table() {
         let logged = replica.disk.storage.scan(Space::Meta, ScanRange::prefix(LOG_PREFIX), 9).unwrap();
         assert_eq!(logged.entries.len(), 2);
     }
+}
+
+#[test]
+fn idle_logs_follow_a_new_ring_over_several_ticks() {
+    let Replicas { mut metadata, all, .. } = Replicas::new(table());
+    let tables = (0..REVIEWED_AT_ONCE / 4).map(|number| {
+        let name = TableName::new(&format!("table{number}")).unwrap();
+        Command::ChangeTables(TableChange::Create(TableSchema { name, ..table() }))
+    });
+    for (index, command) in (3..).zip(tables) {
+        metadata.apply(index, &command).unwrap();
+    }
+    let Replica { mut logs, records, .. } = Replica::open(&NodeId::new("former").unwrap(), 9, &metadata);
+    for partition in metadata.topology().ring().partition_ids() {
+        for &table in logs.tables.keys() {
+            logs.all.entry(LogId { partition, table }).or_default();
+        }
+    }
+    let count = logs.all.len();
+    let failovers = all.iter().flat_map(|replica| {
+        [true, false].map(|sidelined| RingChange::Sideline { node: replica.logs.local.clone(), sidelined })
+    });
+    for (index, change) in (1_000..).zip(failovers) {
+        metadata.apply(index, &Command::ChangeRing(change)).unwrap();
+    }
+    logs.follow(&metadata, Some(Arc::clone(metadata.topology())), &records);
+    assert_eq!(logs.all.len(), count / 2);
+    logs.tick(&records);
+    assert!(logs.all.is_empty());
 }
