@@ -68,6 +68,8 @@ pub struct SweepRecords {
 pub struct SweptSlice {
     /// How many records have been deleted.
     pub left_over: u64,
+    /// The size of their keys and values.
+    pub left_over_bytes: u64,
     /// Where the next slice starts. `None` at the end.
     pub resume_after: Option<Bytes>,
 }

@@ -116,11 +116,18 @@ impl Node {
         let read = move |storage: &dyn Storage| read_slice(storage, &prefixes, &sweep);
         self.read_in_background(read, move |node, read, overtaken| {
             reply.send(read.map(|(records, resume_after)| {
-                let left_over = records.into_iter().map(|met| u64::from(node.sweep_record(met, overtaken))).sum();
+                let mut slice = SweptSlice::default();
+                for met in records {
+                    let bytes = met.key.len() + met.record.as_ref().map_or(0, |record| record.siblings.payload_bytes());
+                    if node.sweep_record(met, overtaken) {
+                        slice.left_over += 1;
+                        slice.left_over_bytes += bytes as u64;
+                    }
+                }
                 if resume_after.is_none() {
                     node.end_sweep();
                 }
-                SweptSlice { left_over, resume_after: resume_after.or(next) }
+                SweptSlice { resume_after: resume_after.or(next), ..slice }
             }));
         });
     }

@@ -15,7 +15,7 @@ use tracing::debug;
 
 use crate::actors::backup::blocking::Blocking;
 use crate::messages::garbage::SweepRecords;
-use crate::storage::Storage;
+use crate::storage::{Storage, Usage};
 use crate::system::boxed_task::spawn_boxed;
 
 /// How many records are read at once. They block a shard for about a millisecond.
@@ -24,8 +24,11 @@ const SLICE: usize = 64;
 /// The pause between two slices.
 const SLICE_PAUSE: Duration = Duration::from_millis(12);
 
-/// The fewest deleted records for which the engine is asked to reclaim disk space.
-const LEFT_OVER_MIN: u64 = 1_000;
+/// A reclaim rewrites all files, so it waits until this fraction of their size has been deleted.
+const DELETED_PART_MIN: f64 = 0.1;
+
+/// It also waits for this many deleted bytes.
+const DELETED_BYTES_MIN: u64 = 1 << 20;
 
 /// The pause before the engine is asked again.
 const RECLAIM_INTERVAL: Duration = Duration::from_secs(1);
@@ -41,6 +44,8 @@ pub(super) struct Sweeper {
     interval: Duration,
     /// Wakes each shard's task when there is something to sweep.
     news: Vec<Notify>,
+    /// The size of the records that have been deleted since the last reclaim.
+    deleted_bytes: Cell<u64>,
     /// Whether a task that reclaims disk space is running.
     is_reclaiming: Cell<bool>,
 }
@@ -53,7 +58,7 @@ impl Sweeper {
         interval: Duration,
     ) -> Self {
         let news = shards.iter().map(|_| Notify::new()).collect();
-        Self { shards, storage, aside, interval, news, is_reclaiming: Cell::new(false) }
+        Self { shards, storage, aside, interval, news, deleted_bytes: Cell::new(0), is_reclaiming: Cell::new(false) }
     }
 
     /// Starts a sweep of every shard without waiting for the interval.
@@ -65,33 +70,41 @@ impl Sweeper {
     pub(super) async fn sweep_for_ever(self: Rc<Self>, shard: usize) {
         loop {
             let _ = timeout(self.interval, self.news[shard].notified()).await;
-            match self.sweep(shard).await {
-                Ok(left_over) if left_over >= LEFT_OVER_MIN => drop(spawn_boxed(Rc::clone(&self).reclaim_space())),
-                Ok(_) => {}
-                Err(_) => return,
+            let Ok(deleted_bytes) = self.sweep(shard).await else { return };
+            self.deleted_bytes.update(|earlier| earlier + deleted_bytes);
+            if deleted_bytes > 0 && self.is_reclaim_due().await {
+                self.deleted_bytes.set(0);
+                spawn_boxed(Rc::clone(&self).reclaim_space());
             }
         }
     }
 
-    /// Returns how many leftover records were deleted.
+    /// Returns the size of the leftover records that were deleted.
     async fn sweep(&self, shard: usize) -> Result<u64, actix::MailboxError> {
-        let (mut after, mut left_over) = (None, 0);
+        let mut after = None;
+        let mut deleted_bytes = 0;
         loop {
             match self.shards[shard].send(SweepRecords { after, limit: SLICE }).await? {
                 Ok(slice) => {
-                    left_over += slice.left_over;
+                    deleted_bytes += slice.left_over_bytes;
                     after = slice.resume_after;
                 }
                 Err(error) => {
                     debug!(%error, "a sweep through the records has stopped early");
-                    return Ok(left_over);
+                    return Ok(deleted_bytes);
                 }
             }
             if after.is_none() {
-                return Ok(left_over);
+                return Ok(deleted_bytes);
             }
             sleep(SLICE_PAUSE).await;
         }
+    }
+
+    async fn is_reclaim_due(&self) -> bool {
+        let storage = Arc::clone(&self.storage);
+        let usage = self.aside.run(move || storage.usage()).await;
+        usage.is_some_and(|usage| is_worth_a_reclaim(self.deleted_bytes.get(), &usage))
     }
 
     /// Asks the engine to reclaim disk space, with retries, because it can do so only after it has
@@ -108,5 +121,32 @@ impl Sweeper {
             sleep(RECLAIM_INTERVAL).await;
         }
         self.is_reclaiming.set(false);
+    }
+}
+
+fn is_worth_a_reclaim(deleted_bytes: u64, usage: &Usage) -> bool {
+    let file_bytes = usage.used_bytes.saturating_sub(usage.journal_bytes);
+    let needed_bytes = (file_bytes as f64 * DELETED_PART_MIN) as u64;
+    usage.refuses_puts || deleted_bytes >= needed_bytes.max(DELETED_BYTES_MIN)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn dropping_a_small_table_rewrites_a_large_one_only_on_a_full_disk() {
+        let usage = Usage {
+            used_bytes: 10 << 30,
+            free_bytes: 1 << 30,
+            write_buffer_bytes: 0,
+            refuses_puts: false,
+            journal_bytes: 0,
+            reopenings: 0,
+            scan_cache_bytes: 0,
+        };
+        assert!(!is_worth_a_reclaim(100 << 20, &usage));
+        assert!(is_worth_a_reclaim(2 << 30, &usage));
+        assert!(is_worth_a_reclaim(100 << 20, &Usage { refuses_puts: true, ..usage }));
     }
 }

@@ -4,7 +4,7 @@
 //! in rounds ─▶ journals too large: flush the keyspaces that pin them
 //!           └▶ CollectionSchedule, if there is space ─▶ merge level by level ─ drop old versions
 //! after a refused commit or on request, once all is flushed
-//!           ─▶ ReclaimSchedule ─▶ thread: drop old versions ─ major compaction ─ drop them again
+//!           ─▶ ReclaimSchedule ─▶ thread: drop old versions ─ compact everything ─ drop them again
 //! ```
 //!
 //! Reads continue meanwhile, and so do writes while there is space for them beside the compaction.
@@ -55,6 +55,15 @@ const FLUSH_WAIT: Duration = Duration::from_secs(10);
 
 /// The interval at which the flush is polled.
 const FLUSH_POLL: Duration = Duration::from_millis(5);
+
+/// How a reclaim compacts a keyspace.
+#[derive(Clone, Copy)]
+pub(crate) enum Compaction {
+    /// In one step. It blocks fjall's own compactions, and so in the end writes.
+    Major,
+    /// Beside writes. A level that fjall is compacting is left to the maintenance rounds.
+    LevelByLevel,
+}
 
 /// Starts reclaims, and looks after journals and garbage. Dropping it waits for a running
 /// compaction.
@@ -115,7 +124,7 @@ impl Reclaimer {
     }
 
     /// Starts a reclaim, unless one is running or it would be useless. Returns whether it started.
-    pub(crate) fn start(&self) -> bool {
+    pub(crate) fn start(&self, compaction: Compaction) -> bool {
         let Ok(situation) = self.collector.situation() else {
             return false;
         };
@@ -123,7 +132,8 @@ impl Reclaimer {
             return false;
         }
         let collector = Arc::clone(&self.collector);
-        let started = std::thread::Builder::new().name("reclaim".to_owned()).spawn(move || collector.run(situation));
+        let started =
+            std::thread::Builder::new().name("reclaim".to_owned()).spawn(move || collector.run(situation, compaction));
         match started {
             Ok(thread) => {
                 self.keep(Some(thread));
@@ -308,10 +318,10 @@ impl Collector {
         Ok(is_held_up)
     }
 
-    fn run(&self, situation: Situation) {
+    fn run(&self, situation: Situation, compaction: Compaction) {
         tracing::info!(free_bytes = situation.free_bytes, "collecting garbage");
         let started_at = Instant::now();
-        if let Err(error) = self.collect() {
+        if let Err(error) = self.collect(compaction) {
             tracing::error!(%error, "garbage could not be collected");
         }
         // If the probe fails, count nothing as freed.
@@ -321,21 +331,17 @@ impl Collector {
         tracing::info!(freed_bytes, free_bytes = situation.free_bytes, took_ms, "garbage collected");
     }
 
-    fn collect(&self) -> fjall::Result<()> {
+    fn collect(&self, compaction: Compaction) -> fjall::Result<()> {
         self.release_journals()?;
         self.drop_old_versions()?;
         for keyspace in [&self.hints, &self.meta, &self.indexes, &self.records] {
+            if has_garbage(keyspace) {
+                self.compact_with_claim(keyspace, compaction)?;
+            }
             // The first compaction finds the unused values. The second drops or rewrites their
             // value files.
-            let times = if keyspace.is_kv_separated() { 2 } else { 1 };
-            for _ in 0..times {
-                if has_garbage(keyspace) {
-                    let needed_bytes = compaction_bytes(keyspace)?;
-                    self.claimed_bytes.store(needed_bytes, Ordering::Relaxed);
-                    let compacted = self.compact(keyspace, needed_bytes);
-                    self.claimed_bytes.store(0, Ordering::Relaxed);
-                    compacted?;
-                }
+            if keyspace.tree.stale_blob_bytes() > 0 {
+                self.compact_with_claim(keyspace, compaction)?;
             }
         }
         Ok(())
@@ -353,13 +359,24 @@ impl Collector {
         Ok(())
     }
 
-    fn compact(&self, keyspace: &Keyspace, needed_bytes: u64) -> fjall::Result<()> {
+    fn compact_with_claim(&self, keyspace: &Keyspace, compaction: Compaction) -> fjall::Result<()> {
+        let needed_bytes = compaction_bytes(keyspace)?;
+        self.claimed_bytes.store(needed_bytes, Ordering::Relaxed);
+        let compacted = self.compact(keyspace, compaction, needed_bytes);
+        self.claimed_bytes.store(0, Ordering::Relaxed);
+        compacted
+    }
+
+    fn compact(&self, keyspace: &Keyspace, compaction: Compaction, needed_bytes: u64) -> fjall::Result<()> {
         let situation = self.situation()?;
         if !has_room(needed_bytes, situation) {
             let (keyspace, free_bytes) = (&**keyspace.name(), situation.free_bytes);
             tracing::warn!(keyspace, needed_bytes, free_bytes, "not enough disk space to collect garbage");
         } else if !self.is_stopping.load(Ordering::Relaxed) {
-            keyspace.major_compact()?;
+            match compaction {
+                Compaction::Major => keyspace.major_compact()?,
+                Compaction::LevelByLevel => drop(merge_down(&self.database, keyspace, &self.is_stopping)?),
+            }
             self.drop_old_versions()?;
         }
         Ok(())

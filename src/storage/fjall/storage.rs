@@ -23,6 +23,7 @@ use super::engine::Engine;
 use super::errors::{EngineOpenError, commit_error, is_damage, is_disk_full, read_error};
 use super::journal_tail::{self, journal_bytes};
 use super::options::MAX_SEALED_BUFFERS;
+use super::reclaimer::Compaction;
 use super::snapshot::Snapshot;
 use super::write_buffer_size::WriteBufferSize;
 use crate::calendar::millis;
@@ -123,13 +124,13 @@ impl FjallStorage {
     /// Tries to free disk space, if enough is left to work in. It flushes the write buffers, so
     /// that their journals can be deleted and garbage is compacted away. With nothing left to flush
     /// the engine goes idle, so a reclaim takes over. Returns whether a reclaim has begun.
-    fn free_disk_space(&self, engine: &Engine) -> fjall::Result<bool> {
+    fn free_disk_space(&self, engine: &Engine, compaction: Compaction) -> fjall::Result<bool> {
         let free_bytes = (self.probe)()?.free_bytes;
         if free_bytes < engine.database.write_buffer_size() + FLUSH_MARGIN_BYTES {
             return Ok(false);
         }
         engine.flush_write_buffers()?;
-        Ok(engine.reclaimer.start())
+        Ok(engine.reclaimer.start(compaction))
     }
 
     /// Seals the write buffers that have grown too large, once the flushes have caught up.
@@ -169,7 +170,7 @@ impl FjallStorage {
         let engine = self.engine();
         let engine = engine.as_ref().ok_or(CommitError::ReadOnly)?;
         if let Err(refused) = self.admit(engine, batch) {
-            return match self.free_disk_space(engine) {
+            return match self.free_disk_space(engine, Compaction::Major) {
                 // A poisoned engine is not reopened yet, because there is no space for that.
                 Ok(_) | Err(fjall::Error::Poisoned) => Err(refused.into()),
                 Err(error) => Err(error.into()),
@@ -337,9 +338,10 @@ impl Storage for FjallStorage {
     }
 
     fn collect_garbage(&self) -> bool {
+        let compaction = if self.usage().refuses_puts { Compaction::Major } else { Compaction::LevelByLevel };
         let engine = self.engine();
         engine.as_ref().is_some_and(|engine| {
-            self.free_disk_space(engine).unwrap_or_else(|error| {
+            self.free_disk_space(engine, compaction).unwrap_or_else(|error| {
                 tracing::warn!(%error, "disk space of deleted data cannot be reclaimed now");
                 false
             })

@@ -103,6 +103,29 @@ fn deleted_and_overwritten_space_comes_back_by_itself() {
 }
 
 #[test]
+fn a_requested_reclaim_frees_garbage_that_is_too_small_for_the_rounds() {
+    let folder = tempfile::tempdir().unwrap();
+    let engine = open(folder.path());
+    let mut puts = Batch::default();
+    let mut deletes = Batch::default();
+    for key in 0..100 {
+        puts.put(Space::Records, vec![key], random_value(key.into(), 50_000));
+        deletes.delete(Space::Records, vec![key]);
+    }
+    deletes.put(Space::Records, vec![100], &b"stays"[..]);
+    for batch in [puts, deletes] {
+        engine.commit(&batch, Persist::Buffer).unwrap();
+        flush(&engine);
+    }
+    assert!(stored_bytes(folder.path()) > 4 * MIB);
+    eventually("the deleted values stay", || {
+        engine.collect_garbage();
+        stored_bytes(folder.path()) < MIB
+    });
+    assert_eq!(engine.scan(Space::Records, ScanRange::all(), 10).unwrap().entries.len(), 1);
+}
+
+#[test]
 fn a_snapshot_keeps_its_own_values_and_none_that_are_written_later() {
     let folder = tempfile::tempdir().unwrap();
     let options = EngineOptions { write_buffer_bytes: MIB, cache_bytes: 0, ..EngineOptions::default() };
