@@ -33,6 +33,9 @@ use crate::messages::replica::{ReadReplicaError, ScanRanges, ScanReplica, ScanSl
 use crate::messages::together::Together;
 use crate::wire::budget::PageBudget;
 
+/// How many leaders of asynchronous followers are asked at once. Each may answer with one record.
+const LEADERS_AT_ONCE: usize = 16;
+
 type Tally = ReadTally<ScanSlice, ReadReplicaError>;
 
 pub(super) type Range = (PartitionId, KeyRange);
@@ -95,9 +98,9 @@ impl RangeReader {
         limit: u32,
         budget: PageBudget,
     ) -> Result<Vec<Merged>, GetError> {
-        let may_combine = self.cx.view.feature_level >= FeatureLevel::BATCHED_READS && !self.terms.awaits_leader();
-        if ranges.len() > 1 && may_combine {
-            let merged = Box::pin(self.read_together(ranges, limit, budget)).await;
+        if ranges.len() > 1 && self.cx.view.feature_level >= FeatureLevel::BATCHED_READS {
+            let ready = Box::pin(self.await_leaders(ranges)).await;
+            let merged = Box::pin(self.read_together(&ranges[..ready], limit, budget)).await;
             if !merged.is_empty() {
                 return Ok(merged);
             }
@@ -125,6 +128,17 @@ impl RangeReader {
         let mut order: Vec<NodeId> = primaries.map(|replica| replica.node.clone()).collect();
         order.sort_by_key(|node| (self.avoided.contains(node), may_be_stalled(&self.cx, node)));
         (order, quorum.r())
+    }
+
+    /// Returns how many of the first ranges have all their acknowledged writes on a majority.
+    async fn await_leaders(&self, ranges: &[Range]) -> usize {
+        if !self.terms.awaits_leader() {
+            return ranges.len();
+        }
+        let waits = ranges.iter().take(LEADERS_AT_ONCE).map(|(partition, _)| {
+            timeout_at(self.half_time(), await_leader(&self.cx, self.trace, &self.table, *partition, self.terms))
+        });
+        join_all(waits).await.iter().take_while(|outcome| matches!(outcome, Ok(Ok(())))).count()
     }
 
     /// Returns the first ranges, as far as all their replicas have come. There may be none.

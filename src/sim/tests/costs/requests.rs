@@ -4,6 +4,8 @@ use serde_json::{Value as Json, json};
 
 use super::{TABLE, key, measure, new_index, plan, rest, spread, vector_index, with};
 use crate::http::dynamodb::Operation;
+use crate::item::TableName;
+use crate::metadata::{Alteration, QuorumChoice, TableChange};
 use crate::sim::{Delay, Plan, Scene};
 
 const ITEMS: u32 = 10;
@@ -101,6 +103,24 @@ async fn read_all(scene: &Scene, operation: Operation, mut request: Json) -> (Ve
         let Some(place) = page.get(last) else { return (items, pages) };
         request[start] = place.clone();
     }
+}
+
+#[test]
+fn a_scan_waits_for_many_leaders_of_asynchronous_followers_at_once() {
+    measure(&plan(64), async |scene| {
+        let alteration = Alteration {
+            table: TableName::new(TABLE).unwrap(),
+            n: QuorumChoice::Keep,
+            r: QuorumChoice::Keep,
+            w: QuorumChoice::Exactly(1),
+        };
+        scene.change_tables(TableChange::Alter(alteration)).await;
+        scene.fill(TABLE, spread(0..ITEMS)).await;
+        let meter = scene.meter();
+        let (items, _) = read_all(scene, Operation::Scan, json!({"TableName": TABLE, "ConsistentRead": true})).await;
+        assert_eq!(items.len(), ITEMS as usize);
+        assert!(meter(scene).round_trips <= 16, "{:?}", meter(scene));
+    });
 }
 
 async fn head(scene: &Scene, ascends: bool) -> Json {
