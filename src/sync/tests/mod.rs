@@ -286,7 +286,6 @@ fn each_known_mistake_is_found() {
         (Mistake::UnprocessedKeyIsMissing, false),
         (Mistake::UnprocessedItemIsWritten, false),
         (Mistake::WriteWithoutAnswerHasFailed, false),
-        (Mistake::NoWaitAfterCrash, false),
         (Mistake::SequenceNumberFitsU128, false),
         (Mistake::BatchNamesKeyTwice, false),
         (Mistake::DeletesAreLeftOut, false),
@@ -295,7 +294,6 @@ fn each_known_mistake_is_found() {
         (Mistake::ShardBeginsAtLatest, false),
         (Mistake::OnlyFirstPageOfShards, false),
         (Mistake::ChildrenBeforeParents, false),
-        (Mistake::WaitsForExpiredParent, true),
         (Mistake::TrimIsSkipped, true),
         (Mistake::NestedBinaryIsEncodedTwice, false),
         (Mistake::ReadsAreEventual, false),
@@ -314,6 +312,52 @@ async fn copied(mistake: Option<Mistake>) -> World {
     let world = World::new(1, mistake);
     world.run_until(FOLLOW, || world.is_copied()).await.unwrap();
     world
+}
+
+/// Random runs hide this mistake, because an unlisted shard soon causes a gap, and so a repair.
+#[test]
+fn a_shard_is_read_although_its_parent_expired_before_the_job_began() {
+    for (mistake, is_read) in [(None, true), (Some(Mistake::WaitsForExpiredParent), false)] {
+        in_virtual_time(async {
+            let world = World::new(1, mistake);
+            world.source.table.borrow_mut().retention = Duration::from_secs(100);
+            world.source.table.borrow_mut().switch_stream(true);
+            world.source.table.borrow_mut().split_shard();
+            sleep(Duration::from_secs(200)).await;
+            world.run_until(FOLLOW, || world.is_copied()).await.unwrap();
+            world.source.table.borrow_mut().write(7, Some(item(7, 1)));
+            world.run_for(FOLLOW, 20).await.unwrap();
+            assert_eq!((world.check_equal().is_ok(), world.table().unwrap().counts.gaps), (is_read, 0));
+        });
+    }
+}
+
+#[test]
+fn a_write_from_before_a_crash_does_not_undo_a_later_one() {
+    let ends_equal = |seed, mistake| {
+        in_virtual_time(async {
+            let world = World::new(seed, mistake);
+            world.run_for(FOLLOW, 20).await.unwrap();
+            let catch_a_write = async {
+                sleep(Duration::from_secs(5)).await;
+                for version in (1..).take_while(|_| world.target.travelling_ids().is_empty()) {
+                    if version % 1_000 == 1 {
+                        world.source.table.borrow_mut().write(7, Some(item(7, version)));
+                    }
+                    sleep(Duration::from_millis(1)).await;
+                }
+            };
+            tokio::select! {
+                biased;
+                () = catch_a_write => world.after_crash().await,
+                outcome = world.run_until(FOLLOW, || false) => unreachable!("{outcome:?}"),
+            }
+            world.run_for(FOLLOW, 20).await.unwrap();
+            world.check_equal().is_ok()
+        })
+    };
+    assert!((0..20).all(|seed| ends_equal(seed, None)));
+    assert!(!(0..20).all(|seed| ends_equal(seed, Some(Mistake::NoWaitAfterCrash))));
 }
 
 #[test]
