@@ -135,3 +135,25 @@ impl StateFile {
         others.filter_map(|path| Some(Neighbour { state: Self(path.clone()).read().ok()??, path })).collect()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::Value;
+
+    use super::*;
+
+    fn contains(whole: &Value, part: &Value) -> bool {
+        match part {
+            Value::Object(fields) => fields.iter().all(|(name, value)| contains(&whole[name], value)),
+            _ => whole == part,
+        }
+    }
+
+    #[test]
+    fn a_released_state_keeps_all_its_values() {
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/82ae9b5-sync.json");
+        let released = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+        let state = StateFile::new(path).read_existing().unwrap();
+        assert!(contains(&serde_json::to_value(&state).unwrap(), &released), "{state:?}");
+    }
+}
