@@ -120,7 +120,10 @@ async fn copy(
     let mut state = file.read()?.unwrap_or_default();
     let folder_lock = Cell::new(if job.has_begun(&state) { None } else { file.lock_folder().await });
     let listener = match settings.metrics_listen {
-        Some(at) => Some(TcpListener::bind(at).await.map_err(|source| Failure::File { path: at.to_string(), source })?),
+        Some(at) => {
+            let cannot_listen = |source| Failure::File { path: format!("--metrics-listen {at}"), source };
+            Some(TcpListener::bind(at).await.map_err(cannot_listen)?)
+        }
         None => None,
     };
     let no_signals = |source| Failure::File { path: "signals".to_owned(), source };
