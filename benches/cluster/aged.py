@@ -2,6 +2,7 @@
 
 import contextlib
 import http.client
+import itertools
 import json
 import random
 import shutil
@@ -211,9 +212,11 @@ def under_load(cluster: DistantCluster, tables: dict[str, int], phase: Callable[
     latencies_ms: dict[str, list[float]] = {"GetItem": [], "PutItem": []}
     requests: list[Future[None]] = []
     is_over = threading.Event()
+    names = list(tables)
+    weights = list(itertools.accumulate(tables.values()))
 
     def send(due: float) -> None:
-        [table] = random.choices(list(tables), list(tables.values()))
+        [table] = random.choices(names, cum_weights=weights)
         number = random.randrange(tables[table])
         operation = random.choice(list(latencies_ms))
         if operation == "PutItem":
@@ -230,7 +233,9 @@ def under_load(cluster: DistantCluster, tables: dict[str, int], phase: Callable[
                 due += 1 / REQUESTS_PER_S
 
     def suspicions() -> float:
-        return float(sum(cluster.metric(n, "suspicions_total") for n in [*SERVING, JOINING]))
+        """Leaves out the stopped node: a running one refutes a suspicion, or returns after it was declared down."""
+        metrics = ["refutations_total", "own_renewals_total"]
+        return float(sum(cluster.metric(n, metric) for n in [*SERVING, JOINING] for metric in metrics))
 
     suspected_before = suspicions()
     began = time.monotonic()
