@@ -112,7 +112,8 @@ impl Logs {
 
     pub(super) fn tick_handover(&mut self) {
         let mut handover = std::mem::take(&mut self.handover);
-        let begun = handover.tick(|id| self.holds_up_move(id));
+        let speed_percent = usize::try_from(self.metrics.repair.speed_percent.get()).unwrap_or_default();
+        let begun = handover.tick(speed_percent, |id| self.holds_up_move(id));
         self.handover = handover;
         for id in begun {
             self.prod(id);
