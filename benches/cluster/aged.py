@@ -43,18 +43,21 @@ CONNECTIONS = 256
 QUIET_S = 30
 DOWN_S = 10
 
-# The load goes to the first two nodes, which stay throughout.
-SERVING = [0, 1]
+STAYING = [0, 1]
 LEAVING = 2
 JOINING = 3
+# A node gets no more requests this long before it stops, or once this few partitions are left to move.
+DRAIN_S = 3
+DRAIN_PARTITIONS = 16
 
 
 class DistantCluster(Cluster):
-    """Nodes that reach each other through a relay."""
+    """Nodes that reach each other through a relay. Requests go to all running members, as behind a load balancer."""
 
     def __init__(self, work: Path, options: Options) -> None:
         super().__init__(work, options.programs, options.base_port, **SETTINGS)
         self.links = threading.local()
+        self.serving = [*STAYING, LEAVING]
 
     def http_port(self, n: int) -> int:
         return int(self.base_port) + 10 + n
@@ -73,16 +76,16 @@ class DistantCluster(Cluster):
         super().start(n)
 
     def call(self, operation: str, request: Json) -> Json:
-        """Sends a request once, on the connection of this thread."""
-        link = vars(self.links).pop("link", None)
-        if link is None or time.monotonic() - self.links.used > 4:
-            link = http.client.HTTPConnection(HOST, self.http_port(random.choice(SERVING)), timeout=30)
+        """Sends a request once, on a connection of this thread."""
+        node = random.choice(self.serving)
+        link, used = vars(self.links).pop(str(node), (None, 0))
+        if link is None or time.monotonic() - used > 4:
+            link = http.client.HTTPConnection(HOST, self.http_port(node), timeout=30)
         headers = {"X-Amz-Target": f"DynamoDB_20120810.{operation}", "Content-Type": "application/x-amz-json-1.0"}
         link.request("POST", "/", json.dumps(request).encode(), headers)
         response = link.getresponse()
         reply: Json = json.load(response)
-        self.links.link = link
-        self.links.used = time.monotonic()
+        vars(self.links)[str(node)] = link, time.monotonic()
         if response.status != 200:
             raise OSError(f"{operation}: {reply}")
         return reply
@@ -123,21 +126,39 @@ class DistantCluster(Cluster):
         return int(self.call("DescribeTable", {"TableName": table})["Table"]["ItemCount"])
 
     def restart(self) -> None:
+        self.serving = STAYING
+        time.sleep(DRAIN_S)
         self.stop(LEAVING)
         time.sleep(DOWN_S)
         self.start(LEAVING)
-        self.wait_for("the node is back", lambda: self.is_healthy(LEAVING))
+        self.send_requests_to(LEAVING)
         time.sleep(QUIET_S)
 
     def join(self) -> None:
         self.start(JOINING)
-        self.move("join", self.address(JOINING))
+        self.begin_move("join", self.address(JOINING))
+        self.send_requests_to(JOINING)
+        self.wait_for_tasks(lambda tasks: not tasks)
 
-    def move(self, *change: str) -> None:
+    def leave(self) -> None:
+        self.begin_move("leave", f"node-{LEAVING}")
+        self.wait_for_tasks(lambda tasks: sum(task["total"] - task["done"] for task in tasks) <= DRAIN_PARTITIONS)
+        self.serving = [*STAYING, JOINING]
+        self.wait_for_tasks(lambda tasks: not tasks)
+
+    def send_requests_to(self, n: int) -> None:
+        self.wait_for("the node is ready", lambda: self.is_healthy(n))
+        self.serving = [*self.serving, n]
+
+    def begin_move(self, *change: str) -> None:
         self.wait_for("the change is staged", lambda: self.admin(0, "cluster", *change))
         self.wait_for("the change is committed", lambda: self.admin(0, "cluster", "commit"))
-        while json.loads(self.admin(0, "tasks", "--json") or "null") != []:
+
+    def wait_for_tasks(self, holds: Callable[[list[Json]], bool]) -> None:
+        tasks = None
+        while tasks is None or not holds(json.loads(tasks)):
             time.sleep(2)
+            tasks = self.admin(0, "tasks", "--json")
 
 
 def measure(options: Options) -> Lines:
@@ -155,7 +176,7 @@ def disturb(cluster: DistantCluster) -> Lines:
         "aged": lambda: time.sleep(QUIET_S),
         "restart": cluster.restart,
         "join": cluster.join,
-        "leave": lambda: cluster.move("leave", f"node-{LEAVING}"),
+        "leave": cluster.leave,
     }
     for name, phase in phases.items():
         figures = under_load(cluster, AGED_TABLES, phase)
@@ -235,7 +256,7 @@ def under_load(cluster: DistantCluster, tables: dict[str, int], phase: Callable[
     def suspicions() -> float:
         """Leaves out the stopped node: a running one refutes a suspicion, or returns after it was declared down."""
         metrics = ["refutations_total", "own_renewals_total"]
-        return float(sum(cluster.metric(n, metric) for n in [*SERVING, JOINING] for metric in metrics))
+        return float(sum(cluster.metric(n, metric) for n in [*STAYING, JOINING] for metric in metrics))
 
     suspected_before = suspicions()
     began = time.monotonic()
