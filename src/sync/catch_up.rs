@@ -47,7 +47,7 @@ pub(super) async fn catch_up(mirror: &Mirror<'_>) -> Result<(), SyncError> {
         state.counts.gaps += 1;
         state.shards = shards;
         state.scan = Some(match state.scan {
-            // The repair that this command has asked for begins again. A guard would ask for it anew.
+            // The repair that this command has asked for begins again. A guard would ask anew.
             Some(Scan { surplus: None, .. }) if mirror.consent == Consent::Full => {
                 Scan::new(Pass::CheckSource, mirror.shared.segments)
             }

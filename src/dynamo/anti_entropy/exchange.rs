@@ -184,9 +184,9 @@ impl Schedule {
         due.into_iter().take(limit).map(|(.., partition)| partition).collect()
     }
 
-    /// Returns the [`due`](Self::due) partitions, and up to `limit` more that this node fetches. The
-    /// fetches come last, in the order in which their logs move. So a partition that was copied ahead
-    /// of its logs arrives as soon as they have, and not after all other partitions.
+    /// Returns the [`due`](Self::due) partitions, and up to `limit` more that this node fetches.
+    /// The fetches come last, in the order in which their logs move. So a partition that was copied
+    /// ahead of its logs arrives as soon as they have, and not after all other partitions.
     pub(crate) fn next_round(&self, peer: &NodeId, now_ms: u64, limit: usize) -> Vec<PartitionId> {
         let fetched = self.of(peer).filter(|(_, range)| range.mover == Mover::Local && range.due_ms <= now_ms);
         let mut fetched: Vec<_> = fetched.map(|(partition, _)| partition).collect();
