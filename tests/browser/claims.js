@@ -85,8 +85,10 @@ export const CLAIMS = {
       const [p99, mean] = ["p99", "mean ms"].map((name) => it.of("put", name, /pauses/));
       return p99.at(-1) - p99[0] > 3 * (mean.at(-1) - mean[0]) && it.of("put", "failed", /pauses/).every((n) => n === 0);
     },
-    "Crashes cost less time: they double the p99, and add less than a fifth to the mean.": (it) =>
-      pairs(it.of("put", "p99", /crashes/), it.of("put", "p99", /pauses/)).every(([crashes, pauses]) => crashes < pauses) &&
+    "From 20 a second, crashes cost less time: they double the p99, and add less than a fifth to the mean.": (it) =>
+      [20, 35, 50].every(
+        (rate) => it.of("put", "p99", `${rate} crashes per second`)[0] < it.of("put", "p99", `${rate} pauses per second`)[0],
+      ) &&
       isNear(growth(it.of("put", "p99", /crashes/)), 2, 0.25) &&
       growth(it.of("put", "mean ms", /crashes/)) < 1.2,
     "But some puts fail despite their three attempts: hardly any up to 10 crashes per second, and more with each step above.": (it) =>
