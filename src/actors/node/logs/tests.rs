@@ -323,7 +323,7 @@ fn every_replica_archives_the_last_write_of_a_dropped_table() {
 fn idle_logs_follow_a_new_ring_over_several_ticks() {
     let Replicas { mut metadata, all, .. } = Replicas::new(table());
     let tables = (0..REVIEWED_AT_ONCE / 4).map(|number| {
-        let name = TableName::new(&format!("table{number}")).unwrap();
+        let name = TableName::new(format!("table{number}")).unwrap();
         Command::ChangeTables(TableChange::Create(TableSchema { name, ..table() }))
     });
     for (index, command) in (3..).zip(tables) {

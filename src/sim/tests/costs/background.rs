@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::future::{join_all, select};
 use futures_util::{StreamExt as _, stream};
 use serde_json::{Value as Json, json};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{TABLE, key, measure, plan, rest, spread, with};
 use crate::dynamo::ring::topology::Phase;
@@ -206,13 +206,16 @@ fn hints_reach_their_rate_at_a_distance_while_clients_are_served() {
         scene.settle().await;
         scene.fill(TABLE, spread(0..600)).await;
         scene.settle().await;
-        scene.start(2);
         let read = json!({"RequestItems": {TABLE: {"Keys": Json::from_iter(spread(0..5)), "ConsistentRead": true}}});
-        let clients = pin!(async {
+        let keep_reading = async |scene: &Scene| -> Duration {
             loop {
                 join_all((0..2).map(|node| scene.call_at(node, Operation::BatchGetItem, &read))).await;
             }
-        });
+        };
+        // The nodes notice their clients only after a while.
+        let _ = timeout(Duration::from_secs(3), keep_reading(scene)).await;
+        scene.start(2);
+        let clients = pin!(keep_reading(scene));
         let handoff = pin!(time_to_count(scene, |metrics| metrics.hints_delivered.get(), 600));
         let (took, _) = select(handoff, clients).await.factor_first();
         assert!(took < Duration::from_secs(2), "{took:?}");
