@@ -1,5 +1,5 @@
 //! The keys and key prefixes of the keyspace `meta`. Many modules share it, and each scans and
-//! deletes by its prefix. `ARCHITECTURE.md` says what the keys hold.
+//! deletes by its prefix. `docs/internals/on-disk.md` says what the keys hold.
 
 macro_rules! keys {
     ($($name:ident = $key:literal,)+) => {
