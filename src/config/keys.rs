@@ -589,7 +589,7 @@ declare_config! {
         /// Which lines are logged, in the syntax of `tracing`: one level, or levels by module.
         filter: String = "info,fjall=warn,lsm_tree=warn,actix_server=warn".to_owned(),
             unit "", within Rule::Filter,
-            choose "Use `info` in production, `info,slipring=debug` to trace requests, or `warn` for problems only.";
+            choose "Use `info` in production, `info,slipring=debug` for more details, or `warn` for problems only.";
         /// The format of log lines.
         format: LogFormat = LogFormat::Text,
             unit "", within Rule::Choice(LogFormat::CHOICES),
