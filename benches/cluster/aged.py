@@ -1,5 +1,6 @@
 """Ages a cluster, and then restarts, adds and removes a node under a steady load."""
 
+import collections
 import contextlib
 import http.client
 import itertools
@@ -12,7 +13,7 @@ import threading
 import time
 import uuid
 from collections.abc import Callable, Iterator, Sequence
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -40,6 +41,8 @@ TRANSACTIONS = 10_000
 
 REQUESTS_PER_S = 200
 CONNECTIONS = 256
+# A node closes a connection that has been idle for 30 seconds.
+IDLE_CONNECTION_S = 20
 QUIET_S = 30
 DOWN_S = 10
 
@@ -56,7 +59,8 @@ class DistantCluster(Cluster):
 
     def __init__(self, work: Path, options: Options) -> None:
         super().__init__(work, options.programs, options.base_port, **SETTINGS)
-        self.links = threading.local()
+        # The idle connections to each node, with the time of their last use. The latest comes last.
+        self.idle: dict[int, list[tuple[http.client.HTTPConnection, float]]] = collections.defaultdict(list)
         self.serving = [*STAYING, LEAVING]
 
     def http_port(self, n: int) -> int:
@@ -75,17 +79,24 @@ class DistantCluster(Cluster):
         self.settings["CLUSTER__SEEDS"] = founders if n == JOINING else "[]"
         super().start(n)
 
+    def take_connection(self, n: int) -> http.client.HTTPConnection:
+        """Reuses the latest connection, as the pool of an SDK does."""
+        with contextlib.suppress(IndexError):
+            link, used = self.idle[n].pop()
+            if time.monotonic() - used < IDLE_CONNECTION_S:
+                return link
+            link.close()
+        return http.client.HTTPConnection(HOST, self.http_port(n), timeout=30)
+
     def call(self, operation: str, request: Json) -> Json:
-        """Sends a request once, on a connection of this thread."""
+        """Sends a request once."""
         node = random.choice(self.serving)
-        link, used = vars(self.links).pop(str(node), (None, 0))
-        if link is None or time.monotonic() - used > 4:
-            link = http.client.HTTPConnection(HOST, self.http_port(node), timeout=30)
+        link = self.take_connection(node)
         headers = {"X-Amz-Target": f"DynamoDB_20120810.{operation}", "Content-Type": "application/x-amz-json-1.0"}
         link.request("POST", "/", json.dumps(request).encode(), headers)
         response = link.getresponse()
         reply: Json = json.load(response)
-        vars(self.links)[str(node)] = link, time.monotonic()
+        self.idle[node].append((link, time.monotonic()))
         if response.status != 200:
             raise OSError(f"{operation}: {reply}")
         return reply
@@ -231,7 +242,8 @@ def age(cluster: DistantCluster) -> None:
 def under_load(cluster: DistantCluster, tables: dict[str, int], phase: Callable[[], None]) -> Figures:
     """Sends gets and puts at a fixed rate. A latency begins when its request was due."""
     latencies_ms: dict[str, list[float]] = {"GetItem": [], "PutItem": []}
-    requests: list[Future[None]] = []
+    # Only numbers are kept of the other requests, because Python would stall to collect more objects.
+    failures: list[Exception] = []
     is_over = threading.Event()
     names = list(tables)
     weights = list(itertools.accumulate(tables.values()))
@@ -246,11 +258,17 @@ def under_load(cluster: DistantCluster, tables: dict[str, int], phase: Callable[
             raise OSError(f"the item {number} of {table} is missing")
         latencies_ms[operation].append((time.monotonic() - due) * 1_000)
 
+    def try_to_send(due: float) -> None:
+        try:
+            send(due)
+        except Exception as failure:  # noqa: BLE001 - Every kind of failure counts.
+            failures.append(failure)
+
     def keep_sending() -> None:
         due = time.monotonic()
         with ThreadPoolExecutor(CONNECTIONS) as clients:
             while not is_over.wait(due - time.monotonic()):
-                requests.append(clients.submit(send, due))
+                clients.submit(try_to_send, due)
                 due += 1 / REQUESTS_PER_S
 
     def suspicions() -> float:
@@ -267,12 +285,11 @@ def under_load(cluster: DistantCluster, tables: dict[str, int], phase: Callable[
     finally:
         is_over.set()
         sender.join()
-    failures = [failure for request in requests if (failure := request.exception())]
     for failure in failures[:5]:
         say(str(failure))
     return {
         "seconds": time.monotonic() - began,
-        "requests": len(requests),
+        "requests": len(failures) + sum(map(len, latencies_ms.values())),
         "failed": len(failures),
         "suspicions": suspicions() - suspected_before,
         "get_p99_ms": statistics.quantiles(latencies_ms["GetItem"], n=100)[-1],
