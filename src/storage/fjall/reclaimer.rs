@@ -56,6 +56,11 @@ const FLUSH_WAIT: Duration = Duration::from_secs(10);
 /// The interval at which the flush is polled.
 const FLUSH_POLL: Duration = Duration::from_millis(5);
 
+/// How much lower the priority of a collection beside writes is. It then gets a third of the CPU time
+/// of a thread that serves requests, which is enough to keep up with them.
+#[cfg(target_os = "linux")]
+pub(super) const NICENESS: i32 = 5;
+
 /// How a reclaim compacts a keyspace.
 #[derive(Clone, Copy)]
 pub(crate) enum Compaction {
@@ -182,6 +187,7 @@ impl Collector {
     /// Runs maintenance rounds until the engine is closed or poisoned. A poisoned engine is
     /// reopened, with a new thread.
     fn run_maintenance(&self) {
+        yield_to_requests();
         let mut schedules = [const { CollectionSchedule::new() }; 4];
         let mut rounds = Rounds::default();
         let mut pause = rounds.pause(None, false);
@@ -320,6 +326,9 @@ impl Collector {
 
     fn run(&self, situation: Situation, compaction: Compaction) {
         tracing::info!(free_bytes = situation.free_bytes, "collecting garbage");
+        if let Compaction::LevelByLevel = compaction {
+            yield_to_requests();
+        }
         let started_at = Instant::now();
         if let Err(error) = self.collect(compaction) {
             tracing::error!(%error, "garbage could not be collected");
@@ -396,6 +405,14 @@ impl Collector {
 
     fn schedule(&self) -> MutexGuard<'_, ReclaimSchedule> {
         self.schedule.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Lowers the priority of this thread. Only Linux has one for each thread.
+fn yield_to_requests() {
+    #[cfg(target_os = "linux")]
+    if let Err(error) = rustix::process::nice(NICENESS) {
+        tracing::debug!(%error, "garbage collection keeps the priority of requests");
     }
 }
 

@@ -335,6 +335,24 @@ mod needs_mounts {
     }
 }
 
+#[cfg(target_os = "linux")]
+#[test]
+fn garbage_is_collected_at_a_lower_priority_than_requests() {
+    use rustix::process::{Pid, getpriority_process};
+
+    let folder = tempfile::tempdir().unwrap();
+    let own = getpriority_process(None).unwrap();
+    let _engine = open(folder.path());
+    let lowered = (own + crate::storage::fjall::reclaimer::NICENESS).min(19);
+    let has_yielded = |thread: std::fs::DirEntry| {
+        let is_upkeep = std::fs::read_to_string(thread.path().join("comm")).is_ok_and(|name| name == "upkeep\n");
+        let id = Pid::from_raw(thread.file_name().to_str().unwrap().parse().unwrap());
+        is_upkeep && getpriority_process(id) == Ok(lowered)
+    };
+    eventually("its priority stays", || std::fs::read_dir("/proc/self/task").unwrap().flatten().any(has_yielded));
+    assert_eq!(getpriority_process(None), Ok(own));
+}
+
 /// A scan steps over every version that the engine still has, so this bounds its cost.
 #[test]
 fn the_old_versions_of_overwritten_keys_are_bounded_by_the_write_buffers() {
