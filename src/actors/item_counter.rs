@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::debug;
 
 use super::coordinator::coordination::ask;
+use super::pacing::pause_after_slice;
 use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::leaders::log::LogId;
 use crate::dynamo::node_id::NodeId;
@@ -24,6 +25,7 @@ use crate::messages::cluster::{LinksChanged, View};
 use crate::messages::counts::{CountItems, ItemCounts, PartialCounts, ReadCounts, RecountRecords};
 use crate::messages::leaders::{DrainLogs, Drained};
 use crate::messages::together::Together;
+use crate::metrics::Metrics;
 use crate::system::boxed_task::spawn_boxed;
 
 /// How long a count waits for the writes in the logs, and for a peer.
@@ -32,9 +34,6 @@ const PEER_PATIENCE: Duration = Duration::from_secs(1);
 
 /// How often the shard is asked whether it has anything to recount.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
-
-/// A recount pauses this many times as long as a slice has taken.
-const PAUSE_FACTOR: u32 = 3;
 
 type Peer = Recipient<Together<ReadCounts>>;
 
@@ -50,6 +49,7 @@ pub(crate) struct ItemCounter {
     shards: Rc<[CountedShard]>,
     own_shard: Recipient<RecountRecords>,
     peers: Rc<BTreeMap<NodeId, Peer>>,
+    metrics: Metrics,
 }
 
 impl ItemCounter {
@@ -57,8 +57,9 @@ impl ItemCounter {
         views: watch::Receiver<Arc<View>>,
         shards: Rc<[CountedShard]>,
         own_shard: Recipient<RecountRecords>,
+        metrics: Metrics,
     ) -> Self {
-        Self { views, shards, own_shard, peers: Rc::default() }
+        Self { views, shards, own_shard, peers: Rc::default(), metrics }
     }
 
     async fn keep_recounting(self) {
@@ -67,7 +68,7 @@ impl ItemCounter {
             let began = Instant::now();
             match self.own_shard.send(RecountRecords { first }).await {
                 Ok(Ok(Some(0))) => {}
-                Ok(Ok(Some(_))) => sleep(began.elapsed() * PAUSE_FACTOR).await,
+                Ok(Ok(Some(_))) => pause_after_slice(began, Duration::ZERO, &self.metrics).await,
                 Ok(Ok(None)) => sleep(LOOK_INTERVAL).await,
                 Ok(Err(error)) => {
                     debug!(%error, "a recount was broken off");

@@ -23,6 +23,7 @@ pub mod load;
 pub mod membership;
 pub mod metadata_log;
 pub mod node;
+mod pacing;
 pub mod rollback_guard;
 pub mod sequencer;
 pub(crate) mod statement_relay;

@@ -79,7 +79,7 @@ impl LatencyCounts {
 pub struct Served {
     /// Gets.
     pub reads: LatencyCounts,
-    /// Puts and deletes.
+    /// Puts, updates and deletes.
     pub writes: LatencyCounts,
 }
 

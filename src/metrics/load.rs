@@ -2,11 +2,13 @@
 
 use std::sync::atomic::AtomicU64;
 
+use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 
 use super::balancing::BalancingMetrics;
 use super::registry::Registry;
 use crate::dynamo::load::{Balance, LoadRates};
+use crate::messages::TraceId;
 
 type Rate = Gauge<f64, AtomicU64>;
 
@@ -19,6 +21,9 @@ pub struct LoadMetrics {
     share: Rate,
     of_mean: Rate,
     cpu_percent: Rate,
+    /// What this node has done for clients as a replica, apart from applying its logs.
+    pub(super) replica_operations: Counter,
+    yielding: Gauge,
     pub balancing: BalancingMetrics,
 }
 
@@ -52,7 +57,25 @@ impl LoadMetrics {
         for (name, help, gauge) in gauges {
             registry.register(name, help, gauge.clone());
         }
+        let help = "1 while background work slows down, because this node serves clients as a coordinator or a replica";
+        registry.register("background_yielding", help, metrics.yielding.clone());
         metrics
+    }
+
+    /// Counts a read or a write of this node's replicas, unless it is background work.
+    pub(crate) fn count_replica_operation(&self, trace: TraceId) {
+        if trace != TraceId::BACKGROUND {
+            self.replica_operations.inc();
+        }
+    }
+
+    /// Whether background work must yield to requests.
+    pub(crate) fn serves_clients(&self) -> bool {
+        self.yielding.get() > 0
+    }
+
+    pub(crate) fn set_serves_clients(&self, serves_clients: bool) {
+        self.yielding.set(i64::from(serves_clients));
     }
 
     /// Records the load on this node, and on its most loaded partition.

@@ -85,7 +85,7 @@ pub(crate) use testing::TestingMetrics;
 pub use transactions::TransactionMetrics;
 
 /// The operations that have their own request metrics.
-const OPERATIONS: [&str; 7] = ["put", GET, "delete", SCAN, QUERY, SEARCH, MODIFY];
+const OPERATIONS: [&str; 7] = ["put", GET, "delete", SCAN, QUERY, SEARCH, "modify"];
 
 /// Excluded from [`Metrics::served`], because its latency depends on the size of the result.
 const SCAN: &str = "scan";
@@ -93,9 +93,6 @@ const SCAN: &str = "scan";
 /// Excluded from [`Metrics::served`], like `SCAN`.
 const QUERY: &str = "query";
 const SEARCH: &str = "search";
-
-/// Excluded from [`Metrics::served`], because its latency includes the wait at the sequencer.
-const MODIFY: &str = "modify";
 
 /// The only operation that [`Metrics::served`] counts as a read.
 const GET: &str = "get";
@@ -540,13 +537,19 @@ impl Metrics {
         self.dirty_ranges.set(i64::try_from(dirty_ranges).unwrap_or(i64::MAX));
     }
 
-    /// Returns the latencies of all gets, and of all puts and deletes, so far.
+    /// Returns the latencies of all gets, and of all writes, so far.
     pub fn served(&self) -> Served {
         let counts = |of: fn(&str) -> bool| {
             let counted = || self.requests.iter().filter(move |(op, _)| of(op)).map(|(_, metrics)| metrics);
             LatencyCounts::read(|bucket| counted().map(|metrics| metrics.took[bucket].load(Ordering::Relaxed)).sum())
         };
-        Served { reads: counts(|op| op == GET), writes: counts(|op| ![GET, SCAN, QUERY, SEARCH, MODIFY].contains(&op)) }
+        Served { reads: counts(|op| op == GET), writes: counts(|op| ![GET, SCAN, QUERY, SEARCH].contains(&op)) }
+    }
+
+    /// Returns how many operations this node has done for clients, as a coordinator or a replica.
+    pub(crate) fn client_operations(&self) -> u64 {
+        let coordinated: u64 = self.requests.values().flat_map(|metrics| &metrics.by_outcome).map(Counter::get).sum();
+        coordinated + self.load.replica_operations.get() + self.leaders.applied_writes.get()
     }
 
     /// Adjusts the number and size of the pending hints for a node.

@@ -324,7 +324,8 @@ impl ComparisonState {
     fn keep(&self, seen: &RefCell<VecDeque<Served>>) {
         let served = self.metrics.served();
         let lately = seen.borrow().front().map(|earlier| served.since(earlier)).unwrap_or_default();
-        self.pace.borrow_mut().observe(lately.quantiles_s(WATCHED_QUANTILE, REQUESTS_MIN));
+        let latencies_s = lately.quantiles_s(WATCHED_QUANTILE, REQUESTS_MIN);
+        self.pace.borrow_mut().adapt(latencies_s, self.metrics.load.serves_clients());
         self.metrics.repair.speed_percent.set((100.0 * self.pace.borrow().share()).ceil() as i64);
         let mut seen = seen.borrow_mut();
         seen.push_back(served);

@@ -78,7 +78,7 @@ pub fn start_worker(
     let coordinator = coordinator.with_unfilled(Arc::clone(&blueprint.unfilled)).start();
     links.do_send(FollowLinks::new(coordinator.clone().recipient(), ReplicaRecipients::of));
     links.do_send(FollowLinks::new(coordinator.clone().recipient(), link::<ScanRanges>));
-    let counter = start_counter(shards, worker, &views, &links);
+    let counter = start_counter(blueprint, shards, worker, &views, &links);
     control.ring.do_send(Subscribe(coordinator.clone().recipient()));
     control.log.do_send(AwaitViewOf(coordinator.clone().recipient()));
     let sequencer = &sequencers[worker];
@@ -242,6 +242,7 @@ fn start_stream_reader(
 }
 
 fn start_counter(
+    blueprint: &Blueprint,
     shards: &[Shard],
     worker: usize,
     views: &watch::Receiver<Arc<View>>,
@@ -249,7 +250,8 @@ fn start_counter(
 ) -> Addr<ItemCounter> {
     let counted = |shard: &Shard| CountedShard { drain: shard.clone().recipient(), read: shard.clone().recipient() };
     let own_shard = shards[worker].clone().recipient();
-    let counter = ItemCounter::new(views.clone(), shards.iter().map(counted).collect(), own_shard).start();
+    let counted_shards = shards.iter().map(counted).collect();
+    let counter = ItemCounter::new(views.clone(), counted_shards, own_shard, blueprint.metrics.clone()).start();
     links.do_send(FollowLinks::new(counter.clone().recipient(), link::<ReadCounts>));
     counter
 }

@@ -45,7 +45,8 @@ impl<'a> Throttle<'a> {
     async fn spend(&mut self, spent: [u64; 2]) {
         if self.seen.0.elapsed() >= POLL_INTERVAL {
             let served = self.metrics.served();
-            self.pace.observe(served.since(&self.seen.1).quantiles_s(0.99, REQUESTS_MIN));
+            let latencies_s = served.since(&self.seen.1).quantiles_s(0.99, REQUESTS_MIN);
+            self.pace.adapt(latencies_s, self.metrics.load.serves_clients());
             self.seen = (Instant::now(), served);
         }
         let now_ms = millis(self.began.elapsed());

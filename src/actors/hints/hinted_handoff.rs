@@ -159,7 +159,7 @@ impl HintedHandoff {
         }
         let p99s_s = window.quantiles_s(0.99, WINDOW_REQUESTS_MIN);
         let handing_over = self.targets.values().any(|target| target.busy);
-        self.pacing.borrow_mut().rate.observe(p99s_s, handing_over);
+        self.pacing.borrow_mut().rate.adapt(p99s_s, self.metrics.load.serves_clients(), handing_over);
         let passed_s = self.ticked.elapsed().as_secs_f64().max(0.001);
         self.ticked = Instant::now();
         self.targets.values_mut().for_each(|target| target.measure(passed_s));

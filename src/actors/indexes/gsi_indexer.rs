@@ -26,6 +26,7 @@ use tracing::{debug, info};
 
 use super::index_register::IndexRegister;
 use crate::actors::coordinator::coordination::ask;
+use crate::actors::pacing::pause_after_slice;
 use crate::calendar::millis;
 use crate::dynamo::node_id::NodeId;
 use crate::item::{IndexId, TableId, TableSchema, VectorIndexes};
@@ -44,7 +45,7 @@ use crate::system::boxed_task::spawn_boxed;
 /// How many records are processed at once. They block a shard for about a millisecond.
 const SLICE: usize = 64;
 
-/// The shortest pause between slices. Builds and checks pause at least as long as the slice took.
+/// The shortest pause between slices.
 const SLICE_PAUSE: Duration = Duration::from_millis(2);
 
 /// How often a shard is asked for unfinished builds, besides whenever the tables change.
@@ -180,7 +181,7 @@ impl Indexer {
                     break;
                 }
             }
-            sleep(slice_began.elapsed().max(SLICE_PAUSE)).await;
+            pause_after_slice(slice_began, SLICE_PAUSE, &self.metrics).await;
         }
         if records > 0 {
             let took_ms = millis(began.elapsed());
@@ -192,6 +193,7 @@ impl Indexer {
     async fn sweep(&self, shard: usize) -> Result<(), MailboxError> {
         let (mut after, mut deleted) = (None, 0);
         loop {
+            let began = Instant::now();
             match self.shards[shard].sweep.send(SweepIndexes { after, limit: SLICE }).await? {
                 Ok(slice) => {
                     deleted += slice.deleted;
@@ -205,7 +207,7 @@ impl Indexer {
             if after.is_none() {
                 break;
             }
-            sleep(SLICE_PAUSE).await;
+            pause_after_slice(began, SLICE_PAUSE, &self.metrics).await;
         }
         if deleted > 0 {
             info!(shard, entries = deleted, "entries of dropped indexes are deleted");
@@ -246,7 +248,7 @@ impl Indexer {
             if after.is_none() {
                 return Ok(());
             }
-            sleep(began.elapsed().max(SLICE_PAUSE)).await;
+            pause_after_slice(began, SLICE_PAUSE, &self.metrics).await;
         }
     }
 

@@ -2,8 +2,8 @@
 //! and the load of all members to operators.
 //!
 //! It collects the counts of its `Node` shards once a second. It asks the `ReplicationCoordinator`s
-//! for their hot keys only on demand. It decides nothing. If it dies, the rates are unknown until
-//! the next start. Requests do not depend on it.
+//! for their hot keys only on demand. It also tells background work whether the node has clients.
+//! If it dies, the rates are unknown until the next start. Requests do not depend on it.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -18,6 +18,7 @@ use tracing::info;
 
 use crate::actors::coordinator::coordination::ask;
 use crate::calendar::millis;
+use crate::dynamo::load::client_presence::ClientPresence;
 use crate::dynamo::load::decay::Decay;
 use crate::dynamo::load::patience::Patience;
 use crate::dynamo::load::ranking::Ranking;
@@ -135,8 +136,10 @@ impl MonitorState {
     async fn take_for_ever(self: Rc<Self>) {
         let mut spent = (self.cpu)();
         let mut looked = Instant::now();
+        let mut clients = ClientPresence::default();
         loop {
             sleep(TAKE_INTERVAL).await;
+            self.metrics.load.set_serves_clients(clients.observe(self.metrics.client_operations()));
             let mut counted = Vec::new();
             for shard in &self.shards {
                 let Ok(counts) = shard.send(TakeCounts).await else { return };

@@ -196,6 +196,7 @@ impl Handler<Together<ReadIndex>> for Node {
 
     fn handle(&mut self, Together { requests, answers }: Together<ReadIndex>, ctx: &mut Self::Context) {
         for (at, read) in requests.into_iter().enumerate() {
+            self.metrics.load.count_replica_operation(read.trace);
             let reply = answers.to(at);
             let Some(drained) = self.drain_logs_for(&read) else {
                 self.read_index(IndexRead { read, is_behind: false, reply });

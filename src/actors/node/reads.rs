@@ -148,6 +148,7 @@ impl Handler<Together<ReadReplica>> for Node {
 
     fn handle(&mut self, Together { requests, answers }: Together<ReadReplica>, _: &mut Self::Context) {
         for (at, request) in requests.into_iter().enumerate() {
+            self.metrics.load.count_replica_operation(request.trace);
             self.read_after_logs(Read::Record(request, answers.to(at)));
         }
         self.finish();
@@ -159,6 +160,7 @@ impl Handler<Together<CompareReplica>> for Node {
 
     fn handle(&mut self, Together { requests, answers }: Together<CompareReplica>, _: &mut Self::Context) {
         for (at, request) in requests.into_iter().enumerate() {
+            self.metrics.load.count_replica_operation(request.trace);
             self.read_after_logs(Read::Comparison(request, answers.to(at)));
         }
         self.finish();
@@ -169,6 +171,10 @@ impl Handler<Together<ScanReplica>> for Node {
     type Result = ();
 
     fn handle(&mut self, Together { requests, answers }: Together<ScanReplica>, _: &mut Self::Context) {
+        // A single scan of a small table reads all partitions, which is no load yet.
+        if let Some(first) = requests.first() {
+            self.metrics.load.count_replica_operation(first.trace);
+        }
         for (at, request) in requests.into_iter().enumerate() {
             self.read_after_logs(Read::Scan(request, answers.to(at)));
         }

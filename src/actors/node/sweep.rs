@@ -3,6 +3,8 @@
 //! Now and then, as [`SweepMark`] says, a sweep reads all records. It adds the garbage list entries
 //! that an older release did not write.
 
+use std::collections::BTreeMap;
+
 use actix::{Handler, ResponseFuture};
 use bytes::Bytes;
 
@@ -73,18 +75,23 @@ impl Node {
     }
 
     /// Returns the prefixes of the next leftovers, and the place where the search goes on.
-    fn next_leftovers(&self, after: Option<Bytes>) -> (Vec<Bytes>, Option<Bytes>) {
-        let after = after.and_then(|key| RecordKey::try_from(key).ok());
+    fn next_leftovers(&self, sweep: &SweepRecords) -> (Vec<Bytes>, Option<Bytes>) {
+        let after = sweep.after.clone().and_then(|key| RecordKey::try_from(key).ok());
         let tallies = self.records.census().starting_at(after.as_ref().map_or(&[], RecordKey::table_prefix));
-        let mut prefixes = tallies.map(|(prefix, _)| prefix);
-        let examined: Vec<&RecordKey> = prefixes.by_ref().take(TALLIES_MAX).collect();
         let mut leftovers = Vec::new();
-        for tables in examined.chunk_by(|one, next| one.partition() == next.partition()) {
-            let has_left = self.ring.has_left(tables[0].partition());
-            let left_over = tables.iter().filter(|prefix| has_left || self.ring.is_of_dropped_table(prefix));
-            leftovers.extend(left_over.map(|prefix| prefix.as_bytes().clone()));
+        let mut departures = BTreeMap::new();
+        for (examined, (prefix, _)) in tallies.enumerate() {
+            // The first prefix may be finished, and each further one has a record.
+            if examined == TALLIES_MAX || leftovers.len() > sweep.limit {
+                return (leftovers, Some(prefix.as_bytes().clone()));
+            }
+            let partition = prefix.partition();
+            let has_left = *departures.entry(partition).or_insert_with(|| self.ring.has_left(partition));
+            if has_left || self.ring.is_of_dropped_table(prefix) {
+                leftovers.push(prefix.as_bytes().clone());
+            }
         }
-        (leftovers, prefixes.next().map(|prefix| prefix.as_bytes().clone()))
+        (leftovers, None)
     }
 
     /// Returns whether the record was deleted as a leftover.
@@ -111,7 +118,7 @@ impl Node {
     fn sweep_slice(&mut self, sweep: SweepRecords, reply: Reply<SweptSlice>) {
         let (prefixes, next) = match self.full_sweep {
             Some(_) => (vec![Bytes::new()], None),
-            None => self.next_leftovers(sweep.after.clone()),
+            None => self.next_leftovers(&sweep),
         };
         let read = move |storage: &dyn Storage| read_slice(storage, &prefixes, &sweep);
         self.read_in_background(read, move |node, read, overtaken| {

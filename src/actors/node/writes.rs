@@ -202,6 +202,7 @@ impl Handler<Together<WriteReplica>> for Node {
     fn handle(&mut self, Together { requests, answers }: Together<WriteReplica>, _: &mut Self::Context) {
         for (at, write) in requests.into_iter().enumerate() {
             self.records.load().count_write(write.key.partition(), &write.siblings);
+            self.metrics.load.count_replica_operation(write.trace);
             let key = StorageKey::of(&write.key, &write.slot);
             let demand = Demand::of(write.trace, write.siblings.payload_bytes());
             let acknowledgement = answers.to(at);

@@ -21,6 +21,7 @@ use tracing::debug;
 use super::collect_tombstones::{Members, collect};
 use super::sweeper::Sweeper;
 use crate::actors::backup::blocking::Blocking;
+use crate::actors::pacing::pause_after_slice;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::tombstones::collection::{Kept, KeptCounts};
 use crate::dynamo::tombstones::garbage_list::GarbageEntry;
@@ -32,7 +33,7 @@ use crate::metrics::Metrics;
 use crate::storage::Storage;
 use crate::system::boxed_task::spawn_boxed;
 
-/// The pause between two slices of a walk.
+/// The shortest pause between two slices of a walk.
 const SLICE_PAUSE: Duration = Duration::from_millis(50);
 
 /// The shorter pause after a slice of mostly dead records. They are small, but add up on disk.
@@ -121,6 +122,8 @@ impl GarbageCollector {
     /// The walks begin when the actor starts.
     pub fn new(parts: GarbageParts) -> Self {
         let found = parts.walkers.iter().map(|_| Found::default()).collect();
+        let sweeper =
+            Sweeper::new(parts.sweepers, parts.storage, parts.aside, parts.walk_interval, parts.metrics.clone());
         Self(Rc::new(CollectorState {
             members: Members {
                 view: RefCell::new(parts.view),
@@ -131,7 +134,7 @@ impl GarbageCollector {
                 disturbances: Cell::new(0),
             },
             walkers: parts.walkers,
-            sweeper: Rc::new(Sweeper::new(parts.sweepers, parts.storage, parts.aside, parts.walk_interval)),
+            sweeper: Rc::new(sweeper),
             walk_interval: parts.walk_interval,
             min_age: parts.tombstones_min_age,
             wall: parts.wall,
@@ -196,6 +199,7 @@ impl CollectorState {
         loop {
             let view = Arc::clone(&self.members.view.borrow());
             let reap = ReapExpired { after, limit: SLICE, tombstones_min_age: self.min_age, view };
+            let began = Instant::now();
             let slice = match self.walkers[shard].send(reap).await? {
                 Ok(slice) => slice,
                 Err(error) => {
@@ -206,9 +210,6 @@ impl CollectorState {
             walk.kept.merge(&slice.kept);
             let pause = if slice.dead.len() > SLICE / 2 { DEAD_SLICE_PAUSE } else { SLICE_PAUSE };
             walk.candidates.extend(slice.dead);
-            if walk.candidates.len() >= together {
-                self.collect_those_of(walk).await;
-            }
             after = slice.resume_after;
             if !walk.counts_young
                 && let Some(last) = after.as_ref().and_then(GarbageEntry::from_key)
@@ -220,7 +221,10 @@ impl CollectorState {
             if after.is_none() {
                 return Ok(());
             }
-            sleep(pause).await;
+            pause_after_slice(began, pause, &self.members.metrics).await;
+            if walk.candidates.len() >= together {
+                self.collect_those_of(walk).await;
+            }
         }
     }
 

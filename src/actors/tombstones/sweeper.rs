@@ -10,18 +10,20 @@ use std::time::Duration;
 
 use actix::Recipient;
 use tokio::sync::Notify;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tracing::debug;
 
 use crate::actors::backup::blocking::Blocking;
+use crate::actors::pacing::pause_after_slice;
 use crate::messages::garbage::SweepRecords;
+use crate::metrics::Metrics;
 use crate::storage::{Storage, Usage};
 use crate::system::boxed_task::spawn_boxed;
 
 /// How many records are read at once. They block a shard for about a millisecond.
 const SLICE: usize = 64;
 
-/// The pause between two slices.
+/// The shortest pause between two slices.
 const SLICE_PAUSE: Duration = Duration::from_millis(12);
 
 /// A reclaim rewrites all files, so it waits until this fraction of their size has been deleted.
@@ -48,6 +50,7 @@ pub(super) struct Sweeper {
     deleted_bytes: Cell<u64>,
     /// Whether a task that reclaims disk space is running.
     is_reclaiming: Cell<bool>,
+    metrics: Metrics,
 }
 
 impl Sweeper {
@@ -56,9 +59,19 @@ impl Sweeper {
         storage: Arc<dyn Storage>,
         aside: Blocking,
         interval: Duration,
+        metrics: Metrics,
     ) -> Self {
         let news = shards.iter().map(|_| Notify::new()).collect();
-        Self { shards, storage, aside, interval, news, deleted_bytes: Cell::new(0), is_reclaiming: Cell::new(false) }
+        Self {
+            shards,
+            storage,
+            aside,
+            interval,
+            news,
+            deleted_bytes: Cell::new(0),
+            is_reclaiming: Cell::new(false),
+            metrics,
+        }
     }
 
     /// Starts a sweep of every shard without waiting for the interval.
@@ -84,6 +97,7 @@ impl Sweeper {
         let mut after = None;
         let mut deleted_bytes = 0;
         loop {
+            let began = Instant::now();
             match self.shards[shard].send(SweepRecords { after, limit: SLICE }).await? {
                 Ok(slice) => {
                     deleted_bytes += slice.left_over_bytes;
@@ -97,7 +111,7 @@ impl Sweeper {
             if after.is_none() {
                 return Ok(deleted_bytes);
             }
-            sleep(SLICE_PAUSE).await;
+            pause_after_slice(began, SLICE_PAUSE, &self.metrics).await;
         }
     }
 

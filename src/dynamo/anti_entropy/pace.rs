@@ -11,6 +11,9 @@ const LEAST_SHARE: f64 = 1.0 / 16.0;
 /// overshooting, and each overshoot delays requests.
 const SERVED_SHARE: f64 = 1.0 / 10.0;
 
+/// Without clients, the share grows by this factor with each observation.
+const IDLE_GROWTH: f64 = 4.0;
+
 /// The weight of a new observation in the usual latency. A higher latency counts only while
 /// background work is idle or at its minimum share.
 const LEARNING: f64 = 0.05;
@@ -72,14 +75,25 @@ impl<const K: usize> Pace<K> {
     }
 
     /// Records the current latencies of reads and writes. The share halves if either is above
-    /// usual, and otherwise grows a little.
+    /// usual, and otherwise grows.
     pub fn observe(&mut self, latencies_s: Latencies) {
+        self.adapt(latencies_s, false);
+    }
+
+    /// Like [`observe`](Self::observe). `serves_clients` tells of requests that have no latency here,
+    /// such as queries, and those that another node coordinates.
+    pub(crate) fn adapt(&mut self, latencies_s: Latencies, serves_clients: bool) {
         // If background work is nearly idle, slow requests have another cause.
         let undisturbed = !std::mem::take(&mut self.worked) || self.share <= LEAST_SHARE;
         self.baselines.assume(latencies_s);
         let slower = self.baselines.observe(latencies_s, undisturbed);
-        let most = if latencies_s.iter().any(Option::is_some) { SERVED_SHARE } else { 1.0 };
-        self.share = if slower { (self.share / 2.0).max(LEAST_SHARE) } else { (self.share * 1.25).min(most) };
+        self.share = if slower {
+            (self.share / 2.0).max(LEAST_SHARE)
+        } else if serves_clients || latencies_s.iter().any(Option::is_some) {
+            (self.share * 1.25).min(SERVED_SHARE)
+        } else {
+            (self.share * IDLE_GROWTH).min(1.0)
+        };
     }
 
     /// The part of the budget that may be spent now: 1 is all of it.

@@ -68,11 +68,16 @@ impl HandoffRate {
 
     /// Adjusts the rate to the p99 latencies since about the last tick.
     pub fn observe(&mut self, p99s_s: Latencies, handing_over: bool) {
+        self.adapt(p99s_s, false, handing_over);
+    }
+
+    /// Like [`observe`](Self::observe). `serves_clients` tells of requests that have no latency here.
+    pub(crate) fn adapt(&mut self, p99s_s: Latencies, serves_clients: bool, handing_over: bool) {
         let p99s_s = p99s_s.map(|p99_s| p99_s.filter(|seconds| seconds.is_finite() && *seconds > 0.0));
         let undisturbed = !handing_over || self.rate <= self.bounds.floor;
         let is_slower = self.baselines.observe(p99s_s, undisturbed);
         self.throttled = handing_over && is_slower;
-        self.serving = p99s_s.iter().any(Option::is_some);
+        self.serving = serves_clients || p99s_s.iter().any(Option::is_some);
         let next = if !handing_over {
             self.bounds.floor
         } else if self.throttled {

@@ -12,8 +12,8 @@ use super::log::LogId;
 /// How many logs of one shard have their turn at once.
 pub(crate) const RUNNING_MAX: usize = 64;
 
-/// How many turns may begin in a tick however busy the node is.
-const BEGUN_MIN: usize = 8;
+/// How many turns may begin in a tick while the node serves clients.
+const BEGUN_WHILE_SERVING: usize = 8;
 
 /// A log that is stuck, perhaps without a majority, makes room after this many ticks.
 const TURN_TICKS: u32 = 40;
@@ -50,12 +50,12 @@ impl Handover {
     }
 
     /// Ends the turns that are over, and returns the logs whose turn begins. A takeover costs as
-    /// much as a write, so fewer begin while repair runs at a lower speed to spare requests.
-    pub(crate) fn tick(&mut self, speed_percent: usize, is_awaited: impl Fn(LogId) -> bool) -> Vec<LogId> {
+    /// much as a write, so fewer begin while the node serves clients.
+    pub(crate) fn tick(&mut self, serves_clients: bool, is_awaited: impl Fn(LogId) -> bool) -> Vec<LogId> {
         self.running.retain(|id, _| is_awaited(*id));
         self.running.values_mut().for_each(|ticks| *ticks -= 1);
         self.waiting.extend(self.running.extract_if(.., |_, ticks| *ticks == 0).map(|(id, _)| ranked(id)));
-        let begun_max = BEGUN_MIN.max(RUNNING_MAX * speed_percent / 100);
+        let begun_max = if serves_clients { BEGUN_WHILE_SERVING } else { RUNNING_MAX };
         let mut begun = Vec::new();
         while self.running.len() < RUNNING_MAX
             && begun.len() < begun_max
@@ -87,14 +87,14 @@ mod tests {
 
     #[test]
     fn fewer_turns_begin_while_clients_are_served() {
-        let begun_at = |speed_percent| {
+        let begun_at = |serves_clients| {
             let mut handover = Handover::default();
             for table in 0..100 {
                 handover.add(LogId { partition: PartitionId(0), table: TableId(table) });
             }
-            handover.tick(speed_percent, |_| true).len()
+            handover.tick(serves_clients, |_| true).len()
         };
-        assert_eq!([0, 10, 100].map(begun_at), [BEGUN_MIN, BEGUN_MIN, RUNNING_MAX]);
+        assert_eq!([true, false].map(begun_at), [BEGUN_WHILE_SERVING, RUNNING_MAX]);
     }
 
     proptest! {
@@ -106,7 +106,7 @@ mod tests {
                 handover.add(LogId { partition: PartitionId(table % 7), table: TableId(table) });
             }
             for _ in 0..10 * TURN_TICKS {
-                for id in handover.tick(100, |id| is_stuck[id.table.0 as usize] || turns[id.table.0 as usize] == 0) {
+                for id in handover.tick(false, |id| is_stuck[id.table.0 as usize] || turns[id.table.0 as usize] == 0) {
                     turns[id.table.0 as usize] += 1;
                 }
                 prop_assert!(handover.running.len() <= RUNNING_MAX);

@@ -5,6 +5,7 @@
 //!   loads and weights of members ──▶ balance ──▶ share, part of the mean, in or outside the band
 //! ```
 
+pub(crate) mod client_presence;
 pub mod decay;
 pub mod key_index;
 pub mod patience;

@@ -112,8 +112,7 @@ impl Logs {
 
     pub(super) fn tick_handover(&mut self) {
         let mut handover = std::mem::take(&mut self.handover);
-        let speed_percent = usize::try_from(self.metrics.repair.speed_percent.get()).unwrap_or_default();
-        let begun = handover.tick(speed_percent, |id| self.holds_up_move(id));
+        let begun = handover.tick(self.metrics.load.serves_clients(), |id| self.holds_up_move(id));
         self.handover = handover;
         for id in begun {
             self.prod(id);

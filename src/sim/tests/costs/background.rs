@@ -197,6 +197,29 @@ fn a_join_beside_the_most_tables_takes_over_no_more_at_a_time() {
     join_beside(2_500);
 }
 
+/// Counts the nodes on which repair and the other background work have slowed down.
+fn yielding_nodes(scene: &Scene) -> u64 {
+    scene.total(|metrics| u64::from(metrics.load.serves_clients() && metrics.repair.speed_percent.get() <= 10))
+}
+
+#[test]
+fn background_work_yields_on_all_nodes_that_work_for_the_clients_of_one() {
+    measure(&plan(4), async |scene| {
+        let put = json!({"TableName": TABLE, "Item": key(0, 0)});
+        let scan = json!({"TableName": TABLE, "ConsistentRead": true});
+        for (operation, request, replicas) in [(Operation::PutItem, put, 3), (Operation::Scan, scan, 2)] {
+            let until = Instant::now() + Duration::from_secs(4);
+            while Instant::now() < until {
+                join_all((0..4).map(|_| scene.call_at(0, operation, &request))).await;
+            }
+            assert!(yielding_nodes(scene) >= replicas, "{operation:?}: {}", yielding_nodes(scene));
+            sleep(Duration::from_secs(8)).await;
+            assert_eq!(scene.total(|metrics| metrics.repair.speed_percent.get().cast_unsigned()), 3 * 100);
+            assert_eq!(scene.total(|metrics| u64::from(metrics.load.serves_clients())), 0);
+        }
+    });
+}
+
 #[test]
 fn hints_reach_their_rate_at_a_distance_while_clients_are_served() {
     measure(&plan(4), async |scene| {
