@@ -5,6 +5,7 @@ import contextlib
 import http.client
 import itertools
 import json
+import os
 import random
 import shutil
 import statistics
@@ -77,6 +78,8 @@ class DistantCluster(Cluster):
         self.settings["BRIDGE__ADVERTISE"] = self.address(n)
         self.settings["CLUSTER__FOUNDERS"] = "[]" if n == JOINING else founders
         self.settings["CLUSTER__SEEDS"] = founders if n == JOINING else "[]"
+        # The connections to an earlier process are dead.
+        self.idle[n].clear()
         super().start(n)
 
     def take_connection(self, n: int) -> http.client.HTTPConnection:
@@ -178,6 +181,8 @@ def measure(options: Options) -> Lines:
         yield "new", under_load(cluster, NEW_TABLES, lambda: time.sleep(QUIET_S))
     with scratch(options) as work:
         prepare(work, options)
+        # The syncs of the nodes would otherwise wait for the copies of their directories.
+        os.sync()
         with running(work, options) as cluster:
             yield from disturb(cluster)
 
