@@ -80,8 +80,8 @@ impl<const K: usize> Pace<K> {
         self.adapt(latencies_s, false);
     }
 
-    /// Like [`observe`](Self::observe). `serves_clients` tells of requests that have no latency here,
-    /// such as queries, and those that another node coordinates.
+    /// Like [`observe`](Self::observe). `serves_clients` tells of requests that have no latency
+    /// here, such as queries, and those that another node coordinates.
     pub(crate) fn adapt(&mut self, latencies_s: Latencies, serves_clients: bool) {
         // If background work is nearly idle, slow requests have another cause.
         let undisturbed = !std::mem::take(&mut self.worked) || self.share <= LEAST_SHARE;

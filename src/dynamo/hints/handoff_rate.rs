@@ -71,7 +71,7 @@ impl HandoffRate {
         self.adapt(p99s_s, false, handing_over);
     }
 
-    /// Like [`observe`](Self::observe). `serves_clients` tells of requests that have no latency here.
+    /// Like [`observe`](Self::observe). `serves_clients` tells of requests without a latency.
     pub(crate) fn adapt(&mut self, p99s_s: Latencies, serves_clients: bool, handing_over: bool) {
         let p99s_s = p99s_s.map(|p99_s| p99_s.filter(|seconds| seconds.is_finite() && *seconds > 0.0));
         let undisturbed = !handing_over || self.rate <= self.bounds.floor;

@@ -56,8 +56,8 @@ const FLUSH_WAIT: Duration = Duration::from_secs(10);
 /// The interval at which the flush is polled.
 const FLUSH_POLL: Duration = Duration::from_millis(5);
 
-/// How much lower the priority of a collection beside writes is. It then gets a third of the CPU time
-/// of a thread that serves requests, which is enough to keep up with them.
+/// How much lower the priority of a collection beside writes is. On a saturated machine, it gets a
+/// third as much CPU time as a thread that serves requests.
 #[cfg(target_os = "linux")]
 pub(super) const NICENESS: i32 = 5;
 
