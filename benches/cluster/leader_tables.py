@@ -183,8 +183,13 @@ def idle_cost(cluster: Cluster) -> str:
 
 
 def cpu_s(pids: Iterable[int]) -> float:
-    threads = (thread for pid in pids for thread in Path(f"/proc/{pid}/task").iterdir())
-    return sum(int((thread / "schedstat").read_text().split()[0]) for thread in threads) / 1e9
+    """Returns the CPU time of processes, including that of their threads that have ended."""
+    return sum(time.clock_gettime(cpu_clock(pid)) for pid in pids)
+
+
+def cpu_clock(pid: int) -> int:
+    """Returns what `clock_getcpuclockid` returns on Linux, because Python lacks that function."""
+    return ~pid << 3 | 2
 
 
 @contextlib.contextmanager

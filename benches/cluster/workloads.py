@@ -16,6 +16,7 @@ target/rivals. Everything listens on 127.0.0.1 only, and is stopped at the end.
 import argparse
 import contextlib
 import datetime
+import itertools
 import json
 import math
 import os
@@ -27,7 +28,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -125,7 +126,7 @@ INDEXED_TABLE = {
 
 Options = argparse.Namespace
 Figures = dict[str, float]
-Lines = Iterator[tuple[str, Figures]]
+Lines = Generator[tuple[str, Figures], None, None]
 Round = dict[tuple[str, str], Figures]  # The key is a part and one of its lines.
 
 
@@ -220,8 +221,10 @@ def bench(options: Options, *arguments: object) -> Figures:
     rate = sum(line["requests"] for line in lines) / report["elapsed_s"]
     figures = {"failed": sum(count for _, count in errors)}
     if "--rate" in arguments:
-        latencies = {f"{line['operation']}_p99_ms": line["p99_us"] / 1000 for line in lines if line["requests"]}
-        return figures | {"fixed_rate": rate} | latencies
+        answered = [line for line in lines if line["requests"]]
+        for line, name in itertools.product(answered, ["p50", "p99"]):
+            figures[f"{line['operation']}_{name}_ms"] = line[f"{name}_us"] / 1000
+        return figures | {"fixed_rate": rate}
     if rate and "server_cpu_us" in report:
         figures["cpu_us"] = report["server_cpu_us"]
     if len(lines) == 1:
@@ -284,14 +287,18 @@ class Target:
             time.sleep(0.1)
 
     def settle(self, patience_s: int = 5) -> None:
-        """Waits until the servers use less than a fifth of a core, so that their background work is not measured."""
-        for _ in range(patience_s * 4):
-            with contextlib.suppress(OSError):  # A thread can end while its time is read.
-                before_s = cpu_s(self.pids)
-                time.sleep(0.25)
-                if cpu_s(self.pids) - before_s < 0.05:
-                    return
-        say(f"the servers are still busy after {patience_s} s")
+        settle(self.pids, patience_s)
+
+
+def settle(pids: Sequence[int], patience_s: int = 5, sample_s: float = 0.25) -> None:
+    """Waits until the servers use less than a fifth of a core, so that their background work is not measured."""
+    deadline = time.monotonic() + patience_s
+    while time.monotonic() < deadline:
+        before_s = cpu_s(pids)
+        time.sleep(sample_s)
+        if cpu_s(pids) - before_s < sample_s / 5:
+            return
+    say(f"the servers are still busy after {patience_s} s")
 
 
 def half_of(highest: Figures) -> float:
@@ -317,12 +324,17 @@ def server(options: Options, work: Path, command: Sequence[object], items: int) 
                 say("the server was killed, probably because it ran out of memory")
 
 
-def node_command(options: Options, work: Path, **storage: object) -> list[object]:
+def node_command(options: Options, work: Path, wrapper: Sequence[str] = (), **storage: object) -> list[object]:
+    """`wrapper` can hold further variables, and then a program that runs the node."""
     config = work / "node.toml"
     config.write_text(node_config(work.resolve() / "data", 0, [options.base_port + 1], options.base_port))
     settings = [f"SLIPRING__STORAGE__{key.upper()}={value}" for key, value in storage.items()]
     settings.append(f"SLIPRING__NODE__WORKERS={options.workers}")
-    return ["env", *settings, options.programs / "slipring-node", "--config", config]
+    return ["env", *settings, *wrapper, options.programs / "slipring-node", "--config", config]
+
+
+def dynoxide_command(options: Options, work: Path) -> list[object]:
+    return [options.dynoxide, "serve", "--port", options.base_port, "--db-path", work / "dynoxide.db"]
 
 
 # --- the parts ---
@@ -344,12 +356,10 @@ def memory(options: Options) -> Lines:
 
 
 def dynoxide(options: Options) -> Lines:
-    with scratch(options) as work:
-        command = [options.dynoxide, "serve", "--port", options.base_port, "--db-path", work / "dynoxide.db"]
-        with server(options, work, command, options.items) as target:
-            target.load()
-            for name in options.workloads:
-                yield name, target.workload(name)
+    with scratch(options) as work, server(options, work, dynoxide_command(options, work), options.items) as target:
+        target.load()
+        for name in options.workloads:
+            yield name, target.workload(name)
 
 
 def load_large_table(options: Options, parent: Path) -> Path:
