@@ -1,99 +1,334 @@
 #!/usr/bin/env python3
-"""Requests per second of builds of the node, as a share of the first one's.
+"""Measures what a request costs in builds of the node that run side by side, relative to the first build.
 
-The builds take turns in short rounds, because a machine's speed drifts. Each round has new nodes.
-With --together they run at the same time: all nodes share one core, and all clients another one.
-Then a drift slows all builds alike, which shows smaller differences. It needs Linux.
-Everything listens on 127.0.0.1 only.
+The clusters of all builds stay up, and get the same load at the same time, in short turns. So a drift in the
+machine's speed slows all builds alike. As in a shell, NAME=VALUE before a folder sets a variable for that build:
+
+  compare_builds.py old target/release --requests PutItem transaction
+  compare_builds.py target/release SLIPRING__NODE__WORKERS=2 target/release
+
+It needs Linux. Everything listens on 127.0.0.1 only, and is stopped at the end.
 """
+
 import argparse
 import contextlib
 import json
 import os
-import pathlib
-import statistics
+import re
+import shutil
+import signal
 import subprocess
+import sys
 import tempfile
-import urllib.request
+from collections.abc import Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from pathlib import Path
+from typing import NamedTuple
 
 from cluster import Cluster
+from compare import BENCH, bench, say
+from compare_dynamodb import ask
+from leader_tables import BASE_PORT, cpu_s
+from memory_limit import counter
+from streams import STREAM
+from turns import Spread, quartiles, value_bytes
+from workloads import PORTS, Figures, Options, row, settle
 
-TARGET = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", pathlib.Path(__file__).resolve().parents[2] / "target"))
-TABLE = {
-    "TableName": "bench",
+VARIABLE = re.compile(r"(?P<name>[A-Za-z_]\w*)=(?P<value>.*)", re.DOTALL)
+CONNECTIONS = 64
+WARMUP_S = 0.5
+
+KEY_SCHEMA = [{"AttributeName": "id", "KeyType": "HASH"}]
+PLAIN_TABLE = {
     "BillingMode": "PAY_PER_REQUEST",
-    "KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}],
+    "KeySchema": KEY_SCHEMA,
     "AttributeDefinitions": [{"AttributeName": "id", "AttributeType": "S"}],
 }
+INDEX = {"IndexName": "by-id", "KeySchema": KEY_SCHEMA, "Projection": {"ProjectionType": "ALL"}}
+TABLES: dict[str, Mapping[str, object]] = {
+    "plain": PLAIN_TABLE,
+    "indexed": {**PLAIN_TABLE, "GlobalSecondaryIndexes": [INDEX]},
+    "streamed": {**PLAIN_TABLE, "StreamSpecification": STREAM},
+}
+# Every cluster has this table. It gets its load over the native protocol.
+NATIVE_TABLE = "kv"
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("builds", nargs="+", type=pathlib.Path, help="folders with a slipring-node")
-    parser.add_argument("--bench", type=pathlib.Path, default=TARGET / "release/slipring-bench")
-    parser.add_argument("--nodes", type=int, choices=[1, 3], default=3)
-    parser.add_argument("--rounds", type=int, default=15)
-    parser.add_argument("--together", action="store_true")
-    parser.add_argument("--dir", help="where the nodes keep their data; in memory, no disk hides a difference")
-    parser.add_argument("--base-port", type=int, default=17600)
-    options = parser.parse_args()
-    for program in [options.bench, *(build / "slipring-node" for build in options.builds)]:
-        if not program.is_file():
-            parser.error(f"{program} is not built")
-    if options.rounds < 2 or len(set(options.builds)) < 2:
-        parser.error("it takes two builds and two rounds")
-
-    rounds = []
-    for number in range(options.rounds):
-        builds = options.builds[:: -1 if number % 2 else 1]
-        groups = [builds] if options.together else [[build] for build in builds]
-        rounds.append({build: rates for group in groups for build, rates in measure(group, options).items()})
-    first, *others = options.builds
-    for build in others:
-        for load in rounds[0][first]:
-            shares = [one[build][load] / one[first][load] for one in rounds]
-            low, median, high = statistics.quantiles(shares, method="inclusive")
-            rate = statistics.median(one[build][load] for one in rounds)
-            print(f"{build} {load:8}{rate:9,.0f}/s  {median:.2f} (quartiles {low:.2f} and {high:.2f})")
+class Request(NamedTuple):
+    table: str
+    flags: list[str]
 
 
-def measure(builds, options):
-    """The requests per second of each of these builds, which run at the same time."""
-    rates = {build: {} for build in builds}
+# Reads come first, because writes leave compactions behind.
+REQUESTS = {
+    "GetItem": Request("plain", ["--gets"]),
+    "ConsistentRead": Request("plain", ["--gets", "--consistent"]),
+    "native-get": Request(NATIVE_TABLE, ["--reads", "100"]),
+    "native-put": Request(NATIVE_TABLE, ["--reads", "0"]),
+    "PutItem": Request("plain", ["--write", "changing-put"]),
+    "indexed-PutItem": Request("indexed", ["--write", "changing-put"]),
+    "streamed-PutItem": Request("streamed", ["--write", "changing-put"]),
+    "transaction": Request("plain", ["--write", "transaction"]),
+}
+METRICS = {
+    "log messages": "slipring_leader_messages_total",
+    "batches": "slipring_disk_write_batches_total",
+    "engine writes": "slipring_disk_writes_total",
+    "engine reads": "slipring_disk_reads_total",
+}
+COUNTS = [*METRICS, "wake-ups", "write calls", "KiB to disk"]
+HEADINGS = ["per second", "ratio", "CPU µs", "ratio", *COUNTS]
+
+
+class Build(NamedTuple):
+    folder: Path
+    variables: dict[str, str]
+
+    def __str__(self) -> str:
+        assignments = [f"{name}={value}" for name, value in self.variables.items()]
+        return " ".join([*assignments, str(self.folder)])
+
+
+class Turn(NamedTuple):
+    requests: int
+    cpu_us: float
+
+
+@dataclass(frozen=True)
+class Result:
+    """What one build has done for one kind of request."""
+
+    turns: list[Turn]
+    counts_before: Figures
+    counts_after: Figures
+
+    @property
+    def requests(self) -> int:
+        return sum(turn.requests for turn in self.turns)
+
+    @property
+    def cpu_us(self) -> float:
+        return sum(turn.cpu_us for turn in self.turns)
+
+    def count(self, name: str) -> float | None:
+        """Returns a count for each request, or None if the build lacks its metric."""
+        if name not in self.counts_after:
+            return None
+        growth = self.counts_after[name] - self.counts_before.get(name, 0)
+        return growth / self.requests
+
+    def rate_ratio(self, first: "Result") -> Spread:
+        pairs = zip(self.turns, first.turns, strict=True)
+        return quartiles([ours.requests / theirs.requests for ours, theirs in pairs])
+
+    def cpu_ratio(self, first: "Result") -> Spread:
+        pairs = zip(self.cpu_us_per_request(), first.cpu_us_per_request(), strict=True)
+        return quartiles([ours / theirs for ours, theirs in pairs])
+
+    def cpu_us_per_request(self) -> list[float]:
+        return [turn.cpu_us / turn.requests for turn in self.turns]
+
+
+def main(**defaults: object) -> None:
+    options = arguments(defaults)
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit("stopped"))
+    requests = {name: request for name, request in REQUESTS.items() if name in options.requests}
+    tables = sorted({request.table for request in requests.values()})
     with contextlib.ExitStack() as stack:
-        loads = [start(build, options.base_port + 6 * at, options, stack) for at, build in enumerate(builds)]
-        for name in loads[0]:
-            command = ["taskset", "-c", str(max(os.sched_getaffinity(0)))] if options.together else []
-            settings = ["--outstanding", "64", "--warmup", "0.2", "--duration", "1", "--json"]
-            clients = [subprocess.Popen([*command, options.bench, *load[name], *settings], stdout=subprocess.PIPE) for load in loads]
-            for build, client in zip(builds, clients):
-                report, _ = client.communicate()
-                if client.returncode:
-                    raise SystemExit(f"{name} has failed at {build}")
-                rates[build][name] = json.loads(report)["operations"][0]["throughput_per_s"]
-    return rates
+        clusters = []
+        for number, build in enumerate(options.builds):
+            say(f"starting build {number + 1}: {build}")
+            cluster = stack.enter_context(running(build, options.base_port + PORTS * number, options))
+            for table in tables:
+                fill(cluster, table, options)
+            clusters.append(cluster)
+        if options.together:
+            pin(clusters)
+        print(row(["request", "build", *HEADINGS]))
+        print("|---|" + "--:|" * (len(HEADINGS) + 1), flush=True)
+        for name, request in requests.items():
+            results = measure(clusters, request, options)
+            for number, result in enumerate(results, 1):
+                print(row([name, str(number), *cells(result, results[0], options)]), flush=True)
 
 
-def start(build, port, options, stack):
-    """Starts a cluster that ends with the stack. Returns the arguments of each load for it."""
-    work = stack.enter_context(tempfile.TemporaryDirectory(dir=options.dir))
-    cluster = stack.enter_context(Cluster(pathlib.Path(work), build.resolve(), port))
+def arguments(defaults: dict[str, object]) -> Options:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    add = parser.add_argument
+    dynamodb = [name for name, request in REQUESTS.items() if request.table != NATIVE_TABLE]
+    add("builds", nargs="+", metavar="[NAME=VALUE ...] FOLDER", help="a folder with a slipring-node")
+    add("--requests", nargs="+", choices=REQUESTS, default=dynamodb, help="what to measure (default: all but native)")
+    add("--nodes", type=int, choices=[1, 3], default=3, help="the nodes of each build (default %(default)s)")
+    add("--through", choices=["one", "all"], default="one", help="which nodes get requests (default %(default)s)")
+    add("--rate", type=float, help="requests per second for each build (default: as many as are answered)")
+    add("--rounds", type=int, default=15, help="turns for each kind of request (default %(default)s)")
+    add("--duration", type=float, default=1, help="seconds per turn (default %(default)s)")
+    add("--items", type=int, default=10_000, help="items of 1 KiB in a table; with few, transactions conflict")
+    add("--together", action="store_true", help="keep all nodes on one core, and all clients on another")
+    add("--bench", type=Path, default=BENCH, help="the slipring-bench that loads all builds")
+    add("--dir", type=Path, help="a folder on the disk to measure; in memory, no disk hides a difference")
+    add("--base-port", type=int, default=BASE_PORT, help=f"the first port; each build takes {PORTS}")
+    parser.set_defaults(**defaults)
+    options = parser.parse_args()
+    if VARIABLE.fullmatch(options.builds[-1]):
+        parser.error(f"{options.builds[-1]} must stand before the folder of its build")
+    options.builds = list(builds_of(options.builds))
+    options.bench = (options.bench or options.builds[-1].folder / BENCH.name).resolve()
+    nodes = [build.folder.resolve() / "slipring-node" for build in options.builds]
+    for program in [*nodes, options.bench]:
+        if not shutil.which(program):
+            parser.error(f"{program} is not built")
+    for name in ["rounds", "duration", "items", "rate"]:
+        value = getattr(options, name)
+        if value is not None and value <= 0:
+            parser.error(f"--{name} must be positive")
+    return options
+
+
+def builds_of(words: list[str]) -> Iterator[Build]:
+    variables = {}
+    for word in words:
+        if variable := VARIABLE.fullmatch(word):
+            variables[variable["name"]] = variable["value"]
+        else:
+            yield Build(Path(word), variables)
+            variables = {}
+
+
+# --- the clusters ---
+
+
+@contextlib.contextmanager
+def running(build: Build, base_port: int, options: Options) -> Iterator[Cluster]:
     nodes = range(options.nodes)
-    cluster.settings["CLUSTER__FOUNDERS"] = json.dumps([cluster.bridge(n) for n in nodes])
-    for n in nodes:
-        cluster.start(n)
-    cluster.wait_for("the nodes serve", lambda: all(map(cluster.is_healthy, nodes)))
-    headers = {"X-Amz-Target": "DynamoDB_20120810.CreateTable", "Content-Type": "application/x-amz-json-1.0"}
-    urllib.request.urlopen(urllib.request.Request(f"http://{cluster.http(0)}/", json.dumps(TABLE).encode(), headers)).close()
-    bridge, http = ["--connect", cluster.bridge(0)], ["dynamodb", "--connect", cluster.http(0)]
-    get, get_item = [*bridge, "--reads", "100"], [*http, "--gets"]
-    for preload in [*get, "--preload"], get_item:
-        subprocess.run([options.bench, *preload, "--outstanding", "64", "--warmup", "0", "--duration", "0.1"], capture_output=True, check=True)
-    if options.together:
-        for node in cluster.running.values():
-            subprocess.run(["taskset", "-acp", str(min(os.sched_getaffinity(0))), str(node.pid)], capture_output=True, check=True)
-    # Reads come first, because writes leave compactions behind.
-    return {"get": get, "GetItem": [*get_item, "--no-preload"], "put": [*bridge, "--reads", "0"], "PutItem": http}
+    with (
+        tempfile.TemporaryDirectory(dir=options.dir) as work,
+        Cluster(Path(work), build.folder.resolve(), base_port) as cluster,
+    ):
+        cluster.settings["CLUSTER__FOUNDERS"] = json.dumps([cluster.bridge(n) for n in nodes])
+        cluster.variables = build.variables
+        for n in nodes:
+            cluster.start(n)
+        cluster.wait_for("the nodes serve", lambda: is_serving(cluster))
+        yield cluster
+
+
+def is_serving(cluster: Cluster) -> bool:
+    cluster.check_running()
+    are_connected = cluster.sum("peer_up") == len(cluster.running) ** 2
+    return are_connected and all(map(cluster.is_healthy, cluster.running))
+
+
+def fill(cluster: Cluster, table: str, options: Options) -> None:
+    """Creates a table, and writes every key once."""
+    sizes = ["--keys", options.items, "--outstanding", CONNECTIONS]
+    if table == NATIVE_TABLE:
+        bench(["--connect", cluster.bridge(0), *sizes, "--preload", "--requests", 1], program=options.bench)
+        return
+    if not ask(cluster.http_port(0), "CreateTable", TableName=table, **TABLES[table]):
+        sys.exit(f"{cluster.programs} cannot create the table `{table}`")
+    ports = [cluster.http_port(n) for n in cluster.running]
+    cluster.wait_for("the table is ready", lambda: all(ask(port, "Scan", TableName=table) for port in ports))
+    # slipring-bench writes the keys before it reads them.
+    gets = ["--table", table, "--gets", "--warmup", 0, "--duration", 0.01]
+    bench(["dynamodb", "--connect", cluster.http(0), *sizes, *gets], program=options.bench)
+
+
+def pin(clusters: list[Cluster]) -> None:
+    """Moves the nodes to the first core. The clients inherit the last core from this process."""
+    cores = os.sched_getaffinity(0)
+    for pid in pids(*clusters):
+        subprocess.run(["taskset", "-acp", str(min(cores)), str(pid)], capture_output=True, check=True)
+    os.sched_setaffinity(0, {max(cores)})
+
+
+def pids(*clusters: Cluster) -> list[int]:
+    return [process.pid for cluster in clusters for process in cluster.running.values()]
+
+
+# --- measuring ---
+
+
+def measure(clusters: list[Cluster], request: Request, options: Options) -> list[Result]:
+    """Returns one result for each cluster."""
+
+    def turn_of_all(number: int, duration_s: float) -> list[Turn]:
+        with ThreadPoolExecutor(len(clusters)) as clients:
+            begun = [clients.submit(turn, cluster, request, number, duration_s, options) for cluster in clusters]
+        return [client.result() for client in begun]
+
+    settle(pids(*clusters))
+    turn_of_all(0, WARMUP_S)
+    before = [counts(cluster) for cluster in clusters]
+    rounds = [turn_of_all(number + 1, options.duration) for number in range(options.rounds)]
+    results = []
+    for at, cluster in enumerate(clusters):
+        turns = [one[at] for one in rounds]
+        results.append(Result(turns, before[at], counts(cluster)))
+    return results
+
+
+def turn(cluster: Cluster, request: Request, number: int, duration_s: float, options: Options) -> Turn:
+    command = load(cluster, request, options)
+    command += ["--value-bytes", value_bytes(number), "--keys", options.items]
+    command += ["--warmup", 0, "--duration", duration_s]
+    before_s = cpu_s(pids(cluster))
+    report = bench(command, program=options.bench)
+    taken_s = cpu_s(pids(cluster)) - before_s
+    requests = sum(line["requests"] for line in report["operations"])
+    errors = [line["errors"] for line in report["operations"] if line["errors"]]
+    if errors or not requests:
+        sys.exit(f"{cluster.programs} has answered {requests} requests of a turn, with these errors: {errors}")
+    return Turn(requests, taken_s * 1e6)
+
+
+def load(cluster: Cluster, request: Request, options: Options) -> list[object]:
+    """Returns the arguments that tell slipring-bench what to send, to which nodes, and how fast."""
+    nodes = list(cluster.running) if options.through == "all" else [0]
+    rate = ["--rate", options.rate] if options.rate else []
+    if request.table == NATIVE_TABLE:
+        addresses = ",".join(map(cluster.bridge, nodes))
+        mode = "open" if options.rate else "closed"
+        pace = ["--mode", mode, "--outstanding", CONNECTIONS // len(nodes), *rate]
+        return ["--connect", addresses, *request.flags, *pace]
+    addresses = ",".join(map(cluster.http, nodes))
+    pace = ["--outstanding", CONNECTIONS, *rate]
+    return ["dynamodb", "--connect", addresses, "--table", request.table, "--no-preload", *request.flags, *pace]
+
+
+def counts(cluster: Cluster) -> Figures:
+    """Returns the totals of all nodes, without the metrics that the build lacks."""
+    lines = [line for n in cluster.running for line in cluster.metrics(n)]
+    totals = {}
+    for name, metric in METRICS.items():
+        samples = [line for line in lines if line.startswith((f"{metric} ", f"{metric}{{"))]
+        if samples:
+            totals[name] = sum(float(sample.split()[-1]) for sample in samples)
+    totals["wake-ups"] = sum(wake_ups(pid) for pid in pids(cluster))
+    totals["write calls"] = sum(counter(pid, "io", "syscw") for pid in pids(cluster))
+    totals["KiB to disk"] = sum(counter(pid, "io", "write_bytes") for pid in pids(cluster)) / 1024
+    return totals
+
+
+def wake_ups(pid: int) -> int:
+    threads = Path(f"/proc/{pid}/task").iterdir()
+    return sum(counter(pid, f"task/{thread.name}/status", "voluntary_ctxt_switches") for thread in threads)
+
+
+# --- the report ---
+
+
+def cells(result: Result, first: Result, options: Options) -> Iterator[str]:
+    """The figures are means over all turns, because a median would hide the turns with a flush."""
+    seconds = options.rounds * options.duration
+    yield f"{result.requests / seconds:,.0f}"
+    yield "" if result is first else result.rate_ratio(first).text(digits=2)
+    yield f"{result.cpu_us / result.requests:,.1f}"
+    yield "" if result is first else result.cpu_ratio(first).text(digits=2)
+    for name in COUNTS:
+        count = result.count(name)
+        yield "-" if count is None else f"{count:,.2f}"
 
 
 if __name__ == "__main__":
