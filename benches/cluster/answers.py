@@ -5,6 +5,8 @@ import textwrap
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+from questions import LATENCY_RATES
+from turns import Spread, extremes, quartiles
 from workloads import Figures, row
 
 PAGE_WIDTH = 100
@@ -34,6 +36,8 @@ HEADLINES = {
     "`GetItem` on one node": ("one-node", "Dynoxide", "get"),
 }
 
+Round = dict[str, Figures]
+
 
 @dataclass(frozen=True)
 class Report:
@@ -46,7 +50,9 @@ class Report:
     peer: str | None
     duration_s: float
     connections: int
-    rounds: list[dict[str, Figures]]
+    rounds: list[Round]
+    # Whether the servers kept running, so that the lines of a round are neighbouring turns.
+    in_turns: bool = False
 
     @property
     def lines(self) -> list[str]:
@@ -58,25 +64,29 @@ class Report:
     def median(self, line: str, figure: str) -> float:
         return statistics.median(self.values(line, figure))
 
-    def ratio(self, line: str, base: str, figure: str) -> float:
-        """Divides the medians, so that a reader can check the result against the table."""
-        return self.median(line, figure) / self.median(base, figure)
+    def spread(self, values: list[float]) -> Spread:
+        return quartiles(values) if self.in_turns else extremes(values)
 
     def with_range(self, line: str, figure: str, digits: int = 0) -> str:
-        values = self.values(line, figure)
-        numbers = [statistics.median(values), min(values), max(values)]
-        median, lowest, highest = (f"{number:,.{digits}f}" for number in numbers)
-        return median if lowest == highest else f"{median} ({lowest} to {highest})"
+        return self.spread(self.values(line, figure)).text(digits)
+
+    def ratio(self, line: str, base: str, figure: str) -> Spread:
+        """Divides within each round, where both lines have met nearly the same machine."""
+        return self.spread([lines[line][figure] / lines[base][figure] for lines in self.rounds])
 
     def times(self, line: str, base: str, figure: str) -> str:
-        """Compares two lines. If their ranges overlap, one ratio would claim too much, so this gives a range."""
-        ours = self.values(line, figure)
-        theirs = self.values(base, figure)
-        lowest = min(ours) / max(theirs)
-        highest = max(ours) / min(theirs)
+        """Compares two lines, and claims no more than their ranges show."""
+        if self.in_turns:
+            ratio = self.ratio(line, base, figure)
+            median, low, high = ratio.numbers(ratio.digits)
+            return f"{median} times (quartiles {low} to {high})"
+        ours = extremes(self.values(line, figure))
+        theirs = extremes(self.values(base, figure))
+        lowest = ours.low / theirs.high
+        highest = ours.high / theirs.low
         if lowest < 1 < highest and round(lowest, 1) != round(highest, 1):
             return f"{lowest:.1f} to {highest:.1f} times"
-        return f"{self.ratio(line, base, figure):.1f} times"
+        return f"{ours.median / theirs.median:.1f} times"
 
 
 def three_nodes(report: Report) -> Iterator[str]:
@@ -84,6 +94,22 @@ def three_nodes(report: Report) -> Iterator[str]:
     gets = report.times("Slipring get", "etcd get", "rate")
     yield paragraph(f"Three nodes serve {puts} as many puts as etcd, and {gets} as many gets.")
     yield from beside(report, "etcd", BESIDE_ETCD)
+
+
+def latency(report: Report) -> Iterator[str]:
+    highest = max(LATENCY_RATES)
+    puts = report.times(f"Slipring put at {highest}", f"etcd put at {highest}", "put_p50_ms")
+    gets = report.times(f"Slipring get at {highest}", f"etcd get at {highest}", "get_p50_ms")
+    yield paragraph(
+        f"At {highest:,} requests a second, the median put takes {puts} as long as in etcd, and the median get {gets}."
+    )
+    yield "| request | per second | server | p50, in ms | p99, in ms |"
+    yield "|---|--:|---|--:|--:|"
+    for title, request in BESIDE_ETCD.items():
+        figures = {f"{request}_p50_ms": 2, f"{request}_p99_ms": 2}
+        for rate in LATENCY_RATES:
+            for cells in compared(report, "etcd", f"{request} at {rate}", figures):
+                yield row([title, f"{rate:,}", *cells])
 
 
 def failover(report: Report) -> Iterator[str]:
@@ -116,7 +142,7 @@ def costs(report: Report) -> Iterator[str]:
     yield "|---|--:|--:|"
     for title, line in COSTS.items():
         gets = report.ratio(line, "get", "cpu_us")
-        yield row([title, report.with_range(line, "cpu_us"), f"{gets:.1f}"])
+        yield row([title, report.with_range(line, "cpu_us"), gets.text(digits=1)])
 
 
 def index_queries(report: Report) -> Iterator[str]:
@@ -150,21 +176,36 @@ def beside(report: Report, peer: str, requests: dict[str, str]) -> Iterator[str]
     yield "| request | server | per second | p99, in ms |"
     yield "|---|---|--:|--:|"
     for title, request in requests.items():
-        for server in ["Slipring", peer]:
-            line = f"{server} {request}"
-            yield row([title, server, report.with_range(line, "rate"), report.with_range(line, "p99_ms", digits=1)])
+        for cells in compared(report, peer, request, {"rate": 0, "p99_ms": 1}):
+            yield row([title, *cells])
+
+
+def compared(report: Report, peer: str, request: str, figures: dict[str, int]) -> Iterator[list[str]]:
+    """Yields the cells of Slipring, of its peer, and of their ratio. `figures` has the decimals of each figure."""
+    for server in ["Slipring", peer]:
+        cells = [report.with_range(f"{server} {request}", figure, digits) for figure, digits in figures.items()]
+        yield [server, *cells]
+    ratios = [report.ratio(f"Slipring {request}", f"{peer} {request}", figure) for figure in figures]
+    yield ["ratio", *(ratio.text(ratio.digits) for ratio in ratios)]
 
 
 def conditions(reports: dict[str, Report]) -> Iterator[str]:
     """Yields one list item for each run."""
     runs: dict[str, list[str]] = {}
     for question, report in reports.items():
-        rounds = f"{len(report.rounds)} × {report.duration_s:g} s per measurement" if report.duration_s else "one run"
-        run = f"commit {report.commit} on {report.date}, {rounds}. The machine had {report.machine}."
+        run = f"commit {report.commit} on {report.date}, {schedule(report)}. The machine had {report.machine}."
         link = f"[{question}](../../benches/reports/{question}.json)"
         runs.setdefault(run, []).append(link)
     for run, links in runs.items():
         yield wrap(f"- {', '.join(links)}: {run}", indent="  ")
+
+
+def schedule(report: Report) -> str:
+    if report.in_turns:
+        return f"in turns of {report.duration_s:g} s"
+    if report.duration_s:
+        return f"{len(report.rounds)} × {report.duration_s:g} s per measurement"
+    return "one run"
 
 
 def headlines(reports: dict[str, Report]) -> Iterator[str]:
@@ -173,10 +214,11 @@ def headlines(reports: dict[str, Report]) -> Iterator[str]:
         if report := reports.get(question):
             ours = report.median(f"Slipring {request}", "rate")
             theirs = report.median(f"{peer} {request}", "rate")
-            rows.append(row([title, f"{ours:,.0f}", f"{peer}: {theirs:,.0f}"]))
+            times = report.times(f"Slipring {request}", f"{peer} {request}", "rate")
+            rows.append(row([title, f"{ours:,.0f}", f"{peer}: {theirs:,.0f}", times]))
     if rows:
-        yield "| requests per second | Slipring | peer, in the same run |"
-        yield "|---|--:|---|"
+        yield "| requests per second | Slipring | peer, in the same run | ratio |"
+        yield "|---|--:|---|---|"
         yield from rows
 
 

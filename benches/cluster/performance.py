@@ -2,10 +2,12 @@
 """Measures the questions of the performance page, and generates its figures and those of the README.
 
 Each question's report is stored in benches/reports as soon as it is complete. A question that fails keeps
-its last report. Everything listens on 127.0.0.1 only, and is stopped at the end.
+its last report. Questions that compare keep their servers running, and a round is one short turn of each load.
+Everything listens on 127.0.0.1 only, and is stopped at the end.
 """
 
 import argparse
+import contextlib
 import dataclasses
 import datetime
 import json
@@ -23,7 +25,7 @@ from typing import NamedTuple
 import aged
 import answers
 import questions
-from answers import Report
+from answers import Report, Round
 from compare import ROOT, machine, say
 from compare_dynamodb import RIVALS
 from leader_tables import PROBED_KEYS
@@ -35,6 +37,11 @@ REPORTS = "benches/reports"
 BLOCK = re.compile(r"<!-- (?P<name>[a-z-]+):begin -->\n.*?<!-- (?P=name):end -->", re.DOTALL)
 BUSY_SHARE_MAX = 0.1
 BUSY_SAMPLE_S = 2
+ROUNDS = 3
+DURATION_S = 4
+TURN_S = 1
+# At the lowest fixed rate, this is enough to open every connection.
+TURN_WARMUP_S = 0.15
 # The page describes this setup, so it has no flags.
 SETUP = {"items": 10_000, "attributes": 10, "consistent": False, "workers": os.cpu_count(), "base_port": 17700}
 
@@ -43,15 +50,18 @@ class Question(NamedTuple):
     measure: Callable[[Options], Lines]
     answer: Callable[[Report], Iterator[str]]
     connections: int
+    # How many turns each load gets, if the question keeps its servers running and loads them in turns.
+    turns: int = 0
     # A long question has one round without a time limit, and runs only if `--only` names it.
     is_long: bool = False
 
 
 QUESTIONS = {
-    "three-nodes": Question(questions.three_nodes, answers.three_nodes, connections=64),
+    "three-nodes": Question(questions.three_nodes, answers.three_nodes, connections=64, turns=13),
+    "latency": Question(questions.latency, answers.latency, connections=32, turns=7),
     "failover": Question(questions.failover, answers.failover, connections=PROBED_KEYS),
-    "one-node": Question(questions.one_node, answers.one_node, connections=64),
-    "costs": Question(questions.costs, answers.costs, connections=32),
+    "one-node": Question(questions.one_node, answers.one_node, connections=64, turns=5),
+    "costs": Question(questions.costs, answers.costs, connections=32, turns=7),
     "index-queries": Question(questions.index_queries, answers.index_queries, connections=32),
     "aged": Question(aged.measure, answers.aged, connections=aged.CONNECTIONS, is_long=True),
 }
@@ -94,9 +104,9 @@ def arguments() -> Options:
     action.add_argument("--render", action="store_true", help="only generate the figures from the stored reports")
     short = [name for name, question in QUESTIONS.items() if not question.is_long]
     parser.add_argument("--only", nargs="+", choices=QUESTIONS, default=short, help="measure only these")
-    parser.add_argument("--rounds", type=int, default=3, help="how often to measure (default 3)")
-    parser.add_argument("--duration", type=float, default=4, help="seconds per measurement (default 4)")
-    parser.add_argument("--time-limit", type=int, default=90, help="seconds after which a round fails (default 90)")
+    parser.add_argument("--rounds", type=int, help=f"how often to measure (default {ROUNDS}, and more in turns)")
+    parser.add_argument("--duration", type=float, help=f"seconds per load (default {DURATION_S}, or {TURN_S} in turns)")
+    parser.add_argument("--time-limit", type=int, default=90, help="seconds until a round or turn fails (default 90)")
     parser.add_argument("--dir", type=Path, default=ROOT / "target", help="a folder on the disk to measure")
     parser.add_argument("--dynoxide", type=Path, default=RIVALS / "bin" / "dynoxide", help="the program of Dynoxide")
     parser.add_argument("--aged-data", type=Path, help="a new folder that keeps the aged cluster for later runs")
@@ -104,9 +114,8 @@ def arguments() -> Options:
     parser.add_argument("--allow-busy", action="store_true", help="measure although the machine is busy")
     parser.set_defaults(**SETUP)
     options = parser.parse_args()
-    if options.rounds < 1 or options.duration <= 0:
+    if any(value is not None and value <= 0 for value in [options.rounds, options.duration]):
         parser.error("--rounds and --duration must be positive")
-    options.warmup = options.duration / 4
     return options
 
 
@@ -173,32 +182,59 @@ def cpu_ticks() -> tuple[int, int]:
 
 
 def measure(name: str, options: Options, conditions: Conditions) -> Report:
+    question = QUESTIONS[name]
     peer = questions.peer_version(name, options)
-    connections = QUESTIONS[name].connections
-    if QUESTIONS[name].is_long:
-        options = questions.changed(options, rounds=1, time_limit=0, duration=0)
-    rounds = []
-    for number in range(options.rounds):
-        begun = time.monotonic()
-        settings = questions.changed(options, round=number, connections=connections)
-        rounds.append(measure_round(QUESTIONS[name], settings))
-        say(f"{name}: round {number + 1} of {options.rounds} took {time.monotonic() - begun:.0f} s")
-    return Report(*conditions, peer, options.duration, connections, rounds)
-
-
-def measure_round(question: Question, options: Options) -> dict[str, Figures]:
-    signal.alarm(options.time_limit)
+    options = settings(question, options)
+    begun = time.monotonic()
     try:
-        lines = dict(question.measure(options))
+        rounds = measure_turns(question, options) if question.turns else measure_rounds(name, options)
     finally:
         signal.alarm(0)
-    for line, figures in lines.items():
-        if figures.get("failed") or figures.get("rate") == 0:
-            sys.exit(f"{line}: requests have failed, or none was answered in time")
-    return {line: rounded(figures) for line, figures in lines.items()}
+    say(f"{name} took {time.monotonic() - begun:.0f} s")
+    return Report(*conditions, peer, options.duration, question.connections, rounds, in_turns=bool(question.turns))
 
 
-def rounded(figures: Figures) -> Figures:
+def settings(question: Question, options: Options) -> Options:
+    """Adds the question's own settings to the options."""
+    options = questions.changed(options, connections=question.connections)
+    if question.is_long:
+        return questions.changed(options, rounds=1, time_limit=0, duration=0)
+    if question.turns:
+        duration = options.duration or TURN_S
+        rounds = options.rounds or question.turns
+        return questions.changed(options, rounds=rounds, duration=duration, warmup=TURN_WARMUP_S)
+    duration = options.duration or DURATION_S
+    rounds = options.rounds or ROUNDS
+    return questions.changed(options, rounds=rounds, duration=duration, warmup=duration / 4)
+
+
+def measure_rounds(name: str, options: Options) -> list[Round]:
+    rounds = []
+    for number in range(options.rounds):
+        say(f"{name}: round {number + 1} of {options.rounds}")
+        signal.alarm(options.time_limit)
+        lines = dict(QUESTIONS[name].measure(questions.changed(options, round=number)))
+        rounds.append({line: checked(line, figures) for line, figures in lines.items()})
+    return rounds
+
+
+def measure_turns(question: Question, options: Options) -> list[Round]:
+    """The first round holds the first turn of each line, and so on."""
+    rounds: list[Round] = [{} for _ in range(options.rounds)]
+    signal.alarm(options.time_limit)
+    # Closing the generator stops its servers, also if a check fails.
+    with contextlib.closing(question.measure(options)) as lines:
+        for line, figures in lines:
+            signal.alarm(options.time_limit)
+            unfinished = next(one for one in rounds if line not in one)
+            unfinished[line] = checked(line, figures)
+    return rounds
+
+
+def checked(line: str, figures: Figures) -> Figures:
+    """Returns the figures as a report stores them, if all their requests have succeeded."""
+    if figures.get("failed") or figures.get("rate") == 0:
+        sys.exit(f"{line}: requests have failed, or none was answered in time")
     return {name: round(value, 3) for name, value in figures.items()}
 
 

@@ -1,30 +1,93 @@
-"""Measures one round of each question on the performance page. Each round starts its servers afresh."""
+"""Measures the questions of the performance page.
 
+A question in turns keeps its servers running, and yields the lines of all its rounds. Each other question
+yields one round, for which it starts its servers afresh.
+"""
+
+import contextlib
 import shutil
 import subprocess
 import sys
+from collections.abc import Iterator
 from dataclasses import replace
+from functools import partial
 
-import workloads
+from cluster import Cluster
 from index_fanout import SHAPES, loaded_nodes
 from leader_tables import ETCD_PORTS, FAULTS, NODES, etcd, outage_s, slipring
 from streams import STREAM
-from workloads import PLAIN_TABLE, SMALL_VALUE_BYTES, Lines, Options, Target, node_command, scratch, server
+from turns import Load, in_turns, value_bytes
+from workloads import (
+    PLAIN_TABLE,
+    PORTS,
+    SMALL_VALUE_BYTES,
+    Figures,
+    Lines,
+    Options,
+    Target,
+    dynoxide_command,
+    node_command,
+    scratch,
+    server,
+)
 
+LATENCY_RATES = [300, 1000]
 ONE_NODE_WORKLOADS = ["get", "query", "put"]
 
 
 def three_nodes(options: Options) -> Lines:
-    with slipring(options.dir, options.programs) as cluster:
+    with beside_etcd(options) as (nodes, members):
+        # The gets come first, because writes leave compactions behind.
+        yield from in_turns(gets(nodes, members), options.rounds)
+        yield from in_turns(puts(nodes, members), options.rounds)
+
+
+def latency(options: Options) -> Lines:
+    if not etcd_load_has("--rate", options):
+        sys.exit("`slipring-bench etcd` lacks the option --rate")
+    with beside_etcd(options) as (nodes, members):
+        for requests in [gets, puts]:
+            for rate in LATENCY_RATES:
+                loads = requests(nodes, members, "--rate", rate)
+                for line, figures in in_turns(loads, options.rounds):
+                    yield f"{line} at {rate}", figures
+
+
+@contextlib.contextmanager
+def beside_etcd(options: Options) -> Iterator[tuple[Target, Target]]:
+    """Runs three nodes and three members of etcd, which hold all items."""
+    with slipring(options.dir, options.programs) as cluster, etcd(options.dir, options.programs) as processes:
         ports = [cluster.http_port(n) for n in NODES]
         nodes = Target(options, cluster, ports, options.items)
-        # The gets come first, because slipring-bench writes every key once before them.
-        yield "Slipring get", nodes.run("dynamodb", "--gets", "--consistent")
-        yield "Slipring put", nodes.run("dynamodb", "--write", "changing-put")
-    with etcd(options.dir, options.programs) as processes:
         members = Target(options, processes, ETCD_PORTS, options.items)
-        yield "etcd get", members.run("etcd", "--gets")
-        yield "etcd put", members.run("etcd")
+        for target, command in [(nodes, "dynamodb"), (members, "etcd")]:
+            target.run(command, "--gets", duration_s=0.1)  # This writes every key once.
+            target.settle()
+        yield nodes, members
+
+
+def gets(nodes: Target, members: Target, *flags: object) -> list[Load]:
+    no_preload = ["--no-preload"] if etcd_load_has("--no-preload", members.options) else []
+    return [
+        Load("Slipring get", nodes, lambda _: nodes.run("dynamodb", "--gets", "--consistent", "--no-preload", *flags)),
+        Load("etcd get", members, lambda _: members.run("etcd", "--gets", *no_preload, *flags)),
+    ]
+
+
+def puts(nodes: Target, members: Target, *flags: object) -> list[Load]:
+    def put(target: Target, command: list[str], turn: int) -> Figures:
+        resized = replace(target, value_bytes=value_bytes(turn))
+        return resized.run(*command, *flags)
+
+    return [
+        Load("Slipring put", nodes, partial(put, nodes, ["dynamodb", "--write", "changing-put"])),
+        Load("etcd put", members, partial(put, members, ["etcd"])),
+    ]
+
+
+def etcd_load_has(flag: str, options: Options) -> bool:
+    usage = subprocess.check_output([options.programs / "slipring-bench", "etcd", "--help"], text=True)
+    return flag in usage.split()
 
 
 def failover(options: Options) -> Lines:
@@ -34,36 +97,53 @@ def failover(options: Options) -> Lines:
 
 
 def one_node(options: Options) -> Lines:
-    options = changed(options, workloads=ONE_NODE_WORKLOADS)
-    with scratch(options) as work, server(options, work, node_command(options, work), options.items) as node:
-        node.load()
-        for name in options.workloads:
-            yield f"Slipring {name}", node.workload(name)
-    for name, figures in workloads.dynoxide(options):
-        yield f"Dynoxide {name}", figures
+    with contextlib.ExitStack() as stack:
+        targets: dict[str, Target] = {}
+        for name, command in {"Slipring": node_command, "Dynoxide": dynoxide_command}.items():
+            own = changed(options, base_port=options.base_port + PORTS * len(targets))
+            work = stack.enter_context(scratch(own))
+            targets[name] = stack.enter_context(server(own, work, command(own, work), own.items))
+            targets[name].load()
+        for request in ONE_NODE_WORKLOADS:
+            loads = [workload(f"{name} {request}", target, request) for name, target in targets.items()]
+            yield from in_turns(loads, options.rounds)
 
 
 def costs(options: Options) -> Lines:
     with slipring(options.dir, options.programs) as cluster:
         ports = [cluster.http_port(n) for n in NODES]
-        plain = Target(options, cluster, ports, options.items, SMALL_VALUE_BYTES)
+        # The reads have a table of their own, so that the writes between their turns leave its cached items alone.
+        read = Target(options, cluster, ports, options.items, SMALL_VALUE_BYTES, table="read")
+        read.load(PLAIN_TABLE)
+        plain = replace(read, table="plain")
         plain.load(PLAIN_TABLE)
-        for name in ["get", "query", "put", "transact-write"]:
-            yield name, plain.workload(name)
-            plain.settle()
-
-        indexed = replace(plain, table="indexed")
+        indexed = replace(read, table="indexed")
         indexed.load()
-        yield "indexed put", indexed.workload("put")
-
-        streamed = replace(plain, table="streamed")
+        streamed = replace(read, table="streamed")
         streamed.load({**PLAIN_TABLE, "StreamSpecification": STREAM})
-        before = cluster.sum("stream_written_records_total")
-        figures = streamed.workload("put")
-        records = cluster.sum("stream_written_records_total") - before
-        if records < 0.9 * figures["rate"] * options.duration:
-            sys.exit("the puts have made too few records")
-        yield "streamed put", figures
+        # The plain put stands in the middle, because the other writes are compared with it.
+        loads = [
+            workload("query", read, "query"),
+            workload("get", read, "get"),
+            workload("indexed put", indexed, "put"),
+            workload("put", plain, "put"),
+            Load("streamed put", streamed, lambda _: streamed_puts(cluster, streamed)),
+            workload("transact-write", plain, "transact-write"),
+        ]
+        yield from in_turns(loads, options.rounds)
+
+
+def streamed_puts(cluster: Cluster, streamed: Target) -> Figures:
+    before = cluster.sum("stream_written_records_total")
+    figures = streamed.workload("put")
+    records = cluster.sum("stream_written_records_total") - before
+    if records < 0.9 * figures["rate"] * streamed.options.duration:
+        sys.exit("the puts have made too few records")
+    return figures
+
+
+def workload(line: str, target: Target, name: str) -> Load:
+    return Load(line, target, lambda _: target.workload(name))
 
 
 def index_queries(options: Options) -> Lines:
@@ -74,7 +154,7 @@ def index_queries(options: Options) -> Lines:
 
 def peer_version(question: str, options: Options) -> str | None:
     """Returns the version of the server that the question compares with, if there is one."""
-    program = {"three-nodes": "etcd", "one-node": options.dynoxide}.get(question)
+    program = {"three-nodes": "etcd", "latency": "etcd", "one-node": options.dynoxide}.get(question)
     if program is None:
         return None
     if not shutil.which(program):
