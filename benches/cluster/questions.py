@@ -43,8 +43,6 @@ def three_nodes(options: Options) -> Lines:
 
 
 def latency(options: Options) -> Lines:
-    if not etcd_load_has("--rate", options):
-        sys.exit("`slipring-bench etcd` lacks the option --rate")
     with beside_etcd(options) as (nodes, members):
         for requests in [gets, puts]:
             for rate in LATENCY_RATES:
@@ -67,10 +65,9 @@ def beside_etcd(options: Options) -> Iterator[tuple[Target, Target]]:
 
 
 def gets(nodes: Target, members: Target, *flags: object) -> list[Load]:
-    no_preload = ["--no-preload"] if etcd_load_has("--no-preload", members.options) else []
     return [
         Load("Slipring get", nodes, lambda _: nodes.run("dynamodb", "--gets", "--consistent", "--no-preload", *flags)),
-        Load("etcd get", members, lambda _: members.run("etcd", "--gets", *no_preload, *flags)),
+        Load("etcd get", members, lambda _: members.run("etcd", "--gets", "--no-preload", *flags)),
     ]
 
 
@@ -83,11 +80,6 @@ def puts(nodes: Target, members: Target, *flags: object) -> list[Load]:
         Load("Slipring put", nodes, partial(put, nodes, ["dynamodb", "--write", "changing-put"])),
         Load("etcd put", members, partial(put, members, ["etcd"])),
     ]
-
-
-def etcd_load_has(flag: str, options: Options) -> bool:
-    usage = subprocess.check_output([options.programs / "slipring-bench", "etcd", "--help"], text=True)
-    return flag in usage.split()
 
 
 def failover(options: Options) -> Lines:

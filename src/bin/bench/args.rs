@@ -49,7 +49,7 @@ pub enum Command {
     Redis(Peer),
     /// The same load on etcd over gRPC, for the comparison. Its gets are linearizable.
     #[command(hide = true)]
-    Etcd(Peer),
+    Etcd(Etcd),
     /// Writes or reads of the DynamoDB API, on a node or any other server of that API. The table
     /// must be there, with the text `id` as its partition key.
     Dynamodb(DynamoDb),
@@ -229,6 +229,20 @@ pub struct Peer {
     /// A picture of it.
     #[command(flatten)]
     pub plot: PlotArguments,
+}
+
+/// Load on etcd.
+#[derive(Clone, Debug, Args)]
+pub struct Etcd {
+    /// As for other stores.
+    #[command(flatten)]
+    pub peer: Peer,
+    /// Do not write the keys before they are read.
+    #[arg(long)]
+    pub no_preload: bool,
+    /// Requests per second, instead of as many as are answered.
+    #[arg(long)]
+    pub rate: Option<f64>,
 }
 
 /// The requests that write items.

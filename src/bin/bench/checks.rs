@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::args::{DiskReads, DynamoDb, Limits, Load, Mode, Peer, Shape, Workload};
+use super::args::{DiskReads, DynamoDb, Etcd, Limits, Load, Mode, Peer, Shape, Workload};
 use super::failure::Failure;
 use super::workload::BLOCK_ITEMS;
 
@@ -55,6 +55,15 @@ impl Limits {
 impl DynamoDb {
     /// Checks that the arguments are in range.
     pub fn check(&self) -> Result<(), Failure> {
+        demand(self.rate.is_none_or(is_positive), "--rate must be positive")?;
+        self.peer.check()
+    }
+}
+
+impl Etcd {
+    /// Checks that the arguments are in range.
+    pub fn check(&self) -> Result<(), Failure> {
+        demand(self.peer.shape == Shape::Connections, "--shape does not apply to etcd")?;
         demand(self.rate.is_none_or(is_positive), "--rate must be positive")?;
         self.peer.check()
     }

@@ -3,6 +3,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::io;
+use std::thread;
 use std::time::{Duration, Instant};
 
 use bytes::{BufMut as _, Bytes};
@@ -13,9 +14,10 @@ use rand::{Rng, SeedableRng};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::args::{Peer, Shape};
+use super::args::{Etcd, Peer};
 use super::failure::Failure;
 use super::keys::name;
+use super::pacer::Schedule;
 use super::peers::report;
 use super::tally::{Kind, Tally};
 use super::target::runtime;
@@ -32,21 +34,23 @@ type Connection = SendRequest<Bytes>;
 
 /// Preloads the keys if they will be read, then measures and prints. Returns how many requests
 /// failed.
-pub fn run(peer: &Peer) -> Result<u64, Failure> {
-    peer.check()?;
-    if peer.shape != Shape::Connections {
-        return Err(Failure::Usage { reason: "--shape does not apply to etcd".to_owned() });
-    }
+pub fn run(options: &Etcd) -> Result<u64, Failure> {
+    options.check()?;
+    let peer = &options.peer;
     let runtime = runtime()?;
     let connections = runtime.block_on(try_join_all(peer.connect.iter().map(|address| connect(address))))?;
     let load = Load { peer, connections, value: value(peer.value_bytes) };
-    if peer.gets {
+    if peer.gets && !options.no_preload {
         let preload = load.run(Kind::Put, Instant::now(), |sent| (sent < peer.keys).then_some(sent));
         runtime.block_on(preload).map_err(Failure::io("writing each key once"))?;
     }
     let kind = if peer.gets { Kind::Get } else { Kind::Put };
-    report(peer, |count_from, until| {
-        runtime.block_on(load.run(kind, count_from, |sent| (Instant::now() < until).then(|| sent * STRIDE % peer.keys)))
+    report(peer, |count_from, until| match options.rate {
+        Some(rate_per_s) => load.run_at_rate(kind, rate_per_s, count_from, until),
+        None => {
+            let key = |sent| (Instant::now() < until).then(|| sent * STRIDE % peer.keys);
+            runtime.block_on(load.run(kind, count_from, key))
+        }
     })
 }
 
@@ -84,22 +88,46 @@ impl Load<'_> {
         let one_by_one = async |connection| {
             while let Some(key) = key(sent.replace(sent.get() + 1)) {
                 let asked_at = Instant::now();
-                let outcome =
-                    timeout(CALL_TIMEOUT, self.call(connection, kind, key)).await?.map_err(io::Error::other)?;
-                let mut tally = tally.borrow_mut();
-                match outcome {
-                    _ if asked_at < count_from => {}
-                    Ok(()) => {
-                        tally.record(kind, asked_at.elapsed(), 1);
-                        tally.answered(kind, count_from.elapsed(), 1);
-                    }
-                    Err(error) => tally.record_error(kind, error, 1),
-                }
+                let outcome = self.call_in_time(connection, kind, key).await?;
+                count(&mut tally.borrow_mut(), kind, outcome, asked_at, count_from);
             }
             io::Result::Ok(())
         };
         try_join_all(self.connections.iter().cycle().take(self.peer.outstanding).map(one_by_one)).await?;
         Ok(tally.into_inner())
+    }
+
+    /// Gives each outstanding request a thread and a connection, as `steady` does. The timers of a
+    /// shared runtime would add up to a millisecond to each latency.
+    fn run_at_rate(&self, kind: Kind, rate_per_s: f64, count_from: Instant, until: Instant) -> io::Result<Tally> {
+        let Peer { connect: addresses, outstanding: workers, keys, .. } = self.peer;
+        let start = Instant::now();
+        let work = |worker: usize| {
+            let runtime = runtime().map_err(io::Error::other)?;
+            let connection =
+                runtime.block_on(connect(&addresses[worker % addresses.len()])).map_err(io::Error::other)?;
+            let mut schedule = Schedule::of_worker(start, rate_per_s, worker, *workers);
+            let mut tally = Tally::default();
+            let mut sent = worker;
+            while let Some(due) = schedule.wait(until) {
+                let outcome = runtime.block_on(self.call_in_time(&connection, kind, sent * STRIDE % keys))?;
+                count(&mut tally, kind, outcome, due, count_from);
+                sent += workers;
+            }
+            io::Result::Ok(tally)
+        };
+        thread::scope(|scope| {
+            let running: Vec<_> = (0..*workers).map(|worker| scope.spawn(move || work(worker))).collect();
+            let mut tally = Tally::default();
+            for worker in running {
+                tally.merge(&worker.join().expect("a worker does not panic")?);
+            }
+            Ok(tally)
+        })
+    }
+
+    async fn call_in_time(&self, connection: &Connection, kind: Kind, key: usize) -> io::Result<Result<(), String>> {
+        timeout(CALL_TIMEOUT, self.call(connection, kind, key)).await?.map_err(io::Error::other)
     }
 
     /// The inner error names the reason why etcd did not serve the request.
@@ -124,6 +152,18 @@ impl Load<'_> {
             Some("0") => Ok(()),
             status => Err(format!("Status{}", status.unwrap_or("Missing"))),
         })
+    }
+}
+
+/// Counts a request that has just been answered, unless it belongs to the warm-up.
+fn count(tally: &mut Tally, kind: Kind, outcome: Result<(), String>, asked_at: Instant, count_from: Instant) {
+    match outcome {
+        _ if asked_at < count_from => {}
+        Ok(()) => {
+            tally.record(kind, asked_at.elapsed(), 1);
+            tally.answered(kind, count_from.elapsed(), 1);
+        }
+        Err(error) => tally.record_error(kind, error, 1),
     }
 }
 

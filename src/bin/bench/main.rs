@@ -87,7 +87,7 @@ fn run(arguments: Arguments) -> Result<u64, Failure> {
         Some(Command::Limits(limits)) => limits::run(&limits),
         Some(Command::EchoServer { listen, until_input_ends }) => echo::serve(listen, until_input_ends).map(|()| 0),
         Some(Command::Redis(target)) => redis::run(&target),
-        Some(Command::Etcd(target)) => etcd::run(&target),
+        Some(Command::Etcd(options)) => etcd::run(&options),
         Some(Command::Dynamodb(options)) => dynamodb::run(&options),
         Some(Command::Workload(options)) => workload::run(&options),
         Some(Command::DiskReads(options)) => disk_reads::run(&options).map(|()| 0),

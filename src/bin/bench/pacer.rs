@@ -44,6 +44,20 @@ impl Schedule {
         Self { start, rate_per_s, taken: 0 }
     }
 
+    /// Returns the share of one of several workers that take turns.
+    pub fn of_worker(start: Instant, rate_per_s: f64, worker: usize, workers: usize) -> Self {
+        let offset = Duration::from_secs_f64(worker as f64 / rate_per_s);
+        Self::new(start + offset, rate_per_s / workers as f64)
+    }
+
+    /// Sleeps until the next instant, and returns it. Returns `None` if it is not before `until`.
+    pub fn wait(&mut self, until: Instant) -> Option<Instant> {
+        let due = Some(self.next_due()).filter(|due| *due < until)?;
+        std::thread::sleep(due.saturating_duration_since(Instant::now()));
+        self.taken += 1;
+        Some(due)
+    }
+
     /// Returns the next unused instant. It is computed from the start, so rounding errors do not
     /// add up.
     pub fn next_due(&self) -> Instant {

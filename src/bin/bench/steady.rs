@@ -16,7 +16,7 @@ use super::args::DynamoDb;
 use super::failure::Failure;
 use super::http::Response;
 use super::item_requests::Requests;
-use super::pacer::{Pacer, Schedule, Turn};
+use super::pacer::Schedule;
 use super::peers::{Dialect, dial, report};
 use super::tally::{Kind, Tally};
 
@@ -67,9 +67,8 @@ pub fn run(options: &DynamoDb, kind: Kind, rate_per_s: f64) -> Result<u64, Failu
                 requests: Requests::new(options, kind).starting_at(number * peer.keys / connections),
                 rng: StdRng::seed_from_u64(number as u64),
             };
-            let turn = Duration::from_secs_f64(number as f64 / rate_per_s);
-            let pacer = Pacer::Open(Schedule::new(start + turn, rate_per_s / connections as f64));
-            move || client.work(kind, pacer, count_from, until)
+            let schedule = Schedule::of_worker(start, rate_per_s, number, connections);
+            move || client.work(kind, schedule, count_from, until)
         };
         Ok(thread::scope(|scope| {
             let running: Vec<_> = (0..connections).map(|number| scope.spawn(work(number))).collect();
@@ -81,17 +80,9 @@ pub fn run(options: &DynamoDb, kind: Kind, rate_per_s: f64) -> Result<u64, Failu
 }
 
 impl Client<'_> {
-    fn work(mut self, kind: Kind, mut pacer: Pacer, count_from: Instant, until: Instant) -> Tally {
+    fn work(mut self, kind: Kind, mut schedule: Schedule, count_from: Instant, until: Instant) -> Tally {
         let (mut tally, mut request) = (Tally::default(), Vec::new());
-        loop {
-            let due = match pacer.turn(Instant::now()) {
-                Turn::Wait(due) if due < until => {
-                    thread::sleep(due.saturating_duration_since(Instant::now()));
-                    continue;
-                }
-                Turn::Send(due) if due < until => due,
-                Turn::Wait(_) | Turn::Send(_) => return tally,
-            };
+        while let Some(due) = schedule.wait(until) {
             request.clear();
             self.requests.ask(&mut request);
             let (outcome, repeated) = self.send_with_retries(&request);
@@ -107,6 +98,7 @@ impl Client<'_> {
                 Err(error) => tally.record_error(kind, error, 1),
             }
         }
+        tally
     }
 
     /// Sends a request with retries. Returns the outcome and the number of retries.
