@@ -101,6 +101,12 @@ pub trait Storage: Send + Sync + 'static {
         true
     }
 
+    /// Counts how often the engine has announced that it will flush the write buffer of
+    /// [`Space::Meta`] after a few more commits. What they delete never reaches its tables.
+    fn announced_flushes(&self) -> u64 {
+        0
+    }
+
     /// Returns the disk usage, for metrics and admission. It never waits for a running commit.
     fn usage(&self) -> Usage;
 }

@@ -2,6 +2,7 @@
 
 pub(super) mod engine;
 pub(super) mod errors;
+pub(super) mod flush_notice;
 pub(super) mod garbage;
 pub(super) mod half_created;
 pub(super) mod journal_tail;

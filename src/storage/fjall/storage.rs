@@ -21,6 +21,7 @@ use lsm_tree::Guard as _;
 
 use super::engine::Engine;
 use super::errors::{EngineOpenError, commit_error, is_damage, is_disk_full, read_error};
+use super::flush_notice::FlushNotice;
 use super::journal_tail::{self, journal_bytes};
 use super::options::MAX_SEALED_BUFFERS;
 use super::reclaimer::Compaction;
@@ -64,6 +65,7 @@ pub struct FjallStorage {
     opened_at: Instant,
     reopen_state: Mutex<ReopenState>,
     buffer_size: WriteBufferSize,
+    flush_notice: FlushNotice,
 }
 
 /// The state that survives a reopening of the engine.
@@ -93,6 +95,7 @@ impl FjallStorage {
             path: path.to_path_buf(),
             gate: Mutex::new(SpaceGate::new(options.reserve_bytes)),
             buffer_size: WriteBufferSize::new(options.write_buffer_bytes),
+            flush_notice: FlushNotice::default(),
             options,
             probe,
             opened_at: Instant::now(),
@@ -137,13 +140,21 @@ impl FjallStorage {
     fn make_room(&self, engine: &Engine) -> Result<(), Refusal> {
         for space in Space::ALL {
             let keyspace = engine.keyspace(space);
-            if self.buffer_size.is_exceeded_by(keyspace.tree.active_memtable().size()) {
+            if self.must_seal(space, keyspace.tree.active_memtable().size()) {
                 self.wait_for_flushes(engine, keyspace)?;
                 keyspace.rotate_memtable()?;
                 self.buffer_size.draw();
             }
         }
         Ok(())
+    }
+
+    fn must_seal(&self, space: Space, bytes: u64) -> bool {
+        let is_full = self.buffer_size.is_exceeded_by(bytes);
+        match space {
+            Space::Meta => self.flush_notice.has_ended(is_full, bytes > self.options.write_buffer_bytes),
+            Space::Records | Space::Hints | Space::Indexes => is_full,
+        }
     }
 
     fn wait_for_flushes(&self, engine: &Engine, keyspace: &Keyspace) -> Result<(), Refusal> {
@@ -346,6 +357,10 @@ impl Storage for FjallStorage {
                 false
             })
         })
+    }
+
+    fn announced_flushes(&self) -> u64 {
+        self.flush_notice.count()
     }
 
     fn usage(&self) -> Usage {
