@@ -12,7 +12,7 @@ use crate::messages::cluster::{TakeLeave, View};
 use crate::messages::counts::CountItems;
 use crate::messages::index::{DescribeIndexes, QueryIndex};
 use crate::messages::metadata::ChangeTables;
-use crate::messages::modify::{Modify, ReadSurely};
+use crate::messages::modify::{ChangeItem, Modify, ReadSurely};
 use crate::messages::streams::StreamRecipients;
 use crate::messages::together::Together;
 use crate::messages::transaction::{TransactGet, TransactWrite};
@@ -52,6 +52,8 @@ pub struct WorkerDoors {
     pub clients: ClientRecipients,
     /// Reads from primaries only, without fallbacks.
     pub get_from_primaries: Recipient<Together<GetFromPrimaries>>,
+    /// Changes of items whose keys the API has checked.
+    pub change: Recipient<Together<ChangeItem>>,
     /// Queries that need not see the latest writes.
     pub eventual_query: Recipient<EventualQuery>,
     /// Queries of several partition keys.

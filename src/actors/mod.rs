@@ -13,6 +13,7 @@ pub mod disk_marks;
 mod disk_usage;
 pub mod expiry;
 pub mod failure_detector;
+pub mod gathering;
 pub mod hints;
 mod history;
 pub mod indexes;
@@ -32,6 +33,7 @@ pub mod tombstones;
 pub mod transactions;
 pub mod unfilled;
 pub mod views;
+mod waves;
 
 // The module paths that version 0.1.0 made public.
 #[doc(hidden)]

@@ -15,6 +15,7 @@ use uuid::Uuid;
 
 use super::{CallError, ConnectError};
 use crate::calendar::millis;
+use crate::wire::bundle::PartId;
 use crate::wire::frame::{Frame, FrameKind, Payload};
 use crate::wire::handshake::{Hello, Role, Secret, Welcome, dial};
 use crate::wire::operation::{BridgeRequest, Operation};
@@ -221,7 +222,7 @@ impl Client {
         waited: Duration,
     ) -> Result<impl Future<Output = Result<Option<Frame>, Elapsed>> + use<>, String> {
         let (id, answer) = self.shared.expect_answer();
-        let pushed = self.shared.outbox.push_payload(FrameKind::Request, operation.number(), id, message);
+        let pushed = self.shared.outbox.push_part(FrameKind::Request, operation.number(), PartId::alone(id), message);
         if let Err(error) = pushed {
             lock(&self.shared.waiting).remove(&id);
             return Err(error.to_string());

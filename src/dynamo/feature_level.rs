@@ -32,6 +32,8 @@ impl FeatureLevel {
     pub(crate) const TIMELINES: Self = Self(4);
     /// Also version 0.5.0: reads of many partitions at once, and the counts and digests of tables.
     pub(crate) const BATCHED_READS: Self = Self::TIMELINES;
+    /// Also version 0.5.0: frames with several requests, and changes whose replies omit the items.
+    pub(crate) const BUNDLES: Self = Self::TIMELINES;
 
     /// The level of this version.
     pub(crate) const CURRENT: Self = Self::TIMELINES;

@@ -16,7 +16,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use super::ring::PartitionId;
+use super::ring::{PartitionId, Ring};
+use crate::item::{Key, TableSchema};
 
 const TABLE_END: u8 = 0;
 const PARTITION_BYTES: usize = 4;
@@ -52,6 +53,25 @@ impl RecordKey {
     ) -> Self {
         let mut bytes = Vec::with_capacity(PARTITION_BYTES + table.len() + 1 + key_bytes);
         put_prefix(&mut bytes, PartitionId(0), table);
+        Self::completed(bytes, append_key, partition_of)
+    }
+
+    /// Returns the key of an item's record. Items with the same partition key share a partition.
+    pub(crate) fn of_item(ring: &Ring, table: &TableSchema, key: &Key) -> Self {
+        let mut bytes =
+            Vec::with_capacity(PARTITION_BYTES + table.storage_name_capacity() + 1 + key.encoded_capacity());
+        bytes.extend_from_slice(&[0; PARTITION_BYTES]);
+        table.append_storage_name(&mut bytes);
+        bytes.push(TABLE_END);
+        Self::completed(bytes, |bytes| key.append_to(bytes), |partition_key| ring.partition_of(partition_key))
+    }
+
+    /// Appends the key to a prefix, and then fills in the partition.
+    fn completed(
+        mut bytes: Vec<u8>,
+        append_key: impl FnOnce(&mut Vec<u8>) -> usize,
+        partition_of: impl FnOnce(&[u8]) -> PartitionId,
+    ) -> Self {
         let begin = bytes.len();
         let end = begin + append_key(&mut bytes);
         let partition = partition_of(&bytes[begin..end]);
@@ -76,6 +96,11 @@ impl RecordKey {
         let rest = &self.0[PARTITION_BYTES..];
         let end = rest.iter().position(|byte| *byte == TABLE_END).unwrap_or(rest.len() - 1);
         &rest[end + 1..]
+    }
+
+    /// Like [`key`](Self::key), but shares the bytes.
+    pub(crate) fn item_key(&self) -> Bytes {
+        self.0.slice_ref(self.key())
     }
 
     /// Returns the bytes that all keys of this table and partition begin with.

@@ -15,7 +15,6 @@ mod connection_slots;
 pub mod dynamodb;
 mod entrance;
 mod front_page;
-pub mod gathering;
 mod health;
 mod held_reply;
 mod hosts;
@@ -55,6 +54,9 @@ use crate::metrics::{Metrics, StatementMetrics};
 use crate::wire::tls::TlsPort;
 use dynamodb::signature::AccessKey;
 use dynamodb::{Api, ApiError, Caller, Endpoint, Reply, Request};
+// This is the module's released name.
+#[doc(hidden)]
+pub use crate::actors::gathering;
 pub use health::Health;
 pub use hosts::Hosts;
 pub(crate) use hosts::is_loopback;

@@ -11,11 +11,11 @@ use actix::Recipient;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::gathering::Gathering;
 use super::item_counts::Census;
 use super::large_reads::LargeReads;
 use crate::actors::blueprint::Blueprint;
 use crate::actors::client_recipients::WorkerDoors;
+use crate::actors::gathering::Gathering;
 use crate::dynamo::census::RecordSizes;
 use crate::messages::TraceId;
 use crate::messages::backup::BackupRecipients;
@@ -24,7 +24,7 @@ use crate::messages::cluster::View;
 use crate::messages::counts::CountItems;
 use crate::messages::index::{DescribeIndexes, QueryIndex};
 use crate::messages::metadata::ChangeTables;
-use crate::messages::modify::{Modify, ReadSurely};
+use crate::messages::modify::{ChangeItem, Modify, ReadSurely};
 use crate::messages::streams::StreamRecipients;
 use crate::messages::transaction::{TransactGet, TransactWrite};
 use crate::messages::vectors::SearchVectors;
@@ -72,6 +72,8 @@ pub struct Store {
     pub scan: Recipient<Scan>,
     /// Writes that go through the item's sequencer.
     pub modify: Recipient<Modify>,
+    /// Like `modify`, for a key that has been checked against its table.
+    pub change: Gathering<ChangeItem>,
     /// Write transactions.
     pub transact_write: Recipient<TransactWrite>,
     /// Read transactions.
@@ -127,6 +129,7 @@ impl Store {
             streams,
             scan: clients.scan,
             modify: clients.modify,
+            change: Gathering::new(doors.change),
             surely,
             transact_write: clients.transact_write,
             transact_get: clients.transact_get,

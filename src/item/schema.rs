@@ -12,6 +12,7 @@
 //! table. It does not validate N, R and W. `Quorum::new` does that.
 
 use std::borrow::Cow;
+use std::io::Write as _;
 use std::sync::LazyLock;
 
 use serde::{Deserialize, Serialize};
@@ -240,6 +241,20 @@ impl TableSchema {
             TableId::BUILT_IN => Cow::Borrowed(self.name.as_str()),
             TableId(number) => Cow::Owned(format!("{}{ID_MARK}{number}", self.name)),
         }
+    }
+
+    /// Appends the [`storage_name`](Self::storage_name).
+    pub(crate) fn append_storage_name(&self, out: &mut Vec<u8>) {
+        out.extend_from_slice(self.name.as_str().as_bytes());
+        if self.id != TableId::BUILT_IN {
+            write!(out, "{ID_MARK}{}", self.id.0).expect("a vector takes all bytes");
+        }
+    }
+
+    /// Returns an upper bound on the length of the storage name.
+    pub(crate) fn storage_name_capacity(&self) -> usize {
+        const ID_DIGITS_MAX: usize = 10;
+        self.name.as_str().len() + 1 + ID_DIGITS_MAX
     }
 
     /// Returns the table name in a storage name. The table may have been dropped.

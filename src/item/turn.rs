@@ -61,6 +61,24 @@ pub enum Step {
     Expire(Modification),
 }
 
+impl Step {
+    /// Returns the change that the step makes or prepares.
+    fn modification(&self) -> Option<&Modification> {
+        match self {
+            Self::Change(modification)
+            | Self::ChangeWithTtl { modification, .. }
+            | Self::Prepare { modification, .. }
+            | Self::Expire(modification) => Some(modification),
+            Self::Settle { .. } => None,
+        }
+    }
+
+    /// Whether the step is an update. No other step needs the key attributes of its [`Turn`].
+    pub(crate) fn may_create_item_from_key(&self) -> bool {
+        self.modification().is_some_and(|modification| matches!(modification.action, Action::Update(_)))
+    }
+}
+
 /// The outcome of a step. No outcome is final until the result of the turn has been written.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StepOutcome {

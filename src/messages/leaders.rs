@@ -161,7 +161,7 @@ pub(crate) struct LeaderRead {
 }
 
 /// Appends a write to a log, and replies when the write may be acknowledged.
-#[derive(Clone, Debug, Message)]
+#[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "Result<(), LeadError>")]
 pub(crate) struct ProposeWrite {
     pub(crate) log: LogId,
@@ -206,8 +206,9 @@ pub(crate) type WriteReply = Box<dyn FnOnce(Result<(), LeadError>) + Send>;
 pub(crate) enum LeadError {
     /// This node does not lead the log, or cannot take the write now. Nothing was written.
     Retry,
-    /// The logs have no room until their followers or their stream catch up. Nothing was written.
-    Backlog(Overloaded),
+    /// The logs have no room until their followers or their stream catch up. Nothing was written,
+    /// and the write comes back for another attempt.
+    Backlog { limit: Overloaded, write: Box<ProposeWrite> },
     /// The disk is full. Nothing was written.
     Refused(StorageRefusal),
     /// The write may or may not be committed.

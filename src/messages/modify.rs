@@ -18,6 +18,7 @@ use thiserror::Error;
 use super::client::{GetError, GetReply, PutError, PutReply};
 use super::replica::StaleEpoch;
 use super::{LinkError, Overloaded, TraceId};
+use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::versions::context::Context;
 use crate::dynamo::versions::siblings::Version;
@@ -37,6 +38,24 @@ pub struct Modify {
     pub step: Step,
     /// Give up after this many milliseconds, if that is sooner than `limits.request_timeout_ms`.
     pub timeout_ms: Option<u32>,
+}
+
+/// A [`Modify`] from within this node, with what its sender knows and wants.
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "Result<Modified, ModifyError>")]
+#[non_exhaustive]
+pub struct ChangeItem {
+    pub(crate) modify: Modify,
+    /// The key of the item's record, if the sender has checked the key against the table.
+    pub(crate) record_key: Option<RecordKey>,
+    /// Whether the reply may leave out the old and the new item.
+    pub(crate) omits_items: bool,
+}
+
+impl From<Modify> for ChangeItem {
+    fn from(modify: Modify) -> Self {
+        Self { modify, record_key: None, omits_items: false }
+    }
 }
 
 /// The reply to a change that W replicas have stored.
@@ -119,6 +138,12 @@ pub struct SequenceModify {
     /// Whether the request has been forwarded already. It is forwarded at most once.
     pub forwarded: bool,
     pub modify: Modify,
+    /// Whether the reply may leave out the old and the new item. Older versions cannot decode it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub omits_items: bool,
+    /// The key of the item's record, if the sender is on this node.
+    #[serde(skip)]
+    pub record_key: Option<RecordKey>,
 }
 
 /// Reads an item from enough primaries that one of them holds every acknowledged write. Fallbacks

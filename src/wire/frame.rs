@@ -7,7 +7,8 @@
 //!  +--------+------+-----------+----------+---------------------+   length counts what follows it
 //! ```
 //!
-//! The length is checked before anything is allocated for it.
+//! The length is checked before anything is allocated for it. Between members, a frame may carry
+//! several payloads (`bundle`).
 
 use bytes::{Buf, BufMut as _, Bytes, BytesMut};
 use rmp_serde::decode::{Deserializer, ReadRefReader};
@@ -15,7 +16,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 
-const LENGTH_BYTES: usize = 4;
+pub(super) const LENGTH_BYTES: usize = 4;
 const HEADER_BYTES: usize = 1 + 2 + 8;
 
 /// The setting that bounds a frame, as errors name it.
@@ -215,7 +216,7 @@ pub fn encode<T: Serialize>(
     encode_payload(buffer, kind, operation, id, payload, max)
 }
 
-pub(super) fn encode_payload(
+pub(crate) fn encode_payload(
     buffer: &mut BytesMut,
     kind: FrameKind,
     operation: u16,

@@ -7,6 +7,7 @@
 //! ```
 
 pub(crate) mod budget;
+pub(crate) mod bundle;
 pub mod frame;
 pub mod handshake;
 pub mod operation;

@@ -12,7 +12,8 @@ use serde::Serialize;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::Notify;
 
-use super::frame::{Frame, FrameError, FrameKind, PEER_FRAME_MIN_BYTES, Payload, PayloadError, encode_payload};
+use super::bundle::{PartId, Unwritten};
+use super::frame::{Frame, FrameError, FrameKind, PEER_FRAME_MIN_BYTES, Payload, PayloadError};
 use super::transport::send;
 
 /// Reading requests pauses while more than this many bytes of replies are queued.
@@ -31,7 +32,7 @@ pub struct Outbox {
 }
 
 struct Shared {
-    buffer: Mutex<BytesMut>,
+    buffer: Mutex<Unwritten>,
     /// What is dropped once the frames in `buffer` are written.
     permits: Mutex<Vec<Box<dyn Send>>>,
     /// Counts the beginnings and the ends of writes, so it is odd during one.
@@ -51,7 +52,7 @@ impl Outbox {
     pub fn new(frame_max_bytes: usize) -> Self {
         Self {
             shared: Arc::new(Shared {
-                buffer: Mutex::new(BytesMut::new()),
+                buffer: Mutex::default(),
                 frame_max_bytes: AtomicUsize::new(frame_max_bytes),
                 permits: Mutex::default(),
                 write_steps: AtomicU64::new(0),
@@ -80,21 +81,22 @@ impl Outbox {
         id: u64,
         payload: &T,
     ) -> Result<(), PayloadError> {
-        self.push_payload(kind, operation, id, payload)
+        self.push_part(kind, operation, PartId::alone(id), payload)
     }
 
-    pub(crate) fn push_payload(
+    /// Like [`push`](Self::push), for a request or a reply that may be part of a bundle.
+    pub(crate) fn push_part(
         &self,
         kind: FrameKind,
         operation: u16,
-        id: u64,
+        id: PartId,
         payload: &dyn Payload,
     ) -> Result<(), PayloadError> {
         let mut buffer = self.buffer();
         if self.is_closed() {
             return Ok(());
         }
-        encode_payload(&mut buffer, kind, operation, id, payload, self.frame_max_bytes())?;
+        buffer.push(kind, operation, id, payload, self.frame_max_bytes())?;
         if kind == FrameKind::Reply {
             self.shared.replies.fetch_add(1, Ordering::Relaxed);
         }
@@ -141,7 +143,7 @@ impl Outbox {
         let mut batch = BytesMut::new();
         loop {
             let permits = std::mem::take(&mut *self.permits());
-            std::mem::swap(&mut *self.buffer(), &mut batch);
+            self.buffer().swap(&mut batch);
             if batch.is_empty() {
                 drop(permits);
                 if self.is_closed() {
@@ -163,7 +165,7 @@ impl Outbox {
         }
     }
 
-    fn buffer(&self) -> MutexGuard<'_, BytesMut> {
+    fn buffer(&self) -> MutexGuard<'_, Unwritten> {
         self.shared.buffer.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

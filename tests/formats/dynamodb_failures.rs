@@ -39,7 +39,7 @@ use slipring::messages::cluster::{MemberAddress, View};
 use slipring::messages::counts::{CountItems, ItemCounts};
 use slipring::messages::index::{DescribeIndexes, IndexRow, QueryIndex, QueryIndexError, QueryIndexReply};
 use slipring::messages::metadata::{ChangeError, ChangeTables};
-use slipring::messages::modify::{Modified, Modify, ModifyError, ReadSurely};
+use slipring::messages::modify::{ChangeItem, Modified, Modify, ModifyError, ReadSurely};
 use slipring::messages::streams::{
     DescribeStreams, Gaps, ListGaps, ListPeriods, Period, ReadStream, SettleTransactions, StreamDescription,
     StreamError, StreamPage, StreamRecipients,
@@ -68,7 +68,7 @@ enum Failure {
 const ITEMS: &[(Operation, &str)] = &[
     (Operation::GetItem, r#"{"TableName": "orders", "Key": {"id": {"S": "a"}}}"#),
     (Operation::PutItem, r#"{"TableName": "orders", "Item": {"id": {"S": "a"}}, "ReturnValues": "ALL_OLD"}"#),
-    (Operation::UpdateItem, r#"{"TableName": "orders", "Key": {"id": {"S": "a"}}}"#),
+    (Operation::UpdateItem, r#"{"TableName": "orders", "Key": {"id": {"S": "a"}}, "ReturnValues": "ALL_OLD"}"#),
     (Operation::DeleteItem, r#"{"TableName": "orders", "Key": {"id": {"S": "a"}}, "ReturnValues": "ALL_OLD"}"#),
     (Operation::Scan, r#"{"TableName": "orders"}"#),
     (Operation::Query, QUERY),
@@ -305,6 +305,7 @@ fn store(failure: Failure) -> Store {
         },
         scan: behind.clone().recipient(),
         modify: behind.clone().recipient(),
+        change: Gathering::new(behind.clone().recipient()),
         change_tables: behind.recipient(),
         views,
         wall: Arc::new(|| 1),
@@ -572,6 +573,20 @@ impl Handler<Modify> for Behind {
     type Result = Result<Modified, ModifyError>;
 
     fn handle(&mut self, _: Modify, _: &mut Context<Self>) -> Self::Result {
+        self.modify()
+    }
+}
+
+impl Handler<Together<ChangeItem>> for Behind {
+    type Result = ();
+
+    fn handle(&mut self, Together { requests, answers }: Together<ChangeItem>, _: &mut Context<Self>) {
+        (0..requests.len()).for_each(|at| answers.give(at, self.modify()));
+    }
+}
+
+impl Behind {
+    fn modify(&self) -> Result<Modified, ModifyError> {
         match self.0 {
             Failure::Overloaded => Err(ModifyError::Overloaded(Self::overloaded())),
             Failure::InProgress => Err(ModifyError::InTransaction),

@@ -125,6 +125,7 @@ pub fn start_worker(
     WorkerDoors {
         clients,
         get_from_primaries,
+        change: sequencer.clone().recipient(),
         eventual_query: coordinator.clone().recipient(),
         query_ranges: coordinator.clone().recipient(),
         count_items: counter.recipient(),

@@ -22,6 +22,7 @@ pub use super::session_recipients::SessionRecipients;
 use crate::actors::cluster_time::ClusterTime;
 use crate::memory::{Grant, Memory, Shortage};
 use crate::system::boxed_task::spawn_boxed;
+use crate::wire::bundle::{Part, PartId};
 use crate::wire::frame::{Frame, FrameKind, UNSENT_REPLY};
 use crate::wire::handshake::Role;
 use crate::wire::operation::Operation;
@@ -78,12 +79,14 @@ impl BridgeSession {
                 FrameKind::Request => {
                     let operation = operation_of(frame, &self.role)?;
                     log_action(operation, frame, &self.who);
-                    let need = Need::of(operation, &frame.payload, self.intake.connection);
-                    let Some(grant) = need.try_admit(&self.surroundings.memory) else {
-                        self.wait(operation, frame.clone(), need, ctx);
-                        continue;
-                    };
-                    requests.add(operation, frame, grant);
+                    for part in frame.parts() {
+                        let part = part?;
+                        let need = Need::of(operation, part.payload, self.intake.connection);
+                        match need.try_admit(&self.surroundings.memory) {
+                            Some(grant) => requests.add(operation, part, grant),
+                            None => self.wait(operation, frame.unbundled(part), need, ctx),
+                        }
+                    }
                 }
                 FrameKind::Ping => {
                     self.outbox.push(FrameKind::Pong, 0, frame.id, &self.surroundings.time.own_ms())?;
@@ -96,6 +99,7 @@ impl BridgeSession {
     }
 
     fn wait(&self, operation: Operation, frame: Frame, need: Need, ctx: &Context<Self>) {
+        self.intake.waits(&frame);
         let memory = self.surroundings.memory.clone();
         let session = ctx.address();
         spawn_boxed(async move {
@@ -110,16 +114,15 @@ impl BridgeSession {
             self.surroundings.throttled.inc();
             self.surroundings.routes.count_throttled(operation, &frame);
         }
+        let id = PartId::alone(frame.id);
         match outcome {
             Ok(grant) => {
                 let mut requests = Requests::default();
-                requests.add(operation, &frame, grant);
+                requests.add(operation, Part { id, payload: &frame.payload }, grant);
                 self.surroundings.routes.pass_on(requests, &self.role, &self.outbox)?;
             }
             Err(shortage) => match refusal(operation, shortage.clone()) {
-                Some(error) => {
-                    self.outbox.push_payload(FrameKind::Reply, operation.number(), frame.id, error.as_ref())?
-                }
+                Some(error) => self.outbox.push_part(FrameKind::Reply, operation.number(), id, error.as_ref())?,
                 None => self.outbox.push(FrameKind::Reply, UNSENT_REPLY, frame.id, &shortage.to_string())?,
             },
         }

@@ -41,7 +41,7 @@ impl ReceivedRequests {
 
     /// Counts the requests among these frames.
     pub(crate) fn hear(&self, frames: &[Frame]) {
-        let requests = frames.iter().filter(|frame| frame.kind == FrameKind::Request).count();
+        let requests = frames.iter().filter(|frame| frame.kind == FrameKind::Request).flat_map(Frame::parts).count();
         if requests > 0 {
             self.count.set(self.count.get() + requests as u64);
             self.last.set(Instant::now());

@@ -73,8 +73,13 @@ impl Intake {
         {
             first.payload = Bytes::from_owner(Counted { payload: first.payload.clone(), _permit: permit });
         }
-        let bytes: usize = frames.iter().map(|frame| frame.payload.len() + TASK_BYTES).sum();
-        self.waiting_bytes.set(self.waiting_bytes.get() + bytes);
+        for frame in frames {
+            self.waits(frame);
+        }
+    }
+
+    pub(super) fn waits(&self, frame: &Frame) {
+        self.waiting_bytes.set(self.waiting_bytes.get() + frame.payload.len() + TASK_BYTES);
     }
 
     pub(super) fn left(&self, frame: &Frame) {

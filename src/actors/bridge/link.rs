@@ -28,6 +28,7 @@ use crate::actors::cluster_time::ClusterTime;
 use crate::backoff::Backoff;
 use crate::dynamo::failure_detection::link_meter::{LinkMeter, LinkQuality};
 use crate::dynamo::failure_detection::lives::{Claim, Knock};
+use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::messages::cluster::{ClusterIdentity, MemberAddress};
 use crate::wire::frame::{Frame, FrameKind};
@@ -48,7 +49,11 @@ const SILENT_PINGS_MAX: u32 = 4;
 /// The connection is ready: frames for the peer go into this outbox.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(crate) struct LinkUp(pub(crate) Outbox);
+pub(crate) struct LinkUp {
+    pub(crate) outbox: Outbox,
+    /// The level that the peer's process has announced.
+    pub(crate) level: FeatureLevel,
+}
 
 /// The connection is gone.
 #[derive(Message)]
@@ -104,13 +109,14 @@ impl Link {
             let was_away = !self.register.has_dialled(&self.peer.member.id);
             let patience = DIAL_TIMEOUT + connector.lookup_timeout(&self.peer.address);
             match timeout(patience, self.connect(connector.as_ref())).await {
-                Ok(Ok(Connected { stream, outbox, claimed })) => {
+                Ok(Ok(Connected { stream, outbox, level, claimed })) => {
                     backoff.succeeded();
                     last_refusal.clear();
                     info!(peer = %self.peer.member.id, address = self.peer.address, "connected");
                     let _held = self.register.taken();
                     self.register.met(&self.peer.member.id, false);
                     self.register.vetted().await;
+                    self.up.do_send(LinkUp { outbox: outbox.clone(), level });
                     let why = self.pump(stream, outbox, claimed.as_ref()).await;
                     warn!(peer = %self.peer.member.id, %why, "disconnected");
                     self.down.do_send(LinkDown);
@@ -161,8 +167,9 @@ impl Link {
         let (welcome, theirs) = timeout(DIAL_TIMEOUT, handshake).await.map_err(io::Error::from)??;
         self.check(&welcome.member.member.id, welcome.founded.map(|founded| founded.identity.uuid))?;
         let outbox = Outbox::new(self.frame_max_bytes);
+        let level = theirs.as_ref().map(Claim::feature_level).unwrap_or_default();
         let claimed = theirs.map(|claim| self.enter(claim, asked_at, &outbox)).transpose()?;
-        Ok(Connected { stream, outbox, claimed })
+        Ok(Connected { stream, outbox, level, claimed })
     }
 
     /// Records what a refusal says about this process. The refusal may instead be about the peer,
@@ -202,7 +209,6 @@ impl Link {
 
     async fn pump(&mut self, stream: Box<dyn ByteStream>, outbox: Outbox, claimed: Option<&Entry>) -> String {
         let (reader, writer) = tokio::io::split(stream);
-        self.up.do_send(LinkUp(outbox.clone()));
         let pings = Pings::begin(self.peer.member.id.clone(), Arc::clone(&self.time));
         let frames = self.frames.clone();
         let reading = read_replies(reader, &outbox, |batch| {
@@ -236,6 +242,7 @@ impl Link {
 struct Connected {
     stream: Box<dyn ByteStream>,
     outbox: Outbox,
+    level: FeatureLevel,
     /// The connection's entry in the register, if the peer states its generation.
     claimed: Option<Entry>,
 }

@@ -2,9 +2,9 @@
 //! carries them over the bridge.
 //!
 //! Actors such as the coordinator and hinted handoff send to it. It decides nothing: it encodes a
-//! request, and matches the reply by its id. If it dies, so does the process. If the connection
-//! breaks, all requests in flight fail at once. `Links` ends it when the other node leaves the
-//! cluster, and from then on it refuses every request.
+//! batch of requests as one frame, and matches the replies by their ids. If it dies, so does the
+//! process. If the connection breaks, all requests in flight fail at once. `Links` ends it when the
+//! other node leaves the cluster, and from then on it refuses every request.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -14,6 +14,7 @@ use std::time::Duration;
 use actix::{Actor, AsyncContext, Context, Handler, Message, Recipient};
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
+use smallvec::SmallVec;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tracing::warn;
@@ -21,6 +22,7 @@ use tracing::warn;
 use super::link::{FramesArrived, Link, LinkDown, LinkPinged, LinkUp};
 use super::peer_register::PeerRegister;
 use crate::actors::cluster_time::ClusterTime;
+use crate::dynamo::feature_level::FeatureLevel;
 use crate::memory::{MEMORY_SETTING, Shares};
 use crate::messages::cluster::{ClusterIdentity, MemberAddress, PeerDown, PeerUp};
 use crate::messages::detection::LinkMeasured;
@@ -28,7 +30,8 @@ use crate::messages::together::Together;
 use crate::messages::{LinkError, Overloaded};
 use crate::metrics::Metrics;
 use crate::system::boxed_task::spawn_boxed;
-use crate::wire::frame::{FRAME_LIMIT, Frame, FrameKind, Payload};
+use crate::wire::bundle::PartId;
+use crate::wire::frame::{FRAME_LIMIT, Frame, FrameKind, Payload, UNSENT_REPLY, decode};
 use crate::wire::handshake::Secret;
 use crate::wire::operation::{BridgeRequest, Operation};
 use crate::wire::outbox::Outbox;
@@ -71,13 +74,15 @@ pub struct PeerParts {
     pub metrics: Metrics,
 }
 
-/// Passes a reply or a link error to the sender of the request with this index in its batch.
-type ReplyHandler = Rc<dyn Fn(usize, Result<&Frame, LinkError>)>;
+/// Passes the payload of a reply, or a link error, to the sender of the request with this index.
+type ReplyHandler = Box<dyn Fn(usize, Result<&[u8], LinkError>)>;
 
-/// A request that has been sent.
+/// A batch of requests that has been sent. Their ids follow each other.
 struct Waiting {
     overdue_at: Instant,
-    at: usize,
+    /// For each request, whether it has yet to be answered.
+    is_open: SmallVec<[bool; 16]>,
+    open: usize,
     answer: ReplyHandler,
 }
 
@@ -85,8 +90,12 @@ struct Waiting {
 pub struct Peer {
     parts: PeerParts,
     outbox: Option<Outbox>,
+    takes_bundles: bool,
     next_id: u64,
+    /// Each batch under the id of its first request.
     waiting: BTreeMap<u64, Waiting>,
+    /// The number of open requests in all batches.
+    inflight: usize,
     /// Whether a timeout check is scheduled. An idle link has none.
     looks: bool,
     /// The task that keeps the connection alive. `None` before the start and after the end.
@@ -101,43 +110,99 @@ pub(crate) struct EndLink;
 impl Peer {
     /// The link is dialled once the actor starts.
     pub fn new(parts: PeerParts) -> Self {
-        Self { parts, outbox: None, next_id: 0, waiting: BTreeMap::new(), looks: false, link: None }
+        Self {
+            parts,
+            outbox: None,
+            takes_bundles: false,
+            next_id: 1,
+            waiting: BTreeMap::new(),
+            inflight: 0,
+            looks: false,
+            link: None,
+        }
     }
 
-    /// Encodes and queues one request. It is answered when the reply arrives or the request fails.
-    fn send(
-        &mut self,
-        at: usize,
-        operation: Operation,
-        message: &dyn Payload,
-        overdue_at: Instant,
-        answer: &ReplyHandler,
-    ) -> Result<(), LinkError> {
+    /// Encodes and queues one request.
+    fn send(&mut self, id: PartId, operation: Operation, message: &dyn Payload) -> Result<(), LinkError> {
         let outbox = self.outbox.as_ref().filter(|outbox| !outbox.is_closed()).ok_or(LinkError::Unreachable)?;
         let max = self.parts.inflight_max;
-        if self.waiting.len() >= max {
+        if self.inflight >= max {
             return Err(Overloaded { limit: "limits.peer_inflight".to_owned(), max: max as u64 }.into());
         }
         if outbox.queued_bytes() > self.parts.shares.link {
             return Err(Overloaded { limit: MEMORY_SETTING.to_owned(), max: self.parts.shares.total }.into());
         }
-        self.next_id += 1;
-        outbox.push_payload(FrameKind::Request, operation.number(), self.next_id, message).map_err(|error| {
+        outbox.push_part(FrameKind::Request, operation.number(), id, message).map_err(|error| {
             warn!(peer = %self.parts.peer.member.id, %error, "a request could not be sent");
             Overloaded { limit: FRAME_LIMIT.to_owned(), max: self.parts.frame_max_bytes as u64 }
         })?;
-        self.waiting.insert(self.next_id, Waiting { overdue_at, at, answer: Rc::clone(answer) });
+        self.inflight += 1;
         Ok(())
     }
 
-    fn fail(&self, failed: &Waiting, error: LinkError) {
-        self.parts.metrics.link_error(&self.parts.peer.member.id, &error);
-        (failed.answer)(failed.at, Err(error));
+    /// Sends a batch. Each request is answered when its reply arrives or it fails.
+    fn send_all(
+        &mut self,
+        operation: Operation,
+        requests: &mut dyn ExactSizeIterator<Item = &dyn Payload>,
+        answer: ReplyHandler,
+    ) {
+        let first = self.next_id;
+        self.next_id += requests.len() as u64;
+        let is_bundled = self.takes_bundles && requests.len() > 1;
+        let overdue_at = Instant::now() + self.parts.request_timeout;
+        let mut waiting = Waiting { overdue_at, is_open: SmallVec::with_capacity(requests.len()), open: 0, answer };
+        for (at, request) in requests.enumerate() {
+            let id = if is_bundled { PartId::in_batch(first, at) } else { PartId::alone(first + at as u64) };
+            let sent = self.send(id, operation, request);
+            waiting.is_open.push(sent.is_ok());
+            match sent {
+                Ok(()) => waiting.open += 1,
+                Err(error) => {
+                    self.parts.metrics.link_error(&self.parts.peer.member.id, &error);
+                    (waiting.answer)(at, Err(error));
+                }
+            }
+        }
+        if waiting.open > 0 {
+            self.waiting.insert(first, waiting);
+        }
+    }
+
+    /// Passes on the replies in a frame. A late one finds that its request has timed out.
+    fn take_replies(&mut self, frame: &Frame) {
+        let Some((&first, waiting)) = self.waiting.range_mut(..=frame.id).next_back() else { return };
+        for part in frame.parts().flatten() {
+            let at = usize::try_from(part.id.number().wrapping_sub(first)).unwrap_or(usize::MAX);
+            if !waiting.is_open.get_mut(at).is_some_and(std::mem::take) {
+                continue;
+            }
+            waiting.open -= 1;
+            self.inflight -= 1;
+            if frame.operation == UNSENT_REPLY {
+                self.parts.metrics.link_error(&self.parts.peer.member.id, &LinkError::BadAnswer);
+                (waiting.answer)(at, Err(LinkError::BadAnswer));
+            } else {
+                (waiting.answer)(at, Ok(part.payload));
+            }
+        }
+        if waiting.open == 0 {
+            self.waiting.remove(&first);
+        }
+    }
+
+    /// Fails the requests of a batch that are still open.
+    fn fail(&mut self, failed: &Waiting, error: &LinkError) {
+        self.inflight -= failed.open;
+        for at in (0..failed.is_open.len()).filter(|at| failed.is_open[*at]) {
+            self.parts.metrics.link_error(&self.parts.peer.member.id, error);
+            (failed.answer)(at, Err(error.clone()));
+        }
     }
 
     fn fail_all(&mut self, error: &LinkError) {
         for failed in std::mem::take(&mut self.waiting).into_values() {
-            self.fail(&failed, error.clone());
+            self.fail(&failed, error);
         }
     }
 
@@ -180,7 +245,7 @@ impl Peer {
             && entry.get().overdue_at <= now
         {
             let overdue = entry.remove();
-            self.fail(&overdue, LinkError::TimedOut);
+            self.fail(&overdue, &LinkError::TimedOut);
         }
     }
 }
@@ -225,17 +290,12 @@ where
     type Result = ();
 
     fn handle(&mut self, Together { requests, answers }: Together<M>, ctx: &mut Self::Context) {
-        let overdue_at = Instant::now() + self.parts.request_timeout;
-        let answer: ReplyHandler = Rc::new(move |at, reply| {
-            let reply = reply.and_then(|frame| frame.decode::<M::Result>().map_err(|_| LinkError::BadAnswer));
+        let answer: ReplyHandler = Box::new(move |at, payload| {
+            let decoded = |payload| decode(M::OPERATION.number(), payload).map_err(|_| LinkError::BadAnswer);
+            let reply: Result<M::Result, LinkError> = payload.and_then(decoded);
             answers.give(at, reply.unwrap_or_else(|error| Err(error.into())));
         });
-        for (at, message) in requests.iter().enumerate() {
-            if let Err(error) = self.send(at, M::OPERATION, message, overdue_at, &answer) {
-                self.parts.metrics.link_error(&self.parts.peer.member.id, &error);
-                answer(at, Err(error));
-            }
-        }
+        self.send_all(M::OPERATION, &mut requests.iter().map(|request| request as &dyn Payload), answer);
         self.look_for_overdue(ctx);
     }
 }
@@ -243,11 +303,12 @@ where
 impl Handler<LinkUp> for Peer {
     type Result = ();
 
-    fn handle(&mut self, LinkUp(outbox): LinkUp, _: &mut Self::Context) {
+    fn handle(&mut self, LinkUp { outbox, level }: LinkUp, _: &mut Self::Context) {
         if self.link.is_none() {
             return;
         }
         self.outbox = Some(outbox);
+        self.takes_bundles = level >= FeatureLevel::BUNDLES;
         self.parts.up.do_send(PeerUp { node: self.parts.peer.member.id.clone(), worker: self.parts.worker });
     }
 }
@@ -294,12 +355,7 @@ impl Handler<FramesArrived> for Peer {
             self.send_no_more();
         }
         for frame in frames.iter().filter(|frame| frame.kind == FrameKind::Reply) {
-            // The request of a late reply has already timed out.
-            let Some(waiting) = self.waiting.remove(&frame.id) else { continue };
-            match frame.why_unsent() {
-                Some(_) => self.fail(&waiting, LinkError::BadAnswer),
-                None => (waiting.answer)(waiting.at, Ok(frame)),
-            }
+            self.take_replies(frame);
         }
     }
 }

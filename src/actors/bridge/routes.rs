@@ -16,7 +16,8 @@ use crate::memory::Grant;
 use crate::messages::together::{Answers, Together};
 use crate::metrics::{Outcome, RequestMeter};
 use crate::system::boxed_task::spawn_boxed;
-use crate::wire::frame::{Frame, FrameKind, Payload, PayloadError, UNSENT_REPLY};
+use crate::wire::bundle::{Part, PartId};
+use crate::wire::frame::{Frame, FrameKind, Payload, PayloadError, UNSENT_REPLY, decode};
 use crate::wire::handshake::Role;
 use crate::wire::operation::{BridgeRequest, Operation};
 use crate::wire::outbox::Outbox;
@@ -44,7 +45,7 @@ pub struct Routes {
 
 /// Takes the requests of one operation that came in one read.
 trait Route {
-    fn pass_on(&self, frames: Vec<(&Frame, Grant)>, role: &Role, outbox: &Outbox) -> Result<(), Misbehaviour>;
+    fn pass_on(&self, parts: Vec<(Part<'_>, Grant)>, role: &Role, outbox: &Outbox) -> Result<(), Misbehaviour>;
 }
 
 impl Routes {
@@ -137,9 +138,9 @@ impl Routes {
 
     /// Dispatches the requests of one read, ordered by operation.
     pub(super) fn pass_on(&self, requests: Requests<'_>, role: &Role, outbox: &Outbox) -> Result<(), Misbehaviour> {
-        for (operation, frames) in requests.0 {
+        for (operation, parts) in requests.0 {
             let unknown = Misbehaviour::UnknownOperation { number: operation.number() };
-            self.routes.get(&operation).ok_or(unknown)?.pass_on(frames, role, outbox)?;
+            self.routes.get(&operation).ok_or(unknown)?.pass_on(parts, role, outbox)?;
         }
         Ok(())
     }
@@ -147,17 +148,17 @@ impl Routes {
 
 /// The requests of one read, by operation.
 #[derive(Default)]
-pub(super) struct Requests<'a>(BTreeMap<Operation, Vec<(&'a Frame, Grant)>>);
+pub(super) struct Requests<'a>(BTreeMap<Operation, Vec<(Part<'a>, Grant)>>);
 
 impl<'a> Requests<'a> {
-    pub(super) fn add(&mut self, operation: Operation, frame: &'a Frame, grant: Grant) {
-        self.0.entry(operation).or_default().push((frame, grant));
+    pub(super) fn add(&mut self, operation: Operation, part: Part<'a>, grant: Grant) {
+        self.0.entry(operation).or_default().push((part, grant));
     }
 }
 
-/// Returns the operation of a request, unless it is not for this role.
+/// Returns the operation of a request, unless it is not for this role. Only peers send bundles.
 pub(super) fn operation_of(frame: &Frame, role: &Role) -> Result<Operation, Misbehaviour> {
-    let number = frame.operation;
+    let number = if matches!(role, Role::Peer { .. }) { frame.operation_of_parts() } else { frame.operation };
     let operation = Operation::from_number(number).ok_or(Misbehaviour::UnknownOperation { number })?;
     if !operation.is_for(role) {
         return Err(Misbehaviour::WrongRole { operation, role: role.name() });
@@ -167,16 +168,16 @@ pub(super) fn operation_of(frame: &Frame, role: &Role) -> Result<Operation, Misb
 
 /// A request that has not been answered yet.
 struct Running {
-    id: u64,
+    id: PartId,
     grant: Mutex<Grant>,
     /// The table and the arrival of a request that is counted.
     counted: Option<(String, Instant)>,
 }
 
 impl Running {
-    fn new<M: BridgeRequest>(frame: &Frame, grant: Grant, message: &M, counting: Option<&Counting<M>>) -> Self {
+    fn new<M: BridgeRequest>(id: PartId, grant: Grant, message: &M, counting: Option<&Counting<M>>) -> Self {
         let counted = counting.map(|counting| ((counting.table)(message).to_owned(), Instant::now()));
-        Self { id: frame.id, grant: Mutex::new(grant), counted }
+        Self { id, grant: Mutex::new(grant), counted }
     }
 
     fn end<M: BridgeRequest>(&self, outbox: &Outbox, answer: &M::Result, counting: Option<&Counting<M>>) {
@@ -202,10 +203,10 @@ struct Each<M: BridgeRequest> {
 }
 
 impl<M: BridgeRequest> Route for Each<M> {
-    fn pass_on(&self, frames: Vec<(&Frame, Grant)>, _: &Role, outbox: &Outbox) -> Result<(), Misbehaviour> {
-        for (frame, grant) in frames {
-            let message: M = frame.decode()?;
-            let running = Running::new(frame, grant, &message, self.counting.as_deref());
+    fn pass_on(&self, parts: Vec<(Part<'_>, Grant)>, _: &Role, outbox: &Outbox) -> Result<(), Misbehaviour> {
+        for (part, grant) in parts {
+            let message: M = decode(M::OPERATION.number(), part.payload)?;
+            let running = Running::new(part.id, grant, &message, self.counting.as_deref());
             spawn_boxed(answer(self.receiver.send(message), outbox.clone(), running, self.counting.clone()));
         }
         Ok(())
@@ -240,17 +241,18 @@ impl<M: BridgeRequest> Several<M> {
 }
 
 impl<M: BridgeRequest> Route for Several<M> {
-    fn pass_on(&self, frames: Vec<(&Frame, Grant)>, role: &Role, outbox: &Outbox) -> Result<(), Misbehaviour> {
+    fn pass_on(&self, parts: Vec<(Part<'_>, Grant)>, role: &Role, outbox: &Outbox) -> Result<(), Misbehaviour> {
+        let share = parts.len() / self.receivers.len();
         let mut by_receiver: Vec<(Vec<Running>, Vec<M>)> = Vec::new();
-        by_receiver.resize_with(self.receivers.len(), Default::default);
-        for (frame, grant) in frames {
-            let message: M = frame.decode()?;
+        by_receiver.resize_with(self.receivers.len(), || (Vec::with_capacity(share), Vec::with_capacity(share)));
+        for (part, grant) in parts {
+            let message: M = decode(M::OPERATION.number(), part.payload)?;
             if let Some(sender) = self.sender {
                 check_name(role, sender(&message))?;
             }
             let receiver = (self.partition)(&message).shard_of(self.receivers.len());
             let (running, requests) = &mut by_receiver[receiver];
-            running.push(Running::new(frame, grant, &message, self.counting.as_deref()));
+            running.push(Running::new(part.id, grant, &message, self.counting.as_deref()));
             requests.push(message);
         }
         for (receiver, (running, requests)) in self.receivers.iter().zip(by_receiver) {
@@ -294,10 +296,10 @@ fn check_name(role: &Role, claimed: &NodeId) -> Result<(), Misbehaviour> {
 }
 
 /// A reply that is too large fails its own request only. Other requests share the connection.
-fn push_reply(outbox: &Outbox, operation: Operation, id: u64, answer: &dyn Payload) {
-    let Err(error) = outbox.push_payload(FrameKind::Reply, operation.number(), id, answer) else { return };
+fn push_reply(outbox: &Outbox, operation: Operation, id: PartId, answer: &dyn Payload) {
+    let Err(error) = outbox.push_part(FrameKind::Reply, operation.number(), id, answer) else { return };
     warn!(%error, "a reply could not be sent, so its request fails");
-    if outbox.push(FrameKind::Reply, UNSENT_REPLY, id, &error.to_string()).is_err() {
+    if outbox.push(FrameKind::Reply, UNSENT_REPLY, id.number(), &error.to_string()).is_err() {
         outbox.close();
     }
 }
@@ -329,16 +331,14 @@ mod tests {
         tokio::time::pause();
         let (gate, outbox, operation) = (Arc::new(WriteGate::default()), Outbox::new(1_024), ReleaseHeld::OPERATION);
         let routes = Routes::default().writes::<ReleaseHeld>([Shard.start().recipient()], &gate, |_| PartitionId(0));
-        let payload = rmp_serde::to_vec(&ReleaseHeld { number: 1 }).unwrap().into();
-        let frame = Frame { kind: FrameKind::Request, operation: operation.number(), id: 1, payload };
+        let payload = rmp_serde::to_vec(&ReleaseHeld { number: 1 }).unwrap();
+        let part = Part { id: PartId::alone(1), payload: &payload };
         let is_answered = async || {
             tokio::time::sleep(std::time::Duration::from_secs(1)).await;
             outbox.queued_bytes() > 0
         };
         gate.close();
-        routes
-            .pass_on(Requests([(operation, vec![(&frame, Grant::default())])].into()), &Role::Client, &outbox)
-            .unwrap();
+        routes.pass_on(Requests([(operation, vec![(part, Grant::default())])].into()), &Role::Client, &outbox).unwrap();
         assert!(!is_answered().await);
         gate.open();
         assert!(is_answered().await);

@@ -22,7 +22,7 @@ use super::hedging::{Hedging, Next};
 use super::read_routing::PeerReads;
 use super::replicas::{KeyRead, resolved, slot};
 use super::settle_intents::{holds_intent, settle};
-use super::waves::{Wave, Waves};
+use crate::actors::waves::{Wave, Waves};
 use crate::dynamo::quorum::Verdict;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::ring::preference_list::{PreferenceList, Replica, Role};

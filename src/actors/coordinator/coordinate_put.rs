@@ -20,7 +20,7 @@ use super::confirmations::Confirmation;
 use super::coordination::{Coordination, Group, Terms};
 use super::leader_tables::{PlainWrite, write_at_leader};
 use super::replicas::{KeyRead, nearest, slot, slot_of};
-use super::waves::Waves;
+use crate::actors::waves::Waves;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::quorum::{Verdict, WriteTally};
 use crate::dynamo::record_key::RecordKey;

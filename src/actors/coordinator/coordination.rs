@@ -304,8 +304,7 @@ impl Coordination {
 
     /// Returns the storage key of an item. Items with the same partition key share a partition.
     pub fn record_key(&self, table: &TableSchema, key: &crate::item::Key) -> RecordKey {
-        let partition_of = |partition_key: &[u8]| self.view.ring().partition_of(partition_key);
-        RecordKey::placed(&table.storage_name(), key.encoded_capacity(), |bytes| key.append_to(bytes), partition_of)
+        RecordKey::of_item(self.view.ring(), table, key)
     }
 }
 

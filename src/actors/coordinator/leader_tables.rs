@@ -43,7 +43,7 @@ pub(super) async fn write_at_leader(
         None => Step::Change(modification),
     };
     let timeout_ms = Some(millis_u32(cx.deadline.saturating_duration_since(Instant::now())));
-    let modify = Modify { trace, table, key: key.as_bytes().slice_ref(key.key()), step, timeout_ms };
+    let modify = Modify { trace, table, key: key.item_key(), step, timeout_ms };
     let written = match &cx.sequencer {
         Some(sequencer) => sequencer.send(modify).await.unwrap_or(Err(LinkError::Stopped.into())),
         None => Err(ModifyError::NotFirst),

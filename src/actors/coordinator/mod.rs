@@ -19,5 +19,4 @@ pub(super) mod replicas;
 pub mod replication_coordinator;
 mod scan_ranges;
 pub(super) mod settle_intents;
-mod waves;
 pub mod write_gate;

@@ -78,9 +78,14 @@ impl ChangeLog {
         }
     }
 
+    /// Whether any table has an archive.
+    pub(super) fn is_kept(&self) -> bool {
+        !self.logged.tables.is_empty()
+    }
+
     /// Logs a stored record. A transaction's decision goes to the archives of all its tables.
     pub(super) fn add(&mut self, at: &StorageKey, siblings: &Siblings, at_ms: u64, batch: &mut Batch) {
-        if self.logged.tables.is_empty() {
+        if !self.is_kept() {
             return;
         }
         let key = match at.space {

@@ -176,7 +176,7 @@ impl Node {
     fn carry_out(&mut self, effect: Effect) {
         match effect {
             Effect::Send { peer, receipts, steps } => {
-                self.metrics.leaders.messages.inc_by(steps.len() as u64);
+                self.metrics.leaders.messages.inc();
                 self.log_driver.send(&peer, receipts, steps);
             }
             Effect::Relay { peer, step, reply } => self.log_driver.relay(&peer, step, reply),
@@ -279,7 +279,7 @@ impl Node {
         {
             // Any turn deletes an expired item. The next walk repeats a turn that fails.
             let step = Step::Change(Modification { condition: None, action: Action::Keep });
-            let (table, key) = (key.table().to_owned(), key.as_bytes().slice_ref(key.key()));
+            let (table, key) = (key.table().to_owned(), key.item_key());
             attached.modify.do_send(Modify { trace: TraceId::default(), table, key, step, timeout_ms: None });
         }
         true
@@ -291,11 +291,7 @@ impl Handler<Advance> for Node {
 
     fn handle(&mut self, _: Advance, _: &mut Self::Context) {
         self.log_driver.is_advancing = false;
-        let touched = self.logs.wake_touched();
-        self.carry_out_effects();
-        self.logs.prepare();
-        self.carry_out_effects();
-        self.logs.advance(&touched, &mut self.records);
+        self.logs.advance(&mut self.records);
         self.finish();
     }
 }

@@ -143,7 +143,6 @@ impl Node {
 
     fn in_memory(&mut self, at: &StorageKey) -> Option<Found> {
         if let Some(record) = self.records.cached(at) {
-            self.metrics.reads.cache_hits.inc();
             return Some(Ok(record));
         }
         // The ledger knows the keys of all hints.

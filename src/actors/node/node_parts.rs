@@ -136,10 +136,10 @@ impl Pending {
             return None;
         }
         let (ticket, at, record, waiting) = self.in_order.pop_front()?;
-        let superseded = self.ticket(&at).is_some_and(|latest| latest != ticket);
-        if !superseded {
-            self.latest.remove(&at);
-        }
+        let latest = self.latest.remove_entry(&at);
+        let later = latest.filter(|(_, (latest, _))| *latest != ticket);
+        let superseded = later.is_some();
+        self.latest.extend(later);
         Some(Written { at, record, waiting, superseded })
     }
 }

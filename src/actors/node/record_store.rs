@@ -195,7 +195,9 @@ impl RecordStore {
     }
 
     pub(super) fn cached(&mut self, at: &StorageKey) -> Option<Record> {
-        self.cache.get(at)
+        let record = self.cache.get(at)?;
+        self.metrics.reads.cache_hits.inc();
+        Some(record)
     }
 
     /// Caches a record that was read from the disk, unless it is about to be replaced.
@@ -229,6 +231,9 @@ impl RecordStore {
 
     /// Logs an entry of a leader's log for its archives, under the time at which it was made.
     pub(super) fn archive(&mut self, key: &RecordKey, written: &Siblings) {
+        if !self.changes.is_kept() {
+            return;
+        }
         let made_ms = written.versions().iter().map(|version| version.dot.time.unix_ms()).max();
         let at_ms = made_ms.unwrap_or(u64::MAX).min((self.wall)());
         self.changes.add(&StorageKey::of(key, &Slot::Own), written, at_ms, self.pending.batch());

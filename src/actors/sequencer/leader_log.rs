@@ -93,16 +93,17 @@ impl LeaderLog<'_> {
     }
 
     /// Commits a write, and waits for room in the logs if necessary.
-    pub(super) async fn write(&self, propose: ProposeWrite) -> Result<(), ModifyError> {
+    pub(super) async fn write(&self, mut propose: ProposeWrite) -> Result<(), ModifyError> {
         let timeout = propose.timeout;
         let began = Instant::now();
         loop {
-            let attempt = ProposeWrite { timeout: timeout.saturating_sub(began.elapsed()), ..propose.clone() };
-            match self.node.propose.send(attempt).await.map_err(|_| LinkError::Stopped)? {
+            propose.timeout = timeout.saturating_sub(began.elapsed());
+            propose = match self.node.propose.send(propose).await.map_err(|_| LinkError::Stopped)? {
                 // The rest of the time is for the commit.
-                Err(LeadError::Backlog(_)) if began.elapsed() < timeout / 3 => sleep(BACKLOG_PAUSE).await,
+                Err(LeadError::Backlog { write, .. }) if began.elapsed() < timeout / 3 => *write,
                 outcome => return outcome.map_err(|error| self.failure(error)),
-            }
+            };
+            sleep(BACKLOG_PAUSE).await;
         }
     }
 
@@ -128,7 +129,7 @@ impl LeaderLog<'_> {
     pub(super) fn failure(&self, error: LeadError) -> ModifyError {
         match error {
             LeadError::Retry => ModifyError::NotFirst,
-            LeadError::Backlog(limit) => limit.into(),
+            LeadError::Backlog { limit, .. } => limit.into(),
             LeadError::Refused(refusal) => {
                 let reason = FailureReason::Write(refusal.into());
                 self.no_majority(

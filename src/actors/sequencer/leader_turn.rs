@@ -38,11 +38,7 @@ impl LeaderTurn {
     fn decide(self, mut queue: Vec<Queued>, read: Result<LeaderRead, LeadError>) -> Option<Proposal> {
         match self.take_steps(&mut queue, read) {
             Ok(Some((taken, write))) => {
-                let repeated = write.clone();
-                return Some(Proposal {
-                    write,
-                    reply: Box::new(move |outcome| self.written(taken, repeated, outcome)),
-                });
+                return Some(Proposal { write, reply: Box::new(move |outcome| self.written(taken, outcome)) });
             }
             Ok(None) => self.cx.spawn(queue),
             Err(error) => {
@@ -67,7 +63,7 @@ impl LeaderTurn {
         }
         let Some(latest) = latest else { return Ok(None) };
         let (seen, versions) = latest.into_visible(0);
-        let mut turn = self.cx.start(log.table, versions.into_iter().max_by_key(Version::rank), stream)?;
+        let mut turn = self.cx.start(log.table, versions.into_iter().max_by_key(Version::rank), stream, queue)?;
         if blocking_intent(&turn, queue).is_some() {
             return Ok(None);
         }
@@ -77,10 +73,10 @@ impl LeaderTurn {
         Ok(Some((taken, write)))
     }
 
-    fn written(self, taken: Taken, write: ProposeWrite, outcome: Result<(), LeadError>) {
-        if let Err(LeadError::Backlog(_)) = outcome {
+    fn written(self, taken: Taken, outcome: Result<(), LeadError>) {
+        if let Err(LeadError::Backlog { write, .. }) = outcome {
             actix::spawn(async move {
-                let written = async { self.log()?.write(write).await }.await;
+                let written = async { self.log()?.write(*write).await }.await;
                 self.cx.end(taken.answer(&written));
             });
         } else {

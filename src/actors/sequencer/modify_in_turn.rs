@@ -5,11 +5,12 @@
 //! that write fails, every step in it fails, and so does every step that was refused because of one
 //! of them. If an undecided transaction has prepared the item, changes go back to the queue.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use actix::{Message, Recipient};
 use bytes::Bytes;
+use smallvec::SmallVec;
 use tokio::time::Instant;
 
 use super::leader_log::{AttachLeader, Basis, LeaderLog};
@@ -19,8 +20,8 @@ use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::versions::context::Context;
 use crate::dynamo::versions::siblings::{Version, Versions};
 use crate::item::{
-    CodecError, Decision, Intent, Key, Standing, Step, StepOutcome, StreamView, TableId, TableSchema, TransactionId,
-    TransactionRecord, Turn,
+    CodecError, Decision, Intent, Item, Key, Standing, Step, StepOutcome, StreamView, TableId, TableSchema,
+    TransactionId, TransactionRecord, Turn,
 };
 use crate::messages::TraceId;
 use crate::messages::client::{GetError, GetReply, TableRefusal};
@@ -36,7 +37,8 @@ pub(super) struct TurnLinks {
     pub(super) leader: Option<AttachLeader>,
     /// Changes the records of transactions.
     pub(super) modify: Recipient<Modify>,
-    pub(super) over: Recipient<TurnOver>,
+    pub(super) ended: Arc<Mutex<Vec<EndedTurn>>>,
+    pub(super) over: Recipient<TurnsOver>,
     pub(super) wall: WallClock,
 }
 
@@ -49,12 +51,15 @@ pub(super) struct TurnContext {
 }
 
 /// A key's turn has ended. `waiting` holds the changes that it has left to a later one.
-#[derive(Message)]
-#[rtype(result = "()")]
-pub(super) struct TurnOver {
+pub(super) struct EndedTurn {
     pub(super) key: RecordKey,
     pub(super) waiting: Vec<Queued>,
 }
+
+/// Turns have ended. All that end before it is handled share this message.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(super) struct TurnsOver;
 
 /// Runs a turn. Returns the steps that must wait for a transaction, or found the turn full.
 async fn modify_in_turn(cx: &TurnContext, mut queue: Vec<Queued>) -> Vec<Queued> {
@@ -148,7 +153,7 @@ enum Found {
 /// The outcomes of the steps of a turn.
 pub(super) struct Taken {
     /// Outcomes to send once W replicas hold the item. The other steps are already answered.
-    answers: Vec<(ModifyReply, Result<Modified, ModifyError>)>,
+    answers: SmallVec<[(ModifyReply, Result<Modified, ModifyError>); 1]>,
     /// Steps that wait for a transaction, or for the next turn.
     waiting: Vec<Queued>,
     pub(super) may_be_asynchronous: bool,
@@ -174,13 +179,13 @@ pub(super) fn take_all(queue: Vec<Queued>, turn: &mut Turn, confirms: bool) -> T
     // If a prepared or settled item were lost, a part of its transaction would be.
     let is_of_transaction = |queued: &Queued| matches!(queued.modify.step, Step::Prepare { .. } | Step::Settle { .. });
     let may_be_asynchronous = !queue.iter().any(is_of_transaction);
-    let mut taken = Taken { may_be_asynchronous, answers: Vec::with_capacity(queue.len()), waiting: Vec::new() };
+    let mut taken = Taken { may_be_asynchronous, answers: SmallVec::with_capacity(queue.len()), waiting: Vec::new() };
     for queued in queue {
         if turn.is_full() {
             taken.waiting.push(queued);
             continue;
         }
-        let Some(outcome) = take_step(turn, &queued.modify.step) else {
+        let Some(outcome) = take_step(turn, &queued) else {
             taken.waiting.push(Queued { has_waited: true, ..queued });
             continue;
         };
@@ -197,12 +202,14 @@ pub(super) fn take_all(queue: Vec<Queued>, turn: &mut Turn, confirms: bool) -> T
 }
 
 /// Returns `None` if the step must wait for a transaction.
-fn take_step(turn: &mut Turn, step: &Step) -> Option<Result<Modified, ModifyError>> {
+fn take_step(turn: &mut Turn, queued: &Queued) -> Option<Result<Modified, ModifyError>> {
+    let step = &queued.modify.step;
     if let Err(refused) = turn.check_vectors(step) {
         return Some(Err(ModifyError::Refused { reason: refused.to_string() }));
     }
     Some(match turn.take(step) {
         Ok(StepOutcome::Waits) => return None,
+        Ok(StepOutcome::Done { .. }) if queued.omits_items => Ok(Modified { old: None, new: None }),
         Ok(StepOutcome::Done { old, new }) => Ok(Modified { old, new }),
         Ok(StepOutcome::ConditionFailed { present }) => Err(ModifyError::ConditionFailed { present }),
         Ok(StepOutcome::Refused(refused)) => Err(ModifyError::Refused { reason: refused.to_string() }),
@@ -226,7 +233,11 @@ impl TurnContext {
     }
 
     pub(super) fn end(self, waiting: Vec<Queued>) {
-        self.links.over.do_send(TurnOver { key: self.key, waiting });
+        let mut ended = self.links.ended.lock().unwrap_or_else(PoisonError::into_inner);
+        ended.push(EndedTurn { key: self.key, waiting });
+        if ended.len() == 1 {
+            self.links.over.do_send(TurnsOver);
+        }
     }
 
     pub(super) fn table(&self, subject: &Subject) -> Result<&TableSchema, ModifyError> {
@@ -292,7 +303,7 @@ impl TurnContext {
         let table = self.table(subject)?;
         let (version, found) = self.find(subject, table).await?;
         let stream = if let Found::Leader(basis) = &found { basis.stream } else { None };
-        let mut turn = self.start(table, version, stream)?;
+        let mut turn = self.start(table, version, stream, queue)?;
         if let Some(intent) = blocking_intent(&turn, queue)
             && let Some(decision) = self.decision(subject, intent).await?
         {
@@ -307,13 +318,14 @@ impl TurnContext {
         table: &TableSchema,
         mut version: Option<Version>,
         stream: Option<(TableId, StreamView)>,
+        queue: &[Queued],
     ) -> Result<Turn, ModifyError> {
-        let key =
-            Key::from_bytes(self.key.key()).map_err(|error| ModifyError::InvalidKey { reason: error.to_string() })?;
+        let needs_key = queue.iter().any(|queued| queued.modify.step.may_create_item_from_key());
+        let key_attributes = if needs_key { self.key_attributes(table)? } else { Item::new() };
         let now_ms = (self.links.wall)();
         let expired = version.take_if(|version| !version.is_visible(now_ms)).and_then(|version| version.value);
         let stored = version.as_ref().and_then(|version| version.value.clone());
-        let turn = Turn::new(stored, table.key_attributes(&key), now_ms).map_err(damaged)?;
+        let turn = Turn::new(stored, key_attributes, now_ms).map_err(damaged)?;
         let mut turn = turn.hidden_from(version.as_ref().and_then(|version| version.expires_at_ms));
         if let Some((_, view)) = stream {
             turn.capture(view, expired.as_ref());
@@ -323,6 +335,12 @@ impl TurnContext {
             turn.enforce(self.view.index_rules(table));
         }
         Ok(turn)
+    }
+
+    fn key_attributes(&self, table: &TableSchema) -> Result<Item, ModifyError> {
+        let key = Key::from_bytes(self.key.key());
+        let key = key.map_err(|error| ModifyError::InvalidKey { reason: error.to_string() })?;
+        Ok(table.key_attributes(&key))
     }
 
     /// Returns the decision of the transaction that prepared the item, or `None` if it is still
@@ -385,6 +403,7 @@ pub(crate) fn decision_after_abort(id: TransactionId, reply: Result<Modified, Mo
 /// A change whose turn has not come yet.
 pub(crate) struct Queued {
     pub(crate) modify: Modify,
+    pub(crate) omits_items: bool,
     pub(crate) arrived_at: Instant,
     pub(crate) overdue_at: Instant,
     /// Whether a transaction blocked the change in an earlier turn.

@@ -1,7 +1,8 @@
-//! Forwards a change to the sequencer of its key's partition.
+//! Forwards each change to the sequencer of its key's partition.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use actix::Recipient;
@@ -9,6 +10,8 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::actors::coordinator::coordination::ask;
 use crate::actors::views::Views;
+use crate::actors::waves::Waves;
+use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
@@ -17,9 +20,10 @@ use crate::messages::LinkError;
 use crate::messages::client::PutError;
 use crate::messages::cluster::View;
 use crate::messages::metadata::HeardOfRing;
-use crate::messages::modify::{Modified, Modify, ModifyError, SequenceModify};
+use crate::messages::modify::{ChangeItem, Modified, Modify, ModifyError, SequenceModify};
 use crate::messages::replica::StaleEpoch;
-use crate::messages::together::Together;
+use crate::messages::together::{ReplyTo, Together};
+use crate::system::boxed_task::spawn_boxed;
 
 /// The pause before retrying a node that was unreachable or that sees another node as the
 /// sequencer. Views differ only briefly.
@@ -35,58 +39,132 @@ pub(crate) struct Sequencers {
     pub(crate) rings: Option<Recipient<HeardOfRing>>,
 }
 
-/// What one change needs to find its sequencer.
+/// What changes need to find their sequencers.
+#[derive(Clone)]
 pub(crate) struct SequencerPaths {
     pub(crate) views: Views,
     pub(crate) sequencers: Rc<Sequencers>,
-    pub(crate) overdue_at: Instant,
+}
+
+/// A change that waits for its final answer.
+pub(super) struct Passing {
+    pub(super) change: ChangeItem,
+    pub(super) overdue_at: Instant,
+    pub(super) reply: ReplyTo<Answer>,
+}
+
+type Answer = Result<Modified, ModifyError>;
+
+/// Where a change is sent.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Hop {
+    Shard(usize),
+    Peer(NodeId),
+}
+
+/// What comes before the next attempt of a change that was certainly not applied.
+enum Wait {
+    ForRing(StaleEpoch),
+    Pause,
+}
+
+/// Sends changes to their sequencers. Those for the same one share a message, a task and a timer.
+pub(super) fn pass_on(paths: &SequencerPaths, changes: impl Iterator<Item = Passing>) {
+    let view = paths.views.now();
+    let mut by_hop: BTreeMap<Hop, Vec<(SequenceModify, Passing)>> = BTreeMap::new();
+    for passing in changes {
+        match addressed(&view, &passing.change) {
+            Ok((first, sequence)) => {
+                let hop = paths.hop(&view, first, sequence.partition);
+                by_hop.entry(hop).or_default().push((sequence, passing));
+            }
+            Err(_) => drop(spawn_boxed(pass_on_alone(paths.clone(), passing, None))),
+        }
+    }
+    for (hop, group) in by_hop {
+        let waves = Waves::ask(paths.recipient(&hop), group.into_iter());
+        actix::spawn(take_answers(paths.clone(), waves));
+    }
+}
+
+async fn take_answers(paths: SequencerPaths, mut waves: Waves<Passing, Modified, ModifyError>) {
+    while let Some(wave) = waves.next_in_time(|passing| passing.overdue_at).await {
+        for (passing, answer) in wave {
+            if wait_after(&answer).is_some() {
+                spawn_boxed(pass_on_alone(paths.clone(), passing, Some(answer)));
+            } else {
+                passing.reply.give(answer);
+            }
+        }
+    }
+}
+
+/// Goes on with a change whose first attempt has had this answer, or could not be made.
+async fn pass_on_alone(paths: SequencerPaths, passing: Passing, first_answer: Option<Answer>) {
+    let Passing { change, overdue_at, reply } = passing;
+    reply.give(until_final(&paths, &change, overdue_at, first_answer).await);
 }
 
 /// Sends a change to its sequencer until there is a final answer. It retries only if the change was
 /// certainly not applied. `NoSuchTable` always means that this node does not know the table.
-pub(crate) async fn pass_on(paths: SequencerPaths, modify: Modify) -> Result<Modified, ModifyError> {
+async fn until_final(
+    paths: &SequencerPaths,
+    change: &ChangeItem,
+    overdue_at: Instant,
+    mut first_answer: Option<Answer>,
+) -> Answer {
     let mut misses = 0;
     loop {
-        let view = paths.views.now();
-        let key = record_key(&view, &modify)?;
-        if awaits_a_sequencer(&view, table(&view, &modify)?, key.partition()) && Instant::now() < paths.overdue_at {
-            sleep(RETRY_PAUSE).await;
-            continue;
-        }
-        let first = sequencer(&view, &modify, &key)?;
-        let sequence = SequenceModify {
-            epoch: view.topology.epoch(),
-            partition: key.partition(),
-            forwarded: false,
-            modify: modify.clone(),
+        let answer = match first_answer.take() {
+            Some(answer) => answer,
+            None => {
+                let view = paths.view_with_sequencer(change, overdue_at).await?;
+                let (first, sequence) = addressed(&view, change)?;
+                paths.ask(&view, &next_hop(&view, first.clone(), misses), sequence, overdue_at).await
+            }
         };
-        let answer = paths.ask(&view, next_hop(&view, first, misses), sequence).await;
         misses += usize::from(answer == Err(ModifyError::Link(LinkError::Unreachable)));
-        let refused = match answer {
-            Err(ModifyError::Stale(stale)) => {
-                paths.catch_up(stale).await;
-                ModifyError::Stale(stale)
-            }
-            Err(
-                again @ (ModifyError::NotFirst
-                | ModifyError::Link(LinkError::Unreachable | LinkError::Overloaded(_))
-                | ModifyError::Write(PutError::RingMoved)),
-            ) => {
-                sleep(RETRY_PAUSE).await;
-                again
-            }
-            // This node knows the table. Either the sequencer has not heard of it yet, or this node
-            // will soon hear that it is dropped.
-            Err(ModifyError::NoSuchTable { .. }) => {
-                sleep(RETRY_PAUSE).await;
-                ModifyError::NotFirst
-            }
-            done => return done,
-        };
-        if Instant::now() >= paths.overdue_at {
-            return Err(refused);
+        match wait_after(&answer) {
+            Some(Wait::ForRing(stale)) => paths.catch_up(stale, overdue_at).await,
+            Some(Wait::Pause) => sleep(RETRY_PAUSE).await,
+            None => return answer,
+        }
+        if Instant::now() >= overdue_at {
+            return match answer {
+                Err(ModifyError::NoSuchTable { .. }) => Err(ModifyError::NotFirst),
+                refused => refused,
+            };
         }
     }
+}
+
+/// Returns `None` if a sequencer's answer is final.
+fn wait_after(answer: &Answer) -> Option<Wait> {
+    match answer.as_ref().err()? {
+        ModifyError::Stale(stale) => Some(Wait::ForRing(*stale)),
+        ModifyError::NotFirst
+        | ModifyError::Link(LinkError::Unreachable | LinkError::Overloaded(_))
+        | ModifyError::Write(PutError::RingMoved) => Some(Wait::Pause),
+        // This node knows the table. Either the sequencer has not heard of it yet, or this node
+        // will soon hear that it is dropped.
+        ModifyError::NoSuchTable { .. } => Some(Wait::Pause),
+        _ => None,
+    }
+}
+
+/// Returns a change's sequencer, and the message for it.
+fn addressed<'v>(view: &'v View, change: &ChangeItem) -> Result<(&'v NodeId, SequenceModify), ModifyError> {
+    let place = Place::of(view, &change.modify, change.record_key.clone())?;
+    let first = place.sequencer(view)?;
+    let sequence = SequenceModify {
+        epoch: view.topology.epoch(),
+        partition: place.key.partition(),
+        forwarded: false,
+        modify: change.modify.clone(),
+        omits_items: change.omits_items && view.feature_level >= FeatureLevel::BUNDLES,
+        record_key: Some(place.key),
+    };
+    Ok((first, sequence))
 }
 
 /// Whether all replicas are sidelined although one runs, as after a restart of the whole cluster.
@@ -106,58 +184,84 @@ pub(crate) fn next_hop(view: &View, sequencer: NodeId, misses: usize) -> NodeId 
     relays.cycle().nth(misses / 2).cloned().unwrap_or(sequencer)
 }
 
-/// Forwards a change to `first`, without retries. Used when the sender takes this node for the
-/// sequencer, but this node sees `first` in that role.
-pub(crate) async fn pass_on_once(
-    paths: &SequencerPaths,
-    first: NodeId,
-    epoch: u64,
-    modify: Modify,
-) -> Result<Modified, ModifyError> {
-    let view = paths.views.now();
-    let key = record_key(&view, &modify)?;
-    let partition = key.partition();
-    paths.ask(&view, first, SequenceModify { epoch, partition, forwarded: true, modify }).await
-}
-
 impl SequencerPaths {
-    async fn ask(&self, view: &View, first: NodeId, sequence: SequenceModify) -> Result<Modified, ModifyError> {
-        let Sequencers { here, peers, .. } = &*self.sequencers;
-        let recipient = match first == view.local {
-            true if here.is_empty() => None,
-            true => here.get(sequence.partition.shard_of(here.len())),
-            false => peers.get(&first),
-        };
+    /// Makes one attempt.
+    pub(super) async fn ask(
+        &self,
+        view: &View,
+        node: &NodeId,
+        sequence: SequenceModify,
+        overdue_at: Instant,
+    ) -> Answer {
+        let recipient = self.recipient(&self.hop(view, node, sequence.partition));
         let late = Err(ModifyError::Link(LinkError::TimedOut));
-        timeout_at(self.overdue_at, ask(recipient, sequence)).await.unwrap_or(late)
+        timeout_at(overdue_at, ask(recipient, sequence)).await.unwrap_or(late)
     }
 
-    async fn catch_up(&self, StaleEpoch { epoch }: StaleEpoch) {
+    fn hop(&self, view: &View, node: &NodeId, partition: PartitionId) -> Hop {
+        if *node == view.local {
+            // There are no shards until this node's worker runs.
+            Hop::Shard(partition.shard_of(self.sequencers.here.len().max(1)))
+        } else {
+            Hop::Peer(node.clone())
+        }
+    }
+
+    fn recipient(&self, hop: &Hop) -> Option<&Recipient<Together<SequenceModify>>> {
+        match hop {
+            Hop::Shard(shard) => self.sequencers.here.get(*shard),
+            Hop::Peer(node) => self.sequencers.peers.get(node),
+        }
+    }
+
+    /// Returns the current view, after waiting for a sequencer that is about to return.
+    async fn view_with_sequencer(&self, change: &ChangeItem, overdue_at: Instant) -> Result<Arc<View>, ModifyError> {
+        loop {
+            let view = self.views.now();
+            let place = Place::of(&view, &change.modify, change.record_key.clone())?;
+            if !awaits_a_sequencer(&view, place.table, place.key.partition()) || Instant::now() >= overdue_at {
+                return Ok(view);
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    async fn catch_up(&self, StaleEpoch { epoch }: StaleEpoch, overdue_at: Instant) {
         if let Some(rings) = &self.sequencers.rings {
             rings.do_send(HeardOfRing { epoch });
         }
         // A timeout needs no handling, because the caller checks the deadline next.
-        let _ = timeout_at(self.overdue_at, self.views.of_epoch(epoch)).await;
+        let _ = timeout_at(overdue_at, self.views.of_epoch(epoch)).await;
     }
 }
 
-/// Validates a change's table and key, and returns the key of its record.
-pub(crate) fn record_key(view: &View, modify: &Modify) -> Result<RecordKey, ModifyError> {
-    let table = table(view, modify)?;
-    if table.mode() == Mode::Siblings {
-        return Err(ModifyError::KeepsSiblings { table: modify.table.clone() });
-    }
-    let invalid = |reason: String| ModifyError::InvalidKey { reason };
-    let key = Key::from_bytes(&modify.key).map_err(|error| invalid(error.to_string()))?;
-    table.check_key(&key).map_err(|error| invalid(error.to_string()))?;
-    let partition = view.ring().partition_of(&key.partition_bytes());
-    Ok(RecordKey::new(partition, &table.storage_name(), &modify.key))
+/// The table of a change, and the key of its record.
+pub(super) struct Place<'v> {
+    table: &'v TableSchema,
+    pub(super) key: RecordKey,
 }
 
-/// Returns the sequencer of a key.
-pub(crate) fn sequencer(view: &View, modify: &Modify, key: &RecordKey) -> Result<NodeId, ModifyError> {
-    let node = view.sequencer(key.partition(), Some(table(view, modify)?));
-    node.cloned().ok_or(ModifyError::Link(LinkError::Unreachable))
+impl<'v> Place<'v> {
+    /// Validates a change's table and key. `known` is the result of an earlier hop on this node,
+    /// which holds unless the name has passed to another table since.
+    pub(super) fn of(view: &'v View, modify: &Modify, known: Option<RecordKey>) -> Result<Self, ModifyError> {
+        let table = table(view, modify)?;
+        if table.mode() == Mode::Siblings {
+            return Err(ModifyError::KeepsSiblings { table: modify.table.clone() });
+        }
+        if let Some(key) = known.filter(|key| TableSchema::stored_id(key.table()) == Some(table.id)) {
+            debug_assert_eq!(key.key(), modify.key);
+            return Ok(Self { table, key });
+        }
+        let invalid = |reason: String| ModifyError::InvalidKey { reason };
+        let key = Key::from_bytes(&modify.key).map_err(|error| invalid(error.to_string()))?;
+        table.check_key(&key).map_err(|error| invalid(error.to_string()))?;
+        Ok(Self { table, key: RecordKey::of_item(view.ring(), table, &key) })
+    }
+
+    pub(super) fn sequencer(&self, view: &'v View) -> Result<&'v NodeId, ModifyError> {
+        view.sequencer(self.key.partition(), Some(self.table)).ok_or(ModifyError::Link(LinkError::Unreachable))
+    }
 }
 
 fn table<'a>(view: &'a View, modify: &Modify) -> Result<&'a TableSchema, ModifyError> {

@@ -1,14 +1,14 @@
 //! Serializes the changes that depend on the current item. The changes of each key run one after
 //! another, on the sequencer of its partition.
 //!
-//! The sessions and the HTTP API of its worker send it `Modify`. It forwards that as
-//! `SequenceModify` to the responsible node and shard. It decides nothing about items (`Turn` does)
-//! or about which node is the sequencer (the metadata log does). If it dies, queued changes are not
-//! applied, and a change that was being written may be.
+//! The sessions and the HTTP API of its worker send it `Modify` or `ChangeItem`. It forwards those
+//! as `SequenceModify` to the responsible node and shard. It decides nothing about items (`Turn`
+//! does) or about which node is the sequencer (the metadata log does). If it dies, queued changes
+//! are not applied, and a change that was being written may be.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use actix::{Actor, AsyncContext as _, Context, Handler, Message, Recipient, ResponseFuture};
@@ -16,20 +16,22 @@ use tokio::time::Instant;
 
 use super::leader_log::AttachLeader;
 use super::leader_turn::LeaderTurn;
-use super::modify_in_turn::{ModifyReply, Queued, TurnContext, TurnLinks, TurnOver, refuse_all};
-use super::pass_on_modify::{SequencerPaths, Sequencers, pass_on, pass_on_once, record_key, sequencer};
+use super::modify_in_turn::{EndedTurn, ModifyReply, Queued, TurnContext, TurnLinks, TurnsOver, refuse_all};
+use super::pass_on_modify::{Passing, Place, SequencerPaths, Sequencers, pass_on};
+use crate::actors::gathering::Gathering;
 use crate::actors::views::Views;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
 use crate::item::{Action, Modification, Step, TableSchema};
-use crate::messages::Overloaded;
 use crate::messages::cluster::{LinksChanged, View, ViewChanged, WallClock};
 use crate::messages::leaders::{CountKeys, TakeTurn, TakeTurns};
 use crate::messages::metadata::HeardOfRing;
-use crate::messages::modify::{Modified, Modify, ModifyError, ReadSurely, SequenceModify, WriteSequenced};
+use crate::messages::modify::{ChangeItem, Modified, Modify, ModifyError, ReadSurely, SequenceModify, WriteSequenced};
 use crate::messages::replica::StaleEpoch;
-use crate::messages::together::Together;
+use crate::messages::together::{Answers, Together};
+use crate::messages::{LinkError, Overloaded};
 use crate::metrics::{Metrics, Outcome};
+use crate::system::boxed_task::spawn_boxed;
 
 /// The most changes of one key that share a read and a write.
 const TURN_MAX: usize = 128;
@@ -59,10 +61,13 @@ pub struct WriteSequencer {
     wall: WallClock,
     metrics: Metrics,
     sequencers: Rc<Sequencers>,
+    /// Batches the changes that arrive as messages of their own.
+    changes: Option<Gathering<ChangeItem>>,
     attached: Option<Attach>,
     leader: Option<AttachLeader>,
     links: Option<Arc<TurnLinks>>,
     leader_turns: Vec<TakeTurn>,
+    ended: Arc<Mutex<Vec<EndedTurn>>>,
     /// One queue for each key that is being changed.
     queues: BTreeMap<RecordKey, KeyQueue>,
     /// The number of requests in all queues.
@@ -108,22 +113,24 @@ impl WriteSequencer {
             wall: parts.wall,
             metrics: parts.metrics,
             sequencers: Rc::default(),
+            changes: None,
             attached: None,
             leader: None,
             links: None,
             leader_turns: Vec::new(),
+            ended: Arc::default(),
             queues: BTreeMap::new(),
             waiting: 0,
         }
     }
 
-    fn overdue_at(&self, modify: &Modify) -> Instant {
+    fn overdue_at(&self, modify: &Modify, now: Instant) -> Instant {
         let asked = modify.timeout_ms.map(|ms| Duration::from_millis(ms.into()));
-        Instant::now() + asked.map_or(self.request_timeout, |asked| asked.min(self.request_timeout))
+        now + asked.map_or(self.request_timeout, |asked| asked.min(self.request_timeout))
     }
 
-    fn paths(&self, overdue_at: Instant) -> SequencerPaths {
-        SequencerPaths { views: self.views.clone(), sequencers: Rc::clone(&self.sequencers), overdue_at }
+    fn paths(&self) -> SequencerPaths {
+        SequencerPaths { views: self.views.clone(), sequencers: Rc::clone(&self.sequencers) }
     }
 
     fn link_turns(&mut self, ctx: &Context<Self>) {
@@ -133,24 +140,27 @@ impl WriteSequencer {
             write: attached.write.clone(),
             leader: self.leader.clone(),
             modify: ctx.address().recipient(),
+            ended: Arc::clone(&self.ended),
             over: ctx.address().recipient(),
             wall: Arc::clone(&self.wall),
         }));
     }
 
     /// Queues a change, and starts a turn at once if its key is idle.
-    fn enqueue(&mut self, sequence: SequenceModify, answer: ModifyReply) {
-        let SequenceModify { epoch, forwarded, modify, .. } = sequence;
+    fn enqueue(&mut self, mut sequence: SequenceModify, answer: ModifyReply, now: Instant) {
         if self.attached.is_none() {
             // This worker's coordinator does not run yet.
             return answer.give(Err(ModifyError::NotFirst));
         }
-        let key = match self.place(epoch, &modify) {
+        let overdue_at = self.overdue_at(&sequence.modify, now);
+        let key = match self.locate(&mut sequence) {
             Ok(SequencerLocation::Here(key)) => key,
-            Ok(SequencerLocation::At(_)) if forwarded => return answer.give(Err(ModifyError::NotFirst)),
+            Ok(SequencerLocation::At(_)) if sequence.forwarded => return answer.give(Err(ModifyError::NotFirst)),
             Ok(SequencerLocation::At(first)) => {
-                let paths = self.paths(self.overdue_at(&modify));
-                actix::spawn(async move { answer.give(pass_on_once(&paths, first, epoch, modify).await) });
+                let paths = self.paths();
+                let view = Arc::clone(&self.view);
+                sequence.forwarded = true;
+                spawn_boxed(async move { answer.give(paths.ask(&view, &first, sequence, overdue_at).await) });
                 return;
             }
             Err(refused) => return answer.give(Err(refused)),
@@ -161,56 +171,54 @@ impl WriteSequencer {
             let overloaded = Overloaded { limit: "limits.inflight_requests".to_owned(), max: self.waiting_max as u64 };
             return answer.give(Err(overloaded.into()));
         }
-        let queued = Queued {
-            arrived_at: Instant::now(),
-            overdue_at: self.overdue_at(&modify),
-            modify,
-            has_waited: false,
-            answer,
-        };
-        self.waiting += 1;
+        let SequenceModify { modify, omits_items, .. } = sequence;
+        let queued = Queued { modify, omits_items, arrived_at: now, overdue_at, has_waited: false, answer };
         let queue = self.queues.entry(key.clone()).or_insert_with(|| KeyQueue {
             opened_in: Arc::clone(&self.view),
             requests: VecDeque::new(),
             is_paused: false,
         });
-        // A `Settle` step jumps the queue, because the other requests may be waiting for it.
-        let settles = matches!(queued.modify.step, Step::Settle { .. });
-        if settles {
-            queue.requests.push_front(queued)
-        } else {
-            queue.requests.push_back(queued)
+        if is_first {
+            return self.run_turn(key, vec![queued]);
         }
-        if is_first || (settles && queue.is_paused) {
-            self.begin_turn(key);
+        self.waiting += 1;
+        // A `Settle` step jumps the queue, because the other requests may be waiting for it.
+        if matches!(queued.modify.step, Step::Settle { .. }) {
+            queue.requests.push_front(queued);
+            if queue.is_paused {
+                self.next_turn(key);
+            }
+        } else {
+            queue.requests.push_back(queued);
         }
     }
 
     /// Finds the sequencer of a change. Fails if the sender's ring epoch differs from this node's.
-    fn place(&self, epoch: u64, modify: &Modify) -> Result<SequencerLocation, ModifyError> {
+    fn locate(&self, sequence: &mut SequenceModify) -> Result<SequencerLocation, ModifyError> {
+        let SequenceModify { epoch, modify, record_key, .. } = sequence;
         let known = self.view.topology.epoch();
-        if epoch < known {
+        if *epoch < known {
             return Err(StaleEpoch { epoch: known }.into());
         }
-        if epoch > known {
+        if *epoch > known {
             if let Some(attached) = &self.attached {
-                attached.rings.do_send(HeardOfRing { epoch });
+                attached.rings.do_send(HeardOfRing { epoch: *epoch });
             }
             return Err(ModifyError::NotFirst);
         }
-        let key = record_key(&self.view, modify)?;
-        if begins_in_former_table(&self.view, &key, &modify.step) {
+        let place = Place::of(&self.view, modify, record_key.take())?;
+        if begins_in_former_table(&self.view, &place.key, &modify.step) {
             return Err(ModifyError::Refused { reason: "transactions have moved to another table".to_owned() });
         }
-        match sequencer(&self.view, modify, &key)? {
-            first if first == self.view.local => Ok(SequencerLocation::Here(key)),
-            first => Ok(SequencerLocation::At(first)),
+        match place.sequencer(&self.view)? {
+            first if *first == self.view.local => Ok(SequencerLocation::Here(place.key)),
+            first => Ok(SequencerLocation::At(first.clone())),
         }
     }
 
-    /// [`send_turns`](Self::send_turns) must follow.
-    fn begin_turn(&mut self, key: RecordKey) {
-        let (Some(links), Some(queue)) = (&self.links, self.queues.get_mut(&key)) else { return };
+    /// Begins the turn of the changes that wait for a key, or forgets the key if none does.
+    fn next_turn(&mut self, key: RecordKey) {
+        let Some(queue) = self.queues.get_mut(&key) else { return };
         queue.is_paused = false;
         let turn: Vec<Queued> = queue.requests.drain(..queue.requests.len().min(TURN_MAX)).collect();
         let Some(Queued { modify, .. }) = turn.first() else {
@@ -220,17 +228,36 @@ impl WriteSequencer {
         self.waiting -= turn.len();
         // The view may have changed while the requests waited, and made another node the sequencer
         // or given the name to another table.
-        let is_placed_here = || {
-            record_key(&self.view, modify).is_ok_and(|present| present == key)
-                && sequencer(&self.view, modify, &key).is_ok_and(|first| first == self.view.local)
-        };
-        let is_first = Arc::ptr_eq(&queue.opened_in, &self.view) || is_placed_here();
-        let cx = TurnContext { links: Arc::clone(links), key, view: Arc::clone(&self.view) };
-        if is_first {
-            self.leader_turns.extend(LeaderTurn::begin(cx, turn));
+        let is_placed_here = |place: Place<'_>| place.key == key && place.sequencer(&self.view) == Ok(&self.view.local);
+        if Arc::ptr_eq(&queue.opened_in, &self.view) || Place::of(&self.view, modify, None).is_ok_and(is_placed_here) {
+            self.run_turn(key, turn);
         } else {
             refuse_all(turn, &ModifyError::NotFirst);
-            cx.end(Vec::new());
+            self.turn_context(key).end(Vec::new());
+        }
+    }
+
+    /// [`send_turns`](Self::send_turns) must follow.
+    fn run_turn(&mut self, key: RecordKey, turn: Vec<Queued>) {
+        self.leader_turns.extend(LeaderTurn::begin(self.turn_context(key), turn));
+    }
+
+    fn turn_context(&self, key: RecordKey) -> TurnContext {
+        let links = self.links.clone().expect("only an attached sequencer queues changes");
+        TurnContext { links, key, view: Arc::clone(&self.view) }
+    }
+
+    fn end_turn(&mut self, EndedTurn { key, waiting }: EndedTurn, ctx: &mut Context<Self>) {
+        let Some(queue) = self.queues.get_mut(&key) else { return };
+        self.waiting += waiting.len();
+        queue.is_paused = !waiting.is_empty() && waiting.iter().all(|queued| queued.has_waited);
+        let brings_the_end = |queued: &Queued| matches!(queued.modify.step, Step::Settle { .. });
+        let settled = queue.requests.iter().take_while(|queued| brings_the_end(queued)).count();
+        waiting.into_iter().rev().for_each(|queued| queue.requests.insert(settled, queued));
+        if queue.is_paused && settled == 0 {
+            ctx.notify_later(PauseOver(key), TRANSACTION_PAUSE);
+        } else {
+            self.next_turn(key);
         }
     }
 
@@ -292,14 +319,27 @@ impl Handler<AttachLeader> for WriteSequencer {
 impl Handler<Modify> for WriteSequencer {
     type Result = ResponseFuture<Result<Modified, ModifyError>>;
 
-    fn handle(&mut self, modify: Modify, _: &mut Self::Context) -> Self::Result {
-        let paths = self.paths(self.overdue_at(&modify));
+    fn handle(&mut self, modify: Modify, ctx: &mut Self::Context) -> Self::Result {
+        let changes = self.changes.get_or_insert_with(|| Gathering::new(ctx.address().recipient())).clone();
+        Box::pin(async move { changes.ask(modify.into()).await.unwrap_or(Err(LinkError::Stopped.into())) })
+    }
+}
+
+impl Handler<Together<ChangeItem>> for WriteSequencer {
+    type Result = ();
+
+    fn handle(&mut self, Together { requests, answers }: Together<ChangeItem>, _: &mut Self::Context) {
         let measured = self.metrics.request("modify");
-        Box::pin(async move {
-            let reply = pass_on(paths, modify).await;
-            measured.finish(Outcome::of_modify(&reply));
-            reply
-        })
+        let answers = Answers::new(move |at, reply| {
+            measured.count(Outcome::of_modify(&reply));
+            answers.give(at, reply);
+        });
+        let now = Instant::now();
+        let changes = requests.into_iter().enumerate().map(|(at, change)| {
+            let overdue_at = self.overdue_at(&change.modify, now);
+            Passing { change, overdue_at, reply: answers.to(at) }
+        });
+        pass_on(&self.paths(), changes);
     }
 }
 
@@ -307,29 +347,23 @@ impl Handler<Together<SequenceModify>> for WriteSequencer {
     type Result = ();
 
     fn handle(&mut self, Together { requests, answers }: Together<SequenceModify>, _: &mut Self::Context) {
+        let now = Instant::now();
         for (at, sequence) in requests.into_iter().enumerate() {
-            self.enqueue(sequence, answers.to(at));
+            self.enqueue(sequence, answers.to(at), now);
         }
         self.send_turns();
     }
 }
 
-impl Handler<TurnOver> for WriteSequencer {
+impl Handler<TurnsOver> for WriteSequencer {
     type Result = ();
 
-    fn handle(&mut self, TurnOver { key, waiting }: TurnOver, ctx: &mut Self::Context) {
-        let Some(queue) = self.queues.get_mut(&key) else { return };
-        self.waiting += waiting.len();
-        queue.is_paused = !waiting.is_empty() && waiting.iter().all(|queued| queued.has_waited);
-        let brings_the_end = |queued: &Queued| matches!(queued.modify.step, Step::Settle { .. });
-        let settled = queue.requests.iter().take_while(|queued| brings_the_end(queued)).count();
-        waiting.into_iter().rev().for_each(|queued| queue.requests.insert(settled, queued));
-        if queue.is_paused && settled == 0 {
-            ctx.notify_later(PauseOver(key), TRANSACTION_PAUSE);
-        } else {
-            self.begin_turn(key);
-            self.send_turns();
+    fn handle(&mut self, _: TurnsOver, ctx: &mut Self::Context) {
+        let ended = std::mem::take(&mut *self.ended.lock().unwrap_or_else(PoisonError::into_inner));
+        for turn in ended {
+            self.end_turn(turn, ctx);
         }
+        self.send_turns();
     }
 }
 
@@ -338,7 +372,7 @@ impl Handler<PauseOver> for WriteSequencer {
 
     fn handle(&mut self, PauseOver(key): PauseOver, _: &mut Self::Context) {
         if self.queues.get(&key).is_some_and(|queue| queue.is_paused) {
-            self.begin_turn(key);
+            self.next_turn(key);
             self.send_turns();
         }
     }
@@ -372,7 +406,7 @@ mod tests {
     use tokio::sync::oneshot::Receiver;
 
     use super::{Attach, SequencerParts, WriteSequencer};
-    use crate::actors::sequencer::pass_on_modify::{record_key, sequencer};
+    use crate::actors::sequencer::pass_on_modify::Place;
     use crate::dynamo::node_id::NodeId;
     use crate::dynamo::replicas::copies::Quorum;
     use crate::dynamo::ring::Member;
@@ -381,8 +415,9 @@ mod tests {
     use crate::dynamo::versions::context;
     use crate::dynamo::versions::siblings::Versions;
     use crate::dynamo::versions::version::VersionVector;
-    use crate::item::{Action, AttributeValue, Conflict, Item, Key, KeyValue, Modification, Step, TableSchema};
-    use crate::messages::TraceId;
+    use crate::item::{
+        Action, AttributeValue, Conflict, Item, Key, KeyValue, Modification, Step, TableId, TableSchema,
+    };
     use crate::messages::client::{GetReply, PutError, PutReply};
     use crate::messages::cluster::LinksChanged;
     use crate::messages::cluster::{MemberAddress, View, ViewChanged};
@@ -390,6 +425,7 @@ mod tests {
     use crate::messages::modify::{Modified, Modify, ModifyError, ReadSurely, SequenceModify, WriteSequenced};
     use crate::messages::replica::StaleEpoch;
     use crate::messages::together::{Answers, Together};
+    use crate::messages::{LinkError, TraceId};
     use crate::metrics::Metrics;
 
     type Reads = Arc<Mutex<Vec<Answers<<ReadSurely as actix::Message>::Result>>>>;
@@ -487,7 +523,7 @@ mod tests {
         fn set() -> Self {
             let [a, b] = ["a", "b"].map(|name| NodeId::new(name).unwrap());
             let all = view(&a, &[]);
-            let first = sequencer(&all, &put(), &record_key(&all, &put()).unwrap()).unwrap();
+            let first = Place::of(&all, &put(), None).unwrap().sequencer(&all).unwrap().clone();
             let local = if first == a { b } else { a };
             let (reads, writes) = (Reads::default(), Arc::<Mutex<usize>>::default());
             let heard = Arc::<Mutex<Vec<u64>>>::default();
@@ -509,8 +545,15 @@ mod tests {
         /// Sends a put from a sender that uses this ring epoch.
         fn ask_as_of(&self, epoch: u64) -> Receiver<Result<Modified, ModifyError>> {
             let view = view(&self.local, &[(&self.first, true)]);
-            let partition = record_key(&view, &put()).unwrap().partition();
-            let sequence = SequenceModify { epoch, partition, forwarded: true, modify: put() };
+            let partition = Place::of(&view, &put(), None).unwrap().key.partition();
+            let sequence = SequenceModify {
+                epoch,
+                partition,
+                forwarded: true,
+                modify: put(),
+                omits_items: false,
+                record_key: None,
+            };
             let (together, answer) = Together::alone(sequence);
             self.sequencer.do_send(together);
             answer
@@ -519,7 +562,7 @@ mod tests {
         /// Answers the oldest waiting read with "no item".
         fn answer_read(&self) {
             let view = view(&self.local, &[(&self.first, true)]);
-            let key = record_key(&view, &put()).unwrap();
+            let key = Place::of(&view, &put(), None).unwrap().key;
             let context = context::Context::new(key.as_bytes(), VersionVector::new());
             self.reads.lock().unwrap().remove(0).give(0, Ok(GetReply { versions: Versions::new(), context }));
         }
@@ -613,6 +656,32 @@ mod tests {
             tick().await;
             other.do_send(without_tables(asking));
             assert_eq!(answer.await.unwrap(), Err(ModifyError::NoSuchTable { table: "kv".to_owned() }));
+        });
+    }
+
+    #[test]
+    fn a_checked_key_is_not_used_once_its_name_has_passed_to_another_table() {
+        let earlier = view(&NodeId::new("a").unwrap(), &[]);
+        let known = Place::of(&earlier, &put(), None).unwrap().key;
+        let table = TableSchema { id: TableId(7), ..earlier.tables[0].clone() };
+        let later = View { tables: Arc::new(vec![table.clone()]), ..View::clone(&earlier) };
+        assert_eq!(Place::of(&later, &put(), Some(known)).unwrap().key.table(), table.storage_name());
+    }
+
+    #[test]
+    fn changes_that_travel_together_keep_their_own_deadlines() {
+        play(async {
+            let stage = Stage::set();
+            let began = tokio::time::Instant::now();
+            let hasty = stage.sequencer.send(Modify { timeout_ms: Some(100), ..put() });
+            let patient = stage.sequencer.send(put());
+            assert_eq!(hasty.await.unwrap(), Err(ModifyError::Link(LinkError::TimedOut)));
+            assert!(began.elapsed() < Duration::from_millis(200));
+            for _ in 0..2 {
+                stage.answer_read();
+                tick().await;
+            }
+            assert!(patient.await.unwrap().is_ok());
         });
     }
 

@@ -242,7 +242,7 @@ async fn propose(
     loop {
         match cx.logs.propose.send(write.clone()).await.map_err(|_| Lost)? {
             Ok(()) => return Ok(()),
-            Err(LeadError::Retry | LeadError::Backlog(_))
+            Err(LeadError::Retry | LeadError::Backlog { .. })
                 if Instant::now() < deadline && read_as_leader(cx, stored).await?.ballot == ballot =>
             {
                 sleep(RETRY_PAUSE).await;

@@ -30,9 +30,9 @@ pub(crate) type CensusWrite = (Bytes, Option<Vec<u8>>);
 type Round = (u64, u64);
 
 #[derive(Serialize, Deserialize)]
-struct Slot {
+struct Slot<K, T> {
     round: Round,
-    tallies: Vec<(RecordKey, Option<Tally>)>,
+    tallies: Vec<(K, Option<T>)>,
 }
 
 pub(super) struct Journal {
@@ -77,7 +77,7 @@ impl Journal {
                 let prefix = RecordKey::try_from(Bytes::copy_from_slice(prefix)).ok();
                 let prefix = prefix.filter(|prefix| owns(prefix.partition()));
                 tallies.extend(prefix.zip(rmp_serde::from_slice(&value).ok()));
-            } else if let Ok(slot) = rmp_serde::from_slice::<Slot>(&value)
+            } else if let Ok(slot) = rmp_serde::from_slice::<Slot<RecordKey, Tally>>(&value)
                 && slot.round == *round.get_or_insert(slot.round)
             {
                 for (prefix, tally) in slot.tallies.into_iter().filter(|(prefix, _)| owns(prefix.partition())) {
@@ -115,7 +115,7 @@ impl Journal {
             self.round.1 = ticket;
             self.next_slot = 0;
         }
-        let latest = self.unwritten.iter().map(|prefix| (prefix.clone(), tallies.get(prefix).cloned()));
+        let latest = self.unwritten.iter().map(|prefix| (prefix.as_bytes(), tallies.get(prefix)));
         let slot = Slot { round: self.round, tallies: latest.collect() };
         let mut key = slot_prefix(self.shard);
         key.extend(self.next_slot.to_be_bytes());

@@ -66,11 +66,14 @@ impl Recount {
 
 /// Applies a change to its tally, and returns the tally's prefix.
 fn apply(tallies: &mut Tallies, change: &Replacement<'_>, definitions: &Definitions) -> RecordKey {
-    let prefix = match tallies.get_key_value(change.key.table_prefix()) {
-        Some((prefix, _)) => prefix.clone(),
-        None => RecordKey::new(change.key.partition(), change.key.table(), &[]),
+    let wanted = Bound::Included(change.key.table_prefix());
+    let (prefix, tally) = match tallies.range_mut::<[u8], _>((wanted, wanted)).next() {
+        Some((prefix, tally)) => (prefix.clone(), tally),
+        None => {
+            let prefix = RecordKey::new(change.key.partition(), change.key.table(), &[]);
+            (prefix.clone(), tallies.entry(prefix).or_default())
+        }
     };
-    let tally = tallies.entry(prefix.clone()).or_default();
     tally.replace(change, definitions.get(prefix.table()).unwrap_or(&CountedIndexes::new()));
     if tally.is_empty() {
         tallies.remove(&prefix);

@@ -32,7 +32,7 @@ pub struct FedEntry {
 impl FedEntry {
     fn of(index: u64, entry: &Entry) -> Option<Self> {
         let (key, _) = entry.write.as_ref()?;
-        let (position, key) = (Position { ballot: entry.ballot, index }, key.as_bytes().slice_ref(key.key()));
+        let (position, key) = (Position { ballot: entry.ballot, index }, key.item_key());
         Some(Self { position, key, changes: entry.changes() })
     }
 

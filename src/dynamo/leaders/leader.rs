@@ -42,8 +42,26 @@ struct Progress {
     sent: u64,
     /// The commit index and the base that were last sent. `None` if a message is due anyway.
     told: Option<(u64, u64)>,
+    /// Whether the log has gone quiet before the replica was told all.
+    lacks_news: bool,
     stored: u64,
     applied: u64,
+}
+
+/// A message for a follower.
+pub(crate) struct DueAppend<'a> {
+    pub(crate) follower: &'a NodeId,
+    pub(crate) receipt: Receipt,
+    pub(crate) append: Append,
+    pub(crate) urgency: Urgency,
+}
+
+/// When a message has to be sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Urgency {
+    Now,
+    /// No request waits for it, so it may wait for a tick to travel with another message.
+    Soon,
 }
 
 /// Whether a follower is taking entries.
@@ -122,22 +140,25 @@ impl Leader {
         }
     }
 
-    /// Returns the messages that are due now.
-    pub(crate) fn appends(&mut self, log: &PartitionLog) -> Vec<(NodeId, Receipt, Append)> {
+    /// Returns the messages that are due.
+    pub(crate) fn appends<'a>(&'a mut self, log: &'a PartitionLog) -> impl Iterator<Item = DueAppend<'a>> {
+        let Self { ballot, voters, local, replicas, awaited, .. } = self;
         let (committed, base, last) = (log.committed(), log.base(), log.last().index);
-        let mut appends = Vec::new();
-        for (voter, replica) in self.replicas.iter_mut().enumerate().filter(|(voter, _)| *voter != self.local) {
-            let has_news = replica.told.is_none_or(|(told, _)| told < committed.min(self.awaited));
+        let followers = voters.nodes().iter().zip(replicas).enumerate().filter(|(voter, _)| *voter != *local);
+        followers.filter_map(move |(voter, (follower, replica))| {
             let previous = log.position(replica.sent).unwrap_or(base);
-            if replica.link != Link::Open || (previous.index == last && !has_news) {
-                continue;
+            let is_awaited = replica.told.is_none_or(|(told, _)| told < committed.min(*awaited));
+            let urgency = if previous.index < last || is_awaited { Urgency::Now } else { Urgency::Soon };
+            if replica.link != Link::Open || (urgency == Urgency::Soon && !replica.lacks_news) {
+                return None;
             }
-            (replica.sent, replica.told) = (last, Some((committed, base.index)));
+            replica.sent = last;
+            replica.told = Some((committed, base.index));
+            replica.lacks_news = false;
             let entries = log.after(previous.index).map(|(_, entry)| entry.clone()).collect();
-            let append = Append { ballot: self.ballot, previous, entries, committed, trimmed: base.index };
-            appends.push((self.voters.nodes()[voter].clone(), Receipt { voter, round: replica.round }, append));
-        }
-        appends
+            let append = Append { ballot: *ballot, previous, entries, committed, trimmed: base.index };
+            Some(DueAppend { follower, receipt: Receipt { voter, round: replica.round }, append, urgency })
+        })
     }
 
     /// Counts a follower's reply.
@@ -232,17 +253,16 @@ impl Leader {
                 replica.told = news;
             }
             is_busy |= replica.told != news;
-            if is_quiet && replica.told != news {
-                replica.told = None;
-            }
+            replica.lacks_news = is_quiet && replica.told != news;
+        }
+        if !is_busy {
+            self.marks = VecDeque::new();
+            return false;
         }
         self.marks.push_back(last);
         if self.marks.len() > OVERDUE_TICKS {
             self.marks.pop_front();
         }
-        if !is_busy {
-            self.marks = VecDeque::new();
-        }
-        is_busy
+        true
     }
 }

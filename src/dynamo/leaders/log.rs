@@ -5,6 +5,7 @@ use std::fmt;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use smallvec::SmallVec;
 
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
@@ -188,13 +189,17 @@ impl Default for Head {
     }
 }
 
+/// Entries with their indexes. A batch usually has one entry of each log.
+pub(crate) type Entries = SmallVec<[(u64, Entry); 1]>;
+pub(crate) type Indexes = SmallVec<[u64; 2]>;
+
 /// What must be written, in one batch, for the disk to equal the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Changes {
     pub(crate) promised: Option<Ballot>,
     pub(crate) head: Option<Head>,
-    pub(crate) added: Vec<(u64, Entry)>,
-    pub(crate) removed: Vec<u64>,
+    pub(crate) added: Entries,
+    pub(crate) removed: Indexes,
     /// Before these changes, the disk held no entry after this index.
     pub(crate) previous_last: u64,
 }
@@ -449,25 +454,22 @@ impl PartitionLog {
         }
     }
 
-    /// Returns the committed writes that are not applied yet, each with the record that it
-    /// replaces, up to the first for which `replaced` has none. They must be merged into the
-    /// records in the same batch as the next [`Changes`].
-    pub(crate) fn apply<R>(&mut self, replaced: impl Fn(&RecordKey) -> Option<R>) -> Vec<(RecordKey, Siblings, R)> {
-        let (mut writes, mut applied) = (Vec::new(), self.head.applied);
+    /// Passes the committed writes that are not applied yet to `merge`, until that returns `false`.
+    /// They must be merged into the records in the same batch as the next [`Changes`].
+    pub(crate) fn apply(&mut self, mut merge: impl FnMut(&RecordKey, &Siblings) -> bool) {
+        let mut applied = self.head.applied;
         for (index, entry) in self.after(applied).take_while(|(index, _)| *index <= self.committed) {
-            if let Some((key, written)) = &entry.write {
-                let Some(record) = replaced(key) else { break };
-                writes.push((key.clone(), written.clone(), record));
+            if entry.write.as_ref().is_some_and(|(key, written)| !merge(key, written)) {
+                break;
             }
             applied = index;
         }
         self.head.applied = applied;
-        writes
     }
 
     /// Removes the entries that are applied and released, and returns them with their indexes.
-    pub(crate) fn trim(&mut self) -> Vec<(u64, Entry)> {
-        let mut trimmed = Vec::new();
+    pub(crate) fn trim(&mut self) -> Entries {
+        let mut trimmed = Entries::new();
         while self.head.base.index < self.released.min(self.head.applied)
             && let Some(entry) = self.entries.pop_front()
         {

@@ -197,8 +197,8 @@ impl Replica {
 /// takes the first empty position. If none is left, or if not sloppy, the primary is
 /// [absent](PreferenceList::absent).
 ///
-/// If `n` is the ring's claimed N and all primaries are reachable, the list is shared and needs no
-/// allocation.
+/// If `n` is the ring's claimed N, or all owners of a smaller ring, and all primaries are
+/// reachable, the list is shared and needs no allocation.
 pub fn preference_list(
     ring: &Ring,
     partition: PartitionId,
@@ -207,11 +207,10 @@ pub fn preference_list(
     is_reachable: impl Fn(&NodeId) -> bool,
     may_stand_in: impl Fn(&NodeId) -> bool,
 ) -> PreferenceList {
-    if n == ring.n() {
-        let healthy = ring.healthy(partition);
-        if healthy.primaries().iter().all(&is_reachable) {
-            return healthy.clone();
-        }
+    let healthy = ring.healthy(partition);
+    let has_these_primaries = n == ring.n() || n == healthy.primaries().len();
+    if has_these_primaries && healthy.primaries().iter().all(&is_reachable) {
+        return healthy.clone();
     }
     let primaries: Vec<NodeId> = ring.primaries(partition, n).cloned().collect();
     let mut stand_ins = ring.walk(partition).skip(n).filter(|node| sloppy && is_reachable(node) && may_stand_in(node));

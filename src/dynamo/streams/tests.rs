@@ -76,7 +76,7 @@ impl Source {
     fn trim(&mut self) {
         let trimmable = self.feed.trimmable(&self.log);
         self.log.release(trimmable);
-        self.log.apply(|_| Some(()));
+        self.log.apply(|_, _| true);
         self.log.trim();
     }
 }

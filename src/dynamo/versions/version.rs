@@ -184,6 +184,14 @@ impl VersionVector {
         if other.spans.is_empty() || self.spans == other.spans {
             return;
         }
+        // Each write of a key usually extends its only span, which needs no room for a second one.
+        if let ([ours], [theirs]) = (&mut self.spans[..], &other.spans[..])
+            && (ours.since..=ours.until).contains(&theirs.since)
+            && ours.replica == theirs.replica
+        {
+            ours.until = ours.until.max(theirs.until);
+            return;
+        }
         self.spans.extend_from_slice(&other.spans);
         self.spans = joined(std::mem::take(&mut self.spans));
     }

@@ -9,6 +9,7 @@ use actix::{Actor, Context, Handler};
 use bytes::Bytes;
 use tokio::sync::watch;
 
+use crate::actors::gathering::Gathering;
 use crate::config::Config;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::replicas::copies::Quorum;
@@ -20,7 +21,6 @@ use crate::dynamo::versions::hlc::HlcTime;
 use crate::dynamo::versions::siblings::{Change, Mint, Siblings};
 use crate::dynamo::versions::version::{Dot, ReplicaId, VersionVector};
 use crate::http::Door;
-use crate::http::gathering::Gathering;
 use crate::http::item_counts::Census;
 use crate::http::large_reads::LargeReads;
 use crate::http::store::{Store, Traces};
@@ -39,7 +39,7 @@ use crate::messages::cluster::{MemberAddress, View};
 use crate::messages::counts::{CountItems, ItemCounts};
 use crate::messages::index::{DescribeIndexes, IndexRow, QueryIndex, QueryIndexError, QueryIndexReply};
 use crate::messages::metadata::{ChangeError, ChangeTables};
-use crate::messages::modify::{Modified, Modify, ModifyError, ReadSurely};
+use crate::messages::modify::{ChangeItem, Modified, Modify, ModifyError, ReadSurely};
 use crate::messages::streams::{
     DescribeStreams, Gaps, ListGaps, ListPeriods, Period, ReadStream, SettleTransactions, StreamDescription,
     StreamError, StreamPage, StreamRecipients,
@@ -88,6 +88,7 @@ pub(super) fn open() -> (Shared, Door) {
         put: Gathering::new(replica.clone().recipient()),
         get: Gathering::new(replica.clone().recipient()),
         get_from_primaries: Gathering::new(replica.clone().recipient()),
+        change: Gathering::new(replica.clone().recipient()),
         eventual_query: replica.clone().recipient(),
         query_ranges: unused.clone().recipient(),
         count_items: unused.clone().recipient(),
@@ -348,6 +349,14 @@ impl Handler<Modify> for Replica {
 
     fn handle(&mut self, _: Modify, _: &mut Self::Context) -> Self::Result {
         Err(ModifyError::NotFirst)
+    }
+}
+
+impl Handler<Together<ChangeItem>> for Replica {
+    type Result = ();
+
+    fn handle(&mut self, Together { requests, answers }: Together<ChangeItem>, _: &mut Self::Context) {
+        (0..requests.len()).for_each(|at| answers.give(at, Err(ModifyError::NotFirst)));
     }
 }
 

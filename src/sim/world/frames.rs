@@ -31,7 +31,8 @@ use crate::messages::metadata::DescribeDisk;
 use crate::messages::replica::{CoordinateWrite, ReadReplica, WriteReplica};
 use crate::messages::streams::FeedShard;
 use crate::sim::workloads::api_request;
-use crate::wire::frame::{Frame, FrameKind, encode};
+use crate::wire::bundle::{BUNDLE, Part};
+use crate::wire::frame::{Frame, FrameKind, Payload, encode, encode_payload};
 use crate::wire::operation::{BridgeRequest, Operation};
 
 const PREAMBLE_BYTES: usize = 6;
@@ -147,35 +148,49 @@ impl Framer {
                 out.extend_from_slice(&part);
                 continue;
             }
-            let part = match forger {
-                Some(Forger::Repair) => with_bad_repair(part),
-                Some(Forger::Epoch) => with_newest_epoch(part),
-                Some(Forger::Insistence) => without_insistence(part),
-                Some(Forger::Future(began)) if is_from_the_future(&part, began) => continue,
-                Some(Forger::Impatience) => without_binding(part),
-                Some(Forger::Refusal) => {
-                    self.note_append(&part);
-                    self.forged_acknowledgement(&part).unwrap_or(part)
-                }
-                Some(Forger::Feed) => self.forged_feed(&part).unwrap_or(part),
-                Some(Forger::Links) => with_working_links(part),
-                Some(Forger::Losses) => {
-                    forged_reply::<DescribeDisk>(&part, |report| report.loss = None).unwrap_or(part)
-                }
-                Some(Forger::Inquiries) if is_inquiry(&part) => continue,
-                Some(Forger::Future(_) | Forger::Inquiries) | None => part,
+            let Some(forger) = forger else {
+                self.garble(part, faults.draw(rng), &mut out);
+                continue;
             };
-            match faults.draw(rng) {
-                Fate::Lost => {}
-                Fate::Late(wait) => self.late.push((Instant::now() + wait, part)),
-                Fate::Doubled if may_be_doubled(&part) => {
-                    out.extend_from_slice(&part);
-                    out.extend_from_slice(&part);
+            for frame in unbundled(part) {
+                if let Some(forged) = self.forge(frame, forger) {
+                    self.garble(forged, faults.draw(rng), &mut out);
                 }
-                Fate::Doubled | Fate::Passes => out.extend_from_slice(&part),
             }
         }
         out
+    }
+
+    fn garble(&mut self, frame: BytesMut, fate: Fate, out: &mut BytesMut) {
+        match fate {
+            Fate::Lost => {}
+            Fate::Late(wait) => self.late.push((Instant::now() + wait, frame)),
+            Fate::Doubled if may_be_doubled(&frame) => {
+                out.extend_from_slice(&frame);
+                out.extend_from_slice(&frame);
+            }
+            Fate::Doubled | Fate::Passes => out.extend_from_slice(&frame),
+        }
+    }
+
+    /// Returns `None` if the defect loses the frame.
+    fn forge(&mut self, frame: BytesMut, forger: Forger) -> Option<BytesMut> {
+        Some(match forger {
+            Forger::Repair => with_bad_repair(frame),
+            Forger::Epoch => with_newest_epoch(frame),
+            Forger::Insistence => without_insistence(frame),
+            Forger::Future(began) if is_from_the_future(&frame, began) => return None,
+            Forger::Impatience => without_binding(frame),
+            Forger::Refusal => {
+                self.note_append(&frame);
+                self.forged_acknowledgement(&frame).unwrap_or(frame)
+            }
+            Forger::Feed => self.forged_feed(&frame).unwrap_or(frame),
+            Forger::Links => with_working_links(frame),
+            Forger::Losses => forged_reply::<DescribeDisk>(&frame, |report| report.loss = None).unwrap_or(frame),
+            Forger::Inquiries if is_inquiry(&frame) => return None,
+            Forger::Future(_) | Forger::Inquiries => frame,
+        })
     }
 
     fn note_append(&mut self, frame: &BytesMut) {
@@ -243,7 +258,30 @@ fn operation(frame: &[u8]) -> (u8, u16) {
     if header.len() < 3 {
         return (0, 0);
     }
-    (header.get_u8(), header.get_u16_le())
+    (header.get_u8(), header.get_u16_le() & !BUNDLE)
+}
+
+/// Returns each request or reply in a frame as a frame of its own, which means the same.
+fn unbundled(mut bytes: BytesMut) -> Vec<BytesMut> {
+    let Ok(Some(frame)) = Frame::take(&mut bytes, FRAME_MAX_BYTES) else { return Vec::new() };
+    let encoded = |part: Part<'_>| {
+        let mut bytes = BytesMut::new();
+        let payload = Encoded(part.payload);
+        encode_payload(&mut bytes, frame.kind, frame.operation_of_parts(), part.id.number(), &payload, FRAME_MAX_BYTES)
+            .expect("a part is no longer than its frame");
+        bytes
+    };
+    frame.parts().flatten().map(encoded).collect()
+}
+
+/// A payload that is MessagePack already.
+struct Encoded<'a>(&'a [u8]);
+
+impl Payload for Encoded<'_> {
+    fn append_to(&self, buffer: &mut BytesMut) -> Result<(), rmp_serde::encode::Error> {
+        buffer.extend_from_slice(self.0);
+        Ok(())
+    }
 }
 
 fn may_be_doubled(frame: &[u8]) -> bool {

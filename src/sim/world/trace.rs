@@ -8,6 +8,7 @@ use tokio::time::Instant;
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::calendar::millis;
+use crate::wire::frame::count_frames;
 
 /// One line of a timeline.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,6 +36,7 @@ struct Record {
     hasher: Xxh3,
     events: u64,
     bytes_sent: u64,
+    frames_sent: u64,
     lines: Vec<Line>,
     /// Text that differs from run to run, and is left out of the hash.
     ignored: Option<String>,
@@ -49,6 +51,7 @@ impl Trace {
             hasher: Xxh3::new(),
             events: 0,
             bytes_sent: 0,
+            frames_sent: 0,
             lines: Vec::new(),
             ignored: None,
         };
@@ -74,6 +77,7 @@ impl Trace {
     pub(crate) fn sent(&self, bytes: &[u8]) {
         let mut record = self.lock();
         record.bytes_sent += bytes.len() as u64;
+        record.frames_sent += count_frames(bytes).unwrap_or(1);
         let is_in_bytes = |text: &[u8]| bytes.windows(text.len()).any(|at| at[0] == text[0] && at == text);
         if !record.ignored.as_deref().map(str::as_bytes).is_some_and(is_in_bytes) {
             record.hasher.update(bytes);
@@ -109,6 +113,11 @@ impl Trace {
     #[cfg(test)]
     pub(crate) fn bytes_sent(&self) -> u64 {
         self.lock().bytes_sent
+    }
+
+    #[cfg(test)]
+    pub(crate) fn frames_sent(&self) -> u64 {
+        self.lock().frames_sent
     }
 
     /// The lines so far.

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use super::frames::Framer;
 use crate::wire::frame::Frame;
 
-/// A frame at the moment at which it is sent.
+/// A frame at the moment at which it is sent. Each part of a bundle is shown as a frame.
 pub(crate) struct Heard<'a> {
     pub(crate) from: &'a str,
     pub(crate) to: &'a str,
@@ -51,10 +51,12 @@ impl Wiretap {
         while let Some((mut part, is_frame)) = pipe.framer.next_part() {
             pipe.framed_bytes += part.len();
             let Some(Ok(Some(frame))) = is_frame.then(|| Frame::take(&mut part, usize::MAX)) else { continue };
-            for listener in &self.listeners {
-                let heard = Heard { from, to, connection, frame: &frame };
-                let number = listener.lock().unwrap_or_else(PoisonError::into_inner).sent(&heard);
-                pipe.awaited.extend(number.map(|number| (pipe.framed_bytes, Arc::clone(listener), number)));
+            for part in frame.parts().flatten() {
+                let heard = Heard { from, to, connection, frame: &frame.unbundled(part) };
+                for listener in &self.listeners {
+                    let number = listener.lock().unwrap_or_else(PoisonError::into_inner).sent(&heard);
+                    pipe.awaited.extend(number.map(|number| (pipe.framed_bytes, Arc::clone(listener), number)));
+                }
             }
         }
     }

@@ -72,9 +72,16 @@ pub fn modify_operations(records: &mut Records) {
     ];
     let reply = Modified { old, new };
     records.operation(&modify(update), &reply, &errors);
-    let sequenced =
-        SequenceModify { epoch: 41, partition: PartitionId(7), forwarded: true, modify: modify(Action::Put(item)) };
+    let sequenced = SequenceModify {
+        epoch: 41,
+        partition: PartitionId(7),
+        forwarded: true,
+        modify: modify(Action::Put(item)),
+        omits_items: false,
+        record_key: None,
+    };
     records.operation(&sequenced, &Modified { old: None, new: None }, &errors[3..4]);
+    records.another("without_items", &SequenceModify { omits_items: true, ..sequenced });
 }
 
 /// What a transaction asks of its items, and what clients ask of transactions.

@@ -27,7 +27,7 @@ impl Logs {
 
     /// Returns the last entry up to which the records on disk include every write of the partition.
     pub(super) fn complete_through(&self, id: LogId) -> Option<Position> {
-        match self.all.get(&id) {
+        match self.all.get(id) {
             _ if self.awaits_earlier_records(id) => None,
             Some(log) => Some(log.state.complete_through()?.min(log.readable)),
             None => Some(Position::default()),
@@ -40,7 +40,7 @@ impl Logs {
             return;
         }
         let (Some(voters), Some(fence)) = (self.voters(id), self.fence(id)) else { return };
-        let Some(log) = self.all.get_mut(&id) else { return };
+        let Some(log) = self.all.get_mut(id) else { return };
         match log.fetch {
             Fetch::Running => return,
             Fetch::FailedAt(failed) if failed.elapsed() < FETCH_PAUSE => return,
@@ -57,7 +57,7 @@ impl Logs {
         sources.push(self.local.clone());
         let is_from_majority = voters.is_majority(|voter| sources.contains(&voters.nodes()[voter]));
         let has_same_replicas = self.fence(id) == Some(fence);
-        let Some(log) = self.all.get_mut(&id) else { return };
+        let Some(log) = self.all.get_mut(id) else { return };
         if is_from_majority && has_same_replicas {
             log.fetch = Fetch::Idle;
             log.state.fetched(base);
@@ -74,10 +74,10 @@ impl Logs {
     /// Answers a poll, and catches up if this replica is behind. An idle leader would not tell it.
     pub(super) fn polled(&mut self, id: LogId, fence: u64, expected: Position) -> Result<ReplicaProgress, LogError> {
         self.check_fence(id, fence)?;
-        let last = self.all.get(&id).map(|log| log.state.last()).unwrap_or_default();
+        let last = self.all.get(id).map(|log| log.state.last()).unwrap_or_default();
         let complete_through = self.complete_through(id);
         if last < expected {
-            self.all.entry(id).or_default();
+            self.all.get_or_create(id);
             self.prod(id);
         } else if complete_through.is_none() {
             self.complete_records(id);

@@ -197,7 +197,8 @@ mod tests {
         append(&mut log, 1, 0, 5);
         log.commit(2);
         log.release(1);
-        assert_eq!((log.apply(|_| Some(())).len(), log.trim().len()), (2, 1));
+        log.apply(|_, _| true);
+        assert_eq!((log.applied().index, log.trim().len()), (2, 1));
         save(&storage, OTHER, &mut log.clone());
         save(&storage, ID, &mut log);
         (storage, log)

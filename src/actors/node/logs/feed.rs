@@ -1,12 +1,9 @@
 //! A leader sends the changes of its committed entries to their stream. `dynamo::leaders::feed`
 //! says which ones.
 
-use std::collections::BTreeSet;
-
 use tracing::warn;
 
 use super::Logs;
-use super::effect::Effect;
 use super::replica::{Log, Role};
 use crate::dynamo::leaders::log::{LogId, Position};
 use crate::dynamo::streams::shard::shard_fed_by;
@@ -14,17 +11,9 @@ use crate::item::{TableId, shard_key};
 use crate::messages::streams::{DrainFeed, FeedError, FeedShard};
 
 impl Logs {
-    /// Sends what these logs have for their streams.
-    pub(super) fn send_feeds(&mut self, ids: &BTreeSet<LogId>) {
-        let (receipts, feeds): (Vec<_>, Vec<_>) = ids.iter().filter_map(|id| self.due_feed(*id)).unzip();
-        if !feeds.is_empty() {
-            self.effects.push_back(Effect::Feed { receipts, feeds });
-        }
-    }
-
     /// Takes a shard's reply to the entries up to `last`.
     pub(crate) fn fed(&mut self, id: LogId, last: Position, reply: &Result<(), FeedError>) {
-        let Some(log) = self.all.get_mut(&id) else { return };
+        let Some(log) = self.all.get_mut(id) else { return };
         match reply {
             Ok(()) => log.feed.acknowledged(&log.state, last),
             Err(_) => log.feed.failed(),
@@ -32,9 +21,10 @@ impl Logs {
         self.touch(id);
     }
 
-    fn due_feed(&mut self, id: LogId) -> Option<((LogId, Position), FeedShard)> {
+    /// Returns what a log has for its stream, and the receipt for it.
+    pub(super) fn due_feed(&mut self, id: LogId) -> Option<((LogId, Position), FeedShard)> {
         let ring = self.topology.as_ref()?.ring();
-        let Log { role: Role::Leader(leader), state, feed, readable, .. } = self.all.get_mut(&id)? else {
+        let Log { role: Role::Leader(leader), state, feed, readable, .. } = self.all.get_mut(id)? else {
             return None;
         };
         // A single replica commits its entries while they are on their way to its disk.
@@ -61,8 +51,8 @@ impl Logs {
     pub(super) fn abandon_closed_streams(&mut self, table: TableId) {
         let open = self.tables.get(&table).and_then(|table| table.stream).map(|(open, _)| open);
         let mut writes = 0;
-        for id in self.backlog.logs_of(table) {
-            if let Some(log) = self.all.get_mut(&id) {
+        for id in self.all.busy().into_iter().filter(|id| id.table == table) {
+            if let Some(log) = self.all.get_mut(id).filter(|log| matches!(log.role, Role::Leader(_))) {
                 writes += log.feed.abandon(&log.state, |stream| Some(stream) != open);
             }
         }
@@ -88,7 +78,7 @@ impl Logs {
             let has_committed = state.position(state.committed()).map(|committed| committed.ballot) == role.ballot();
             matches!(role, Role::Leader(_)) && has_committed && feed.is_drained(state, stream)
         };
-        self.all.get(&id).is_some_and(is_drained).then_some(()).ok_or(FeedError::NotReady)
+        self.all.get(id).is_some_and(is_drained).then_some(()).ok_or(FeedError::NotReady)
     }
 
     pub(crate) fn has_stream(&self, table: TableId) -> bool {

@@ -1,80 +1,35 @@
-//! Writes the changes of all logs as one batch, together with the records of their committed
-//! entries, and acts on the disk's answer.
+//! Applies and trims a log as it joins a batch, and acts on the disk's answer.
 
-use std::time::Duration;
-
-use tokio::time::Instant;
-
+use super::Logs;
 use super::effect::Effect;
-use super::replica::{Log, Reply, Role};
+use super::replica::{Log, Role};
 use super::reserve::may_use_reserve;
-use super::segments::Unsettled;
-use super::{Logs, disk};
-use crate::actors::node::node_parts::Found;
+use super::writer::{Flushed, OpenBatch};
+use crate::actors::node::node_parts::{Found, StorageKey};
 use crate::actors::node::record_store::RecordStore;
 use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::leaders::log::{Ballot, Changes, Entry, LogId, Position};
+use crate::dynamo::leaders::log::{Entry, LogId};
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
 use crate::messages::leaders::LeadError;
-use crate::messages::replica::StorageRefusal;
-use crate::storage::Batch;
-
-/// After a full disk has refused a batch, new writes are turned away for this long. The batches
-/// without them may use the reserve, so that the entries in flight still become readable.
-const FULL_DISK_PAUSE: Duration = Duration::from_millis(500);
-
-/// A batch of logs that the disk is writing.
-pub(super) struct Flush {
-    ticket: u64,
-    written: Unsettled,
-    logs: Vec<Flushed>,
-    deletions: Vec<(LogId, Batch)>,
-}
-
-/// One log as it will be on disk.
-struct Flushed {
-    id: LogId,
-    promised: Ballot,
-    last: Position,
-    applied: Position,
-    replies: Vec<Reply>,
-    /// The indexes of the entries that the batch deletes.
-    removed: Vec<u64>,
-    /// Whether a full disk still takes all new entries.
-    may_use_reserve: bool,
-}
-
-impl Flush {
-    /// Returns the indexes of a log's entries that stay on the disk if it refuses this batch.
-    pub(super) fn removed(&self, id: LogId) -> impl Iterator<Item = u64> {
-        self.logs.iter().filter(move |flushed| flushed.id == id).flat_map(|flushed| flushed.removed.iter().copied())
-    }
-
-    /// Ignores the outcome for a log that has been deleted. Returns the replies that waited for it.
-    pub(super) fn forget(&mut self, id: LogId) -> Vec<Reply> {
-        self.logs.extract_if(.., |flushed| flushed.id == id).flat_map(|flushed| flushed.replies).collect()
-    }
-}
+use crate::messages::replica::{Slot, StorageRefusal};
 
 impl Logs {
-    /// Asks for the records that the entries of the next batch will replace.
-    pub(crate) fn prepare(&mut self) {
-        if self.flush.is_some() {
-            return;
-        }
-        for &id in &self.unsaved {
-            let Some(log) = self.all.get_mut(&id) else { continue };
-            log.awaits_disk = false;
-            for (key, bytes) in log.replaced.missing(&log.state) {
-                self.effects.push_back(Effect::LookUp { id, key, bytes });
+    /// Finds the records that the log's entries will replace, or asks for them.
+    pub(super) fn prepare(&mut self, id: LogId, records: &mut RecordStore) {
+        let Some(log) = self.all.get_mut(id) else { return };
+        log.awaits_disk = false;
+        for (key, bytes) in log.replaced.missing(&log.state) {
+            match records.cached(&StorageKey::of(&key, &Slot::Own)) {
+                Some(record) => self.found(id, key, Ok(record), records),
+                None => self.effects.push_back(Effect::LookUp { id, key, bytes }),
             }
         }
     }
 
     /// Takes the result of an [`Effect::LookUp`].
     pub(crate) fn found(&mut self, id: LogId, key: RecordKey, record: Found, records: &RecordStore) {
-        let Some(log) = self.all.get_mut(&id) else { return };
+        let Some(log) = self.all.get_mut(id) else { return };
         if let Ok(Some(record)) = &record
             && self.indexed.contains_key(&id.table)
             && log.readable != log.state.last()
@@ -88,60 +43,27 @@ impl Logs {
         }
     }
 
-    /// Opens a batch with the unsaved and the deleted logs, unless one is still being written.
-    pub(super) fn flush(&mut self, records: &mut RecordStore) {
-        let tidies = (self.is_checkpoint_due || !self.deletions.is_empty()) && self.check_room().is_ok();
-        if self.flush.is_some() || (self.unsaved.is_empty() && !tidies) {
-            return;
-        }
-        // Earlier writes must not get into the reserve with this batch.
-        records.submit();
-        let mut deletes = Batch::default();
-        let deletions = std::mem::take(&mut self.deletions);
-        for (_, deletion) in &deletions {
-            deletes.append(deletion.clone());
-        }
-        let mut logs = Vec::with_capacity(self.unsaved.len());
-        let mut updates = Vec::with_capacity(self.unsaved.len());
-        for id in std::mem::take(&mut self.unsaved) {
-            if let Some((flushed, changes)) = self.gather_log(id, &mut deletes, records) {
-                logs.push(flushed);
-                updates.push((id, changes));
-            }
-        }
-        let is_checkpoint_due = std::mem::take(&mut self.is_checkpoint_due);
-        // Version 0.3.0 knows no segments, and a node may go back to it until the level is raised.
-        let may_combine =
-            self.feature_level >= FeatureLevel::FAILURE_RECOVERY && !is_checkpoint_due && self.check_room().is_ok();
-        let (writes, written) = self.segments.write(deletes, updates, may_combine);
-        if writes.is_empty() {
-            for flushed in logs {
-                self.log_written(flushed);
-            }
-            return;
-        }
-        if logs.iter().all(|flushed| flushed.may_use_reserve) {
-            records.allow_reserve();
-        }
-        self.flush = Some(Flush { ticket: records.append(writes), written, logs, deletions });
-    }
-
-    /// Applies and trims a log, and returns its changes. The keys of a damaged one go to `deletes`.
-    fn gather_log(&mut self, id: LogId, deletes: &mut Batch, records: &mut RecordStore) -> Option<(Flushed, Changes)> {
+    /// Applies and trims a log, and adds its changes to the batch.
+    pub(super) fn gather(&mut self, id: LogId, batch: &mut OpenBatch, records: &mut RecordStore) {
         let crowded_bytes = self.log_max_bytes / 2;
-        let Log { state, role, replies, waiters, is_damaged, feed, replaced, awaits_disk, .. } =
-            self.all.get_mut(&id)?;
+        let Some(Log { state, role, replies, waiters, is_damaged, feed, replaced, awaits_disk, .. }) =
+            self.all.get_mut(id)
+        else {
+            return;
+        };
         let is_alone = matches!(role, Role::Leader(leader) if leader.is_alone());
         if is_alone && !replaced.is_complete() {
             // A single replica stores no entry without its record, so that a refusal is final.
             *awaits_disk = true;
-            return None;
+            return;
         }
         if *is_damaged {
-            disk::delete_damaged(records.storage(), id, state, deletes);
+            batch.replace_damaged(id, state, records.storage());
         }
         let stores_stream = self.streams.contains_key(&id.table);
-        let may_use_reserve = state.unsaved().all(|entry| may_use_reserve(entry, state.promised(), stores_stream));
+        if !state.unsaved().all(|entry| may_use_reserve(entry, state.promised(), stores_stream)) {
+            batch.keep_out_of_reserve();
+        }
         let mut followers = Vec::new();
         if let Role::Leader(leader) = role {
             if is_alone {
@@ -156,30 +78,30 @@ impl Logs {
             let behind = leader.followers().filter(|(_, stored)| *stored < trimmable);
             followers.extend(behind.map(|(node, stored)| (node.clone(), stored)));
         }
-        for (key, written, committed) in state.apply(|key| replaced.get(key).cloned()) {
+        state.apply(|key, written| {
+            let Some(committed) = replaced.get(key) else { return false };
             self.metrics.leaders.applied_writes.inc();
-            records.apply(&key, &written, committed);
-        }
+            records.apply(key, written, committed.clone());
+            true
+        });
         replaced.release(state);
         let trimmed = state.trim();
-        let changes = state.take_changes();
-        let applied = state.applied();
-        *awaits_disk = applied.index < state.committed();
+        *awaits_disk = state.applied().index < state.committed();
         // The last reply waits for the rest, because it tells the leader how far they are applied.
-        let replies = replies.drain(..replies.len().saturating_sub(usize::from(*awaits_disk))).collect();
-        let flushed = Flushed {
-            id,
-            promised: state.promised(),
-            last: state.last(),
-            applied,
-            replies,
-            removed: changes.removed.clone(),
-            may_use_reserve,
-        };
+        let replies = replies.drain(..replies.len().saturating_sub(usize::from(*awaits_disk)));
+        batch.add(id, state, replies.collect());
         for (follower, stored) in followers {
             self.keep_hints(&follower, stored, &trimmed);
         }
-        Some((flushed, changes))
+    }
+
+    pub(super) fn submit(&mut self, batch: OpenBatch, records: &mut RecordStore) {
+        self.is_batch_due = false;
+        // Version 0.3.0 knows no segments, and a node may go back to it until the level is raised.
+        let may_combine = self.feature_level >= FeatureLevel::FAILURE_RECOVERY;
+        for unchanged in self.writer.submit(batch, may_combine, records) {
+            self.log_written(unchanged);
+        }
     }
 
     /// Turns the trimmed entries that a follower has not stored into hints.
@@ -192,18 +114,8 @@ impl Logs {
 
     /// Handles the commit or refusal of all writes up to ticket `last`.
     pub(crate) fn settle(&mut self, last: u64, refused: Option<&StorageRefusal>, records: &RecordStore) {
-        let Some(flush) = self.flush.take_if(|flush| flush.ticket <= last) else { return };
-        if let Some(refusal @ StorageRefusal::DiskFull { .. }) = refused {
-            self.full_disk = Some((refusal.clone(), Instant::now() + FULL_DISK_PAUSE));
-        }
-        if refused.is_some() {
-            // A new log in a refused batch goes back to what the disk holds, which is the old one.
-            let stays_deleted = |(id, _): &(LogId, Batch)| flush.logs.iter().all(|flushed| flushed.id != *id);
-            self.deletions.extend(flush.deletions.into_iter().filter(stays_deleted));
-        } else {
-            self.segments.committed(flush.written);
-        }
-        for flushed in flush.logs {
+        let Some(logs) = self.writer.settle(last, refused) else { return };
+        for flushed in logs {
             match refused {
                 None => self.log_written(flushed),
                 Some(refusal) => self.log_refused(flushed, refusal, records),
@@ -216,7 +128,7 @@ impl Logs {
         for reply in replies {
             reply.send(Ok(applied.index));
         }
-        let Some(log) = self.all.get_mut(&id) else { return };
+        let Some(log) = self.all.get_mut(id) else { return };
         debug_assert!(promised <= log.state.promised(), "the disk is never ahead of the log");
         log.readable = applied;
         log.is_damaged = false;
@@ -231,8 +143,9 @@ impl Logs {
 
     /// Goes back to what the disk holds. No reply has depended on anything newer.
     fn log_refused(&mut self, Flushed { id, replies, .. }: Flushed, refusal: &StorageRefusal, records: &RecordStore) {
-        let Some(log) = self.all.get_mut(&id) else { return };
-        let refused = std::mem::replace(log, Log::loaded(self.segments.reload(records.storage(), id)));
+        let Some(log) = self.all.get_mut(id) else { return };
+        let refused = std::mem::replace(log, Log::loaded(self.writer.reload(records.storage(), id)));
+        log.backlog_bytes = refused.backlog_bytes;
         for reply in replies.into_iter().chain(refused.replies) {
             reply.send(Err(refusal.clone()));
         }

@@ -6,6 +6,7 @@ use super::effect::{Effect, Sent};
 use super::replica::{Log, Reply, Role, StepReply};
 use super::reserve::may_use_reserve;
 use crate::dynamo::feature_level::FeatureLevel;
+use crate::dynamo::leaders::leader::Urgency;
 use crate::dynamo::leaders::log::{Append, Ballot, Entry, LogId, Position, Tail};
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::PartitionId;
@@ -34,7 +35,7 @@ impl Logs {
                 Err(refused) => to.give(Err(refused)),
             },
             LogStep::Append { append, is_paused } => {
-                if let Some(log) = self.all.get_mut(&id) {
+                if let Some(log) = self.all.get_mut(id) {
                     log.unanswered_prods = 0;
                 }
                 let is_busy = (self.paused_for_snapshot && !is_paused) || self.is_behind_with(id, is_overloaded);
@@ -74,7 +75,7 @@ impl Logs {
 
     fn promise(&mut self, id: LogId, ballot: Ballot, last: Position) -> Result<Option<Tail>, LogError> {
         self.check_fence(id, ballot.fence)?;
-        let log = self.all.entry(id).or_default();
+        let log = self.all.get_or_create(id);
         log.state.promise(ballot)?;
         log.yield_if_outvoted();
         Ok((log.state.last() > last).then(|| log.state.tail()))
@@ -83,14 +84,14 @@ impl Logs {
     /// Whether the disk is too slow to read the records that this log's entries replace. The log
     /// would grow without a bound, because the other replicas let the leader go on.
     fn is_behind_with(&self, id: LogId, is_overloaded: bool) -> bool {
-        let stuck = self.all.get(&id).filter(|log| log.awaits_disk);
+        let stuck = self.all.get(id).filter(|log| log.awaits_disk);
         stuck.is_some_and(|log| is_overloaded || log.state.bytes() > self.log_max_bytes / 2)
     }
 
     /// Returns the place of the first entry that this replica cannot take now, and why.
     fn first_refused(&self, id: LogId, append: &Append, is_busy: bool) -> Option<(usize, LogError)> {
-        let refusal = if is_busy { LogError::NotReady } else { self.check_room().err()?.into() };
-        let log = self.all.get(&id);
+        let refusal = if is_busy { LogError::NotReady } else { self.writer.check_room().err()?.into() };
+        let log = self.all.get(id);
         let stores_stream = self.streams.contains_key(&id.table);
         let is_refused = |(index, entry): (u64, &Entry)| {
             let is_new_write = entry.write.is_some() && !log.is_some_and(|log| log.state.holds(index, entry));
@@ -108,7 +109,7 @@ impl Logs {
             append.entries.truncate(first);
             refusal
         });
-        let log = self.all.entry(id).or_default();
+        let log = self.all.get_or_create(id);
         let accepted = log.state.accept(append);
         log.yield_if_outvoted();
         log.quiet_ticks = 0;
@@ -125,19 +126,19 @@ impl Logs {
     fn prodded(&mut self, id: LogId, fence: u64, from: &NodeId) -> Result<Option<Position>, LogError> {
         self.check_fence(id, fence)?;
         self.take_over(id);
-        if let Some(log) = self.all.get_mut(&id)
+        if let Some(log) = self.all.get_mut(id)
             && let Role::Leader(leader) = &mut log.role
         {
             leader.prodded(&log.state, from);
             self.progressed(id);
         }
-        let stalled = self.all.get(&id).and_then(|log| log.first_stalled(self.tables.get(&id.table)));
+        let stalled = self.all.get(id).and_then(|log| log.first_stalled(self.tables.get(&id.table)));
         Ok(stalled.filter(|_| self.feature_level >= FeatureLevel::FAILURE_RECOVERY))
     }
 
     fn inquired(&mut self, id: LogId, fence: u64, from: &NodeId, last: Position) -> Result<LogReply, LogError> {
         let stalled = self.prodded(id, fence, from)?;
-        Ok(match self.all.get(&id) {
+        Ok(match self.all.get(id) {
             Some(Log { role: Role::Leader(leader), state, .. }) => {
                 LogReply::News { append: leader.news_for(state, last), stalled }
             }
@@ -149,7 +150,7 @@ impl Logs {
     pub(super) fn prod_answered(&mut self, id: LogId, last_read: u64, reply: LogReply) {
         let stalled = match reply {
             LogReply::Stalled(first) => Some(first),
-            LogReply::News { append, stalled } if self.all.contains_key(&id) => {
+            LogReply::News { append, stalled } if self.all.get(id).is_some() => {
                 // News that does not fit this log does once the leader has trimmed its own.
                 let _ = self.accept(id, append, false);
                 stalled
@@ -157,7 +158,7 @@ impl Logs {
             _ => None,
         };
         if let Some(first) = stalled
-            && let Some(log) = self.all.get_mut(&id)
+            && let Some(log) = self.all.get_mut(id)
         {
             log.pass_over(first, last_read);
             self.touch(id);
@@ -168,7 +169,7 @@ impl Logs {
     pub(super) fn prod(&mut self, id: LogId) {
         self.take_over(id);
         let appointed = self.appointed(id);
-        let Some(log) = self.all.get_mut(&id) else { return };
+        let Some(log) = self.all.get_mut(id) else { return };
         if let Role::Leader(leader) = &mut log.role {
             leader.hurry(log.state.last().index);
             return self.progressed(id);
@@ -187,8 +188,8 @@ impl Logs {
                 Some(peer) => (peer, LogStep::Inquire { fence, from, leader, last }),
                 None => (leader, LogStep::Prod { fence, from }),
             };
-            let receipts = vec![Sent::Prod { id, last_read: self.last_read }];
-            self.effects.push_back(Effect::Send { peer, receipts, steps: vec![StepPartitionLog { log: id, step }] });
+            let receipt = Sent::Prod { id, last_read: self.last_read };
+            self.outgoing.add(&peer, receipt, StepPartitionLog { log: id, step }, Urgency::Now);
         }
         self.touch(id);
     }
@@ -207,7 +208,7 @@ impl Logs {
 
     /// Sends the reply once all changes of the log are on disk.
     fn when_saved(&mut self, id: LogId, reply: Reply) {
-        self.all.entry(id).or_default().replies.push(reply);
+        self.all.get_or_create(id).replies.push(reply);
         self.save(id);
     }
 
@@ -217,7 +218,7 @@ impl Logs {
         if self.voters(copy.log).is_some_and(|voters| voters.number(&self.local).is_none()) {
             return reply.give(0, Ok(()));
         }
-        let log = self.all.entry(copy.log).or_default();
+        let log = self.all.get_or_create(copy.log);
         log.state.observe(copy.promised);
         let accepted = log.state.adopt(copy.tail);
         self.after_splice(copy.log, accepted);
@@ -228,12 +229,12 @@ impl Logs {
     pub(crate) fn copy(&self, partition: PartitionId, after: Option<TableId>) -> Vec<LogCopy> {
         let mut copies = Vec::new();
         let mut bytes = 0;
-        for (id, log) in self.of_partition(partition).filter(|(id, _)| Some(id.table) > after) {
+        for (id, log) in self.all.of_partition(partition).filter(|(id, _)| Some(id.table) > after) {
             bytes += log.state.bytes() + COPY_OVERHEAD_BYTES;
             if bytes > self.log_max_bytes && !copies.is_empty() {
                 break;
             }
-            copies.push(LogCopy { log: *id, promised: log.state.promised(), tail: log.state.tail() });
+            copies.push(LogCopy { log: id, promised: log.state.promised(), tail: log.state.tail() });
         }
         copies
     }

@@ -1,12 +1,10 @@
 //! A leader's side of a log: it takes the log over, and exchanges messages with the followers.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use super::effect::{Effect, Request, Sent};
+use super::effect::{Request, Sent};
 use super::replica::{Log, Role};
 use super::{Logs, TICK};
 use crate::dynamo::leaders::candidate::Candidate;
-use crate::dynamo::leaders::leader::{Leader, Link};
+use crate::dynamo::leaders::leader::{DueAppend, Leader, Link, Urgency};
 use crate::dynamo::leaders::log::{Ballot, LogId, Rejection};
 use crate::dynamo::leaders::voters::Voters;
 use crate::dynamo::node_id::NodeId;
@@ -31,7 +29,7 @@ impl Logs {
 
     /// Begins a takeover, if this node is appointed and has no ballot yet.
     pub(super) fn take_over(&mut self, id: LogId) {
-        if !self.may_lead || self.all.get(&id).is_some_and(|log| log.role.ballot().is_some()) {
+        if !self.may_lead || self.all.get(id).is_some_and(|log| log.role.ballot().is_some()) {
             return;
         }
         let Some((leader, fence)) = self.appointed(id) else { return };
@@ -40,7 +38,7 @@ impl Logs {
         }
         let Some(voters) = self.voters(id) else { return };
         let Some(local) = voters.number(&self.local) else { return };
-        let log = self.all.entry(id).or_default();
+        let log = self.all.get_or_create(id);
         let promised = log.state.promised().fence;
         if promised > fence {
             return self.heard_of(promised);
@@ -51,50 +49,44 @@ impl Logs {
 
     /// Acts on new promises, acknowledgements or demands.
     pub(super) fn progressed(&mut self, id: LogId) {
-        let Some(log) = self.all.get_mut(&id) else { return };
+        let Some(log) = self.all.get_mut(id) else { return };
         let needs_all = || self.tables.get(&id.table).is_some_and(|table| table.is_asynchronous);
-        log.role = match std::mem::take(&mut log.role) {
-            Role::Candidate(candidate) if candidate.has_won() && (candidate.has_heard_all() || !needs_all()) => {
-                self.metrics.leaders.takeovers.inc();
-                self.unsaved.insert(id);
-                Role::Leader(Box::new(Leader::elected(*candidate, &mut log.state)))
-            }
-            role => role,
-        };
-        if !log.awaits_disk && matches!(&log.role, Role::Leader(leader) if leader.must_apply(&log.state)) {
-            self.unsaved.insert(id);
+        let may_lead = |candidate: &Candidate| candidate.has_won() && (candidate.has_heard_all() || !needs_all());
+        let is_elected = matches!(&log.role, Role::Candidate(candidate) if may_lead(candidate));
+        if is_elected && let Role::Candidate(candidate) = std::mem::take(&mut log.role) {
+            self.metrics.leaders.takeovers.inc();
+            log.role = Role::Leader(Box::new(Leader::elected(*candidate, &mut log.state)));
+            // The turns that have waited share the batch of the leader's first entry.
+            self.wake(id);
+            self.save(id);
+        } else if !log.awaits_disk && matches!(&log.role, Role::Leader(leader) if leader.must_apply(&log.state)) {
+            self.save(id);
+        } else {
+            self.touch(id);
         }
-        self.touch(id);
     }
 
-    /// Sends what these logs have for their followers, as one message for each peer.
-    pub(super) fn send_steps(&mut self, ids: &BTreeSet<LogId>) {
-        let mut by_peer: BTreeMap<NodeId, (Vec<Sent>, Vec<StepPartitionLog>)> = BTreeMap::new();
-        for &id in ids {
-            let Some(Log { state, role, .. }) = self.all.get_mut(&id) else { continue };
-            let mut add = |peer, ballot, request, step| {
-                let (sent, steps) = by_peer.entry(peer).or_default();
-                sent.push(Sent::Step { id, ballot, request });
-                steps.push(StepPartitionLog { log: id, step });
-            };
-            match role {
-                Role::Follower => {}
-                Role::Candidate(candidate) => {
-                    let (ballot, last) = (candidate.ballot(), state.last());
-                    for (voter, peer) in candidate.ask() {
-                        add(peer, ballot, Request::Promise { voter }, LogStep::Promise { ballot, last });
-                    }
-                }
-                Role::Leader(leader) => {
-                    for (peer, receipt, append) in leader.appends(state) {
-                        let step = LogStep::Append { append, is_paused: self.paused_for_snapshot };
-                        add(peer, leader.ballot(), Request::Append(receipt), step);
-                    }
+    /// Adds what a log has for its followers to their next messages.
+    pub(super) fn queue_steps(&mut self, id: LogId) {
+        let Some(Log { state, role, .. }) = self.all.get_mut(id) else { return };
+        let mut add = |peer: &NodeId, ballot, request, step, urgency| {
+            self.outgoing.add(peer, Sent::Step { id, ballot, request }, StepPartitionLog { log: id, step }, urgency);
+        };
+        match role {
+            Role::Follower => {}
+            Role::Candidate(candidate) => {
+                let (ballot, last) = (candidate.ballot(), state.last());
+                for (voter, peer) in candidate.ask() {
+                    add(&peer, ballot, Request::Promise { voter }, LogStep::Promise { ballot, last }, Urgency::Now);
                 }
             }
-        }
-        for (peer, (receipts, steps)) in by_peer {
-            self.effects.push_back(Effect::Send { peer, receipts, steps });
+            Role::Leader(leader) => {
+                for DueAppend { follower, receipt, append, urgency } in leader.appends(state) {
+                    let ballot = append.ballot;
+                    let step = LogStep::Append { append, is_paused: self.paused_for_snapshot };
+                    add(follower, ballot, Request::Append(receipt), step, urgency);
+                }
+            }
         }
     }
 
@@ -115,7 +107,7 @@ impl Logs {
         if let Err(LogError::Stale(stale)) = &reply {
             self.heard_of(stale.epoch);
         }
-        let Some(log) = self.all.get_mut(&id).filter(|log| log.role.ballot() == Some(ballot)) else { return };
+        let Some(log) = self.all.get_mut(id).filter(|log| log.role.ballot() == Some(ballot)) else { return };
         match (&mut log.role, request, reply) {
             // A replica may refuse a ballot that the others have granted, because it has just
             // accepted entries of that very ballot.
@@ -144,12 +136,12 @@ impl Logs {
 
     /// Describes the logs that this shard leads.
     pub(crate) fn survey(&self, with_idle: bool) -> Vec<LedLog> {
-        let led = |id: &LogId| {
+        let led = |id: LogId| {
             let Log { role: Role::Leader(leader), state, feed, .. } = self.all.get(id)? else { return None };
             let (base, last) = (state.base().index, state.last().index);
             let lags = leader.followers().map(|(node, stored)| (node.clone(), last.saturating_sub(stored.max(base))));
             Some(LedLog {
-                log: *id,
+                log: id,
                 ballot: leader.ballot(),
                 uncommitted: last - state.committed(),
                 lags: lags.collect(),
@@ -158,9 +150,9 @@ impl Logs {
             })
         };
         if with_idle {
-            self.all.keys().filter_map(led).collect()
+            self.all.ids().filter_map(led).collect()
         } else {
-            self.active.union(&self.touched).filter_map(led).collect()
+            self.all.busy().into_iter().filter_map(led).collect()
         }
     }
 }

@@ -1,10 +1,10 @@
 //! A `Node` shard's logs of leader tables. `dynamo::leaders` has the rules for one log.
 //!
 //! ```text
-//!   a message or a tick changes a log ──▶ wake ─────▶ the requests that waited go on
-//!                                         prepare ──▶ the records that entries replace are read
-//!                                         advance ──▶ one batch for the disk, for all logs;
-//!                                                     one message for each peer; the feeds
+//!   a message or a tick touches a log ──▶ advance visits it once:
+//!     the requests that waited go on ──▶ its changes join the batch of all logs (`writer`)
+//!                                    ──▶ its steps join each peer's message (`outgoing`)
+//!                                    ──▶ its stream is fed
 //! ```
 //!
 //! [`Logs`] knows no actor. It answers requests through their sinks, and queues all other work as
@@ -18,29 +18,31 @@ mod flush;
 mod follow;
 mod lead;
 mod moves;
+mod outgoing;
 mod propose;
 mod reads;
 mod replaced;
 mod replica;
 mod reserve;
 mod segments;
+mod slots;
 #[cfg(test)]
 mod tests;
 mod unapplied;
 mod waiting;
+mod writer;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::ops::RangeInclusive;
+use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flush::Flush;
+use outgoing::Outgoing;
 use reads::WaitingRead;
 use replica::{Log, Role};
-use segments::Segments;
-use tokio::time::Instant;
+use slots::{Queue, Slots, Visit};
 use tracing::error;
+use writer::LogWriter;
 
 use super::NodeLimits;
 use super::node_parts::StorageKey;
@@ -57,10 +59,10 @@ use crate::dynamo::ring::PartitionId;
 use crate::dynamo::ring::topology::Topology;
 use crate::item::{StreamSettings, StreamView, TableId, TableSchema};
 use crate::messages::health::WarningCode;
-use crate::messages::replica::{StorageRefusal, StoredRecord};
+use crate::messages::replica::StoredRecord;
 use crate::metadata::{LiveTables, Metadata};
 use crate::metrics::Metrics;
-use crate::storage::{Batch, ReadError, Space};
+use crate::storage::{ReadError, Space};
 use crate::wire::frame::PEER_FRAME_MIN_BYTES;
 
 pub(super) use effect::{Effect, Fetching, Read, ReadReply, Sent};
@@ -79,7 +81,7 @@ pub(super) struct Logs {
     /// `None` until the shard knows a ring as new as the one before its restart.
     topology: Option<Arc<Topology>>,
     live_tables: LiveTables,
-    all: BTreeMap<LogId, Log>,
+    all: Slots,
     tables: BTreeMap<TableId, LeaderTable>,
     /// The leader tables with indexes, each with the name of its partition key.
     indexed: BTreeMap<TableId, String>,
@@ -88,25 +90,13 @@ pub(super) struct Logs {
     feature_level: FeatureLevel,
     /// The open and the closed streams.
     streams: BTreeMap<TableId, StreamSettings>,
-    /// The logs that the next advance looks at.
-    touched: BTreeSet<LogId>,
-    /// The logs that the next tick looks at.
-    active: BTreeSet<LogId>,
     /// The partitions whose idle logs have yet to follow the ring, by their place in a move.
     unreviewed: BTreeMap<u32, PartitionId>,
     handover: Handover,
-    /// The logs that go into the next batch.
-    unsaved: BTreeSet<LogId>,
-    /// The deletions of logs that go into the next batch, ahead of any new log with the same id.
-    deletions: Vec<(LogId, Batch)>,
-    /// The batch that the disk is writing. There is only one at a time, so that a refused batch
-    /// leaves no hole in a log.
-    flush: Option<Flush>,
-    segments: Segments,
-    /// Whether the next batch makes a checkpoint, because all logs are idle.
-    is_checkpoint_due: bool,
-    /// The last refusal of a full disk, and until when new writes are turned away because of it.
-    full_disk: Option<(StorageRefusal, Instant)>,
+    writer: LogWriter,
+    /// Whether the unsaved logs need a batch now. Otherwise they wait for one until the next tick.
+    is_batch_due: bool,
+    outgoing: Outgoing,
     /// Numbers the reads that wait for a log.
     last_read: u64,
     reads: BTreeMap<u64, WaitingRead>,
@@ -165,14 +155,14 @@ impl Logs {
         limits: NodeLimits,
         metrics: Metrics,
     ) -> Result<Self, ReadError> {
-        let mut all = BTreeMap::new();
-        let (segments, loaded) = Segments::load(records.storage(), records.shard(), records.shards())?;
+        let mut all = Slots::default();
+        let (writer, loaded) = LogWriter::load(records)?;
         for (id, stored) in loaded {
             if stored.is_none() {
                 error!(partition = %id.partition, table = id.table.0, "a log is damaged: fetching its partition from the other replicas");
                 records.votes().withhold_partition(id.partition);
             }
-            all.insert(id, Log::loaded(stored));
+            *all.get_or_create(id) = Log::loaded(stored);
         }
         let frame_share = usize::try_from(limits.siblings_max_bytes).unwrap_or(usize::MAX);
         Ok(Self {
@@ -185,16 +175,11 @@ impl Logs {
             backlog: Backlog::default(),
             feature_level: FeatureLevel::default(),
             streams: BTreeMap::new(),
-            touched: BTreeSet::new(),
-            active: BTreeSet::new(),
             unreviewed: BTreeMap::new(),
             handover: Handover::default(),
-            unsaved: BTreeSet::new(),
-            deletions: Vec::new(),
-            flush: None,
-            segments,
-            is_checkpoint_due: false,
-            full_disk: None,
+            writer,
+            is_batch_due: false,
+            outgoing: Outgoing::default(),
             last_read: 0,
             reads: BTreeMap::new(),
             effects: VecDeque::new(),
@@ -226,42 +211,59 @@ impl Logs {
 
     /// The ticks stop when all logs are empty.
     pub(super) fn needs_tick(&self) -> bool {
-        let follows_ring = !self.unreviewed.is_empty() || !self.handover.is_empty() || !self.deletions.is_empty();
-        follows_ring || !self.active.is_empty() || !self.segments.is_empty()
+        let follows_ring = !self.unreviewed.is_empty() || !self.handover.is_empty();
+        follows_ring
+            || self.has_deferred_work()
+            || !self.all.queued(Queue::Active).is_empty()
+            || self.writer.needs_tick()
     }
 
-    /// Begins an advance: ends the waits that are over. Returns the logs that have changed.
-    pub(super) fn wake_touched(&mut self) -> BTreeSet<LogId> {
+    fn has_deferred_work(&self) -> bool {
+        !self.outgoing.is_empty() || !self.all.queued(Queue::Unsaved).is_empty()
+    }
+
+    /// Does all that the touched logs have to do, in one visit to each.
+    pub(super) fn advance(&mut self, records: &mut RecordStore) {
         self.is_due = false;
-        let touched = std::mem::take(&mut self.touched);
-        for &id in &touched {
-            self.active.insert(id);
+        let unsaved = if self.is_batch_due { self.all.queued(Queue::Unsaved).len() } else { 0 };
+        let mut batch = self.writer.open(unsaved, records);
+        let mut feeds = Vec::new();
+        for Visit { id, joins_batch } in self.all.begin_advance(batch.is_some()) {
             self.wake(id);
-        }
-        touched
-    }
-
-    /// Adds the changes of all logs to the open batch, and sends what the touched ones have.
-    pub(super) fn advance(&mut self, touched: &BTreeSet<LogId>, records: &mut RecordStore) {
-        for &id in touched {
+            if joins_batch {
+                self.prepare(id, records);
+            }
             self.announce_entries(id, records);
-        }
-        self.flush(records);
-        for &id in touched {
+            if let Some(batch) = batch.as_mut().filter(|_| joins_batch) {
+                self.gather(id, batch, records);
+            }
             self.count_backlog(id);
+            self.queue_steps(id);
+            feeds.extend(self.due_feed(id));
         }
-        self.send_steps(touched);
-        self.send_feeds(touched);
+        if let Some(batch) = batch {
+            self.submit(batch, records);
+        }
+        self.effects.extend(self.outgoing.take_due());
+        if !feeds.is_empty() {
+            let (receipts, feeds) = feeds.into_iter().unzip();
+            self.effects.push_back(Effect::Feed { receipts, feeds });
+        }
     }
 
     pub(super) fn tick(&mut self, records: &RecordStore) {
-        self.is_checkpoint_due = self.active.is_empty() && !self.segments.is_empty();
-        for id in std::mem::take(&mut self.active) {
+        // What has found no other message or batch to share since the last tick goes by itself.
+        self.is_due |= self.has_deferred_work();
+        self.is_batch_due |= !self.all.queued(Queue::Unsaved).is_empty();
+        self.outgoing.tick();
+        let active = self.all.take(Queue::Active);
+        self.writer.tick(active.is_empty());
+        for id in active {
             self.tick_log(id);
         }
         self.review_partitions(records.storage());
         self.tick_handover();
-        self.is_due |= self.is_checkpoint_due || !self.deletions.is_empty();
+        self.is_due |= self.writer.wants_to_tidy();
     }
 
     fn follow_tables(&mut self, metadata: &Metadata) {
@@ -290,7 +292,7 @@ impl Logs {
 
     /// Whether a log still holds a write of this key, which a replica may yet apply.
     pub(super) fn mentions(&self, key: &RecordKey) -> bool {
-        let log = LogId::of(key).and_then(|id| self.all.get(&id));
+        let log = LogId::of(key).and_then(|id| self.all.get(id));
         log.is_some_and(|log| log.state.last_write(0, |written| written == key).is_some())
     }
 
@@ -298,38 +300,27 @@ impl Logs {
     pub(super) fn overtake(&mut self, at: &StorageKey, record: Option<&Rc<StoredRecord>>) {
         if at.space == Space::Records
             && let Ok(key) = RecordKey::try_from(at.key.clone())
-            && let Some(log) = LogId::of(&key).and_then(|id| self.all.get_mut(&id))
+            && let Some(log) = LogId::of(&key).and_then(|id| self.all.get_mut(id))
         {
             log.replaced.overtake(&key, record);
         }
     }
 
-    fn of_partition(&self, partition: PartitionId) -> impl Iterator<Item = (&LogId, &Log)> {
-        self.all.range(logs_of(partition))
-    }
-
     /// Has the log looked at by the next advance, and by the ticks until it is idle.
     fn touch(&mut self, id: LogId) {
-        self.touched.insert(id);
+        self.all.enqueue(Queue::Touched, id);
         self.is_due = true;
     }
 
     /// Like `touch`, and writes the log's changes to the disk.
     fn save(&mut self, id: LogId) {
-        self.unsaved.insert(id);
+        self.all.enqueue(Queue::Unsaved, id);
+        self.is_batch_due = true;
         self.touch(id);
     }
 
     fn heard_of(&mut self, epoch: u64) {
         self.effects.push_back(Effect::HeardOfRing(epoch));
-    }
-
-    /// Fails while the disk is known to be too full for new writes.
-    fn check_room(&self) -> Result<(), StorageRefusal> {
-        match &self.full_disk {
-            Some((refusal, until)) if Instant::now() < *until => Err(refusal.clone()),
-            _ => Ok(()),
-        }
     }
 
     /// Withholds the votes of the keys whose entries were dropped in a skip.
@@ -355,7 +346,7 @@ impl Logs {
         if holds_up_move {
             self.handover.add(id);
         }
-        let Some(log) = self.all.get_mut(&id) else { return };
+        let Some(log) = self.all.get_mut(id) else { return };
         let is_needed = log.is_busy() || (holds_up_move && self.handover.has_turn(id));
         log.quiet_ticks += 1;
         log.prodded_for = None;
@@ -364,9 +355,13 @@ impl Logs {
             Role::Leader(leader) => {
                 let is_busy = leader.tick(&log.state);
                 if leader.should_tidy(&log.state) {
-                    self.save(id);
+                    // No request waits for this, so it needs no sync of its own.
+                    self.all.enqueue(Queue::Unsaved, id);
+                    self.touch(id);
                 } else if is_busy || is_needed {
                     self.touch(id);
+                } else {
+                    log.rest();
                 }
             }
             Role::Candidate(candidate) => {
@@ -376,12 +371,8 @@ impl Logs {
                 self.progressed(id);
             }
             Role::Follower if is_needed && (log.quiet_ticks >= QUIET_TICKS || !log.waiters.is_empty()) => self.prod(id),
-            Role::Follower if is_needed => drop(self.active.insert(id)),
-            Role::Follower => {}
+            Role::Follower if is_needed => self.all.enqueue(Queue::Active, id),
+            Role::Follower => log.rest(),
         }
     }
-}
-
-fn logs_of(partition: PartitionId) -> RangeInclusive<LogId> {
-    LogId { partition, table: TableId(0) }..=LogId { partition, table: TableId(u32::MAX) }
 }

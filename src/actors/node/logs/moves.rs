@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::replica::{Log, Role};
-use super::{LeaderTable, Logs, disk, logs_of};
+use super::{LeaderTable, Logs};
 use crate::actors::node::record_store::RecordStore;
 use crate::dynamo::leaders::log::LogId;
 use crate::dynamo::leaders::voters::Voters;
@@ -14,7 +14,7 @@ use crate::dynamo::ring::topology::{Phase, Topology};
 use crate::item::TableId;
 use crate::messages::replica::StorageRefusal;
 use crate::metadata::Metadata;
-use crate::storage::{Batch, Storage};
+use crate::storage::Storage;
 
 /// About this many idle logs follow a new ring at once. A shard can have hundreds of thousands, and
 /// its worker answers neither requests nor probes meanwhile.
@@ -31,9 +31,9 @@ impl Logs {
         let known = tables_before.keys().chain(self.tables.keys());
         let altered = known.filter(|table| tables_before.get(table) != self.tables.get(table)).copied();
         let changed: BTreeSet<TableId> = altered.collect();
-        let mut concerned: Vec<LogId> = self.active.union(&self.touched).copied().collect();
+        let mut concerned = self.all.busy();
         if dropped_before != self.live_tables.dropped() {
-            concerned.extend(self.all.keys().filter(|id| self.live_tables.is_dropped(id.table)));
+            concerned.extend(self.all.ids().filter(|id| self.live_tables.is_dropped(id.table)));
         }
         for partition in topology.ring().partition_ids() {
             let step = |topology: &Topology| (topology.fence(partition), topology.phase(partition));
@@ -43,12 +43,12 @@ impl Logs {
             }
             self.unreviewed.insert(partition.move_rank(), partition);
             let fence = topology.fence(partition);
-            for (id, log) in self.all.range_mut(logs_of(partition)) {
+            for (id, log) in self.all.of_partition_mut(partition) {
                 if log.role.ballot().is_some_and(|ballot| ballot.fence != fence) {
                     log.role = Role::Follower;
                 }
                 if log.is_busy() {
-                    concerned.push(*id);
+                    concerned.push(id);
                 }
             }
         }
@@ -65,7 +65,7 @@ impl Logs {
         while logs.len() < REVIEWED_AT_ONCE
             && let Some((_, partition)) = self.unreviewed.pop_first()
         {
-            logs.extend(self.of_partition(partition).map(|(id, _)| *id));
+            logs.extend(self.all.of_partition(partition).map(|(id, _)| id));
         }
         for id in logs {
             self.follow_with(id, &topology, storage);
@@ -73,7 +73,7 @@ impl Logs {
     }
 
     fn follow_with(&mut self, id: LogId, topology: &Topology, storage: &dyn Storage) {
-        let Some(log) = self.all.get(&id) else { return };
+        let Some(log) = self.all.get(id) else { return };
         let fence = topology.fence(id.partition);
         debug_assert!(log.role.ballot().is_none_or(|ballot| ballot.fence == fence), "a ballot ends with its fence");
         let has_moved = |table: &LeaderTable| {
@@ -90,19 +90,12 @@ impl Logs {
     }
 
     fn delete_log(&mut self, id: LogId, storage: &dyn Storage) {
-        let Some(log) = self.all.remove(&id) else { return };
-        self.count_backlog(id);
-        let mut deletion = Batch::default();
-        if log.is_damaged {
-            disk::delete_damaged(storage, id, &log.state, &mut deletion);
-        } else {
-            let in_flight = self.flush.iter().flat_map(|flush| flush.removed(id));
-            disk::delete(id, log.state.saved_indexes().chain(in_flight), &mut deletion);
-        }
-        self.deletions.push((id, deletion));
+        let Some(log) = self.all.remove(id) else { return };
+        self.resize_backlog(id.table, log.backlog_bytes, 0);
+        let in_flight = self.writer.delete(id, &log, storage);
         self.is_due = true;
         // A stopping node waits until it has answered every request.
-        for reply in self.flush.iter_mut().flat_map(|flush| flush.forget(id)).chain(log.replies) {
+        for reply in in_flight.into_iter().chain(log.replies) {
             reply.send(Err(StorageRefusal::Failed { reason: "the log was deleted".to_owned() }));
         }
         for waiter in log.waiters {
@@ -123,7 +116,7 @@ impl Logs {
     /// all writes of older epochs are in the records, so it stays below the fence until they are.
     pub(crate) fn vouched_epoch(&self, partition: PartitionId, epoch: u64) -> u64 {
         let Some(topology) = self.topology_if_copying(partition) else { return epoch };
-        let is_held_up = self.of_partition(partition).any(|(id, log)| self.is_awaited(topology, *id, log));
+        let is_held_up = self.all.of_partition(partition).any(|(id, log)| self.is_awaited(topology, id, log));
         if is_held_up { epoch.min(topology.fence(partition).saturating_sub(1)) } else { epoch }
     }
 
@@ -135,7 +128,7 @@ impl Logs {
     /// If all its old replicas are lost, it has no leader until the partition has switched.
     pub(super) fn holds_up_move(&self, id: LogId) -> bool {
         let Some(topology) = self.topology_if_copying(id.partition) else { return false };
-        self.all.get(&id).is_some_and(|log| self.is_awaited(topology, id, log))
+        self.all.get(id).is_some_and(|log| self.is_awaited(topology, id, log))
     }
 
     fn is_awaited(&self, topology: &Topology, id: LogId, log: &Log) -> bool {

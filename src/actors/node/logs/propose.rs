@@ -13,6 +13,7 @@ use crate::dynamo::versions::hlc::HlcTime;
 use crate::dynamo::versions::minter::Ground;
 use crate::dynamo::versions::siblings::{Change, Mint, Siblings};
 use crate::dynamo::versions::version::VersionVector;
+use crate::item::TableId;
 use crate::messages::Overloaded;
 use crate::messages::leaders::{LeadError, LeaderRead, Proposal, ProposeWrite, TakeTurn};
 use crate::messages::replica::Slot;
@@ -22,7 +23,7 @@ impl Logs {
     /// Returns the turn if this node leads its log. Otherwise the turn waits for a takeover.
     pub(crate) fn admit(&mut self, turn: TakeTurn) -> Option<TakeTurn> {
         let id = turn.read.log;
-        if matches!(self.all.get(&id), Some(Log { role: Role::Leader(_), .. })) {
+        if matches!(self.all.get(id), Some(Log { role: Role::Leader(_), .. })) {
             return Some(turn);
         }
         self.take_over(id);
@@ -38,7 +39,7 @@ impl Logs {
         key: &RecordKey,
         latest: Found,
     ) -> Result<LeaderRead, LeadError> {
-        let Some(Log { role: Role::Leader(leader), state, .. }) = self.all.get(&id) else {
+        let Some(Log { role: Role::Leader(leader), state, .. }) = self.all.get(id) else {
             return Err(LeadError::Retry);
         };
         let ballot = leader.ballot();
@@ -82,16 +83,18 @@ impl Logs {
     /// Appends a write, and returns what its acknowledgement has to wait for.
     fn append(
         &mut self,
-        propose: ProposeWrite,
+        mut propose: ProposeWrite,
         committed: Option<Found>,
         records: &mut RecordStore,
     ) -> Result<Until, LeadError> {
-        let ProposeWrite { log: id, key, ballot, seen, change, changes, may_be_asynchronous, .. } = propose;
+        let ProposeWrite { log: id, ballot, may_be_asynchronous, .. } = propose;
         let tenure = self.topology.as_ref().ok_or(LeadError::Retry)?.tenure(id.partition);
-        let write = change.map(|change| (key, mint_above(&seen, Change { tenure, ..change }, records)));
-        let entry = Entry { ballot, write, captured: changes };
+        let written =
+            propose.change.clone().map(|change| mint_above(&propose.seen, Change { tenure, ..change }, records));
+        let write = written.map(|written| (propose.key.clone(), written));
+        let entry = Entry { ballot, write, captured: propose.changes.take() };
         debug_assert!(entry.bytes() < PEER_FRAME_MIN_BYTES / 2, "an entry holds at most three large images");
-        if let Err(full) = self.check_room()
+        if let Err(full) = self.writer.check_room()
             && !may_use_reserve(&entry, ballot, self.streams.contains_key(&id.table))
         {
             return Err(LeadError::Refused(full));
@@ -100,16 +103,16 @@ impl Logs {
             entry.write.as_ref().is_some_and(|(_, written)| self.awaits_records(id.table, written, records));
         let max_bytes = self.log_max_bytes;
         let table = *self.tables.get(&id.table).ok_or(LeadError::Retry)?;
-        let Some(Log { role: Role::Leader(leader), state, replaced, .. }) = self.all.get_mut(&id) else {
+        let Some(Log { role: Role::Leader(leader), state, replaced, .. }) = self.all.get_mut(id) else {
             return Err(LeadError::Retry);
         };
         if leader.ballot() != ballot || self.paused_for_snapshot || (leader.is_stalled(state) && !table.is_asynchronous)
         {
             return Err(LeadError::Retry);
         }
-        if state.bytes() + entry.bytes() > max_bytes / 2 {
+        let is_crowded = state.bytes() + entry.bytes() > max_bytes / 2;
+        if is_crowded {
             leader.hurry(state.last().index + 1);
-            self.unsaved.insert(id);
         }
         let room = if state.bytes() + entry.bytes() > max_bytes && !state.is_empty() {
             Err(state.bytes())
@@ -121,12 +124,17 @@ impl Logs {
         };
         if let Err(held) = room {
             self.abandon_closed_streams(id.table);
-            self.touch(id);
+            if is_crowded {
+                self.save(id)
+            } else {
+                self.touch(id)
+            }
             let limit = "the table's backlog for its replicas and its stream, in bytes".to_owned();
-            return Err(LeadError::Backlog(Overloaded { limit, max: held as u64 }));
+            let write = Box::new(ProposeWrite { changes: entry.captured, ..propose });
+            return Err(LeadError::Backlog { limit: Overloaded { limit, max: held as u64 }, write });
         }
-        if let Some(((key, _), committed)) = entry.write.as_ref().zip(committed) {
-            replaced.found(key.clone(), committed);
+        if let Some(committed) = committed.filter(|_| entry.write.is_some()) {
+            replaced.found(propose.key, committed);
         }
         let position = leader.propose(state, entry);
         let is_asynchronous = table.is_asynchronous && may_be_asynchronous;
@@ -143,12 +151,18 @@ impl Logs {
         Ok(until)
     }
 
+    /// Counts a log's entries toward the backlog, if this node leads it.
     pub(super) fn count_backlog(&mut self, id: LogId) {
-        let led = self.all.get(&id).filter(|log| matches!(log.role, Role::Leader(_)));
-        let bytes = led.map_or(0, |log| log.state.bytes());
-        let before = self.backlog.set(id, bytes);
-        if bytes != before {
-            self.metrics.memory.log_bytes.inc_by(bytes as i64 - before as i64);
+        let Some(log) = self.all.get_mut(id) else { return };
+        let bytes = if matches!(log.role, Role::Leader(_)) { log.state.bytes() } else { 0 };
+        let before = std::mem::replace(&mut log.backlog_bytes, bytes);
+        self.resize_backlog(id.table, before, bytes);
+    }
+
+    pub(super) fn resize_backlog(&mut self, table: TableId, before: usize, after: usize) {
+        if before != after {
+            self.backlog.resize(table, before, after);
+            self.metrics.memory.log_bytes.inc_by(after as i64 - before as i64);
         }
     }
 }

@@ -106,8 +106,8 @@ impl Logs {
 
     /// Returns the last write of this key that is in its log, but not yet in the records on disk.
     fn awaited_by_read(&self, key: &RecordKey, records: &RecordStore) -> Option<Awaited> {
-        let id = LogId::of(key).filter(|_| !self.all.is_empty())?;
-        let log = self.all.get(&id)?;
+        let id = LogId::of(key)?;
+        let log = self.all.get(id)?;
         let written = log.state.last_write(log.readable.index, |written| written == key).map(|(position, _)| position);
         // The batch that is being written may have trimmed the entry already.
         let is_being_applied =
@@ -123,15 +123,15 @@ impl Logs {
     }
 
     fn awaited_by_drain(&self, entries: &Drained) -> Vec<Awaited> {
-        let whole = |id: &LogId| self.awaited(*id, |_| true);
+        let whole = |id: LogId| self.awaited(id, |_| true);
         let decides = |id: &LogId| self.tables.get(&id.table).is_some_and(|table| table.stores_transactions);
         match entries {
             Drained::Snapshot(tables) => {
                 let is_chosen = |id: &LogId| tables.as_ref().is_none_or(|tables| tables.contains(&id.table));
-                self.all.keys().filter(|id| is_chosen(id) || decides(id)).filter_map(whole).collect()
+                self.all.ids().filter(|id| is_chosen(id) || decides(id)).filter_map(whole).collect()
             }
             Drained::Archive(table) => {
-                self.all.keys().filter(|id| id.table == *table || decides(id)).filter_map(whole).collect()
+                self.all.ids().filter(|id| id.table == *table || decides(id)).filter_map(whole).collect()
             }
             Drained::Index { logs, prefix } => {
                 logs.iter().filter_map(|id| self.awaited(*id, |key| key.key().starts_with(prefix))).collect()
@@ -140,7 +140,7 @@ impl Logs {
     }
 
     fn awaited(&self, id: LogId, wanted: impl Fn(&RecordKey) -> bool) -> Option<Awaited> {
-        let log = self.all.get(&id)?;
+        let log = self.all.get(id)?;
         let written = log.state.last_write(log.readable.index, wanted).map(|(position, _)| position);
         let applied = Some(log.state.applied()).filter(|applied| *applied != log.readable);
         Some(Awaited { id, position: written.max(applied)? })

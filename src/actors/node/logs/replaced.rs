@@ -6,6 +6,8 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use smallvec::SmallVec;
+
 use crate::actors::node::node_parts::Found;
 use crate::dynamo::leaders::log::PartitionLog;
 use crate::dynamo::record_key::RecordKey;
@@ -26,8 +28,8 @@ struct Kept {
 impl Replaced {
     /// Returns the keys whose records have not been asked for, each with the size of its entry.
     /// [`found`](Self::found) must follow for each.
-    pub(super) fn missing(&mut self, log: &PartitionLog) -> Vec<(RecordKey, usize)> {
-        let mut missing = Vec::new();
+    pub(super) fn missing(&mut self, log: &PartitionLog) -> SmallVec<[(RecordKey, usize); 1]> {
+        let mut missing = SmallVec::new();
         for (index, entry) in log.after(log.applied().index) {
             let Some((key, _)) = &entry.write else { continue };
             if let Some(kept) = self.0.get_mut(key) {
@@ -64,8 +66,11 @@ impl Replaced {
     pub(super) fn release(&mut self, log: &PartitionLog) {
         let unapplied = log.applied().index + 1..=log.last().index;
         self.0.retain(|_, kept| unapplied.contains(&kept.needed_until));
+    }
+
+    /// Frees the last node, which an emptied map keeps.
+    pub(super) fn shrink(&mut self) {
         if self.0.is_empty() {
-            // An emptied map keeps its last node, and most logs are idle.
             *self = Self::default();
         }
     }

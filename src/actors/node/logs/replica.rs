@@ -1,5 +1,6 @@
 //! One log in memory: its entries, this node's role in it, and the requests that wait for it.
 
+use smallvec::SmallVec;
 use tokio::time::Instant;
 
 use super::LeaderTable;
@@ -40,6 +41,8 @@ pub(super) struct Log {
     pub(super) announced: Position,
     pub(super) fetch: Fetch,
     pub(super) feed: Feed,
+    /// The size with which the log is counted in the shard's backlog.
+    pub(super) backlog_bytes: usize,
 }
 
 #[derive(Default)]
@@ -173,6 +176,13 @@ impl Log {
         !self.state.is_empty() || !self.waiters.is_empty()
     }
 
+    /// Frees the room that only a busy log needs, because most logs are idle.
+    pub(super) fn rest(&mut self) {
+        self.replies.shrink_to_fit();
+        self.waiters.shrink_to_fit();
+        self.replaced.shrink();
+    }
+
     /// Becomes a follower if the replica has promised a higher ballot than its own.
     pub(super) fn yield_if_outvoted(&mut self) {
         if self.role.ballot().is_some_and(|ballot| ballot < self.state.promised()) {
@@ -204,16 +214,18 @@ impl Log {
     }
 
     /// Removes the waiters that have their outcome or have run out of time.
-    pub(super) fn take_due(&mut self, now: Instant) -> Vec<(Waiter, Result<(), LeadError>)> {
-        let mut due = Vec::new();
-        for mut waiter in std::mem::take(&mut self.waiters) {
+    pub(super) fn take_due(&mut self, now: Instant) -> SmallVec<[(Waiter, Result<(), LeadError>); 1]> {
+        let mut waiters = std::mem::take(&mut self.waiters);
+        let mut outcomes = SmallVec::<[_; 1]>::new();
+        let is_due = |waiter: &mut Waiter| {
             let overdue = (now >= waiter.deadline).then(|| Err(waiter.failure()));
-            match self.outcome(&mut waiter.until).or(overdue) {
-                Some(outcome) => due.push((waiter, outcome)),
-                None => self.waiters.push(waiter),
-            }
-        }
-        due
+            let Some(outcome) = self.outcome(&mut waiter.until).or(overdue) else { return false };
+            outcomes.push(outcome);
+            true
+        };
+        let due: SmallVec<[Waiter; 1]> = waiters.extract_if(.., is_due).collect();
+        self.waiters = waiters;
+        due.into_iter().zip(outcomes).collect()
     }
 
     /// A proposal outlives its leader's ballot. As a follower, this node still learns its fate.

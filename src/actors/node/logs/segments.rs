@@ -36,7 +36,7 @@ const UPDATE_BYTES: usize = 48;
 pub(super) type Updates = Vec<(LogId, Changes)>;
 
 /// Logs as they were loaded. A damaged one is `None`.
-type Loaded = Vec<(LogId, Option<PartitionLog>)>;
+pub(super) type Loaded = Vec<(LogId, Option<PartitionLog>)>;
 
 /// The segments of one shard that are on disk.
 pub(super) struct Segments {
@@ -295,7 +295,7 @@ mod tests {
                 Change::Trim => {
                     log.commit(log.committed() + 1);
                     log.release(log.committed());
-                    log.apply(|_| Some(()));
+                    log.apply(|_, _| true);
                     log.trim();
                 }
                 Change::Skip => {

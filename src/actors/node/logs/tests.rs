@@ -5,9 +5,10 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
-use super::Logs;
 use super::effect::{Effect, Sent};
 use super::moves::REVIEWED_AT_ONCE;
+use super::writer::{LogWriter, Replies};
+use super::{Logs, QUIET_TICKS};
 use crate::actors::node::lookups::load;
 use crate::actors::node::node_parts::{Found, StorageKey};
 use crate::actors::node::record_store::{RecordStore, StoreParts, refusal_of};
@@ -15,7 +16,8 @@ use crate::actors::node::tests::{HeldDisk, LIMITS};
 use crate::actors::node::votes::Votes;
 use crate::backup::archive::log_entry::LOG_PREFIX;
 use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::leaders::log::LogId;
+use crate::dynamo::leaders::log::{Ballot, Entry, LogId, PartitionLog};
+use crate::dynamo::meta_keys::LOG_SEGMENTS;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::replicas::copies::Quorum;
@@ -23,7 +25,7 @@ use crate::dynamo::ring::claim::claim;
 use crate::dynamo::ring::{Member, PartitionId};
 use crate::dynamo::versions::siblings::Change;
 use crate::dynamo::versions::version::ReplicaId;
-use crate::item::{Archiving, Billing, IndexSchema, Projected, TableName, TableSchema};
+use crate::item::{Archiving, Billing, IndexSchema, Projected, TableId, TableName, TableSchema};
 use crate::messages::cluster::MemberAddress;
 use crate::messages::leaders::{
     LeadError, LeaderRead, LogError, LogReply, Proposal, ProposeWrite, ReadAsLeader, TakeTurn,
@@ -32,7 +34,7 @@ use crate::messages::replica::Slot;
 use crate::messages::together::Answers;
 use crate::metadata::{Command, Enrolled, Metadata, RingChange, TableChange};
 use crate::metrics::Metrics;
-use crate::storage::{CommitError, CommitOutcome, Persist, ScanRange, Space, Storage as _};
+use crate::storage::{CommitError, CommitOutcome, EngineOptions, FjallStorage, Persist, ScanRange, Space, Storage};
 
 const PARTITION: PartitionId = PartitionId(0);
 const LEADER: usize = 0;
@@ -52,6 +54,8 @@ struct Replicas {
     metadata: Metadata,
     key: RecordKey,
     replies: (Sender<Returned>, Receiver<Returned>),
+    /// The number of steps in each message so far.
+    messages: Vec<usize>,
 }
 
 fn table() -> TableSchema {
@@ -64,22 +68,27 @@ fn archived_table() -> TableSchema {
     table
 }
 
+/// Opens a store that reads from `storage`, and leaves its batches with `disk`.
+fn open_records(directory: u64, storage: Arc<dyn Storage>, disk: &Arc<HeldDisk>) -> RecordStore {
+    let parts = StoreParts {
+        shard: 0,
+        shards: 1,
+        replica: ReplicaId { directory, epoch: 1 << 32 },
+        wall: Arc::new(|| 1_000_000),
+        storage,
+        committer: Box::new(Arc::clone(disk)),
+        limits: LIMITS,
+        indexes: Arc::default(),
+        votes: Votes::default(),
+        metrics: Metrics::new(),
+    };
+    RecordStore::open(parts).unwrap()
+}
+
 impl Replica {
     fn open(name: &NodeId, directory: u64, metadata: &Metadata) -> Self {
         let disk = HeldDisk::new();
-        let parts = StoreParts {
-            shard: 0,
-            shards: 1,
-            replica: ReplicaId { directory, epoch: 1 << 32 },
-            wall: Arc::new(|| 1_000_000),
-            storage: Arc::new(disk.storage.clone()),
-            committer: Box::new(Arc::clone(&disk)),
-            limits: LIMITS,
-            indexes: Arc::default(),
-            votes: Votes::default(),
-            metrics: Metrics::new(),
-        };
-        let mut records = RecordStore::open(parts).unwrap();
+        let mut records = open_records(directory, Arc::new(disk.storage.clone()), &disk);
         let mut logs = Logs::load(name.clone(), &records, LIMITS, Metrics::new()).unwrap();
         records.follow(metadata);
         logs.follow(metadata, Some(Arc::clone(metadata.topology())), &records);
@@ -120,7 +129,7 @@ impl Replicas {
         let key = RecordKey::new(PARTITION, &created.storage_name(), b"key");
         let names = metadata.topology().ring().primaries(PARTITION, 3);
         let all = names.zip(1..).map(|(name, directory)| Replica::open(name, directory, &metadata)).collect();
-        Self { all, metadata, key, replies: channel() }
+        Self { all, metadata, key, replies: channel(), messages: Vec::new() }
     }
 
     fn led(table: TableSchema) -> Self {
@@ -158,12 +167,9 @@ impl Replicas {
                 self.all[at].logs.replied(sent, reply);
             }
             let Some(at) = self.all.iter().position(|replica| replica.logs.needs_advance()) else { return };
-            let touched = self.all[at].logs.wake_touched();
-            self.carry_out_all(at);
-            self.all[at].logs.prepare();
             self.carry_out_all(at);
             let Replica { logs, records, .. } = &mut self.all[at];
-            logs.advance(&touched, records);
+            logs.advance(records);
             records.submit();
             self.carry_out_all(at);
         }
@@ -185,6 +191,7 @@ impl Replicas {
                 logs.propose(proposal.unwrap(), Some(stored), records);
             }
             Effect::Send { peer, receipts, steps } => {
+                self.messages.push(steps.len());
                 let replies = self.replies.0.clone();
                 let answers = Answers::new(move |step: usize, reply| drop(replies.send((at, receipts[step], reply))));
                 let peer = self.all.iter_mut().find(|replica| replica.logs.local == peer).unwrap();
@@ -204,12 +211,31 @@ impl Replicas {
         self.run();
     }
 
+    fn tick(&mut self) {
+        for replica in &mut self.all {
+            replica.logs.tick(&replica.records);
+        }
+        self.run();
+    }
+
+    /// Commits a write, and lets time pass until the leader's log is in this state.
+    fn after_a_write_until(is_reached: impl Fn(&Logs) -> bool) -> Self {
+        let mut replicas = Self::led(table());
+        replicas.write("second");
+        replicas.messages.clear();
+        for _ in 0..QUIET_TICKS {
+            replicas.sync(&[0, 1, 2]);
+            replicas.tick();
+            if is_reached(&replicas.all[LEADER].logs) {
+                return replicas;
+            }
+        }
+        panic!("the log never gets into that state");
+    }
+
     fn sync_until_idle(&mut self) {
         for _ in 0..100 {
-            for replica in &mut self.all {
-                replica.logs.tick(&replica.records);
-            }
-            self.run();
+            self.tick();
             self.sync(&[0, 1, 2]);
         }
         assert!(self.all.iter().all(|replica| !replica.logs.needs_tick()));
@@ -248,6 +274,32 @@ fn the_first_write_waits_for_a_takeover_by_a_majority() {
     replicas.sync_until_idle();
     assert_eq!(outcome.try_recv(), Ok(Ok(())));
     replicas.assert_all_hold("first");
+}
+
+#[test]
+fn the_news_of_a_quiet_log_shares_the_next_message() {
+    let mut replicas = Replicas::after_a_write_until(|logs| !logs.outgoing.is_empty());
+    assert!(replicas.messages.is_empty());
+    replicas.write("third");
+    assert_eq!(replicas.messages, [2, 2]);
+}
+
+#[test]
+fn the_news_of_a_quiet_log_goes_by_itself_at_the_next_tick() {
+    let mut replicas = Replicas::after_a_write_until(|logs| !logs.outgoing.is_empty());
+    replicas.tick();
+    assert_eq!(replicas.messages, [1, 1]);
+    replicas.sync(&[0, 1, 2]);
+    replicas.assert_all_hold("second");
+}
+
+#[test]
+fn the_leader_of_a_quiet_log_waits_one_tick_for_a_sync_to_share() {
+    let mut replicas = Replicas::after_a_write_until(Logs::has_deferred_work);
+    let batches = |replicas: &Replicas| replicas.all[LEADER].disk.batches.lock().unwrap().len();
+    assert_eq!(batches(&replicas), 0);
+    replicas.tick();
+    assert_eq!(batches(&replicas), 1);
 }
 
 #[test]
@@ -320,6 +372,35 @@ fn every_replica_archives_the_last_write_of_a_dropped_table() {
 }
 
 #[test]
+fn segments_are_deleted_just_before_the_engine_would_flush_them() {
+    let folder = tempfile::tempdir().unwrap();
+    let options = EngineOptions { write_buffer_bytes: 64 << 10, ..EngineOptions::default() };
+    let engine = Arc::new(FjallStorage::open(folder.path(), options).unwrap());
+    let disk = HeldDisk::new();
+    let mut records = open_records(1, Arc::clone(&engine) as _, &disk);
+    let (mut writer, _) = LogWriter::load(&records).unwrap();
+    let mut logs = [PartitionLog::default(), PartitionLog::default()];
+    let mut write_and_count_segments = || {
+        let mut batch = writer.open(logs.len(), &mut records).unwrap();
+        for (table, log) in (1..).zip(&mut logs) {
+            log.push(Entry::empty(Ballot::default()));
+            batch.add(LogId { partition: PARTITION, table: TableId(table) }, log, Replies::new());
+        }
+        writer.submit(batch, true, &mut records);
+        records.submit();
+        let (ticket, batch) = disk.batches.lock().unwrap().pop().unwrap();
+        engine.commit(&batch, Persist::Buffer).unwrap();
+        writer.settle(ticket, None).unwrap();
+        engine.scan(Space::Meta, ScanRange::prefix(LOG_SEGMENTS), 1).unwrap().entries.len()
+    };
+    while engine.announced_flushes() == 0 {
+        assert_eq!(write_and_count_segments(), 1);
+    }
+    assert_eq!(write_and_count_segments(), 0);
+    assert_eq!(write_and_count_segments(), 1);
+}
+
+#[test]
 fn idle_logs_follow_a_new_ring_over_several_ticks() {
     let Replicas { mut metadata, all, .. } = Replicas::new(table());
     let tables = (0..REVIEWED_AT_ONCE / 4).map(|number| {
@@ -332,10 +413,10 @@ fn idle_logs_follow_a_new_ring_over_several_ticks() {
     let Replica { mut logs, records, .. } = Replica::open(&NodeId::new("former").unwrap(), 9, &metadata);
     for partition in metadata.topology().ring().partition_ids() {
         for &table in logs.tables.keys() {
-            logs.all.entry(LogId { partition, table }).or_default();
+            logs.all.get_or_create(LogId { partition, table });
         }
     }
-    let count = logs.all.len();
+    let count = logs.all.ids().count();
     let failovers = all.iter().flat_map(|replica| {
         [true, false].map(|sidelined| RingChange::Sideline { node: replica.logs.local.clone(), sidelined })
     });
@@ -343,7 +424,7 @@ fn idle_logs_follow_a_new_ring_over_several_ticks() {
         metadata.apply(index, &Command::ChangeRing(change)).unwrap();
     }
     logs.follow(&metadata, Some(Arc::clone(metadata.topology())), &records);
-    assert_eq!(logs.all.len(), count / 2);
+    assert_eq!(logs.all.ids().count(), count / 2);
     logs.tick(&records);
-    assert!(logs.all.is_empty());
+    assert_eq!(logs.all.ids().count(), 0);
 }

@@ -36,7 +36,7 @@ impl Logs {
         if !self.indexed.contains_key(&id.table) {
             return;
         }
-        let Some(Log { state, role, replaced, announcements, announced, readable, .. }) = self.all.get_mut(&id) else {
+        let Some(Log { state, role, replaced, announcements, announced, readable, .. }) = self.all.get_mut(id) else {
             return;
         };
         if matches!(role, Role::Leader(leader) if leader.is_alone()) {
@@ -59,7 +59,7 @@ impl Logs {
 
     /// Archives the writes that may have been acknowledged, before `metadata` ends their archive.
     pub(crate) fn archive_unapplied(&self, metadata: &Metadata, records: &mut RecordStore) {
-        for (id, Log { state, .. }) in &self.all {
+        for (id, Log { state, .. }) in self.all.iter() {
             // A follower hears of a commit late, and the log of a dropped table never tells it.
             let is_dropped = metadata.tables().iter().all(|table| table.id != id.table);
             let fence = metadata.topology().fence(id.partition);

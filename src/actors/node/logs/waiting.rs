@@ -16,14 +16,14 @@ const FEED_WAIT: Duration = Duration::from_millis(250);
 
 impl Logs {
     pub(super) fn wait(&mut self, id: LogId, waiter: Waiter) {
-        let Some(log) = self.all.get_mut(&id) else { return self.give_up(id, waiter) };
+        let Some(log) = self.all.get_mut(id) else { return self.give_up(id, waiter) };
         log.waiters.push(waiter);
         self.touch(id);
     }
 
     /// Lets the requests go on that wait for this log, if they can or must.
     pub(super) fn wake(&mut self, id: LogId) {
-        let Some(log) = self.all.get_mut(&id).filter(|log| !log.waiters.is_empty()) else { return };
+        let Some(log) = self.all.get_mut(id).filter(|log| !log.waiters.is_empty()) else { return };
         if let Some(first) = log.first_stalled(self.tables.get(&id.table)) {
             log.pass_over(first, self.last_read);
         }

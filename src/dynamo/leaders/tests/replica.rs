@@ -6,7 +6,7 @@ use std::mem::{replace, take};
 use super::cluster::{Message, Mistake, Reply, Sent, World};
 use super::history::{Checked, KEYS, Records, ensure, merged, record_key, siblings, version, written};
 use crate::dynamo::leaders::candidate::Candidate;
-use crate::dynamo::leaders::leader::{Leader, Link};
+use crate::dynamo::leaders::leader::{DueAppend, Leader, Link};
 use crate::dynamo::leaders::log::{
     Accepted, Append, Ballot, Changes, Entry, Fate, Head, PartitionLog, Position, Rejection, Tail,
 };
@@ -400,9 +400,9 @@ impl Replica {
                 }
             }
             Role::Leader(leader) => {
-                for (node, receipt, append) in leader.appends(&self.log) {
-                    let to = world.voters.number(&node).unwrap();
-                    let sent = Sent { from, to, life, ballot: leader.ballot(), receipt: Some(receipt) };
+                for DueAppend { follower, receipt, append, .. } in leader.appends(&self.log) {
+                    let to = world.voters.number(follower).unwrap();
+                    let sent = Sent { from, to, life, ballot: append.ballot, receipt: Some(receipt) };
                     world.send(to, Message::Append(sent, append));
                 }
             }
@@ -416,8 +416,11 @@ impl Replica {
             self.log.release(leader.trimmable(self.log.bytes() > CROWDED_BYTES));
             followers.extend(leader.followers().map(|(node, stored)| (world.voters.number(node).unwrap(), stored)));
         }
-        let writes: Vec<_> =
-            self.log.apply(|_| Some(())).into_iter().map(|(key, written, ())| (key, written)).collect();
+        let mut writes = Vec::new();
+        self.log.apply(|key, written| {
+            writes.push((key.clone(), written.clone()));
+            true
+        });
         let (trimmed, changes) = (self.log.trim(), self.log.take_changes());
         let hint = |(follower, stored): (usize, u64)| {
             let missed = trimmed.iter().filter(|(index, _)| *index > stored).flat_map(|(_, entry)| &entry.write);

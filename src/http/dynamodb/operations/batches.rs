@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 
 use super::capacity::Cost;
 use super::collections::Collections;
-use super::items::Returned;
+use super::items::{Returned, Wanted};
 use super::table::Table;
 use super::{Store, capacity, expressions, failures, legacy};
 use crate::http::dynamodb::endpoint::Reply;
@@ -250,11 +250,11 @@ impl Store {
     ) -> Result<Cost, ApiError> {
         let new = request.put_request.as_ref().map(|put| &put.item);
         let action = new.map_or(Action::Delete, |item| Action::Put(item.clone()));
-        let modified = self.modify(table, key, None, action, false).await?;
+        let wanted = Wanted { old_and_new: tells_cost, on_failure: false };
+        let Returned { old, new } = self.modify(table, key, None, action, wanted).await?;
         if !tells_cost {
             return Ok(Cost::default());
         }
-        let Returned { old, new } = Returned::of(modified)?;
         Ok(Cost::of_write(table, old.as_ref(), new.as_ref()))
     }
 }

@@ -19,7 +19,7 @@ use crate::http::dynamodb::stored_item::StoredItem;
 use crate::item::expression::{Condition, ExpressionKind, Update, UpdateStyle};
 use crate::item::{Action, CodecError, Key, Modification, Step};
 use crate::messages::client::{Get, GetFromPrimaries};
-use crate::messages::modify::{Modified, Modify, ReadSurely};
+use crate::messages::modify::{ChangeItem, Modified, Modify, ReadSurely};
 
 /// The item before and after a write.
 pub(super) struct Returned {
@@ -27,16 +27,19 @@ pub(super) struct Returned {
     pub(super) new: Option<StoredItem>,
 }
 
+/// The items that the reply to a write is made of.
+#[derive(Clone, Copy)]
+pub(super) struct Wanted {
+    pub(super) old_and_new: bool,
+    /// The item that has failed the condition.
+    pub(super) on_failure: bool,
+}
+
 impl Returned {
     pub(super) fn of(Modified { old, new }: Modified) -> Result<Self, ApiError> {
         let old = StoredItem::optional(old).map_err(failures::damaged)?;
         let new = StoredItem::optional(new).map_err(failures::damaged)?;
         Ok(Self { old, new })
-    }
-
-    /// Checks the items only where the reply depends on them.
-    fn if_needed(modified: Modified, is_needed: bool) -> Result<Self, ApiError> {
-        if is_needed { Self::of(modified) } else { Ok(Self { old: None, new: None }) }
     }
 
     /// Returns the cost of the write, if the reply reports it.
@@ -86,9 +89,11 @@ impl Store {
         let table = self.table(&put.table_name).await?;
         let key = table.key_of_item(&put.item)?;
         put.item.validate()?;
-        let shows = shows_item(put.return_values_on_condition_check_failure);
-        let modified = self.modify(&table, &key, condition, Action::Put(put.item), shows).await?;
-        let returned = Returned::if_needed(modified, returns || capacity::is_asked(put.return_consumed_capacity))?;
+        let wanted = Wanted {
+            old_and_new: returns || capacity::is_asked(put.return_consumed_capacity),
+            on_failure: shows_item(put.return_values_on_condition_check_failure),
+        };
+        let returned = self.modify(&table, &key, condition, Action::Put(put.item), wanted).await?;
         let cost = returned.cost(&table, put.return_consumed_capacity);
         Ok(Reply::object(|out| {
             if let Some(old) = returned.old.filter(|_| returns) {
@@ -111,9 +116,11 @@ impl Store {
         let condition = asked.parsed().map_err(|error| error.in_envelope_of(Operation::DeleteItem))?;
         let table = self.table(&delete.table_name).await?;
         let key = table.key(&delete.key)?;
-        let shows = shows_item(delete.return_values_on_condition_check_failure);
-        let modified = self.modify(&table, &key, condition, Action::Delete, shows).await?;
-        let returned = Returned::if_needed(modified, returns || capacity::is_asked(delete.return_consumed_capacity))?;
+        let wanted = Wanted {
+            old_and_new: returns || capacity::is_asked(delete.return_consumed_capacity),
+            on_failure: shows_item(delete.return_values_on_condition_check_failure),
+        };
+        let returned = self.modify(&table, &key, condition, Action::Delete, wanted).await?;
         let cost = returned.cost(&table, delete.return_consumed_capacity);
         Ok(Reply::object(|out| {
             if let Some(old) = returned.old.filter(|_| returns) {
@@ -130,9 +137,12 @@ impl Store {
         let table = self.table(&asked.table_name).await?;
         let key = table.key(&asked.key)?;
         table.bind(&mut update)?;
-        let shows = shows_item(asked.return_values_on_condition_check_failure);
-        let modified = self.modify(&table, &key, condition, Action::Update(update.clone()), shows).await?;
-        let returned = Returned::of(modified)?;
+        let returns = asked.return_values.is_some_and(|returns| returns != ReturnValues::None);
+        let wanted = Wanted {
+            old_and_new: returns || capacity::is_asked(asked.return_consumed_capacity),
+            on_failure: shows_item(asked.return_values_on_condition_check_failure),
+        };
+        let returned = self.modify(&table, &key, condition, Action::Update(update.clone()), wanted).await?;
         let cost = returned.cost(&table, asked.return_consumed_capacity);
         let attributes = changed(asked.return_values, &update, returned);
         Ok(Reply::object(|out| {
@@ -182,17 +192,20 @@ impl Store {
         key: &Key,
         condition: Option<Condition>,
         action: Action,
-        shows: bool,
-    ) -> Result<Modified, ApiError> {
+        wanted: Wanted,
+    ) -> Result<Returned, ApiError> {
+        let record_key = table.record_key(key);
         let modify = Modify {
             trace: self.traces.next(),
             table: table.name.as_str().to_owned(),
-            key: key.to_bytes(),
+            key: record_key.item_key(),
             step: Step::Change(Modification { condition, action }),
             timeout_ms: None,
         };
-        let reply = self.modify.send(modify).await?;
-        reply.map_err(|error| failures::of_modify(error, shows))
+        let change = ChangeItem { modify, record_key: Some(record_key), omits_items: !wanted.old_and_new };
+        let reply = self.change.ask(change).await.map_err(failures::stopped)?;
+        let modified = reply.map_err(|error| failures::of_modify(error, wanted.on_failure))?;
+        if wanted.old_and_new { Returned::of(modified) } else { Ok(Returned { old: None, new: None }) }
     }
 }
 

@@ -9,7 +9,7 @@ use super::Store;
 use super::access::authorize_statements;
 use super::batches::JSON_MAX_BYTES;
 use super::capacity::{self, Cost, Kind};
-use super::items::{Returned, shows_item};
+use super::items::{Returned, Wanted, shows_item};
 use super::selects::{Rows, row};
 use super::table::Table;
 use super::transactions::{KeySource, ParsedAction, Written, cost_of_read};
@@ -185,11 +185,12 @@ impl Store {
         if *verb == Verb::Exists {
             return Err(ApiError::validation("EXISTS can only be used in ExecuteTransaction"));
         }
-        let Returned { old, new } = match self.modify(&single.table, &single.key, condition, action, shows).await {
+        let wanted = Wanted { old_and_new: true, on_failure: shows };
+        let Returned { old, new } = match self.modify(&single.table, &single.key, condition, action, wanted).await {
             Err(ApiError::ConditionalCheckFailed { .. }) if matches!(verb, Verb::Insert(_)) => {
                 return Err(ApiError::DuplicateItem);
             }
-            modified => Returned::of(modified?)?,
+            returned => returned?,
         };
         let cost = Cost::of_write(&single.table, old.as_ref(), new.as_ref());
         let returned = match verb {

@@ -3,6 +3,7 @@
 use std::ops::Deref;
 use std::sync::Arc;
 
+use crate::dynamo::record_key::RecordKey;
 use crate::http::dynamodb::error::ApiError;
 use crate::item::expression::{SelectionError, Update, UpdateStyle};
 use crate::item::{
@@ -81,6 +82,10 @@ impl Table {
     /// Returns the ring partition of a key.
     pub(super) fn partition_of(&self, key: &Key) -> crate::dynamo::ring::PartitionId {
         self.view.ring().partition_of(&key.partition_bytes())
+    }
+
+    pub(super) fn record_key(&self, key: &Key) -> RecordKey {
+        RecordKey::of_item(self.view.ring(), self, key)
     }
 
     /// The name under which its items are stored.

@@ -3,6 +3,7 @@
 //! Only the network takes virtual time here, so the time of a request counts its round trips.
 
 mod background;
+mod ceilings;
 mod requests;
 mod table_life;
 
@@ -28,6 +29,7 @@ const TABLE: &str = "items";
 #[derive(Clone, Copy, Debug)]
 struct Cost {
     round_trips: u64,
+    frames: u64,
     bytes_sent: u64,
     records_read: u64,
     /// The batches that the shards have synced, and the puts and deletes in them.
@@ -181,6 +183,7 @@ impl Scene {
             let disks = (0..scene.cluster.count()).map(|node| scene.cluster.disk(node));
             Cost {
                 round_trips: began.elapsed().as_millis() as u64 / ROUND_TRIP_MS,
+                frames: scene.stage.trace.frames_sent(),
                 bytes_sent: scene.stage.trace.bytes_sent(),
                 records_read: disks.map(|disk| disk.records_read.load(Ordering::Relaxed)).sum(),
                 syncs: scene.total(|metrics| metrics.reads.write_batches.get()),
@@ -192,6 +195,7 @@ impl Scene {
             let now = totals(scene);
             Cost {
                 round_trips: now.round_trips,
+                frames: now.frames - before.frames,
                 bytes_sent: now.bytes_sent - before.bytes_sent,
                 records_read: now.records_read - before.records_read,
                 syncs: now.syncs - before.syncs,

@@ -1,4 +1,4 @@
-//! Batches requests of one kind that arrive on different connections in one turn of a worker's
+//! Batches requests of one kind that different connections or tasks make in one turn of a worker's
 //! event loop.
 //!
 //! ```text

@@ -1,4 +1,4 @@
-//! The replies of one replica to a group of requests, in the order in which they arrive.
+//! The replies of one replica or sequencer to a group of requests, in the order of their arrival.
 //!
 //! A replica answers at once for the records in its memory, and later for those on its disk. The
 //! replies that have arrived together are a *wave*, and their requests go on as a group.
@@ -58,6 +58,18 @@ impl<R, T: Send + 'static, E: From<LinkError> + Send + 'static> Waves<R, T, E> {
     /// Like [`next`](Self::next), but the remaining requests time out at the deadline.
     pub(super) async fn next_before(&mut self, deadline: Instant) -> Option<Wave<R, T, E>> {
         timeout_at(deadline, self.next()).await.unwrap_or_else(|_| Some(self.fail_the_rest(&LinkError::TimedOut)))
+    }
+
+    /// Like [`next`](Self::next), but each request times out at a deadline of its own.
+    pub(super) async fn next_in_time(&mut self, deadline_of: impl Fn(&R) -> Instant) -> Option<Wave<R, T, E>> {
+        let deadline = self.open.iter().flatten().map(&deadline_of).min()?;
+        if let Ok(wave) = timeout_at(deadline, self.next()).await {
+            return wave;
+        }
+        let overdue = self.open.iter_mut().filter_map(|open| open.take_if(|request| deadline_of(request) == deadline));
+        let wave: Wave<R, T, E> = overdue.map(|request| (request, Err(LinkError::TimedOut.into()))).collect();
+        self.missing -= wave.len();
+        Some(wave)
     }
 
     fn fail_the_rest(&mut self, error: &LinkError) -> Wave<R, T, E> {
