@@ -1,0 +1,129 @@
+//! Ceilings for the allocations of a get, a put and a transaction on three simulated nodes. They
+//! include those of the client and the simulated network. Alone in its process, because it counts
+//! for the process.
+//!
+//! Each ceiling is a little above what the request costs. Lower it when a change gains.
+
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+use std::alloc::System;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use slipring::client::Client;
+use slipring::item::{Action, AttributeValue, Item, Key, KeyValue, Modification, Step, TableName, TableSchema};
+use slipring::messages::TraceId;
+use slipring::messages::client::Get;
+use slipring::messages::metadata::ChangeTables;
+use slipring::messages::modify::Modify;
+use slipring::messages::transaction::{TransactWrite, TransactedWrite};
+use slipring::metadata::TableChange;
+use slipring::sim::{Delay, Plan, Scene, play};
+use slipring::wire::operation::BridgeRequest;
+use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
+use tokio::time::sleep;
+
+#[global_allocator]
+static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
+
+const TABLE: &str = "items";
+const BURSTS: usize = 20;
+const BURST: usize = 50;
+const REQUESTS: usize = BURSTS * BURST;
+
+/// Long enough for all requests, and for the logs to come to rest.
+const WINDOW: Duration = Duration::from_secs(4);
+
+fn plan() -> Plan {
+    let mut plan = Plan {
+        nodes: 3,
+        workers: 1,
+        partitions: 64,
+        n: 3,
+        r: 2,
+        w: 2,
+        delay: Delay { min_ms: 1, max_ms: 1 },
+        read_latency: None,
+        cache_bytes: 1 << 24,
+        memory_bytes: 1 << 30,
+        compared_every_s: None,
+        faults: Vec::new(),
+        clock_error_max_ms: 0,
+        ..Plan::drawn_from(0).without_moves()
+    };
+    plan.disk.latency_min_ms = 1;
+    plan.disk.latency_max_ms = 1;
+    plan.disk.divides_instants = false;
+    plan
+}
+
+fn key(number: usize) -> bytes::Bytes {
+    Key { partition: KeyValue::S(number.to_string()), sort: None }.to_bytes()
+}
+
+fn replacement(number: usize) -> Modification {
+    let item = Item::from_iter([("key", AttributeValue::S(number.to_string()))]);
+    Modification { condition: None, action: Action::Put(item) }
+}
+
+fn get(number: usize) -> Get {
+    Get { trace: TraceId(1), table: TABLE.to_owned(), key: key(number), r: None, timeout_ms: None }
+}
+
+fn put(number: usize) -> Modify {
+    let step = Step::Change(replacement(number));
+    Modify { trace: TraceId(1), table: TABLE.to_owned(), key: key(number), step, timeout_ms: None }
+}
+
+fn transaction(number: usize) -> TransactWrite {
+    let write =
+        |number| TransactedWrite { table: TABLE.to_owned(), key: key(number), modification: replacement(number) };
+    TransactWrite {
+        trace: TraceId(1),
+        writes: vec![write(number), write(number + REQUESTS)],
+        token: None,
+        timeout_ms: None,
+    }
+}
+
+async fn allocations_during(work: impl Future) -> usize {
+    let region = Region::new(ALLOCATOR);
+    tokio::join!(work, sleep(WINDOW));
+    let change = region.change();
+    change.allocations + change.reallocations
+}
+
+/// Returns the allocations for each request, beyond those of an idle cluster.
+async fn allocations_of_each<M: BridgeRequest>(client: &Client, request: fn(usize) -> M) -> usize {
+    let requests: Vec<M> = (0..REQUESTS).map(request).collect();
+    let send_all = async || {
+        for burst in requests.chunks(BURST) {
+            for reply in join_all(burst.iter().map(|request| client.request(request))).await {
+                reply.unwrap();
+            }
+        }
+    };
+    // The first run takes the logs over, and fills the caches.
+    allocations_during(send_all()).await;
+    let idle = allocations_during(async {}).await;
+    let busy = allocations_during(send_all()).await;
+    (busy - idle) / REQUESTS
+}
+
+#[test]
+fn gets_puts_and_transactions_stay_below_their_ceilings() {
+    let ending = play(&plan(), async |scene: &mut Scene| {
+        let mut visitor = scene.client("counter", 0);
+        let table = TableSchema { name: TableName::new(TABLE).unwrap(), ..TableSchema::kv() }.with_leader();
+        visitor.ask(&ChangeTables { change: TableChange::Create(table) }).await.unwrap().unwrap();
+        scene.settle().await;
+        let client = visitor.connection().await.unwrap();
+        let puts = allocations_of_each(client, put).await;
+        let gets = allocations_of_each(client, get).await;
+        let transactions = allocations_of_each(client, transaction).await;
+        assert!(gets <= 19, "a get makes {gets} allocations");
+        assert!(puts <= 108, "a put makes {puts} allocations");
+        assert!(transactions <= 1_220, "a transaction makes {transactions} allocations");
+    });
+    assert_eq!(ending.unwrap().violations, []);
+}
