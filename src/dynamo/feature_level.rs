@@ -35,8 +35,12 @@ impl FeatureLevel {
     /// Also version 0.5.0: frames with several requests, and changes whose replies omit the items.
     pub(crate) const BUNDLES: Self = Self::TIMELINES;
 
+    /// Version 0.6.0, with fences of tables, and nodes that reach the metadata's leader through
+    /// other nodes.
+    pub(crate) const TABLE_FENCES: Self = Self(5);
+
     /// The level of this version.
-    pub(crate) const CURRENT: Self = Self::TIMELINES;
+    pub(crate) const CURRENT: Self = Self::TABLE_FENCES;
 
     pub(crate) fn is_base(&self) -> bool {
         *self == Self::BASE
