@@ -1,4 +1,4 @@
-# Runs the tests, and builds and tries the packages of every platform. For a tag such as v0.4.0, it
+# Runs all tests, and builds and tries the packages of every platform. For a tag such as v0.4.0, it
 # then publishes them.
 name: Release
 
@@ -20,6 +20,8 @@ env:
 jobs:
   test:
     uses: ./.github/workflows/test.yml
+    with:
+      full: true
 
   check:
     runs-on: ubuntu-24.04

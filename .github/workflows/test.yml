@@ -6,6 +6,11 @@ on:
   push:
     branches: [main]
   workflow_call:
+    inputs:
+      full:
+        description: Runs all slow tests, and the rolling upgrade from the last release.
+        type: boolean
+        default: false
 
 permissions:
   contents: read
@@ -21,7 +26,7 @@ env:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 150
+    timeout-minutes: ${{ inputs.full && 180 || 90 }}
     # .ci/run expects root on Debian. The tests of full disks mount file systems, and the tests that
     # kill processes need an init that reaps the orphans.
     container:
@@ -29,6 +34,11 @@ jobs:
       options: --init --privileged
     steps:
       - uses: actions/checkout@v5
+        with:
+          # The last release is built from its commit.
+          fetch-depth: ${{ inputs.full && '0' || '1' }}
+      # Git would refuse the checkout, because the container's user does not own it.
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       # With Debian's Node.js 18, scripts/test would leave out everything that needs JavaScript.
       - uses: actions/setup-node@v5
         with:
@@ -39,7 +49,7 @@ jobs:
         with:
           path: ~/.cache/slipring-ci
           key: test-${{ env.RUSTUP_TOOLCHAIN }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.cargo/config.toml') }}
-      - run: .ci/run
+      - run: .ci/run ${{ inputs.full && '--full' || '' }}
 
   dependencies:
     runs-on: ubuntu-24.04
