@@ -75,10 +75,35 @@ fn released_leader_logs_and_streams_still_work() {
     assert_stream_continues(&release, &stream);
 }
 
-/// The last writes to the table `tail` are in log segments, and are newer than the backup.
 #[test]
 fn released_log_segments_and_vector_indexes_still_work() {
-    let (release, stream) = Release::unpack_with_stream("82ae9b5");
+    assert_tables_backup_and_stream_work("82ae9b5");
+}
+
+#[test]
+fn released_tables_with_stored_counts_still_work() {
+    assert_tables_backup_and_stream_work("d3a1dec");
+}
+
+#[test]
+fn released_items_expire_and_leave_their_count_and_index() {
+    /// 2100-01-02T00:00:00Z, a day after the time in each attribute `until`.
+    const EXPIRED_S: i64 = 4_102_531_200;
+    let mut release = Release::unpack("d3a1dec");
+    release.set_clock(EXPIRED_S);
+    release.environment.push(("SLIPRING__GARBAGE__WALK_INTERVAL_S", "1".into()));
+    let orders = release.expected.get_mut("orders").expect("the exported orders");
+    orders.retain(|line| !line.contains("until"));
+
+    let _playground = release.start();
+    wait_until_counted(&release, "orders");
+    release.assert_indexes_are_right("orders", "orders", &["by-city"]);
+    release.assert_whole();
+}
+
+/// The last writes to the table `tail` are in log segments, and are newer than the backup.
+fn assert_tables_backup_and_stream_work(commit: &str) {
+    let (release, stream) = Release::unpack_with_stream(commit);
     let assert_indexes_and_siblings = |orders: &str, places: &str, kv: &str| {
         release.assert_indexes_are_right(orders, "orders", &["by-city"]);
         release.assert_indexes_are_right(places, "places", &["near"]);
@@ -96,6 +121,7 @@ fn released_log_segments_and_vector_indexes_still_work() {
         assert_indexes_and_siblings("orders", "places", "kv");
         assert_eq!(json!(read_stream(&release, &stream)), stream["records"]);
         wait_until_counted(&release, "orders");
+        wait_until_counted(&release, "tail");
 
         assert_eq!(release.ask(&["backup", "verify", "released"])["problems"], json!([]));
         for table in ["orders", "places", "kv"] {

@@ -8,9 +8,9 @@ use crate::support::cluster::{Cluster, ask, wait_until};
 use crate::support::dynamodb::writers::{Client, Outcome, Run, Running};
 
 const CLIENTS: u64 = 4;
-const PREVIOUS_VERSION: &str = "0.4.0";
-const PREVIOUS_FEATURE_LEVEL: f64 = 3.0;
-const FEATURE_LEVEL: f64 = 4.0;
+const PREVIOUS_VERSION: &str = "0.5.0";
+const PREVIOUS_FEATURE_LEVEL: f64 = 4.0;
+const FEATURE_LEVEL: f64 = 5.0;
 
 fn counters(client: u64) -> [String; 2] {
     ["left", "right"].map(|side| format!("{side}{client}"))
@@ -97,7 +97,7 @@ fn upgrade_under_load() {
 
 mod needs_previous_release {
     #[test]
-    #[ignore = "needs the slipring-node of 0.4.0 (commit 82ae9b5) in SLIPRING_PREVIOUS_NODE"]
+    #[ignore = "needs the slipring-node of 0.5.0 (commit d3a1dec) in SLIPRING_PREVIOUS_NODE"]
     fn a_rolling_upgrade_loses_and_repeats_no_transaction() {
         super::upgrade_under_load();
     }
