@@ -23,6 +23,7 @@ use super::world::network::Network;
 use super::world::swarm::Plan;
 use super::world::trace::{Line, Trace};
 use crate::client::{CallError, Client};
+use crate::dynamo::feature_level::FeatureLevel;
 use crate::messages::ring::{ChangeRing, CommitPlan, DescribePlan, StageNode};
 use crate::metadata::{RingChange, StagedChange};
 use crate::sim::world::virtual_time::in_virtual_time;
@@ -65,8 +66,18 @@ pub fn play(plan: &Plan, script: impl AsyncFnOnce(&mut Scene)) -> Result<Ending,
 
 /// Like [`play`]. The seed decides all delays, so each one gives the script another schedule.
 pub fn play_with_seed(seed: u64, plan: &Plan, script: impl AsyncFnOnce(&mut Scene)) -> Result<Ending, SimError> {
+    play_at_level(FeatureLevel::CURRENT, seed, plan, script)
+}
+
+/// Like [`play_with_seed`], on a cluster whose nodes all begin with this feature level.
+pub(super) fn play_at_level(
+    level: FeatureLevel,
+    seed: u64,
+    plan: &Plan,
+    script: impl AsyncFnOnce(&mut Scene),
+) -> Result<Ending, SimError> {
     in_virtual_time(Box::pin(async {
-        let mut scene = Scene::set(seed, plan)?;
+        let mut scene = Scene::set(level, seed, plan)?;
         scene.settle().await;
         script(&mut scene).await;
         Ok(scene.end().await)
@@ -74,12 +85,12 @@ pub fn play_with_seed(seed: u64, plan: &Plan, script: impl AsyncFnOnce(&mut Scen
 }
 
 impl Scene {
-    fn set(seed: u64, plan: &Plan) -> Result<Self, SimError> {
+    fn set(level: FeatureLevel, seed: u64, plan: &Plan) -> Result<Self, SimError> {
         let mut rng = StdRng::seed_from_u64(seed);
         let trace = Trace::begin();
         let network = Network::new(fork_rng(&mut rng), plan.delay, trace.clone());
         network.forge(plan.defect.and_then(Defect::forger));
-        let mut cluster = Cluster::found(plan, &network, &trace, fork_rng(&mut rng))?;
+        let mut cluster = Cluster::found_at_level(level, plan, &network, &trace, fork_rng(&mut rng))?;
         (0..cluster.count()).for_each(|at| cluster.start(at));
         let history = Rc::new(RefCell::new(History::new(plan.promises())));
         let stage = Stage {

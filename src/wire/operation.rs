@@ -3,6 +3,9 @@
 //!
 //! A number is never reused and never changes its meaning. A test compares recorded frames with
 //! what this version writes.
+//!
+//! An operation for peers names the feature level from which nodes know it. The simulator fails a
+//! run in which a node of a lower level is sent that operation.
 
 use std::fmt::Debug;
 
@@ -11,6 +14,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::handshake::Role;
+use crate::dynamo::feature_level::FeatureLevel;
 use crate::messages::{
     admin, archive, backup, balancing, client, console, counts, detection, garbage, health, hints, history, index,
     leaders, lives, load, metadata, modify, repair, replica, ring, statement, streams, transaction, vectors,
@@ -30,23 +34,24 @@ pub trait BridgeRequest:
 enum Caller {
     /// Clients. Admins may do the same.
     Client,
-    Peer,
+    /// Members, if the receiver has at least this level.
+    Peer(FeatureLevel),
     Admin,
-    PeerOrAdmin,
+    PeerOrAdmin(FeatureLevel),
 }
 
 impl Caller {
     const fn is(self, role: &Role) -> bool {
         match role {
             Role::Client => matches!(self, Self::Client),
-            Role::Peer { .. } => matches!(self, Self::Peer | Self::PeerOrAdmin),
-            Role::Admin => !matches!(self, Self::Peer),
+            Role::Peer { .. } => matches!(self, Self::Peer(_) | Self::PeerOrAdmin(_)),
+            Role::Admin => !matches!(self, Self::Peer(_)),
         }
     }
 }
 
 macro_rules! operations {
-    ($($(#[$doc:meta])* $name:ident = $number:literal for $asker:ident, $message:ty => $reply:ty, $error:ty;)*) => {
+    ($($(#[$doc:meta])* $name:ident = $number:literal for $asker:ident $(($level:ident))?, $message:ty => $reply:ty, $error:ty;)*) => {
         /// The operation that a request frame invokes.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         #[repr(u16)]
@@ -63,8 +68,20 @@ macro_rules! operations {
 
             /// Whether a connection of this role may request the operation.
             pub const fn is_for(self, role: &Role) -> bool {
+                self.caller().is(role)
+            }
+
+            /// The feature level that a peer needs to receive the operation, if it is for peers.
+            pub(crate) const fn peer_level(self) -> Option<FeatureLevel> {
+                match self.caller() {
+                    Caller::Peer(level) | Caller::PeerOrAdmin(level) => Some(level),
+                    Caller::Client | Caller::Admin => None,
+                }
+            }
+
+            const fn caller(self) -> Caller {
                 match self {
-                    $(Self::$name => Caller::$asker.is(role),)*
+                    $(Self::$name => Caller::$asker $((FeatureLevel::$level))?,)*
                 }
             }
 
@@ -109,45 +126,45 @@ operations! {
     /// Read items in the order of an index.
     QueryIndex = 11 for Client, index::QueryIndex => index::QueryIndexReply, index::QueryIndexError;
     /// Mint a dot.
-    CoordinateWrite = 20 for Peer, replica::CoordinateWrite => crate::dynamo::versions::siblings::Siblings, replica::CoordinateWriteError;
+    CoordinateWrite = 20 for Peer(BASE), replica::CoordinateWrite => crate::dynamo::versions::siblings::Siblings, replica::CoordinateWriteError;
     /// Store a copy.
-    WriteReplica = 21 for Peer, replica::WriteReplica => (), replica::WriteReplicaError;
+    WriteReplica = 21 for Peer(BASE), replica::WriteReplica => (), replica::WriteReplicaError;
     /// Read a copy.
-    ReadReplica = 22 for Peer, replica::ReadReplica => crate::dynamo::versions::siblings::Siblings, replica::ReadReplicaError;
+    ReadReplica = 22 for Peer(BASE), replica::ReadReplica => crate::dynamo::versions::siblings::Siblings, replica::ReadReplicaError;
     /// Read a page of copies.
-    ScanReplica = 23 for Peer, replica::ScanReplica => replica::ScanSlice, replica::ReadReplicaError;
+    ScanReplica = 23 for Peer(BASE), replica::ScanReplica => replica::ScanSlice, replica::ReadReplicaError;
     /// Read a copy, unless it equals the caller's.
-    CompareReplica = 24 for Peer, replica::CompareReplica => Option<crate::dynamo::versions::siblings::Siblings>, replica::ReadReplicaError;
+    CompareReplica = 24 for Peer(BASE), replica::CompareReplica => Option<crate::dynamo::versions::siblings::Siblings>, replica::ReadReplicaError;
     /// Exchange the failure detector's rumours.
-    Gossip = 25 for Peer, detection::Gossip => detection::Rumours, crate::messages::LinkError;
+    Gossip = 25 for Peer(BASE), detection::Gossip => detection::Rumours, crate::messages::LinkError;
     /// Deliver messages of the metadata log.
-    StepLog = 26 for Peer, metadata::StepLog => (), crate::messages::LinkError;
+    StepLog = 26 for Peer(BASE), metadata::StepLog => (), crate::messages::LinkError;
     /// Announce the caller's id in the metadata log.
-    EnrolLog = 27 for Peer, metadata::EnrolLog => (), crate::messages::LinkError;
+    EnrolLog = 27 for Peer(BASE), metadata::EnrolLog => (), crate::messages::LinkError;
     /// Propose a command to the metadata log.
-    Propose = 28 for Peer, metadata::Propose => u64, metadata::ProposeError;
+    Propose = 28 for Peer(BASE), metadata::Propose => u64, metadata::ProposeError;
     /// Change an item on its sequencer.
-    SequenceModify = 29 for Peer, modify::SequenceModify => modify::Modified, modify::ModifyError;
+    SequenceModify = 29 for Peer(BASE), modify::SequenceModify => modify::Modified, modify::ModifyError;
     /// Read the digest of a partition.
-    ReadRoot = 30 for Peer, repair::ReadRoot => repair::RootState, repair::RepairError;
+    ReadRoot = 30 for Peer(BASE), repair::ReadRoot => repair::RootState, repair::RepairError;
     /// Read the digests of a partition's buckets.
-    ReadLeaves = 31 for Peer, repair::ReadLeaves => Vec<crate::dynamo::anti_entropy::merkle::Digest>, repair::RepairError;
+    ReadLeaves = 31 for Peer(BASE), repair::ReadLeaves => Vec<crate::dynamo::anti_entropy::merkle::Digest>, repair::RepairError;
     /// List the keys of some buckets.
-    ListBuckets = 32 for Peer, repair::ListBuckets => repair::BucketSlice, repair::RepairError;
+    ListBuckets = 32 for Peer(BASE), repair::ListBuckets => repair::BucketSlice, repair::RepairError;
     /// Report that a tree does not match its records.
-    DistrustTree = 33 for Peer, repair::DistrustTree => (), repair::RepairError;
+    DistrustTree = 33 for Peer(BASE), repair::DistrustTree => (), repair::RepairError;
     /// Compare tombstones with the node's copies.
-    ProbeTombstones = 34 for Peer, garbage::ProbeTombstones => Vec<crate::dynamo::tombstones::collection::CopyState>, garbage::CollectError;
+    ProbeTombstones = 34 for Peer(BASE), garbage::ProbeTombstones => Vec<crate::dynamo::tombstones::collection::CopyState>, garbage::CollectError;
     /// Delete tombstones.
-    CollectTombstones = 35 for Peer, garbage::CollectTombstones => u64, garbage::CollectError;
+    CollectTombstones = 35 for Peer(BASE), garbage::CollectTombstones => u64, garbage::CollectError;
     /// List the partitions with hints for some nodes.
-    HintedPartitions = 36 for Peer, hints::HintedPartitions => Vec<crate::dynamo::ring::PartitionId>, crate::messages::LinkError;
+    HintedPartitions = 36 for Peer(BASE), hints::HintedPartitions => Vec<crate::dynamo::ring::PartitionId>, crate::messages::LinkError;
     /// Read the node's revision of the metadata.
-    ReadEpoch = 37 for Peer, metadata::ReadEpoch => u64, crate::messages::LinkError;
+    ReadEpoch = 37 for Peer(BASE), metadata::ReadEpoch => u64, crate::messages::LinkError;
     /// Fetch the node's metadata.
-    FetchMetadata = 38 for Peer, metadata::FetchMetadata => Option<metadata::FetchedMetadata>, crate::messages::LinkError;
+    FetchMetadata = 38 for Peer(BASE), metadata::FetchMetadata => Option<metadata::FetchedMetadata>, crate::messages::LinkError;
     /// Read the node's progress in a move.
-    TendMove = 39 for Peer, ring::TendMove => ring::MoveTended, crate::messages::LinkError;
+    TendMove = 39 for Peer(BASE), ring::TendMove => ring::MoveTended, crate::messages::LinkError;
     /// Describe the status.
     DescribeStatus = 40 for Admin, admin::DescribeStatus => admin::Status, admin::AdminError;
     /// Describe the members.
@@ -169,7 +186,7 @@ operations! {
     /// Describe the load of the cluster.
     DescribeLoad = 50 for Admin, load::DescribeLoad => load::ClusterLoad, admin::AdminError;
     /// Read the load of this node.
-    ReadLoad = 51 for PeerOrAdmin, load::ReadLoad => load::NodeLoad, crate::messages::LinkError;
+    ReadLoad = 51 for PeerOrAdmin(BASE), load::ReadLoad => load::NodeLoad, crate::messages::LinkError;
     /// Describe the state of the metadata log.
     DescribeMetadata = 52 for Admin, metadata::DescribeMetadata => metadata::MetadataStatus, admin::AdminError;
     /// Create, alter, drop tables.
@@ -177,7 +194,7 @@ operations! {
     /// Stage a node that waits to be joined.
     StageNode = 54 for Admin, ring::StageNode => crate::dynamo::node_id::NodeId, ring::StageError;
     /// Read which processes of other members are connected.
-    ReadLives = 60 for Peer, lives::ReadLives => lives::KnownLives, crate::messages::LinkError;
+    ReadLives = 60 for Peer(BASE), lives::ReadLives => lives::KnownLives, crate::messages::LinkError;
     /// Stage another change, or discard the staged ones.
     ChangeRing = 55 for Admin, ring::ChangeRing => u64, metadata::ChangeError;
     /// Describe what a commit would do.
@@ -189,11 +206,11 @@ operations! {
     /// Balance the load.
     Rebalance = 59 for Admin, balancing::Rebalance => balancing::Rebalancing, balancing::RebalanceError;
     /// Read a page of an index.
-    ReadIndex = 61 for Peer, index::ReadIndex => index::IndexSlice, index::ReadIndexError;
+    ReadIndex = 61 for Peer(BASE), index::ReadIndex => index::IndexSlice, index::ReadIndexError;
     /// Read the node's progress in building its indexes.
-    ReadIndexStates = 62 for Peer, index::ReadIndexStates => Vec<index::IndexState>, crate::messages::LinkError;
+    ReadIndexStates = 62 for Peer(BASE), index::ReadIndexStates => Vec<index::IndexState>, crate::messages::LinkError;
     /// Check an index against the node's records.
-    CheckOwnIndex = 63 for Peer, index::CheckOwnIndex => index::NodeCheck, crate::messages::LinkError;
+    CheckOwnIndex = 63 for Peer(BASE), index::CheckOwnIndex => index::NodeCheck, crate::messages::LinkError;
     /// Describe all members' progress in building their indexes.
     DescribeIndexes = 64 for Admin, index::DescribeIndexes => Vec<index::IndexRow>, admin::AdminError;
     /// Compare an index with its table.
@@ -201,15 +218,15 @@ operations! {
     /// Restart the metadata log without its lost voters.
     RecoverMetadata = 66 for Admin, metadata::RecoverMetadata => metadata::Recovery, metadata::RecoverError;
     /// Pause writes and deletions for a snapshot.
-    StandStill = 67 for Peer, backup::PauseWrites => (), backup::HeldError;
+    StandStill = 67 for Peer(BASE), backup::PauseWrites => (), backup::HeldError;
     /// Take a snapshot.
-    HoldInstant = 68 for Peer, backup::HoldInstant => (), backup::HeldError;
+    HoldInstant = 68 for Peer(BASE), backup::HoldInstant => (), backup::HeldError;
     /// Resume writes.
-    GoOn = 69 for Peer, backup::ResumeWrites => bool, crate::messages::LinkError;
+    GoOn = 69 for Peer(BASE), backup::ResumeWrites => bool, crate::messages::LinkError;
     /// Read a page of a snapshot.
-    ReadHeld = 70 for Peer, backup::ReadHeld => backup::HeldSlice, backup::HeldError;
+    ReadHeld = 70 for Peer(BASE), backup::ReadHeld => backup::HeldSlice, backup::HeldError;
     /// Release a snapshot.
-    ReleaseHeld = 71 for Peer, backup::ReleaseHeld => (), crate::messages::LinkError;
+    ReleaseHeld = 71 for Peer(BASE), backup::ReleaseHeld => (), crate::messages::LinkError;
     /// Take, check, restore or delete a backup.
     StartBackupTask = 72 for Admin, backup::StartBackupTask => (), admin::AdminError;
     /// Describe the progress of a backup task.
@@ -217,35 +234,35 @@ operations! {
     /// List the backups.
     ListBackups = 74 for Admin, backup::ListBackups => Vec<backup::BackupSummary>, admin::AdminError;
     /// List the backup tasks on the node.
-    ReadBackupWork = 75 for Peer, backup::ReadBackupWork => Vec<(u64, backup::BackupTask)>, crate::messages::LinkError;
+    ReadBackupWork = 75 for Peer(BASE), backup::ReadBackupWork => Vec<(u64, backup::BackupTask)>, crate::messages::LinkError;
     /// Read a page of the change log.
-    ReadChanges = 76 for Peer, archive::ReadChanges => archive::ChangePage, archive::ChangeLogError;
+    ReadChanges = 76 for Peer(BASE), archive::ReadChanges => archive::ChangePage, archive::ChangeLogError;
     /// Delete the archived part of the change log.
-    ForgetChanges = 77 for Peer, archive::ForgetChanges => (), archive::ChangeLogError;
+    ForgetChanges = 77 for Peer(BASE), archive::ForgetChanges => (), archive::ChangeLogError;
     /// Read a page of records for the base of an archive.
-    ReadBase = 78 for Peer, backup::ReadBase => backup::HeldSlice, archive::ChangeLogError;
+    ReadBase = 78 for Peer(BASE), backup::ReadBase => backup::HeldSlice, archive::ChangeLogError;
     /// List the archives.
     ListArchives = 79 for Admin, archive::ListArchives => Result<Vec<archive::ArchiveSummary>, String>, admin::AdminError;
     /// Check whether the cluster has written to a backup folder.
-    ShareBackupFolder = 90 for Peer, backup::ShareBackupFolder => bool, crate::messages::LinkError;
+    ShareBackupFolder = 90 for Peer(LEADER_TABLES), backup::ShareBackupFolder => bool, crate::messages::LinkError;
     /// List the backups of other clusters.
     ListForeignBackups = 91 for Admin, backup::ListForeignBackups => std::collections::BTreeMap<String, String>, admin::AdminError;
     /// List the archives of other clusters.
     ListForeignArchives = 92 for Admin, archive::ListForeignArchives => std::collections::BTreeMap<u64, String>, admin::AdminError;
     /// Check whether an archive is in the node's backup location.
-    FindArchive = 100 for Peer, archive::FindArchive => archive::ArchivePresence, archive::ChangeLogError;
+    FindArchive = 100 for Peer(LEADER_TABLES), archive::FindArchive => archive::ArchivePresence, archive::ChangeLogError;
     /// Deliver a message of a leader table's log.
-    StepPartitionLog = 110 for Peer, leaders::StepPartitionLog => leaders::LogReply, leaders::LogError;
+    StepPartitionLog = 110 for Peer(LEADER_TABLES), leaders::StepPartitionLog => leaders::LogReply, leaders::LogError;
     /// Read the logs of a partition.
-    CopyLogs = 111 for Peer, leaders::CopyLogs => Vec<leaders::LogCopy>, leaders::LogError;
+    CopyLogs = 111 for Peer(LEADER_TABLES), leaders::CopyLogs => Vec<leaders::LogCopy>, leaders::LogError;
     /// Describe the leaders of the leader tables.
     DescribeLeaders = 112 for Admin, leaders::DescribeLeaders => Vec<leaders::LeaderRow>, admin::AdminError;
     /// List the tables with all their settings.
     DescribeTables = 113 for Client, client::DescribeTables => Vec<crate::item::TableSchema>, admin::AdminError;
     /// Append a partition's changes to a shard of a stream.
-    FeedShard = 120 for Peer, streams::FeedShard => (), streams::FeedError;
+    FeedShard = 120 for Peer(LEADER_TABLES), streams::FeedShard => (), streams::FeedError;
     /// Check that a closed stream has all changes of a partition.
-    DrainFeed = 121 for Peer, streams::DrainFeed => (), streams::FeedError;
+    DrainFeed = 121 for Peer(LEADER_TABLES), streams::DrainFeed => (), streams::FeedError;
     /// Read a page of a stream.
     ReadStream = 122 for Client, streams::ReadStream => streams::StreamPage, streams::StreamError;
     /// Describe streams and their shards.
@@ -255,7 +272,7 @@ operations! {
     /// The warnings of a node, with their codes.
     DescribeHealth = 140 for Admin, health::DescribeHealth => health::HealthReport, admin::AdminError;
     /// Wait until a minted write is durable.
-    ConfirmWrite = 141 for Peer, replica::ConfirmWrite => crate::dynamo::versions::siblings::Fingerprint, replica::WriteReplicaError;
+    ConfirmWrite = 141 for Peer(FAILURE_RECOVERY), replica::ConfirmWrite => crate::dynamo::versions::siblings::Fingerprint, replica::WriteReplicaError;
     /// Read the recent requests and events of a node.
     ReadHistory = 142 for Admin, history::ReadHistory => history::NodeHistory, admin::AdminError;
     /// Read a job of the node's console.
@@ -263,17 +280,17 @@ operations! {
     /// Find the items that are nearest to a vector.
     SearchVectors = 144 for Client, vectors::SearchVectors => vectors::Neighbours, vectors::SearchError;
     /// Rank a slice of a vector index.
-    RankEntries = 145 for Peer, vectors::RankEntries => vectors::RankedSlice, index::ReadIndexError;
+    RankEntries = 145 for Peer(FAILURE_RECOVERY), vectors::RankEntries => vectors::RankedSlice, index::ReadIndexError;
     /// List the definitions of vector indexes.
     DescribeVectorIndexes = 146 for Admin, vectors::DescribeVectorIndexes => crate::item::VectorIndexes, admin::AdminError;
     /// Ask whether the node has forgotten writes.
-    DescribeDisk = 150 for Peer, metadata::DescribeDisk => crate::dynamo::timelines::roll_call::DiskReport, crate::messages::LinkError;
+    DescribeDisk = 150 for Peer(TIMELINES), metadata::DescribeDisk => crate::dynamo::timelines::roll_call::DiskReport, crate::messages::LinkError;
     /// Read a page of copies from many partitions.
-    ScanRanges = 151 for Peer, replica::ScanRanges => Vec<replica::ScanSlice>, replica::ReadReplicaError;
+    ScanRanges = 151 for Peer(BATCHED_READS), replica::ScanRanges => Vec<replica::ScanSlice>, replica::ReadReplicaError;
     /// Read the digest of each table in a partition.
-    ReadTableDigests = 152 for Peer, repair::ReadTableDigests => Option<repair::TableDigests>, repair::RepairError;
+    ReadTableDigests = 152 for Peer(BATCHED_READS), repair::ReadTableDigests => Option<repair::TableDigests>, repair::RepairError;
     /// Count a table's items in some of the node's partitions.
-    ReadCounts = 153 for Peer, counts::ReadCounts => counts::PartialCounts, crate::messages::LinkError;
+    ReadCounts = 153 for Peer(BATCHED_READS), counts::ReadCounts => counts::PartialCounts, crate::messages::LinkError;
     /// Count a table's items.
     CountItems = 154 for Admin, counts::CountItems => counts::ItemCounts, admin::AdminError;
     /// Describe the triggers in the node's file.

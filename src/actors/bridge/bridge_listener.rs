@@ -28,6 +28,7 @@ use super::link::FramesArrived;
 use super::peer_register::{Dialled, Entry, PeerRegister};
 use crate::actors::membership::founding::{LocalIdentity, Membership, admit, knows};
 use crate::dynamo::failure_detection::lives::{Claim, Knock};
+use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::tombstones::collection::UNDER_WAY_MAX;
 use crate::messages::cluster::{FoundedCluster, MemberAddress, MemberMoved, TakeLeave, View, ViewChanged};
 use crate::messages::metadata::MetadataChanged;
@@ -388,6 +389,17 @@ pub async fn answer_while_founding(
     secret: Option<&Secret>,
     nonces: &Nonces,
 ) {
+    announce_while_founding(FeatureLevel::CURRENT, acceptor, local, secret, nonces).await;
+}
+
+/// Like [`answer_while_founding`], for a process of any feature level.
+pub(crate) async fn announce_while_founding(
+    level: FeatureLevel,
+    acceptor: &dyn Acceptor,
+    local: &LocalIdentity,
+    secret: Option<&Secret>,
+    nonces: &Nonces,
+) {
     loop {
         let Ok((mut stream, from)) = acceptor.accept().await else {
             sleep(ACCEPT_RETRY).await;
@@ -396,7 +408,7 @@ pub async fn answer_while_founding(
         let (local, secret, nonce) = (local.clone(), secret.cloned(), nonces.next());
         spawn_boxed(async move {
             let welcome = |hello: &Hello| admit(&local, None, &BTreeMap::new(), hello, nonce);
-            let claim = Claim::of_this_version();
+            let claim = Claim { level, ..Claim::of_this_version() };
             let meet = accept_as(stream.as_mut(), secret.as_ref(), Some(&claim), welcome, |_, _| Ok(()));
             match timeout(HANDSHAKE_TIMEOUT, meet).await {
                 Ok(Ok(_)) | Ok(Err(HandshakeError::Io(_))) | Err(_) => {}

@@ -51,7 +51,7 @@ const SILENT_PINGS_MAX: u32 = 4;
 #[rtype(result = "()")]
 pub(crate) struct LinkUp {
     pub(crate) outbox: Outbox,
-    /// The level that the peer's process has announced.
+    /// The highest level that both processes have announced.
     pub(crate) level: FeatureLevel,
 }
 
@@ -167,7 +167,8 @@ impl Link {
         let (welcome, theirs) = timeout(DIAL_TIMEOUT, handshake).await.map_err(io::Error::from)??;
         self.check(&welcome.member.member.id, welcome.founded.map(|founded| founded.identity.uuid))?;
         let outbox = Outbox::new(self.frame_max_bytes);
-        let level = theirs.as_ref().map(Claim::feature_level).unwrap_or_default();
+        let announced = theirs.as_ref().map(Claim::feature_level).unwrap_or_default();
+        let level = announced.min(self.register.own_level());
         let claimed = theirs.map(|claim| self.enter(claim, asked_at, &outbox)).transpose()?;
         Ok(Connected { stream, outbox, level, claimed })
     }

@@ -41,6 +41,7 @@ const TWIN_WATCHED: Duration = Duration::from_secs(10);
 /// The register of one process.
 pub struct PeerRegister {
     began: Instant,
+    own_level: FeatureLevel,
     state: Mutex<State>,
     /// Whether the members have had their chance to report this process's disk as rolled back.
     is_vetted: AtomicBool,
@@ -135,6 +136,7 @@ impl Default for PeerRegister {
     fn default() -> Self {
         Self {
             began: Instant::now(),
+            own_level: FeatureLevel::CURRENT,
             state: Mutex::default(),
             is_vetted: AtomicBool::new(true),
             became_vetted: Notify::new(),
@@ -143,6 +145,16 @@ impl Default for PeerRegister {
 }
 
 impl PeerRegister {
+    /// Returns the register of a simulated process that stands for the version with this level.
+    pub(crate) fn at_level(own_level: FeatureLevel) -> Self {
+        Self { own_level, ..Self::default() }
+    }
+
+    /// Returns the feature level that this process announces.
+    pub(crate) fn own_level(&self) -> FeatureLevel {
+        self.own_level
+    }
+
     /// Makes this process state its generation in handshakes. `twice` is notified if another
     /// process is accepted instead. This one is not cleared until each of the `others` has answered
     /// or has proved unreachable.
@@ -169,6 +181,7 @@ impl PeerRegister {
             port: own.port,
             held_ms,
             link: u32::try_from(link).unwrap_or(u32::MAX),
+            level: self.own_level,
             watermark: state.first_watermark,
             ..Claim::of_this_version()
         })
@@ -239,12 +252,12 @@ impl PeerRegister {
         self.state().lives.is_connected(node)
     }
 
-    /// Returns the feature level that `node` had when it was last connected to this process.
+    /// Returns the highest feature level that this process shared with `node` when they last met.
     pub(crate) fn level_of(&self, node: &NodeId) -> Option<FeatureLevel> {
         let state = self.state();
         // Version 0.1.0 connects without a claim.
         let unannounced = state.directories.contains_key(node).then_some(FeatureLevel::BASE);
-        state.levels.get(node).copied().or(unannounced)
+        state.levels.get(node).map(|&level| level.min(self.own_level)).or(unannounced)
     }
 
     /// Refuses processes below this feature level from now on.

@@ -19,7 +19,7 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Returns the command that records this version's feature level, if all members have announced it.
 pub(super) fn due_raise(metadata: &Metadata, local: &NodeId, register: &PeerRegister) -> Option<Command> {
-    let level = FeatureLevel::CURRENT;
+    let level = register.own_level();
     let has_it = |node: &NodeId| node == local || register.level_of(node) >= Some(level);
     if metadata.feature_level() >= level || !metadata.members_and_newcomers().all(has_it) {
         return None;

@@ -190,7 +190,7 @@ impl MetadataLog {
         let mut metadata = newest.clone();
         // The snapshots may be from a version without timelines.
         if due_raise(&metadata, &self.view.local, &self.register).is_some() {
-            metadata = metadata.with_feature_level(FeatureLevel::CURRENT);
+            metadata = metadata.with_feature_level(self.register.own_level());
         }
         let metadata = metadata.restarted(&recovery);
         let begun = self.group.anew_from(metadata.revision(), id, metadata.to_bytes());

@@ -11,6 +11,7 @@ mod moves;
 mod replication;
 mod streams;
 mod triggers;
+mod upgrades;
 
 use std::rc::Rc;
 
@@ -61,9 +62,12 @@ fn single_copy_plan(nodes: usize) -> Plan {
     Plan { n: 1, r: 1, w: 1, ..plan(nodes) }
 }
 
+fn seed() -> u64 {
+    std::env::var("SLIPRING_TEST_SEED").map_or(0, |seed| seed.parse().expect("a seed is a number"))
+}
+
 fn play(plan: &Plan, script: &impl AsyncFn(&mut Scene)) -> Ending {
-    let seed = std::env::var("SLIPRING_TEST_SEED").map_or(0, |seed| seed.parse().expect("a seed is a number"));
-    play_with_seed(seed, plan, script).expect("a run")
+    play_with_seed(seed(), plan, script).expect("a run")
 }
 
 fn timeline(ending: &Ending) -> String {

@@ -26,11 +26,12 @@ use super::roster::Roster;
 use super::stream::{VirtualAcceptor, VirtualConnector};
 use crate::actors::assembly::{Foundation, Shard, start_control, start_sequencer, start_shard, start_worker};
 use crate::actors::blueprint::Blueprint;
-use crate::actors::bridge::bridge_listener::{Nonces, answer_while_founding};
+use crate::actors::bridge::bridge_listener::{Nonces, announce_while_founding};
 use crate::actors::client_recipients::WorkerDoors;
 use crate::actors::disk_marks;
 use crate::actors::membership::founding::{FoundingError, LocalIdentity, found_or_join};
 use crate::actors::rollback_guard::{RollbackError, RollbackGuard};
+use crate::dynamo::feature_level::FeatureLevel;
 use crate::http::item_counts::Census;
 use crate::http::store::Store;
 use crate::http::triggers::TriggerParts;
@@ -87,6 +88,7 @@ pub(crate) struct ProcessSetup {
     /// The address of the machine. For a clone it differs from the advertised address.
     pub(crate) runs_at: String,
     pub(crate) local: LocalIdentity,
+    pub(crate) level: FeatureLevel,
     pub(crate) cluster_file: ClusterFile,
     pub(crate) network: Network,
     /// Receives the node's metadata updates. `None` for a clone.
@@ -233,10 +235,11 @@ async fn load_or_join(setup: &ProcessSetup, acceptor: &VirtualAcceptor) -> Resul
     let mut rng = StdRng::seed_from_u64(!setup.seed);
     let nonces = Nonces::drawn_from(&mut rng);
     let founding = found_or_join(&setup.local, setup.connector(), None, rng, |_| {});
+    let answering = announce_while_founding(setup.level, acceptor, &setup.local, None, &nonces);
     let founded = tokio::select! {
         biased;
         founded = founding => founded?,
-        () = answer_while_founding(acceptor, &setup.local, None, &nonces) => return std::future::pending().await,
+        () = answering => return std::future::pending().await,
     };
     *setup.cluster_file.borrow_mut() = Some(founded.clone());
     Ok(founded)

@@ -13,6 +13,7 @@ pub(crate) struct Heard<'a> {
     /// A reply travels on the connection of its request, and has the same id.
     pub(crate) connection: u64,
     pub(crate) frame: &'a Frame,
+    pub(crate) is_bundled: bool,
 }
 
 pub(crate) trait Listener: Send {
@@ -52,7 +53,8 @@ impl Wiretap {
             pipe.framed_bytes += part.len();
             let Some(Ok(Some(frame))) = is_frame.then(|| Frame::take(&mut part, usize::MAX)) else { continue };
             for part in frame.parts().flatten() {
-                let heard = Heard { from, to, connection, frame: &frame.unbundled(part) };
+                let heard =
+                    Heard { from, to, connection, frame: &frame.unbundled(part), is_bundled: frame.is_bundle() };
                 for listener in &self.listeners {
                     let number = listener.lock().unwrap_or_else(PoisonError::into_inner).sent(&heard);
                     pipe.awaited.extend(number.map(|number| (pipe.framed_bytes, Arc::clone(listener), number)));

@@ -36,6 +36,7 @@ impl Cluster {
             at,
             runs_at: address.clone(),
             local,
+            level: node.level,
             cluster_file: Rc::new(RefCell::new(node.cluster_file.borrow().clone())),
             network: self.network.clone(),
             roster: None,

@@ -17,6 +17,7 @@ use super::api_port::ApiPorts;
 use super::clock::NodeClock;
 use super::defect::Defect;
 use super::disk::Disk;
+use super::level_guard::LevelGuard;
 use super::network::Network;
 use super::panics;
 use super::process::{ClusterFile, EndRecipients, Process, ProcessSetup};
@@ -26,7 +27,8 @@ use super::swarm::Plan;
 use super::trace::Trace;
 use super::trees::mismatched_trees;
 use crate::actors::backup::blocking::Blocking;
-use crate::actors::blueprint::{Blueprint, memory_of, nobody_connected};
+use crate::actors::blueprint::{Blueprint, memory_of};
+use crate::actors::bridge::peer_register::PeerRegister;
 use crate::actors::cluster_time::ClusterTime;
 use crate::actors::membership::founding::LocalIdentity;
 use crate::config::Config;
@@ -70,6 +72,8 @@ struct SimNode {
     disk: Disk,
     directory: u64,
     clock: NodeClock,
+    /// The feature level of the version that is installed.
+    level: FeatureLevel,
     life: u64,
     /// The dots that earlier generations minted and left on the disk.
     left_dots: BTreeSet<Dot>,
@@ -122,6 +126,8 @@ pub struct Cluster {
     api_ports: ApiPorts,
     receiver: Option<Receiver>,
     nodes: Vec<SimNode>,
+    /// Set if the cluster was founded below the current feature level.
+    level_guard: Option<LevelGuard>,
     /// Clones that run beside their original nodes.
     beside: Vec<Beside>,
     /// Violations that concern a process, such as panics and leaks.
@@ -130,7 +136,18 @@ pub struct Cluster {
 
 impl Cluster {
     /// Founds a cluster without starting any process. Fails if the plan is inconsistent.
-    pub fn found(plan: &Plan, network: &Network, trace: &Trace, mut rng: StdRng) -> Result<Self, SimError> {
+    pub fn found(plan: &Plan, network: &Network, trace: &Trace, rng: StdRng) -> Result<Self, SimError> {
+        Self::found_at_level(FeatureLevel::CURRENT, plan, network, trace, rng)
+    }
+
+    /// Like [`found`](Self::found), with nodes that stand for the version with this level.
+    pub(crate) fn found_at_level(
+        level: FeatureLevel,
+        plan: &Plan,
+        network: &Network,
+        trace: &Trace,
+        mut rng: StdRng,
+    ) -> Result<Self, SimError> {
         panics::collect();
         let member = |at: usize| -> Result<MemberAddress, SimError> {
             let id = NodeId::new(&format!("n{at}")).map_err(SimError::plan)?;
@@ -154,6 +171,7 @@ impl Cluster {
                 rng.random_range(-plan.clock_error_max_ms..=plan.clock_error_max_ms),
                 rng.random_range(-200..=200),
             ),
+            level,
             life: 0,
             left_dots: BTreeSet::new(),
             metrics: Metrics::new(),
@@ -178,15 +196,40 @@ impl Cluster {
             replaces_lost_disk: false,
         };
         let quorum = Quorum::new(plan.n, plan.r, plan.w).map_err(SimError::plan)?;
-        let founding = founded.metadata(quorum).map_err(SimError::plan)?.with_feature_level(FeatureLevel::CURRENT);
+        let founding = founded.metadata(quorum).map_err(SimError::plan)?.with_feature_level(level);
         let founded = FoundedCluster { joined: Some(Box::new(founding.clone())), ..founded };
         founders.iter_mut().for_each(|node| node.cluster_file = Rc::new(RefCell::new(Some(founded.clone()))));
         let names = nodes.iter().map(|node| node.member.member.id.clone()).collect();
+        let levels = nodes.iter().map(|node| (node.member.address.clone(), node.level)).collect();
+        let level_guard = (level < FeatureLevel::CURRENT).then(|| LevelGuard::watch(network, levels));
         let (network, trace, plan) = (network.clone(), trace.clone(), plan.clone());
         let (config, roster) = (config(&plan), Roster::new(names, founding, trace.clone()));
         let (api_ports, beside, broken) = (ApiPorts::new(&plan), Vec::new(), Vec::new());
         let receiver = plan.has_trigger().then(|| Receiver::new(fork_rng(&mut rng)));
-        Ok(Self { config, network, trace, rng, plan, ring, roster, api_ports, receiver, nodes, beside, broken })
+        Ok(Self {
+            config,
+            network,
+            trace,
+            rng,
+            plan,
+            ring,
+            roster,
+            api_ports,
+            receiver,
+            nodes,
+            level_guard,
+            beside,
+            broken,
+        })
+    }
+
+    /// Installs the version with this level on a node, which announces it from its next start on.
+    #[cfg(test)]
+    pub(crate) fn set_level(&mut self, at: usize, level: FeatureLevel) {
+        let guard = self.level_guard.as_ref().expect("the cluster was founded at an earlier level");
+        guard.set_level(&self.nodes[at].member.address, level);
+        self.nodes[at].level = level;
+        self.trace.tell(None, format!("n{at} has feature level {level}"));
     }
 
     /// Changes the configuration of the nodes that are started from now on.
@@ -249,6 +292,7 @@ impl Cluster {
             at,
             runs_at: local.member.address.clone(),
             local,
+            level: node.level,
             cluster_file: Rc::clone(&node.cluster_file),
             network: self.network.clone(),
             roster: Some(self.roster.clone()),
@@ -295,6 +339,7 @@ impl Cluster {
         // A defect: the CLUSTER file does not say that the disk replaces a lost one.
         let notes_lost_disk = self.plan.defect != Some(Defect::EmptyReplicaVotes);
         let readers = self.plan.read_latency.map(|latency| node.disk.slow_readers(&storage, latency, replica.epoch));
+        let level = node.level;
         move |founded, EndRecipients { storage_failed, left, twice }| Blueprint {
             memory: memory_of(&config, workers),
             config,
@@ -318,7 +363,7 @@ impl Cluster {
             left,
             twice,
             connections: Arc::default(),
-            connected: nobody_connected(),
+            connected: Arc::new(PeerRegister::at_level(level)),
         }
     }
 
@@ -382,6 +427,7 @@ impl Cluster {
         self.crash(&nodes, false).await;
         nodes.into_iter().for_each(|at| self.check_trees(at));
         self.broken.extend(panics::take());
+        self.broken.extend(self.level_guard.iter().flat_map(LevelGuard::take_violations));
     }
 
     /// Checks that the Merkle trees that the node will load at its next start match its records.

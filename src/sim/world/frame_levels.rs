@@ -1,0 +1,97 @@
+//! The feature level that a node needs to understand a frame from a peer.
+//!
+//! Each operation states its own level. This file lists the fields and variants that are newer than
+//! their operation. The list serves nodes from `FAILURE_RECOVERY` on, and omits some older fields.
+
+use crate::consensus::Content;
+use crate::dynamo::feature_level::FeatureLevel;
+use crate::messages::archive::ReadChanges;
+use crate::messages::backup::HoldInstant;
+use crate::messages::leaders::{LogReply, LogStep, StepPartitionLog};
+use crate::messages::metadata::{Propose, StepLog};
+use crate::messages::modify::SequenceModify;
+use crate::messages::repair::ListBuckets;
+use crate::messages::replica::ScanReplica;
+use crate::messages::streams::FeedShard;
+use crate::metadata::Command;
+use crate::wire::frame::{Frame, FrameKind};
+use crate::wire::operation::{BridgeRequest, Operation};
+
+/// Returns `None` unless the frame is a request or a reply of an operation for peers.
+pub(super) fn required_level(operation: Operation, frame: &Frame) -> Option<FeatureLevel> {
+    let of_operation = operation.peer_level()?;
+    let of_payload = match frame.kind {
+        FrameKind::Request => level_of_request(operation, frame),
+        FrameKind::Reply => level_of_reply(operation, frame),
+        FrameKind::Ping | FrameKind::Pong => return None,
+    };
+    Some(of_operation.max(of_payload.unwrap_or_default()))
+}
+
+fn level_of_request(operation: Operation, frame: &Frame) -> Option<FeatureLevel> {
+    match operation {
+        Operation::FeedShard => request::<FeedShard>(frame)?.lost_before.map(|_| FeatureLevel::TIMELINES),
+        Operation::HoldInstant => request::<HoldInstant>(frame)?.tables.map(|_| FeatureLevel::TIMELINES),
+        Operation::ListBuckets => request::<ListBuckets>(frame)?.tables.first().map(|_| FeatureLevel::BATCHED_READS),
+        Operation::Propose => Some(level_of_command(&request::<Propose>(frame)?.command)),
+        Operation::ReadChanges => request::<ReadChanges>(frame)?.timeline.map(|_| FeatureLevel::TIMELINES),
+        Operation::ScanReplica => (request::<ScanReplica>(frame)?.limit == 0).then_some(FeatureLevel::BATCHED_READS),
+        Operation::SequenceModify => request::<SequenceModify>(frame)?.omits_items.then_some(FeatureLevel::BUNDLES),
+        Operation::StepLog => level_of_entries(&request::<StepLog>(frame)?),
+        Operation::StepPartitionLog => Some(level_of_log_step(&request::<StepPartitionLog>(frame)?.step)),
+        _ => None,
+    }
+}
+
+fn level_of_reply(operation: Operation, frame: &Frame) -> Option<FeatureLevel> {
+    match operation {
+        Operation::StepPartitionLog => reply::<StepPartitionLog>(frame)?.as_ref().ok().map(level_of_log_reply),
+        _ => None,
+    }
+}
+
+fn level_of_log_step(step: &LogStep) -> FeatureLevel {
+    match step {
+        LogStep::Promise { .. } | LogStep::Append { .. } | LogStep::Prod { .. } => FeatureLevel::LEADER_TABLES,
+        LogStep::Poll { .. } => FeatureLevel::FAILURE_RECOVERY,
+        LogStep::Inquire { .. } => FeatureLevel::TIMELINES,
+    }
+}
+
+fn level_of_log_reply(reply: &LogReply) -> FeatureLevel {
+    match reply {
+        LogReply::Promised(_) | LogReply::Stored { .. } | LogReply::Noted => FeatureLevel::LEADER_TABLES,
+        LogReply::Progress(_) | LogReply::Stalled(_) => FeatureLevel::FAILURE_RECOVERY,
+        LogReply::News { .. } => FeatureLevel::TIMELINES,
+    }
+}
+
+fn level_of_entries(step: &StepLog) -> Option<FeatureLevel> {
+    let entries = step.messages.iter().flat_map(|message| &message.entries);
+    entries.filter_map(|entry| level_of_entry(&entry.content)).max()
+}
+
+fn level_of_entry(content: &Content) -> Option<FeatureLevel> {
+    let Content::Command(bytes) = content else { return None };
+    let (_number, command): (u64, Command) = rmp_serde::from_slice(bytes).expect("the entry holds a proposal");
+    Some(level_of_command(&command))
+}
+
+fn level_of_command(command: &Command) -> FeatureLevel {
+    match command {
+        Command::Enrol { .. } => FeatureLevel::BASE,
+        Command::ChangeTables(change) => change.required_level(),
+        Command::ChangeRing(change) => change.required_level(),
+        Command::RaiseFeatureLevel { level, .. } => *level,
+        Command::RecoverDisks(_) => FeatureLevel::TIMELINES,
+        Command::ChangeRingAt { change, .. } => change.required_level().max(FeatureLevel::TIMELINES),
+    }
+}
+
+fn request<M: BridgeRequest>(frame: &Frame) -> Option<M> {
+    frame.decode().ok()
+}
+
+fn reply<M: BridgeRequest>(frame: &Frame) -> Option<Result<M::Reply, M::Error>> {
+    frame.decode().ok()
+}
