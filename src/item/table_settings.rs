@@ -404,8 +404,10 @@ impl TableSettings {
 
 #[cfg(test)]
 mod tests {
-    use super::{Billing, IndexSchema, KeyAttribute, Projected, SettingChange, SettingError, TableSettings};
-    use crate::item::KeyKind;
+    use super::{Archiving, Billing, IndexSchema, KeyAttribute, Projected, SettingChange, SettingError, TableSettings};
+    use crate::item::{
+        KeyKind, Leadership, Restore, RestoreOrigin, RestoreSource, Stream, StreamSettings, StreamView, TableName,
+    };
 
     fn index(name: &str) -> IndexSchema {
         let (name, partition_key) = (name.to_owned(), "by".to_owned());
@@ -454,5 +456,34 @@ mod tests {
         assert_eq!(none.attributes, before.attributes);
         let again = none.with(&[add("three", KeyKind::N)], &["id"]).unwrap();
         assert_eq!(again.attributes[1].kind, KeyKind::N);
+    }
+
+    fn restore() -> Box<Restore> {
+        let table = TableName::new("orders").unwrap();
+        let origin = RestoreOrigin { source: RestoreSource::Archive(1), table, at_ms: 2 };
+        let node = "a".to_owned();
+        Box::new(Restore { id: 3, run: 4, node, origin, ttl_attribute: None, last_error: None, items: None })
+    }
+
+    fn stream() -> Stream {
+        let settings = StreamSettings { view: StreamView::KeysOnly, shards: 1, created_ms: 2 };
+        Stream { table: 3, settings, is_open: true }
+    }
+
+    #[test]
+    fn settings_round_trip_with_any_of_their_optional_fields() {
+        for combination in 0..128_u32 {
+            let is_set = |bit: u32| combination & (1 << bit) != 0;
+            let mut settings = TableSettings::default();
+            settings.echoed.by_request_since_ms = is_set(0).then_some(1);
+            settings.echoed.warm = is_set(1).then_some([Some(2), None]);
+            settings.later.is_restoring = is_set(2);
+            settings.later.archive = is_set(3).then_some(Archiving { id: 3, days: 7 });
+            settings.later.restore = is_set(4).then(restore);
+            settings.later.leadership = is_set(5).then_some(Leadership { conversion: None });
+            settings.later.stream = is_set(6).then(stream);
+            let bytes = rmp_serde::to_vec(&settings).unwrap();
+            assert_eq!(rmp_serde::from_slice::<TableSettings>(&bytes).unwrap(), settings);
+        }
     }
 }

@@ -22,7 +22,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use actix::{Message, Recipient};
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
+use serde::ser::SerializeStruct as _;
+use serde::{Deserialize, Serialize, Serializer};
 use thiserror::Error;
 
 use super::LinkError;
@@ -158,16 +159,17 @@ pub enum BackupTask {
     /// Reads a whole backup and checks every hash and count.
     Verify { name: String },
     /// Restores the tables of a backup.
+    #[serde(serialize_with = "serialize_restore")]
     Restore {
         name: String,
         /// The tables to restore, each with its new name. Empty means all tables, under their
         /// original names.
         tables: Vec<[String; 2]>,
         /// The settings for the restored table, if there is only one. `None` keeps its settings.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
+        #[serde(default)]
         settings: Option<Box<TableSettings>>,
         /// The names of vector indexes that the new table does not get. It needs `settings`.
-        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        #[serde(default)]
         left_out: Vec<String>,
     },
     /// Deletes a backup.
@@ -206,6 +208,30 @@ pub enum BackupTask {
         /// The tables to back up. Empty means all.
         tables: Vec<String>,
     },
+}
+
+/// Writes the fields of [`BackupTask::Restore`]. Fields are sent by position, so an unset field is
+/// left out only if all later ones are unset too.
+fn serialize_restore<S: Serializer>(
+    name: &str,
+    tables: &[[String; 2]],
+    settings: &Option<Box<TableSettings>>,
+    left_out: &[String],
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
+    let has_left_out = !left_out.is_empty();
+    let has_settings = has_left_out || settings.is_some();
+    let fields = 2 + usize::from(has_settings) + usize::from(has_left_out);
+    let mut out = serializer.serialize_struct("Restore", fields)?;
+    out.serialize_field("name", name)?;
+    out.serialize_field("tables", tables)?;
+    if has_settings {
+        out.serialize_field("settings", settings)?;
+    }
+    if has_left_out {
+        out.serialize_field("left_out", left_out)?;
+    }
+    out.end()
 }
 
 /// Lists the node's unfinished tasks, each with its number.
@@ -470,5 +496,18 @@ mod tests {
         let whole = HeldSlice { records: vec![(key(1), written("v", 1))], ..HeldSlice::default() };
         let damaged = HeldSlice { damaged: vec![key(1), key(2)], ..HeldSlice::default() };
         assert_eq!(HeldSlice::joined(vec![whole, damaged], 100).damaged, [key(2)]);
+    }
+
+    #[test]
+    fn a_restore_task_round_trips_with_any_of_its_optional_fields() {
+        for settings in [None, Some(Box::<TableSettings>::default())] {
+            for left_out in [Vec::new(), vec!["near".to_owned()]] {
+                let tables = vec![["orders".to_owned(), "copy".to_owned()]];
+                let task =
+                    BackupTask::Restore { name: "nightly".to_owned(), tables, settings: settings.clone(), left_out };
+                let bytes = rmp_serde::to_vec(&task).unwrap();
+                assert_eq!(rmp_serde::from_slice::<BackupTask>(&bytes).unwrap(), task);
+            }
+        }
     }
 }

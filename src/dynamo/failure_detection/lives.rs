@@ -48,7 +48,8 @@ const REPORTED_FOR: Duration = Duration::from_secs(600);
 /// The maximum number of duplicates kept.
 const DOUBLES_MAX: usize = 64;
 
-/// What a process states about itself, in addition to its name and data directory.
+/// What a process states about itself, in addition to its name and data directory. The handshake
+/// sends it with field names, so an unset field needs no placeholder.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claim {
     /// The generation of its data directory, which differs for each start.
@@ -615,6 +616,20 @@ mod tests {
             if starts[0].abs_diff(starts[1]) > 6_000 {
                 let first = usize::from(starts[1] < starts[0]);
                 prop_assert!(!ended[first], "the one that came first stays");
+            }
+        }
+    }
+
+    #[test]
+    fn a_claim_round_trips_with_any_of_its_optional_fields() {
+        for knows_leader_tables in [false, true] {
+            for level in [FeatureLevel::BASE, FeatureLevel::CURRENT] {
+                for watermark in [None, Some(Watermark::first_of(7))] {
+                    let claim =
+                        Claim { generation: 1, held_ms: 2, port: 3, link: 4, knows_leader_tables, level, watermark };
+                    let bytes = rmp_serde::to_vec_named(&claim).unwrap();
+                    assert_eq!(rmp_serde::from_slice::<Claim>(&bytes).unwrap(), claim);
+                }
             }
         }
     }

@@ -150,3 +150,26 @@ impl Stored {
         rmp_serde::from_slice(bytes).ok()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_head_round_trips_with_any_of_its_optional_fields() {
+        for has_periods in [false, true] {
+            for has_gaps in [false, true] {
+                let mut head = Head::default();
+                if has_periods {
+                    head.periods.close_at_once(5, 0, 1_000, 2_000);
+                }
+                if has_gaps {
+                    head.gaps.add_leap(5..100);
+                }
+                let stored = Stored::Head(head);
+                let bytes = stored.to_bytes();
+                assert_eq!(Stored::from_bytes(&bytes), Some(stored));
+            }
+        }
+    }
+}
