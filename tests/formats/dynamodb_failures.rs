@@ -132,20 +132,28 @@ async fn missing_replicas_are_service_unavailable() {
 }
 
 #[actix::test]
-async fn batches_hand_back_what_could_not_be_done() {
-    for failure in [Failure::Overloaded, Failure::QuorumNotReached] {
-        let store = store(failure);
-        let got = run(&store, Operation::BatchGetItem, BATCH_GET).await.expect("an answer");
-        assert_eq!(got, r#"{"Responses":{"orders":[]},"UnprocessedKeys":{"orders":{"Keys":[{"id":{"S":"a"}}]}}}"#);
-        let wrote = run(&store, Operation::BatchWriteItem, BATCH_WRITE).await.expect("an answer");
-        assert_eq!(wrote, r#"{"UnprocessedItems":{"orders":[{"PutRequest":{"Item":{"id":{"S":"a"}}}}]}}"#);
+async fn a_batch_without_progress_fails_with_the_error_of_its_items() {
+    let select = r#"{"Statements": [{"Statement": "SELECT * FROM orders WHERE id = 'a'"}]}"#;
+    let delete = r#"{"Statements": [{"Statement": "DELETE FROM orders WHERE id = 'a'"}]}"#;
+    let batches = [
+        (Operation::BatchGetItem, BATCH_GET),
+        (Operation::BatchWriteItem, BATCH_WRITE),
+        (Operation::BatchExecuteStatement, select),
+        (Operation::BatchExecuteStatement, delete),
+    ];
+    let failures = [(Failure::Overloaded, "ThrottlingException"), (Failure::QuorumNotReached, "ServiceUnavailable")];
+    for (failure, expected) in failures {
+        for (operation, body) in batches {
+            let error = run(&store(failure), operation, body).await.expect_err(body);
+            assert_eq!(error.name(), expected, "{body}");
+        }
     }
 }
 
 #[actix::test]
-async fn a_batch_hands_back_an_item_that_a_transaction_has_prepared() {
-    let wrote = run(&store(Failure::InProgress), Operation::BatchWriteItem, BATCH_WRITE).await.expect("an answer");
-    assert_eq!(wrote, r#"{"UnprocessedItems":{"orders":[{"PutRequest":{"Item":{"id":{"S":"a"}}}}]}}"#);
+async fn a_batch_whose_items_are_all_in_transactions_is_throttled() {
+    let throttled = ("ThrottlingException", 400, "Transactions are ongoing for all items of the batch".to_owned());
+    all_answer(Failure::InProgress, &[(Operation::BatchWriteItem, BATCH_WRITE)], &throttled).await;
 }
 
 #[actix::test]

@@ -4,6 +4,7 @@
 
 mod background;
 mod ceilings;
+mod index_builds;
 mod requests;
 mod table_life;
 
