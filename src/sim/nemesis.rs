@@ -6,9 +6,11 @@ use std::time::Duration;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
+use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::{Instant, sleep_until};
 
 use super::checkers::disk_checker::DiskChecker;
+use super::workloads::setback::{Setback, SetbackOrder};
 use super::world::cluster::Cluster;
 use super::world::fault::Fault;
 use super::world::frames::FrameFaults;
@@ -91,13 +93,17 @@ impl<'a> Nemesis<'a> {
         Self { plan, cluster, disk_checker, network, trace, rng, addresses, later, forgetful, failing }
     }
 
-    /// Injects faults until `end`, then heals everything.
-    pub async fn strike_until(mut self, end: Instant) {
+    /// Injects random and ordered faults until `end`, then heals everything.
+    pub(crate) async fn strike_until(mut self, end: Instant, mut orders: UnboundedReceiver<SetbackOrder>) {
         let mut next = Instant::now() + self.within(self.plan.strike_interval_max_ms);
         let mut next_check = Instant::now() + CHECK_INTERVAL;
         while Instant::now() < end {
             let due = self.later.iter().map(|(due, _)| *due).min().unwrap_or(end);
-            sleep_until(due.min(next).min(next_check).min(end)).await;
+            tokio::select! {
+                biased;
+                () = sleep_until(due.min(next).min(next_check).min(end)) => {}
+                Some(order) = orders.recv() => self.obey(order).await,
+            }
             self.run_due_actions().await;
             self.restart_exited().await;
             self.cluster.obey().await;
@@ -113,6 +119,31 @@ impl<'a> Nemesis<'a> {
             }
         }
         self.heal().await;
+    }
+
+    /// Begins or ends a setback, unless the plan has no faults at all.
+    async fn obey(&mut self, SetbackOrder { node, setback, begins }: SetbackOrder) {
+        if self.plan.faults.is_empty() {
+            return;
+        }
+        match setback {
+            Setback::Crash if begins => self.cluster.crash(&[node], false).await,
+            Setback::Crash => self.cluster.start(node),
+            Setback::Pause => self.cluster.pause(node, begins),
+            Setback::Isolation => self.set_links(&self.links_of(node), begins),
+            Setback::LostLink(peer) => self.set_links(&[(node, peer), (peer, node)], begins),
+        }
+    }
+
+    fn set_links(&self, links: &[(usize, usize)], are_cut: bool) {
+        for &(from, to) in links {
+            if are_cut {
+                self.tell(format!("n{from} to n{to} is cut"));
+                self.network.cut(&self.addresses[from], &self.addresses[to]);
+            } else {
+                self.mend(from, to);
+            }
+        }
     }
 
     fn within(&mut self, most_ms: u64) -> Duration {

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
+use tokio::sync::mpsc::unbounded_channel;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -21,6 +22,7 @@ use super::workloads::api_clients::ApiClients;
 use super::workloads::backups::BackupWorkload;
 use super::workloads::bank::BankWorkload;
 use super::workloads::key_value::KeyValueClient;
+use super::workloads::lagging_nodes::LaggingNodeWorkload;
 use super::workloads::last_write_wins::write_pages;
 use super::workloads::leader_tables::LeaderTableWorkload;
 use super::workloads::membership_changes::MembershipWorkload;
@@ -142,9 +144,16 @@ async fn simulate(seed: u64, plan: &Plan) -> Result<Report, SimError> {
     let converter = spawn_boxed(LeaderTableWorkload::new(stage.clone(), plan, seed ^ 1 << 60).work());
     let streams = StreamWorkload::new(stage.clone(), cluster.api_ports(), plan, seed ^ 1 << 58);
     let streams = streams.map(|streams| spawn_boxed(streams.with_receiver(cluster.receiver()).work()));
+    let (orders, ordered) = unbounded_channel();
+    let lagging = plan.checks_lagging_nodes().then(|| {
+        let folder = backups.path().to_owned();
+        let rng = StdRng::seed_from_u64(seed ^ 1 << 55);
+        spawn_boxed(LaggingNodeWorkload::new(stage.clone(), cluster.api_ports(), plan, folder, orders, rng).work())
+    });
     let mut disk_checker = DiskChecker::new(plan, Rc::clone(&stage.history), trace.clone());
     let end = Instant::now() + Duration::from_millis(plan.faulty_ms);
-    Nemesis::new(plan, &mut cluster, &mut disk_checker, network, trace, fork_rng(&mut rng)).strike_until(end).await;
+    let nemesis = Nemesis::new(plan, &mut cluster, &mut disk_checker, network, trace, fork_rng(&mut rng));
+    nemesis.strike_until(end, ordered).await;
     stage.at_rest.set(true);
     // Raft trusts its members' disks. After a disk is rolled back, the members may have committed
     // different entries, and then most of them reset their logs. No leader is elected any more, and
@@ -166,6 +175,9 @@ async fn simulate(seed: u64, plan: &Plan) -> Result<Report, SimError> {
     supervise(&mut cluster, &mut disk_checker, concluding).await;
     stage.over.set(true);
     let concluding = async {
+        if let Some(lagging) = lagging {
+            concluded(lagging, &stage, "the workload of lagging nodes", std::future::ready).await;
+        }
         if let Some(others) = others {
             others.conclude(&stage).await;
         }
@@ -183,7 +195,8 @@ async fn simulate(seed: u64, plan: &Plan) -> Result<Report, SimError> {
     Ok(report(seed, plan, &cluster, &stage))
 }
 
-/// The running workloads, except those of the members, the leader tables and the stream.
+/// The running workloads, except those of the members, the leader tables, the stream and the
+/// lagging nodes.
 struct Clients {
     key_value: Vec<JoinHandle<()>>,
     table_changes: JoinHandle<TableChangeWorkload>,

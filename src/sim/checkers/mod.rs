@@ -5,3 +5,4 @@ pub(super) mod indexes;
 pub(super) mod leader_tables;
 pub(super) mod linearizability;
 pub(super) mod replay;
+pub(super) mod table_history;

@@ -11,7 +11,7 @@ use crate::sim::workloads::point_in_time::PointInTimeWorkload;
 use crate::sim::workloads::table_model::TableModel;
 use crate::sim::{Defect, Delay, Plan, Scene};
 
-async fn restart_with_a_backup_folder(scene: &mut Scene) -> TempDir {
+pub(super) async fn restart_with_a_backup_folder(scene: &mut Scene) -> TempDir {
     let folder = tempfile::tempdir().unwrap();
     scene.cluster.configure(|config| {
         config.backup.directory = Some(folder.path().to_owned());

@@ -3,6 +3,7 @@
 
 mod actors;
 mod backups;
+mod behind;
 mod costs;
 mod disks;
 mod indexes;

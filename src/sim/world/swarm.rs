@@ -368,6 +368,17 @@ impl Plan {
         !self.forgets_unawares() && self.defect.is_none_or(Defect::concerns_linearizability)
     }
 
+    /// Whether the run makes nodes miss changes of tables, and checks their answers. No disk may
+    /// forget, because a change is acknowledged once a bare majority of the replicas knows it.
+    pub(crate) fn checks_lagging_nodes(&self) -> bool {
+        !self.one_forgets() && !self.has_only_streams() && self.defect.is_none()
+    }
+
+    /// Whether a node that is no primary of a key may count toward its quorum.
+    pub(crate) fn has_fallbacks(&self) -> bool {
+        self.sloppy && self.nodes + self.spares > usize::from(self.n)
+    }
+
     /// Returns the guarantees that clients have under this plan.
     #[must_use]
     pub fn promises(&self) -> Promises {
