@@ -1,5 +1,5 @@
 //! `BatchGetItem` and `BatchWriteItem`. Items are independent, and those that can be retried are
-//! returned as unprocessed.
+//! returned as unprocessed. If that would be all of them, the batch fails.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -151,9 +151,11 @@ impl Store {
             let attempted = &reading.keys[..quota.take(&reading.table, reading.keys.len())];
             join_all(attempted.iter().map(|key| self.read(&reading.table, key, reading.asked.consistent_read)))
         });
+        let outcomes = join_all(reads).await;
+        check_progress(outcomes.iter().flatten())?;
         let mut room = REPLY_MAX_BYTES;
         let mut found = Vec::with_capacity(readings.len());
-        for (reading, outcomes) in readings.iter().zip(join_all(reads).await) {
+        for (reading, outcomes) in readings.iter().zip(outcomes) {
             found.push(TableResults::of(reading, outcomes, &mut room)?);
         }
         Ok(Reply::object(|out| {
@@ -184,6 +186,7 @@ impl Store {
             join_all(attempted.iter().map(|(request, key)| self.write_one(&writing.table, request, key, tells)))
         });
         let outcomes = join_all(writes).await;
+        check_progress(outcomes.iter().flatten())?;
         let mut unprocessed: BTreeMap<&str, Vec<&WriteRequest>> = BTreeMap::new();
         let (mut costs, mut collections) = (BTreeMap::<&str, Cost>::new(), Collections::default());
         for (writing, mut outcomes) in writings.iter().zip(outcomes) {
@@ -267,6 +270,34 @@ fn check_distinct(keys: impl IntoIterator<Item = impl Ord>) -> Result<(), ApiErr
     }
 }
 
+/// Fails with an error that SDKs retry if every item of a batch has to be tried again. SDKs pause
+/// after an error and give up in the end, but some resend unprocessed items at once and for ever.
+pub(super) fn check_progress<'a, T: 'a>(
+    outcomes: impl IntoIterator<Item = &'a Result<T, ApiError>>,
+) -> Result<(), ApiError> {
+    let mut errors = Vec::new();
+    for outcome in outcomes {
+        match outcome {
+            Err(error) if may_be_tried_again(error) => errors.push(error),
+            _ => return Ok(()),
+        }
+    }
+    // Throttling promises that nothing was written, so a write in doubt takes precedence.
+    let gravest = errors.into_iter().min_by_key(|error| match error {
+        ApiError::ServiceUnavailable { .. } => 0,
+        ApiError::TransactionConflict => 2,
+        _ => 1,
+    });
+    match gravest {
+        None => Ok(()),
+        // SDKs do not retry a conflict.
+        Some(ApiError::TransactionConflict) => {
+            Err(ApiError::Throttling { message: "Transactions are ongoing for all items of the batch".into() })
+        }
+        Some(error) => Err(error.clone()),
+    }
+}
+
 fn may_be_tried_again(error: &ApiError) -> bool {
     matches!(
         error,
@@ -306,4 +337,21 @@ fn write_request(out: &mut JsonWriter, request: &WriteRequest) {
             out.name("DeleteRequest").object(|out| out.name("Key").item(&delete.key));
         }
     });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{ApiError, check_progress, failures};
+
+    #[test]
+    fn one_processed_item_keeps_a_batch_from_failing() {
+        assert!(check_progress(&[Err(failures::unsettled()), Ok(())]).is_ok());
+    }
+
+    #[test]
+    fn a_batch_with_a_write_in_doubt_is_not_called_throttled() {
+        let errors = [ApiError::ProvisionedThroughputExceeded, failures::unsettled(), ApiError::TransactionConflict];
+        let outcomes: [Result<(), ApiError>; 3] = errors.map(Err);
+        assert!(matches!(check_progress(&outcomes), Err(ApiError::ServiceUnavailable { .. })));
+    }
 }

@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 
 use super::Store;
 use super::access::authorize_statements;
-use super::batches::JSON_MAX_BYTES;
+use super::batches::{JSON_MAX_BYTES, check_progress};
 use super::capacity::{self, Cost, Kind};
 use super::items::{Returned, Wanted, shows_item};
 use super::selects::{Rows, row};
@@ -62,7 +62,8 @@ impl Store {
         self.write_single(&self.single(statement).await?, shows).await
     }
 
-    /// Each statement succeeds or fails by itself, once the batch as a whole is accepted.
+    /// Each statement succeeds or fails by itself, once the batch as a whole is accepted. The batch
+    /// fails if all statements are throttled or lack their replicas.
     pub(super) async fn execute_batch(
         &self,
         batch: BatchExecuteStatement,
@@ -83,6 +84,11 @@ impl Store {
             Err(error) => Err(error.clone()),
         };
         let results = join_all(singles.iter().zip(&batch.statements).map(run)).await;
+        // DynamoDB reports a conflict with a transaction as the result of its statement.
+        let has_conflict = results.iter().any(|result| matches!(result, Err(ApiError::TransactionConflict)));
+        if !has_conflict {
+            check_progress(&results)?;
+        }
         let tables: Vec<Option<&str>> = parsed.iter().map(|it| Some(it.as_ref().ok()?.table.as_str())).collect();
         Ok(Reply::object(|out| {
             out.name("Responses").array(|out| {
