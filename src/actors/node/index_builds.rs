@@ -3,7 +3,7 @@
 use actix::{Handler, ResponseFuture};
 
 use super::disk_reads::Reply;
-use super::indexes::BuildStep;
+use super::indexes::{BuildStep, ShardIndex};
 use super::node_parts::StorageKey;
 use super::{Node, unreadable};
 use crate::messages::index::{BuildIndexes, BuiltSlice, SweepIndexes, SweptEntries};
@@ -11,11 +11,25 @@ use crate::messages::replica::ReadReplicaError;
 use crate::storage::{ScanRange, Space, Storage};
 
 impl Node {
+    /// Deletes the next entries that a dropped index with the same keys has left behind.
+    fn clear_index(&mut self, index: ShardIndex, limit: usize, reply: Reply<BuiltSlice>) {
+        let own = self.records.indexes().own_partitions();
+        let read = move |storage: &dyn Storage| (own.old_entries(storage, &index, limit), index);
+        self.read_in_background(read, move |node, (old, index), _| match old {
+            Ok(old) => {
+                node.records.clear_entries(&index, old);
+                reply.send(Ok(BuiltSlice::default()));
+            }
+            Err(error) => reply.send(Err(error)),
+        });
+    }
+
     /// Adds the next records to the first unfinished index.
     fn build(&mut self, limit: usize, reply: Reply<BuiltSlice>) {
         let (index, from, end) = match self.records.indexes().next_step(self.records.pending()) {
             BuildStep::Done => return reply.send(Ok(BuiltSlice { records: 0, is_done: true })),
             BuildStep::Wait => return reply.send(Ok(BuiltSlice::default())),
+            BuildStep::Clear(index) => return self.clear_index(*index, limit, reply),
             BuildStep::Read { index, from, end } => (index, from, end),
         };
         let own = self.records.indexes().own_partitions();

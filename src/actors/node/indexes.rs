@@ -2,10 +2,13 @@
 //!
 //! ```text
 //!   a record changes     its old entries are deleted and its new ones written
-//!   an index is added    the shard indexes its records, slice by slice; concurrent writes add
-//!                        their own entries
+//!   an index is added    the shard clears its old entries, and then indexes its records, slice by
+//!                        slice; concurrent writes add their own entries
 //!   an index is dropped  its entries are deleted, slice by slice
 //! ```
+//!
+//! The id of an index follows from its keys. So a new index may find the entries of a dropped one,
+//! which have not followed the writes since the drop.
 //!
 //! A mark on disk records the progress of a build, and is written with the entries. So a build
 //! resumes after a restart, and a restarted shard knows its indexes before it receives the
@@ -42,6 +45,10 @@ const MARK_KEY_PREFIX: &[u8] = meta_keys::INDEX_BUILDS;
 /// Builds rest for this long after the disk has refused one of their batches.
 const REFUSAL_PAUSE: Duration = Duration::from_millis(500);
 
+/// One slice of a clearing reads at most this many pages. It must pass over the entries of other
+/// shards faster than those shards add them.
+const CLEARING_PAGES_MAX: usize = 64;
+
 /// What a shard knows of its indexes.
 pub(super) struct NodeIndexes {
     shard: usize,
@@ -77,10 +84,26 @@ pub(super) struct ShardIndex {
     pub(super) table: String,
     /// Where the build continues, or `None` if it is complete.
     next: Option<Cursor>,
+    /// Set until the old entries are deleted. The shard adds no entries meanwhile.
+    clearing: Option<Clearing>,
     /// If a batch up to this ticket is refused, records that the build has passed may lack entries.
     uncertain_up_to: u64,
     /// The number of its build, which changes when the index is created or built anew.
     build: u64,
+}
+
+/// A position in a walk through the old entries of an index. It is not stored, because a restarted
+/// shard can begin again with the entries that remain.
+#[derive(Clone, Default, PartialEq, Eq)]
+struct Clearing {
+    after: Option<Bytes>,
+}
+
+/// Entries that a shard deletes before it builds their index.
+pub(super) struct OldEntries {
+    keys: Vec<Bytes>,
+    /// Where the clearing continues, or `None` at the end.
+    next: Option<Clearing>,
 }
 
 /// A position in a walk through the records of a table.
@@ -120,6 +143,35 @@ pub(super) struct OwnPartitions {
 impl OwnPartitions {
     pub(super) fn contains(self, partition: PartitionId) -> bool {
         partition.shard_of(self.shards) == self.shard
+    }
+
+    /// A malformed entry belongs to every shard.
+    fn contains_entry(self, entry: &Bytes) -> bool {
+        EntryPlace::of_entry(entry).is_none_or(|place| self.contains(place.partition()))
+    }
+
+    /// Returns about `limit` entries of these partitions, from the position of the clearing.
+    pub(super) fn old_entries(
+        self,
+        storage: &dyn Storage,
+        index: &ShardIndex,
+        limit: usize,
+    ) -> Result<OldEntries, ReadReplicaError> {
+        let prefix = index.owner.to_bytes();
+        let all = ScanRange::prefix(&prefix);
+        let mut old = OldEntries { keys: Vec::new(), next: index.clearing.clone() };
+        for _ in 0..CLEARING_PAGES_MAX {
+            let Some(Clearing { after }) = &old.next else { break };
+            let range = after.as_deref().map_or(all, |last| all.after(last));
+            let page = storage.scan(Space::Indexes, range, limit).map_err(unreadable)?;
+            let keys = page.entries.into_iter().map(|(key, _)| key).chain(page.corrupt);
+            old.keys.extend(keys.filter(|key| self.contains_entry(key)));
+            old.next = page.resume_after.map(|last| Clearing { after: Some(last) });
+            if old.keys.len() >= limit {
+                break;
+            }
+        }
+        Ok(old)
     }
 
     /// Returns the next records of a table in these partitions. Unreadable records are
@@ -182,10 +234,14 @@ impl NodeIndexes {
     ) -> Result<Self, ReadError> {
         let mut by_table: BTreeMap<TableId, Vec<ShardIndex>> = BTreeMap::new();
         let own = mark_prefix(shard);
+        let mut resharded = BTreeSet::new();
         for (key, value) in storage.scan(Space::Meta, ScanRange::prefix(MARK_KEY_PREFIX), usize::MAX)?.entries {
             let Some(mark) = rmp_serde::from_slice::<Mark>(&value).ok() else { continue };
             let Some(table) = TableSchema::stored_id(&mark.table) else { continue };
             let owner = owner_of(table, &mark.keys, mark.vectors.as_ref());
+            if mark.shards != shards {
+                resharded.insert(owner);
+            }
             let is_own = key.starts_with(&own) && mark.shards == shards;
             let next = if is_own { mark.next } else { Some(Cursor::default()) };
             let of_table = by_table.entry(table).or_default();
@@ -198,9 +254,16 @@ impl NodeIndexes {
                     vectors: mark.vectors,
                     table: mark.table,
                     next,
+                    clearing: None,
                     uncertain_up_to: 0,
                     build: 0,
                 }),
+            }
+        }
+        for index in by_table.values_mut().flatten() {
+            // A mark of another shard count relies on the entries, and that count may come back.
+            if index.is_at_start() && !resharded.contains(&index.owner) {
+                index.clearing = Some(Clearing::default());
             }
         }
         Ok(Self {
@@ -262,6 +325,11 @@ impl NodeIndexes {
 }
 
 impl ShardIndex {
+    /// Whether the build has not passed any record yet.
+    fn is_at_start(&self) -> bool {
+        self.next == Some(Cursor::default())
+    }
+
     /// Returns the storage keys of a record's entries. An invalid vector has a key but no entry.
     fn entry_keys(&self, record: &RecordKey, siblings: &Siblings) -> BTreeSet<Bytes> {
         let values = siblings.versions().iter().filter_map(|version| version.value.as_ref());
@@ -318,6 +386,8 @@ fn mark_prefix(shard: usize) -> Vec<u8> {
 pub(super) enum BuildStep {
     Done,
     Wait,
+    /// The next old entries of this index are due.
+    Clear(Box<ShardIndex>),
     /// The records at `from` are due. After the last of them, the build goes on at `end`.
     Read {
         index: Box<ShardIndex>,
@@ -348,7 +418,7 @@ impl NodeIndexes {
         // An earlier, uncommitted write of this key may fail while this one commits. So write all
         // index entries, not only the changed ones.
         let is_certain = !pending.contains(at);
-        for index in indexes {
+        for index in indexes.iter().filter(|index| index.clearing.is_none()) {
             let (before, after) = (index.entries(&record, before), index.entries(&record, after));
             let gone = before.keys().filter(|entry| !after.contains_key(*entry));
             gone.for_each(|entry| pending.batch().delete(Space::Indexes, entry.clone()));
@@ -392,9 +462,11 @@ impl NodeIndexes {
                 let is_new = self.is_told && known.is_unheard_of(schema.id);
                 let is_empty = is_new && !self.unheard_of.contains(&schema.id);
                 let next = (!is_empty).then(Cursor::default);
+                let clearing = (!is_empty).then(Clearing::default);
                 let table = schema.storage_name().into_owned();
                 self.builds += 1;
-                let index = ShardIndex { owner, keys, vectors, table, next, uncertain_up_to: 0, build: self.builds };
+                let index =
+                    ShardIndex { owner, keys, vectors, table, next, clearing, uncertain_up_to: 0, build: self.builds };
                 marks.push((owner, index.to_mark(self.shards)));
                 present.push(index);
             }
@@ -449,6 +521,8 @@ impl NodeIndexes {
         self.builds += 1;
         let build = self.builds;
         for index in self.all_mut().filter(|index| index.uncertain_up_to >= first) {
+            // A build leaves its start only after the deletions of its clearing are on disk.
+            index.clearing = index.is_at_start().then(Clearing::default);
             index.build = build;
             index.next = Some(Cursor::default());
             index.uncertain_up_to = 0;
@@ -473,17 +547,40 @@ impl NodeIndexes {
         let Some(index @ ShardIndex { owner, next: Some(next), .. }) = unfinished.filter(|_| may_build) else {
             return BuildStep::Done;
         };
-        // Writes that were pending when the index was added have no entries, so wait for the first
-        // mark: they are on disk once it is. Wait at the end too, because the build skipped records
-        // with pending writes, and those writes may still be refused.
-        let is_first = *next == Cursor::default();
+        // The clearing and the walk must each see all earlier writes, so wait for the mark before
+        // them: the writes are on disk once it is. Wait at the end too, because the build skipped
+        // records with pending writes, and those writes may still be refused.
+        let is_first = index.is_at_start();
         let is_last = next.partition >= self.partitions;
         let mark = StorageKey { space: Space::Meta, key: self.index_mark_key(*owner) };
         if (is_first || is_last) && pending.contains(&mark) {
             return BuildStep::Wait;
         }
+        if index.clearing.is_some() {
+            return BuildStep::Clear(Box::new(index.clone()));
+        }
         let end = (!is_last).then_some(Cursor { partition: self.partitions, after: None });
         BuildStep::Read { index: Box::new(index.clone()), from: next.clone(), end }
+    }
+
+    /// Deletes the entries that were read at the position of `index`, unless it has another by now.
+    pub(super) fn clear_entries(&mut self, index: &ShardIndex, old: OldEntries, pending: &mut Pending) {
+        if self.still(index).is_none_or(|present| present.clearing != index.clearing) {
+            return;
+        }
+        let owner = index.owner;
+        let mut ticket = index.uncertain_up_to;
+        for key in old.keys {
+            ticket = pending.delete(Space::Indexes, key);
+        }
+        if old.next.is_none() {
+            // The mark is unchanged, but the walk through the records waits for it.
+            ticket = self.put_mark(owner, index.to_mark(self.shards), pending);
+        }
+        for index in self.all_mut().filter(|index| index.owner == owner) {
+            index.clearing.clone_from(&old.next);
+            index.uncertain_up_to = ticket;
+        }
     }
 
     /// Indexes the records that were read at the position of `index`, unless it has another by now.
@@ -525,8 +622,7 @@ impl NodeIndexes {
         page.entries.retain(|(key, _)| key.starts_with(&prefix));
         let mut swept = SweptEntries { deleted: 0, resume_after: page.entries.last().map(|(key, _)| key.clone()) };
         for (key, _) in page.entries {
-            let place = EntryPlace::of_entry(&key);
-            if place.is_none_or(|place| self.own_partitions().contains(place.partition())) {
+            if self.own_partitions().contains_entry(&key) {
                 pending.delete(Space::Indexes, key);
                 swept.deleted += 1;
             }

@@ -16,7 +16,7 @@ use bytes::Bytes;
 
 use super::NodeLimits;
 use super::change_log::ChangeLog;
-use super::indexes::{NodeIndexes, ShardIndex, Walked};
+use super::indexes::{NodeIndexes, OldEntries, ShardIndex, Walked};
 use super::load::LoadCounts;
 use super::node_parts::{Acknowledgement, CeilingWrite, Found, Pending, Record, RecordCache, StorageKey, Written};
 use super::node_trees::{AuditSlice, NodeTrees};
@@ -329,6 +329,10 @@ impl RecordStore {
         debug_assert!(!writes.is_empty(), "the disk would never report this ticket");
         self.pending.batch().append(writes);
         self.pending.next_ticket()
+    }
+
+    pub(super) fn clear_entries(&mut self, index: &ShardIndex, old: OldEntries) {
+        self.indexes.clear_entries(index, old, &mut self.pending);
     }
 
     pub(super) fn add_to_index(&mut self, index: &ShardIndex, walked: Walked) -> BuiltSlice {
