@@ -28,6 +28,7 @@ use super::index_register::IndexRegister;
 use crate::actors::coordinator::coordination::ask;
 use crate::actors::pacing::pause_after_slice;
 use crate::calendar::millis;
+use crate::dynamo::indexes::entry::IndexOwner;
 use crate::dynamo::node_id::NodeId;
 use crate::item::{IndexId, TableId, TableSchema, VectorIndexes};
 use crate::messages::LinkError;
@@ -59,6 +60,9 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 
 /// How long a request for a check's progress waits for the check to end (long polling).
 const CHECK_POLL_TIMEOUT: Duration = Duration::from_millis(250);
+
+/// How long a check waits for this node's build. An index is active before all nodes have built it.
+const CHECK_BUILD_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A member that does not answer within this time counts as unreachable.
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -217,6 +221,11 @@ impl Indexer {
 
     /// Checks this node's entries of an index against its records.
     async fn check(self: Rc<Self>, asked: CheckOwnIndex, check: Rc<Check>) {
+        let owner = IndexOwner { table: asked.table.0, index: asked.index.0 };
+        let deadline = Instant::now() + CHECK_BUILD_TIMEOUT;
+        while !self.register.is_built(owner) && Instant::now() < deadline {
+            sleep(CHECK_POLL_TIMEOUT).await;
+        }
         for shard in &self.shards {
             for part in [CheckedPart::Records, CheckedPart::Entries] {
                 if let Err(why) = self.check_part(shard, &asked, part, &check).await {

@@ -8,6 +8,7 @@ use super::definitions::{
 use super::describe::TableState;
 use super::vector_definitions::{check_together, vector_change, vector_index};
 use super::{Store, describe, failures, table_update, throughput};
+use crate::actors::indexes::readiness::is_active;
 use crate::http::dynamodb::endpoint::{Caller, Reply};
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::requests::{
@@ -107,14 +108,15 @@ impl Store {
         }))
     }
 
-    /// Returns the indexes that some node has not finished building.
+    /// Returns the indexes that are not active yet.
     async fn unfinished_indexes(&self, table: &super::Table) -> BTreeSet<String> {
         if table.settings.global_indexes.is_empty() && table.vector_indexes().is_empty() {
             return BTreeSet::new();
         }
         let asked = DescribeIndexes { table: Some(table.name.to_string()) };
         let rows = self.indexes.send(asked).await.ok().and_then(Result::ok).unwrap_or_default();
-        rows.into_iter().filter(|row| !row.is_built()).map(|row| row.index).collect()
+        let view = self.view();
+        rows.into_iter().filter(|row| !is_active(row, table, &view)).map(|row| row.index).collect()
     }
 
     /// Applies the changes, and returns the updated table.
