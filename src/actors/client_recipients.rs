@@ -6,6 +6,7 @@ use actix::Recipient;
 use tokio::sync::watch;
 
 use super::statement_relay::AttachEvaluator;
+use crate::actors::current_tables::CurrentTables;
 use crate::messages::backup::BackupRecipients;
 use crate::messages::client::{Delete, EventualQuery, Get, GetFromPrimaries, Put, Query, QueryRanges, Scan};
 use crate::messages::cluster::{TakeLeave, View};
@@ -44,6 +45,7 @@ pub struct ClientRecipients {
     pub transact_get: Recipient<TransactGet>,
     /// Changes the tables.
     pub change_tables: Recipient<ChangeTables>,
+    pub(crate) tables: CurrentTables,
 }
 
 /// What a worker gives to its HTTP API.

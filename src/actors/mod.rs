@@ -9,6 +9,7 @@ pub mod bridge;
 pub mod client_recipients;
 pub mod cluster_time;
 pub mod coordinator;
+pub(crate) mod current_tables;
 pub mod disk_marks;
 mod disk_usage;
 pub mod expiry;

@@ -269,7 +269,7 @@ fn warnings_of_clocks(errors: &[ClockError]) -> Vec<String> {
 }
 
 fn warning_of_metadata(metadata: &MetadataStatus) -> Option<String> {
-    let nobody = "the metadata log has no leader: tables cannot be changed, see `metadata`";
+    let nobody = "the metadata log has no leader: tables cannot be changed, described or backed up, and expiry pauses; see `metadata`";
     metadata.leader.is_none().then(|| nobody.to_owned())
 }
 

@@ -147,6 +147,8 @@ pub struct LogGroup {
     candidates: Vec<Message>,
     /// For how many more ticks the election timeout is short.
     hurried_ticks: usize,
+    /// The reads that a majority has confirmed, each with the index that it must see.
+    confirmed_reads: Vec<raft::ReadState>,
 }
 
 impl LogGroup {
@@ -189,8 +191,18 @@ impl LogGroup {
         let node = RawNode::new(&config, log, &slog::Logger::root(slog::Discard, slog::o!()));
         let node = node.map_err(|error| error.to_string())?;
         let (outstanding, inquiry, candidates) = (VecDeque::new(), Inquiry::new(), Vec::new());
-        let mut group =
-            Self { node, id, seed, outstanding, applied, wants_snapshot: false, inquiry, candidates, hurried_ticks: 0 };
+        let mut group = Self {
+            node,
+            id,
+            seed,
+            outstanding,
+            applied,
+            wants_snapshot: false,
+            inquiry,
+            candidates,
+            hurried_ticks: 0,
+            confirmed_reads: Vec::new(),
+        };
         group.draw_timeout();
         Ok(group)
     }
@@ -416,6 +428,31 @@ impl LogGroup {
         self.node.propose_conf_change(change.to_bytes(), change.to_raft()).map_err(|_| ProposeRefusal::Busy)
     }
 
+    /// Has a majority confirm that this member still leads, without any write (Raft's "read
+    /// index"). `number` must be new, and comes back from [`take_reads`](Self::take_reads). A read
+    /// may be lost.
+    pub(crate) fn begin_read(&mut self, number: u64) -> Result<(), ProposeRefusal> {
+        self.refuse_unless_leader()?;
+        // Until then, `raft` would drop the read.
+        if !self.node.raft.commit_to_current_term() {
+            return Err(ProposeRefusal::Busy);
+        }
+        self.node.read_index(number.to_be_bytes().to_vec());
+        Ok(())
+    }
+
+    /// Returns the reads for which all entries that were committed before them have been applied.
+    pub(crate) fn take_reads(&mut self) -> Vec<u64> {
+        let applied = self.confirmed_reads.extract_if(.., |read| read.index <= self.applied);
+        applied.filter_map(|read| read.request_ctx.try_into().ok()).map(u64::from_be_bytes).collect()
+    }
+
+    /// Whether this member is the only voter and has applied all its entries. It then knows all
+    /// that is committed, even before it has elected itself.
+    pub(crate) fn is_current_alone(&self) -> bool {
+        self.electorate().voters == [self.id] && self.applied == self.last()
+    }
+
     /// Steps down as leader. The next election may choose this member again.
     pub fn resign(&mut self) {
         if self.node.raft.state == StateRole::Leader {
@@ -459,6 +496,7 @@ impl LogGroup {
         while self.node.has_ready() {
             let mut ready = self.node.ready();
             let number = ready.number();
+            self.confirmed_reads.extend(ready.take_read_states());
             effects.extend(to_send(ready.take_messages()).map(Effect::Send));
             let mut changes = Vec::new();
             let mut restored = None;

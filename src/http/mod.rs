@@ -10,6 +10,7 @@
 //!
 //! `triggers` goes the other way: it posts the records of streams to the operator's URLs.
 
+mod assumptions;
 mod body;
 mod client_deadline;
 mod closing_listener;

@@ -13,26 +13,23 @@ use tokio::time::timeout;
 
 use super::item_counts::Census;
 use super::large_reads::LargeReads;
-use super::request_scope;
+use super::{assumptions, request_scope};
 use crate::actors::blueprint::Blueprint;
 use crate::actors::client_recipients::WorkerDoors;
+use crate::actors::current_tables::{CurrentTables, check_refusal};
 use crate::actors::gathering::Gathering;
 use crate::dynamo::census::RecordSizes;
 use crate::messages::TraceId;
 use crate::messages::backup::BackupRecipients;
-use crate::messages::client::{Delete, EventualQuery, Get, GetFromPrimaries, Put, Query, QueryRanges, Scan};
+use crate::messages::client::{Delete, EventualQuery, Get, GetError, GetFromPrimaries, Put, Query, QueryRanges, Scan};
 use crate::messages::cluster::View;
 use crate::messages::counts::CountItems;
 use crate::messages::index::{DescribeIndexes, QueryIndex};
-use crate::messages::metadata::ChangeTables;
+use crate::messages::metadata::{ChangeTables, ConfirmMetadata};
 use crate::messages::modify::{ChangeItem, Modify, ReadSurely};
 use crate::messages::streams::StreamRecipients;
 use crate::messages::transaction::{TransactGet, TransactWrite};
 use crate::messages::vectors::SearchVectors;
-
-/// How long a request waits for an unknown table to appear, because another node may have just
-/// created it.
-const TABLE_PROPAGATION_WAIT: Duration = Duration::from_millis(200);
 
 /// How long a worker waits to see a metadata change that its own node has just made. The update
 /// comes from another thread, which may be slow.
@@ -81,6 +78,8 @@ pub struct Store {
     pub transact_get: Recipient<TransactGet>,
     /// Creates, changes and drops tables.
     pub change_tables: Recipient<ChangeTables>,
+    /// Confirms that the view is current.
+    pub confirm: Recipient<ConfirmMetadata>,
     /// The current view of the cluster.
     pub views: watch::Receiver<Arc<View>>,
     /// The wall clock, in ms since the Unix epoch.
@@ -140,6 +139,7 @@ impl Store {
             transact_write: clients.transact_write,
             transact_get: clients.transact_get,
             change_tables: clients.change_tables,
+            confirm: clients.tables.confirm,
             views,
             wall: Arc::clone(&blueprint.wall),
             large_reads: LargeReads::new(&blueprint.config, blueprint.metrics.clone()),
@@ -163,35 +163,42 @@ impl Store {
         self.census.sizes.of(table, &self.count_items).await
     }
 
-    /// Returns the current view. If the view lacks the table, waits briefly first, because other
-    /// nodes may already know it.
-    pub(super) async fn view_with(&self, table: &str) -> Arc<View> {
-        let view = self.view();
-        if view.table(table).is_none() && view.members.len() > 1 {
-            self.wait_for(TABLE_PROPAGATION_WAIT, |view| view.table(table).is_some()).await;
+    /// Returns a view with every change that was acknowledged before the request began.
+    pub(super) async fn confirmed_view(&self) -> Result<Arc<View>, GetError> {
+        if !assumptions::is_view_confirmed() {
+            let tables = CurrentTables { views: self.views.clone(), confirm: self.confirm.clone() };
+            tables.confirmed().await?;
+            assumptions::note_confirmed();
         }
-        self.view()
+        Ok(self.view())
     }
 
-    /// Returns the current view, after waiting briefly for it to show what other nodes may know.
-    pub(super) async fn view_where(&self, is_so: impl Fn(&View) -> bool) -> Arc<View> {
-        self.wait_for(TABLE_PROPAGATION_WAIT, is_so).await;
-        self.view()
+    /// Returns a view in which something is so, or else a confirmed one.
+    pub(super) async fn view_where(&self, is_so: impl Fn(&View) -> bool) -> Result<Arc<View>, GetError> {
+        let view = self.view();
+        if is_so(&view) { Ok(view) } else { Box::pin(self.confirmed_view()).await }
     }
 
-    /// Returns the current view, after waiting briefly for the table's restore to end.
-    pub(super) async fn view_with_restored(&self, table: &str) -> Arc<View> {
-        self.view_where(|view| view.table(table).is_none_or(|table| !table.settings.later.is_restoring)).await
+    /// Returns a view in which the table is ready for requests, or else a confirmed one.
+    pub(super) async fn view_with(&self, table: &str) -> Result<Arc<View>, GetError> {
+        let view =
+            self.view_where(|view| view.table(table).is_some_and(|table| !table.settings.later.is_restoring)).await?;
+        assumptions::note_table(&view, table);
+        Ok(view)
+    }
+
+    /// Fails if the request that is being refused has relied on a table's former definition.
+    pub(super) async fn check_refusal(&self) -> Result<(), GetError> {
+        for (assumed, table) in assumptions::tables() {
+            check_refusal(&assumed, &*self.confirmed_view().await?, &table)?;
+        }
+        Ok(())
     }
 
     /// Waits until this worker sees a committed metadata change, or until the timeout.
     pub(super) async fn wait_until(&self, is_so: impl Fn(&View) -> bool) {
-        self.wait_for(LOCAL_UPDATE_TIMEOUT, is_so).await;
-    }
-
-    async fn wait_for(&self, max_wait: Duration, is_so: impl Fn(&View) -> bool) {
         let mut views = self.views.clone();
         // After a timeout, the caller uses the view as it is.
-        let _ = timeout(max_wait, views.wait_for(|view| is_so(view))).await;
+        let _ = timeout(LOCAL_UPDATE_TIMEOUT, views.wait_for(|view| is_so(view))).await;
     }
 }

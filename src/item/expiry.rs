@@ -84,6 +84,14 @@ pub fn removal(attribute: &str, until: &Number) -> Modification {
     Modification { condition: Some(Condition::Test(Box::new(is_as_found))), action: Action::Delete }
 }
 
+/// Whether a [`removal`] is by the TTL attribute that these settings have.
+pub(crate) fn allows(settings: &TableSettings, change: &Modification) -> bool {
+    let Some(attribute) = &settings.ttl_attribute else { return false };
+    let Some(Condition::Test(test)) = &change.condition else { return false };
+    let Test::Compare { left: Operand::Of(Source::Path(path)), .. } = test.as_ref() else { return false };
+    *path == DocumentPath::attribute(attribute)
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;

@@ -119,8 +119,8 @@ pub enum PutError {
         outcome: WriteOutcome,
     },
     /// The write was decided under an outdated ring. Nothing was written, and the write must be
-    /// decided again.
-    #[error("the ring changed while the write was in progress; nothing was written")]
+    /// decided again. A client also gets this if its node's view of the table may be old.
+    #[error("the node's view of the ring or of the table may be old; nothing was written, so try again")]
     RingMoved,
     /// The table is being restored and serves no requests yet. Nothing was written.
     #[error("{}", restoring(table))]

@@ -7,7 +7,7 @@
 //!                                                    Node of each follower
 //! ```
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use actix::Message;
@@ -18,7 +18,7 @@ use thiserror::Error;
 use super::admin::AdminError;
 use super::replica::{StaleEpoch, StorageRefusal};
 use super::{LinkError, Overloaded};
-use crate::dynamo::leaders::freshness::ReplicaProgress;
+use crate::dynamo::leaders::freshness::{Poll, ReplicaProgress};
 use crate::dynamo::leaders::log::{Append, Ballot, Captured, LogId, Position, Rejection, Tail};
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
@@ -215,14 +215,11 @@ pub(crate) enum LeadError {
     Unknown,
 }
 
-/// Sends a [`LogStep::Poll`] to all replicas of a log. The reply is `None` unless all answer.
-#[derive(Clone, Copy, Debug, Message)]
-#[rtype(result = "Option<Vec<ReplicaProgress>>")]
-pub(crate) struct PollReplicas {
-    pub(crate) log: LogId,
-    pub(crate) fence: u64,
-    pub(crate) expected: Position,
-}
+/// Sends a [`LogStep::Poll`] to the replicas of these logs, in one message for each peer. Each log
+/// comes with the entry that its replicas should have.
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "BTreeMap<LogId, Poll>")]
+pub(crate) struct PollReplicas(pub(crate) Vec<(LogId, Position)>);
 
 /// Counts writes of leader tables toward the hot keys.
 #[derive(Clone, Debug, Message)]

@@ -1,8 +1,12 @@
 //! Consensus on the metadata: the log's own messages, proposals, and operator requests.
 //!
 //! ```text
-//!  ChangeTables     operator to any node: done once the reachable nodes have applied it
+//!  ChangeTables     operator to any node: done once no quorum can miss it
 //!  Propose          any node to the leader
+//!  RelayProposal    a node without a link to the leader to any peer: propose this for me
+//!  ProbeMetadata    a proposer to each member, through any peer: report what you enforce
+//!  ConfirmMetadata  a request or a task to its node: catch up with all committed changes
+//!  ReadCommitted    that node to the leader, through any peer
 //!  StepLog          member to member: the messages of the consensus protocol
 //!  ReadEpoch        node to node: report the current revision
 //!  FetchMetadata    a node cut off from the leader to a peer that is ahead: send the metadata
@@ -20,6 +24,7 @@ use thiserror::Error;
 
 use super::LinkError;
 use super::admin::AdminError;
+use super::client::GetError;
 use super::cluster::ReadView;
 use crate::consensus::{self, VoterState};
 use crate::dynamo::node_id::NodeId;
@@ -52,6 +57,61 @@ pub struct FetchedMetadata {
     /// [`Metadata::to_bytes`](crate::metadata::Metadata::to_bytes).
     pub state: Bytes,
 }
+
+/// Replies once the receiver's view has every change that was committed before this request. It
+/// fails with [`GetError::Unavailable`] if the node cannot find that out.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<(), GetError>")]
+#[non_exhaustive]
+pub struct ConfirmMetadata;
+
+/// Replies once the receiver's view is as new as those of the peers that it reaches.
+#[derive(Clone, Copy, Debug, Default, Message)]
+#[rtype(result = "()")]
+#[non_exhaustive]
+pub struct CatchUp;
+
+/// Like [`FetchMetadata`], but the leader replies, after a majority has confirmed that it leads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<Option<FetchedMetadata>, ProposeError>")]
+#[non_exhaustive]
+pub struct ReadCommitted {
+    pub(crate) known: u64,
+    /// Whether the request has been passed on already. It is passed on at most once.
+    pub(crate) is_relayed: bool,
+}
+
+/// Has the receiver pass a proposal to the leader.
+#[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<u64, ProposeError>")]
+#[non_exhaustive]
+pub struct RelayProposal(pub(crate) Propose);
+
+/// Asks how far a member has come, and makes it catch up if it lacks this revision. Any other
+/// receiver passes the request on to that member.
+#[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<MetadataProgress, LinkError>")]
+#[non_exhaustive]
+pub struct ProbeMetadata {
+    pub(crate) member: NodeId,
+    pub(crate) revision: u64,
+}
+
+/// The reply to [`ProbeMetadata`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct MetadataProgress {
+    /// The revision that every request to the member sees.
+    pub(crate) revision: u64,
+    /// The epoch whose fences the member enforces, also after a restart.
+    pub(crate) epoch: u64,
+}
+
+/// Asks a shard for the epoch whose fences it enforces, also after a restart.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "u64")]
+#[non_exhaustive]
+pub struct ReadEnforcedEpoch;
 
 /// The question of a roll call.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Message, Serialize, Deserialize)]
@@ -134,8 +194,12 @@ pub enum ChangeError {
          nothing was changed"
     )]
     NoLeader,
-    /// The change was proposed and may still be committed. Check before retrying.
-    #[error("timed out; the change may still be applied, so check before retrying")]
+    /// The change was proposed and may still be committed, or it is committed and too few replicas
+    /// have heard of it. Check before retrying.
+    #[error(
+        "timed out; the change may still be applied, or is applied but unknown to members that are away, so check \
+         before retrying"
+    )]
     Unknown,
 }
 

@@ -29,14 +29,17 @@ use crate::dynamo::versions::siblings::{Change, Fingerprint, Siblings};
 use crate::dynamo::versions::version::VersionVector;
 use crate::item::Conflict;
 
-/// The partition is fenced at a newer ring epoch. The sender must learn the newer ring and retry.
+/// The partition or the table is fenced at a newer epoch. The sender must catch up and retry.
 /// Nothing was applied or read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
-#[error("the ring has advanced to epoch {epoch}: retry with the newer ring")]
+#[error("the ring or the table has changed in epoch {epoch}: try again")]
 pub struct StaleEpoch {
     /// The oldest epoch that the replica accepts.
     pub epoch: u64,
 }
+
+/// The epoch of a hint that counts toward no quorum. No fence refuses it.
+pub(crate) const ANY_EPOCH: u64 = u64::MAX;
 
 /// The copy that a request addresses. A primary keeps records, and a fallback keeps hints for a
 /// primary.

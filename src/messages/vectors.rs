@@ -106,6 +106,10 @@ pub struct RankedSlice {
     pub(crate) compared: u64,
     /// The last position that the slice covers. `None` if it reaches the end of the range.
     pub(crate) covers_up_to: Option<Bytes>,
+    /// Whether the replica has waited in vain for a write in its log. It is never set below
+    /// `FeatureLevel::TABLE_FENCES`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_behind: bool,
 }
 
 /// Lists the definitions of all vector indexes.

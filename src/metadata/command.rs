@@ -252,6 +252,11 @@ impl RingChange {
         }
     }
 
+    /// Whether this change only decides which nodes are sequencers.
+    pub(crate) fn appoints_leaders(&self) -> bool {
+        matches!(self, Self::Sideline { .. } | Self::SidelineAt { .. } | Self::Resign { .. } | Self::Substitute { .. })
+    }
+
     /// Returns the nodes that must be down for this change, given the changes that are staged.
     pub(crate) fn gives_up<'a>(&'a self, staged: &'a [StagedChange]) -> Vec<&'a NodeId> {
         let added = match self {

@@ -11,6 +11,7 @@
 
 mod command;
 mod command_error;
+mod fences;
 mod forks;
 mod log_ids;
 mod membership;

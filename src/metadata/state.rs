@@ -220,7 +220,7 @@ impl Metadata {
         let changed = match command {
             Command::Enrol { node, log_id } => self.enrol(node, *log_id)?,
             Command::RaiseFeatureLevel { level, members } => self.raise_feature_level(*level, members),
-            Command::ChangeTables(change) => self.change_tables(change)?,
+            Command::ChangeTables(change) => self.change_and_fence(change)?,
             Command::ChangeRing(change) => self.change_ring(change)?,
             Command::ChangeRingAt { change, now_ms } => self.change_ring_at(change, *now_ms)?,
             Command::RecoverDisks(recovery) => self.recover_disks(recovery),
@@ -507,7 +507,7 @@ impl Metadata {
         self.tables.iter().filter_map(|table| table.n).map(usize::from).chain(default).collect()
     }
 
-    fn change_tables(&mut self, change: &TableChange) -> Result<bool, CommandError> {
+    pub(super) fn change_tables(&mut self, change: &TableChange) -> Result<bool, CommandError> {
         match change {
             TableChange::Create(schema) => self.create(schema),
             TableChange::Alter(alteration) => self.alter(alteration, false),

@@ -33,7 +33,7 @@ pub(super) fn founded() -> Metadata {
     founded_by(&["a", "b", "c"])
 }
 
-fn founded_by(names: &[&str]) -> Metadata {
+pub(super) fn founded_by(names: &[&str]) -> Metadata {
     let enrolled = names.iter().zip(1..).map(|(name, log_id)| enrolled(name, log_id)).collect::<Vec<_>>();
     let members: Vec<Member> = enrolled.iter().map(|member| member.known.member.clone()).collect();
     let ring = claim(None, &members, 16, 3).expect("a ring");

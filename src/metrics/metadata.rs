@@ -10,10 +10,12 @@ use super::registry::Registry;
 pub struct MetadataMetrics {
     revision: Gauge,
     leads: Gauge,
-    entries: Gauge,
+    pub(crate) entries: Gauge,
     elections_won: Counter,
     pub(crate) feature_level: Gauge,
     pub(crate) peer_watermarks_saved: Counter,
+    pub(crate) confirmation_rounds: Counter,
+    pub(crate) unconfirmed: Counter,
     /// How often the metadata was fetched from a peer instead of coming from the leader.
     pub taken_over: Counter,
     /// How often the log was restarted at this node because most of its voters were lost.
@@ -41,6 +43,10 @@ impl MetadataMetrics {
         registry.register("elections", won, metrics.elections_won.clone());
         let taken_over = "Times that this node adopted newer metadata from a peer because the leader was unreachable";
         registry.register("metadata_taken_over", taken_over, metrics.taken_over.clone());
+        let rounds = "Times that this node asked the metadata leader whether its metadata is current";
+        registry.register("metadata_confirmation_rounds", rounds, metrics.confirmation_rounds.clone());
+        let unconfirmed = "Requests and tasks that failed because this node could not confirm its metadata";
+        registry.register("metadata_unconfirmed", unconfirmed, metrics.unconfirmed.clone());
         let recoveries =
             "Times that an operator recreated the metadata log on this node without a majority of its voters";
         registry.register("metadata_recoveries", recoveries, metrics.recoveries.clone());

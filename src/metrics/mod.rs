@@ -129,7 +129,7 @@ impl Outcome {
     pub fn of_put(reply: &Result<PutReply, PutError>) -> Self {
         match reply {
             Ok(_) => Self::Ok,
-            Err(PutError::QuorumNotReached { .. }) => Self::QuorumNotReached,
+            Err(PutError::QuorumNotReached { .. } | PutError::RingMoved) => Self::QuorumNotReached,
             Err(PutError::Overloaded(_)) => Self::Overloaded,
             Err(PutError::CannotReadFirst(error)) => Self::of_read_error(error),
             Err(_) => Self::Invalid,

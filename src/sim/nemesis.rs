@@ -18,6 +18,9 @@ use super::world::network::Network;
 use super::world::swarm::Plan;
 use super::world::trace::Trace;
 
+/// After the setback of a pause, the links of the node stay cut for at most this long.
+const HEAD_START_MAX_MS: u64 = 300;
+
 /// How long a process may be paused, in ms.
 const PAUSE_MS: std::ops::RangeInclusive<u64> = 1_000..=30_000;
 
@@ -129,7 +132,15 @@ impl<'a> Nemesis<'a> {
         match setback {
             Setback::Crash if begins => self.cluster.crash(&[node], false).await,
             Setback::Crash => self.cluster.start(node),
-            Setback::Pause => self.cluster.pause(node, begins),
+            Setback::Pause => {
+                self.cluster.pause(node, begins);
+                if !begins {
+                    // The node's overdue timers fire before any news reaches it.
+                    let head_start = self.within(HEAD_START_MAX_MS);
+                    tokio::time::sleep(head_start).await;
+                }
+                self.set_links(&self.links_of(node), begins);
+            }
             Setback::Isolation => self.set_links(&self.links_of(node), begins),
             Setback::LostLink(peer) => self.set_links(&[(node, peer), (peer, node)], begins),
         }

@@ -295,4 +295,12 @@ operations! {
     CountItems = 154 for Admin, counts::CountItems => counts::ItemCounts, admin::AdminError;
     /// Describe the triggers in the node's file.
     DescribeTriggers = 155 for Admin, crate::messages::triggers::DescribeTriggers => Vec<crate::messages::triggers::TriggerReport>, admin::AdminError;
+    /// Catch up with all committed changes of the metadata.
+    ConfirmMetadata = 160 for Admin, metadata::ConfirmMetadata => (), client::GetError;
+    /// Read the committed metadata from its leader.
+    ReadCommitted = 161 for Peer(TABLE_FENCES), metadata::ReadCommitted => Option<metadata::FetchedMetadata>, metadata::ProposeError;
+    /// Pass a proposal to the leader of the metadata log.
+    RelayProposal = 162 for Peer(TABLE_FENCES), metadata::RelayProposal => u64, metadata::ProposeError;
+    /// Read how far a member's metadata has come.
+    ProbeMetadata = 163 for Peer(TABLE_FENCES), metadata::ProbeMetadata => metadata::MetadataProgress, crate::messages::LinkError;
 }

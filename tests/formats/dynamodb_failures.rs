@@ -38,7 +38,7 @@ use slipring::messages::client::{
 use slipring::messages::cluster::{MemberAddress, View};
 use slipring::messages::counts::{CountItems, ItemCounts};
 use slipring::messages::index::{DescribeIndexes, IndexRow, QueryIndex, QueryIndexError, QueryIndexReply};
-use slipring::messages::metadata::{ChangeError, ChangeTables};
+use slipring::messages::metadata::{ChangeError, ChangeTables, ConfirmMetadata};
 use slipring::messages::modify::{ChangeItem, Modified, Modify, ModifyError, ReadSurely};
 use slipring::messages::streams::{
     DescribeStreams, Gaps, ListGaps, ListPeriods, Period, ReadStream, SettleTransactions, StreamDescription,
@@ -314,6 +314,7 @@ fn store(failure: Failure) -> Store {
         scan: behind.clone().recipient(),
         modify: behind.clone().recipient(),
         change: Gathering::new(behind.clone().recipient()),
+        confirm: behind.clone().recipient(),
         change_tables: behind.recipient(),
         views,
         wall: Arc::new(|| 1),
@@ -601,6 +602,14 @@ impl Behind {
             Failure::Damaged => Ok(Modified { old: Some(damaged_bytes()), new: None }),
             _ => self.write().map(|_| Modified { old: None, new: None }).map_err(ModifyError::Write),
         }
+    }
+}
+
+impl Handler<ConfirmMetadata> for Behind {
+    type Result = Result<(), GetError>;
+
+    fn handle(&mut self, _: ConfirmMetadata, _: &mut Self::Context) -> Self::Result {
+        Ok(())
     }
 }
 

@@ -88,6 +88,14 @@ async fn query(client: &Client, index: &str, range: KeyRange) -> QueryIndexReply
     client.request(&query).await.expect("it is read")
 }
 
+/// Reads an index so often that its node finds out which replicas are current.
+async fn keep_busy(client: &Client) {
+    for _ in 0..5 {
+        query(client, "by-shelf", equal_to("empty")).await;
+        tokio::time::sleep(std::time::Duration::from_millis(600)).await;
+    }
+}
+
 #[test]
 fn a_replica_that_holds_a_write_shows_it_in_its_indexes_at_once() {
     holds(3, async |scene| {
@@ -116,6 +124,8 @@ fn pages_of_twelve_nodes_load_little_more_than_they_return_although_a_node_fails
         for key in &keys {
             put(client, key, "top").await;
         }
+        assert_eq!(query(client, "by-key", equal_to("007")).await.cost.expect("a cost").nodes_asked, 2);
+        keep_busy(client).await;
         assert_eq!(query(client, "by-key", equal_to("007")).await.cost.expect("a cost").nodes_asked, 1);
 
         let mut range = equal_to("top");
@@ -123,6 +133,7 @@ fn pages_of_twelve_nodes_load_little_more_than_they_return_although_a_node_fails
         for (number, expected) in keys.chunks(20).enumerate() {
             if number > 0 {
                 scene.heal();
+                keep_busy(client).await;
                 scene.cut(0, number);
             }
             let page = query(client, "by-shelf", range.clone()).await;

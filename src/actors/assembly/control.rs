@@ -54,7 +54,7 @@ use crate::messages::detection::FollowSilence;
 use crate::messages::health::DescribeHealth;
 use crate::messages::hints::HintedPartitions;
 use crate::messages::leaders::{CopyLogs, HandOverLeadership};
-use crate::messages::metadata::{AwaitViewOf, DescribeDisk, FollowMetadata, MetadataChanged};
+use crate::messages::metadata::{AwaitViewOf, CatchUp, DescribeDisk, FollowMetadata, MetadataChanged};
 use crate::storage::ReadError;
 use crate::wire::transport::Connector;
 
@@ -86,6 +86,11 @@ impl Control {
     /// Subscribes `follower` to the cluster's metadata. It receives the current state at once.
     pub fn follow_metadata(&self, follower: Recipient<MetadataChanged>) {
         self.log.do_send(FollowMetadata(follower));
+    }
+
+    /// Returns the actor that fetches the metadata which this node has missed.
+    pub fn catch_up(&self) -> Recipient<CatchUp> {
+        self.log.clone().recipient()
     }
 
     /// Returns the actor that reports this node's health, and updates its gauges as it does.
@@ -127,7 +132,7 @@ pub fn start_control(
     links.do_send(FollowLinks::new(detector.clone().recipient(), |peer| peer.clone().recipient()));
     let lives = LifeWatch::new(view.local.clone(), Arc::clone(&blueprint.connected), metrics.clone()).start();
     links.do_send(FollowLinks::new(lives.clone().recipient(), |peer| peer.clone().recipient()));
-    let log = start_metadata_log(blueprint, view, &links, rng.random())?;
+    let log = start_metadata_log(blueprint, view, &shards[0], &links, rng.random())?;
     ring.do_send(Subscribe(log.clone().recipient()));
     log.do_send(FollowMetadata(ring.clone().recipient()));
     log.do_send(AwaitViewOf(ring.clone().recipient()));
@@ -158,15 +163,13 @@ pub fn start_control(
     links.do_send(FollowLinks::new(repair.clone().recipient(), RepairPeer::of));
     links.do_send(FollowLinks::new(repair.clone().recipient(), link::<CopyLogs>));
     ring.do_send(Subscribe(repair.clone().recipient()));
-    let garbage = start_garbage_collector(blueprint, view, shards);
+    let garbage = start_garbage_collector(blueprint, view, shards, &log);
     links.do_send(FollowLinks::new(garbage.clone().recipient(), GarbageRecipients::of));
     ring.do_send(Subscribe(garbage.clone().recipient()));
     let indexer = start_indexer(blueprint, view, shards);
     links.do_send(FollowLinks::new(indexer.clone().recipient(), IndexPeer::of));
     ring.do_send(Subscribe(indexer.clone().recipient()));
-    let backups = BackupManager::new(BackupParts::of(blueprint, view, shards, log.clone().recipient())).start();
-    links.do_send(FollowLinks::new(backups.clone().recipient(), BackupPeer::of));
-    ring.do_send(Subscribe(backups.clone().recipient()));
+    let backups = start_backups(blueprint, view, shards, (&ring, &log), &links);
     let load = start_load_monitor(blueprint, view, shards);
     links.do_send(FollowLinks::new(load.clone().recipient(), |peer| peer.clone().recipient()));
     ring.do_send(Subscribe(load.clone().recipient()));
@@ -305,10 +308,16 @@ fn handoff(blueprint: &Blueprint, view: &Arc<View>, shards: &[Shard], repair: &A
     HintedHandoff::new(parts)
 }
 
-fn start_garbage_collector(blueprint: &Blueprint, view: &Arc<View>, shards: &[Shard]) -> Addr<GarbageCollector> {
+fn start_garbage_collector(
+    blueprint: &Blueprint,
+    view: &Arc<View>,
+    shards: &[Shard],
+    log: &Addr<MetadataLog>,
+) -> Addr<GarbageCollector> {
     let config = &blueprint.config.garbage;
     let parts = GarbageParts {
         view: Arc::clone(view),
+        confirm: log.clone().recipient(),
         walkers: shards.iter().map(|shard| shard.clone().recipient()).collect(),
         sweepers: shards.iter().map(|shard| shard.clone().recipient()).collect(),
         shards: shards.iter().map(GarbageRecipients::of).collect(),
@@ -416,12 +425,14 @@ fn start_planner(
 fn start_metadata_log(
     blueprint: &Blueprint,
     view: &Arc<View>,
+    shard: &Shard,
     links: &Addr<Links>,
     seed: u64,
 ) -> Result<Addr<MetadataLog>, ReadError> {
     let context = Context::<MetadataLog>::new();
     let written: Recipient<LogWritten> = context.address().recipient();
     let log = MetadataLog::open(MetadataLogParts {
+        shard: shard.clone().recipient(),
         view: Arc::clone(view),
         founded: blueprint.founded.clone(),
         directory: blueprint.local.directory,
@@ -500,4 +511,19 @@ fn describe_durability(blueprint: &Blueprint) -> String {
         Durability::Always => "always".to_owned(),
         Durability::Interval => format!("interval ({} ms)", blueprint.config.storage.sync_interval_ms),
     }
+}
+
+fn start_backups(
+    blueprint: &Blueprint,
+    view: &Arc<View>,
+    shards: &[Shard],
+    (ring, log): (&Addr<RingManager>, &Addr<MetadataLog>),
+    links: &Addr<Links>,
+) -> Addr<BackupManager> {
+    let parts = BackupParts::of(blueprint, view, shards, log.clone().recipient());
+    let backups = BackupManager::new(BackupParts { confirm: Some(log.clone().recipient()), ..parts }).start();
+    links.do_send(FollowLinks::new(backups.clone().recipient(), BackupPeer::of));
+    ring.do_send(Subscribe(backups.clone().recipient()));
+    log.do_send(AwaitViewOf(backups.clone().recipient()));
+    backups
 }

@@ -33,7 +33,8 @@ use crate::messages::leaders::{CopyLogs, DescribeLeaders, StepPartitionLog};
 use crate::messages::lives::ReadLives;
 use crate::messages::load::{DescribeLoad, ReadLoad};
 use crate::messages::metadata::{
-    ChangeTables, DescribeDisk, DescribeMetadata, EnrolLog, FetchMetadata, Propose, ReadEpoch, RecoverMetadata, StepLog,
+    ChangeTables, ConfirmMetadata, DescribeDisk, DescribeMetadata, EnrolLog, FetchMetadata, ProbeMetadata, Propose,
+    ReadCommitted, ReadEpoch, RecoverMetadata, RelayProposal, StepLog,
 };
 use crate::messages::modify::{Modify, SequenceModify};
 use crate::messages::repair::{
@@ -80,6 +81,10 @@ pub(super) fn routes(
         .together::<ReadEpoch>(log.clone())
         .together::<DescribeDisk>(log.clone())
         .together::<FetchMetadata>(log.clone())
+        .together::<ReadCommitted>(log.clone())
+        .together::<RelayProposal>(log.clone())
+        .together::<ProbeMetadata>(log.clone())
+        .each::<ConfirmMetadata>(log.clone())
         .together::<HintedPartitions>(handoff.clone())
         .together::<TendMove>(transfer.clone())
         .together::<ReadIndexStates>(indexer.clone())
@@ -161,17 +166,18 @@ fn with_shards(routes: Routes, Foundation { blueprint, shards, sequencers, .. }:
 }
 
 fn of_clients(clients: &ClientRecipients, meter: RequestMeter) -> Routes {
+    let tables = &clients.tables;
     Routes::counting_with(meter)
-        .together_counted::<Put>(&clients.put, |put| &put.table, Outcome::of_put)
-        .together_counted::<Get>(&clients.get, |get| &get.table, Outcome::of_get)
-        .each_counted::<Delete>(&clients.delete, |delete| &delete.table, Outcome::of_put)
-        .each_counted::<Scan>(&clients.scan, |scan| &scan.table, Outcome::of_get)
-        .each_counted::<Query>(&clients.query, |query| &query.table, Outcome::of_get)
-        .each_counted::<QueryIndex>(&clients.query_index, |query| &query.table, Outcome::of_index_query)
-        .each_counted::<SearchVectors>(&clients.search_vectors, |search| &search.table, Outcome::of_search)
-        .each_counted::<Modify>(&clients.modify, |modify| &modify.table, Outcome::of_modify)
-        .each_counted::<TransactWrite>(&clients.transact_write, |_| "", of_transact_write)
-        .each_counted::<TransactGet>(&clients.transact_get, |_| "", of_transact_get)
+        .together_counted::<Put>(tables, &clients.put, |put| &put.table, Outcome::of_put)
+        .together_counted::<Get>(tables, &clients.get, |get| &get.table, Outcome::of_get)
+        .each_counted::<Delete>(tables, &clients.delete, |delete| &delete.table, Outcome::of_put)
+        .each_counted::<Scan>(tables, &clients.scan, |scan| &scan.table, Outcome::of_get)
+        .each_counted::<Query>(tables, &clients.query, |query| &query.table, Outcome::of_get)
+        .each_counted::<QueryIndex>(tables, &clients.query_index, |query| &query.table, Outcome::of_index_query)
+        .each_counted::<SearchVectors>(tables, &clients.search_vectors, |search| &search.table, Outcome::of_search)
+        .each_counted::<Modify>(tables, &clients.modify, |modify| &modify.table, Outcome::of_modify)
+        .each_counted::<TransactWrite>(tables, &clients.transact_write, |_| "", of_transact_write)
+        .each_counted::<TransactGet>(tables, &clients.transact_get, |_| "", of_transact_get)
 }
 
 /// The actors as receivers of one message.

@@ -23,6 +23,7 @@ use crate::actors::bridge::routes::Routes;
 use crate::actors::client_recipients::{ClientRecipients, WorkerDoors};
 use crate::actors::coordinator::coordination::{ReplicaRecipients, Replicas};
 use crate::actors::coordinator::replication_coordinator::{CoordinatorParts, ReplicationCoordinator};
+use crate::actors::current_tables::CurrentTables;
 use crate::actors::expiry::item_expirer::{ExpirerParts, ItemExpirer};
 use crate::actors::item_counter::{CountedShard, ItemCounter};
 use crate::actors::node::AttachLogs;
@@ -107,6 +108,7 @@ pub fn start_worker(
         transact_write: transactions.clone().recipient(),
         transact_get: transactions.recipient(),
         change_tables: control.log.clone().recipient(),
+        tables: CurrentTables { views: views.clone(), confirm: control.log.clone().recipient() },
     };
     let recovery = || recovery_parts(foundation, &coordinator, sequencer, &views);
     let settler = TransactionSettler::new(recovery()).start();
@@ -117,7 +119,7 @@ pub fn start_worker(
         control.backups.do_send(AttachClients(RestoreClients { put, get, scan }));
     }
     let statements = StatementRelay::default().start();
-    let streams = start_stream_reader(blueprint, &foundation.shards[worker], &coordinator, &settler, &views);
+    let streams = start_stream_reader(blueprint, &foundation.shards[worker], &coordinator, &settler, &clients.tables);
     let routes = routes(foundation, &clients, &streams, &coordinator, &statements, &settler, &counter);
     let listener = start_listener(foundation, routes, acceptor, rng);
     let indexes = control.indexer.clone().recipient();
@@ -233,11 +235,11 @@ fn start_stream_reader(
     shard: &Shard,
     coordinator: &Addr<ReplicationCoordinator>,
     settler: &Addr<TransactionSettler>,
-    views: &watch::Receiver<Arc<View>>,
+    tables: &CurrentTables,
 ) -> StreamRecipients {
     let (query, metrics) = (coordinator.clone().recipient(), blueprint.metrics.clone());
     let feed = shard.clone().recipient();
-    let reader = StreamReader::new(ReaderParts { query, feed, views: views.clone(), metrics }).start();
+    let reader = StreamReader::new(ReaderParts { query, feed, tables: tables.clone(), metrics }).start();
     let settings = &blueprint.config.streams;
     let (default_shards, shards_close) = (settings.shards, settings.shard_lifetime_s > 0);
     let (read, periods) = (reader.clone().recipient(), reader.clone().recipient());
@@ -319,6 +321,7 @@ fn start_expiry(blueprint: &Blueprint, shard: &Shard, clients: &ClientRecipients
     let parts = ExpirerParts {
         due: shard.clone().recipient(),
         modify: clients.modify.clone(),
+        confirm: clients.tables.confirm.clone(),
         views: views.clone(),
         wall: Arc::clone(&blueprint.wall),
         walk_interval: Duration::from_secs(blueprint.config.garbage.walk_interval_s),

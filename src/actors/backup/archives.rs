@@ -128,7 +128,8 @@ pub(super) async fn configure(
     table: &TableSchema,
     archive: Option<Archiving>,
 ) -> Result<(), BackupError> {
-    if !backups.view().tables.iter().any(|now| (now.id, now.archive_id()) == (table.id, table.archive_id())) {
+    let view = backups.confirmed_view().await?;
+    if !view.tables.iter().any(|now| (now.id, now.archive_id()) == (table.id, table.archive_id())) {
         return Err(ArchiveError::ChangedMeanwhile { table: table.name.clone() }.into());
     }
     let change = TableChange::configure_bound(table, vec![SettingChange::Archive(archive)]);
@@ -193,6 +194,13 @@ async fn maintain_locked(
     if !(is_waiting || stands_still || head.heading.writer == heading.writer) {
         return Ok(false);
     }
+    // The archive may know more than this node, and a table that it lacks may be a new one.
+    if heading.table != head.heading.table || heading.dropped_ms != head.heading.dropped_ms {
+        let assumed = backups.view();
+        if backups.confirmed_view().await?.tables != assumed.tables {
+            return Ok(true);
+        }
+    }
     let is_just_dropped = |dropped_ms| Duration::from_millis(backups.now_ms().abs_diff(dropped_ms)) < TIDY_INTERVAL;
     let is_waiting = is_waiting || heading.dropped_ms.is_some_and(is_just_dropped);
     let outcome = run_round(backups, (&chain, head), heading, is_waiting).await?;
@@ -226,7 +234,7 @@ fn kept_ms(heading: &Heading) -> u64 {
 }
 
 /// Deletes an ended archive after its retention period. A node that has just started deletes none,
-/// because its tables and its clock may be out of date.
+/// because its clock may be out of date.
 async fn delete_if_outlived(
     backups: &Backups,
     place: &Arc<Folder>,
@@ -236,6 +244,10 @@ async fn delete_if_outlived(
     if backups.now_ms().saturating_sub(last.timeline.written_ms) <= kept_ms(last)
         || known.moved.get().elapsed() < TIDY_INTERVAL
     {
+        return Ok(());
+    }
+    backups.confirmed_view().await?;
+    if is_open(backups, last) {
         return Ok(());
     }
     let place = Arc::clone(place);

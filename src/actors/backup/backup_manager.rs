@@ -42,7 +42,7 @@ use crate::messages::backup::{
     PauseWrites, ReadBackupWork, ReadBase, ReadHeld, ReleaseHeld, ResumeWrites, ShareBackupFolder, ShowBackup,
     ShownBackup, StartBackupTask,
 };
-use crate::messages::cluster::{LinksChanged, ViewChanged};
+use crate::messages::cluster::{LinksChanged, ReadView, View, ViewChanged};
 use crate::messages::together::Together;
 use crate::messages::transfer::{AskTransfers, Transfer};
 use crate::system::boxed_task::spawn_boxed;
@@ -172,6 +172,14 @@ impl Actor for BackupManager {
                 spawn_boxed(async move { scheduled.look(&backups).await });
             });
         }
+    }
+}
+
+impl Handler<ReadView> for BackupManager {
+    type Result = Arc<View>;
+
+    fn handle(&mut self, _: ReadView, _: &mut Self::Context) -> Self::Result {
+        self.0.view()
     }
 }
 

@@ -17,7 +17,7 @@ use tracing::warn;
 
 use super::backup_peer::BackupPeer;
 use super::blocking::Blocking;
-use super::error::BackupError;
+use super::error::{BackupError, BarrierError};
 use super::location::{BackupLocation, GuardedLocation};
 use super::snapshots::Snapshots;
 use super::tasks::Progress;
@@ -33,12 +33,11 @@ use crate::dynamo::node_id::NodeId;
 use crate::item::TableName;
 use crate::messages::archive::ConfirmLogging;
 use crate::messages::backup::{BackupTask, DeleteNothing, FailureKind};
-use crate::messages::client::{Get, Put, Scan};
+use crate::messages::client::{Get, GetError, Put, Scan};
 use crate::messages::cluster::{View, WallClock};
 use crate::messages::leaders::DrainLogs;
-use crate::messages::metadata::ChangeTables;
+use crate::messages::metadata::{ChangeTables, ConfirmMetadata};
 use crate::messages::together::Together;
-use crate::metadata::TableChange;
 use crate::metrics::Metrics;
 use crate::storage::{Batch, CommitOutcome, Committer, CommitterSource, Readers, Storage};
 
@@ -87,6 +86,8 @@ pub struct BackupParts {
     pub aside: Blocking,
     /// Creates tables.
     pub tables: Recipient<ChangeTables>,
+    /// Confirms that the view is current. `None` if there is no metadata log.
+    pub confirm: Option<Recipient<ConfirmMetadata>>,
     pub wall: WallClock,
     /// The seed for random ids.
     pub seed: u64,
@@ -129,6 +130,7 @@ impl BackupParts {
             readers: blueprint.readers.clone(),
             aside: blueprint.aside,
             tables,
+            confirm: None,
             wall: Arc::clone(&blueprint.wall),
             frame_max_bytes: blueprint.config.bridge.frame_max_bytes,
             // The seed differs for every start of a node.
@@ -178,7 +180,6 @@ pub(super) struct Backups {
     pub(super) failed_backups: RefCell<BTreeMap<Vec<String>, FailedBackup>>,
     pub(super) started: Instant,
     writes: Mutex<Writes>,
-    has_caught_up: Cell<bool>,
 }
 
 pub(super) struct FailedBackup {
@@ -254,7 +255,7 @@ impl Backups {
         Self {
             archives: RefCell::default(),
             drops: RefCell::default(),
-            has_caught_up: Cell::default(),
+
             log_reads: RefCell::default(),
             gaps: RefCell::default(),
             failed_backups: RefCell::default(),
@@ -368,15 +369,13 @@ impl Backups {
         &self.parts.tables
     }
 
-    /// Whether the view has all changes that were committed before this node started. The first
-    /// call proposes an empty change, because a node that was killed may have forgotten the last
-    /// ones.
-    pub(super) async fn catch_up_with_metadata(&self) -> bool {
-        if !self.has_caught_up.get() {
-            let change = TableChange::barrier();
-            self.has_caught_up.set(matches!(self.tables().send(ChangeTables { change }).await, Ok(Ok(_))));
+    /// Returns a view with every change that was committed before this call.
+    pub(super) async fn confirmed_view(&self) -> Result<Arc<View>, BarrierError> {
+        if let Some(confirm) = &self.parts.confirm {
+            let stopping = |_| GetError::Unavailable { reason: "the node is stopping".to_owned() };
+            confirm.send(ConfirmMetadata).await.map_err(stopping)??;
         }
-        self.has_caught_up.get()
+        Ok(self.view())
     }
 
     pub(super) fn clients(&self) -> Result<RestoreClients, BackupError> {

@@ -89,6 +89,8 @@ pub(super) enum BarrierError {
     Member { node: NodeId, error: HeldError },
     #[error("tables were changed meanwhile")]
     TablesChanged,
+    #[error(transparent)]
+    Unconfirmed(#[from] GetError),
 }
 
 /// Why an archive does not advance, or does not hold what is asked for.

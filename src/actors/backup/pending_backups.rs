@@ -87,10 +87,8 @@ pub(super) async fn finish(
 }
 
 async fn try_once(backups: &Backups, note: &PendingBackup, progress: &Progress) -> Result<BackupSummary, BackupError> {
-    // A node that has just started may not have heard of the table yet.
-    if task_of(backups, note).is_none() && !backups.catch_up_with_metadata().await {
-        return Err(BackupError::Starting);
-    }
+    // This node may have missed the creation of the table, or its drop.
+    backups.confirmed_view().await?;
     let Some(task) = task_of(backups, note) else {
         warn!(backup = %note.name, "abandoning a backup because its table was dropped");
         return Err(BackupError::SourceDropped { backup: note.name.to_string() });

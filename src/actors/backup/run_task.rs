@@ -32,9 +32,17 @@ pub(super) async fn run_task(
 ) -> Result<BackupSummary, BackupError> {
     let is_apart = matches!(task, BackupTask::Archive { .. } | BackupTask::Transfer { .. });
     // Tables may be dropped, created or restored while the task waits for the lock.
-    let asked_in = backups.view();
+    let asked_in = match &task {
+        BackupTask::Verify { .. } => Ok(backups.view()),
+        // An old view is enough to keep a backup.
+        BackupTask::Delete { name } if refuse_if_restoring(&backups.view(), name).is_err() => Ok(backups.view()),
+        _ => backups.confirmed_view().await,
+    };
     let _turn = if is_apart { None } else { Some(backups.turn.lock().await) };
-    let outcome = work_on(backups, &task, origin, &asked_in, progress).await;
+    let outcome = match asked_in {
+        Ok(asked_in) => work_on(backups, &task, origin, &asked_in, progress).await,
+        Err(unconfirmed) => Err(unconfirmed.into()),
+    };
     backups.parts.metrics.backups.count(&task, outcome.is_ok(), backups.now_ms());
     if let BackupTask::Create { tables, .. } | BackupTask::CreateFull { tables, .. } = &task {
         backups.note_backup(tables, outcome.as_ref().err());

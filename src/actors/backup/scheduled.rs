@@ -127,6 +127,7 @@ pub(super) mod tests {
         Backups::new(BackupParts {
             view: Arc::new(view),
             cluster: "c".to_owned(),
+            confirm: None,
             place: Some(BackupLocation::Folder(directory.to_owned())),
             schedule: None,
             shards: Vec::new(),

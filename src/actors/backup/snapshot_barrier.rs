@@ -133,7 +133,9 @@ async fn try_to_take(backups: &Backups, view: &View, plan: Plan, number: u64) ->
     // Writes must resume also after a failure.
     let resumed = on_all(backups, &members, async { was_paused(own.resume_writes(number)) }, resume).await;
     held.and(resumed)?;
-    let (after, at_ms) = (backups.view(), backups.now_ms());
+    let at_ms = backups.now_ms();
+    // A member may have deleted records of a table whose drop this node has missed.
+    let after = backups.confirmed_view().await?;
     if after.tables != view.tables || after.members != view.members {
         return Err(BarrierError::TablesChanged);
     }

@@ -121,7 +121,7 @@ pub(super) async fn show_transfers(backups: &Backups, id: Option<u64>) -> Result
 /// resumed. Any other transfer has failed.
 async fn end_without_task(backups: &Backups, transfer: &Transfer) -> Result<Option<TransferEnd>, BackupError> {
     let Transfer { id, ref node, began_ms, .. } = *transfer;
-    if !transfer.is_export() && !backups.catch_up_with_metadata().await {
+    if !transfer.is_export() && backups.confirmed_view().await.is_err() {
         return Ok(None);
     }
     let record = import_record(backups, id);

@@ -11,5 +11,6 @@ pub(super) mod link;
 pub mod links;
 pub mod peer;
 pub mod peer_register;
+mod refusals;
 pub mod routes;
 mod session_recipients;

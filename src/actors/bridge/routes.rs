@@ -9,10 +9,13 @@ use tokio::time::Instant;
 use tracing::warn;
 
 use super::counting::{Counting, count};
+use super::refusals::{Refusal, Refusals};
 use crate::actors::coordinator::write_gate::WriteGate;
+use crate::actors::current_tables::CurrentTables;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::PartitionId;
 use crate::memory::Grant;
+use crate::messages::cluster::View;
 use crate::messages::together::{Answers, Together};
 use crate::metrics::{Outcome, RequestMeter};
 use crate::system::boxed_task::spawn_boxed;
@@ -54,25 +57,29 @@ impl Routes {
     }
 
     /// Like [`each`](Self::each), for a client's requests, which count in the node's history.
-    pub(crate) fn each_counted<M: BridgeRequest>(
+    pub(crate) fn each_counted<M: BridgeRequest<Error: Refusal>>(
         self,
+        tables: &CurrentTables,
         receiver: &Recipient<M>,
         table: fn(&M) -> &str,
         outcome: fn(&M::Result) -> Outcome,
     ) -> Self {
-        let counting = Some(Arc::new(Counting { meter: self.meter.clone(), table, outcome }));
-        self.with::<M>(Each { receiver: receiver.clone(), counting })
+        let counting = Counting { meter: self.meter.clone(), table, outcome };
+        let of_clients = Some(Arc::new(OfClients { counting, refusals: Refusals::new(tables) }));
+        self.with::<M>(Each { receiver: receiver.clone(), of_clients })
     }
 
     /// Like [`together`](Self::together), for a client's requests.
-    pub(crate) fn together_counted<M: BridgeRequest>(
+    pub(crate) fn together_counted<M: BridgeRequest<Error: Refusal>>(
         self,
+        tables: &CurrentTables,
         receiver: &Recipient<Together<M>>,
         table: fn(&M) -> &str,
         outcome: fn(&M::Result) -> Outcome,
     ) -> Self {
-        let counting = Some(Arc::new(Counting { meter: self.meter.clone(), table, outcome }));
-        self.with::<M>(Several { counting, ..Several::to([receiver.clone()], |_| PartitionId(0)) })
+        let counting = Counting { meter: self.meter.clone(), table, outcome };
+        let of_clients = Some(Arc::new(OfClients { counting, refusals: Refusals::new(tables) }));
+        self.with::<M>(Several { of_clients, ..Several::to([receiver.clone()], |_| PartitionId(0)) })
     }
 
     /// Counts a request that was refused for lack of memory.
@@ -84,7 +91,7 @@ impl Routes {
     /// Each request is a message of its own.
     #[must_use]
     pub fn each<M: BridgeRequest>(self, receiver: impl Into<Recipient<M>>) -> Self {
-        self.with::<M>(Each { receiver: receiver.into(), counting: None })
+        self.with::<M>(Each { receiver: receiver.into(), of_clients: None })
     }
 
     /// Requests that arrived in one read become one message.
@@ -166,32 +173,73 @@ pub(super) fn operation_of(frame: &Frame, role: &Role) -> Result<Operation, Misb
     Ok(operation)
 }
 
+/// What an operation on items needs besides its receiver.
+struct OfClients<M: BridgeRequest> {
+    counting: Counting<M>,
+    refusals: Refusals<M::Error>,
+}
+
 /// A request that has not been answered yet.
 struct Running {
     id: PartId,
     grant: Mutex<Grant>,
-    /// The table and the arrival of a request that is counted.
-    counted: Option<(String, Instant)>,
+    /// Set for a client's request for items.
+    arrival: Option<Arrival>,
+}
+
+#[derive(Clone)]
+struct Arrival {
+    table: String,
+    at: Instant,
+    view: Arc<View>,
 }
 
 impl Running {
-    fn new<M: BridgeRequest>(id: PartId, grant: Grant, message: &M, counting: Option<&Counting<M>>) -> Self {
-        let counted = counting.map(|counting| ((counting.table)(message).to_owned(), Instant::now()));
-        Self { id, grant: Mutex::new(grant), counted }
+    fn new<M: BridgeRequest>(id: PartId, grant: Grant, message: &M, of_clients: Option<&OfClients<M>>) -> Self {
+        let arrival = of_clients.map(|OfClients { counting, refusals }| Arrival {
+            table: (counting.table)(message).to_owned(),
+            at: Instant::now(),
+            view: refusals.tables.assumed(),
+        });
+        Self { id, grant: Mutex::new(grant), arrival }
     }
 
-    fn end<M: BridgeRequest>(&self, outbox: &Outbox, answer: &M::Result, counting: Option<&Counting<M>>) {
-        if let (Some(counting), Some((table, arrived))) = (counting, &self.counted) {
-            count(&counting.meter, M::OPERATION, table, (counting.outcome)(answer), Some(arrived.elapsed()));
+    fn end<M: BridgeRequest>(&self, outbox: &Outbox, answer: M::Result, of_clients: Option<&Arc<OfClients<M>>>) {
+        let (Some(of_clients), Some(arrival)) = (of_clients, &self.arrival) else {
+            return self.reply(outbox, M::OPERATION, &answer);
+        };
+        match answer {
+            Err(error) if (of_clients.refusals.blames)(&error, &arrival.table).is_some() => {
+                let waiting = Self { id: self.id, grant: Mutex::new(self.take_grant()), arrival: None };
+                let (outbox, of_clients, arrival) = (outbox.clone(), Arc::clone(of_clients), arrival.clone());
+                spawn_boxed(async move {
+                    let error = of_clients.refusals.checked(error, &arrival.table, &arrival.view).await;
+                    waiting.count_and_reply(&outbox, &Err(error), &of_clients.counting, &arrival);
+                });
+            }
+            answer => self.count_and_reply(outbox, &answer, &of_clients.counting, arrival),
         }
+    }
+
+    fn count_and_reply<M: BridgeRequest>(
+        &self,
+        outbox: &Outbox,
+        answer: &M::Result,
+        counting: &Counting<M>,
+        arrival: &Arrival,
+    ) {
+        count(&counting.meter, M::OPERATION, &arrival.table, (counting.outcome)(answer), Some(arrival.at.elapsed()));
         self.reply(outbox, M::OPERATION, answer);
+    }
+
+    fn take_grant(&self) -> Grant {
+        std::mem::take(&mut *self.grant.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// The memory for the reply stays reserved until the other side has taken it.
     fn reply(&self, outbox: &Outbox, operation: Operation, answer: &dyn Payload) {
         push_reply(outbox, operation, self.id, answer);
-        let grant = std::mem::take(&mut *self.grant.lock().unwrap_or_else(PoisonError::into_inner));
-        if let Some(permit) = grant.reply {
+        if let Some(permit) = self.take_grant().reply {
             outbox.keep_until_written(permit);
         }
     }
@@ -199,15 +247,15 @@ impl Running {
 
 struct Each<M: BridgeRequest> {
     receiver: Recipient<M>,
-    counting: Option<Arc<Counting<M>>>,
+    of_clients: Option<Arc<OfClients<M>>>,
 }
 
 impl<M: BridgeRequest> Route for Each<M> {
     fn pass_on(&self, parts: Vec<(Part<'_>, Grant)>, _: &Role, outbox: &Outbox) -> Result<(), Misbehaviour> {
         for (part, grant) in parts {
             let message: M = decode(M::OPERATION.number(), part.payload)?;
-            let running = Running::new(part.id, grant, &message, self.counting.as_deref());
-            spawn_boxed(answer(self.receiver.send(message), outbox.clone(), running, self.counting.clone()));
+            let running = Running::new(part.id, grant, &message, self.of_clients.as_deref());
+            spawn_boxed(answer(self.receiver.send(message), outbox.clone(), running, self.of_clients.clone()));
         }
         Ok(())
     }
@@ -217,10 +265,10 @@ async fn answer<M: BridgeRequest>(
     asked: RecipientRequest<M>,
     outbox: Outbox,
     running: Running,
-    counting: Option<Arc<Counting<M>>>,
+    of_clients: Option<Arc<OfClients<M>>>,
 ) {
     match asked.await {
-        Ok(answer) => running.end(&outbox, &answer, counting.as_deref()),
+        Ok(answer) => running.end(&outbox, answer, of_clients.as_ref()),
         Err(_) => outbox.close(),
     }
 }
@@ -231,12 +279,12 @@ struct Several<M: BridgeRequest> {
     /// The sender that a request names, where it names one.
     sender: Option<fn(&M) -> &NodeId>,
     gate: Option<Arc<WriteGate>>,
-    counting: Option<Arc<Counting<M>>>,
+    of_clients: Option<Arc<OfClients<M>>>,
 }
 
 impl<M: BridgeRequest> Several<M> {
     fn to(receivers: impl IntoIterator<Item = Recipient<Together<M>>>, partition: fn(&M) -> PartitionId) -> Self {
-        Self { receivers: receivers.into_iter().collect(), partition, sender: None, gate: None, counting: None }
+        Self { receivers: receivers.into_iter().collect(), partition, sender: None, gate: None, of_clients: None }
     }
 }
 
@@ -252,7 +300,7 @@ impl<M: BridgeRequest> Route for Several<M> {
             }
             let receiver = (self.partition)(&message).shard_of(self.receivers.len());
             let (running, requests) = &mut by_receiver[receiver];
-            running.push(Running::new(part.id, grant, &message, self.counting.as_deref()));
+            running.push(Running::new(part.id, grant, &message, self.of_clients.as_deref()));
             requests.push(message);
         }
         for (receiver, (running, requests)) in self.receivers.iter().zip(by_receiver) {
@@ -260,9 +308,8 @@ impl<M: BridgeRequest> Route for Several<M> {
                 continue;
             }
             let replies = outbox.clone();
-            let counting = self.counting.clone();
-            let answers =
-                Answers::new(move |at: usize, answer| running[at].end(&replies, &answer, counting.as_deref()));
+            let of_clients = self.of_clients.clone();
+            let answers = Answers::new(move |at: usize, answer| running[at].end(&replies, answer, of_clients.as_ref()));
             let requests = Together { requests, answers };
             if let Some(gate) = self.gate.as_ref().filter(|gate| gate.is_closed()) {
                 let (gate, receiver, outbox) = (Arc::clone(gate), receiver.clone(), outbox.clone());

@@ -24,15 +24,19 @@ use crate::messages::replica::{ReadReplica, ReadReplicaError, Slot, StaleEpoch, 
 pub(crate) type Tally = ReadTally<Siblings, ReadReplicaError>;
 type Replies = FuturesUnordered<LocalBoxFuture<'static, (usize, Result<Siblings, ReadReplicaError>)>>;
 
-pub(crate) async fn coordinate_get(mut cx: Rc<Coordination>, read: KeyRead) -> Result<Siblings, GetError> {
+pub(crate) async fn coordinate_get(mut cx: Rc<Coordination>, mut read: KeyRead) -> Result<Siblings, GetError> {
     loop {
         await_leader(&cx, read.trace, read.key.table(), read.key.partition(), read.terms).await?;
         let failed = match read_once(Rc::clone(&cx), read.clone()).await {
             Ok(siblings) => return Ok(siblings),
             Err(failed) => failed,
         };
+        if let Some(terms) = read.terms.or_majority() {
+            read.terms = terms;
+            continue;
+        }
         let Some(stale) = failed.stale else { return Err(failed.error) };
-        match cx.caught_up(stale).await {
+        match cx.caught_up(stale, read.key.table()).await {
             Some(newer) => cx = newer,
             None => return Err(failed.error),
         }

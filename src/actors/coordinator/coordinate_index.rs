@@ -1,32 +1,34 @@
 //! Coordinates a query by index.
 //!
 //! ```text
-//!   all partitions   read one replica of each, from as few nodes as possible
+//!   all partitions   read a current replica of each, or else a majority (`index_sources`)
 //!                    ──▶ merge in index order
-//!   one partition    read R replicas ──▶ where they disagree, read the item by its key
+//!   one partition    read R replicas
+//!   then             where replicas disagree, read the item by its key
 //! ```
 //!
 //! An entry only says that the record had this value when the entry was written. So each item is
 //! checked again before it is returned.
 
 use std::cell::Cell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::future::join_all;
+use futures_util::stream;
 use futures_util::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::coordinate_get::{coordinate_get, newest};
 use super::coordination::{Coordination, Terms, any_shard, ask};
-use super::covers::choose;
+use super::index_sources::{Failed, Sources};
 use super::replicas::{KeyRead, nearest_first, resolved};
 use super::settle_intents::{holds_intent, settle};
 use crate::dynamo::indexes::entry::EntryPlace;
-use crate::dynamo::indexes::merge::{Cover, Merge, Wanted};
+use crate::dynamo::indexes::merge::{Merge, Wanted};
 use crate::dynamo::indexes::partition_set::PartitionSet;
 use crate::dynamo::key_range::KeyRange;
 use crate::dynamo::node_id::NodeId;
@@ -54,6 +56,9 @@ pub(super) const INDEX_BUILD_TIMEOUT: Duration = Duration::from_millis(500);
 /// The pause before the replicas are asked again.
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(10);
 
+/// How many items are read by their keys at once.
+pub(super) const READS_AT_ONCE: usize = 16;
+
 /// The validated parameters of an index query.
 struct Search {
     trace: TraceId,
@@ -61,8 +66,9 @@ struct Search {
     table: String,
     index: String,
     keys: IndexKeys,
-    /// The partitions in which the items may lie.
-    partitions: PartitionSet,
+    /// The number of partitions in which the items may lie.
+    partitions: u32,
+    sources: Sources,
     /// Set if the client names one partition, of which R replicas are read.
     named_partition: Option<PartitionId>,
     cost: Cell<IndexCost>,
@@ -127,15 +133,27 @@ impl Search {
             keys.fixed_value(&table.partition_key.name, &query.range.prefix).map(|value| ring.partition_of(&value));
         let is_wanted =
             |partition: &PartitionId| (first..end).contains(partition) && only.is_none_or(|only| only == *partition);
+        let partitions: PartitionSet = ring.partition_ids().filter(is_wanted).collect();
+        let named_partition = (first.0.checked_add(1) == Some(end.0)).then_some(first);
+        let mut terms = cx.terms(table, query.r, None)?;
+        let is_bounded = table.has_leader() && named_partition.is_none() && query.r != Some(1);
+        if is_bounded {
+            terms = cx.terms(table, None, None)?.without_awaiting_leader();
+        }
         Ok(Self {
             trace: query.trace,
             table: table.storage_name().into_owned(),
             index: query.index.clone(),
             keys,
-            partitions: ring.partition_ids().filter(is_wanted).collect(),
-            named_partition: (first.0.checked_add(1) == Some(end.0)).then_some(first),
+            partitions: partitions.len(),
+            sources: if is_bounded {
+                Sources::current(cx, table, partitions, terms)
+            } else {
+                Sources::any(partitions, terms)
+            },
+            named_partition,
             cost: Cell::default(),
-            terms: cx.terms(table, query.r, None)?,
+            terms,
             conflict: table.conflict,
         })
     }
@@ -155,6 +173,7 @@ impl Search {
             };
             match read {
                 Err(QueryIndexError::Building { .. }) if Instant::now() < patience.min(cx.deadline) => {
+                    *merge = Merge::new();
                     sleep(RETRY_PAUSE).await;
                 }
                 read => return read,
@@ -162,7 +181,7 @@ impl Search {
         }
     }
 
-    /// Reads one replica of each partition. If a node fails, other replicas read its partitions.
+    /// Reads the sources of all partitions. If a node fails, other replicas read its partitions.
     async fn of_nodes(
         &self,
         cx: &mut Rc<Coordination>,
@@ -170,20 +189,23 @@ impl Search {
         range: &KeyRange,
         limit: u32,
     ) -> Result<Found, QueryIndexError> {
-        let mut failed: BTreeMap<NodeId, ReadIndexError> = BTreeMap::new();
+        let mut failed = Failed::new();
         loop {
-            let uncovered = merge.uncovered(&self.partitions);
-            if !uncovered.is_empty() {
-                let cover = cover(cx, (&self.table, self.terms), &uncovered, &failed);
-                merge.add_sources(cover.ok_or_else(|| not_read(&self.index, 1, failed.clone().into_iter()))?);
+            if !merge.has_sources() || !failed.is_empty() {
+                let missing = self.sources.missing(cx, &self.table, &merge.cover(), &failed);
+                let needed = if self.terms.has_leader() { self.terms.quorum.r() } else { 1 };
+                merge
+                    .add_sources(missing.ok_or_else(|| not_read(cx, &self.index, needed, failed.clone().into_iter()))?);
             }
-            let wanted = merge.wanted(limit);
+            let wanted = merge.wanted(limit, self.partitions);
             if wanted.is_empty() {
-                return Ok(merge.take(range, limit));
+                let taken = merge.take(range, limit);
+                return self.agreed(cx, taken, range, |partition| merge.copies(partition)).await;
             }
-            let answers = join_all(wanted.iter().map(|Wanted { node, partitions, limit }| {
-                self.ask(cx, node, self.message(cx, partitions.clone(), range, *limit))
-            }));
+            let answers =
+                join_all(wanted.iter().map(|Wanted { node, partitions, limit }| {
+                    self.ask_until_current(cx, node, partitions, range, *limit)
+                }));
             let mut stale = None;
             for (answer, wanted) in answers.await.into_iter().zip(wanted) {
                 match answer {
@@ -194,8 +216,8 @@ impl Search {
             }
             if let Some(epoch) = stale {
                 *merge = Merge::new();
-                let caught_up = cx.caught_up(StaleEpoch { epoch }).await;
-                *cx = caught_up.ok_or_else(|| not_read(&self.index, 1, failed.clone().into_iter()))?;
+                let caught_up = cx.caught_up(StaleEpoch { epoch }, &self.table).await;
+                *cx = caught_up.ok_or_else(|| not_read(cx, &self.index, 1, failed.clone().into_iter()))?;
             }
         }
     }
@@ -216,9 +238,10 @@ impl Search {
             let mut replies = FuturesUnordered::new();
             while tally.verdict() == Verdict::Pending {
                 while let Some(at) = tally.ask() {
-                    let message = self.message(cx, PartitionSet::from_iter([partition]), range, limit);
+                    let partitions = PartitionSet::from_iter([partition]);
                     let (cx, node) = (Rc::clone(cx), order[at].node.clone());
-                    replies.push(async move { (at, self.ask_until_current(&cx, &node, message).await) });
+                    replies
+                        .push(async move { (at, self.ask_until_current(&cx, &node, &partitions, range, limit).await) });
                 }
                 match timeout_at(cx.deadline, replies.next()).await {
                     Ok(Some((at, outcome))) => tally.record(at, outcome),
@@ -227,45 +250,50 @@ impl Search {
             }
             if tally.verdict() == Verdict::Reached {
                 let slices: Vec<IndexSlice> = tally.into_answers().collect();
-                return self.agreed(cx, slices, range).await;
+                let count = slices.len();
+                return self.agreed(cx, merged(slices, range), range, |_| count).await;
             }
             let failures = || tally.failures().map(|(at, error)| (order[at].node.clone(), error.clone()));
             let of_reads = tally.failures().filter_map(|(_, error)| match error {
                 ReadIndexError::Read(error) => Some(error),
                 ReadIndexError::Building => None,
             });
-            let refused = not_read(&self.index, quorum.r(), failures());
+            let refused = not_read(cx, &self.index, quorum.r(), failures());
             let Some(stale) = newest(of_reads) else { return Err(refused) };
-            *cx = cx.caught_up(stale).await.ok_or(refused)?;
+            *cx = cx.caught_up(stale, &self.table).await.ok_or(refused)?;
         }
     }
 
     /// Accepts the records on which all replicas agree. The others are read by key, because a
-    /// replica may hold an older version with a different indexed value.
+    /// replica may hold an older version with a different indexed value. `replicas` says how many
+    /// have been read for a partition.
     async fn agreed(
         &self,
         cx: &Rc<Coordination>,
-        slices: Vec<IndexSlice>,
+        (found, covers_up_to): Found,
         range: &KeyRange,
+        replicas: impl Fn(PartitionId) -> usize,
     ) -> Result<Found, QueryIndexError> {
-        let count = slices.len();
-        let (found, covers_up_to) = merged(slices, range);
-        if count <= 1 {
+        if found.iter().all(|(place, _)| replicas(place.partition()) <= 1) {
             return Ok((found, covers_up_to));
         }
-        let mut agreed = Vec::with_capacity(found.len() / count);
+        let mut agreed = Vec::new();
         let mut disputed = BTreeSet::new();
         for copies in found.chunk_by(|(one, _), (other, _)| one == other) {
             let are_equal = copies.windows(2).all(|pair| pair[0].1.fingerprint() == pair[1].1.fingerprint());
-            if are_equal && copies.len() == count {
+            if are_equal && copies.len() == replicas(copies[0].0.partition()) {
                 agreed.push(copies[0].clone());
             } else {
                 disputed.insert(copies[0].0.record(&self.table));
             }
         }
-        for key in disputed {
+        let reads = stream::iter(disputed).map(|key| async move {
             let read = KeyRead { trace: self.trace, key: key.clone(), terms: self.terms, conflict: self.conflict };
-            let siblings = coordinate_get(Rc::clone(cx), read).await?;
+            coordinate_get(Rc::clone(cx), read).await.map(|siblings| (key, siblings))
+        });
+        let mut reads = reads.buffer_unordered(READS_AT_ONCE);
+        while let Some(read) = reads.next().await {
+            let (key, siblings) = read?;
             // The item may have moved again, to a place that no replica has named.
             let places = self.places_of(&key, &siblings).filter(|place| range.contains(place.as_bytes()));
             agreed.extend(places.map(|place| (place, siblings.clone())));
@@ -304,17 +332,23 @@ impl Search {
         slice
     }
 
-    /// Like [`ask`](Self::ask), but a consistent read takes no slice that may lack a write.
+    /// Like [`ask`](Self::ask), but a majority takes no slice that may lack a write.
     async fn ask_until_current(
         &self,
         cx: &Coordination,
         node: &NodeId,
-        message: ReadIndex,
+        partitions: &PartitionSet,
+        range: &KeyRange,
+        limit: u32,
     ) -> Result<IndexSlice, ReadIndexError> {
         let patience = patience(cx);
+        let may_lag = || match self.named_partition {
+            Some(_) => !self.terms.awaits_log(),
+            None => self.sources.may_lag(node, partitions),
+        };
         loop {
-            let slice = self.ask(cx, node, message.clone()).await?;
-            if !slice.is_behind || !self.terms.awaits_log() {
+            let slice = self.ask(cx, node, self.message(cx, partitions.clone(), range, limit)).await?;
+            if !slice.is_behind || may_lag() {
                 return Ok(slice);
             }
             if Instant::now() >= patience {
@@ -344,32 +378,26 @@ impl Search {
     }
 }
 
-/// Chooses one replica of each wanted partition of a table, on nodes that have not failed.
-pub(super) fn cover(
-    cx: &Coordination,
-    (table, terms): (&str, Terms),
-    wanted: &PartitionSet,
-    failed: &BTreeMap<NodeId, ReadIndexError>,
-) -> Option<Cover> {
-    let replicas = |partition| cx.replicas_of(table, partition, terms).0;
-    // During a move, tables with the same N may have different replicas.
-    let is_usual = failed.is_empty() && !cx.is_newer && cx.view.topology.transition().is_none();
-    let usual = is_usual.then(|| cx.covers.get(&cx.view, terms.quorum.n(), wanted, replicas)).flatten();
-    usual.or_else(|| choose(&cx.view, wanted, replicas, |node, _| !failed.contains_key(node)))
-}
-
 pub(super) fn not_read(
+    cx: &Coordination,
     index: &str,
     needed: usize,
     failed: impl Iterator<Item = (NodeId, ReadIndexError)>,
 ) -> QueryIndexError {
+    let mut is_building = false;
     let mut failures = Vec::new();
     for (node, error) in failed {
         match error {
-            ReadIndexError::Building => return QueryIndexError::Building { index: index.to_owned() },
+            ReadIndexError::Building => is_building = true,
             ReadIndexError::Read(error) => failures.push(ReplicaFailure { node, reason: FailureReason::Read(error) }),
         }
     }
+    // A replica that has failed otherwise may have the index, so a retry is worthwhile.
+    if is_building && failures.is_empty() {
+        return QueryIndexError::Building { index: index.to_owned() };
+    }
+    let down = cx.view.members.iter().map(|known| &known.member.id).filter(|node| !cx.view.reachable.contains(*node));
+    failures.extend(down.map(|node| ReplicaFailure { node: node.clone(), reason: FailureReason::Down }));
     let needed = u32::try_from(needed).unwrap_or(u32::MAX);
     GetError::QuorumNotReached { needed, got: 0, failures }.into()
 }

@@ -18,6 +18,7 @@ use tracing::debug;
 
 use super::confirmations::Confirmation;
 use super::coordination::{Coordination, Group, Terms};
+use super::item_checks::is_decided_alike;
 use super::leader_tables::{PlainWrite, write_at_leader};
 use super::replicas::{KeyRead, nearest, slot, slot_of};
 use crate::actors::waves::Waves;
@@ -35,7 +36,7 @@ use crate::dynamo::versions::version::VersionVector;
 use crate::item::{Conflict, TableSchema};
 use crate::messages::client::{FailureReason, PutError, PutReply, ReplicaFailure, WriteOutcome};
 use crate::messages::replica::{
-    ConfirmWrite, CoordinateWrite, CoordinateWriteError, Slot, StaleEpoch, StorageRefusal, WriteReplica,
+    ANY_EPOCH, ConfirmWrite, CoordinateWrite, CoordinateWriteError, Slot, StaleEpoch, StorageRefusal, WriteReplica,
     WriteReplicaError,
 };
 use crate::messages::together::{Answers, Together};
@@ -272,7 +273,8 @@ fn replicate_in_newer_ring(
 ) {
     let cx = Rc::clone(cx);
     let again: LocalBoxFuture<'static, ()> = Box::pin(async move {
-        let Some(cx) = cx.caught_up(stale).await.filter(|cx| may_write(cx, &minted.one.write)) else {
+        let newer = cx.caught_up(stale, minted.one.write.key.table()).await;
+        let Some(cx) = newer.filter(|newer| may_write(&cx, newer, &minted.one.write)) else {
             return answers.give(minted.one.place, Err(failed));
         };
         let one = PlacedWrite::new(&cx, minted.one.place, minted.one.write);
@@ -435,12 +437,12 @@ fn retry_in_newer_ring(
 ) {
     let cx = Rc::clone(cx);
     actix::spawn(async move {
-        let Some(newer) = cx.caught_up(stale).await else {
+        let Some(newer) = cx.caught_up(stale, one.write.key.table()).await else {
             let reason = FailureReason::Coordinate(stale.into());
             failures.push(ReplicaFailure { node: cx.view.local.clone(), reason });
             return answers.give(one.place, Err(unreached(one.quorum, 0, failures, WriteOutcome::NotApplied)));
         };
-        if !may_write(&newer, &one.write) {
+        if !may_write(&cx, &newer, &one.write) {
             return answers.give(one.place, Err(PutError::RingMoved));
         }
         let write = PlacedWrite::new(&newer, one.place, one.write);
@@ -448,9 +450,12 @@ fn retry_in_newer_ring(
     });
 }
 
-/// Whether a write may continue in a newer ring. A sequenced write may only if this node has been
+/// Whether a write may continue in a newer view. A sequenced write may only if this node has been
 /// the sequencer throughout, because another sequencer decides without seeing the write.
-fn may_write(cx: &Coordination, write: &KeyWrite) -> bool {
+fn may_write(before: &Coordination, cx: &Coordination, write: &KeyWrite) -> bool {
+    if let Some(plain) = &write.plain {
+        return is_decided_alike(&before.view, &cx.view, &plain.table, write.change.value.as_deref(), (cx.wall)());
+    }
     let (topology, partition) = (&cx.view.topology, write.key.partition());
     let is_sequencer = || topology.sequencer(partition, write.terms.quorum.n()) == Some(&cx.view.local);
     write.decided_in.is_none_or(|epoch| topology.tenure(partition) <= epoch && is_sequencer())
@@ -593,10 +598,15 @@ async fn complete_replicas(
                 Role::Primary => node,
                 Role::Fallback { for_node } => for_node,
             };
-            // A timestamp that is too far ahead would be refused as a hint too, and the other
-            // replicas have the write. A replica that knows a newer ring may not own the key any
-            // more.
-            let keeps = !matches!(error, WriteReplicaError::ClockTooFarAhead(_) | WriteReplicaError::Stale(_));
+            let keeps = match error {
+                // It would be refused as a hint too, and the other replicas have the write.
+                WriteReplicaError::ClockTooFarAhead(_) => false,
+                WriteReplicaError::Stale(stale) => {
+                    tally.verdict() == Verdict::Reached
+                        && Box::pin(has_same_replicas(cx, &minted.one.write.key, *stale)).await
+                }
+                _ => true,
+            };
             if *owner != cx.view.local && keeps {
                 keep_hints(cx, owner, std::iter::once(minted));
             }
@@ -604,9 +614,17 @@ async fn complete_replicas(
     }
 }
 
+/// Whether a replica has refused a write only because its table has changed. After a step of the
+/// partition, the replica may not own the key any more.
+async fn has_same_replicas(cx: &Coordination, key: &RecordKey, stale: StaleEpoch) -> bool {
+    let newer = cx.caught_up(stale, key.table()).await;
+    newer.is_some_and(|newer| newer.view.topology.fence(key.partition()) <= cx.epoch())
+}
+
 fn keep_hints<'a>(cx: &Coordination, owner: &NodeId, minted: impl Iterator<Item = &'a Minted>) {
     let slot = Slot::HintFor(owner.clone());
-    let requests: Vec<WriteReplica> = minted.map(|minted| write_replica(cx, minted, slot.clone())).collect();
+    let hint = |minted| WriteReplica { epoch: ANY_EPOCH, ..write_replica(cx, minted, slot.clone()) };
+    let requests: Vec<WriteReplica> = minted.map(hint).collect();
     let Some(first) = requests.first() else { return };
     cx.metrics.hints_kept.inc_by(requests.len() as u64);
     let shard = cx.replicas.local_shard(first.key.partition());

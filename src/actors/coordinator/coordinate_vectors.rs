@@ -6,7 +6,7 @@
 //! ```
 //!
 //! A replica that has missed writes lacks their entries. So a partition is ranked by a read quorum,
-//! unless all its replicas were complete a moment ago.
+//! unless one of its replicas is current.
 //!
 //! An entry may belong to an aborted transaction or to an older version, so a candidate may lose
 //! its place. If too many do, the entries are ranked again from the last candidate on. A search
@@ -23,9 +23,9 @@ use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::coordinate_get::coordinate_get;
-use super::coordinate_index::{INDEX_BUILD_TIMEOUT, RETRY_PAUSE, cover, not_read};
+use super::coordinate_index::{INDEX_BUILD_TIMEOUT, READS_AT_ONCE, RETRY_PAUSE, not_read};
 use super::coordination::{Coordination, Terms, any_shard, ask};
-use super::covers::choose;
+use super::index_sources::Sources;
 use super::replicas::{KeyRead, resolved};
 use super::settle_intents::settle;
 use crate::actors::sequencer::modify_in_turn::newest;
@@ -34,7 +34,6 @@ use crate::dynamo::indexes::partition_set::PartitionSet;
 use crate::dynamo::indexes::ranking::{Candidate, Ranking};
 use crate::dynamo::key_range::KeyRange;
 use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::PartitionId;
 use crate::item::vector::VectorLayout;
 use crate::item::{TableSchema, VectorIndex, VectorQuery};
 use crate::messages::LinkError;
@@ -56,9 +55,6 @@ const SPARE_CANDIDATES: usize = 16;
 /// The length of each further ranking.
 const FURTHER_CANDIDATES: usize = 1_024;
 
-/// How many items are read at once.
-const READS_AT_ONCE: usize = 16;
-
 /// The validated parameters of a search.
 struct Search<'a> {
     asked: &'a SearchVectors,
@@ -71,8 +67,7 @@ struct Search<'a> {
     terms: Terms,
     /// How long one slice may take.
     request_timeout: Duration,
-    /// The partitions, each with the number of replicas that must rank it.
-    needed: Vec<(PartitionId, usize)>,
+    sources: Sources,
 }
 
 /// The best items so far, each as it is shown.
@@ -92,13 +87,12 @@ pub(crate) async fn coordinate_vectors(
     let (layout, stored_as) = (index.layout(), table.storage_name().into_owned());
     let terms = cx.terms(table, None, None).map_err(GetError::from)?.strictly();
     // All items with one value of the table's partition key lie in one partition.
-    let partitions: Vec<PartitionId> = match layout.keys().fixed_value(&table.partition_key.name, query.index_key()) {
-        Some(value) => vec![view.ring().partition_of(&value)],
+    let partitions = match layout.keys().fixed_value(&table.partition_key.name, query.index_key()) {
+        Some(value) => PartitionSet::from_iter([view.ring().partition_of(&value)]),
         None => view.ring().partition_ids().collect(),
     };
-    let needed = partitions.into_iter().map(|partition| (partition, rankers_needed(&cx, &stored_as, partition, terms)));
-    let needed = needed.collect();
-    let search = Search { asked: &asked, table, index, layout, query, needed, stored_as, terms, request_timeout };
+    let sources = Sources::current(&cx, table, partitions, terms);
+    let search = Search { asked: &asked, table, index, layout, query, sources, stored_as, terms, request_timeout };
     let (mut verified, mut read, mut compared) = (Verified::new(), BTreeSet::new(), 0);
     let (mut after, mut length) = (None, usize::from(asked.limit) + SPARE_CANDIDATES);
     loop {
@@ -127,8 +121,8 @@ impl Search<'_> {
         let built_by = (Instant::now() + INDEX_BUILD_TIMEOUT).min(cx.deadline);
         let (mut ranking, mut done, mut failed) = (Ranking::default(), Cover::new(), BTreeMap::new());
         loop {
-            let Some(planned) = self.plan(cx, &done, &failed) else {
-                match not_read(&self.index.name, self.terms.quorum.r(), std::mem::take(&mut failed).into_iter()) {
+            let Some(planned) = self.sources.missing(cx, &self.stored_as, &done, &failed) else {
+                match not_read(cx, &self.index.name, self.terms.quorum.r(), std::mem::take(&mut failed).into_iter()) {
                     QueryIndexError::Building { .. } if Instant::now() < built_by => sleep(RETRY_PAUSE).await,
                     error => return Err(error.into()),
                 }
@@ -151,31 +145,14 @@ impl Search<'_> {
                     Err(error) => drop(failed.insert(node, error)),
                 }
             }
+            if stale.is_none() && failed.is_empty() {
+                return Ok(ranking);
+            }
             if let Some(epoch) = stale {
-                *cx = cx.caught_up(StaleEpoch { epoch }).await.ok_or_else(too_late)?;
+                let stale = StaleEpoch { epoch };
+                let newer = cx.caught_up(stale, &self.stored_as).await;
+                *cx = newer.ok_or_else(|| GetError::Unavailable { reason: stale.to_string() })?;
             }
-        }
-    }
-
-    /// Returns which nodes must still rank which partitions, or `None` if too few are left.
-    fn plan(&self, cx: &Coordination, done: &Cover, failed: &BTreeMap<NodeId, ReadIndexError>) -> Option<Cover> {
-        let replicas = |partition| cx.replicas_of(&self.stored_as, partition, self.terms).0;
-        let mut all = done.clone();
-        loop {
-            let rankers = |partition| all.iter().filter(move |(_, partitions)| partitions.contains(partition));
-            let short = self.needed.iter().filter(|(partition, count)| rankers(*partition).count() < *count);
-            let short: PartitionSet = short.map(|(partition, _)| *partition).collect();
-            if short.is_empty() {
-                return Some(all.split_off(done.len()));
-            }
-            let is_usable = |node: &NodeId, partition| {
-                !failed.contains_key(node) && rankers(partition).all(|(ranker, _)| ranker != node)
-            };
-            let more = match all.is_empty() {
-                true => cover(cx, (&self.stored_as, self.terms), &short, failed),
-                false => choose(&cx.view, &short, replicas, is_usable),
-            };
-            all.extend(more?);
         }
     }
 
@@ -193,6 +170,7 @@ impl Search<'_> {
         let mut range = KeyRange::prefix(self.query.index_key().clone());
         // A hung node must leave time to ask another one.
         let patience = self.request_timeout.min(cx.deadline.saturating_duration_since(Instant::now()) / 3);
+        let decided_by = Instant::now() + patience;
         while Instant::now() < cx.deadline {
             let read = ReadIndex {
                 trace: self.asked.trace,
@@ -206,6 +184,13 @@ impl Search<'_> {
             let message = RankEntries { read, query: self.query.clone(), after: after.cloned(), now_ms: (cx.wall)() };
             let slice = timeout_at((Instant::now() + patience).min(cx.deadline), ask(recipient, message)).await;
             let slice = slice.map_err(|_| LinkError::TimedOut)??;
+            if slice.is_behind && !self.sources.may_lag(node, partitions) {
+                if Instant::now() >= decided_by {
+                    break;
+                }
+                sleep(RETRY_PAUSE).await;
+                continue;
+            }
             ranking.join(slice.ranking, length);
             compared += slice.compared;
             match slice.covers_up_to {
@@ -274,13 +259,6 @@ impl Search<'_> {
         yield_now().await;
         let shown = self.index.shown(self.table, item, self.asked.projection.as_ref());
         Ok(Some((Candidate { cost, place: candidate.place.clone() }, shown.map_err(|_| GetError::Damaged)?)))
-    }
-}
-
-fn rankers_needed(cx: &Coordination, table: &str, partition: PartitionId, terms: Terms) -> usize {
-    match cx.replicas_of(table, partition, terms).1.r() {
-        1 => 1,
-        _ => cx.replicas_of(table, partition, cx.eventually(terms, table, partition)).1.r(),
     }
 }
 

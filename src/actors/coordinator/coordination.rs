@@ -24,6 +24,7 @@ use crate::dynamo::replicas::copies::{Quorum, QuorumError};
 use crate::dynamo::replicas::hedge_budget::HedgeBudget;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::ring::preference_list::{PreferenceList, replicas_of};
+use crate::dynamo::ring::topology::Phase;
 use crate::item::TableSchema;
 use crate::messages::cluster::{View, WallClock};
 use crate::messages::index::ReadIndex;
@@ -141,8 +142,11 @@ enum Mode {
     Leader,
     /// A leader table with asynchronous followers.
     Asynchronous,
-    /// An eventually consistent read of a leader table, which a fresh replica may serve alone.
-    FollowerRead,
+    /// An eventually consistent read of a leader table, which a current replica may serve alone.
+    FollowerRead {
+        /// The primaries that are not current, as one bit for each place in the ring's order.
+        behind: u64,
+    },
 }
 
 impl Terms {
@@ -154,6 +158,18 @@ impl Terms {
     /// Returns the terms of a read that may miss what only an asynchronous leader has.
     pub(crate) fn without_awaiting_leader(self) -> Self {
         if self.has_leader() { Self { mode: Mode::Leader, ..self } } else { self }
+    }
+
+    /// Returns the terms with which a read goes on if no current replica has answered it.
+    pub(crate) fn or_majority(self) -> Option<Self> {
+        matches!(self.mode, Mode::FollowerRead { .. }).then(|| self.without_awaiting_leader())
+    }
+
+    /// Returns the request's own R, now that its table has this quorum. A read that overlapped
+    /// every write when it arrived must still do so.
+    fn own_r(self, table: Quorum) -> Option<u8> {
+        let overlaps = self.quorum.r() + self.quorum.w() > self.quorum.n();
+        self.r.map(|r| if overlaps { r.max(table.meeting()) } else { r })
     }
 
     pub(crate) fn has_leader(self) -> bool {
@@ -197,9 +213,9 @@ pub struct Coordination {
     pub rings: Recipient<HeardOfRing>,
     /// The request's share of the in-flight limit, released on drop.
     pub permit: Rc<Permit>,
-    /// Knows which replicas are fresh in the view with which the request arrived.
+    /// Knows which replicas of leader tables are current.
     pub(crate) follower_reads: Option<Rc<FollowerReads>>,
-    /// The nodes that index queries ask in that view.
+    /// The nodes that index queries ask in the view with which the request arrived.
     pub(crate) covers: Rc<Covers>,
     /// Takes the writes of leader tables.
     pub(crate) sequencer: Option<Recipient<Modify>>,
@@ -212,28 +228,46 @@ impl Coordination {
         let is_resizing = view.topology.transition().is_some_and(|moving| !moving.resized().is_empty());
         // A table's quorum rarely changes, so look it up only if it may have.
         let quorums = match self.is_newer || is_resizing {
-            true => view.quorums(table, terms.r, terms.w),
+            true => view.quorums(table, terms.own_r(view.declared(view.stored_table(table))), terms.w),
             false => terms.quorum.into(),
         };
         let sloppy = view.sloppy && !terms.strict;
         let (list, quorum) =
             replicas_of(&view.topology, partition, quorums, sloppy, |node| view.reachable.contains(node));
-        // A newer view may have other replicas than those that were found fresh.
-        let is_one_enough = terms.mode == Mode::FollowerRead && !self.is_newer;
-        (list, quorum.wanting(is_one_enough.then_some(1), None))
+        let Mode::FollowerRead { behind } = terms.mode else { return (list, quorum) };
+        debug_assert!(!self.is_newer, "a read asks a majority before it follows a newer view");
+        let one = quorum.wanting(Some(1), None);
+        if behind == 0 {
+            return (list, one);
+        }
+        let current = list.primaries().iter().enumerate().filter(|(place, _)| behind >> place & 1 == 0);
+        (PreferenceList::of_primaries(current.map(|(_, node)| node)), one)
     }
 
-    /// Returns the terms of an eventually consistent read of the DynamoDB API. On a leader table,
-    /// it is as good as a consistent one unless every replica was complete a moment ago.
+    /// Returns the terms of an eventually consistent read of one partition. On a leader table, a
+    /// current replica answers it, or else a majority.
     pub(crate) fn eventually(&self, terms: Terms, table: &str, partition: PartitionId) -> Terms {
-        let Some(table) = TableSchema::stored_id(table).filter(|_| terms.has_leader()) else { return terms };
-        let fence = self.view.topology.fence(partition);
-        let reads = self.follower_reads.as_ref();
-        if reads.is_some_and(|reads| reads.allows_single_replica(LogId { partition, table }, fence)) {
-            self.metrics.leaders.single_replica_reads.inc();
-            return Terms { mode: Mode::FollowerRead, ..terms };
+        let of_majority = terms.without_awaiting_leader();
+        let n = terms.quorum.n();
+        let table = TableSchema::stored_id(table).filter(|_| terms.has_leader() && n <= u64::BITS as usize);
+        let (Some(table), Some(reads)) = (table, &self.follower_reads) else { return of_majority };
+        let View { local, topology, reachable, .. } = &*self.view;
+        let current = reads.read_partition(LogId { partition, table });
+        let (mut behind, mut usable, mut is_current_here) = (0, 0, false);
+        for (place, node) in topology.ring().primaries(partition, n).enumerate() {
+            if current.contains(node) && reachable.contains(node) {
+                usable += 1;
+                is_current_here |= node == local;
+            } else {
+                behind |= 1 << place;
+            }
         }
-        terms.without_awaiting_leader()
+        // A read that is sent to a peer needs another one for its hedge.
+        if topology.phase(partition) != Phase::Settled || (!is_current_here && usable < 2) {
+            return of_majority;
+        }
+        self.metrics.leaders.single_replica_reads.inc();
+        Terms { mode: Mode::FollowerRead { behind }, ..terms }
     }
 
     /// The ring epoch that replica messages carry.
@@ -241,13 +275,14 @@ impl Coordination {
         self.view.topology.epoch()
     }
 
-    /// Waits for the newer ring that a replica reported. Returns this context with a view of that
-    /// epoch, or `None` if none arrives before the deadline.
-    pub(crate) async fn caught_up(&self, StaleEpoch { epoch }: StaleEpoch) -> Option<Rc<Self>> {
+    /// Waits for the newer epoch that a replica reported, and returns this context with its view.
+    /// Returns `None` at the deadline, or if the table with this storage name has been dropped.
+    pub(crate) async fn caught_up(&self, StaleEpoch { epoch }: StaleEpoch, table: &str) -> Option<Rc<Self>> {
         self.metrics.stale_epochs.inc();
         self.rings.do_send(HeardOfRing { epoch });
         let view = timeout_at(self.deadline, self.views.of_epoch(epoch)).await.ok()?;
-        (Instant::now() < self.deadline).then(|| Rc::new(Self { view, is_newer: true, ..self.clone() }))
+        let may_go_on = Instant::now() < self.deadline && view.stored_table(table).is_some();
+        may_go_on.then(|| Rc::new(Self { view, is_newer: true, ..self.clone() }))
     }
 
     /// The table with this name.

@@ -33,9 +33,14 @@ impl Covers {
                 place.insert(choose(view, &view.ring().partition_ids().collect(), replicas, |_, _| true)?)
             }
         };
-        let parts = whole.iter().map(|(node, partitions)| (node.clone(), partitions.shared_with(wanted)));
-        Some(parts.filter(|(_, partitions)| !partitions.is_empty()).collect())
+        Some(part_of(whole, wanted))
     }
+}
+
+/// Returns the part of a cover that has the `wanted` partitions.
+pub(super) fn part_of(whole: &Cover, wanted: &PartitionSet) -> Cover {
+    let parts = whole.iter().map(|(node, partitions)| (node.clone(), partitions.shared_with(wanted)));
+    parts.filter(|(_, partitions)| !partitions.is_empty()).collect()
 }
 
 /// Returns few usable nodes that together hold these partitions, from this node's zone if possible.

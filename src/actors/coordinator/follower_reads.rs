@@ -1,51 +1,140 @@
-//! Tracks the logs for which one replica may answer an eventually consistent read.
+//! Tracks which replicas of leader tables are current, and so may answer a read alone.
 //!
 //! This is not an actor: the coordinator shares it with its reads. `dynamo::leaders::freshness`
-//! decides, and this node's shards carry the polls. Each view of the cluster gets a new one.
+//! decides, and this node's shards carry the polls. No read waits for a poll.
 
-use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::cell::{OnceCell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
+use std::time::Duration;
 
 use actix::Recipient;
+use smallvec::SmallVec;
 use tokio::time::Instant;
 
-use crate::dynamo::leaders::freshness::Freshness;
+use crate::dynamo::indexes::merge::Cover;
+use crate::dynamo::indexes::partition_set::PartitionSet;
+use crate::dynamo::leaders::freshness::{Freshness, PollPace, STALENESS_MAX};
 use crate::dynamo::leaders::log::LogId;
+use crate::dynamo::node_id::NodeId;
+use crate::dynamo::ring::PartitionId;
+use crate::item::TableId;
+use crate::messages::cluster::View;
 use crate::messages::leaders::PollReplicas;
+use crate::system::boxed_task::spawn_boxed;
 
 pub(crate) struct FollowerReads {
     /// This node's shards, in order.
     shards: Vec<Recipient<PollReplicas>>,
-    logs: RefCell<BTreeMap<LogId, Freshness>>,
+    tables: RefCell<BTreeMap<TableId, Table>>,
     began: Instant,
+}
+
+#[derive(Default)]
+struct Table {
+    logs: BTreeMap<PartitionId, Log>,
+    /// Counts the reads of all partitions.
+    pace: PollPace,
+    /// Spares such a read a look at each log. It holds until this time.
+    summary: Option<(Rc<CurrentReplicas>, Duration)>,
+}
+
+#[derive(Default)]
+struct Log {
+    pace: PollPace,
+    freshness: Freshness,
+}
+
+/// The partitions of a table in which each node is current.
+#[derive(Default)]
+pub(super) struct CurrentReplicas {
+    partitions: BTreeMap<NodeId, PartitionSet>,
+    /// The nodes that a read of all these partitions asks while none of them fails.
+    pub(super) usual_cover: OnceCell<Option<Cover>>,
+}
+
+impl CurrentReplicas {
+    pub(super) fn contains(&self, node: &NodeId, partition: PartitionId) -> bool {
+        self.partitions.get(node).is_some_and(|partitions| partitions.contains(partition))
+    }
+
+    pub(super) fn insert(&mut self, node: &NodeId, partition: PartitionId) {
+        self.partitions.entry(node.clone()).or_default().insert(partition);
+    }
 }
 
 impl FollowerReads {
     pub(super) fn new(shards: Vec<Recipient<PollReplicas>>) -> Rc<Self> {
-        Rc::new(Self { shards, logs: RefCell::default(), began: Instant::now() })
+        Rc::new(Self { shards, tables: RefCell::default(), began: Instant::now() })
     }
 
-    /// Returns one that knows nothing yet, because the replicas may have changed.
-    pub(super) fn for_next_view(&self) -> Rc<Self> {
-        Self::new(self.shards.clone())
-    }
-
-    /// Counts a read, and returns whether any one replica may answer it.
-    pub(super) fn allows_single_replica(self: &Rc<Self>, log: LogId, fence: u64) -> bool {
-        let now = self.began.elapsed();
-        let mut logs = self.logs.borrow_mut();
-        let freshness = logs.entry(log).or_default();
-        if let Some(expected) = freshness.count_read(now) {
-            let shard = &self.shards[log.partition.shard_of(self.shards.len())];
-            let poll = shard.send(PollReplicas { log, fence, expected });
-            let reads = Rc::clone(self);
-            actix::spawn(async move {
-                if let Ok(Some(replicas)) = poll.await {
-                    reads.logs.borrow_mut().entry(log).or_default().polled(now, &replicas);
-                }
-            });
+    /// A replica stays current in the next view, but the covers may change.
+    pub(super) fn view_changed(&self, view: &View) {
+        let live: BTreeSet<TableId> = view.tables.iter().map(|table| table.id).collect();
+        let mut tables = self.tables.borrow_mut();
+        tables.retain(|id, _| live.contains(id));
+        for table in tables.values_mut() {
+            table.summary = None;
         }
-        freshness.allows_single_replica(now)
     }
+
+    /// Counts a read of one partition, and returns its current replicas.
+    pub(super) fn read_partition(self: &Rc<Self>, id: LogId) -> SmallVec<[NodeId; 3]> {
+        let now = self.began.elapsed();
+        let mut tables = self.tables.borrow_mut();
+        let log = tables.entry(id.table).or_default().logs.entry(id.partition).or_default();
+        if log.pace.count_read(now) {
+            self.poll(id.partition.shard_of(self.shards.len()), PollReplicas(vec![(id, log.freshness.expected())]));
+        }
+        log.freshness.current(now).map(|(node, _)| node.clone()).collect()
+    }
+
+    /// Counts a read of many partitions, and returns the current replicas of the whole table.
+    pub(super) fn read_table(self: &Rc<Self>, id: TableId, view: &View) -> Rc<CurrentReplicas> {
+        let now = self.began.elapsed();
+        let mut tables = self.tables.borrow_mut();
+        let table = tables.entry(id).or_default();
+        if table.pace.count_read(now) {
+            let mut by_shard = vec![Vec::new(); self.shards.len()];
+            for partition in view.ring().partition_ids() {
+                let expected = table.logs.entry(partition).or_default().freshness.expected();
+                by_shard[partition.shard_of(self.shards.len())].push((LogId { partition, table: id }, expected));
+            }
+            for (shard, logs) in by_shard.into_iter().enumerate() {
+                self.poll(shard, PollReplicas(logs));
+            }
+        }
+        table.summary.take_if(|(_, until)| *until <= now);
+        let (current, _) = table.summary.get_or_insert_with(|| summarize(&table.logs, now));
+        Rc::clone(current)
+    }
+
+    fn poll(self: &Rc<Self>, shard: usize, asked: PollReplicas) {
+        let began = self.began.elapsed();
+        // The polls of single logs are too frequent for a new summary after each.
+        let renews_summary = asked.0.len() > 1;
+        let polls = self.shards[shard].send(asked);
+        let reads = Rc::clone(self);
+        spawn_boxed(async move {
+            for (id, poll) in polls.await.unwrap_or_default() {
+                if let Some(table) = reads.tables.borrow_mut().get_mut(&id.table) {
+                    table.logs.entry(id.partition).or_default().freshness.polled(began, &poll);
+                    table.summary.take_if(|_| renews_summary);
+                }
+            }
+        });
+    }
+}
+
+/// Returns the current replicas, and a time until which all of them stay so.
+fn summarize(logs: &BTreeMap<PartitionId, Log>, now: Duration) -> (Rc<CurrentReplicas>, Duration) {
+    let mut current = CurrentReplicas::default();
+    let mut first_end = now + STALENESS_MAX;
+    for (partition, log) in logs {
+        for (node, until) in log.freshness.current(now) {
+            current.insert(node, *partition);
+            first_end = first_end.min(*until);
+        }
+    }
+    (Rc::new(current), first_end)
 }

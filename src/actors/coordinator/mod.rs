@@ -12,6 +12,8 @@ pub mod coordination;
 mod covers;
 mod follower_reads;
 mod hedging;
+mod index_sources;
+mod item_checks;
 mod leader_tables;
 mod range_reads;
 pub mod read_routing;

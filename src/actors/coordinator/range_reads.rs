@@ -217,9 +217,13 @@ impl RangeReader {
             if tally.verdict() == Verdict::Reached {
                 return Ok(merge(tally.into_answers().collect(), range, self.conflict));
             }
+            if let Some(terms) = self.terms.or_majority() {
+                self.terms = terms;
+                continue;
+            }
             let failed = not_reached(&order, &tally, needed);
             let Some(stale) = newest(tally.failures().map(|(_, error)| error)) else { return Err(failed) };
-            self.cx = self.cx.caught_up(stale).await.ok_or(failed)?;
+            self.cx = self.cx.caught_up(stale, &self.table).await.ok_or(failed)?;
             self.avoided.clear();
         }
     }

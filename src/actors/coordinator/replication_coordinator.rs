@@ -27,6 +27,7 @@ use super::coordinate_where::coordinate_where;
 use super::coordination::{Coordination, Permit, ReplicaRecipients, Replicas, Terms, grouped};
 use super::covers::Covers;
 use super::follower_reads::FollowerReads;
+use super::item_checks::check_index_rules;
 use super::leader_tables::PlainWrite;
 use super::read_routing::ReadRouting;
 use super::replicas::KeyRead;
@@ -341,12 +342,7 @@ fn key_write(cx: &Coordination, put: Put) -> Result<KeyWrite, PutError> {
     let item = Item::from_bytes(&put.item).map_err(|error| PutError::InvalidItem { reason: error.to_string() })?;
     item.validate().map_err(|error| PutError::InvalidItem { reason: error.to_string() })?;
     let key = cx.record_key(table, &table.key_of(&item)?);
-    // A backup may hold items that are older than an index of their table.
-    if !table.settings.later.is_restoring {
-        let rules = cx.view.index_rules(table);
-        rules.check(&item).map_err(|error| PutError::InvalidItem { reason: error.to_string() })?;
-        rules.check_vectors(None, &item).map_err(|error| PutError::InvalidItem { reason: error.to_string() })?;
-    }
+    check_index_rules(&cx.view, table, &item)?;
     let terms = cx.terms(table, None, put.w)?;
     // Once a restore has ended, consistent reads must find its items without waiting for hints.
     let terms = if table.settings.later.is_restoring { terms.strictly() } else { terms };
@@ -488,7 +484,7 @@ async fn read_surely(
 ) -> Result<GetReply, GetError> {
     if cx.epoch() < least_epoch {
         // The caller has learned of the new ring slightly before this coordinator.
-        cx = cx.caught_up(StaleEpoch { epoch: least_epoch }).await.unwrap_or(cx);
+        cx = cx.caught_up(StaleEpoch { epoch: least_epoch }, read.key.table()).await.unwrap_or(cx);
     }
     let decides = least_epoch > 0;
     let found = loop {
@@ -498,7 +494,7 @@ async fn read_surely(
         // A write based on this read would lose to the version from the later tenure, so catch up
         // first.
         let stale = StaleEpoch { epoch };
-        cx = cx.caught_up(stale).await.ok_or_else(|| too_old(&cx, read.terms, stale))?;
+        cx = cx.caught_up(stale, read.key.table()).await.ok_or_else(|| too_old(&cx, read.terms, stale))?;
     };
     if puts_back && !found.is_empty() {
         put_back(Rc::clone(&cx), read.clone(), found.clone()).await.map_err(not_put_back)?;
@@ -748,7 +744,9 @@ impl Handler<ViewChanged> for ReplicationCoordinator {
 
     fn handle(&mut self, ViewChanged(view): ViewChanged, _: &mut Self::Context) {
         self.routing.view_changed(&view);
-        self.follower_reads = self.follower_reads.as_deref().map(FollowerReads::for_next_view);
+        if let Some(reads) = &self.follower_reads {
+            reads.view_changed(&view);
+        }
         self.covers = Rc::default();
         self.views.replace(Arc::clone(&view));
         self.told.send_replace(Arc::clone(&view));

@@ -7,6 +7,9 @@
 //! It leaves half of the time to requests. A delete is conditional and removes only the version
 //! that met the condition, so a renewed item stays. If the node dies, the partition's next
 //! sequencer takes over.
+//!
+//! The node may have missed a change of the setting. So it first finds an item due, then confirms
+//! its metadata, and only then deletes the item. Expiry pauses while the metadata has no leader.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -22,10 +25,11 @@ use super::pace;
 use crate::dynamo::indexes::partition_set::PartitionSet;
 use crate::item::due_list::DueList;
 use crate::item::expiry::{expired_by, removal};
-use crate::item::{Item, Step, TableSchema};
+use crate::item::{Item, Step, TableBinding, TableSchema};
 use crate::messages::TraceId;
 use crate::messages::cluster::{View, WallClock};
 use crate::messages::index::ListDue;
+use crate::messages::metadata::ConfirmMetadata;
 use crate::messages::modify::Modify;
 use crate::metrics::Metrics;
 use crate::system::boxed_task::spawn_boxed;
@@ -36,6 +40,8 @@ pub struct ExpirerParts {
     pub due: Recipient<ListDue>,
     /// Deletes items.
     pub modify: Recipient<Modify>,
+    /// Confirms that the view is current.
+    pub confirm: Recipient<ConfirmMetadata>,
     /// The current view of the cluster.
     pub views: watch::Receiver<Arc<View>>,
     pub wall: WallClock,
@@ -103,6 +109,12 @@ impl Walk<'_> {
             let now_ms = (self.parts.wall)();
             let items = page.items.into_iter().filter_map(|(_, bytes)| Item::from_bytes(&bytes).ok());
             let mut removals = items.filter_map(|item| self.removal(&item, now_ms)).peekable();
+            if removals.peek().is_some()
+                && let Err(error) = self.parts.confirm.send(ConfirmMetadata).await?
+            {
+                debug!(%error, table = %self.table.name, "expired items stay until the next round");
+                return Ok(());
+            }
             while removals.peek().is_some() && self.is_expiring() {
                 let burst = removals.by_ref().take(pace::burst(self.round_began.elapsed()));
                 join_all(burst.map(|removal| self.delete(removal))).await;
@@ -135,7 +147,7 @@ impl Walk<'_> {
         let until = expired_by(item, self.attribute, now_ms)?;
         Some(Modify {
             trace: TraceId::default(),
-            table: self.table.name.to_string(),
+            table: TableBinding::of(self.table).to_string(),
             key: self.table.key_of(item).ok()?.to_bytes(),
             step: Step::Expire(removal(self.attribute, until)),
             timeout_ms: None,

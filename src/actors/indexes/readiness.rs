@@ -34,10 +34,13 @@ pub(crate) fn is_active(row: &IndexRow, table: &TableSchema, view: &View) -> boo
     }
     let quorums = view.quorums(&table.storage_name(), None, None);
     let waits_for_build = |partition: PartitionId| {
-        let (replicas, _) = replicas_of(&view.topology, partition, quorums, false, |_| true);
-        let is_built = replicas.reading().iter().any(|replica| built.contains(&replica.node));
-        let is_building = replicas.reading().iter().any(|replica| building.contains(&replica.node));
-        is_building && !is_built
+        let (replicas, quorum) = replicas_of(&view.topology, partition, quorums, false, |_| true);
+        let count = |nodes: &BTreeSet<&NodeId>| {
+            replicas.reading().iter().filter(|replica| nodes.contains(&replica.node)).count()
+        };
+        // A query of a leader table may have to read a majority.
+        let needed = if table.has_leader() { quorum.r() } else { 1 };
+        count(&building) > 0 && count(&built) < needed
     };
     !view.ring().partition_ids().any(waits_for_build)
 }

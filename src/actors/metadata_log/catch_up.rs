@@ -12,14 +12,14 @@
 //! change. The log resumes once the leader is reachable, and its state is published only when it is
 //! newer than the adopted one.
 
-use std::cmp::Reverse;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{Addr, AsyncContext as _, Context, Handler, Message};
-use bytes::Bytes;
-use futures_util::future::join_all;
-use tokio::time::timeout;
+use actix::{ActorFutureExt, Addr, AsyncContext as _, Context, Handler, Message, ResponseFuture, WrapFuture};
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
 use super::log_recipients::LogRecipients;
@@ -28,11 +28,9 @@ use crate::actors::coordinator::coordination::ask;
 use crate::calendar::utc;
 use crate::consensus::LogRole;
 use crate::dynamo::node_id::NodeId;
-use crate::messages::LinkError;
-use crate::messages::metadata::{FetchMetadata, FetchedMetadata, HeardOfRing, MetadataChanged, ReadEpoch};
+use crate::messages::metadata::{CatchUp, FetchMetadata, FetchedMetadata, HeardOfRing, MetadataChanged, ReadEpoch};
 use crate::messages::together::Together;
 use crate::metadata::Metadata;
-use crate::system::boxed_task::spawn_boxed;
 
 /// How long to wait for the leader to deliver a change before asking the peers.
 const LEADER_FIRST: Duration = Duration::from_millis(200);
@@ -40,10 +38,13 @@ const LEADER_FIRST: Duration = Duration::from_millis(200);
 /// A peer that does not report its revision or metadata within this time is skipped.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The result of asking the peers: newer metadata and its source, if any peer had some.
+/// The pause before a node looks again whether its workers have taken a change.
+const IN_FORCE_INTERVAL: Duration = Duration::from_millis(1);
+
+/// Brings committed metadata from a peer. The reply says whether this node now has all of it.
 #[derive(Message)]
-#[rtype(result = "()")]
-pub(super) struct CaughtUp(Option<(NodeId, FetchedMetadata)>);
+#[rtype(result = "bool")]
+pub(super) struct Adopt(pub(super) FetchedMetadata);
 
 impl MetadataLog {
     /// Returns the effective metadata, which all actors of this node use.
@@ -68,25 +69,57 @@ impl MetadataLog {
         }
         self.told = Arc::clone(newer);
         self.told_index = index;
+        self.contacts.borrow_mut().metadata = Arc::clone(newer);
         for follower in &self.followers {
             follower.do_send(MetadataChanged(Arc::clone(&self.told)));
         }
         self.in_force.announced(self.told.revision());
     }
 
+    /// Returns the effective metadata, if it is newer than this revision.
+    pub(super) fn metadata_after(&self, known: u64) -> Option<FetchedMetadata> {
+        (self.told.revision() > known).then(|| FetchedMetadata { index: self.told_index, state: self.told.to_bytes() })
+    }
+
+    /// Returns a wait until every request sees the metadata that is effective when the wait begins.
+    pub(super) fn until_in_force(&self) -> impl Future<Output = ()> + use<> {
+        let contacts = Rc::clone(&self.contacts);
+        let in_force = Rc::clone(self.in_force.revision());
+        async move {
+            let revision = contacts.borrow().metadata.revision();
+            while in_force.get() < revision {
+                sleep(IN_FORCE_INTERVAL).await;
+            }
+        }
+    }
+
+    /// Asks the peers for a change of which this node has heard, unless its leader delivers it.
+    pub(super) fn catch_up_unless(&mut self, has_it: impl Fn(&Metadata) -> bool + 'static, ctx: &mut Context<Self>) {
+        if has_it(&self.told) {
+            return;
+        }
+        self.ask_around(ctx);
+        ctx.run_later(LEADER_FIRST, move |log, ctx| {
+            if !has_it(&log.told) {
+                log.catch_up(ctx);
+            }
+        });
+    }
+
     /// Asks the peers for newer metadata if this node knows no leader, or cannot write its log.
-    pub(super) fn ask_around(&mut self, ctx: &Context<Self>) {
+    pub(super) fn ask_around(&mut self, ctx: &mut Context<Self>) {
         if self.group.role() == LogRole::Leaderless || self.disk.is_stalled() {
             self.catch_up(ctx);
         }
     }
 
     /// Starts asking the peers, unless that is already in progress.
-    fn catch_up(&mut self, ctx: &Context<Self>) {
+    fn catch_up(&mut self, ctx: &mut Context<Self>) {
         if std::mem::replace(&mut self.catches_up, true) {
             return;
         }
-        spawn_boxed(ask_the_furthest(self.reached_peers(), self.told.revision(), ctx.address()));
+        let asked = catch_up_with(self.reached_peers(), self.told.revision(), ctx.address());
+        ctx.spawn(asked.into_actor(self).map(|_, log, _| log.catches_up = false));
     }
 
     pub(super) fn reached_peers(&self) -> Vec<(NodeId, LogRecipients)> {
@@ -95,44 +128,65 @@ impl MetadataLog {
     }
 }
 
-/// Asks all peers for their revision, then fetches the metadata from the furthest one that answers.
-pub(super) async fn ask_the_furthest(peers: Vec<(NodeId, LogRecipients)>, known: u64, here: Addr<MetadataLog>) {
-    let how_far = |(node, peer): (NodeId, LogRecipients)| async move {
-        let revision: Result<u64, LinkError> = timeout(ANSWER_TIMEOUT, ask(Some(&peer.epoch), ReadEpoch)).await.ok()?;
-        Some((revision.ok().filter(|revision| *revision > known)?, node, peer))
+/// Adopts the metadata of each peer that is ahead, as soon as it answers. Returns the number of
+/// peers with which this node has caught up.
+pub(super) async fn catch_up_with(
+    peers: Vec<(NodeId, LogRecipients)>,
+    mut known: u64,
+    here: Addr<MetadataLog>,
+) -> usize {
+    let how_far = |(_, peer): (NodeId, LogRecipients)| async move {
+        let revision = timeout(ANSWER_TIMEOUT, ask(Some(&peer.epoch), ReadEpoch)).await;
+        (revision, peer)
     };
-    let mut further: Vec<_> = join_all(peers.into_iter().map(how_far)).await.into_iter().flatten().collect();
-    further.sort_by_key(|(revision, ..)| Reverse(*revision));
-    for (_, node, peer) in further {
-        let fetched: Result<Option<FetchedMetadata>, LinkError> =
-            timeout(ANSWER_TIMEOUT, ask(Some(&peer.fetch), FetchMetadata { known })).await.unwrap_or(Ok(None));
-        if let Ok(Some(fetched)) = fetched {
-            return here.do_send(CaughtUp(Some((node, fetched))));
+    let mut answers: FuturesUnordered<_> = peers.into_iter().map(how_far).collect();
+    let mut caught_up = 0;
+    while let Some(answer) = answers.next().await {
+        let (Ok(Ok(revision)), peer) = answer else { continue };
+        if revision > known
+            && let Ok(Ok(Some(newer))) = timeout(ANSWER_TIMEOUT, ask(Some(&peer.fetch), FetchMetadata { known })).await
+            && here.send(Adopt(newer)).await == Ok(true)
+        {
+            known = revision;
         }
+        caught_up += usize::from(revision <= known);
     }
-    here.do_send(CaughtUp(None));
+    caught_up
 }
 
-impl Handler<CaughtUp> for MetadataLog {
-    type Result = ();
+impl Handler<Adopt> for MetadataLog {
+    type Result = bool;
 
-    fn handle(&mut self, CaughtUp(told): CaughtUp, _: &mut Self::Context) {
-        self.catches_up = false;
-        let Some((peer, FetchedMetadata { index, state })) = told else { return };
+    fn handle(&mut self, Adopt(FetchedMetadata { index, state }): Adopt, _: &mut Self::Context) -> bool {
         let Some(metadata) = Metadata::from_bytes(&state) else {
-            return warn!(%peer, "ignoring a peer's metadata that this version cannot read");
+            warn!("ignoring a peer's metadata that this version cannot read");
+            return false;
         };
+        if metadata.revision() <= self.told.revision() {
+            return true;
+        }
         // Such metadata is of another history, and would make this node forget tables.
         if metadata.counters() < self.told.counters() || !self.told.tables_lost_to(&metadata).is_empty() {
-            return;
+            return false;
         }
-        let before = self.told.revision();
         self.publish_metadata(&Arc::new(metadata), index);
-        if self.told.revision() > before {
-            self.metrics.metadata.taken_over.inc();
-            let (revision, log_behind) = (self.told.revision(), self.log_behind());
-            info!(%peer, epoch = revision, log_behind, "this node's log is behind: adopted newer metadata from a peer");
-        }
+        self.metrics.metadata.taken_over.inc();
+        let (revision, log_behind) = (self.told.revision(), self.log_behind());
+        info!(epoch = revision, log_behind, "this node's log is behind: adopted newer metadata from a peer");
+        true
+    }
+}
+
+impl Handler<CatchUp> for MetadataLog {
+    type Result = ResponseFuture<()>;
+
+    fn handle(&mut self, _: CatchUp, ctx: &mut Self::Context) -> Self::Result {
+        let asked = catch_up_with(self.reached_peers(), self.told.revision(), ctx.address());
+        let in_force = self.until_in_force();
+        Box::pin(async move {
+            asked.await;
+            in_force.await;
+        })
     }
 }
 
@@ -141,14 +195,7 @@ impl Handler<HeardOfRing> for MetadataLog {
     type Result = ();
 
     fn handle(&mut self, HeardOfRing { epoch }: HeardOfRing, ctx: &mut Self::Context) {
-        if self.told.topology().epoch() >= epoch {
-            return;
-        }
-        ctx.run_later(LEADER_FIRST, move |log, ctx| {
-            if log.told.topology().epoch() < epoch {
-                log.catch_up(ctx);
-            }
-        });
+        self.catch_up_unless(move |metadata| metadata.topology().epoch() >= epoch, ctx);
     }
 }
 
@@ -165,12 +212,8 @@ impl Handler<Together<FetchMetadata>> for MetadataLog {
     type Result = ();
 
     fn handle(&mut self, Together { requests, answers }: Together<FetchMetadata>, _: &mut Self::Context) {
-        let mut bytes: Option<Bytes> = None;
         for (at, FetchMetadata { known }) in requests.into_iter().enumerate() {
-            let newer = (self.told.revision() > known)
-                .then(|| bytes.get_or_insert_with(|| self.told.to_bytes()).clone())
-                .map(|state| FetchedMetadata { index: self.told_index, state });
-            answers.give(at, Ok(newer));
+            answers.give(at, Ok(self.metadata_after(known)));
         }
     }
 }

@@ -3,7 +3,9 @@
 use actix::dev::ToEnvelope;
 use actix::{Actor, Addr, Handler, Recipient};
 
-use crate::messages::metadata::{EnrolLog, FetchMetadata, Propose, ReadEpoch, StepLog};
+use crate::messages::metadata::{
+    EnrolLog, FetchMetadata, ProbeMetadata, Propose, ReadCommitted, ReadEpoch, RelayProposal, StepLog,
+};
 use crate::messages::together::Together;
 
 /// One member of the log.
@@ -19,6 +21,9 @@ pub struct LogRecipients {
     pub epoch: Recipient<Together<ReadEpoch>>,
     /// Returns its effective metadata.
     pub fetch: Recipient<Together<FetchMetadata>>,
+    pub(crate) committed: Recipient<Together<ReadCommitted>>,
+    pub(crate) relay: Recipient<Together<RelayProposal>>,
+    pub(crate) probe: Recipient<Together<ProbeMetadata>>,
 }
 
 impl LogRecipients {
@@ -30,12 +35,18 @@ impl LogRecipients {
             + Handler<Together<EnrolLog>>
             + Handler<Together<Propose>>
             + Handler<Together<ReadEpoch>>
-            + Handler<Together<FetchMetadata>>,
+            + Handler<Together<FetchMetadata>>
+            + Handler<Together<ReadCommitted>>
+            + Handler<Together<RelayProposal>>
+            + Handler<Together<ProbeMetadata>>,
         A::Context: ToEnvelope<A, Together<StepLog>>
             + ToEnvelope<A, Together<EnrolLog>>
             + ToEnvelope<A, Together<Propose>>
             + ToEnvelope<A, Together<ReadEpoch>>
-            + ToEnvelope<A, Together<FetchMetadata>>,
+            + ToEnvelope<A, Together<FetchMetadata>>
+            + ToEnvelope<A, Together<ReadCommitted>>
+            + ToEnvelope<A, Together<RelayProposal>>
+            + ToEnvelope<A, Together<ProbeMetadata>>,
     {
         Self {
             step: address.clone().recipient(),
@@ -43,6 +54,9 @@ impl LogRecipients {
             propose: address.clone().recipient(),
             epoch: address.clone().recipient(),
             fetch: address.clone().recipient(),
+            committed: address.clone().recipient(),
+            relay: address.clone().recipient(),
+            probe: address.clone().recipient(),
         }
     }
 }

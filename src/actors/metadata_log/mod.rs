@@ -8,13 +8,17 @@
 
 mod catch_up;
 pub(super) mod change_metadata;
+mod confirm;
+mod contacts;
 mod in_force;
 mod log_lines;
 pub mod log_on_disk;
 pub mod log_recipients;
 mod mixed_versions;
 mod recover;
+mod relays;
 pub(super) mod roll_call;
+mod spreading;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,6 +35,8 @@ use tracing::{error, info, warn};
 
 use crate::actors::bridge::peer_register::PeerRegister;
 use crate::actors::metadata_log::change_metadata::{Leader, Proposer, change_metadata};
+use crate::actors::metadata_log::confirm::Confirmations;
+use crate::actors::metadata_log::contacts::Contacts;
 use crate::actors::metadata_log::in_force::InForce;
 use crate::actors::metadata_log::log_lines::{log_command, log_leader, log_voter_change};
 use crate::actors::metadata_log::log_on_disk::{LoadedLog, LogOnDisk, LogWritten, by_number};
@@ -48,7 +54,7 @@ use crate::messages::cluster::{FoundedCluster, LinksChanged, View, ViewChanged};
 use crate::messages::detection::SilenceChanged;
 use crate::messages::metadata::{
     AwaitViewOf, ChangeError, ChangeTables, DescribeMetadata, EnrolLog, FollowMetadata, MetadataChanged,
-    MetadataStatus, Propose, ProposeError, StepLog,
+    MetadataStatus, Propose, ProposeError, ReadEnforcedEpoch, StepLog,
 };
 use crate::messages::ring::ChangeRing;
 use crate::messages::storage::StorageFailed;
@@ -94,6 +100,8 @@ pub struct MetadataLogParts {
     pub committer: Box<dyn Committer>,
     /// Notified when the storage has failed and the process must end.
     pub storage_failed: Recipient<StorageFailed>,
+    /// Any shard. All of them inherit the epoch that one has stored.
+    pub shard: Recipient<ReadEnforcedEpoch>,
     /// Seeds the election timeouts and the numbers of proposals.
     pub seed: u64,
     pub metrics: Metrics,
@@ -143,6 +151,9 @@ pub struct MetadataLog {
     is_refused: bool,
     /// The current leader, shared with the futures of running changes.
     leader: Rc<RefCell<Leader>>,
+    contacts: Rc<RefCell<Contacts>>,
+    confirmations: Confirmations,
+    shard: Recipient<ReadEnforcedEpoch>,
     in_force: InForce,
     /// Knows the peers' versions.
     register: Arc<PeerRegister>,
@@ -195,10 +206,12 @@ impl MetadataLog {
             info!(id, voters = group.electorate().voters.len(), "metadata log created");
         }
         let in_force = InForce::at(known.revision().max(metadata.revision()));
+        let told = Arc::new(newest(&known, &metadata).clone());
+        let contacts = Contacts { metadata: Arc::clone(&told), answering: BTreeMap::new() };
         let mut log = Self {
             view,
             peers: Rc::new(parts.peers),
-            told: Arc::new(newest(&known, &metadata).clone()),
+            told,
             told_index: group.applied(),
             catches_up: false,
             group,
@@ -213,6 +226,9 @@ impl MetadataLog {
             led: Instant::now(),
             is_refused: false,
             leader: Rc::default(),
+            contacts: Rc::new(RefCell::new(contacts)),
+            confirmations: Confirmations::default(),
+            shard: parts.shard,
             in_force,
             register: Arc::default(),
             level_proposed: None,
@@ -266,6 +282,7 @@ impl MetadataLog {
             self.disk.write(changes, then);
         }
         self.tell();
+        self.answer_reads();
     }
 
     fn send(&self, node: &NodeId, messages: Vec<LogMessage>, here: &Addr<Self>) {
@@ -389,7 +406,7 @@ impl MetadataLog {
 
     /// Periodic upkeep of the log's members: enrols this node or, as the leader, adjusts the
     /// voters.
-    fn care(&mut self, ctx: &Context<Self>) {
+    fn care(&mut self, ctx: &mut Context<Self>) {
         if self.group.role() != LogRole::Leaderless {
             self.led = Instant::now();
         }
@@ -488,11 +505,16 @@ impl MetadataLog {
     fn proposer(&self, ctx: &Context<Self>) -> Proposer {
         Proposer {
             leader: Rc::clone(&self.leader),
-            applied: Rc::clone(self.in_force.revision()),
-            here: ctx.address().recipient(),
+            local: self.view.local.clone(),
+            here: LogRecipients::of(&ctx.address()),
             peers: Rc::clone(&self.peers),
-            silent: self.silent.clone(),
+            contacts: Rc::clone(&self.contacts),
         }
+    }
+
+    fn update_contacts(&self) {
+        let answering = self.reached_peers().into_iter().filter(|(node, _)| !self.silent.contains(node));
+        self.contacts.borrow_mut().answering = answering.collect();
     }
 
     /// Restarts the local log under a new id, because it is not the log that the others know.
@@ -718,6 +740,7 @@ impl Handler<ViewChanged> for MetadataLog {
             }
         }
         self.view = view;
+        self.update_contacts();
     }
 }
 
@@ -728,6 +751,7 @@ impl Handler<LinksChanged<LogRecipients>> for MetadataLog {
         self.away.retain(|node, _| peers.contains_key(node));
         self.numbers.retain(|node, _| peers.contains_key(node));
         self.peers = Rc::new(peers);
+        self.update_contacts();
     }
 }
 
@@ -736,5 +760,6 @@ impl Handler<SilenceChanged> for MetadataLog {
 
     fn handle(&mut self, SilenceChanged(silent): SilenceChanged, _: &mut Self::Context) {
         self.silent = silent;
+        self.update_contacts();
     }
 }

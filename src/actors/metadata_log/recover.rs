@@ -23,7 +23,7 @@ use rand::RngExt as _;
 use tracing::warn;
 
 use super::MetadataLog;
-use super::catch_up::ask_the_furthest;
+use super::catch_up::catch_up_with;
 use super::log_recipients::LogRecipients;
 use super::mixed_versions::due_raise;
 use super::roll_call::Findings;
@@ -58,7 +58,7 @@ async fn recover(
     request: RecoverMetadata,
 ) -> Result<Recovery, RecoverError> {
     // Its result reaches the log's mailbox before `Decide` does.
-    ask_the_furthest(peers, known, here.clone()).await;
+    catch_up_with(peers, known, here.clone()).await;
     here.send(Decide(request)).await.unwrap_or(Err(RecoverError::Unknown))
 }
 

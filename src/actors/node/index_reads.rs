@@ -92,6 +92,7 @@ impl Node {
             return Ok(());
         }
         let stale = read.partitions.iter().find_map(|partition| self.ring.refuses(partition, read.epoch));
+        let stale = stale.or_else(|| self.ring.refuses_table(&read.table, read.epoch));
         stale.map_or(Ok(()), |stale| Err(stale.into()))
     }
 

@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use actix::{Handler, Message, MessageResult, Recipient, ResponseFuture, WeakAddr};
-use futures_util::future::join_all;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -14,7 +13,7 @@ use super::Node;
 use super::logs::{Effect, Fetching, Logs, Sent, TICK};
 use super::lookups::Demand;
 use super::node_parts::StorageKey;
-use crate::dynamo::leaders::freshness::ReplicaProgress;
+use crate::dynamo::leaders::freshness::{POLL_TIMEOUT, Poll};
 use crate::dynamo::leaders::log::{LogId, Position};
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
@@ -23,12 +22,12 @@ use crate::dynamo::versions::siblings::Siblings;
 use crate::item::{Action, Conflict, Modification, Step};
 use crate::messages::cluster::LinksChanged;
 use crate::messages::leaders::{
-    CopyLogs, DrainLogs, FetchRecords, LeadError, LeaderRead, LogError, LogReply, LogStep, PollReplicas, Proposal,
-    ProposeWrite, ReadAsLeader, RestoreLog, StepPartitionLog, SurveyLogs, TakeTurn, TakeTurns,
+    CopyLogs, DrainLogs, FetchRecords, LeadError, LeaderRead, LogError, LogReply, PollReplicas, Proposal, ProposeWrite,
+    ReadAsLeader, RestoreLog, StepPartitionLog, SurveyLogs, TakeTurn, TakeTurns,
 };
 use crate::messages::metadata::HeardOfRing;
 use crate::messages::modify::Modify;
-use crate::messages::replica::{Slot, WriteReplica};
+use crate::messages::replica::{ANY_EPOCH, Slot, WriteReplica};
 use crate::messages::storage::StorageFailed;
 use crate::messages::streams::{DrainFeed, FeedError, FeedShard};
 use crate::messages::together::{Answers, ReplyTo, Together};
@@ -203,7 +202,7 @@ impl Node {
     fn keep_hint(&mut self, target: NodeId, key: RecordKey, siblings: Siblings) {
         let write = WriteReplica {
             trace: TraceId::default(),
-            epoch: 0,
+            epoch: ANY_EPOCH,
             key,
             slot: Slot::HintFor(target),
             siblings,
@@ -250,24 +249,28 @@ impl Node {
         );
     }
 
-    fn poll_replicas(&mut self, poll: PollReplicas) -> Option<ResponseFuture<Option<Vec<ReplicaProgress>>>> {
-        let (own, others) = self.logs.begin_poll(poll)?;
-        let mut replies = Vec::new();
-        for node in others {
-            let step = LogStep::Poll { fence: poll.fence, expected: poll.expected };
-            let (request, reply) = Together::alone(StepPartitionLog { log: poll.log, step });
-            self.log_driver.peers.get(&node)?.do_send(request);
+    fn poll_replicas(&mut self, asked: PollReplicas) -> ResponseFuture<BTreeMap<LogId, Poll>> {
+        let (mut polls, steps) = self.logs.begin_polls(asked);
+        let mut asked_peers = Vec::new();
+        for (node, steps) in steps {
+            let Some(peer) = self.log_driver.peers.get(&node) else { continue };
+            let logs: Vec<LogId> = steps.iter().map(|step| step.log).collect();
+            let (request, replies) = Together::gathered(steps);
+            peer.do_send(request);
             self.metrics.leaders.messages.inc();
-            replies.push(reply);
+            asked_peers.push((node, logs, timeout(POLL_TIMEOUT, replies)));
         }
-        Some(Box::pin(async move {
-            let mut replicas = Vec::from_iter(own);
-            for reply in join_all(replies).await {
-                let Ok(Ok(LogReply::Progress(progress))) = reply else { return None };
-                replicas.push(progress);
+        Box::pin(async move {
+            for (node, logs, replies) in asked_peers {
+                let Ok(Ok(replies)) = replies.await else { continue };
+                for (log, reply) in logs.iter().zip(replies) {
+                    if let (Some(poll), Ok(LogReply::Progress(progress))) = (polls.get_mut(log), reply) {
+                        poll.replies.push((node.clone(), progress));
+                    }
+                }
             }
-            Some(replicas)
-        }))
+            polls
+        })
     }
 
     /// Has the leader delete an item whose time to live has ended, if its table has a stream. The
@@ -414,12 +417,12 @@ impl Handler<RestoreLog> for Node {
 }
 
 impl Handler<PollReplicas> for Node {
-    type Result = ResponseFuture<Option<Vec<ReplicaProgress>>>;
+    type Result = ResponseFuture<BTreeMap<LogId, Poll>>;
 
     fn handle(&mut self, poll: PollReplicas, _: &mut Self::Context) -> Self::Result {
         let replies = self.poll_replicas(poll);
         self.finish();
-        replies.unwrap_or_else(|| Box::pin(async { None }))
+        replies
     }
 }
 

@@ -67,7 +67,7 @@ use crate::dynamo::tombstones::dead_runs::DeadRuns;
 use crate::dynamo::tombstones::sweep_mark::SweepMark;
 use crate::dynamo::versions::version::ReplicaId;
 use crate::messages::load::TakeCounts;
-use crate::messages::metadata::MetadataChanged;
+use crate::messages::metadata::{MetadataChanged, ReadEnforcedEpoch};
 use crate::messages::replica::ReadReplicaError;
 use crate::messages::storage::StorageFailed;
 use crate::metrics::Metrics;
@@ -275,6 +275,14 @@ impl Handler<MetadataChanged> for Node {
         self.ring.follow(&metadata, &mut self.records);
         self.logs.follow(&metadata, self.ring.up_to_date().cloned(), &self.records);
         self.finish();
+    }
+}
+
+impl Handler<ReadEnforcedEpoch> for Node {
+    type Result = u64;
+
+    fn handle(&mut self, _: ReadEnforcedEpoch, _: &mut Self::Context) -> u64 {
+        self.ring.enforced_epoch()
     }
 }
 

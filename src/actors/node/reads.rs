@@ -11,7 +11,6 @@ use super::seek::Seek;
 use super::slices::{Scanned, read_slice};
 use super::{Node, unreadable};
 use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
 use crate::dynamo::versions::siblings::Siblings;
 use crate::messages::TraceId;
 use crate::messages::leaders::{DrainLogs, Drained};
@@ -45,15 +44,15 @@ impl Node {
     }
 
     /// Fails if a request's ring epoch is stale.
-    fn check_epoch(&self, partition: PartitionId, epoch: u64) -> Result<(), ReadReplicaError> {
-        self.ring.refuses(partition, epoch).map_or(Ok(()), |stale| Err(stale.into()))
+    fn check_epoch(&self, key: &RecordKey, epoch: u64) -> Result<(), ReadReplicaError> {
+        self.ring.refuses_key(key, epoch).map_or(Ok(()), |stale| Err(stale.into()))
     }
 
     fn read(&mut self, read: ReadReplica, reply: ReadReply<Siblings>) {
         self.with_committed(StorageKey::of(&read.key, &read.slot), Demand::of(read.trace, 0), move |node, found| {
             let may_vote =
                 if read.is_for_repair { Ok(()) } else { node.records.votes().check_record(&read.key, &read.slot) };
-            let record = may_vote.and(node.check_epoch(read.key.partition(), read.epoch)).and(found);
+            let record = may_vote.and(node.check_epoch(&read.key, read.epoch)).and(found);
             node.records.load().count_read(read.key.partition(), &record);
             match record.map(siblings_of) {
                 Ok(_) if read.binds && !node.ring.bind(&read, &node.records) => {
@@ -77,7 +76,7 @@ impl Node {
             .records
             .votes()
             .check_record(&read.key, &read.slot)
-            .and(self.check_epoch(partition, read.epoch))
+            .and(self.check_epoch(&read.key, read.epoch))
             .and(found);
         self.records.load().count_read(partition, &record);
         let (record, nothing) = (record?, Siblings::default());
@@ -86,7 +85,10 @@ impl Node {
     }
 
     fn check_scan(&self, scan: &ScanReplica) -> Result<(), ReadReplicaError> {
-        self.check_epoch(scan.partition, scan.epoch)?;
+        let stale = self.ring.refuses(scan.partition, scan.epoch);
+        if let Some(stale) = stale.or_else(|| self.ring.refuses_table(&scan.table, scan.epoch)) {
+            return Err(stale.into());
+        }
         self.records.votes().check_partition(scan.partition)?;
         if scan.is_consistent && self.records.votes().lacks_a_record(scan.partition, &scan.table) {
             Err(ReadReplicaError::Unfilled)

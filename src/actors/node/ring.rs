@@ -29,6 +29,8 @@ pub(super) struct KnownRing {
     topology: Option<Arc<Topology>>,
     /// Records of a dropped table are neither accepted nor kept.
     tables: LiveTables,
+    /// The epoch of the last change of any table.
+    newest_table_fence: u64,
     /// The greatest number of replicas that any table has.
     widest: usize,
     /// The newest epoch that was used or promised before this process started. Older requests are
@@ -62,6 +64,7 @@ impl KnownRing {
             local,
             topology: None,
             tables: LiveTables::default(),
+            newest_table_fence: 0,
             widest: 1,
             inherited,
             on_disk: inherited,
@@ -80,12 +83,18 @@ impl KnownRing {
         self.on_its_way.map_or(self.on_disk, |(_, epoch)| epoch).min(self.epoch())
     }
 
+    /// Returns the epoch whose fences this shard enforces, also after a restart. A full disk is
+    /// not waited for, because dropping a table is the way to free it.
+    pub(super) fn enforced_epoch(&self) -> u64 {
+        if self.on_its_way.is_some() { self.on_disk.min(self.epoch()) } else { self.epoch() }
+    }
+
     /// Returns the epoch that must survive a restart.
     fn epoch_to_persist(&self) -> u64 {
         self.promised.values().copied().fold(self.epoch(), u64::max)
     }
 
-    /// Whether no partition refuses a request of this epoch.
+    /// Whether no partition or table refuses a request of this epoch.
     pub(super) fn is_current(&self, epoch: u64) -> bool {
         epoch >= self.epoch_to_persist().max(self.inherited)
     }
@@ -96,6 +105,25 @@ impl KnownRing {
         let known = known.max(self.promised.get(&partition).copied().unwrap_or(0));
         let needed = if self.epoch() < self.inherited { self.inherited.max(known) } else { known };
         (epoch < needed).then_some(StaleEpoch { epoch: needed })
+    }
+
+    /// Returns the required epoch if `epoch` is too old for the table with this storage name.
+    pub(super) fn refuses_table(&self, table: &str, epoch: u64) -> Option<StaleEpoch> {
+        let needed = match self.up_to_date() {
+            None => self.inherited,
+            Some(_) if epoch >= self.newest_table_fence => return None,
+            Some(_) if self.is_dropped(table) => self.newest_table_fence,
+            Some(topology) => topology.table_fences.epoch_of(TableSchema::shown_name(table)),
+        };
+        (epoch < needed).then_some(StaleEpoch { epoch: needed })
+    }
+
+    /// Returns the required epoch if `epoch` is too old for the key's partition or for its table.
+    pub(super) fn refuses_key(&self, key: &RecordKey, epoch: u64) -> Option<StaleEpoch> {
+        if self.is_current(epoch) {
+            return None;
+        }
+        self.refuses(key.partition(), epoch).or_else(|| self.refuses_table(key.table(), epoch))
     }
 
     /// Promises to refuse requests to the partition with an older epoch from now on.
@@ -124,7 +152,11 @@ impl KnownRing {
 
     /// Whether the record belongs to a table that was dropped.
     pub(super) fn is_of_dropped_table(&self, key: &RecordKey) -> bool {
-        TableSchema::stored_id(key.table()).is_some_and(|id| self.tables.is_dropped(id))
+        self.is_dropped(key.table())
+    }
+
+    fn is_dropped(&self, table: &str) -> bool {
+        TableSchema::stored_id(table).is_some_and(|id| self.tables.is_dropped(id))
     }
 
     /// Whether the record is a leftover: its table was dropped, or its partition was handed over.
@@ -139,6 +171,7 @@ impl KnownRing {
 
     pub(super) fn follow(&mut self, metadata: &Metadata, records: &mut RecordStore) {
         self.tables = metadata.live_tables();
+        self.newest_table_fence = metadata.topology().table_fences.newest();
         self.widest = metadata.widest();
         self.topology = Some(Arc::clone(metadata.topology()));
         let epoch = self.epoch();

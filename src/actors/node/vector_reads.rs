@@ -31,16 +31,17 @@ const SLICE_BYTES: usize = 16 << 20;
 /// About the size of a candidate in a reply, without its position.
 const CANDIDATE_BYTES: usize = 16;
 
-/// A slice that has waited for the logs.
+/// A slice that has waited for the logs, in vain if it `is_behind`.
 #[derive(Message)]
 #[rtype(result = "()")]
 struct Ranks {
     asked: RankEntries,
+    is_behind: bool,
     reply: ReplyTo<Result<RankedSlice, ReadIndexError>>,
 }
 
 impl Node {
-    fn rank_entries(&mut self, Ranks { asked, reply }: Ranks) {
+    fn rank_entries(&mut self, Ranks { asked, is_behind, reply }: Ranks) {
         let index = match self.readable_index(&asked.read) {
             Ok(index) => index,
             Err(refused) => return reply.give(Err(refused)),
@@ -50,6 +51,7 @@ impl Node {
         self.read_page(TraceId::BACKGROUND, read, move |node, found| {
             let checked = found.map_err(ReadIndexError::from).and_then(|(mut slice, asked)| {
                 node.check_still_readable(&asked.read, &index)?;
+                slice.is_behind = is_behind && node.logs.do_searches_wait();
                 let candidates = slice.ranking.candidates().iter();
                 let fitting = candidates.take_while(|it| budget.admit(CANDIDATE_BYTES + it.place.as_bytes().len()));
                 slice.ranking.cut_to(fitting.count());
@@ -115,15 +117,15 @@ impl Handler<Together<RankEntries>> for Node {
             // Only the first slice waits, because later writes are concurrent with the search.
             let is_first = asked.read.range.from == Bound::Unbounded;
             let drained = is_first.then(|| self.drain_logs_for(&asked.read)).flatten();
-            let ranks = Ranks { asked, reply: answers.to(at) };
+            let ranks = Ranks { asked, is_behind: false, reply: answers.to(at) };
             let Some(drained) = drained else {
                 self.rank_entries(ranks);
                 continue;
             };
             let node = ctx.address();
             spawn_boxed(async move {
-                drained.await;
-                node.do_send(ranks);
+                let is_behind = drained.await;
+                node.do_send(Ranks { is_behind, ..ranks });
             });
         }
     }

@@ -24,7 +24,7 @@ use crate::metrics::HintLoss;
 
 impl Node {
     fn coordinate(&mut self, write: CoordinateWrite, latest: Found) -> Result<Siblings, CoordinateWriteError> {
-        if let Some(stale) = self.ring.refuses(write.key.partition(), write.epoch) {
+        if let Some(stale) = self.ring.refuses_key(&write.key, write.epoch) {
             return Err(stale.into());
         }
         self.records.votes().check_admitted()?;
@@ -115,14 +115,16 @@ impl Node {
     /// or `None` if nothing has to reach the disk.
     pub(super) fn merge(&mut self, write: WriteReplica, latest: Found) -> Result<Option<u64>, WriteReplicaError> {
         self.records.votes().check_admitted().map_err(WriteReplicaError::Storage)?;
-        // A hint is accepted from a stale ring, because handoff finds the current owners.
-        if write.slot == Slot::Own
-            && let Some(stale) = self.ring.refuses(write.key.partition(), write.epoch)
-        {
+        let stale = match write.slot {
+            Slot::Own => self.ring.refuses_key(&write.key, write.epoch),
+            // A hint is accepted from a stale ring, because handoff finds the current owners.
+            Slot::HintFor(_) => self.ring.refuses_table(write.key.table(), write.epoch),
+        };
+        if let Some(stale) = stale {
             return Err(stale.into());
         }
         if self.ring.is_of_dropped_table(&write.key) {
-            // Acknowledge the write as if it had been stored and then deleted with its table.
+            // The sender knows of the drop too, so this is a hint or a repair, and no client waits.
             return Ok(None);
         }
         // Accept a copy with a future timestamp too, because it may be the only remaining copy of
@@ -158,7 +160,7 @@ impl Node {
 
     /// Returns the fingerprint of the latest copy, which may not be durable yet.
     fn fingerprint(&mut self, asked: &ConfirmWrite, latest: Found) -> Result<Fingerprint, WriteReplicaError> {
-        if let Some(stale) = self.ring.refuses(asked.key.partition(), asked.epoch) {
+        if let Some(stale) = self.ring.refuses_key(&asked.key, asked.epoch) {
             return Err(stale.into());
         }
         let base = self.records.write_base(latest).map_err(WriteReplicaError::Storage)?;

@@ -72,9 +72,10 @@ enum Wait {
 pub(super) fn pass_on(paths: &SequencerPaths, changes: impl Iterator<Item = Passing>) {
     let view = paths.views.now();
     let mut by_hop: BTreeMap<Hop, Vec<(SequenceModify, Passing)>> = BTreeMap::new();
-    for passing in changes {
+    for mut passing in changes {
         match addressed(&view, &passing.change) {
             Ok((first, sequence)) => {
+                passing.change.record_key.clone_from(&sequence.record_key);
                 let hop = paths.hop(&view, first, sequence.partition);
                 by_hop.entry(hop).or_default().push((sequence, passing));
             }
@@ -242,14 +243,17 @@ pub(super) struct Place<'v> {
 }
 
 impl<'v> Place<'v> {
-    /// Validates a change's table and key. `known` is the result of an earlier hop on this node,
-    /// which holds unless the name has passed to another table since.
+    /// Validates a change's table and key. `known` is the result of an earlier hop on this node.
+    /// The change was made for that table, so it never goes to a later one of the same name.
     pub(super) fn of(view: &'v View, modify: &Modify, known: Option<RecordKey>) -> Result<Self, ModifyError> {
         let table = table(view, modify)?;
         if table.mode() == Mode::Siblings {
             return Err(ModifyError::KeepsSiblings { table: modify.table.clone() });
         }
-        if let Some(key) = known.filter(|key| TableSchema::stored_id(key.table()) == Some(table.id)) {
+        if let Some(key) = known {
+            if TableSchema::stored_id(key.table()) != Some(table.id) {
+                return Err(ModifyError::NoSuchTable { table: modify.table.clone() });
+            }
             debug_assert_eq!(key.key(), modify.key);
             return Ok(Self { table, key });
         }

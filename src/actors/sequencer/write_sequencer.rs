@@ -22,7 +22,7 @@ use crate::actors::gathering::Gathering;
 use crate::actors::views::Views;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
-use crate::item::{Action, Modification, Step, TableSchema};
+use crate::item::{Action, Modification, Step, TableSchema, expiry};
 use crate::messages::cluster::{LinksChanged, View, ViewChanged, WallClock};
 use crate::messages::leaders::{CountKeys, TakeTurn, TakeTurns};
 use crate::messages::metadata::HeardOfRing;
@@ -238,7 +238,11 @@ impl WriteSequencer {
     }
 
     /// [`send_turns`](Self::send_turns) must follow.
-    fn run_turn(&mut self, key: RecordKey, turn: Vec<Queued>) {
+    fn run_turn(&mut self, key: RecordKey, mut turn: Vec<Queued>) {
+        for outdated in turn.extract_if(.., |queued| is_outdated_expiry(&self.view, &key, &queued.modify.step)) {
+            let reason = "the table's items do not expire by this attribute".to_owned();
+            outdated.answer.give(Err(ModifyError::Refused { reason }));
+        }
         self.leader_turns.extend(LeaderTurn::begin(self.turn_context(key), turn));
     }
 
@@ -279,6 +283,12 @@ fn begins_in_former_table(view: &View, key: &RecordKey, step: &Step) -> bool {
     matches!(step, Step::Prepare { .. } | Step::Change(Modification { action: Action::Put(_), .. }))
         && TableSchema::stores_transactions(key.table())
         && TableSchema::stored_id(key.table()) != Some(view.transaction_tables().current.id)
+}
+
+/// Whether a step expires an item by a setting that its table does not have.
+fn is_outdated_expiry(view: &View, key: &RecordKey, step: &Step) -> bool {
+    let Step::Expire(removal) = step else { return false };
+    !view.stored_table(key.table()).is_some_and(|table| expiry::allows(&table.settings, removal))
 }
 
 /// The node that sequences a change.
@@ -665,7 +675,19 @@ mod tests {
         let known = Place::of(&earlier, &put(), None).unwrap().key;
         let table = TableSchema { id: TableId(7), ..earlier.tables[0].clone() };
         let later = View { tables: Arc::new(vec![table.clone()]), ..View::clone(&earlier) };
-        assert_eq!(Place::of(&later, &put(), Some(known)).unwrap().key.table(), table.storage_name());
+        let missing = ModifyError::NoSuchTable { table: "kv".to_owned() };
+        assert_eq!(Place::of(&later, &put(), Some(known)).err(), Some(missing), "its key attributes may differ");
+        assert_eq!(Place::of(&later, &put(), None).unwrap().key.table(), table.storage_name());
+    }
+
+    #[test]
+    fn the_sequencer_refuses_an_expiry_that_the_table_does_not_have() {
+        play(async {
+            let stage = Stage::set();
+            let step = Step::Expire(crate::item::expiry::removal("until", &1_u64.into()));
+            let answer = stage.sequencer.send(Modify { step, ..put() }).await.unwrap();
+            assert!(matches!(answer, Err(ModifyError::Refused { .. })), "{answer:?}");
+        });
     }
 
     #[test]

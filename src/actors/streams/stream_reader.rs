@@ -8,11 +8,11 @@ use std::sync::Arc;
 
 use actix::{Actor, Context, Handler, Recipient, ResponseFuture};
 use futures_util::{StreamExt as _, stream};
-use tokio::sync::watch;
 use tracing::warn;
 
 use super::stored_shard::StoredShard;
 use crate::actors::coordinator::coordination::ask;
+use crate::actors::current_tables::CurrentTables;
 use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::streams::block::Head;
@@ -48,7 +48,7 @@ pub(crate) struct ReaderParts {
     pub(crate) query: Recipient<Query>,
     /// Takes reports of lost records to their shard's leader.
     pub(crate) feed: Recipient<Together<FeedShard>>,
-    pub(crate) views: watch::Receiver<Arc<View>>,
+    pub(crate) tables: CurrentTables,
     pub(crate) metrics: Metrics,
 }
 
@@ -63,7 +63,7 @@ impl StreamReader {
 
 impl ReaderParts {
     fn view(&self) -> Arc<View> {
-        Arc::clone(&self.views.borrow())
+        self.tables.assumed()
     }
 
     fn shard(&self, stream: TableId, number: u16) -> Result<(StoredShard, Stream), StreamError> {
@@ -223,6 +223,9 @@ impl Handler<ReadStream> for StreamReader {
     fn handle(&mut self, read: ReadStream, _: &mut Self::Context) -> Self::Result {
         let parts = Rc::clone(&self.0);
         Box::pin(async move {
+            if parts.view().stream(read.stream).is_none() {
+                parts.tables.confirmed().await?;
+            }
             let is_for_client = read.trace != TraceId::BACKGROUND;
             let page = parts.read(read).await.map_err(not_found_if_dropped)?;
             if is_for_client {

@@ -20,6 +20,7 @@ use crate::dynamo::ring::PartitionId;
 use crate::dynamo::tombstones::collection::{CopyState, Kept, KeptCounts, verdict};
 use crate::messages::cluster::View;
 use crate::messages::garbage::{CollectTombstones, DeadRecord, ProbeTombstones, Tombstone};
+use crate::messages::metadata::ConfirmMetadata;
 use crate::messages::together::Together;
 use crate::metrics::Metrics;
 
@@ -42,6 +43,7 @@ pub(crate) struct Members {
     pub(crate) view: RefCell<Arc<View>>,
     pub(crate) shards: Vec<GarbageRecipients>,
     pub(crate) peers: RefCell<BTreeMap<NodeId, GarbageRecipients>>,
+    pub(crate) confirm: Recipient<ConfirmMetadata>,
     pub(crate) settling_time: Duration,
     pub(crate) metrics: Metrics,
     /// Counts the changes of the ring or the members, and the times that a member became
@@ -70,7 +72,8 @@ pub(crate) async fn collect(members: &Members, candidates: Vec<DeadRecord>, kept
     if agreed.is_empty() {
         return 0;
     }
-    if !settle(members, disturbances).await {
+    // A member that has joined without this node's knowledge may hold hints.
+    if !settle(members, disturbances).await || members.confirm.send(ConfirmMetadata).await != Ok(Ok(())) {
         agreed.into_iter().for_each(|bundle| keep(bundle.candidates, &Kept::Settling, kept));
         return 0;
     }

@@ -29,6 +29,7 @@ use crate::item::TableSchema;
 use crate::messages::admin::AdminError;
 use crate::messages::cluster::{LinksChanged, View, ViewChanged, WallClock};
 use crate::messages::garbage::{DeadRecord, DescribeTombstones, KeptRow, ReapExpired, SweepRecords, TombstoneReport};
+use crate::messages::metadata::ConfirmMetadata;
 use crate::metrics::Metrics;
 use crate::storage::Storage;
 use crate::system::boxed_task::spawn_boxed;
@@ -60,6 +61,8 @@ const YOUNG_PER_WALK: u64 = 10_000;
 pub struct GarbageParts {
     /// The initial view of the cluster.
     pub view: Arc<View>,
+    /// Confirms that the view is current.
+    pub confirm: Recipient<ConfirmMetadata>,
     /// This node's shards, in order, for walking the garbage list.
     pub walkers: Vec<Recipient<ReapExpired>>,
     /// The same shards, for sweeping leftover records.
@@ -129,6 +132,7 @@ impl GarbageCollector {
                 view: RefCell::new(parts.view),
                 shards: parts.shards,
                 peers: RefCell::new(parts.peers),
+                confirm: parts.confirm,
                 settling_time: parts.settling_time,
                 metrics: parts.metrics,
                 disturbances: Cell::new(0),
@@ -270,7 +274,8 @@ impl Handler<ViewChanged> for GarbageCollector {
 
     fn handle(&mut self, ViewChanged(view): ViewChanged, _: &mut Self::Context) {
         let before = self.0.members.view.replace(Arc::clone(&view));
-        let is_same_cluster = before.topology.epoch() == view.topology.epoch() && before.members == view.members;
+        let is_same_cluster =
+            before.topology.last_step() == view.topology.last_step() && before.members == view.members;
         let tables: BTreeSet<_> = view.tables.iter().map(|table| table.id).collect();
         let is_dropped = |table: &TableSchema| !tables.contains(&table.id);
         let has_moved = before.topology.transition().is_some() && view.topology.transition().is_none();

@@ -60,7 +60,7 @@ impl ExportView {
 
 /// Writes a table to a file, or to standard output. A failed export leaves no partial file.
 pub async fn run(session: &Session, arguments: &ExportArguments, format: Format) -> Result<Answer, Failure> {
-    let table = session.served_table(&arguments.table).await?;
+    let table = session.current_table(&arguments.table).await?;
     let path = arguments.file.as_deref().unwrap_or(Path::new("standard output"));
     // Attribute a failed write to the file. A closed pipe needs no message.
     let failure = |failure: Failure| match failure {
@@ -91,7 +91,7 @@ pub(crate) async fn stream(
     out: impl Write,
     drain: impl AsyncFnMut() -> io::Result<()>,
 ) -> Result<Answer, Failure> {
-    let table = session.served_table(&arguments.table).await?;
+    let table = session.current_table(&arguments.table).await?;
     let done = copy(session, arguments, out, drain, &table).await?;
     Ok(Answer::of(&done, Format::default()).exit(done.exit()))
 }

@@ -39,7 +39,27 @@ pub fn run<'a>(
     command: &'a Command,
     format: Format,
 ) -> LocalBoxFuture<'a, Result<Answer, Failure>> {
-    Box::pin(dispatch(session, command, format))
+    Box::pin(with_current_tables(session, command, format))
+}
+
+/// Keeps a command from taking a table's former definition for the truth. Valid reads and writes
+/// do not wait for that, because the replicas check them.
+async fn with_current_tables(session: &Session, command: &Command, format: Format) -> Result<Answer, Failure> {
+    use Command::{Delete, Describe, Explain, Get, Import, Index, Put, Query, Scan, Stream, Streams, Tables, Where};
+
+    if matches!(command, Tables | Describe { .. } | Streams { .. } | Stream(_) | Index(_) | Import(_)) {
+        session.confirm_tables_or_warn().await;
+    }
+    let is_for_items = matches!(command, Put(_) | Get(_) | Delete(_) | Where(_) | Scan(_) | Query(_) | Explain(_));
+    loop {
+        let outcome = dispatch(session, command, format).await;
+        let is_refused = is_for_items && matches!(outcome, Err(Failure::Usage(_) | Failure::NoSuchIndex { .. }));
+        let Some(assumed) = session.take_assumed().filter(|_| is_refused) else { return outcome };
+        session.confirm_tables().await?;
+        if session.tables().await?.contains(&assumed) {
+            return outcome;
+        }
+    }
 }
 
 async fn dispatch(session: &Session, command: &Command, format: Format) -> Result<Answer, Failure> {

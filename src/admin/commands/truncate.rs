@@ -37,7 +37,7 @@ pub(super) async fn run(session: &Session, arguments: &DropArguments, format: Fo
     if arguments.confirm != *name {
         return Err(refused(format!("the confirmation is not the table's name, `{name}`")));
     }
-    let table = session.served_table(name).await?;
+    let table = session.current_table(name).await?;
     if table.settings.deletion_protected {
         return Err(refused(format!("`{name}` has deletion protection")));
     }

@@ -15,6 +15,7 @@ use crate::item::{TableBinding, TableSchema, VectorIndexes};
 use crate::messages::TraceId;
 use crate::messages::admin::{NodeRow, TLS_WARNING};
 use crate::messages::client::{DescribeTables, GetError, ListTables, Where};
+use crate::messages::metadata::ConfirmMetadata;
 use crate::messages::vectors::DescribeVectorIndexes;
 use crate::wire::handshake::HandshakeError;
 use crate::wire::operation::BridgeRequest;
@@ -39,6 +40,8 @@ pub struct Session {
     pub(crate) rights: Rights,
     pub(crate) item_room: ItemRoom,
     tables: TableNames,
+    /// The definition that the running command has fetched.
+    assumed: Mutex<Option<TableSchema>>,
     seen: Mutex<Option<Context>>,
 }
 
@@ -75,6 +78,7 @@ impl Session {
             rights: Rights::default(),
             item_room: ItemRoom::of(usize::MAX),
             tables: TableNames::default(),
+            assumed: Mutex::default(),
             seen: Mutex::default(),
         }
     }
@@ -102,11 +106,36 @@ impl Session {
     /// Fetches a table's current schema. It is not cached, because another client may have altered
     /// or recreated the table. Fails with [`Failure::NoSuchTable`], which suggests a similar name.
     pub async fn table(&self, name: &str) -> Result<TableSchema, Failure> {
-        let tables = self.tables().await?;
+        let mut tables = self.tables().await?;
+        if tables.iter().all(|table| table.name.as_str() != name) {
+            self.confirm_tables().await?;
+            tables = self.tables().await?;
+        }
         let names: Vec<&str> = tables.iter().map(|table| table.name.as_str()).collect();
         match tables.iter().find(|table| table.name.as_str() == name) {
-            Some(table) => Ok(table.clone()),
+            Some(table) => {
+                *self.assumed.lock().unwrap_or_else(PoisonError::into_inner) = Some(table.clone());
+                Ok(table.clone())
+            }
             None => Err(Failure::NoSuchTable { table: name.to_owned(), hint: hint(name, &names) }),
+        }
+    }
+
+    /// Returns the definition that was fetched last, and forgets it.
+    pub(crate) fn take_assumed(&self) -> Option<TableSchema> {
+        self.assumed.lock().unwrap_or_else(PoisonError::into_inner).take()
+    }
+
+    /// Has the node catch up with all changes of tables. A node of an earlier version cannot.
+    pub(crate) async fn confirm_tables(&self) -> Result<(), Failure> {
+        self.link.ask_if_known(&ConfirmMetadata).await.map(drop)
+    }
+
+    /// Like [`confirm_tables`](Self::confirm_tables), for what an operator needs during an outage.
+    pub(crate) async fn confirm_tables_or_warn(&self) {
+        // The command itself reports a node that does not answer.
+        if let Err(Failure::Read(CallError::Refused(doubt))) = self.confirm_tables().await {
+            self.say(&format!("note: {doubt}"));
         }
     }
 
@@ -117,6 +146,12 @@ impl Session {
             return Err(CallError::Refused(GetError::Restoring { table: name.to_owned() }).into());
         }
         Ok(table)
+    }
+
+    /// Like [`served_table`](Self::served_table), but never a table's former definition.
+    pub(crate) async fn current_table(&self, name: &str) -> Result<TableSchema, Failure> {
+        self.confirm_tables().await?;
+        self.served_table(name).await
     }
 
     /// Returns the name that a long command uses for a table, so that none of its requests reaches

@@ -43,6 +43,7 @@ use slipring::messages::console::AttachConsole;
 use slipring::messages::health::DescribeHealth;
 use slipring::messages::leaders::HandOverLeadership;
 use slipring::messages::lives::RunsTwice;
+use slipring::messages::metadata::CatchUp;
 use slipring::messages::triggers::TriggerRecipients;
 use slipring::metrics::Metrics;
 use slipring::seed::{Seed, SeedError, SeedTarget};
@@ -361,13 +362,13 @@ impl Opened {
         let rollback_guard = recovery::open_disk(&blueprint, self.options.is_restored, rng().random()).await?;
         let mut rolled_back = pin!(rollback_guard.watch(Arc::clone(&blueprint.connected), metrics.clone()));
         let starting = start_actors(&blueprint, &view, &handles, (bridge, local_bridge, is_open), &self.transport);
-        let Started { stores, for_triggers, listeners, hand_over, reporter, job_relay } = tokio::select! {
+        let Started { stores, for_triggers, listeners, hand_over, reporter, job_relay, catch_up } = tokio::select! {
             biased;
             error = &mut rolled_back => return Err(error.into()),
             started = starting => started?,
         };
         actix_rt::spawn(refresh_health(reporter));
-        self.follow_peers(&health, stores[0].views.clone());
+        self.follow_peers(&health, stores[0].views.clone(), catch_up);
         tokio::select! {
             biased;
             () = recovery::wait_for_cluster(&blueprint, &health) => {}
@@ -422,7 +423,7 @@ impl Opened {
     }
 
     /// Makes `/health` depend on the other members.
-    fn follow_peers(&self, health: &Health, views: watch::Receiver<Arc<View>>) {
+    fn follow_peers(&self, health: &Health, views: watch::Receiver<Arc<View>>, catch_up: Recipient<CatchUp>) {
         health.set_connecting(views.borrow().members.len() > 1);
         health.follow(views.clone());
         let health = health.clone();
@@ -430,6 +431,8 @@ impl Opened {
         let peers = Peers { local: self.local.clone(), secret: self.keys.secret.clone(), connector, views };
         actix_rt::spawn(async move {
             peers.connected().await;
+            // The process ends if the log has stopped.
+            let _ = catch_up.send(CatchUp::default()).await;
             health.set_connecting(false);
             peers.keep_announcing().await;
         });
@@ -600,6 +603,7 @@ struct Started {
     hand_over: Recipient<HandOverLeadership>,
     reporter: Recipient<DescribeHealth>,
     job_relay: Recipient<AttachConsole>,
+    catch_up: Recipient<CatchUp>,
 }
 
 /// Starts all shards, then the control actors on this thread, then the rest of each worker.
@@ -652,6 +656,7 @@ async fn start_actors(
         hand_over: control.hand_over(),
         reporter: control.health(),
         job_relay: control.job_relay(),
+        catch_up: control.catch_up(),
     })
 }
 

@@ -6,8 +6,8 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use crate::consensus::{
-    Change, Content, Effect, Electorate, Entry, Kind, LogGroup, LogRole, MemberChange, Message, Rank, Snapshot,
-    StepRefusal, Stored,
+    Change, Content, Effect, Electorate, Entry, Kind, LogGroup, LogRole, MemberChange, Message, ProposeRefusal, Rank,
+    Snapshot, StepRefusal, Stored,
 };
 
 /// The member that is tested; 2 and 3 are the others.
@@ -316,4 +316,27 @@ fn a_single_voter_leads_at_once_but_not_before_its_disk_has_what_it_proposed() {
     (0..9).for_each(|_| subject.write());
     subject.happen(&Event::Tick(1));
     assert_eq!(subject.group.role(), LogRole::Leader);
+}
+
+#[test]
+fn a_read_waits_for_a_heartbeat_that_was_sent_after_it_began() {
+    let mut subject = Subject::new(begun(&[1, 2, 3]));
+    assert_eq!(subject.group.begin_read(1), Err(ProposeRefusal::NotLeader));
+    subject.happen(&Event::Tick(60));
+    for _ in 0..2 {
+        (0..9).for_each(|_| subject.write());
+        subject.elect();
+    }
+    (0..9).for_each(|_| subject.write());
+    assert_eq!(subject.group.begin_read(2), Err(ProposeRefusal::Busy), "it may not know all that is committed");
+    let (term, last) = (subject.group.term(), subject.group.last());
+    subject.hear(&Message { index: last, ..said(Kind::AppendReply, 2, term) });
+
+    assert_eq!(subject.group.begin_read(3), Ok(()));
+    subject.hear(&said(Kind::HeartbeatReply, 2, term));
+    assert!(subject.group.take_reads().is_empty());
+    let heartbeat = subject.sent.iter().rfind(|sent| sent.kind == Kind::Heartbeat).expect("the read sends one");
+    subject.hear(&Message { context: heartbeat.context.clone(), ..said(Kind::HeartbeatReply, 2, term) });
+    assert_eq!(subject.group.take_reads(), [3]);
+    assert_eq!(subject.group.last(), last, "a read writes nothing");
 }

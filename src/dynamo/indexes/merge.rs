@@ -3,6 +3,8 @@
 //! At first, each node is asked for a little more than its share of the page. Its slice is kept
 //! until the merge has passed it. If the page runs short, only the node whose slice ended first is
 //! asked again. So the merge holds at most one slice for each source.
+//!
+//! A partition may have several sources. Their copies of an entry are then taken together.
 
 use std::collections::VecDeque;
 
@@ -12,6 +14,7 @@ use super::entry::EntryPlace;
 use super::partition_set::PartitionSet;
 use crate::dynamo::key_range::KeyRange;
 use crate::dynamo::node_id::NodeId;
+use crate::dynamo::ring::PartitionId;
 
 /// The nodes that a query asks, each with its partitions.
 pub(crate) type Cover = Vec<(NodeId, PartitionSet)>;
@@ -49,9 +52,17 @@ impl<R> Merge<R> {
         Self { sources: Vec::new(), taken: None }
     }
 
-    /// Returns those of the query's partitions that have no source.
-    pub(crate) fn uncovered(&self, all: &PartitionSet) -> PartitionSet {
-        self.sources.iter().fold(all.clone(), |left, source| left.without(&source.partitions))
+    pub(crate) fn has_sources(&self) -> bool {
+        !self.sources.is_empty()
+    }
+
+    pub(crate) fn cover(&self) -> Cover {
+        self.sources.iter().map(|source| (source.node.clone(), source.partitions.clone())).collect()
+    }
+
+    /// Returns how many sources a partition has.
+    pub(crate) fn copies(&self, partition: PartitionId) -> usize {
+        self.sources.iter().filter(|source| source.partitions.contains(partition)).count()
     }
 
     pub(crate) fn add_sources(&mut self, cover: Cover) {
@@ -61,9 +72,9 @@ impl<R> Merge<R> {
     }
 
     /// Removes the sources that hold the merge up, when `missing` entries are still needed. Each
-    /// comes back with [`answered`](Self::answered), or else its partitions are uncovered.
-    pub(crate) fn wanted(&mut self, missing: u32) -> Vec<Wanted> {
-        let all: u32 = self.sources.iter().map(|source| source.partitions.len()).sum();
+    /// comes back with [`answered`](Self::answered), or else it must be replaced. The query has
+    /// `all` partitions.
+    pub(crate) fn wanted(&mut self, missing: u32, all: u32) -> Vec<Wanted> {
         let holds_up = |source: &mut Source<R>| match &source.reach {
             Reach::Nowhere => true,
             Reach::UpTo(last) => self.taken.as_ref() == Some(last),
@@ -96,15 +107,18 @@ impl<R> Merge<R> {
         });
         let mut end = reaches.reduce(|one, other| range.nearer(one, other)).cloned();
         let mut taken: Vec<(EntryPlace, R)> = Vec::new();
+        let mut places = 0;
         while let Some((next, source)) = self.next_entry(range) {
             if end.as_ref().is_some_and(|end| !range.reaches(next, end)) {
                 break;
             }
-            if let Some((last, _)) = taken.last()
-                && taken.len() >= limit as usize
-            {
-                end = Some(last.as_bytes().clone());
-                break;
+            let last = taken.last().map(|(last, _)| last.as_bytes());
+            if last != Some(next) {
+                if places >= limit.max(1) {
+                    end = last.cloned();
+                    break;
+                }
+                places += 1;
             }
             taken.extend(self.sources[source].found.pop_front());
         }
@@ -134,12 +148,29 @@ mod tests {
 
     use super::*;
     use crate::dynamo::record_key::RecordKey;
-    use crate::dynamo::ring::PartitionId;
 
     const PARTITIONS: u32 = 256;
 
     fn place(index_key: u8, partition: u32) -> EntryPlace {
         EntryPlace::new(&[index_key], &RecordKey::new(PartitionId(partition), "table", b"key"))
+    }
+
+    fn uncovered(merge: &Merge<()>) -> PartitionSet {
+        (0..PARTITIONS).map(PartitionId).filter(|partition| merge.copies(*partition) == 0).collect()
+    }
+
+    #[test]
+    fn the_copies_of_an_entry_count_once_and_are_taken_together() {
+        let mut merge = Merge::new();
+        merge.add_sources(
+            ["a", "b"].map(|node| (NodeId::new(node).unwrap(), PartitionSet::from_iter([PartitionId(0)]))).to_vec(),
+        );
+        for (wanted, keys) in merge.wanted(3, 1).into_iter().zip([[1, 2, 3], [1, 3, 4]]) {
+            merge.answered(wanted, keys.map(|key| (place(key, 0), ())).to_vec(), None);
+        }
+        let (taken, end) = merge.take(&KeyRange::default(), 3);
+        assert_eq!(taken, [1, 1, 2, 3, 3].map(|key| (place(key, 0), ())));
+        assert_eq!(end.as_ref(), Some(place(3, 0).as_bytes()));
     }
 
     /// Reads one page of `sorted` from this many nodes. Returns it, and how many entries were
@@ -151,20 +182,19 @@ mod tests {
         limit: u32,
         mut faults: Vec<Option<usize>>,
     ) -> (Vec<EntryPlace>, usize) {
-        let all = (0..PARTITIONS).map(PartitionId).collect();
         let mut range = KeyRange { descends, ..KeyRange::default() };
         let mut merge = Merge::new();
         let mut page = Vec::new();
         let mut loaded = 0;
         while page.len() < limit as usize {
-            let uncovered = merge.uncovered(&all);
+            let open = uncovered(&merge);
             let shares = (0..nodes)
-                .map(|node| uncovered.iter().filter(|partition| partition.0 % nodes == node).collect::<PartitionSet>());
+                .map(|node| open.iter().filter(|partition| partition.0 % nodes == node).collect::<PartitionSet>());
             merge.add_sources(
                 shares.filter(|share| !share.is_empty()).map(|share| (NodeId::new("n").unwrap(), share)).collect(),
             );
             let missing = limit - page.len() as u32;
-            for wanted in merge.wanted(missing) {
+            for wanted in merge.wanted(missing, PARTITIONS) {
                 let Some(scanned_max) = faults.pop().unwrap_or(Some(usize::MAX)) else { continue };
                 let mut found = Vec::new();
                 let mut covers_up_to = None;
@@ -178,7 +208,7 @@ mod tests {
                 loaded += found.len();
                 merge.answered(wanted, found, covers_up_to);
             }
-            if merge.uncovered(&all).is_empty() {
+            if uncovered(&merge).is_empty() {
                 let (taken, end) = merge.take(&range, missing);
                 page.extend(taken.into_iter().map(|(place, ())| place));
                 let Some(end) = end else { break };

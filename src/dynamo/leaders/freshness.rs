@@ -1,21 +1,30 @@
-//! Decides whether one replica may answer an eventually consistent read alone.
+//! The one rule for eventually consistent reads of leader tables: a *current* replica answers
+//! alone, and otherwise a majority does.
 //!
-//! A coordinator polls the replicas of a log while it is being read. Every write that was committed
-//! before a poll is at or before the most recent entry that the poll finds. Once every replica is
-//! complete through that entry, none lacks a write from before the poll. Under load that takes
-//! until the next poll. Times come from the coordinator's monotonic clock alone.
+//! A replica is current if it is complete through what a majority held at most five seconds ago. A
+//! coordinator polls the replicas of a log while it is being read. Every write that was committed
+//! before a poll is at or before the most recent entry of any majority that answers. Under load, a
+//! replica is complete through that entry by the next poll.
+//!
+//! Each replica is judged by itself, so one that is down or behind does not disqualify the others.
+//! Times come from the coordinator's monotonic clock alone.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use super::log::Position;
+use super::voters::Voters;
+use crate::dynamo::node_id::NodeId;
 
 /// A read from one replica misses no write that was committed this long before it.
 pub(crate) const STALENESS_MAX: Duration = Duration::from_secs(5);
 
-/// Two polls and their replies fit into [`STALENESS_MAX`].
+/// Two of these and a [`POLL_TIMEOUT`] fit into [`STALENESS_MAX`].
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
+
+/// A poll does without the replicas that have not answered by then.
+pub(crate) const POLL_TIMEOUT: Duration = Duration::from_millis(800);
 
 /// For fewer reads than this, a poll costs more messages than it saves.
 const READS_PER_POLL_MIN: u32 = 4;
@@ -29,43 +38,76 @@ pub struct ReplicaProgress {
     pub(crate) complete_through: Option<Position>,
 }
 
-/// What a coordinator knows of the replicas of one log.
+/// The replies to one poll of a log.
+#[derive(Clone, Debug)]
+pub(crate) struct Poll {
+    pub(crate) voters: Voters,
+    pub(crate) replies: Vec<(NodeId, ReplicaProgress)>,
+}
+
+impl Poll {
+    /// Returns the earliest entry beyond which nothing was committed, if a majority has answered.
+    fn bound(&self) -> Option<Position> {
+        let ends_by = |voter: usize, bound: Position| {
+            self.replies.iter().any(|(node, progress)| *node == self.voters.nodes()[voter] && progress.last <= bound)
+        };
+        let ends = self.replies.iter().map(|(_, progress)| progress.last);
+        ends.filter(|bound| self.voters.is_majority(|voter| ends_by(voter, *bound))).min()
+    }
+}
+
+/// Decides when reads are worth a poll.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Freshness {
-    /// Every replica has all writes that were committed before this time.
-    complete_at: Option<Duration>,
-    /// The most recent entry of the last successful poll, and when that poll began.
-    target: Option<(Position, Duration)>,
+pub(crate) struct PollPace {
     polled_at: Option<Duration>,
     reads_since_poll: u32,
 }
 
-impl Freshness {
-    pub(crate) fn allows_single_replica(&self, now: Duration) -> bool {
-        self.complete_at.is_some_and(|complete_at| now < complete_at + STALENESS_MAX)
-    }
-
-    /// Counts a read. If a poll is due, returns the entry that the replicas should have by now.
-    pub(crate) fn count_read(&mut self, now: Duration) -> Option<Position> {
+impl PollPace {
+    /// Counts a read, and returns whether a poll is due.
+    pub(crate) fn count_read(&mut self, now: Duration) -> bool {
         self.reads_since_poll = self.reads_since_poll.saturating_add(1);
         let is_too_soon = self.polled_at.is_some_and(|polled_at| now < polled_at + POLL_INTERVAL);
         if is_too_soon || self.reads_since_poll < READS_PER_POLL_MIN {
-            return None;
+            return false;
         }
-        self.polled_at = Some(now);
-        self.reads_since_poll = 0;
-        Some(self.target.unwrap_or_default().0)
+        *self = Self { polled_at: Some(now), reads_since_poll: 0 };
+        true
+    }
+}
+
+/// What a coordinator knows of the replicas of one log.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Freshness {
+    /// The time until which each replica is current.
+    current_until: Vec<(NodeId, Duration)>,
+    /// The bound of the last poll that a majority answered, and when that poll began.
+    target: Option<(Position, Duration)>,
+}
+
+impl Freshness {
+    /// Returns the current replicas, each with the time when it ceases to be so.
+    pub(crate) fn current(&self, now: Duration) -> impl Iterator<Item = &(NodeId, Duration)> {
+        self.current_until.iter().filter(move |(_, until)| now < *until)
     }
 
-    /// Takes the replies of all replicas to the poll that `began` then.
-    pub(crate) fn polled(&mut self, began: Duration, replicas: &[ReplicaProgress]) {
-        let last = replicas.iter().map(|replica| replica.last).max().expect("a log has replicas");
-        let previous = self.target.replace((last, began));
-        for (target, polled_at) in previous.into_iter().chain(self.target) {
-            if replicas.iter().all(|replica| replica.complete_through >= Some(target)) {
-                self.complete_at = self.complete_at.max(Some(polled_at));
-            }
+    /// Returns the entry that the replicas should have by now.
+    pub(crate) fn expected(&self) -> Position {
+        self.target.unwrap_or_default().0
+    }
+
+    /// Takes the replies to the poll that `began` then.
+    pub(crate) fn polled(&mut self, began: Duration, poll: &Poll) {
+        let newest = poll.bound().map(|bound| (bound, began));
+        self.current_until.retain(|(_, until)| began < *until);
+        for (node, progress) in &poll.replies {
+            let reached =
+                self.target.iter().chain(&newest).filter(|(bound, _)| progress.complete_through >= Some(*bound));
+            let Some(until) = reached.map(|(_, polled_at)| *polled_at + STALENESS_MAX).max() else { continue };
+            self.current_until.retain(|(known, _)| known != node);
+            self.current_until.push((node.clone(), until));
         }
+        self.target = newest.or(self.target);
     }
 }
 
@@ -74,46 +116,78 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::dynamo::quorum::Quorum;
+    use crate::dynamo::ring::claim::claim;
+    use crate::dynamo::ring::topology::Topology;
+    use crate::dynamo::ring::{Member, PartitionId};
 
     fn progress(last: u64, complete_through: Option<u64>) -> ReplicaProgress {
         let at = |index| Position { index, ..Position::default() };
         ReplicaProgress { last: at(last), complete_through: complete_through.map(at) }
     }
 
-    /// Writes one entry each second, and reads often. Returns whether one replica may answer.
-    fn tick(freshness: &mut Freshness, second: u64, follower: ReplicaProgress) -> bool {
-        let now = Duration::from_secs(second);
-        for _ in 0..READS_PER_POLL_MIN {
-            if freshness.count_read(now).is_some() {
-                freshness.polled(now, &[progress(second, Some(second)), follower]);
-            }
+    /// A coordinator that reads a log with three replicas often.
+    struct Reader {
+        voters: Voters,
+        pace: PollPace,
+        freshness: Freshness,
+    }
+
+    impl Reader {
+        fn new() -> Self {
+            let members = ["a", "b", "c"].map(|name| Member { id: NodeId::new(name).unwrap(), zone: None, weight: 1 });
+            let topology = Topology::settled(claim(None, &members, 8, 3).unwrap());
+            let voters = Voters::of(&topology, PartitionId(0), Quorum::new(3, 2, 2).unwrap().into());
+            Self { voters, pace: PollPace::default(), freshness: Freshness::default() }
         }
-        freshness.allows_single_replica(now)
+
+        /// Returns the numbers of the replicas that may answer alone.
+        fn read(&mut self, second: u64, replies: [Option<ReplicaProgress>; 3]) -> Vec<usize> {
+            let now = Duration::from_secs(second);
+            if (0..READS_PER_POLL_MIN).any(|_| self.pace.count_read(now)) {
+                let replies = self.voters.nodes().iter().zip(replies);
+                let replies = replies.filter_map(|(node, reply)| Some((node.clone(), reply?))).collect();
+                self.freshness.polled(now, &Poll { voters: self.voters.clone(), replies });
+            }
+            self.freshness.current(now).map(|(node, _)| self.voters.number(node).unwrap()).collect()
+        }
     }
 
     #[test]
     fn a_follower_that_always_trails_by_one_entry_still_answers_alone() {
-        let mut freshness = Freshness::default();
+        let mut reader = Reader::new();
         for second in 1..30 {
-            assert_eq!(tick(&mut freshness, second, progress(second, Some(second - 1))), second >= 3);
+            let follower = Some(progress(second, Some(second - 1)));
+            let current = reader.read(second, [Some(progress(second, Some(second))), follower, follower]);
+            assert_eq!(current.contains(&1), second >= 3);
+        }
+    }
+
+    #[test]
+    fn a_replica_that_is_down_or_behind_leaves_the_others_current() {
+        let complete = Some(progress(9, Some(9)));
+        for third in [None, Some(progress(2, Some(2))), Some(progress(9, None))] {
+            assert_eq!(Reader::new().read(1, [complete, complete, third]), [0, 1]);
         }
     }
 
     proptest! {
+        /// Each second, an entry is committed without one replica, and some replicas answer.
         #[test]
-        fn a_single_replica_never_lacks_a_write_older_than_the_bound(steps in prop::collection::vec(0..8, 1..60)) {
-            let mut freshness = Freshness::default();
-            let mut follower = progress(0, Some(0));
-            let mut has_all_until = 0;
-            for (second, step) in (1..).zip(steps) {
-                if step == 0 {
-                    follower = progress(second, Some(second));
-                    has_all_until = second;
-                } else if step == 1 {
-                    follower = progress(second, None);
+        fn a_single_replica_never_lacks_a_write_older_than_the_bound(
+            phases in prop::collection::vec((1..9_usize, 0..3_usize, any::<[bool; 3]>(), any::<[bool; 3]>()), 1..20),
+        ) {
+            let mut reader = Reader::new();
+            let mut replicas = [progress(0, Some(0)); 3];
+            let mut has_all_until = [0; 3];
+            let steps = phases.into_iter().flat_map(|phase| std::iter::repeat_n(phase, phase.0));
+            for (second, (_, left_out, completes, answers)) in (1..).zip(steps) {
+                for at in (0..3).filter(|at| *at != left_out) {
+                    replicas[at] = progress(second, completes[at].then_some(second));
+                    has_all_until[at] = if completes[at] { second } else { has_all_until[at] };
                 }
-                if tick(&mut freshness, second, follower) {
-                    prop_assert!(second - has_all_until < STALENESS_MAX.as_secs());
+                for at in reader.read(second, [0, 1, 2].map(|at| answers[at].then_some(replicas[at]))) {
+                    prop_assert!(second - has_all_until[at] < STALENESS_MAX.as_secs());
                 }
             }
         }

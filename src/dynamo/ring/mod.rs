@@ -15,6 +15,7 @@
 pub mod claim;
 pub mod preference_list;
 pub mod sidelining;
+pub(crate) mod table_fences;
 pub mod topology;
 pub mod transfer;
 

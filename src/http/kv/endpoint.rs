@@ -36,7 +36,7 @@ use crate::http::origins::{Origins, grant_preflight};
 use crate::http::pages::Pages;
 use crate::http::surface::{self, Surface};
 use crate::http::tracked::{Arrival, Ending, Tracked};
-use crate::http::{Closed, Door, held_reply, request_scope};
+use crate::http::{Closed, Door, assumptions, held_reply, request_scope};
 use crate::memory::Tenant;
 use crate::messages::TraceId;
 use crate::metrics::KvMetrics;
@@ -111,6 +111,23 @@ impl KvEndpoint {
     }
 
     async fn run(&self, request: &HttpRequest, body: Body, table: &str, trace: TraceId) -> Result<KvReply, KvError> {
+        assumptions::noting(async {
+            let outcome = self.run_unchecked(request, body, table, trace).await;
+            if outcome.as_ref().is_err_and(KvError::may_follow_from_table) {
+                Box::pin(self.door.enter()?.check_refusal()).await?;
+            }
+            outcome
+        })
+        .await
+    }
+
+    async fn run_unchecked(
+        &self,
+        request: &HttpRequest,
+        body: Body,
+        table: &str,
+        trace: TraceId,
+    ) -> Result<KvReply, KvError> {
         if let Some(limit) = body.throttled {
             return Err(KvError::Overloaded(limit));
         }

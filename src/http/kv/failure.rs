@@ -117,6 +117,21 @@ impl KvError {
         Self::OutcomeUnknown { reason: reason.into(), needed: None, got: None, failures: Vec::new() }
     }
 
+    /// Whether the request might be valid for another definition of its table.
+    pub(super) fn may_follow_from_table(&self) -> bool {
+        matches!(
+            self,
+            Self::InvalidPath { .. }
+                | Self::InvalidParameter { .. }
+                | Self::InvalidItem { .. }
+                | Self::InvalidKey { .. }
+                | Self::InvalidContext { .. }
+                | Self::InvalidCursor
+                | Self::InvalidQuorum { .. }
+                | Self::NoSuchTable { .. }
+        )
+    }
+
     pub(super) fn status(&self) -> u16 {
         self.status_and_code().0
     }

@@ -38,7 +38,7 @@ use crate::messages::client::{
 use crate::messages::cluster::{MemberAddress, View};
 use crate::messages::counts::{CountItems, ItemCounts};
 use crate::messages::index::{DescribeIndexes, IndexRow, QueryIndex, QueryIndexError, QueryIndexReply};
-use crate::messages::metadata::{ChangeError, ChangeTables};
+use crate::messages::metadata::{ChangeError, ChangeTables, ConfirmMetadata};
 use crate::messages::modify::{ChangeItem, Modified, Modify, ModifyError, ReadSurely};
 use crate::messages::streams::{
     DescribeStreams, Gaps, ListGaps, ListPeriods, Period, ReadStream, SettleTransactions, StreamDescription,
@@ -120,6 +120,7 @@ pub(super) fn open() -> (Shared, Door) {
         surely: replica.clone().recipient(),
         transact_write: replica.clone().recipient(),
         transact_get: replica.clone().recipient(),
+        confirm: replica.clone().recipient(),
         change_tables: replica.recipient(),
         views: watch::Sender::new(view).subscribe(),
         wall: Arc::new(|| 0),
@@ -389,6 +390,14 @@ impl Handler<TransactGet> for Replica {
 
     fn handle(&mut self, get: TransactGet, _: &mut Self::Context) -> Self::Result {
         Err(TransactGetError::Conflict { changing: vec![true; get.keys.len()] })
+    }
+}
+
+impl Handler<ConfirmMetadata> for Replica {
+    type Result = Result<(), GetError>;
+
+    fn handle(&mut self, _: ConfirmMetadata, _: &mut Self::Context) -> Self::Result {
+        Ok(())
     }
 }
 

@@ -67,7 +67,7 @@ impl KvRequest<'_> {
     pub(super) async fn get(self) -> Result<KvReply, KvError> {
         if let Some(name) = address::of_table(self.path)? {
             let asked = SearchParameters::parse(self.query)?;
-            let view = self.store.view_with(&name).await;
+            let view = self.store.view_with(&name).await?;
             let table = known(&view, &name)?;
             check_n(&view, table, asked.basics)?;
             self.allowance.reserve(PAGE_RESERVE).await?;
@@ -75,7 +75,7 @@ impl KvRequest<'_> {
             return Ok(KvReply::Body { body, context: None, tag: None });
         }
         let address = Address::parse(self.path)?;
-        let view = self.store.view_with(&address.table).await;
+        let view = self.store.view_with(&address.table).await?;
         let table = known(&view, &address.table)?;
         match address.place(table)? {
             AddressedItems::Item(key) => {
@@ -95,7 +95,7 @@ impl KvRequest<'_> {
     pub(super) async fn put(self, body: &[u8]) -> Result<KvReply, KvError> {
         let address = Address::parse(self.path)?;
         let asked = PutParameters::parse(self.query)?;
-        let view = self.store.view_with(&address.table).await;
+        let view = self.store.view_with(&address.table).await?;
         let table = known(&view, &address.table)?;
         check_n(&view, table, asked.basics)?;
         let key = whole_key(&address, table)?;
@@ -149,7 +149,7 @@ impl KvRequest<'_> {
     pub(super) async fn delete(self) -> Result<KvReply, KvError> {
         let address = Address::parse(self.path)?;
         let asked = DeleteParameters::parse(self.query)?;
-        let view = self.store.view_with(&address.table).await;
+        let view = self.store.view_with(&address.table).await?;
         let table = known(&view, &address.table)?;
         check_n(&view, table, asked.basics)?;
         let key = whole_key(&address, table)?;

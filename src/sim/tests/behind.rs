@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
 use super::backups::restart_with_a_backup_folder;
@@ -72,7 +73,7 @@ fn a_node_that_resumes_expires_nothing_after_expiry_was_turned_off() {
         assert_holds(&plan(3), &async |scene| {
             // The node resumes either with its connections, or after its peers have closed them.
             for pause_s in [8, 30] {
-                let Nodes { leader, lagging, .. } = nodes(scene).await;
+                let Nodes { leader, lagging, third } = nodes(scene).await;
                 let table = client(scene, &format!("sessions{pause_s}"), mode);
                 assert!(table.create(leader).await);
                 assert!(table.set_expiry(leader, true).await);
@@ -82,10 +83,14 @@ fn a_node_that_resumes_expires_nothing_after_expiry_was_turned_off() {
                 }
                 scene.wait(Duration::from_secs(1)).await;
                 scene.pause(lagging, true);
+                scene.part(&[lagging], &[leader, third]);
                 scene.wait(Duration::from_secs(pause_s / 2)).await;
                 assert!(table.set_expiry(leader, false).await);
                 scene.wait(Duration::from_secs(pause_s / 2 + 2)).await;
                 scene.pause(lagging, false);
+                // It looks for expired items before any news reaches it.
+                scene.wait(Duration::from_millis(200)).await;
+                scene.heal();
                 scene.settle().await;
                 succeeds(async || table.read(leader, Read::ConsistentScan).await).await;
             }
@@ -222,5 +227,96 @@ fn a_node_without_its_link_to_the_metadata_leader_changes_tables() {
         for node in [lagging, leader] {
             succeeds(async || table.read(node, Read::DescribeTimeToLive).await).await;
         }
+    });
+}
+
+#[test]
+fn replicas_refuse_the_requests_of_a_node_that_has_missed_a_drop() {
+    for mode in [Mode::Leader, Mode::Lww, Mode::Siblings] {
+        assert_holds(&plan(3), &async |scene| {
+            let table = filled_table(scene, mode).await;
+            let old = table.acknowledged_items();
+            let Nodes { leader, lagging, third } = nodes(scene).await;
+            scene.crash(lagging).await;
+            assert!(table.recreate(leader).await);
+            scene.part(&[lagging], &[leader]);
+            scene.start(lagging);
+            tokio::join!(fill(&table, lagging), succeeds(async || table.native_get(lagging, old[0]).await));
+            for item in table.acknowledged_items() {
+                succeeds(async || table.native_get(third, item).await).await;
+            }
+            assert!(scene.cluster.metrics(lagging).stale_epochs.get() > 0, "no replica has refused");
+        });
+    }
+}
+
+#[test]
+fn a_drop_is_not_acknowledged_while_a_majority_of_some_replicas_is_cut_off() {
+    assert_holds(&plan(5), &async |scene| {
+        let table = filled_table(scene, Mode::Lww).await;
+        let (primaries, mut others) = scene.primaries_and_others("any");
+        others.push(primaries[0]);
+        scene.part(&primaries[1..], &others);
+        scene.settle().await;
+        assert!(!table.drop_table(others[0]).await);
+        assert!(client(scene, "novelties", Mode::Lww).create(others[0]).await, "a new name needs no replica");
+        scene.heal();
+    });
+}
+
+#[test]
+fn many_requests_for_a_missing_table_share_few_rounds_and_write_nothing() {
+    assert_holds(&plan(3), &async |scene| {
+        let missing = client(scene, "missing", Mode::Leader);
+        let Nodes { leader, lagging, .. } = nodes(scene).await;
+        let entries = scene.cluster.metrics(leader).metadata.entries.get();
+        let rounds = scene.cluster.metrics(lagging).metadata.confirmation_rounds.clone();
+        let rounds_before = rounds.get();
+        join_all((0..200).map(|item| missing.read(lagging, Read::Get(item)))).await;
+        assert!((1..=3).contains(&(rounds.get() - rounds_before)), "{} rounds", rounds.get());
+        assert_eq!(scene.cluster.metrics(lagging).metadata.unconfirmed.get(), 0);
+        assert_eq!(scene.cluster.metrics(leader).metadata.entries.get(), entries);
+    });
+}
+
+#[test]
+fn a_change_of_a_table_fails_no_put_in_a_healthy_cluster() {
+    for mode in [Mode::Leader, Mode::Lww] {
+        assert_holds(&plan(3), &async |scene| {
+            let table = &filled_table(scene, mode).await;
+            let writers = (0..3).map(async |node| {
+                for _ in 0..ITEMS {
+                    assert!(table.native_put(node).await);
+                    assert!(table.put(node, None).await);
+                }
+            });
+            let changes = async {
+                for is_on in [false, true].repeat(REPEATS) {
+                    assert!(table.set_indexes(0, is_on).await);
+                    assert!(table.set_expiry(1, !is_on).await);
+                }
+            };
+            tokio::join!(join_all(writers), changes);
+        });
+    }
+}
+
+#[test]
+fn a_busy_index_is_read_from_one_replica_even_while_another_is_down() {
+    assert_holds(&plan(3), &async |scene| {
+        let table = filled_table(scene, Mode::Leader).await;
+        scene.crash(2).await;
+        scene.settle().await;
+        let asked = scene.cluster.metrics(0).indexes.nodes_asked.clone();
+        let mut nodes_asked = Vec::new();
+        for _ in 0..40 {
+            let before = asked.get();
+            assert!(table.read(0, Read::IndexQuery).await);
+            nodes_asked.push(asked.get() - before);
+            assert!(table.put(1, None).await);
+            sleep(Duration::from_millis(250)).await;
+        }
+        assert_eq!(nodes_asked[0], 2);
+        assert_eq!(nodes_asked[20..], [1; 20]);
     });
 }

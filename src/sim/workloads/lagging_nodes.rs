@@ -143,7 +143,7 @@ impl LaggingNodeWorkload {
             _ => setbacks.extend([Setback::Crash, lost_link].repeat(2)),
         }
         let setback = *setbacks.choose(&mut rng)?;
-        let name = TableName::new(&format!("{PREFIX}{number}-{}", setback.name())).ok()?;
+        let name = TableName::new(format!("{PREFIX}{number}-{}", setback.name())).ok()?;
         self.stage.trace.tell(Some(name.as_str()), format!("n{lagging} is to miss {missed:?} in mode {mode:?}"));
         let table = TableClient::new(self.stage.clone(), self.ports.clone(), &self.plan, name, mode, rng);
         let due_ms = self.stage.trace.now_ms() + LIFETIME_MS;

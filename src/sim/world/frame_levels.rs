@@ -13,6 +13,7 @@ use crate::messages::modify::SequenceModify;
 use crate::messages::repair::ListBuckets;
 use crate::messages::replica::ScanReplica;
 use crate::messages::streams::FeedShard;
+use crate::messages::vectors::RankEntries;
 use crate::metadata::Command;
 use crate::wire::frame::{Frame, FrameKind};
 use crate::wire::operation::{BridgeRequest, Operation};
@@ -46,6 +47,7 @@ fn level_of_request(operation: Operation, frame: &Frame) -> Option<FeatureLevel>
 fn level_of_reply(operation: Operation, frame: &Frame) -> Option<FeatureLevel> {
     match operation {
         Operation::StepPartitionLog => reply::<StepPartitionLog>(frame)?.as_ref().ok().map(level_of_log_reply),
+        Operation::RankEntries => reply::<RankEntries>(frame)?.ok()?.is_behind.then_some(FeatureLevel::TABLE_FENCES),
         _ => None,
     }
 }

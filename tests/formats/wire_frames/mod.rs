@@ -8,6 +8,7 @@
 mod backups;
 mod batched_reads;
 mod console;
+mod current_metadata;
 mod health;
 mod indexes;
 mod leaders;
@@ -128,6 +129,10 @@ const NUMBERS: &[(&str, u16)] = &[
     ("ReadCounts", 153),
     ("CountItems", 154),
     ("DescribeTriggers", 155),
+    ("ConfirmMetadata", 160),
+    ("ReadCommitted", 161),
+    ("RelayProposal", 162),
+    ("ProbeMetadata", 163),
 ];
 
 const FRAME_MAX_BYTES: usize = 1 << 20;
@@ -291,6 +296,7 @@ fn record_operations() -> Records {
     streams::metadata_changes(&mut records);
     vectors::operations(&mut records);
     timelines::operations(&mut records);
+    current_metadata::operations(&mut records);
     batched_reads::operations(&mut records);
     records
 }

@@ -46,6 +46,9 @@ pub fn operations(records: &mut Records) {
     let rank: RankEntries = from_json(json!({"read": read, "query": query, "after": candidate, "now_ms": 17}));
     let slice = json!({"ranking": {"best": [candidate], "is_cut": true}, "compared": 900, "covers_up_to": [1]});
     records.operation(&rank, &from_json(slice), &[ReadIndexError::Building]);
+    let behind =
+        json!({"ranking": {"best": [], "is_cut": false}, "compared": 0, "covers_up_to": null, "is_behind": true});
+    records.another_answer(&rank, "behind", &from_json(behind));
 
     let indexes = [Distance::Cosine, Distance::Euclidean, Distance::DotProduct].map(|distance| {
         let mut index = VectorIndex::new(name(), "embedding".to_owned(), 768, distance);

@@ -32,6 +32,11 @@ fn no_member_takes_an_empty_mount_point_for_the_folder() {
     cluster.nodes[2].start();
     cluster.nodes[2].wait_until_ready();
     cluster.wait_until_connected();
+    // A backup needs a majority of the voters.
+    cluster.nodes[2].wait_until("votes again", || {
+        let metadata = ask(&cluster.nodes[2], &["metadata"]);
+        metadata["takes_part"] == true && metadata["voters"].as_array().is_some_and(|voters| voters.len() == 3)
+    });
     cluster.nodes[0].kill();
 
     // The second member was told of the folder, and the third has forgotten it with its disk.

@@ -3,4 +3,5 @@
 mod a_dead_process_is_called_down;
 mod alone;
 mod broken_links;
+mod missed_changes;
 mod partitions;

@@ -1,6 +1,7 @@
 //! Tells whether this replica's records are complete, and completes them after a skip.
 //! `dynamo::leaders` has the argument.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -9,10 +10,10 @@ use super::Logs;
 use super::effect::{Effect, Fetching};
 use super::replica::Fetch;
 use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::leaders::freshness::ReplicaProgress;
+use crate::dynamo::leaders::freshness::{Poll, ReplicaProgress};
 use crate::dynamo::leaders::log::{LogId, Position};
 use crate::dynamo::node_id::NodeId;
-use crate::messages::leaders::{FetchRecords, LogError, PollReplicas};
+use crate::messages::leaders::{FetchRecords, LogError, LogStep, PollReplicas, StepPartitionLog};
 
 /// The pause before a replica tries again to complete its records.
 const FETCH_PAUSE: Duration = Duration::from_secs(5);
@@ -85,15 +86,29 @@ impl Logs {
         Ok(ReplicaProgress { last, complete_through })
     }
 
-    /// Returns this node's own answer to a poll, if it is a replica, and the replicas to ask.
-    pub(crate) fn begin_poll(&mut self, poll: PollReplicas) -> Option<(Option<ReplicaProgress>, Vec<NodeId>)> {
-        let PollReplicas { log, fence, expected } = poll;
-        if self.feature_level < FeatureLevel::FAILURE_RECOVERY || self.fence(log) != Some(fence) {
-            return None;
+    /// Returns the polls with this node's own replies, and the steps for each peer.
+    pub(crate) fn begin_polls(
+        &mut self,
+        PollReplicas(logs): PollReplicas,
+    ) -> (BTreeMap<LogId, Poll>, BTreeMap<NodeId, Vec<StepPartitionLog>>) {
+        let mut polls = BTreeMap::new();
+        let mut steps: BTreeMap<NodeId, Vec<StepPartitionLog>> = BTreeMap::new();
+        if self.feature_level < FeatureLevel::FAILURE_RECOVERY {
+            return (polls, steps);
         }
-        let mut replicas = self.voters(log)?.nodes().to_vec();
-        let own = if replicas.contains(&self.local) { Some(self.polled(log, fence, expected).ok()?) } else { None };
-        replicas.retain(|node| *node != self.local);
-        Some((own, replicas))
+        for (log, expected) in logs {
+            let (Some(voters), Some(fence)) = (self.voters(log), self.fence(log)) else { continue };
+            let mut replies = Vec::new();
+            for node in voters.nodes() {
+                if *node != self.local {
+                    let step = LogStep::Poll { fence, expected };
+                    steps.entry(node.clone()).or_default().push(StepPartitionLog { log, step });
+                } else if let Ok(progress) = self.polled(log, fence, expected) {
+                    replies.push((node.clone(), progress));
+                }
+            }
+            polls.insert(log, Poll { voters, replies });
+        }
+        (polls, steps)
     }
 }

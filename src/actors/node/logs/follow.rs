@@ -64,6 +64,11 @@ impl Logs {
         if fence < known {
             return Err(StaleEpoch { epoch: known }.into());
         }
+        if let Some(topology) = &self.topology
+            && self.live_tables.is_dropped(id.table)
+        {
+            return Err(StaleEpoch { epoch: topology.epoch() }.into());
+        }
         if fence > known || !self.tables.contains_key(&id.table) {
             self.heard_of(fence);
             return Err(LogError::NotReady);

@@ -118,6 +118,8 @@ pub(super) struct Logs {
 #[derive(Clone, Copy, PartialEq)]
 struct LeaderTable {
     quorums: Quorums,
+    /// The epoch of the table's last change.
+    fence: u64,
     is_asynchronous: bool,
     is_archived: bool,
     stores_transactions: bool,
@@ -137,6 +139,7 @@ impl LeaderTable {
         Some(Self {
             is_converting: table.leadership()?.conversion.is_some(),
             quorums: metadata.quorums(table)?,
+            fence: metadata.topology().table_fences.epoch_of(table.name.as_str()),
             // A consistent read of a local index asks any majority, and does not wait for the
             // leader.
             is_asynchronous: table.has_asynchronous_followers() && settings.local_indexes.is_empty(),

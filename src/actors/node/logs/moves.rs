@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::replica::{Log, Role};
+use super::replica::{Log, Role, Waiter};
 use super::{LeaderTable, Logs};
 use crate::actors::node::record_store::RecordStore;
 use crate::dynamo::leaders::log::LogId;
@@ -32,6 +32,10 @@ impl Logs {
         let altered = known.filter(|table| tables_before.get(table) != self.tables.get(table)).copied();
         let changed: BTreeSet<TableId> = altered.collect();
         let mut concerned = self.all.busy();
+        for &id in &concerned {
+            let fence_before = tables_before.get(&id.table).map(|table| table.fence);
+            self.doubt_outdated_writes(id, fence_before);
+        }
         if dropped_before != self.live_tables.dropped() {
             concerned.extend(self.all.ids().filter(|id| self.live_tables.is_dropped(id.table)));
         }
@@ -56,6 +60,27 @@ impl Logs {
             self.follow_with(id, &topology, records.storage());
         }
         self.review_partitions(records.storage());
+    }
+
+    /// A change of a table is acknowledged without a leader that has been replaced. That leader may
+    /// have decided later writes by the former definition, so it must not acknowledge them, even if
+    /// its successor commits them.
+    fn doubt_outdated_writes(&mut self, id: LogId, fence_before: Option<u64>) {
+        let has_changed = self.tables.get(&id.table).map(|table| table.fence) != fence_before;
+        let is_appointed = self.is_appointed(id);
+        let Some(log) = self.all.get_mut(id) else { return };
+        if has_changed {
+            log.predates_change = log.state.last();
+        }
+        if is_appointed {
+            return;
+        }
+        let last = log.predates_change;
+        let is_outdated = |waiter: &mut Waiter| waiter.proposed().is_some_and(|position| position <= last);
+        let outdated: Vec<Waiter> = log.waiters.extract_if(.., is_outdated).collect();
+        for waiter in outdated {
+            self.give_up(id, waiter);
+        }
     }
 
     /// Finds the idle logs of the next few changed partitions that must move or go.

@@ -39,6 +39,8 @@ pub(super) struct Log {
     pub(super) announcements: Vec<(u64, Announcement)>,
     /// The last entry that has been announced.
     pub(super) announced: Position,
+    /// The end of the log when this node last learned of a change of its table.
+    pub(super) predates_change: Position,
     pub(super) fetch: Fetch,
     pub(super) feed: Feed,
     /// The size with which the log is counted in the shard's backlog.

@@ -16,6 +16,11 @@ impl Logs {
         self.feature_level >= FeatureLevel::FAILURE_RECOVERY
     }
 
+    /// Whether all members understand a ranking that says that it may lack a write.
+    pub(crate) fn do_searches_wait(&self) -> bool {
+        self.feature_level >= FeatureLevel::TABLE_FENCES
+    }
+
     /// Returns the name of the partition key of a leader table with indexes.
     pub(crate) fn indexed_partition_key(&self, table: TableId) -> Option<&str> {
         self.indexed.get(&table).map(String::as_str)

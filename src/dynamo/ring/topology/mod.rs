@@ -43,6 +43,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::table_fences::TableFences;
 use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::{PartitionId, Ring};
@@ -86,6 +87,7 @@ pub struct Topology {
     substitutes: Substitutes,
     /// A timeline begins with a leap of the epoch.
     pub(crate) timelines: Timelines,
+    pub(crate) table_fences: TableFences,
 }
 
 /// The replicas that are sequencers out of turn, by partition and by the N of the tables.
@@ -198,12 +200,18 @@ impl Topology {
             tenures: vec![epoch; slots],
             substitutes: Substitutes::new(),
             timelines: Timelines::default(),
+            table_fences: TableFences::default(),
         }
     }
 
-    /// Counts the steps of all partitions, from 1.
+    /// Counts the steps of all partitions and the fenced changes of tables, from 1.
     pub fn epoch(&self) -> u64 {
         self.epoch
+    }
+
+    /// Returns the epoch of the last step of any partition. A change of a table is no such step.
+    pub(crate) fn last_step(&self) -> u64 {
+        self.fences.iter().copied().fold(self.ring.epoch(), u64::max)
     }
 
     /// Returns the newest ring, which describes ownership once all moves are done.
@@ -314,6 +322,11 @@ impl Topology {
         self.epoch += steps;
         self.fences.fill(self.epoch);
         self.tenures.fill(self.epoch);
+    }
+
+    /// Begins an epoch in which no partition takes a step.
+    pub(crate) fn next_epoch(&mut self) {
+        self.epoch += 1;
     }
 
     /// The sequencer of each partition, however many replicas it has.
@@ -666,11 +679,14 @@ struct TopologyRecord {
     sidelined: BTreeSet<NodeId>,
     #[serde(default)]
     tenures: Vec<u64>,
-    /// Fields are stored by position, so this is `None` only if the next one is left out too.
+    /// Fields are stored by position, so each of these is `None` only if all later ones are.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     substitutes: Option<Vec<((PartitionId, usize), NodeId)>>,
-    #[serde(default, skip_serializing_if = "Timelines::is_empty")]
-    timelines: Timelines,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    timelines: Option<Timelines>,
+    /// It is empty below `FeatureLevel::TABLE_FENCES`.
+    #[serde(default, skip_serializing_if = "TableFences::is_empty")]
+    table_fences: TableFences,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -687,21 +703,43 @@ struct TransitionRecord {
 
 impl From<Topology> for TopologyRecord {
     fn from(topology: Topology) -> Self {
-        let Topology { epoch, ring, fences, transition, sidelined, tenures, substitutes, timelines } = topology;
-        let is_needed = !substitutes.is_empty() || !timelines.is_empty();
+        let Topology { epoch, ring, fences, transition, sidelined, tenures, substitutes, timelines, table_fences } =
+            topology;
+        let timelines = (!timelines.is_empty() || !table_fences.is_empty()).then_some(timelines);
+        let is_needed = !substitutes.is_empty() || timelines.is_some();
         let substitutes = is_needed.then(|| substitutes.into_iter().collect());
         let record = |Transition { began, returns, from, phases, levels, resized, lost, arrived, .. }| {
             TransitionRecord { began, returns, from: Ring::clone(&from), phases, levels, resized, lost, arrived }
         };
         let transition = transition.map(record);
-        Self { epoch, ring: Ring::clone(&ring), fences, transition, sidelined, tenures, substitutes, timelines }
+        Self {
+            epoch,
+            ring: Ring::clone(&ring),
+            fences,
+            transition,
+            sidelined,
+            tenures,
+            substitutes,
+            timelines,
+            table_fences,
+        }
     }
 }
 
 impl From<TopologyRecord> for Topology {
     fn from(record: TopologyRecord) -> Self {
-        let TopologyRecord { epoch, ring, mut fences, transition, sidelined, mut tenures, substitutes, timelines } =
-            record;
+        let TopologyRecord {
+            epoch,
+            ring,
+            mut fences,
+            transition,
+            sidelined,
+            mut tenures,
+            substitutes,
+            timelines,
+            table_fences,
+        } = record;
+        let timelines = timelines.unwrap_or_default();
         let substitutes = substitutes.into_iter().flatten().collect();
         let partitions = ring.partitions() as usize;
         // Missing entries get the current epoch, so that damage refuses too many requests, not too
@@ -723,7 +761,17 @@ impl From<TopologyRecord> for Topology {
             arrived,
         };
         let transition = transition.filter(fits).map(moving);
-        Self { epoch, ring: Arc::new(ring), fences, transition, sidelined, tenures, substitutes, timelines }
+        Self {
+            epoch,
+            ring: Arc::new(ring),
+            fences,
+            transition,
+            sidelined,
+            tenures,
+            substitutes,
+            timelines,
+            table_fences,
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 //! key here, because an admin's connection may do everything, and the console checks its visitors.
 
 use super::Store;
+use crate::http::assumptions;
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::requests::ExecuteStatement;
 use crate::http::dynamodb::stored_item::StoredItem;
@@ -20,7 +21,8 @@ impl Store {
             return_consumed_capacity: None,
             return_values_on_condition_check_failure: None,
         };
-        let rows = self.rows_of(&statement, &request).await?;
+        let rows = assumptions::noting(async { self.checking_refusal(self.rows_of(&statement, &request).await).await })
+            .await?;
         let items = rows.items.into_iter().map(StoredItem::into_bytes).collect();
         Ok(StatementPage { items, read: rows.read, next_token: rows.next_token })
     }

@@ -76,7 +76,7 @@ impl Store {
         let invalid = |message: String| ApiError::InvalidRestoreTime { message: message.into() };
         let (archive, at_ms) = self.archived_time(table_of(source), restore.restore_date_time, invalid).await?;
         refuse_siblings(&archive.table)?;
-        self.refuse_if_exists(&target).await?;
+        self.refuse_if_exists(&target)?;
         let asked = RestoreTableFromBackup {
             target_table_name: target.clone(),
             backup_arn: String::new(),
@@ -105,7 +105,7 @@ impl Store {
         let at_ms = at.map(|Timestamp(at_ms)| at_ms);
         let mut archives = self.archives(name, at_ms.or(Some((self.wall)()))).await?;
         // The latest time of a table is never that of a dropped table of the same name.
-        if let Some(present) = self.view_with(name).await.table(name).filter(|_| at_ms.is_none()) {
+        if let Some(present) = self.view().table(name).filter(|_| at_ms.is_none()) {
             archives.retain(|archive| archive.table.id == present.id);
         }
         self.time_in(name, &archives, at_ms, invalid)

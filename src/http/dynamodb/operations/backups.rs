@@ -274,7 +274,7 @@ impl Store {
         let backup = self.finished(&named).await?.ok_or_else(|| no_such_backup(arn))?;
         let WholeBackup { summary, table: source } = *backup;
         refuse_siblings(&source.schema)?;
-        self.refuse_if_exists(target).await?;
+        self.refuse_if_exists(target)?;
         let tables = vec![[source.schema.name.to_string(), target.to_owned()]];
         let (settings, left_out) = overrides(source, &restore)?;
         let task = BackupTask::Restore { name: summary.name, tables, settings: Some(settings), left_out };
@@ -293,8 +293,8 @@ impl Store {
         self.backups.is_ready.then_some(()).ok_or_else(missing)
     }
 
-    pub(super) async fn refuse_if_exists(&self, target: &str) -> Result<(), ApiError> {
-        match self.view_with(target).await.table(target) {
+    pub(super) fn refuse_if_exists(&self, target: &str) -> Result<(), ApiError> {
+        match self.view().table(target) {
             None => Ok(()),
             Some(table) if table.settings.later.is_restoring => Err(being_restored(target)),
             Some(_) => Err(ApiError::TableAlreadyExists { message: format!("Table already exists: {target}").into() }),

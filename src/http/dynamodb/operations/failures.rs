@@ -2,7 +2,7 @@
 
 use actix::MailboxError;
 
-use crate::http::dynamodb::error::{ApiError, CancellationReason};
+use crate::http::dynamodb::error::{ApiError, CancellationCode, CancellationReason};
 use crate::http::dynamodb::stored_item::StoredItem;
 use crate::messages::LinkError;
 use crate::messages::client::{GetError, PutError};
@@ -29,15 +29,27 @@ pub(super) fn damaged<E>(_: E) -> ApiError {
 /// retry finds out which.
 pub(super) fn unsettled() -> ApiError {
     ApiError::ServiceUnavailable {
-        message: "the table has just been created or deleted, or a node is starting: try again".into(),
+        message: "the table has just been created, changed or deleted, or a node is starting: try again".into(),
+    }
+}
+
+/// Whether an error says that the request, or one of its actions, is invalid.
+pub(super) fn is_invalid(error: &ApiError) -> bool {
+    match error {
+        ApiError::Validation { .. } => true,
+        ApiError::TransactionCanceled { reasons } => {
+            reasons.iter().any(|reason| reason.code == CancellationCode::ValidationError)
+        }
+        _ => false,
     }
 }
 
 pub(super) fn of_get(error: GetError) -> ApiError {
     let message = error.to_string();
     match error {
-        GetError::NoSuchTable { .. } | GetError::Restoring { .. } => unsettled(),
-        GetError::InvalidKey { .. } | GetError::InvalidQuorum(_) => ApiError::validation(message),
+        // A client of this API chooses no quorum, so the table's N has changed meanwhile.
+        GetError::NoSuchTable { .. } | GetError::Restoring { .. } | GetError::InvalidQuorum(_) => unsettled(),
+        GetError::InvalidKey { .. } => ApiError::validation(message),
         GetError::Overloaded(_) => ApiError::Throttling { message: message.into() },
         GetError::Damaged => damaged(error),
         GetError::QuorumNotReached { .. } | GetError::Unavailable { .. } => {

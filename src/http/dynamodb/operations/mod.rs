@@ -67,6 +67,7 @@ use super::endpoint::{Api, Caller, Reply};
 use super::error::ApiError;
 use super::requests::Request;
 use super::shapes::table_named_by;
+use crate::http::assumptions;
 use crate::http::store::Store;
 pub(in crate::http) use batches::Quota;
 pub(in crate::http) use reach::Reach;
@@ -78,12 +79,16 @@ impl Api for Store {
         if let Some(key) = caller.key {
             access::authorize(key, &request)?;
         }
-        match request {
-            Request::PutItem(put) => self.put_item(*put).await,
-            Request::GetItem(get) => self.get_item(*get).await,
-            // Boxed, so that puts and gets do not carry a future as large as the largest one.
-            request => Box::pin(self.run_any(request, caller)).await,
-        }
+        assumptions::noting(async {
+            let outcome = match request {
+                Request::PutItem(put) => self.put_item(*put).await,
+                Request::GetItem(get) => self.get_item(*get).await,
+                // Boxed, so that puts and gets do not carry a future as large as the largest one.
+                request => Box::pin(self.run_any(request, caller)).await,
+            };
+            self.checking_refusal(outcome).await
+        })
+        .await
     }
 }
 
@@ -105,7 +110,18 @@ impl Store {
         }
     }
 
+    /// SDKs do not retry an invalid request, so it must be invalid for the current tables.
+    async fn checking_refusal<T>(&self, outcome: Result<T, ApiError>) -> Result<T, ApiError> {
+        if outcome.as_ref().is_err_and(failures::is_invalid) {
+            Box::pin(self.check_refusal()).await.map_err(failures::of_get)?;
+        }
+        outcome
+    }
+
     async fn run_any(&self, request: Request, caller: &Caller<'_>) -> Result<Reply, ApiError> {
+        if is_about_definitions(&request) {
+            self.confirmed_view().await.map_err(failures::of_get)?;
+        }
         match request {
             Request::PutItem(put) => self.put_item(*put).await,
             Request::GetItem(get) => self.get_item(*get).await,
@@ -157,16 +173,38 @@ impl Store {
 
     /// Finds a table that this API can serve, even one that is being restored.
     async fn any_table(&self, name: &str) -> Result<Table, ApiError> {
-        Table::find(self.view_with(name).await, name)
+        Table::find(self.view_with(name).await.map_err(failures::of_get)?, name)
     }
 
     /// Finds a table for an item operation. A table that is still being restored counts as missing.
     async fn table(&self, name_or_arn: &str) -> Result<Table, ApiError> {
         let name = table_named_by(name_or_arn);
-        let mut table = self.any_table(name).await?;
-        if table.settings.later.is_restoring {
-            table = Table::find(Box::pin(self.view_with_restored(name)).await, name)?;
-        }
+        let table = self.any_table(name).await?;
         if table.settings.later.is_restoring { Err(ApiError::table_not_found()) } else { Ok(table) }
     }
+}
+
+/// Whether the answer follows from the definitions of tables, and no replica would check them.
+fn is_about_definitions(request: &Request) -> bool {
+    matches!(
+        request,
+        Request::UpdateTable(_)
+            | Request::DeleteTable(_)
+            | Request::DescribeTable(_)
+            | Request::ListTables(_)
+            | Request::CreateBackup(_)
+            | Request::RestoreTableFromBackup(_)
+            | Request::UpdateContinuousBackups(_)
+            | Request::DescribeContinuousBackups(_)
+            | Request::RestoreTableToPointInTime(_)
+            | Request::ExportTableToPointInTime(_)
+            | Request::ImportTable(_)
+            | Request::ListStreams(_)
+            | Request::DescribeStream(_)
+            | Request::TagResource(_)
+            | Request::UntagResource(_)
+            | Request::ListTagsOfResource(_)
+            | Request::DescribeTimeToLive(_)
+            | Request::UpdateTimeToLive(_)
+    )
 }

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
 
-use super::Store;
 use super::access::authorize_statements;
 use super::batches::{JSON_MAX_BYTES, check_progress};
 use super::capacity::{self, Cost, Kind};
@@ -13,6 +12,7 @@ use super::items::{Returned, Wanted, shows_item};
 use super::selects::{Rows, row};
 use super::table::Table;
 use super::transactions::{KeySource, ParsedAction, Written, cost_of_read};
+use super::{Store, failures};
 use crate::http::dynamodb::endpoint::{Caller, Reply};
 use crate::http::dynamodb::error::{ApiError, CancellationCode, CancellationReason};
 use crate::http::dynamodb::json_out::JsonWriter;
@@ -74,6 +74,9 @@ impl Store {
         let only_reads = are_reads(parsed.iter().flatten())?;
         let singles =
             join_all(parsed.iter().map(async |it| self.single(it.as_ref().map_err(Clone::clone)?).await)).await;
+        if singles.iter().any(|single| single.as_ref().is_err_and(failures::is_invalid)) {
+            self.check_refusal().await.map_err(failures::of_get)?;
+        }
         let mut places = BTreeSet::new();
         if !singles.iter().flatten().all(|single| places.insert((single.table.id, &single.key))) {
             return Err(ApiError::validation("Provided list of item keys contains duplicates"));

@@ -286,7 +286,8 @@ impl Store {
         stored: u16,
         since_ms: u64,
     ) -> Result<Option<u64>, ApiError> {
-        let named = Named::with_id(&self.view(), id).ok_or_else(|| failures::of_stream(StreamError::NotFound))?;
+        let view = self.view_where(|view| view.stream(id).is_some()).await.map_err(failures::of_get)?;
+        let named = Named::with_id(&view, id).ok_or_else(|| failures::of_stream(StreamError::NotFound))?;
         // The initial period has no end, so it spans all later ones.
         let whole = Shard { stored, period: Period::initial(named.stream.settings.created_ms) };
         Ok(Some(self.first_since(&named, whole, since_ms).await?).filter(|number| *number > 0))
@@ -395,10 +396,8 @@ impl Store {
 
     async fn named_stream(&self, arn: &str) -> Result<Named, ApiError> {
         let name = parse_arn(arn)?;
-        let found = match Named::find(&self.view(), name) {
-            None => Named::find(&*self.view_where(|view| Named::find(view, name).is_some()).await, name),
-            found => found,
-        };
+        let view = self.view_where(|view| Named::find(view, name).is_some()).await.map_err(failures::of_get)?;
+        let found = Named::find(&view, name);
         let message = || format!("Requested resource not found: Stream: {arn} not found").into();
         found.ok_or_else(|| ApiError::ResourceNotFound { message: message() })
     }

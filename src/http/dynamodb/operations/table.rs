@@ -56,7 +56,8 @@ impl Table {
     /// write. `None` means the table's default.
     pub(super) fn replicas_to_read(&self, consistent: Option<bool>) -> Option<u8> {
         let quorum = self.view.quorum_for(Some(self));
-        let consistent = consistent.unwrap_or(false);
+        // The default of a leader table is a majority, and follows a change of its N.
+        let consistent = consistent.unwrap_or(false) && !self.has_leader();
         consistent.then(|| quorum.r().max(quorum.n() - quorum.w() + 1)).and_then(|r| u8::try_from(r).ok())
     }
 

@@ -181,7 +181,6 @@ impl Store {
 
     /// A table that is being restored keeps its settings until it is `ACTIVE`.
     pub(super) async fn table_to_change(&self, name: &str) -> Result<super::Table, ApiError> {
-        self.view_with_restored(name).await;
         let table = self.known_table(name).await?;
         if table.settings.later.is_restoring {
             return Err(ApiError::ResourceInUse { message: format!("Table is being restored: {name}").into() });

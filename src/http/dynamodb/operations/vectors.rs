@@ -33,9 +33,7 @@ impl Store {
         if table.settings.index(&name).is_some() {
             return Err(ApiError::validation(format!("SearchVectors needs a vector index, and {name} is not one")));
         }
-        // Another node may have just added the index.
-        let view = self.view_where(|view| view.vector_indexes.named(table.id, &name).is_some()).await;
-        if view.vector_indexes.named(table.id, &name).is_none() {
+        if table.vector_indexes().iter().all(|index| index.name != name) {
             return Err(ApiError::validation(format!("The table does not have the specified index: {name}")));
         }
         request_scope::note_index(&name);

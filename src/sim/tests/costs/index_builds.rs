@@ -59,21 +59,6 @@ fn a_recreated_index_has_entries_only_for_the_present_items() {
     });
 }
 
-#[test]
-fn a_recreated_index_has_no_old_entries_after_restarts_and_a_missed_drop() {
-    measure(&Plan { read_latency: Some(Delay { min_ms: 20, max_ms: 20 }), ..plan(4) }, async |scene| {
-        fill_indexes(scene).await;
-        scene.crash(2).await;
-        scene.settle().await;
-        recreate_indexes(scene).await;
-        scene.crash(0).await;
-        scene.start(0);
-        scene.start(2);
-        sleep(Duration::from_secs(30)).await;
-        assert_entries(scene, 2 * 50);
-    });
-}
-
 async fn status_at(scene: &Scene, node: usize) -> Json {
     let mut reply = scene.call_at(node, Operation::DescribeTable, &json!({"TableName": TABLE})).await;
     reply["Table"]["GlobalSecondaryIndexes"][0]["IndexStatus"].take()

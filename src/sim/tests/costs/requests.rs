@@ -48,7 +48,8 @@ pub(super) fn sample(operation: Operation) -> Option<(Json, u64)> {
         Operation::TransactWriteItems => {
             (json!({"TransactItems": each_key(|item| json!({"Put": {"TableName": TABLE, "Item": item}}))}), 7)
         }
-        Operation::DescribeTable => (json!({"TableName": TABLE}), 1),
+        // Two of them confirm the metadata: one to its leader, and one from there to a majority.
+        Operation::DescribeTable => (json!({"TableName": TABLE}), 3),
         _ => return None,
     })
 }

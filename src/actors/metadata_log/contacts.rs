@@ -1,0 +1,36 @@
+//! Whom a running change or confirmation can ask, and which way it takes to a member.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::log_recipients::LogRecipients;
+use crate::dynamo::feature_level::FeatureLevel;
+use crate::dynamo::node_id::NodeId;
+use crate::metadata::Metadata;
+
+/// What the actor keeps current for its tasks.
+pub(super) struct Contacts {
+    /// The effective metadata.
+    pub(super) metadata: Arc<Metadata>,
+    /// The peers that are reachable and have not fallen silent.
+    pub(super) answering: BTreeMap<NodeId, LogRecipients>,
+}
+
+impl Contacts {
+    /// Whether all members pass requests on, and know the fences of tables.
+    pub(super) fn has_relays(&self) -> bool {
+        self.metadata.feature_level() >= FeatureLevel::TABLE_FENCES
+    }
+
+    /// Returns the peer that passes this attempt on. The peers take turns, because any one of them
+    /// may lack the link too.
+    pub(super) fn relay(&self, attempt: usize) -> Option<&LogRecipients> {
+        let turn = attempt.checked_rem(self.answering.len())?;
+        self.answering.values().nth(turn).filter(|_| self.has_relays())
+    }
+
+    /// Returns the member itself if it answers, and otherwise a relay.
+    pub(super) fn toward(&self, member: &NodeId, attempt: usize) -> Option<&LogRecipients> {
+        self.answering.get(member).or_else(|| self.relay(attempt))
+    }
+}

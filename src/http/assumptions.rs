@@ -1,0 +1,47 @@
+//! Notes the tables whose definitions a request has used, so that its refusal can be checked.
+//!
+//! Outside of [`noting`], the notes go nowhere.
+
+use std::cell::RefCell;
+use std::sync::Arc;
+
+use smallvec::SmallVec;
+
+use crate::messages::cluster::View;
+
+tokio::task_local! {
+    static NOTES: RefCell<Notes>;
+}
+
+#[derive(Default)]
+struct Notes {
+    /// Each table as its place in a view, which takes no allocation.
+    tables: SmallVec<[(Arc<View>, usize); 2]>,
+    is_view_confirmed: bool,
+}
+
+/// Runs one request.
+pub(super) fn noting<F: Future>(request: F) -> impl Future<Output = F::Output> {
+    NOTES.scope(RefCell::default(), request)
+}
+
+pub(super) fn note_table(view: &Arc<View>, name: &str) {
+    if let Ok(at) = view.tables.binary_search_by(|table| table.name.as_str().cmp(name)) {
+        let _ = NOTES.try_with(|notes| notes.borrow_mut().tables.push((Arc::clone(view), at)));
+    }
+}
+
+/// Returns the names of the tables, each with the view in which it was found.
+pub(super) fn tables() -> Vec<(Arc<View>, String)> {
+    let named = |(view, at): &(Arc<View>, usize)| (Arc::clone(view), view.tables[*at].name.to_string());
+    NOTES.try_with(|notes| notes.borrow().tables.iter().map(named).collect()).unwrap_or_default()
+}
+
+pub(super) fn note_confirmed() {
+    let _ = NOTES.try_with(|notes| notes.borrow_mut().is_view_confirmed = true);
+}
+
+/// Whether the view has been confirmed since the request began.
+pub(super) fn is_view_confirmed() -> bool {
+    NOTES.try_with(|notes| notes.borrow().is_view_confirmed).unwrap_or(false)
+}
