@@ -1,4 +1,4 @@
-//! Whom a running change or confirmation can ask, and which way it takes to a member.
+//! The peers that a running change or confirmation can ask, and its way to each member.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
