@@ -129,6 +129,7 @@ impl Blueprint {
             local,
             tables: Arc::new(metadata.tables().to_vec()),
             vector_indexes: Arc::new(metadata.vector_indexes.clone()),
+            diagnosis: Arc::default(),
         })
     }
 

@@ -411,6 +411,12 @@ declare_config! {
             unit "ms", within Rule::Integer { min: 100, max: 600_000 },
             choose "Make it longer than the longest pause of a healthy node. It is most of the detection time. A \
                 broken connection is avoided at once regardless.";
+        /// Whether a node that is far slower than its peers gives up its leaderships and fails
+        /// `/health`.
+        shed_sick_nodes: bool = true,
+            unit "", within Rule::Switch,
+            choose "Turn it off if a slow node must keep leading. `status` still names such a node, and reads \
+                still avoid it.";
     }
 
     /// Replicas compare their records in the background and repair the differences.

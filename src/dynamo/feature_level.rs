@@ -38,6 +38,8 @@ impl FeatureLevel {
     /// Version 0.6.0, with fences of tables, and nodes that reach the metadata's leader through
     /// other nodes.
     pub(crate) const TABLE_FENCES: Self = Self(5);
+    /// Also version 0.6.0: nodes share their vitals, and reading transactions hold their items.
+    pub(crate) const SICK_NODES: Self = Self::TABLE_FENCES;
 
     /// The level of this version.
     pub(crate) const CURRENT: Self = Self::TABLE_FENCES;

@@ -6,6 +6,7 @@ pub(crate) mod census;
 pub mod failure_detection;
 pub(crate) mod fair_share;
 pub mod feature_level;
+pub mod health;
 pub mod hints;
 pub(crate) mod history;
 pub mod indexes;

@@ -10,6 +10,7 @@ use uuid::Uuid;
 
 use super::client::TableRefusal;
 use crate::dynamo::feature_level::FeatureLevel;
+use crate::dynamo::health::Diagnosis;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::replicas::copies::{Quorum, Quorums};
 use crate::dynamo::ring::topology::{Topology, Transition};
@@ -107,6 +108,8 @@ pub struct View {
     /// The tables, in the order of their names. They include the hidden ones.
     pub tables: Arc<Vec<TableSchema>>,
     pub vector_indexes: Arc<VectorIndexes>,
+    /// The sick nodes and links.
+    pub diagnosis: Arc<Diagnosis>,
 }
 
 impl View {
@@ -136,6 +139,12 @@ impl View {
     /// Returns whether `node` belongs to the cluster.
     pub fn is_member(&self, node: &NodeId) -> bool {
         self.members.binary_search_by(|known| known.member.id.cmp(node)).is_ok()
+    }
+
+    /// Whether work should go to `node` only if no other node can do it, because that node or the
+    /// link to it is sick. It may be this node.
+    pub(crate) fn avoids(&self, node: &NodeId) -> bool {
+        self.diagnosis.avoids(&self.local, node)
     }
 
     /// The table with this name, unless it stores a stream.
@@ -334,6 +343,7 @@ impl View {
             reachable: members.iter().map(|member| member.id.clone()).collect(),
             tables: Arc::new(vec![TableSchema::kv()]),
             vector_indexes: Arc::default(),
+            diagnosis: Arc::default(),
         }
     }
 }

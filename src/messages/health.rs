@@ -103,6 +103,8 @@ codes! {
     TriggerFile = "trigger_file",
     TriggerStuck = "trigger_stuck",
     TriggerGap = "trigger_gap",
+    NodeSick = "node_sick",
+    LinkSick = "link_sick",
     #[serde(other)]
     Other = "other",
 }

@@ -264,6 +264,7 @@ mod tests {
             sloppy: true,
             feature_level: Default::default(),
             vector_indexes: Default::default(),
+            diagnosis: Arc::default(),
             reachable: BTreeSet::new(),
             tables: Arc::new(vec![TableSchema::kv()]),
         })

@@ -97,6 +97,7 @@ mod tests {
                 sloppy: false,
                 feature_level: Default::default(),
                 vector_indexes: Default::default(),
+                diagnosis: Arc::default(),
                 reachable: members.iter().map(|member| member.id.clone()).collect(),
                 tables: Arc::default(),
             };

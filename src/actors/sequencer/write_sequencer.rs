@@ -499,6 +499,7 @@ mod tests {
             sloppy: true,
             feature_level: Default::default(),
             vector_indexes: Default::default(),
+            diagnosis: Arc::default(),
             reachable: members.iter().map(|member| member.id.clone()).collect::<BTreeSet<_>>(),
             tables: Arc::new(vec![TableSchema { conflict: Conflict::Lww, ..TableSchema::kv() }]),
         })

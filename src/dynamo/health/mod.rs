@@ -1,0 +1,5 @@
+//! Which nodes and links are sick: they work, but far worse than their peers.
+
+mod diagnosis;
+
+pub use diagnosis::{Diagnosis, Symptom};
