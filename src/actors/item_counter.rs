@@ -130,12 +130,12 @@ impl ItemCounter {
     }
 }
 
-/// Returns the replicas that can be asked, with this node first.
+/// Returns the replicas that can be asked, with this node first and sick peers last.
 fn replicas(view: &View, partition: PartitionId, n: usize) -> Vec<&NodeId> {
     let do_peers_count = view.feature_level >= FeatureLevel::BATCHED_READS;
     let mut replicas: Vec<&NodeId> = view.topology.rings(partition).reading.primaries(partition, n).collect();
     replicas.retain(|node| **node == view.local || (do_peers_count && view.reachable.contains(*node)));
-    replicas.sort_by_key(|node| **node != view.local);
+    replicas.sort_by_key(|node| (**node != view.local, view.avoids(node)));
     replicas
 }
 

@@ -147,6 +147,27 @@ impl View {
         self.diagnosis.avoids(&self.local, node)
     }
 
+    /// Whether `node` is this node, or a reachable one that it does not avoid.
+    pub(crate) fn is_prompt(&self, node: &NodeId) -> bool {
+        *node == self.local || (self.reachable.contains(node) && !self.avoids(node))
+    }
+
+    /// Returns the members that can pass a message on to `target`, those with a healthy way first.
+    pub(crate) fn relays_to(&self, target: &NodeId) -> Vec<&NodeId> {
+        let mut relays: Vec<_> = self.reachable.iter().filter(|node| **node != self.local && *node != target).collect();
+        relays.sort_by_key(|relay| (self.avoids(relay), self.diagnosis.avoids(relay, target)));
+        relays
+    }
+
+    /// Returns a member with a healthy way to `target`, if this node's own link to it is sick.
+    pub(crate) fn detour_to(&self, target: &NodeId) -> Option<&NodeId> {
+        if !self.avoids(target) {
+            return None;
+        }
+        let best = self.relays_to(target).first().copied();
+        best.filter(|relay| !self.avoids(relay) && !self.diagnosis.avoids(relay, target))
+    }
+
     /// The table with this name, unless it stores a stream.
     pub fn table(&self, name: &str) -> Option<&TableSchema> {
         self.any_table(name).filter(|table| table.stream().is_none())

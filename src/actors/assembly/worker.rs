@@ -203,6 +203,7 @@ fn attach_logs(
         modify: sequencer.clone().recipient(),
     });
     links.do_send(FollowLinks::new(shard.clone().recipient(), link::<StepPartitionLog>));
+    foundation.control.ring.do_send(Subscribe(shard.clone().recipient()));
     sequencer.do_send(logs);
     TriggerRecipients { records: streams.recipient(), logs: shard.clone().recipient() }
 }

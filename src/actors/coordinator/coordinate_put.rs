@@ -20,14 +20,14 @@ use super::confirmations::Confirmation;
 use super::coordination::{Coordination, Group, Terms};
 use super::item_checks::is_decided_alike;
 use super::leader_tables::{PlainWrite, write_at_leader};
-use super::replicas::{KeyRead, nearest, slot, slot_of};
+use super::replicas::{KeyRead, slot, slot_of};
 use crate::actors::waves::Waves;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::quorum::{Verdict, WriteTally};
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::replicas::copies::Quorum;
 use crate::dynamo::ring::PartitionId;
-use crate::dynamo::ring::preference_list::{PreferenceList, Replica, Role};
+use crate::dynamo::ring::preference_list::{PreferenceList, Replica, Role, replicas_of};
 use crate::dynamo::versions::context::Context;
 use crate::dynamo::versions::hlc::HlcTime;
 use crate::dynamo::versions::precedence::{Insistence, tombstone_of};
@@ -101,12 +101,41 @@ pub(crate) struct PlacedWrite {
 impl PlacedWrite {
     pub(crate) fn new(cx: &Coordination, place: usize, mut write: KeyWrite) -> Self {
         let (list, quorum) = cx.replicas_of(write.key.table(), write.key.partition(), write.terms);
+        let list = with_fallbacks_for_sick(cx, &write, &list, quorum).unwrap_or(list);
         write.change.tenure = match write.conflict {
             Conflict::Siblings => 0,
             Conflict::Lww => cx.view.topology.tenure(write.key.partition()),
         };
         Self { place, write, list, quorum }
     }
+}
+
+/// Returns a list in which fallbacks replace the sick replicas, if a sloppy quorum would have to
+/// wait for one of them. A primary must remain, because reads do not ask these fallbacks.
+fn with_fallbacks_for_sick(
+    cx: &Coordination,
+    write: &KeyWrite,
+    usual: &PreferenceList,
+    quorum: Quorum,
+) -> Option<PreferenceList> {
+    let view = &cx.view;
+    let is_sloppy = view.sloppy && !write.terms.strict && write.decided_in.is_none();
+    let healthy = usual.replicas().iter().filter(|replica| !view.avoids(&replica.node));
+    if !is_sloppy || healthy.count() >= quorum.w() || view.topology.transition().is_some() {
+        return None;
+    }
+    let (list, _) = replicas_of(&view.topology, write.key.partition(), quorum, true, |node| view.is_prompt(node));
+    let has_primary = list.replicas().iter().any(|replica| replica.role == Role::Primary);
+    (has_primary && list.replicas().len() >= quorum.w()).then_some(list)
+}
+
+/// Returns the replicas that may mint a write: this node, then healthy peers, then sick ones.
+fn minters<'a>(cx: &'a Coordination, list: &'a PreferenceList) -> impl Iterator<Item = &'a Replica> {
+    let here = list.reading().iter().filter(|replica| replica.node == cx.view.local);
+    let peers = list.reading().iter().filter(|replica| replica.node != cx.view.local);
+    let healthy = peers.clone().filter(|replica| !cx.view.avoids(&replica.node));
+    let sick = peers.filter(|replica| cx.view.avoids(&replica.node));
+    here.chain(healthy).chain(sick)
 }
 
 /// Writes that go to the same replicas and are minted at the same one. Never empty.
@@ -125,7 +154,7 @@ impl Group for WriteGroup {
     /// A write joins if it has the same replicas, minting replica and local shard.
     fn join(&mut self, cx: &Coordination, write: PlacedWrite) -> Option<PlacedWrite> {
         let shard = |one: &PlacedWrite| cx.replicas.shard_of(one.write.key.partition());
-        let minter = |list| nearest(cx, list).next();
+        let minter = |list| minters(cx, list).next();
         let same = shard(&write) == shard(&self.writes[0])
             && minter(&write.list) == minter(&self.list)
             && is_permutation(write.list.replicas(), self.list.replicas())
@@ -346,8 +375,8 @@ async fn replicate_as_it_is(
     answer.await.unwrap_or_else(|_| Err(unreached(quorum, 0, Vec::new(), WriteOutcome::Unknown)))
 }
 
-/// Has one replica give the writes their dots: this node if it is a replica, otherwise the first
-/// reachable one. Replicates the writes as they get them, and answers those that are refused.
+/// Has one replica give the writes their dots. Replicates the writes as they get them, and answers
+/// those that are refused.
 ///
 /// The next replica is tried only if the previous one certainly applied nothing, because two dots
 /// for one write would become siblings.
@@ -364,7 +393,7 @@ async fn mint(cx: &Rc<Coordination>, list: &PreferenceList, writes: Vec<PlacedWr
     // replica's clock may be ahead, and a failed attempt stamped by it could outrank everything
     // that this node writes afterwards.
     let only_here = open.iter().any(|(one, _)| one.write.decided_in.is_some());
-    for replica in nearest(cx, list).filter(|replica| !only_here || replica.node == cx.view.local) {
+    for replica in minters(cx, list).filter(|replica| !only_here || replica.node == cx.view.local) {
         open = mint_at(cx, list, replica, open, answers).await;
     }
     for (one, failures) in open {

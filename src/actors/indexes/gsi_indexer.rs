@@ -282,17 +282,18 @@ impl Indexer {
         check.state.borrow().clone()
     }
 
-    /// Collects every member's reply. It is `None` for a member that is unreachable or does not
+    /// Collects every member's reply. It is `None` for a member that is not asked or does not
     /// answer.
     async fn ask_all<T, F: Future<Output = Option<T>>>(
         &self,
+        is_asked: impl Fn(&NodeId) -> bool,
         own: impl Future<Output = T>,
         of_peer: impl Fn(IndexPeer) -> F,
     ) -> Vec<(NodeId, Option<T>)> {
         let view = Arc::clone(&self.view.borrow());
         let others = view.members.iter().map(|known| known.member.id.clone()).filter(|node| *node != view.local);
         let asked = others.map(|node| {
-            let peer = self.peers.borrow().get(&node).filter(|_| view.reachable.contains(&node)).cloned();
+            let peer = self.peers.borrow().get(&node).filter(|_| is_asked(&node)).cloned();
             let answer = peer.map(&of_peer);
             async move {
                 let told = match answer {
@@ -321,7 +322,7 @@ impl Indexer {
             let told: Result<Vec<IndexState>, LinkError> = ask(Some(&peer.states), ReadIndexStates).await;
             told.ok()
         };
-        let told = self.ask_all(async { self.register.states() }, of_peer).await;
+        let told = self.ask_all(|node| view.is_prompt(node), async { self.register.states() }, of_peer).await;
         let state = |states: &Option<Vec<IndexState>>, table: TableId, index: IndexId| {
             states.as_ref()?.iter().find(|state| state.table == table && state.index == index).cloned()
         };
@@ -353,7 +354,7 @@ impl Indexer {
                 told.ok()
             }
         };
-        Ok(self.ask_all(self.own_check(check.clone()), of_peer).await)
+        Ok(self.ask_all(|node| view.reachable.contains(node), self.own_check(check.clone()), of_peer).await)
     }
 }
 

@@ -20,7 +20,7 @@ use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::versions::precedence::Insistence;
 use crate::dynamo::versions::siblings::Siblings;
 use crate::item::{Action, Conflict, Modification, Step};
-use crate::messages::cluster::LinksChanged;
+use crate::messages::cluster::{LinksChanged, ViewChanged};
 use crate::messages::leaders::{
     CopyLogs, DrainLogs, FetchRecords, LeadError, LeaderRead, LogError, LogReply, PollReplicas, Proposal, ProposeWrite,
     ReadAsLeader, RestoreLog, StepPartitionLog, SurveyLogs, TakeTurn, TakeTurns,
@@ -339,6 +339,14 @@ impl Handler<LinksChanged<StepRecipient>> for Node {
 
     fn handle(&mut self, LinksChanged(peers): LinksChanged<StepRecipient>, _: &mut Self::Context) {
         self.log_driver.peers = peers;
+    }
+}
+
+impl Handler<ViewChanged> for Node {
+    type Result = ();
+
+    fn handle(&mut self, ViewChanged(view): ViewChanged, _: &mut Self::Context) {
+        self.logs.follow_view(view);
     }
 }
 

@@ -76,7 +76,7 @@ pub(super) fn pass_on(paths: &SequencerPaths, changes: impl Iterator<Item = Pass
         match addressed(&view, &passing.change) {
             Ok((first, sequence)) => {
                 passing.change.record_key.clone_from(&sequence.record_key);
-                let hop = paths.hop(&view, first, sequence.partition);
+                let hop = paths.hop(&view, next_hop(&view, first, 0), sequence.partition);
                 by_hop.entry(hop).or_default().push((sequence, passing));
             }
             Err(_) => drop(spawn_boxed(pass_on_alone(paths.clone(), passing, None))),
@@ -121,7 +121,7 @@ async fn until_final(
             None => {
                 let view = paths.view_with_sequencer(change, overdue_at).await?;
                 let (first, sequence) = addressed(&view, change)?;
-                paths.ask(&view, &next_hop(&view, first.clone(), misses), sequence, overdue_at).await
+                paths.ask(&view, next_hop(&view, first, misses), sequence, overdue_at).await
             }
         };
         misses += usize::from(answer == Err(ModifyError::Link(LinkError::Unreachable)));
@@ -176,13 +176,14 @@ fn awaits_a_sequencer(view: &View, table: &TableSchema, partition: PartitionId) 
 }
 
 /// Returns the node to ask after this many attempts have not reached the sequencer. Every second
-/// attempt goes through another member, which may have the link that this node lacks.
-pub(crate) fn next_hop(view: &View, sequencer: NodeId, misses: usize) -> NodeId {
-    if misses.is_multiple_of(2) {
+/// attempt goes through another member, which may have the link that this node lacks. If the
+/// direct link is sick, the attempts begin with such a member.
+pub(crate) fn next_hop<'v>(view: &'v View, sequencer: &'v NodeId, misses: usize) -> &'v NodeId {
+    let attempt = misses + usize::from(view.detour_to(sequencer).is_some());
+    if attempt.is_multiple_of(2) {
         return sequencer;
     }
-    let relays = view.reachable.iter().filter(|node| **node != view.local && **node != sequencer);
-    relays.cycle().nth(misses / 2).cloned().unwrap_or(sequencer)
+    view.relays_to(sequencer).into_iter().cycle().nth(attempt / 2).unwrap_or(sequencer)
 }
 
 impl SequencerPaths {
@@ -277,8 +278,10 @@ fn table<'a>(view: &'a View, modify: &Modify) -> Result<&'a TableSchema, ModifyE
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
 
     use super::next_hop;
+    use crate::dynamo::health::{Diagnosis, Symptom};
     use crate::dynamo::node_id::NodeId;
     use crate::messages::cluster::View;
 
@@ -287,20 +290,31 @@ mod tests {
     }
 
     /// Returns the nodes that `a` asks in six attempts to reach the sequencer `b`.
-    fn hops(reachable: &[&str]) -> String {
+    fn hops(reachable: &[&str], diagnosis: Diagnosis) -> String {
         let reachable = reachable.iter().copied().map(node).collect();
-        let view = View { reachable, ..View::of_members(&["a", "b", "c", "d"], 3) };
-        (0..6).map(|misses| next_hop(&view, node("b"), misses).to_string()).collect()
+        let view = View { reachable, diagnosis: Arc::new(diagnosis), ..View::of_members(&["a", "b", "c", "d"], 3) };
+        (0..6).map(|misses| next_hop(&view, &node("b"), misses).to_string()).collect()
     }
 
     #[test]
     fn every_second_attempt_goes_through_the_next_reachable_member() {
-        assert_eq!(hops(&["a", "b", "c", "d"]), "bcbdbc");
-        assert_eq!(hops(&["a", "d"]), "bdbdbd");
+        assert_eq!(hops(&["a", "b", "c", "d"], Diagnosis::default()), "bcbdbc");
+        assert_eq!(hops(&["a", "d"], Diagnosis::default()), "bdbdbd");
     }
 
     #[test]
     fn without_another_member_every_attempt_goes_to_the_sequencer() {
-        assert_eq!(hops(&["a"]), "bbbbbb");
+        assert_eq!(hops(&["a"], Diagnosis::default()), "bbbbbb");
+    }
+
+    #[test]
+    fn sick_links_and_sick_relays_come_last() {
+        let all = ["a", "b", "c", "d"];
+        let mut diagnosis = Diagnosis::default();
+        diagnosis.links.insert((node("a"), node("b")), Symptom::Flapping);
+        assert_eq!(hops(&all, diagnosis.clone()), "cbdbcb");
+        diagnosis.nodes.insert(node("c"), Symptom::SlowNetwork);
+        assert_eq!(hops(&all, diagnosis.clone()), "dbcbdb");
+        assert_eq!(hops(&["a", "c"], diagnosis), "bcbcbc");
     }
 }

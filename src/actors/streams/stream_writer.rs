@@ -133,10 +133,11 @@ impl StreamWriter {
             let _ = led.jobs.send(Job::Feed(feed, answers.clone(), at));
             return;
         }
-        let leader = self.view.sequencer(feed.target, Some(table)).cloned();
-        let misses = if feed.hops == 0 && leader.as_ref() != Some(&self.view.local) { feed.failures } else { 0 };
-        let next = leader.map(|leader| next_hop(&self.view, leader, misses as usize % (2 * self.view.members.len())));
-        let Some(next) = next.and_then(|next| self.recipients(&next, feed.target)).filter(|_| feed.hops < HOPS_MAX)
+        let leader = self.view.sequencer(feed.target, Some(table));
+        let may_go_round = feed.hops == 0 && leader != Some(&self.view.local);
+        let misses = feed.failures as usize % (2 * self.view.members.len());
+        let next = leader.map(|leader| if may_go_round { next_hop(&self.view, leader, misses) } else { leader });
+        let Some(next) = next.and_then(|next| self.recipients(next, feed.target)).filter(|_| feed.hops < HOPS_MAX)
         else {
             return answers.give(at, Err(FeedError::NotReady));
         };

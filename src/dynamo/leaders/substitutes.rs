@@ -63,7 +63,8 @@ fn substitute(topology: &Topology, partition: PartitionId, quorums: Quorums, lin
     let replicas = topology.rings(partition).reading.primaries(partition, n).filter(|node| nodes.contains(node));
     let candidates = replicas.filter(|node| can_commit(node) && is_alive(node));
     let present = topology.substitutes().get(&(partition, n));
-    candidates.min_by_key(|node| (Some(*node) != present, topology.sidelined().contains(*node))).cloned()
+    // A sidelined node may be sick, so it stands in only for as long as no other can.
+    candidates.min_by_key(|node| (topology.sidelined().contains(*node), Some(*node) != present)).cloned()
 }
 
 #[cfg(test)]

@@ -42,12 +42,16 @@ impl Logs {
         }
         let (Some(voters), Some(fence)) = (self.voters(id), self.fence(id)) else { return };
         let Some(log) = self.all.get_mut(id) else { return };
+        let is_prompt = |node: &NodeId| self.view.as_ref().is_none_or(|view| view.is_prompt(node));
+        let needs_all =
+            matches!(log.fetch, Fetch::FailedAt(_)) || !voters.is_majority(|voter| is_prompt(&voters.nodes()[voter]));
         match log.fetch {
             Fetch::Running => return,
             Fetch::FailedAt(failed) if failed.elapsed() < FETCH_PAUSE => return,
             Fetch::Idle | Fetch::FailedAt(_) => log.fetch = Fetch::Running,
         }
-        let sources = voters.nodes().iter().filter(|node| **node != self.local).cloned().collect();
+        let peers = voters.nodes().iter().filter(|node| **node != self.local);
+        let sources = peers.filter(|node| needs_all || is_prompt(node)).cloned().collect();
         let request = FetchRecords { partition: id.partition, tables: vec![id.table], sources };
         let receipt = Fetching { id, fence, base: log.state.base(), voters };
         self.effects.push_back(Effect::Fetch { receipt, request });

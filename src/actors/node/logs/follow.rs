@@ -158,6 +158,10 @@ impl Logs {
             LogReply::News { append, stalled } if self.all.get(id).is_some() => {
                 // News that does not fit this log does once the leader has trimmed its own.
                 let _ = self.accept(id, append, false);
+                if self.view.as_ref().zip(self.appointed(id)).is_some_and(|(view, (leader, _))| view.avoids(&leader)) {
+                    // The detour works, so the next prod takes it again.
+                    self.all.get_or_create(id).unanswered_prods = 0;
+                }
                 stalled
             }
             _ => None,
@@ -189,7 +193,7 @@ impl Logs {
             log.unanswered_prods += 1;
             let prods = log.unanswered_prods;
             let from = self.local.clone();
-            let (peer, step) = match self.detour(prods) {
+            let (peer, step) = match self.detour(&leader, prods) {
                 Some(peer) => (peer, LogStep::Inquire { fence, from, leader, last }),
                 None => (leader, LogStep::Prod { fence, from }),
             };
@@ -201,9 +205,12 @@ impl Logs {
 
     /// Returns the node that gets this prod as an inquiry. The leader has its turn too, because its
     /// link may be down in one direction only.
-    fn detour(&self, prods: usize) -> Option<NodeId> {
-        if prods <= DIRECT_PRODS || self.feature_level < FeatureLevel::TIMELINES {
+    fn detour(&self, leader: &NodeId, prods: usize) -> Option<NodeId> {
+        if self.feature_level < FeatureLevel::TIMELINES {
             return None;
+        }
+        if prods <= DIRECT_PRODS {
+            return self.view.as_ref()?.detour_to(leader).cloned();
         }
         let mut others = self.topology.as_ref()?.nodes();
         others.remove(&self.local);

@@ -58,6 +58,7 @@ use crate::dynamo::replicas::copies::Quorums;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::ring::topology::Topology;
 use crate::item::{StreamSettings, StreamView, TableId, TableSchema};
+use crate::messages::cluster::View;
 use crate::messages::health::WarningCode;
 use crate::messages::replica::StoredRecord;
 use crate::metadata::{LiveTables, Metadata};
@@ -80,6 +81,8 @@ pub(super) struct Logs {
     local: NodeId,
     /// `None` until the shard knows a ring as new as the one before its restart.
     topology: Option<Arc<Topology>>,
+    /// Says which peers are sick. Its ring may differ from `topology`, which alone counts.
+    view: Option<Arc<View>>,
     live_tables: LiveTables,
     all: Slots,
     tables: BTreeMap<TableId, LeaderTable>,
@@ -171,6 +174,7 @@ impl Logs {
         Ok(Self {
             local,
             topology: None,
+            view: None,
             live_tables: LiveTables::default(),
             all,
             tables: BTreeMap::new(),
@@ -198,6 +202,10 @@ impl Logs {
 
     pub(super) fn allow_leading(&mut self) {
         self.may_lead = true;
+    }
+
+    pub(super) fn follow_view(&mut self, view: Arc<View>) {
+        self.view = Some(view);
     }
 
     pub(super) fn pause_for_snapshot(&mut self, is_paused: bool) {
