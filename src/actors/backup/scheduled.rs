@@ -21,6 +21,9 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// The pause after a backup that could not be taken.
 const PAUSE: Duration = Duration::from_secs(300);
 
+/// A sick node leaves this much of a period, or half of it, to others that have the same schedule.
+const HEAD_START_S: u64 = 600;
+
 /// Runs a backup schedule.
 pub(super) struct Scheduled {
     schedule: Schedule,
@@ -47,8 +50,15 @@ impl Scheduled {
         self.is_at_work.set(false);
     }
 
+    fn lets_others_go_first(&self, backups: &Backups) -> bool {
+        let view = backups.view();
+        let interval_s = self.schedule.interval_s.max(1);
+        let due_for_s = (backups.now_ms() / 1_000) % interval_s;
+        view.avoids(&view.local) && due_for_s < HEAD_START_S.min(interval_s / 2)
+    }
+
     async fn take_if_due(&self, backups: &Backups) -> Result<(), BackupError> {
-        if !self.schedule.is_due(&self.known.borrow(), backups.now_ms() / 1_000) {
+        if self.lets_others_go_first(backups) || !self.schedule.is_due(&self.known.borrow(), backups.now_ms() / 1_000) {
             return Ok(());
         }
         // If the folder cannot be read, a backup counts as due, so that its failure is reported.

@@ -3,7 +3,7 @@
 //! Every write that was acknowledged before is in the snapshots. A write that began afterwards is
 //! not, because none begins during the pause. A write that was under way may be in them or not.
 //!
-//! Unreachable members are left out, as far as [`Coverage`] allows. They may be alive and still
+//! Unreachable and sick members are left out, as far as [`Coverage`] allows. They may still
 //! coordinate writes. Those writes wait too, because a paused member accepts none from a peer.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,12 +24,15 @@ use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::item::{TableDefinition, TableSchema};
 use crate::messages::LinkError;
-use crate::messages::backup::{HeldError, HoldInstant, PauseWrites, ReleaseHeld, ResumeWrites};
+use crate::messages::backup::{HeldError, HoldInstant, PauseWrites, ReadBackupWork, ReleaseHeld, ResumeWrites};
 use crate::messages::cluster::View;
 use crate::messages::together::Together;
 
 /// A try fails if a member has not answered by then.
 const PEER_TIMEOUT: Duration = Duration::from_millis(800);
+
+/// A pause takes two round trips, and a member ends it by itself after a second.
+const ROUND_TRIP_MAX: Duration = Duration::from_millis(500);
 
 /// A member that has made this many tries fail is left out of the next ones.
 const FAILURES_MAX: usize = 2;
@@ -68,7 +71,10 @@ pub(super) async fn take_snapshot(backups: &Backups, only: &[String]) -> Result<
     loop {
         let (number, view) = (backups.draw(), backups.view());
         let is_sound = |node: &NodeId| failures.get(node).is_none_or(|count| *count < FAILURES_MAX);
-        let taken = match plan(&view, only, is_sound).or_else(|_| plan(&view, only, |_| true)) {
+        let planned = plan(&view, only, |node| is_sound(node) && !view.avoids(node))
+            .or_else(|_| plan(&view, only, is_sound))
+            .or_else(|_| plan(&view, only, |_| true));
+        let taken = match planned {
             Ok(plan) => try_to_take(backups, &view, plan, number).await,
             Err(refused) => Err(refused),
         };
@@ -119,6 +125,9 @@ fn plan(view: &Arc<View>, only: &[String], is_sound: impl Fn(&NodeId) -> bool) -
 
 async fn try_to_take(backups: &Backups, view: &View, plan: Plan, number: u64) -> Result<ClusterSnapshot, BarrierError> {
     let Plan { members, absent, tables, coverage } = plan;
+    if view.avoids(&view.local) || members.iter().any(|node| view.avoids(node)) {
+        on_all(backups, &members, async { Ok(()) }, check_round_trip).await?;
+    }
     let own = backups.snapshots();
     let pause = |peer: BackupPeer| async move { ask(Some(&peer.pause_writes), PauseWrites { number }).await };
     let chosen = (view.feature_level >= FeatureLevel::TIMELINES).then(|| tables.iter().map(|table| table.id).collect());
@@ -147,12 +156,19 @@ async fn try_to_take(backups: &Backups, view: &View, plan: Plan, number: u64) ->
     Ok(ClusterSnapshot { number, at_ms, members, absent, tables, transaction_tables, coverage })
 }
 
+/// Fails if a member is so far away that writes would pause in vain.
+async fn check_round_trip(peer: BackupPeer) -> Result<(), HeldError> {
+    let answer = timeout(ROUND_TRIP_MAX, ask(Some(&peer.work), ReadBackupWork)).await;
+    answer.unwrap_or(Err(LinkError::TimedOut))?;
+    Ok(())
+}
+
 /// A member that has resumed by itself may have done so before another one took its snapshot.
 const fn was_paused(until_now: bool) -> Result<(), HeldError> {
     if until_now { Ok(()) } else { Err(HeldError::GoneOn) }
 }
 
-/// Runs one step on this node and on the other `members`, and names one that has failed.
+/// Runs one step on the `members`, which may include this node, and names one that has failed.
 async fn on_all<F: Future<Output = Result<(), HeldError>>>(
     backups: &Backups,
     members: &[NodeId],
@@ -170,6 +186,7 @@ async fn on_all<F: Future<Output = Result<(), HeldError>>>(
             told.map_err(|error| BarrierError::Member { node: node.clone(), error })
         }
     });
+    let own = async { if members.contains(&local) { own.await } else { Ok(()) } };
     let (own, told) = tokio::join!(own, join_all(asked));
     // Report a peer's error first, because a silent peer may be why this node's pause timed out.
     told.into_iter().collect::<Result<(), _>>()?;

@@ -47,6 +47,9 @@ impl<'a> SnapshotReader<'a> {
         after: Option<RecordKey>,
     ) -> Result<HeldSlice, BackupError> {
         let (asked, began) = (ReadHeld { number: self.snapshot.number, partition, table, after }, Instant::now());
+        if let Some(slice) = self.read_without_sick(&asked).await {
+            return Ok(slice);
+        }
         let is_link_error = |error: &HeldError| matches!(error, HeldError::Link(_));
         loop {
             // Reads run side by side, so each judges by the members that it has missed itself.
@@ -59,6 +62,21 @@ impl<'a> SnapshotReader<'a> {
             sleep(RETRY_PAUSE).await;
             self.failed.borrow_mut().retain(|_, error| !is_link_error(error));
         }
+    }
+
+    /// Returns `None` unless a member has fallen sick, and the others have the whole slice.
+    async fn read_without_sick(&self, asked: &ReadHeld) -> Option<HeldSlice> {
+        let view = self.backups.view();
+        let sick: BTreeSet<&NodeId> = self.snapshot.members.iter().filter(|node| view.avoids(node)).collect();
+        if sick.is_empty() {
+            return None;
+        }
+        let mut skipped = self.failed.borrow().clone();
+        skipped.extend(sick.into_iter().map(|node| (node.clone(), HeldError::Link(LinkError::TimedOut))));
+        let absent = self.snapshot.absent.iter().chain(skipped.keys()).collect();
+        self.snapshot.coverage.check(asked.partition, &absent, &BTreeSet::new()).ok()?;
+        let slice = self.read_once(asked, &mut skipped).await.ok()?;
+        slice.damaged.is_empty().then_some(slice)
     }
 
     async fn read_once(
@@ -83,7 +101,8 @@ impl<'a> SnapshotReader<'a> {
         let Err(shortfall) = snapshot.coverage.check(asked.partition, &absent, &unfilled) else {
             return Ok(HeldSlice::joined(slices, usize::MAX));
         };
-        let left_out = snapshot.absent.iter().map(|node| format!("{node} could not be reached at its start"));
+        let left_out =
+            snapshot.absent.iter().map(|node| format!("{node} was sick or could not be reached at its start"));
         let failed = failed.iter().map(|(node, error)| format!("{node}: {error}"));
         let unfilled = unfilled.iter().map(|node| format!("{node} has lost its disk and has not been refilled yet"));
         Err(BackupError::TooFewSnapshots { reasons: left_out.chain(failed).chain(unfilled).collect(), shortfall })
