@@ -24,9 +24,11 @@
 //! | `extent` | what a request reserves for stored items |
 //! | `ledger` | who may take bytes from a pool, and in which order |
 //! | `pool` | permits, and waiting for them |
+//! | `meter` | the bounds of replication behind a slow replica |
 
 mod extent;
 mod ledger;
+mod meter;
 mod pool;
 mod shares;
 
@@ -37,6 +39,7 @@ use thiserror::Error;
 
 pub(crate) use self::extent::{Extent, ITEM_RESERVE, PAGE_RESERVE, SLICE_ITEMS};
 pub(crate) use self::ledger::Tenant;
+pub(crate) use self::meter::{Holding, Meter};
 pub(crate) use self::pool::{Permit, Pool, STALL_MAX};
 pub use self::shares::Shares;
 use crate::dynamo::census::RecordSizes;
@@ -100,6 +103,10 @@ pub struct Pools {
     pub(crate) forwarded: Pool,
     /// Records that other nodes have asked this replica for.
     pub(crate) replica_reads: Pool,
+    /// Writes that wait for this node's disk.
+    pub(crate) unsynced: Meter,
+    /// Leaderless writes that have been answered, and still wait for their last replicas.
+    pub(crate) trailing: Meter,
 }
 
 impl std::ops::Deref for Memory {
@@ -121,6 +128,8 @@ impl Memory {
         let refusal = Overloaded { limit: MEMORY_SETTING.to_owned(), max: shares.total };
         let pool = |capacity, wait_max| Pool::new(capacity, wait_max, refusal.clone());
         Self(Arc::new(Pools {
+            unsynced: Meter::new(shares.unsynced),
+            trailing: Meter::new(shares.trailing),
             // A browser does not retry.
             console: pool(shares.console, request_timeout * 10),
             bodies: pool(shares.bodies, request_timeout),
@@ -189,6 +198,8 @@ impl Memory {
             fixed("vector_cache", shares.vector_cache, None),
             fixed("write_buffers", shares.write_buffers, None),
             fixed("logs", shares.logs as u64, Some(log_bytes)),
+            fixed("unsynced_writes", shares.unsynced as u64, Some(self.unsynced.used() as u64)),
+            fixed("trailing_writes", shares.trailing as u64, Some(self.trailing.used() as u64)),
             self.console.report("console"),
             self.bodies.report("bodies"),
             self.values.report("values"),

@@ -36,8 +36,13 @@ pub struct Shares {
     pub(crate) write_buffers: u64,
     /// The logs that this node leads. It follows about twice as much.
     pub(crate) logs: usize,
-    /// The unsent frames of one link.
+    /// The unsent frames of one link. Each worker has its own link to a slow peer.
     pub(crate) link: usize,
+    /// The writes that wait for the disk. It exceeds what the clients of three nodes have in
+    /// flight, so only a replica that the others leave behind gets there.
+    pub(crate) unsynced: usize,
+    /// The answered writes that wait for their last replicas.
+    pub(crate) trailing: usize,
     pub(crate) console: usize,
     pub(crate) bodies: usize,
     pub(crate) values: usize,
@@ -75,7 +80,9 @@ impl Shares {
             vector_cache: or_else(vector_cache, rest / 32),
             write_buffers: (rest / 12).min(WRITE_BUFFER_MAX * WRITE_BUFFERS),
             logs: bytes(rest / 48),
-            link: bytes(rest / 24),
+            link: bytes(rest / 12 / workers.max(2) as u64),
+            unsynced: bytes(rest / 16),
+            trailing: bytes(rest / 24),
             console: bytes(rest / 16),
             bodies: bytes(rest / 16),
             values: bytes(values),

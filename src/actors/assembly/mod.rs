@@ -85,7 +85,7 @@ pub fn start_shard(blueprint: &Blueprint, shard: usize) -> Result<Shard, ReadErr
         request_timeout: blueprint.request_timeout(),
         shard: context.address().recipient(),
     });
-    Ok(context.run(node.with_readers(readers)))
+    Ok(context.run(node.with_readers(readers).with_unsynced(&blueprint.memory.unsynced)))
 }
 
 /// A sequencer of one shard's keys.

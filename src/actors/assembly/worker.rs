@@ -77,6 +77,7 @@ pub fn start_worker(
     let coordinator = coordinator.with_frame_max_bytes(blueprint.config.bridge.frame_max_bytes);
     let coordinator = coordinator.with_sequencer(sequencers[worker].clone().recipient());
     let coordinator = coordinator.with_follower_reads(shards.iter().map(|shard| shard.clone().recipient()).collect());
+    let coordinator = coordinator.with_trailing(blueprint.memory.trailing.clone());
     let coordinator = coordinator.with_unfilled(Arc::clone(&blueprint.unfilled)).start();
     links.do_send(FollowLinks::new(coordinator.clone().recipient(), ReplicaRecipients::of));
     links.do_send(FollowLinks::new(coordinator.clone().recipient(), link::<ScanRanges>));

@@ -42,6 +42,9 @@ use crate::messages::replica::{
 use crate::messages::together::{Answers, Together};
 use crate::messages::{LinkError, TraceId};
 
+/// What the task and the messages of a write take beside its item.
+const WRITE_OVERHEAD_BYTES: usize = 4 << 10;
+
 /// Where the answers to writes go.
 pub(crate) type PutAnswers = Answers<Result<PutReply, PutError>>;
 
@@ -263,7 +266,11 @@ async fn replicate(
     let overdue = minted.iter().zip(&counts).filter(|(_, count)| count.tally.verdict() == Verdict::Pending);
     overdue.for_each(|(minted, count)| answers.give(minted.one.place, reply(&cx, &list, minted, &count.tally)));
     drop(answers);
-    complete_replicas(&cx, &list, minted, counts, acknowledgements).await;
+    // A slow replica must not use up the limit on requests in flight.
+    let mut cx = Rc::unwrap_or_clone(cx);
+    cx.permit = Rc::new(cx.permit.emptied());
+    hear_the_rest(&cx, &list, &minted, &mut counts, acknowledgements).await;
+    hint_failures(&cx, &list, &minted, &counts).await;
 }
 
 /// Acts on the verdict of a write: answers the client or retries the write.
@@ -604,21 +611,35 @@ fn hear(
     tally.verdict()
 }
 
-/// Waits for the outstanding replies after the clients have their answers. Stores a hint for each
-/// write that a replica failed to take.
-async fn complete_replicas(
+/// Waits for the outstanding replies after the clients have their answers. If too many writes wait
+/// already, the outstanding replicas count as late at once.
+async fn hear_the_rest(
     cx: &Coordination,
     list: &PreferenceList,
-    minted: Vec<Minted>,
-    mut counts: Vec<Count>,
+    minted: &[Minted],
+    counts: &mut [Count],
     mut acknowledgements: UnboundedReceiver<Acknowledgement>,
 ) {
+    if cx.trailing.is_full() {
+        for Count { tally, .. } in counts {
+            for replica in Vec::from_iter(tally.outstanding()) {
+                tally.record(replica, Err(LinkError::TimedOut.into()));
+            }
+        }
+        return;
+    }
+    let bytes = minted.iter().map(|minted| minted.siblings.payload_bytes() + WRITE_OVERHEAD_BYTES).sum();
+    let _holding = cx.trailing.hold(bytes);
     // The loop ends because a local shard replies or stops, and a peer times out its requests.
     while let Some(heard) = acknowledgements.recv().await {
         let at = heard.at;
         hear(cx, list, &minted[at], &mut counts[at], heard);
     }
-    for (minted, Count { tally, .. }) in minted.iter().zip(&counts) {
+}
+
+/// Stores a hint for each write that a replica failed to take.
+async fn hint_failures(cx: &Coordination, list: &PreferenceList, minted: &[Minted], counts: &[Count]) {
+    for (minted, Count { tally, .. }) in minted.iter().zip(counts) {
         for (replica, error) in tally.failures() {
             let role = &list.replicas()[replica].role;
             let node = holder(list, tally, replica);

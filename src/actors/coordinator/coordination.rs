@@ -26,6 +26,7 @@ use crate::dynamo::ring::PartitionId;
 use crate::dynamo::ring::preference_list::{PreferenceList, replicas_of};
 use crate::dynamo::ring::topology::Phase;
 use crate::item::TableSchema;
+use crate::memory::Meter;
 use crate::messages::cluster::{View, WallClock};
 use crate::messages::index::ReadIndex;
 use crate::messages::metadata::HeardOfRing;
@@ -213,6 +214,8 @@ pub struct Coordination {
     pub rings: Recipient<HeardOfRing>,
     /// The request's share of the in-flight limit, released on drop.
     pub permit: Rc<Permit>,
+    /// Bounds the answered writes that wait for their last replicas.
+    pub(crate) trailing: Meter,
     /// Knows which replicas of leader tables are current.
     pub(crate) follower_reads: Option<Rc<FollowerReads>>,
     /// The nodes that index queries ask in the view with which the request arrived.
@@ -350,6 +353,11 @@ pub struct Permit {
 }
 
 impl Permit {
+    /// Returns a share of nothing, for work that goes on after its request is answered.
+    pub(crate) fn emptied(&self) -> Self {
+        Self { used: Rc::clone(&self.used), count: 0 }
+    }
+
     /// Takes `count` out of `max`, if that many are free.
     pub fn take(used: &Rc<Cell<usize>>, count: usize, max: usize) -> Option<Self> {
         if used.get() + count > max {

@@ -50,6 +50,7 @@ use crate::dynamo::versions::siblings::Change;
 use crate::dynamo::versions::version::VersionVector;
 use crate::item::expiry::{self, hidden_from_ms};
 use crate::item::{Conflict, Item, Key, TableSchema};
+use crate::memory::Meter;
 use crate::messages::Overloaded;
 use crate::messages::admin::AdminError;
 use crate::messages::client::{
@@ -129,6 +130,7 @@ pub struct ReplicationCoordinator {
     rings: Recipient<HeardOfRing>,
     pager: Pager,
     unfilled: Arc<Unfilled>,
+    trailing: Meter,
     sequencer: Option<Recipient<Modify>>,
     follower_reads: Option<Rc<FollowerReads>>,
     covers: Rc<Covers>,
@@ -155,6 +157,7 @@ impl ReplicationCoordinator {
             rings: parts.rings,
             pager: Pager::default(),
             unfilled: Arc::default(),
+            trailing: Meter::unlimited(),
             sequencer: None,
             follower_reads: None,
             covers: Rc::default(),
@@ -166,6 +169,10 @@ impl ReplicationCoordinator {
     /// Keeps the replies to scans and queries within frames of this size.
     pub(crate) fn with_frame_max_bytes(self, frame_max_bytes: usize) -> Self {
         Self { pager: Pager { budget: PageBudget::for_frame(frame_max_bytes), ..self.pager }, ..self }
+    }
+
+    pub(crate) fn with_trailing(self, trailing: Meter) -> Self {
+        Self { trailing, ..self }
     }
 
     /// Sets the partitions that this node has lost with its disk and not yet refilled.
@@ -205,6 +212,7 @@ impl ReplicationCoordinator {
         Ok(Rc::new(Coordination {
             view: Arc::clone(&self.view),
             is_newer: false,
+            trailing: self.trailing.clone(),
             views: self.views.clone(),
             replicas: Rc::clone(&self.replicas),
             deadline: Instant::now() + allowed,

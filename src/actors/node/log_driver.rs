@@ -27,7 +27,7 @@ use crate::messages::leaders::{
 };
 use crate::messages::metadata::HeardOfRing;
 use crate::messages::modify::Modify;
-use crate::messages::replica::{ANY_EPOCH, Slot, WriteReplica};
+use crate::messages::replica::{ANY_EPOCH, Slot, StorageRefusal, WriteReplica};
 use crate::messages::storage::StorageFailed;
 use crate::messages::streams::{DrainFeed, FeedError, FeedShard};
 use crate::messages::together::{Answers, ReplyTo, Together};
@@ -394,6 +394,13 @@ impl Handler<Together<StepPartitionLog>> for Node {
 
     fn handle(&mut self, Together { requests, answers }: Together<StepPartitionLog>, _: &mut Self::Context) {
         for (at, step) in requests.into_iter().enumerate() {
+            if let Err(full) = self.check_unsynced()
+                && self.logs.is_extended_by(&step)
+            {
+                // After this error, the leader keeps hints for this replica instead of entries.
+                answers.give(at, Err(StorageRefusal::Failed { reason: full.to_string() }.into()));
+                continue;
+            }
             self.logs.step(step, answers.to(at), self.disk_reads.is_overloaded());
         }
         self.finish();

@@ -39,6 +39,7 @@ mod standstill;
 mod sweep;
 #[cfg(test)]
 mod tests;
+mod unsynced;
 mod vector_reads;
 mod votes;
 mod walk;
@@ -66,6 +67,7 @@ use crate::dynamo::node_id::NodeId;
 use crate::dynamo::tombstones::dead_runs::DeadRuns;
 use crate::dynamo::tombstones::sweep_mark::SweepMark;
 use crate::dynamo::versions::version::ReplicaId;
+use crate::memory::{Holding, Meter};
 use crate::messages::load::TakeCounts;
 use crate::messages::metadata::{MetadataChanged, ReadEnforcedEpoch};
 use crate::messages::replica::ReadReplicaError;
@@ -125,6 +127,8 @@ pub struct Node {
     sequenced: SequencedWrites,
     lookups: Lookups,
     disk_reads: DiskReads,
+    /// This shard's part of the writes that wait for the disk.
+    unsynced: Holding,
     dead_runs: DeadRuns,
     /// The mark of the running sweep, if that reads all records.
     full_sweep: Option<SweepMark>,
@@ -191,6 +195,7 @@ impl Node {
             sequenced: SequencedWrites::default(),
             lookups: Lookups::default(),
             disk_reads: DiskReads::default(),
+            unsynced: Meter::unlimited().hold(0),
             dead_runs: DeadRuns::default(),
             full_sweep: None,
             paused_for_snapshot: false,
@@ -205,6 +210,7 @@ impl Node {
     fn finish(&mut self) {
         self.carry_out_effects();
         self.records.submit();
+        self.count_unsynced();
     }
 
     /// Updates the copies that reads and logs hold of a key whose write is on disk now.

@@ -61,11 +61,19 @@ pub(crate) struct Pending {
     last_ticket: u64,
     latest: BTreeMap<StorageKey, LatestWrite>,
     in_order: VecDeque<(u64, StorageKey, Record, Waiting)>,
+    bytes: usize,
+}
+
+/// Returns about how much memory a pending write takes.
+fn pending_bytes(record: &Record) -> usize {
+    const OVERHEAD_BYTES: usize = 512;
+    record.as_ref().map_or(0, |record| record.siblings.payload_bytes() + OVERHEAD_BYTES)
 }
 
 impl Pending {
     pub(crate) fn add(&mut self, at: StorageKey, record: Record) -> u64 {
         self.last_ticket += 1;
+        self.bytes += pending_bytes(&record);
         self.latest.insert(at.clone(), (self.last_ticket, record.clone()));
         self.in_order.push_back((self.last_ticket, at, record, Waiting::new()));
         self.last_ticket
@@ -104,6 +112,10 @@ impl Pending {
         within.map(|(at, (_, record))| (&at.key, record))
     }
 
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     /// The ticket given out last.
     pub(crate) fn last_ticket(&self) -> u64 {
         self.last_ticket
@@ -136,6 +148,7 @@ impl Pending {
             return None;
         }
         let (ticket, at, record, waiting) = self.in_order.pop_front()?;
+        self.bytes -= pending_bytes(&record);
         let latest = self.latest.remove_entry(&at);
         let later = latest.filter(|(_, (latest, _))| *latest != ticket);
         let superseded = later.is_some();

@@ -16,7 +16,7 @@ use crate::dynamo::versions::siblings::{Fingerprint, Siblings};
 use crate::dynamo::versions::version::VersionVector;
 use crate::item::{Conflict, Key};
 use crate::messages::replica::{
-    ConfirmWrite, CoordinateWrite, CoordinateWriteError, Slot, StaleEpoch, StoredRecord, WriteReplica,
+    ANY_EPOCH, ConfirmWrite, CoordinateWrite, CoordinateWriteError, Slot, StaleEpoch, StoredRecord, WriteReplica,
     WriteReplicaError,
 };
 use crate::messages::together::{Answers, Together};
@@ -28,6 +28,7 @@ impl Node {
             return Err(stale.into());
         }
         self.records.votes().check_admitted()?;
+        self.check_unsynced()?;
         let WriteBase { record: base, is_damaged } = self.records.write_base(latest)?;
         let mut siblings = base.siblings.clone();
         if write.conflict == Conflict::Lww
@@ -146,6 +147,11 @@ impl Node {
         // replicas do not hold stays unreadable here until its next write.
         if siblings == base.siblings && !is_damaged {
             return Ok(self.records.pending().ticket(&StorageKey::of(&write.key, &write.slot)));
+        }
+        // No other node would keep a hint in place of one that this node keeps for its own write.
+        let is_own_hint = write.slot != Slot::Own && write.epoch == ANY_EPOCH;
+        if !is_own_hint {
+            self.check_unsynced()?;
         }
         if let Err(target) = self.hints.check_room(&write.key, &write.slot, siblings.payload_bytes()) {
             self.hints.lose(write.key.partition(), &target, HintLoss::Full, &mut self.records);

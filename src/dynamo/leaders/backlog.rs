@@ -28,6 +28,11 @@ impl Backlog {
         }
     }
 
+    /// Whether the logs hold a good part of what a table may have.
+    pub(crate) fn is_filling(&self, capacity: usize) -> bool {
+        self.total > capacity.min(STREAMED_MAX_BYTES) / 4
+    }
+
     /// Whether the table may add an entry. Its first one always fits, so that no table can block
     /// another. The error is the size of the table's backlog.
     pub(crate) fn check(&self, table: TableId, has_stream: bool, bytes: usize, capacity: usize) -> Result<(), usize> {

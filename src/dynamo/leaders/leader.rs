@@ -238,8 +238,8 @@ impl Leader {
     }
 
     /// Whether this node should apply or trim now, because no new entry has done it in passing.
-    pub(crate) fn should_tidy(&self, log: &PartitionLog) -> bool {
-        self.is_quiet(log) && (log.applied().index < log.committed() || log.base().index < self.trimmable(false))
+    pub(crate) fn should_tidy(&self, log: &PartitionLog, is_crowded: bool) -> bool {
+        self.is_quiet(log) && (log.applied().index < log.committed() || log.base().index < self.trimmable(is_crowded))
     }
 
     /// Lets time pass. Returns whether anything remains to be done.

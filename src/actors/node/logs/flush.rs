@@ -43,9 +43,19 @@ impl Logs {
         }
     }
 
+    /// Whether a log that this node leads needs its room more than its slowest follower needs the
+    /// entries. A sick follower must not fill the backlog, because that would throttle clients.
+    pub(super) fn is_crowded(&self, id: LogId) -> bool {
+        let Some(Log { role: Role::Leader(leader), state, .. }) = self.all.get(id) else { return false };
+        let is_sick = |node: &NodeId| self.view.as_ref().is_some_and(|view| view.avoids(node));
+        let is_held_up =
+            self.backlog.is_filling(self.backlog_max_bytes) && leader.followers().any(|(node, _)| is_sick(node));
+        is_held_up || state.bytes() > self.log_max_bytes / 2
+    }
+
     /// Applies and trims a log, and adds its changes to the batch.
     pub(super) fn gather(&mut self, id: LogId, batch: &mut OpenBatch, records: &mut RecordStore) {
-        let crowded_bytes = self.log_max_bytes / 2;
+        let is_crowded = self.is_crowded(id);
         let Some(Log { state, role, replies, waiters, is_damaged, feed, replaced, awaits_disk, .. }) =
             self.all.get_mut(id)
         else {
@@ -73,7 +83,7 @@ impl Logs {
                     waiter.await_record(state);
                 }
             }
-            let trimmable = leader.trimmable(state.bytes() > crowded_bytes).min(feed.trimmable(state));
+            let trimmable = leader.trimmable(is_crowded).min(feed.trimmable(state));
             state.release(trimmable);
             let behind = leader.followers().filter(|(_, stored)| *stored < trimmable);
             followers.extend(behind.map(|(node, stored)| (node.clone(), stored)));

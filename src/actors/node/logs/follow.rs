@@ -58,6 +58,13 @@ impl Logs {
         }
     }
 
+    /// Whether a step brings entries beyond the end of its log, or makes the log skip there.
+    pub(crate) fn is_extended_by(&self, StepPartitionLog { log: id, step }: &StepPartitionLog) -> bool {
+        let LogStep::Append { append, .. } = step else { return false };
+        let last = self.all.get(*id).map_or(0, |log| log.state.last().index);
+        append.previous.index.saturating_add(append.entries.len() as u64) > last
+    }
+
     /// Checks that this node may vote in the log, and agrees with the sender on its replicas.
     pub(super) fn check_fence(&mut self, id: LogId, fence: u64) -> Result<(), LogError> {
         let known = self.topology.as_ref().map_or(0, |topology| topology.fence(id.partition));
@@ -115,7 +122,9 @@ impl Logs {
             refusal
         });
         let log = self.all.get_or_create(id);
+        let bytes_before = log.state.bytes();
         let accepted = log.state.accept(append);
+        self.unsaved_bytes += log.state.bytes().saturating_sub(bytes_before);
         log.yield_if_outvoted();
         log.quiet_ticks = 0;
         let accepted = accepted?;

@@ -99,6 +99,8 @@ pub(super) struct Logs {
     writer: LogWriter,
     /// Whether the unsaved logs need a batch now. Otherwise they wait for one until the next tick.
     is_batch_due: bool,
+    /// The size of the entries that leaders have sent since the last batch.
+    unsaved_bytes: usize,
     outgoing: Outgoing,
     /// Numbers the reads that wait for a log.
     last_read: u64,
@@ -186,6 +188,7 @@ impl Logs {
             handover: Handover::default(),
             writer,
             is_batch_due: false,
+            unsaved_bytes: 0,
             outgoing: Outgoing::default(),
             last_read: 0,
             reads: BTreeMap::new(),
@@ -214,6 +217,10 @@ impl Logs {
 
     pub(super) fn next_effect(&mut self) -> Option<Effect> {
         self.effects.pop_front()
+    }
+
+    pub(super) fn unsaved_bytes(&self) -> usize {
+        self.unsaved_bytes
     }
 
     pub(super) fn needs_advance(&self) -> bool {
@@ -251,6 +258,9 @@ impl Logs {
             self.count_backlog(id);
             self.queue_steps(id);
             feeds.extend(self.due_feed(id));
+        }
+        if batch.is_some() || self.all.queued(Queue::Unsaved).is_empty() {
+            self.unsaved_bytes = 0;
         }
         if let Some(batch) = batch {
             self.submit(batch, records);
@@ -357,6 +367,7 @@ impl Logs {
         if holds_up_move {
             self.handover.add(id);
         }
+        let is_crowded = self.is_crowded(id);
         let Some(log) = self.all.get_mut(id) else { return };
         let is_needed = log.is_busy() || (holds_up_move && self.handover.has_turn(id));
         log.quiet_ticks += 1;
@@ -365,7 +376,7 @@ impl Logs {
         match &mut log.role {
             Role::Leader(leader) => {
                 let is_busy = leader.tick(&log.state);
-                if leader.should_tidy(&log.state) {
+                if leader.should_tidy(&log.state, is_crowded) {
                     // No request waits for this, so it needs no sync of its own.
                     self.all.enqueue(Queue::Unsaved, id);
                     self.touch(id);

@@ -468,7 +468,7 @@ impl Replica {
         match &mut self.role {
             Role::Leader(leader) => {
                 let is_busy = leader.tick(&self.log);
-                if leader.should_tidy(&self.log) {
+                if leader.should_tidy(&self.log, false) {
                     self.save();
                 } else if is_busy || is_needed {
                     self.touch();
