@@ -7,8 +7,10 @@ use std::time::Duration;
 use actix::Recipient;
 
 use super::cluster_time::ClusterTime;
+use crate::actors::archive_backlog::ArchiveBacklog;
 use crate::actors::backup::blocking::Blocking;
 use crate::actors::bridge::bridge_listener::ConnectedPeers;
+use crate::actors::client_load::ClientLoad;
 use crate::actors::coordinator::write_gate::WriteGate;
 use crate::actors::indexes::index_register::IndexRegister;
 use crate::actors::load::load_monitor::CpuClock;
@@ -63,6 +65,10 @@ pub struct Blueprint {
     /// The partitions that this node lost with its disk, and has not fetched yet.
     pub unfilled: Arc<Unfilled>,
     pub memory: Memory,
+    /// Whether background work must yield to requests.
+    pub client_load: ClientLoad,
+    /// The size of the change log.
+    pub archive_backlog: ArchiveBacklog,
     pub metrics: Metrics,
     /// Notified when the storage has failed.
     pub storage_failed: Recipient<StorageFailed>,

@@ -15,6 +15,7 @@ use tracing::debug;
 
 use super::coordinator::coordination::ask;
 use super::pacing::pause_after_slice;
+use crate::actors::client_load::ClientLoad;
 use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::leaders::log::LogId;
 use crate::dynamo::node_id::NodeId;
@@ -25,7 +26,6 @@ use crate::messages::cluster::{LinksChanged, View};
 use crate::messages::counts::{CountItems, ItemCounts, PartialCounts, ReadCounts, RecountRecords};
 use crate::messages::leaders::{DrainLogs, Drained};
 use crate::messages::together::Together;
-use crate::metrics::Metrics;
 use crate::system::boxed_task::spawn_boxed;
 
 /// How long a count waits for the writes in the logs, and for a peer.
@@ -49,7 +49,7 @@ pub(crate) struct ItemCounter {
     shards: Rc<[CountedShard]>,
     own_shard: Recipient<RecountRecords>,
     peers: Rc<BTreeMap<NodeId, Peer>>,
-    metrics: Metrics,
+    client_load: ClientLoad,
 }
 
 impl ItemCounter {
@@ -57,9 +57,9 @@ impl ItemCounter {
         views: watch::Receiver<Arc<View>>,
         shards: Rc<[CountedShard]>,
         own_shard: Recipient<RecountRecords>,
-        metrics: Metrics,
+        client_load: ClientLoad,
     ) -> Self {
-        Self { views, shards, own_shard, peers: Rc::default(), metrics }
+        Self { views, shards, own_shard, peers: Rc::default(), client_load }
     }
 
     async fn keep_recounting(self) {
@@ -68,7 +68,7 @@ impl ItemCounter {
             let began = Instant::now();
             match self.own_shard.send(RecountRecords { first }).await {
                 Ok(Ok(Some(0))) => {}
-                Ok(Ok(Some(_))) => pause_after_slice(began, Duration::ZERO, &self.metrics).await,
+                Ok(Ok(Some(_))) => pause_after_slice(began, Duration::ZERO, &self.client_load).await,
                 Ok(Ok(None)) => sleep(LOOK_INTERVAL).await,
                 Ok(Err(error)) => {
                     debug!(%error, "a recount was broken off");

@@ -2,10 +2,12 @@
 
 pub mod admin_session;
 pub mod anti_entropy;
+pub mod archive_backlog;
 pub mod assembly;
 pub mod backup;
 pub mod blueprint;
 pub mod bridge;
+pub mod client_load;
 pub mod client_recipients;
 pub mod cluster_time;
 pub mod coordinator;

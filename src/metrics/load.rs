@@ -23,7 +23,7 @@ pub struct LoadMetrics {
     cpu_percent: Rate,
     /// What this node has done for clients as a replica, apart from applying its logs.
     pub(super) replica_operations: Counter,
-    yielding: Gauge,
+    pub(crate) yielding: Gauge,
     pub balancing: BalancingMetrics,
 }
 
@@ -67,15 +67,6 @@ impl LoadMetrics {
         if trace != TraceId::BACKGROUND {
             self.replica_operations.inc();
         }
-    }
-
-    /// Whether background work must yield to requests.
-    pub(crate) fn serves_clients(&self) -> bool {
-        self.yielding.get() > 0
-    }
-
-    pub(crate) fn set_serves_clients(&self, serves_clients: bool) {
-        self.yielding.set(i64::from(serves_clients));
     }
 
     /// Records the load on this node, and on its most loaded partition.

@@ -33,6 +33,7 @@ use crate::actors::anti_entropy::repair_marks::{
 };
 use crate::actors::anti_entropy::repair_recipients::{RepairPeer, RepairRecipients};
 use crate::actors::bridge::peer_register::PeerRegister;
+use crate::actors::client_load::ClientLoad;
 use crate::calendar::millis;
 use crate::dynamo::anti_entropy::batch_size::BatchSize;
 use crate::dynamo::anti_entropy::exchange::Schedule;
@@ -104,6 +105,8 @@ pub struct AntiEntropyParts {
     pub wall: WallClock,
     /// Seeds the jitter.
     pub seed: u64,
+    /// Whether background work must yield to requests.
+    pub client_load: ClientLoad,
     pub metrics: Metrics,
 }
 
@@ -122,6 +125,7 @@ pub(super) struct ComparisonState {
     pub(super) schedule: RefCell<Schedule>,
     pub(super) marks: RefCell<RepairMarks>,
     pub(super) transfer: Recipient<RangeCompared>,
+    client_load: ClientLoad,
     pub(super) metrics: Metrics,
     /// Serializes audits, because a shard can audit only one partition at a time.
     pub(super) auditing: tokio::sync::Mutex<()>,
@@ -172,6 +176,7 @@ impl AntiEntropy {
             schedule: RefCell::new(schedule),
             marks: RefCell::new(marks),
             transfer: parts.transfer,
+            client_load: parts.client_load,
             metrics: parts.metrics,
             auditing: tokio::sync::Mutex::new(()),
             fetching: tokio::sync::Mutex::new(()),
@@ -325,7 +330,7 @@ impl ComparisonState {
         let served = self.metrics.served();
         let lately = seen.borrow().front().map(|earlier| served.since(earlier)).unwrap_or_default();
         let latencies_s = lately.quantiles_s(WATCHED_QUANTILE, REQUESTS_MIN);
-        self.pace.borrow_mut().adapt(latencies_s, self.metrics.load.serves_clients());
+        self.pace.borrow_mut().adapt(latencies_s, self.client_load.serves_clients());
         self.metrics.repair.speed_percent.set((100.0 * self.pace.borrow().share()).ceil() as i64);
         let mut seen = seen.borrow_mut();
         seen.push_back(served);

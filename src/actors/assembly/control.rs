@@ -302,6 +302,7 @@ fn handoff(blueprint: &Blueprint, view: &Arc<View>, shards: &[Shard], repair: &A
         rate: RateBounds::new(config.rate_min, config.rate_max),
         // With anti-entropy off, hinted handoff keeps the dirty ranges.
         repair: blueprint.config.anti_entropy.enabled.then(|| repair.clone().recipient()),
+        client_load: blueprint.client_load.clone(),
         metrics: blueprint.metrics.clone(),
         lag: IndexLag::new(Arc::clone(&blueprint.indexes), blueprint.metrics.indexes.clone()),
     };
@@ -328,6 +329,7 @@ fn start_garbage_collector(
         aside: blueprint.aside,
         storage: Arc::clone(&blueprint.storage),
         wall: Arc::clone(&blueprint.wall),
+        client_load: blueprint.client_load.clone(),
         metrics: blueprint.metrics.clone(),
     };
     GarbageCollector::new(parts).start()
@@ -344,6 +346,7 @@ fn start_indexer(blueprint: &Blueprint, view: &Arc<View>, shards: &[Shard]) -> A
         shards: shards.iter().map(shard).collect(),
         peers: BTreeMap::new(),
         register: Arc::clone(&blueprint.indexes),
+        client_load: blueprint.client_load.clone(),
         metrics: blueprint.metrics.clone(),
     };
     GsiIndexer::new(parts).start()
@@ -358,6 +361,7 @@ fn start_load_monitor(blueprint: &Blueprint, view: &Arc<View>, shards: &[Shard])
         cpu: Arc::clone(&blueprint.cpu),
         weights: LoadWeights { requests: config.requests_weight, bytes: config.bytes_weight, cpu: config.cpu_weight },
         patience: Duration::from_secs(config.patience_s),
+        client_load: blueprint.client_load.clone(),
         metrics: blueprint.metrics.clone(),
     };
     LoadMonitor::new(parts).start()
@@ -475,6 +479,7 @@ fn start_anti_entropy(
         committer: blueprint.commit.committer(Box::new(move |outcome| written.do_send(MarksWritten(outcome)))),
         wall: Arc::clone(&blueprint.wall),
         seed,
+        client_load: blueprint.client_load.clone(),
         metrics: blueprint.metrics.clone(),
     })?;
     repair.restore_logs_to(

@@ -75,6 +75,8 @@ pub fn start_shard(blueprint: &Blueprint, shard: usize) -> Result<Shard, ReadErr
             change_log_bytes: blueprint.config.backup.log_max_bytes,
         },
         indexes: Arc::clone(&blueprint.indexes),
+        client_load: blueprint.client_load.clone(),
+        archive_backlog: blueprint.archive_backlog.clone(),
         metrics: blueprint.metrics.clone(),
         storage_failed: blueprint.storage_failed.clone(),
     };

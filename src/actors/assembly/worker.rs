@@ -260,7 +260,7 @@ fn start_counter(
     let counted = |shard: &Shard| CountedShard { drain: shard.clone().recipient(), read: shard.clone().recipient() };
     let own_shard = shards[worker].clone().recipient();
     let counted_shards = shards.iter().map(counted).collect();
-    let counter = ItemCounter::new(views.clone(), counted_shards, own_shard, blueprint.metrics.clone()).start();
+    let counter = ItemCounter::new(views.clone(), counted_shards, own_shard, blueprint.client_load.clone()).start();
     links.do_send(FollowLinks::new(counter.clone().recipient(), link::<ReadCounts>));
     counter
 }

@@ -55,7 +55,7 @@ pub(super) async fn keep_archives(backups: Rc<Backups>) {
         pause = backups.parts.archive_interval;
         let is_tidying = tidied.elapsed() >= TIDY_INTERVAL;
         let is_used = !backups.archives.borrow().is_empty()
-            || backups.parts.metrics.backups.log_bytes.get() > 0
+            || backups.parts.archive_backlog.bytes() > 0
             || backups.view().tables.iter().any(|table| table.archive_id().is_some());
         if is_tidying {
             tidied = Instant::now();

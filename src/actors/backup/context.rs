@@ -22,8 +22,10 @@ use super::location::{BackupLocation, GuardedLocation};
 use super::snapshots::Snapshots;
 use super::tasks::Progress;
 use super::throttle::{Rates, Throttle};
+use crate::actors::archive_backlog::ArchiveBacklog;
 use crate::actors::blueprint::Blueprint;
 use crate::actors::bridge::peer_register::PeerRegister;
+use crate::actors::client_load::ClientLoad;
 use crate::actors::coordinator::write_gate::WriteGate;
 use crate::actors::unfilled::Unfilled;
 use crate::backoff::Backoff;
@@ -93,6 +95,10 @@ pub struct BackupParts {
     pub seed: u64,
     /// Records travel to other nodes in slices that fit into frames of this size.
     pub frame_max_bytes: usize,
+    /// Whether background work must yield to requests.
+    pub client_load: ClientLoad,
+    /// The size of the change log.
+    pub archive_backlog: ArchiveBacklog,
     pub metrics: Metrics,
 }
 
@@ -135,6 +141,8 @@ impl BackupParts {
             frame_max_bytes: blueprint.config.bridge.frame_max_bytes,
             // The seed differs for every start of a node.
             seed: blueprint.replica.directory ^ blueprint.replica.epoch,
+            client_load: blueprint.client_load.clone(),
+            archive_backlog: blueprint.archive_backlog.clone(),
             metrics: blueprint.metrics.clone(),
         }
     }
@@ -346,7 +354,7 @@ impl Backups {
 
     pub(super) fn throttle(&self) -> Throttle<'_> {
         let [records_per_s, bytes_per_s] = self.parts.rates;
-        Throttle::new(Rates { records_per_s, bytes_per_s }, &self.parts.metrics)
+        Throttle::new(Rates { records_per_s, bytes_per_s }, self.parts.client_load.clone(), &self.parts.metrics)
     }
 
     pub(super) fn draw(&self) -> u64 {

@@ -108,8 +108,7 @@ pub(super) async fn forget_changes(backups: &Backups, asked: ForgetChanges) -> R
         deletes.delete(Space::Meta, key);
     }
     backups.commit(deletes).await.map_err(failed)?;
-    let counted = &backups.parts.metrics.backups.log_bytes;
-    counted.dec_by(counted.get().min(bytes.cast_signed()));
+    backups.parts.archive_backlog.remove(bytes);
     Ok(())
 }
 
@@ -148,7 +147,7 @@ pub(super) async fn tidy_up(
     let storage = Arc::clone(&backups.parts.storage);
     let mut found = backups.blocking(move || backlogs(storage.as_ref())).await.map_err(failed)??;
     let all_bytes: u64 = found.values().map(|backlog| backlog.bytes).sum();
-    backups.parts.metrics.backups.log_bytes.set(all_bytes.cast_signed());
+    backups.parts.archive_backlog.set(all_bytes);
     let live: BTreeSet<u64> = backups.view().tables.iter().filter_map(TableSchema::archive_id).collect();
     found.retain(|archive, _| !live.contains(archive));
     let needs_room = !live.is_empty() && all_bytes > backups.parts.log_max_bytes / 2;

@@ -101,9 +101,11 @@ pub(super) mod tests {
     use actix::{Actor, Context, Handler};
 
     use super::*;
+    use crate::actors::archive_backlog::ArchiveBacklog;
     use crate::actors::backup::blocking::Blocking;
     use crate::actors::backup::context::BackupParts;
     use crate::actors::backup::location::BackupLocation;
+    use crate::actors::client_load::ClientLoad;
     use crate::backup::{Folder, check};
     use crate::messages::cluster::View;
     use crate::messages::metadata::{ChangeError, ChangeTables};
@@ -159,6 +161,8 @@ pub(super) mod tests {
             wall: Arc::new(move || now_ms.load(Ordering::Relaxed)),
             seed: life,
             frame_max_bytes: 16 << 20,
+            client_load: ClientLoad::default(),
+            archive_backlog: ArchiveBacklog::default(),
             metrics: Metrics::new(),
         })
     }

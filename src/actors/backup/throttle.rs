@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use crate::actors::client_load::ClientLoad;
 use crate::calendar::millis;
 use crate::dynamo::anti_entropy::pace::Pace;
 use crate::dynamo::latency::Served;
@@ -25,6 +26,7 @@ pub(super) struct Rates {
 
 /// The budget of one copy.
 pub(super) struct Throttle<'a> {
+    client_load: ClientLoad,
     metrics: &'a Metrics,
     pace: Pace<2>,
     began: Instant,
@@ -32,9 +34,9 @@ pub(super) struct Throttle<'a> {
 }
 
 impl<'a> Throttle<'a> {
-    pub(super) fn new(rates: Rates, metrics: &'a Metrics) -> Self {
+    pub(super) fn new(rates: Rates, client_load: ClientLoad, metrics: &'a Metrics) -> Self {
         let (began, pace) = (Instant::now(), Pace::new([rates.records_per_s, rates.bytes_per_s], 0));
-        Self { metrics, pace, began, seen: (began, metrics.served()) }
+        Self { client_load, metrics, pace, began, seen: (began, metrics.served()) }
     }
 
     /// Waits until the budget has paid for this slice.
@@ -46,7 +48,7 @@ impl<'a> Throttle<'a> {
         if self.seen.0.elapsed() >= POLL_INTERVAL {
             let served = self.metrics.served();
             let latencies_s = served.since(&self.seen.1).quantiles_s(0.99, REQUESTS_MIN);
-            self.pace.adapt(latencies_s, self.metrics.load.serves_clients());
+            self.pace.adapt(latencies_s, self.client_load.serves_clients());
             self.seen = (Instant::now(), served);
         }
         let now_ms = millis(self.began.elapsed());
@@ -65,7 +67,8 @@ mod tests {
     /// The seconds that 100 seconds' worth of the budget take.
     async fn seconds(has_clients: bool) -> u64 {
         let (metrics, began) = (Metrics::new(), Instant::now());
-        let mut throttle = Throttle::new(Rates { records_per_s: 1_000, bytes_per_s: u64::MAX }, &metrics);
+        let mut throttle =
+            Throttle::new(Rates { records_per_s: 1_000, bytes_per_s: u64::MAX }, ClientLoad::default(), &metrics);
         for _ in 0..1_000 {
             if has_clients {
                 (0..REQUESTS_MIN).for_each(|_| metrics.request("put").finish(Outcome::Ok));

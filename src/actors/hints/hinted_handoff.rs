@@ -21,6 +21,7 @@ use tokio::time::Instant;
 use tracing::warn;
 
 use super::hand_over::{Handover, HintShard, Pacing};
+use crate::actors::client_load::ClientLoad;
 use crate::actors::indexes::index_lag::IndexLag;
 use crate::dynamo::hints::handoff_rate::{HandoffRate, Pace, RateBounds};
 use crate::dynamo::hints::hint::HintBounds;
@@ -68,6 +69,8 @@ pub struct HandoffParts {
     /// Receives the dirty ranges. `None` if anti-entropy is off, and the `Node` keeps them.
     pub repair: Option<Recipient<MarkDirty>>,
     /// Also the source of the request latencies.
+    /// Whether background work must yield to requests.
+    pub client_load: ClientLoad,
     pub metrics: Metrics,
     /// Publishes how long writes have been waiting for replicas.
     pub lag: IndexLag,
@@ -81,6 +84,7 @@ pub struct HintedHandoff {
     wall: WallClock,
     bounds: HintBounds,
     repair: Option<Recipient<MarkDirty>>,
+    client_load: ClientLoad,
     metrics: Metrics,
     lag: IndexLag,
     pacing: Rc<RefCell<Pacing>>,
@@ -136,6 +140,7 @@ impl HintedHandoff {
             bounds: parts.bounds,
             repair: parts.repair,
             served: VecDeque::from([parts.metrics.served()]),
+            client_load: parts.client_load,
             metrics: parts.metrics,
             lag: parts.lag,
             pacing: Rc::new(RefCell::new(pacing)),
@@ -159,7 +164,7 @@ impl HintedHandoff {
         }
         let p99s_s = window.quantiles_s(0.99, WINDOW_REQUESTS_MIN);
         let handing_over = self.targets.values().any(|target| target.busy);
-        self.pacing.borrow_mut().rate.adapt(p99s_s, self.metrics.load.serves_clients(), handing_over);
+        self.pacing.borrow_mut().rate.adapt(p99s_s, self.client_load.serves_clients(), handing_over);
         let passed_s = self.ticked.elapsed().as_secs_f64().max(0.001);
         self.ticked = Instant::now();
         self.targets.values_mut().for_each(|target| target.measure(passed_s));

@@ -25,6 +25,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info};
 
 use super::index_register::IndexRegister;
+use crate::actors::client_load::ClientLoad;
 use crate::actors::coordinator::coordination::ask;
 use crate::actors::pacing::pause_after_slice;
 use crate::calendar::millis;
@@ -108,6 +109,8 @@ pub struct IndexerParts {
     pub peers: BTreeMap<NodeId, IndexPeer>,
     /// The shards' progress in building indexes.
     pub register: Arc<IndexRegister>,
+    /// Whether background work must yield to requests.
+    pub client_load: ClientLoad,
     pub metrics: Metrics,
 }
 
@@ -123,6 +126,7 @@ struct Indexer {
     /// Wakes each shard's task when the tables change.
     news: Vec<Notify>,
     checks: RefCell<BTreeMap<u64, Rc<Check>>>,
+    client_load: ClientLoad,
     metrics: Metrics,
 }
 
@@ -144,6 +148,7 @@ impl GsiIndexer {
             register: parts.register,
             news,
             checks: RefCell::default(),
+            client_load: parts.client_load,
             metrics: parts.metrics,
         }))
     }
@@ -185,7 +190,7 @@ impl Indexer {
                     break;
                 }
             }
-            pause_after_slice(slice_began, SLICE_PAUSE, &self.metrics).await;
+            pause_after_slice(slice_began, SLICE_PAUSE, &self.client_load).await;
         }
         if records > 0 {
             let took_ms = millis(began.elapsed());
@@ -211,7 +216,7 @@ impl Indexer {
             if after.is_none() {
                 break;
             }
-            pause_after_slice(began, SLICE_PAUSE, &self.metrics).await;
+            pause_after_slice(began, SLICE_PAUSE, &self.client_load).await;
         }
         if deleted > 0 {
             info!(shard, entries = deleted, "entries of dropped indexes are deleted");
@@ -257,7 +262,7 @@ impl Indexer {
             if after.is_none() {
                 return Ok(());
             }
-            pause_after_slice(began, SLICE_PAUSE, &self.metrics).await;
+            pause_after_slice(began, SLICE_PAUSE, &self.client_load).await;
         }
     }
 
@@ -459,6 +464,7 @@ mod tests {
                 shards: vec![IndexShard { build, sweep, check }],
                 peers: BTreeMap::new(),
                 register: Arc::default(),
+                client_load: ClientLoad::default(),
                 metrics: metrics.clone(),
             })
             .start();

@@ -16,6 +16,7 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 use tracing::info;
 
+use crate::actors::client_load::ClientLoad;
 use crate::actors::coordinator::coordination::ask;
 use crate::calendar::millis;
 use crate::dynamo::load::client_presence::ClientPresence;
@@ -85,6 +86,8 @@ pub struct LoadParts {
     pub weights: LoadWeights,
     /// `balancing.patience_s`.
     pub patience: Duration,
+    /// Whether background work must yield to requests.
+    pub client_load: ClientLoad,
     pub metrics: Metrics,
 }
 
@@ -102,6 +105,7 @@ struct MonitorState {
     patience: RefCell<Patience>,
     /// The nodes that have been outside the tolerated band around the mean for too long.
     imbalance: RefCell<Vec<(NodeId, Balance)>>,
+    client_load: ClientLoad,
     metrics: Metrics,
     started: Instant,
     meter: RefCell<LoadMeter>,
@@ -122,6 +126,7 @@ impl LoadMonitor {
             weights: parts.weights,
             patience: RefCell::new(Patience::new(patience_ms, SETTLING_HALF_LIVES * LOAD_DECAY.half_life_ms())),
             imbalance: RefCell::default(),
+            client_load: parts.client_load,
             metrics: parts.metrics,
             started: Instant::now(),
             meter: RefCell::new(LoadMeter::new(LOAD_DECAY, 0)),
@@ -139,7 +144,7 @@ impl MonitorState {
         let mut clients = ClientPresence::default();
         loop {
             sleep(TAKE_INTERVAL).await;
-            self.metrics.load.set_serves_clients(clients.observe(self.metrics.client_operations()));
+            self.client_load.set_serves_clients(clients.observe(self.metrics.client_operations()));
             let mut counted = Vec::new();
             for shard in &self.shards {
                 let Ok(counts) = shard.send(TakeCounts).await else { return };
@@ -366,6 +371,7 @@ mod tests {
             cpu: Arc::new(move || Some(began.elapsed() * 3 / 4)),
             weights: LoadWeights::REQUESTS,
             patience: Duration::from_secs(60),
+            client_load: ClientLoad::default(),
             metrics: Metrics::new(),
         });
         let describe = async {

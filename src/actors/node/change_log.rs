@@ -6,6 +6,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::node_parts::{Pending, StorageKey, hint_parts};
+use crate::actors::archive_backlog::ArchiveBacklog;
 use crate::backup::archive::log_entry;
 use crate::backup::decided;
 use crate::dynamo::meta_keys;
@@ -13,7 +14,6 @@ use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::versions::siblings::Siblings;
 use crate::item::TableSchema;
 use crate::metadata::Metadata;
-use crate::metrics::Metrics;
 use crate::storage::{Batch, Space, Storage};
 
 /// The key of [`Logged`]. It is stored because a restarted shard may take writes before it receives
@@ -37,15 +37,21 @@ pub(super) struct ChangeLog {
     shard: usize,
     count: u64,
     max_bytes: u64,
-    metrics: Metrics,
+    backlog: ArchiveBacklog,
 }
 
 impl ChangeLog {
-    pub(super) fn load(storage: &dyn Storage, life: u64, shard: usize, max_bytes: u64, metrics: Metrics) -> Self {
+    pub(super) fn load(
+        storage: &dyn Storage,
+        life: u64,
+        shard: usize,
+        max_bytes: u64,
+        backlog: ArchiveBacklog,
+    ) -> Self {
         // An unreadable list is restored by the next metadata update.
         let stored = storage.get(Space::Meta, LOGGED_KEY).ok().flatten();
         let logged = stored.and_then(|bytes| rmp_serde::from_slice(&bytes).ok()).unwrap_or_default();
-        Self { logged, life, shard, count: 0, max_bytes, metrics }
+        Self { logged, life, shard, count: 0, max_bytes, backlog }
     }
 
     pub(super) fn is_logging(&self, archive: u64) -> bool {
@@ -101,14 +107,13 @@ impl ChangeLog {
             table == key.table() || parts.iter().any(|part| names.contains(&part.table.as_str()))
         };
         for (_, archive) in self.logged.tables.iter().filter(|(table, _)| is_concerned(table)) {
-            let bytes = &self.metrics.backups.log_bytes;
             self.count += 1;
-            let [name, value] = if bytes.get() < self.max_bytes.cast_signed() {
+            let [name, value] = if self.backlog.bytes() < self.max_bytes {
                 log_entry::of_change(*archive, at_ms, [self.life, self.shard as u64, self.count], (&key, siblings))
             } else {
                 log_entry::of_gap(*archive, at_ms)
             };
-            bytes.inc_by(log_entry::bytes(&name).cast_signed());
+            self.backlog.add(log_entry::bytes(&name));
             batch.put(Space::Meta, name, value);
         }
     }

@@ -60,6 +60,8 @@ use sequencer_ceiling::SequencedWrites;
 use tracing::error;
 use votes::Votes;
 
+use crate::actors::archive_backlog::ArchiveBacklog;
+use crate::actors::client_load::ClientLoad;
 use crate::actors::indexes::index_register::IndexRegister;
 use crate::actors::unfilled::Unfilled;
 use crate::dynamo::hints::hint::HintBounds;
@@ -161,6 +163,10 @@ pub struct NodeParts {
     pub limits: NodeLimits,
     /// Where the shards report their progress in building indexes.
     pub indexes: Arc<IndexRegister>,
+    /// Whether background work must yield to requests.
+    pub client_load: ClientLoad,
+    /// The size of the change log.
+    pub archive_backlog: ArchiveBacklog,
     pub metrics: Metrics,
     /// Notified when the storage has failed and the process must end.
     pub storage_failed: Recipient<StorageFailed>,
@@ -185,10 +191,11 @@ impl Node {
             limits,
             indexes: parts.indexes,
             votes: Votes::new(unfilled),
+            archive_backlog: parts.archive_backlog,
             metrics: metrics.clone(),
         })?;
         Ok(Self {
-            logs: Logs::load(local.clone(), &records, limits, metrics.clone())?,
+            logs: Logs::load(local.clone(), &records, limits, parts.client_load, metrics.clone())?,
             log_driver: LogDriver::default(),
             hints: Hints::load(&records, limits.hints, metrics.clone())?,
             ring: KnownRing::load(local, records.storage())?,

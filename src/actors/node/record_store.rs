@@ -21,6 +21,7 @@ use super::load::LoadCounts;
 use super::node_parts::{Acknowledgement, CeilingWrite, Found, Pending, Record, RecordCache, StorageKey, Written};
 use super::node_trees::{AuditSlice, NodeTrees};
 use super::votes::Votes;
+use crate::actors::archive_backlog::ArchiveBacklog;
 use crate::actors::indexes::index_register::IndexRegister;
 use crate::dynamo::anti_entropy::tree_log::TreeLog;
 use crate::dynamo::census::{self, Census, CountedIndex, CountedIndexes, Definitions, Replacement};
@@ -63,6 +64,7 @@ pub(super) struct StoreParts {
     pub(super) limits: NodeLimits,
     pub(super) indexes: Arc<IndexRegister>,
     pub(super) votes: Votes,
+    pub(super) archive_backlog: ArchiveBacklog,
     pub(super) metrics: Metrics,
 }
 
@@ -91,7 +93,8 @@ pub(super) struct RecordStore {
 
 impl RecordStore {
     pub(super) fn open(parts: StoreParts) -> Result<Self, ReadError> {
-        let StoreParts { shard, shards, replica, wall, storage, committer, limits, indexes, votes, metrics } = parts;
+        let StoreParts { shard, shards, replica, wall, storage, committer, limits, indexes, votes, metrics, .. } =
+            parts;
         let disk = storage.as_ref();
         Ok(Self {
             shard,
@@ -105,7 +108,7 @@ impl RecordStore {
             trees: NodeTrees::open(disk, shard, shards, replica.epoch, limits.keeps_trees)?,
             census: Census::load(stored_census(disk, shard), shard, shards, replica.epoch),
             indexes: NodeIndexes::load(disk, [shard, shards], indexes)?,
-            changes: ChangeLog::load(disk, replica.epoch, shard, limits.change_log_bytes, metrics.clone()),
+            changes: ChangeLog::load(disk, replica.epoch, shard, limits.change_log_bytes, parts.archive_backlog),
             load: LoadCounts::default(),
             storage,
             wall,

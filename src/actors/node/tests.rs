@@ -11,6 +11,8 @@ use tokio::sync::oneshot::Receiver;
 use super::lookups::load;
 use super::node_parts::StorageKey;
 use super::{Committed, Node, NodeLimits, NodeParts, ShardReaders};
+use crate::actors::archive_backlog::ArchiveBacklog;
+use crate::actors::client_load::ClientLoad;
 use crate::dynamo::anti_entropy::merkle::Digest;
 use crate::dynamo::hints::hint::HintBounds;
 use crate::dynamo::leaders::log::{Ballot, LogId, Position};
@@ -126,6 +128,8 @@ impl Shard {
             committer: Box::new(Arc::clone(&disk)),
             limits: NodeLimits { cache_bytes, ..LIMITS },
             indexes: Arc::default(),
+            client_load: ClientLoad::default(),
+            archive_backlog: ArchiveBacklog::default(),
             metrics: Metrics::new(),
             storage_failed: NoFailure.start().recipient(),
         });

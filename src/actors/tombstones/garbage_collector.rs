@@ -21,6 +21,7 @@ use tracing::debug;
 use super::collect_tombstones::{Members, collect};
 use super::sweeper::Sweeper;
 use crate::actors::backup::blocking::Blocking;
+use crate::actors::client_load::ClientLoad;
 use crate::actors::pacing::pause_after_slice;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::tombstones::collection::{Kept, KeptCounts};
@@ -82,6 +83,8 @@ pub struct GarbageParts {
     /// Where the calls run that may wait for the storage.
     pub aside: Blocking,
     pub wall: WallClock,
+    /// Whether background work must yield to requests.
+    pub client_load: ClientLoad,
     pub metrics: Metrics,
 }
 
@@ -96,6 +99,7 @@ struct CollectorState {
     sweeper: Rc<Sweeper>,
     min_age: Duration,
     wall: WallClock,
+    client_load: ClientLoad,
     collected: Cell<u64>,
     found: RefCell<Vec<Found>>,
 }
@@ -126,7 +130,7 @@ impl GarbageCollector {
     pub fn new(parts: GarbageParts) -> Self {
         let found = parts.walkers.iter().map(|_| Found::default()).collect();
         let sweeper =
-            Sweeper::new(parts.sweepers, parts.storage, parts.aside, parts.walk_interval, parts.metrics.clone());
+            Sweeper::new(parts.sweepers, parts.storage, parts.aside, parts.walk_interval, parts.client_load.clone());
         Self(Rc::new(CollectorState {
             members: Members {
                 view: RefCell::new(parts.view),
@@ -142,6 +146,7 @@ impl GarbageCollector {
             walk_interval: parts.walk_interval,
             min_age: parts.tombstones_min_age,
             wall: parts.wall,
+            client_load: parts.client_load,
             collected: Cell::new(0),
             found: RefCell::new(found),
         }))
@@ -225,7 +230,7 @@ impl CollectorState {
             if after.is_none() {
                 return Ok(());
             }
-            pause_after_slice(began, pause, &self.members.metrics).await;
+            pause_after_slice(began, pause, &self.client_load).await;
             if walk.candidates.len() >= together {
                 self.collect_those_of(walk).await;
             }

@@ -14,9 +14,9 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::debug;
 
 use crate::actors::backup::blocking::Blocking;
+use crate::actors::client_load::ClientLoad;
 use crate::actors::pacing::pause_after_slice;
 use crate::messages::garbage::SweepRecords;
-use crate::metrics::Metrics;
 use crate::storage::{Storage, Usage};
 use crate::system::boxed_task::spawn_boxed;
 
@@ -50,7 +50,7 @@ pub(super) struct Sweeper {
     deleted_bytes: Cell<u64>,
     /// Whether a task that reclaims disk space is running.
     is_reclaiming: Cell<bool>,
-    metrics: Metrics,
+    client_load: ClientLoad,
 }
 
 impl Sweeper {
@@ -59,7 +59,7 @@ impl Sweeper {
         storage: Arc<dyn Storage>,
         aside: Blocking,
         interval: Duration,
-        metrics: Metrics,
+        client_load: ClientLoad,
     ) -> Self {
         let news = shards.iter().map(|_| Notify::new()).collect();
         Self {
@@ -70,7 +70,7 @@ impl Sweeper {
             news,
             deleted_bytes: Cell::new(0),
             is_reclaiming: Cell::new(false),
-            metrics,
+            client_load,
         }
     }
 
@@ -111,7 +111,7 @@ impl Sweeper {
             if after.is_none() {
                 return Ok(deleted_bytes);
             }
-            pause_after_slice(began, SLICE_PAUSE, &self.metrics).await;
+            pause_after_slice(began, SLICE_PAUSE, &self.client_load).await;
         }
     }
 

@@ -11,8 +11,10 @@ use std::sync::Arc;
 
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
+use slipring::actors::archive_backlog::ArchiveBacklog;
 use slipring::actors::assembly::{Foundation, start_control, start_sequencer, start_shard, start_worker};
 use slipring::actors::blueprint::{Blueprint, nobody_connected};
+use slipring::actors::client_load::ClientLoad;
 use slipring::actors::node::regroup_logs;
 use slipring::config::Config;
 use slipring::http::census::Census;
@@ -97,6 +99,7 @@ impl DatabaseFactory {
         if let Some(directory) = &mut config.backup.directory {
             directory.push(format!("databases/{}", founded.identity.uuid));
         }
+        let metrics = Metrics::new();
         Ok(Blueprint {
             config: Arc::new(config),
             workers: 1,
@@ -106,7 +109,9 @@ impl DatabaseFactory {
             gate: Arc::default(),
             indexes: Arc::default(),
             unfilled: Arc::default(),
-            metrics: Metrics::new(),
+            client_load: ClientLoad::new(&metrics),
+            archive_backlog: ArchiveBacklog::new(&metrics),
+            metrics,
             connections: Arc::default(),
             connected: nobody_connected(),
             ..self.blueprint.clone()

@@ -15,12 +15,14 @@ use actix_rt::{ArbiterHandle, System};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use rustix::time::{ClockId, clock_gettime};
+use slipring::actors::archive_backlog::ArchiveBacklog;
 use slipring::actors::assembly::{
     Foundation, Sequencer, Shard, WorkerDoors, start_control, start_sequencer, start_shard, start_worker,
 };
 use slipring::actors::backup::blocking::Blocking;
 use slipring::actors::blueprint::{Blueprint, ViewError, memory_of, nobody_connected, shares_of};
 use slipring::actors::bridge::bridge_listener::{Nonces, answer_while_founding};
+use slipring::actors::client_load::ClientLoad;
 use slipring::actors::cluster_time::ClusterTime;
 use slipring::actors::disk_marks::has_restore_label;
 use slipring::actors::membership::founding::{FoundingError, LocalIdentity, check_founded, found_or_join};
@@ -535,6 +537,8 @@ impl Opened {
             indexes: Arc::default(),
             unfilled: Arc::default(),
             memory: self.memory.clone(),
+            client_load: ClientLoad::new(&self.metrics),
+            archive_backlog: ArchiveBacklog::new(&self.metrics),
             metrics: self.metrics.clone(),
             storage_failed: guard.clone().recipient(),
             left: guard.clone().recipient(),

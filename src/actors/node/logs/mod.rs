@@ -48,6 +48,7 @@ use super::NodeLimits;
 use super::node_parts::StorageKey;
 use super::record_store::RecordStore;
 use super::votes::Votes;
+use crate::actors::client_load::ClientLoad;
 use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::leaders::backlog::Backlog;
 use crate::dynamo::leaders::handover::Handover;
@@ -116,6 +117,7 @@ pub(super) struct Logs {
     /// The most bytes in all logs that this shard leads.
     backlog_max_bytes: usize,
     votes: Votes,
+    client_load: ClientLoad,
     metrics: Metrics,
 }
 
@@ -161,6 +163,7 @@ impl Logs {
         local: NodeId,
         records: &RecordStore,
         limits: NodeLimits,
+        client_load: ClientLoad,
         metrics: Metrics,
     ) -> Result<Self, ReadError> {
         let mut all = Slots::default();
@@ -199,6 +202,7 @@ impl Logs {
             log_max_bytes: frame_share.min(PEER_FRAME_MIN_BYTES) / 2,
             backlog_max_bytes: limits.logs_bytes,
             votes: records.votes().clone(),
+            client_load,
             metrics,
         })
     }

@@ -130,7 +130,7 @@ impl Logs {
 
     pub(super) fn tick_handover(&mut self) {
         let mut handover = std::mem::take(&mut self.handover);
-        let begun = handover.tick(self.metrics.load.serves_clients(), |id| self.holds_up_move(id));
+        let begun = handover.tick(self.client_load.serves_clients(), |id| self.holds_up_move(id));
         self.handover = handover;
         for id in begun {
             self.prod(id);

@@ -9,6 +9,8 @@ use super::effect::{Effect, Sent};
 use super::moves::REVIEWED_AT_ONCE;
 use super::writer::{LogWriter, Replies};
 use super::{Logs, QUIET_TICKS};
+use crate::actors::archive_backlog::ArchiveBacklog;
+use crate::actors::client_load::ClientLoad;
 use crate::actors::node::lookups::load;
 use crate::actors::node::node_parts::{Found, StorageKey};
 use crate::actors::node::record_store::{RecordStore, StoreParts, refusal_of};
@@ -80,6 +82,7 @@ fn open_records(directory: u64, storage: Arc<dyn Storage>, disk: &Arc<HeldDisk>)
         limits: LIMITS,
         indexes: Arc::default(),
         votes: Votes::default(),
+        archive_backlog: ArchiveBacklog::default(),
         metrics: Metrics::new(),
     };
     RecordStore::open(parts).unwrap()
@@ -89,7 +92,7 @@ impl Replica {
     fn open(name: &NodeId, directory: u64, metadata: &Metadata) -> Self {
         let disk = HeldDisk::new();
         let mut records = open_records(directory, Arc::new(disk.storage.clone()), &disk);
-        let mut logs = Logs::load(name.clone(), &records, LIMITS, Metrics::new()).unwrap();
+        let mut logs = Logs::load(name.clone(), &records, LIMITS, ClientLoad::default(), Metrics::new()).unwrap();
         records.follow(metadata);
         logs.follow(metadata, Some(Arc::clone(metadata.topology())), &records);
         logs.allow_leading();

@@ -199,7 +199,7 @@ fn a_join_beside_the_most_tables_takes_over_no_more_at_a_time() {
 
 /// Counts the nodes on which repair and the other background work have slowed down.
 fn yielding_nodes(scene: &Scene) -> u64 {
-    scene.total(|metrics| u64::from(metrics.load.serves_clients() && metrics.repair.speed_percent.get() <= 10))
+    scene.total(|metrics| u64::from(metrics.load.yielding.get() > 0 && metrics.repair.speed_percent.get() <= 10))
 }
 
 #[test]
@@ -215,7 +215,7 @@ fn background_work_yields_on_all_nodes_that_work_for_the_clients_of_one() {
             assert!(yielding_nodes(scene) >= replicas, "{operation:?}: {}", yielding_nodes(scene));
             sleep(Duration::from_secs(8)).await;
             assert_eq!(scene.total(|metrics| metrics.repair.speed_percent.get().cast_unsigned()), 3 * 100);
-            assert_eq!(scene.total(|metrics| u64::from(metrics.load.serves_clients())), 0);
+            assert_eq!(scene.total(|metrics| u64::from(metrics.load.yielding.get() > 0)), 0);
         }
     });
 }

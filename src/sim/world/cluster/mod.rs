@@ -26,9 +26,11 @@ use super::roster::Roster;
 use super::swarm::Plan;
 use super::trace::Trace;
 use super::trees::mismatched_trees;
+use crate::actors::archive_backlog::ArchiveBacklog;
 use crate::actors::backup::blocking::Blocking;
 use crate::actors::blueprint::{Blueprint, memory_of};
 use crate::actors::bridge::peer_register::PeerRegister;
+use crate::actors::client_load::ClientLoad;
 use crate::actors::cluster_time::ClusterTime;
 use crate::actors::membership::founding::LocalIdentity;
 use crate::config::Config;
@@ -358,6 +360,8 @@ impl Cluster {
             aside: Blocking::AtOnce,
             indexes: Arc::default(),
             unfilled: Arc::default(),
+            client_load: ClientLoad::new(&metrics),
+            archive_backlog: ArchiveBacklog::new(&metrics),
             metrics,
             storage_failed,
             left,
