@@ -39,6 +39,9 @@ pub struct ReapExpired {
     pub tombstones_min_age: Duration,
     /// The view, which determines the node that decides about each tombstone.
     pub view: Arc<View>,
+    /// The node knows every stream that was opened by this time, in ms since the Unix epoch. A
+    /// payload that became due later stays, because an unknown stream may need it for a record.
+    pub confirmed_ms: u64,
 }
 
 /// The result of one [`ReapExpired`].
@@ -48,6 +51,8 @@ pub struct ReapSlice {
     pub dead: Vec<DeadRecord>,
     /// The records that are kept, counted by reason.
     pub kept: KeptCounts,
+    /// Whether payloads have stayed only because of [`ReapExpired::confirmed_ms`].
+    pub needs_confirmation: bool,
     /// Where the next slice starts. `None` at the end.
     pub resume_after: Option<Bytes>,
 }

@@ -32,6 +32,8 @@ struct Due {
     entry: GarbageEntry,
     /// Why the record cannot be collected now, even if it is dead.
     kept: Option<Kept>,
+    /// Values that had expired by this time lose their payload.
+    expired_by_ms: u64,
 }
 
 /// Reads the records of these entries, as far as they fit into one page.
@@ -75,11 +77,15 @@ fn count_kept(slice: &mut ReapSlice, entry: &GarbageEntry, why: Option<Kept>) {
 impl Node {
     /// Drops the expired values of a record. Returns the record if nothing was left to drop and no
     /// client can read any of it.
-    fn reap(&mut self, at: &StorageKey, key: RecordKey, record: &StoredRecord) -> Option<DeadRecord> {
-        // A clock that is ahead makes a value look expired too early. So an expired value is only
-        // hidden at first, and its payload stays for a minimum age.
+    fn reap(
+        &mut self,
+        at: &StorageKey,
+        key: RecordKey,
+        record: &StoredRecord,
+        expired_by_ms: u64,
+    ) -> Option<DeadRecord> {
         let mut reaped = record.siblings.clone();
-        if reaped.reap(self.records.now_ms().saturating_sub(self.limits.expired_min_age_ms)) {
+        if reaped.reap(expired_by_ms) {
             if self.expire_through_log(&key) {
                 return None;
             }
@@ -99,9 +105,14 @@ impl Node {
         let (mut due, mut slice) = (Vec::new(), ReapSlice { resume_after: page.resume_after, ..ReapSlice::default() });
         let (now_ms, min_age, View { topology, local, .. }) =
             (self.records.now_ms(), reap.tombstones_min_age, &*reap.view);
+        // A clock that is ahead makes a value look expired too early. So an expired value is only
+        // hidden at first, and its payload stays for a minimum age.
+        let old_enough_ms = now_ms.saturating_sub(self.limits.expired_min_age_ms);
+        let expired_by_ms = old_enough_ms.min(reap.confirmed_ms.saturating_sub(self.limits.expired_min_age_ms));
         for (listed, _) in page.entries {
             let Some(entry) = GarbageEntry::from_key(&listed) else { continue };
-            if entry.fate == Fate::Expires && entry.at_ms > now_ms.saturating_sub(self.limits.expired_min_age_ms) {
+            if entry.fate == Fate::Expires && entry.at_ms > expired_by_ms {
+                slice.needs_confirmation = entry.at_ms <= old_enough_ms;
                 // The list is sorted by time, so no later entry of this kind is due either.
                 slice.resume_after = Some(Fate::Expires.end());
                 break;
@@ -119,7 +130,7 @@ impl Node {
                 count_kept(&mut slice, &entry, kept);
                 continue;
             }
-            due.push(Due { key, entry, kept });
+            due.push(Due { key, entry, kept, expired_by_ms });
             if due.len() == reap.limit {
                 slice.resume_after = Some(listed);
                 break;
@@ -142,7 +153,8 @@ impl Node {
         });
     }
 
-    fn examine(&mut self, Due { key, entry, kept }: Due, loaded: Loaded, overtaken: &Overtaken, slice: &mut ReapSlice) {
+    fn examine(&mut self, due: Due, loaded: Loaded, overtaken: &Overtaken, slice: &mut ReapSlice) {
+        let Due { key, entry, kept, expired_by_ms } = due;
         let at = StorageKey::of(&key, &Slot::Own);
         // The next walk examines the result of a newer write. A damaged record is left to
         // anti-entropy, which learns of it from the requests that need the record.
@@ -151,7 +163,7 @@ impl Node {
             self.records.delete(Space::Meta, entry.to_key());
             return;
         }
-        match record.and_then(|record| self.reap(&at, key, &record)) {
+        match record.and_then(|record| self.reap(&at, key, &record, expired_by_ms)) {
             Some(dead) if kept.is_none() => slice.dead.push(dead),
             _ => count_kept(slice, &entry, kept),
         }

@@ -204,10 +204,17 @@ impl CollectorState {
 
     async fn walk(self: &Rc<Self>, shard: usize, walk: &mut Walk) -> Result<(), actix::MailboxError> {
         let mut after = None;
+        let mut confirmed_ms = None;
         let together = (COLLECTION_SIZE / self.walkers.len()).max(COLLECTION_SIZE_MIN);
         loop {
             let view = Arc::clone(&self.members.view.borrow());
-            let reap = ReapExpired { after, limit: SLICE, tombstones_min_age: self.min_age, view };
+            let reap = ReapExpired {
+                after: after.clone(),
+                limit: SLICE,
+                tombstones_min_age: self.min_age,
+                view,
+                confirmed_ms: confirmed_ms.unwrap_or(0),
+            };
             let began = Instant::now();
             let slice = match self.walkers[shard].send(reap).await? {
                 Ok(slice) => slice,
@@ -216,6 +223,14 @@ impl CollectorState {
                     return Ok(());
                 }
             };
+            // A walk asks at most once, and repeats the slice. If the answer is no, it leaves the
+            // payloads alone and still counts the tombstones.
+            if slice.needs_confirmation && confirmed_ms.is_none() {
+                let asked_ms = (self.wall)();
+                let is_confirmed = self.members.confirm.send(ConfirmMetadata).await?.is_ok();
+                confirmed_ms = Some(if is_confirmed { asked_ms } else { 0 });
+                continue;
+            }
             walk.kept.merge(&slice.kept);
             let pause = if slice.dead.len() > SLICE / 2 { DEAD_SLICE_PAUSE } else { SLICE_PAUSE };
             walk.candidates.extend(slice.dead);
