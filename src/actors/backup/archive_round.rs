@@ -101,8 +101,12 @@ pub(super) async fn run_round(
         return Ok(RoundOutcome { head: Some(head), has_more, problem });
     }
     let breaks = heading.timeline.is_broken_by(&round) && heading.timeline.latest_ms().is_some() && !was_turned_off;
+    let (changes, mut heading) = backups.blocking(move || (heading.timeline.record(round), heading)).await?;
+    if heading.timeline.is_trim_due(days) && is_retention_current(backups, &heading).await {
+        heading.timeline.trim(days);
+    }
     let chain = Arc::clone(chain);
-    let head = backups.blocking(move || append(&chain, &head, heading, round, days)).await??;
+    let head = backups.blocking(move || append(&chain, &head, heading, changes)).await??;
     if let Some(segment) = head.as_ref().map(|head| head.heading.timeline.segment) {
         if breaks {
             backups.note_gap(&table.name);
@@ -121,15 +125,23 @@ fn heading_differs(next: &Heading, last: &Heading) -> bool {
         || next.timeline.damaged_segment() != last.timeline.damaged_segment()
 }
 
+/// Whether the table certainly has the retention period of this heading. A node that is behind may
+/// have missed a longer one.
+async fn is_retention_current(backups: &Backups, heading: &Heading) -> bool {
+    let Ok(view) = backups.confirmed_view().await else { return false };
+    match view.tables.iter().find(|table| table.id == heading.table.id) {
+        Some(table) => table.settings.later.archive == heading.table.settings.later.archive,
+        None => heading.dropped_ms.is_some(),
+    }
+}
+
 /// Writes the round's segment, and deletes those that it makes unnecessary.
 fn append(
     chain: &Chain,
     head: &Head,
-    mut heading: Heading,
-    round: Round,
-    days: u16,
+    heading: Heading,
+    changes: Vec<LoggedChange>,
 ) -> Result<Option<Head>, FolderError> {
-    let changes = heading.timeline.advance(round, days);
     let first = heading.timeline.first_needed();
     let added = chain.append(head, heading, changes)?;
     if added.is_some()

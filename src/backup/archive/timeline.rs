@@ -277,6 +277,13 @@ impl Timeline {
 
     /// Records a round as the next segment, and returns the changes of that segment.
     pub fn advance(&mut self, round: Round, days: u16) -> Vec<LoggedChange> {
+        let changes = self.record(round);
+        self.trim(days);
+        changes
+    }
+
+    /// Like [`advance`](Self::advance), but keeps the bases outside the retention period.
+    pub(crate) fn record(&mut self, round: Round) -> Vec<LoggedChange> {
         if self.is_broken_by(&round) {
             self.close(&round);
         }
@@ -312,7 +319,6 @@ impl Timeline {
             None => {}
         }
         self.complete(complete_ms);
-        self.forget_older_than(u64::from(days) * DAY_MS);
         debug_assert!(self.bases.is_sorted_by_key(|base| base.closed_at.is_none()), "a gap closes all earlier bases");
         debug_assert!(self.bases.is_sorted_by_key(|base| base.begin.segment), "no needed segment is deleted");
         debug_assert!(self.latest_ms() <= Some(self.complete_ms), "only a complete time can be restored");
@@ -365,12 +371,16 @@ impl Timeline {
         }
     }
 
-    /// Forgets the bases outside the retention period, but never the last usable one.
-    fn forget_older_than(&mut self, kept_ms: u64) {
-        while let [oldest, next, ..] = &self.bases[..]
-            && next.is_usable()
-            && self.age_ms - oldest.closed_at.unwrap_or(u64::MAX).min(next.end.age_ms) > kept_ms
-        {
+    /// Whether the oldest base is outside the retention period, and is not the last usable one.
+    pub(crate) fn is_trim_due(&self, days: u16) -> bool {
+        let [oldest, next, ..] = &self.bases[..] else { return false };
+        let superseded_at = oldest.closed_at.unwrap_or(u64::MAX).min(next.end.age_ms);
+        next.is_usable() && self.age_ms - superseded_at > u64::from(days) * DAY_MS
+    }
+
+    /// Forgets the bases outside the retention period.
+    pub(crate) fn trim(&mut self, days: u16) {
+        while self.is_trim_due(days) {
             self.bases.remove(0);
         }
     }

@@ -3,13 +3,17 @@
 use std::time::Duration;
 
 use super::{cluster, key, put, run};
-use crate::item::{ChangeKind, StreamSettings, StreamView, TableName, TableSchema};
+use crate::backup::Folder;
+use crate::backup::archive::Chain;
+use crate::item::{Archiving, ChangeKind, SettingChange, StreamSettings, StreamView, TableName, TableSchema};
 use crate::messages::TraceId;
+use crate::messages::backup::{BackupTask, StartBackupTask};
 use crate::messages::client::Put;
 use crate::messages::garbage::DescribeTombstones;
 use crate::messages::metadata::ChangeTables;
 use crate::messages::streams::{DescribeStreams, ReadStream, StreamStart};
 use crate::metadata::TableChange;
+use crate::sim::Scene;
 
 #[test]
 fn items_that_expire_on_an_isolated_node_reach_the_stream_that_it_has_missed() {
@@ -46,5 +50,68 @@ fn items_that_expire_on_an_isolated_node_reach_the_stream_that_it_has_missed() {
             0,
             "a payload was dropped outside the log"
         );
+    });
+}
+
+/// Does not wait for the reply, which an isolated node would delay.
+fn set_retention(scene: &Scene, node: usize, table: &TableSchema, days: u16) {
+    let archive = Archiving { id: table.archive_id().unwrap(), days };
+    let change = TableChange::configure_bound(table, vec![SettingChange::Archive(Some(archive))]);
+    scene.cluster.actors(node).doors.clients.change_tables.do_send(ChangeTables { change });
+}
+
+/// Gives the archive a segment in each of these hours, because a segment ages it by at most one.
+async fn age_archive(scene: &mut Scene, writer: usize, hours: std::ops::Range<i64>) {
+    for hour in hours {
+        scene.set_all_clocks(hour * 3_600_000);
+        scene.write(writer, Put { w: Some(1), ..put(&hour.to_string(), "v") }).await.unwrap();
+        scene.wait(Duration::from_secs(5)).await;
+    }
+}
+
+#[test]
+fn an_isolated_node_keeps_archiving_and_trims_nothing_by_the_former_retention() {
+    run(&cluster(3), async |scene| {
+        let folder = tempfile::tempdir().unwrap();
+        scene.cluster.configure(|config| config.backup.directory = Some(folder.path().to_owned()));
+        scene.reconfigure(|config| config.backup.archive_interval_s = 5).await;
+        let heading = || {
+            let place = Folder::open(folder.path()).unwrap();
+            let chain = Chain::open(&place, Chain::ids(&place).unwrap()[0]).unwrap();
+            chain.head(None).unwrap().unwrap().heading
+        };
+        let leader = scene.metadata_leader().await;
+        let writer = (leader + 1) % 3;
+        let task = BackupTask::Archive { table: "kv".to_owned(), days: Some(1) };
+        let manager = scene.cluster.actors(writer).doors.backups;
+        manager.start.send(StartBackupTask { number: 1, task }).await.unwrap().unwrap();
+        scene.wait(Duration::from_secs(2)).await;
+        let rounds = scene.cluster.metrics(writer).metadata.confirmation_rounds.clone();
+        let rounds_before = rounds.get();
+        // The second base is copied after one day, and makes the first obsolete after another.
+        age_archive(scene, writer, 0..44).await;
+        assert_eq!(rounds.get(), rounds_before, "a round that trims nothing needs no confirmation");
+        let first_needed = heading().timeline.first_needed();
+
+        let others = [leader, (leader + 2) % 3];
+        scene.part(&[writer], &others);
+        set_retention(scene, leader, &heading().table, 35);
+        scene.wait(Duration::from_secs(2)).await;
+        // They would take the archive over while its writer waits for their logs.
+        scene.take_down(&others).await;
+        // For a minute, the writer would correct its clock by their last readings.
+        scene.wait(Duration::from_secs(65)).await;
+        age_archive(scene, writer, 44..56).await;
+        assert_eq!(heading().timeline.first_needed(), first_needed);
+        assert_eq!(heading().table.settings.later.archive.unwrap().days, 1, "the writer is still behind");
+        assert!(heading().timeline.is_trim_due(1));
+
+        scene.heal();
+        scene.restart(&others).await;
+        age_archive(scene, writer, 56..59).await;
+        assert_eq!(heading().timeline.first_needed(), first_needed);
+        set_retention(scene, leader, &heading().table, 1);
+        age_archive(scene, writer, 59..62).await;
+        assert!(heading().timeline.first_needed() > first_needed);
     });
 }
