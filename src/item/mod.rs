@@ -48,6 +48,7 @@ pub mod expiry;
 pub mod expression;
 mod fingerprint;
 pub(crate) mod footprint;
+pub(crate) mod hold;
 mod index_key_rules;
 mod index_keys;
 mod json;

@@ -17,6 +17,8 @@ struct OutcomeLabel {
 pub struct TransactionMetrics {
     /// Transactions that this node finished because their coordinator was gone.
     pub recovered: Counter,
+    /// Reading transactions that had to hold their items.
+    pub(crate) held_reads: Counter,
     committed: Counter,
     cancelled: Counter,
     aborted: Counter,
@@ -31,9 +33,12 @@ impl TransactionMetrics {
         let recovered = Counter::default();
         let help = "Transactions resolved by recovery because their coordinator was gone";
         registry.register("transactions_recovered", help, recovered.clone());
+        let held_reads = Counter::default();
+        let help = "Read transactions that delayed the writes of their items, because the items kept changing";
+        registry.register("transactions_held_reads", help, held_reads.clone());
         let of = |outcome| outcomes.get_or_create(&OutcomeLabel { outcome }).clone();
         let (committed, cancelled, aborted, unknown) = (of("committed"), of("cancelled"), of("aborted"), of("unknown"));
-        Self { recovered, committed, cancelled, aborted, unknown }
+        Self { recovered, held_reads, committed, cancelled, aborted, unknown }
     }
 
     /// Counts a transaction by the reply that its client got.

@@ -20,8 +20,10 @@ use super::modify_in_turn::{EndedTurn, ModifyReply, Queued, TurnContext, TurnLin
 use super::pass_on_modify::{Passing, Place, SequencerPaths, Sequencers, pass_on};
 use crate::actors::gathering::Gathering;
 use crate::actors::views::Views;
+use crate::calendar::millis;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
+use crate::item::hold::{Hold, Holds};
 use crate::item::{Action, Modification, Step, TableSchema, expiry};
 use crate::messages::cluster::{LinksChanged, View, ViewChanged, WallClock};
 use crate::messages::leaders::{CountKeys, TakeTurn, TakeTurns};
@@ -72,6 +74,10 @@ pub struct WriteSequencer {
     queues: BTreeMap<RecordKey, KeyQueue>,
     /// The number of requests in all queues.
     waiting: usize,
+    /// The items that reading transactions hold, and the changes that have not joined a queue yet.
+    holds: Holds<RecordKey, (RecordKey, Queued)>,
+    is_watching_holds: bool,
+    started_at: Instant,
 }
 
 /// Connects a sequencer to its worker's coordinator. Until then, it refuses sequenced changes.
@@ -102,6 +108,11 @@ struct KeyQueue {
 #[rtype(result = "()")]
 struct PauseOver(RecordKey);
 
+/// Ends the holds whose time is over.
+#[derive(Message)]
+#[rtype(result = "()")]
+struct HoldsTick;
+
 impl WriteSequencer {
     /// Creates a sequencer that has no peers yet.
     pub fn new(parts: SequencerParts) -> Self {
@@ -121,6 +132,9 @@ impl WriteSequencer {
             ended: Arc::default(),
             queues: BTreeMap::new(),
             waiting: 0,
+            holds: Holds::new(),
+            is_watching_holds: false,
+            started_at: Instant::now(),
         }
     }
 
@@ -146,7 +160,7 @@ impl WriteSequencer {
         }));
     }
 
-    /// Queues a change, and starts a turn at once if its key is idle.
+    /// Queues a change, or begins or ends a reader's hold.
     fn enqueue(&mut self, mut sequence: SequenceModify, answer: ModifyReply, now: Instant) {
         if self.attached.is_none() {
             // This worker's coordinator does not run yet.
@@ -165,14 +179,66 @@ impl WriteSequencer {
             }
             Err(refused) => return answer.give(Err(refused)),
         };
-        let is_first = !self.queues.contains_key(&key);
-        if self.waiting >= self.waiting_max || (is_first && self.queues.len() >= self.waiting_max) {
-            self.metrics.shed.inc();
-            let overloaded = Overloaded { limit: "limits.inflight_requests".to_owned(), max: self.waiting_max as u64 };
+        let hold = Hold::from_step(&sequence.modify.step);
+        if let Some(Hold { reader, lease_ms: 0 }) = hold {
+            let freed = self.holds.release(&key, reader, self.uptime_ms(now));
+            self.resume(freed);
+            return answer.give(Ok(Modified { old: None, new: None }));
+        }
+        if let Err(overloaded) = self.check_room(&key) {
             return answer.give(Err(overloaded.into()));
+        }
+        if let Some(Hold { reader, lease_ms }) = hold {
+            let lease = Duration::from_millis(lease_ms.into()).min(self.request_timeout);
+            self.holds.hold(key, reader, self.uptime_ms(now + lease));
+            return answer.give(Ok(Modified { old: None, new: None }));
         }
         let SequenceModify { modify, omits_items, .. } = sequence;
         let queued = Queued { modify, omits_items, arrived_at: now, overdue_at, has_waited: false, answer };
+        if self.holds.delays(&key, &queued.modify.step) {
+            // The change keeps half of its time, so that a slow or dead reader cannot fail it.
+            let until_ms = self.uptime_ms(now + (overdue_at - now) / 2);
+            self.holds.delay(key.clone(), (key, queued), until_ms);
+        } else {
+            self.join_queue(key, queued);
+        }
+    }
+
+    fn check_room(&self, key: &RecordKey) -> Result<(), Overloaded> {
+        let has_queue = self.queues.len() < self.waiting_max || self.queues.contains_key(key);
+        if has_queue && self.waiting + self.holds.entries() < self.waiting_max {
+            return Ok(());
+        }
+        self.metrics.shed.inc();
+        Err(Overloaded { limit: "limits.inflight_requests".to_owned(), max: self.waiting_max as u64 })
+    }
+
+    fn uptime_ms(&self, at: Instant) -> u64 {
+        millis(at - self.started_at)
+    }
+
+    /// Queues the changes that readers have delayed.
+    fn resume(&mut self, freed: Vec<(RecordKey, Queued)>) {
+        for (key, queued) in freed {
+            if is_sequenced_here(&self.view, &key, &queued.modify) {
+                self.join_queue(key, Queued { arrived_at: Instant::now(), ..queued });
+            } else {
+                queued.answer.give(Err(ModifyError::NotFirst));
+            }
+        }
+    }
+
+    /// Keeps one timer running while any item is held.
+    fn watch_holds(&mut self, ctx: &mut Context<Self>) {
+        if self.holds.entries() > 0 && !self.is_watching_holds {
+            self.is_watching_holds = true;
+            ctx.notify_later(HoldsTick, TRANSACTION_PAUSE);
+        }
+    }
+
+    /// Starts a turn at once if the key is idle.
+    fn join_queue(&mut self, key: RecordKey, queued: Queued) {
+        let is_first = !self.queues.contains_key(&key);
         let queue = self.queues.entry(key.clone()).or_insert_with(|| KeyQueue {
             opened_in: Arc::clone(&self.view),
             requests: VecDeque::new(),
@@ -226,10 +292,7 @@ impl WriteSequencer {
             return;
         };
         self.waiting -= turn.len();
-        // The view may have changed while the requests waited, and made another node the sequencer
-        // or given the name to another table.
-        let is_placed_here = |place: Place<'_>| place.key == key && place.sequencer(&self.view) == Ok(&self.view.local);
-        if Arc::ptr_eq(&queue.opened_in, &self.view) || Place::of(&self.view, modify, None).is_ok_and(is_placed_here) {
+        if Arc::ptr_eq(&queue.opened_in, &self.view) || is_sequenced_here(&self.view, &key, modify) {
             self.run_turn(key, turn);
         } else {
             refuse_all(turn, &ModifyError::NotFirst);
@@ -275,6 +338,12 @@ impl WriteSequencer {
             leader.count.do_send(CountKeys(keys));
         }
     }
+}
+
+/// Whether a change that has waited still belongs here. A newer view may have made another node the
+/// sequencer, or given the name to another table.
+fn is_sequenced_here(view: &View, key: &RecordKey, modify: &Modify) -> bool {
+    Place::of(view, modify, None).is_ok_and(|place| place.key == *key && place.sequencer(view) == Ok(&view.local))
 }
 
 /// Whether a step adds a record or a token to a former transaction table. Such a table must become
@@ -356,11 +425,12 @@ impl Handler<Together<ChangeItem>> for WriteSequencer {
 impl Handler<Together<SequenceModify>> for WriteSequencer {
     type Result = ();
 
-    fn handle(&mut self, Together { requests, answers }: Together<SequenceModify>, _: &mut Self::Context) {
+    fn handle(&mut self, Together { requests, answers }: Together<SequenceModify>, ctx: &mut Self::Context) {
         let now = Instant::now();
         for (at, sequence) in requests.into_iter().enumerate() {
             self.enqueue(sequence, answers.to(at), now);
         }
+        self.watch_holds(ctx);
         self.send_turns();
     }
 }
@@ -373,6 +443,18 @@ impl Handler<TurnsOver> for WriteSequencer {
         for turn in ended {
             self.end_turn(turn, ctx);
         }
+        self.send_turns();
+    }
+}
+
+impl Handler<HoldsTick> for WriteSequencer {
+    type Result = ();
+
+    fn handle(&mut self, _: HoldsTick, ctx: &mut Self::Context) {
+        self.is_watching_holds = false;
+        let freed = self.holds.expire(self.uptime_ms(Instant::now()));
+        self.resume(freed);
+        self.watch_holds(ctx);
         self.send_turns();
     }
 }

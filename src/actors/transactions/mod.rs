@@ -17,13 +17,15 @@
 //!   transactions cannot deadlock.
 //! - A client's idempotency token determines the record's key, so one attempt runs at a time. The
 //!   record of a committed one ends as the bare token, which expires without another write.
-//! - `transact_get` reads all items and the records of their intents until two reads match.
+//! - `transact_get` reads all items and the records of their intents until two reads match. If the
+//!   items keep changing, their sequencers delay further changes meanwhile (`item::hold`).
 //!
 //! Generation 0 of the table has no leader, and works with nodes of older versions. There a
 //! decision counts only once it is written back to W replicas, and a token is one more item to
 //! prepare.
 
 mod former_tables;
+mod held_items;
 mod record;
 #[cfg(test)]
 mod tests;

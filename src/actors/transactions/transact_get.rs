@@ -27,33 +27,49 @@ use crate::messages::{LinkError, TraceId};
 /// The pause before items that changed are read again.
 const PAUSE: Duration = Duration::from_millis(5);
 
-/// The most reads of items that keep changing.
-const READINGS_MAX: u32 = 10;
+/// The items are held once this many comparisons have failed.
+const OPTIMISTIC_ATTEMPTS: u32 = 2;
 
-/// `generation` is that of the current transaction table.
-pub(crate) async fn transact_get(
+/// The most comparisons. A hold does not stop writes that bypass the sequencer, so the reader must
+/// give up at some point.
+const ATTEMPTS_MAX: u32 = 16;
+
+/// `generation` is that of the current transaction table. `hold` delays the changes of the items
+/// until its result is dropped.
+pub(crate) async fn transact_get<Guard>(
     read: Rc<Recipient<ReadSurely>>,
-    request: TransactGet,
+    request: &TransactGet,
     generation: u16,
     overdue_at: Instant,
+    hold: impl Fn() -> Guard,
 ) -> Result<Vec<Option<Bytes>>, TransactGetError> {
     let reader = Reader { read, trace: request.trace, generation, overdue_at };
     let mut before = reader.read_all(&request.keys).await?;
     let mut without_record = BTreeSet::new();
-    for reading in 1..READINGS_MAX {
+    let mut changing = vec![true; before.len()];
+    let mut held = None;
+    for attempt in 1..=ATTEMPTS_MAX {
+        let began = Instant::now();
         let decisions = reader.decisions(&before, &mut without_record).await?;
         let now = reader.read_all(&request.keys).await?;
-        let changing: Vec<bool> = before.iter().zip(&now).map(|(before, now)| has_changed(before, now)).collect();
-        if let Some(decisions) = decisions.filter(|_| !changing.contains(&true)) {
+        let changed: Vec<bool> = before.iter().zip(&now).map(|(before, now)| has_changed(before, now)).collect();
+        if changed.contains(&true) {
+            changing = changed;
+        } else if let Some(decisions) = decisions {
             return Ok(now.into_iter().map(|item| as_decided(item.versions, &decisions)).collect());
         }
-        if Instant::now() >= overdue_at || reading + 1 == READINGS_MAX {
-            return Err(TransactGetError::Conflict { changing });
+        // An attempt that runs into the deadline would blame the replicas for a conflict.
+        let pause = PAUSE * attempt;
+        if Instant::now() + pause + began.elapsed() >= overdue_at {
+            break;
+        }
+        if attempt >= OPTIMISTIC_ATTEMPTS {
+            held.get_or_insert_with(&hold);
         }
         before = now;
-        sleep(PAUSE * reading).await;
+        sleep(pause).await;
     }
-    Err(TransactGetError::Conflict { changing: vec![true; before.len()] })
+    Err(TransactGetError::Conflict { changing })
 }
 
 /// An item that is absent in both reads may have existed between them. Its context shows that,
@@ -84,17 +100,18 @@ impl Reader {
         items: &[GetReply],
         without_record: &mut BTreeSet<TransactionId>,
     ) -> Result<Option<BTreeMap<TransactionId, Decision>>, GetError> {
+        let transactions = prepared_by(items)?;
+        let standings = join_all(transactions.iter().map(|id| self.standing(*id))).await;
         let mut decisions = BTreeMap::new();
-        for transaction in prepared_by(items)? {
-            let decision = match self.standing(transaction).await? {
-                Some(Standing::Decided(decision)) => decision,
-                Some(Standing::Pending) => Decision::Aborted,
-                None if without_record.insert(transaction) => return Ok(None),
-                None => Decision::Aborted,
-            };
-            decisions.insert(transaction, decision);
+        let mut are_known = true;
+        for (transaction, standing) in transactions.into_iter().zip(standings) {
+            let standing = standing?;
+            if standing.is_none() && without_record.insert(transaction) {
+                are_known = false;
+            }
+            decisions.insert(transaction, standing.and_then(Standing::decision).unwrap_or(Decision::Aborted));
         }
-        Ok(Some(decisions))
+        Ok(are_known.then_some(decisions))
     }
 
     /// Reads a transaction's state. In generation 0, a decision counts once W replicas hold it.
@@ -223,7 +240,8 @@ mod tests {
             let keys = ["a", "b"].map(|key| ("t".to_owned(), Bytes::from_static(key.as_bytes()))).into();
             let get = TransactGet { trace: TraceId(1), keys, timeout_ms: None };
             let overdue_at = Instant::now() + Duration::from_secs(5);
-            let found = transact_get(Rc::new(stage.recipient()), get, 0, overdue_at).await.expect("it can be read");
+            let found =
+                transact_get(Rc::new(stage.recipient()), &get, 0, overdue_at, || ()).await.expect("it can be read");
             (found, looks.load(Ordering::Relaxed))
         })
     }
@@ -268,7 +286,7 @@ mod tests {
         tokio::time::pause();
         let coordinator = Rc::new(Flickering { reads: 0 }.start().recipient());
         let get = TransactGet { trace: TraceId(1), keys: vec![("t".to_owned(), "a".into())], timeout_ms: None };
-        let found = transact_get(coordinator, get, 0, Instant::now() + Duration::from_secs(5)).await;
+        let found = transact_get(coordinator, &get, 0, Instant::now() + Duration::from_secs(5), || ()).await;
         assert_eq!(found, Err(TransactGetError::Conflict { changing: vec![true] }));
     }
 }

@@ -16,11 +16,13 @@ use rand::{RngExt as _, SeedableRng as _};
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
+use super::held_items::HeldItems;
 use super::record::TransactionContext;
 use super::transact_get::transact_get;
 use super::transact_write::WriteTransaction;
 use crate::actors::coordinator::coordination::Permit;
 use crate::calendar::millis_u32;
+use crate::item::TransactionId;
 use crate::messages::Overloaded;
 use crate::messages::cluster::{View, WallClock};
 use crate::messages::metadata::ChangeTables;
@@ -139,9 +141,12 @@ impl Handler<TransactGet> for TransactionCoordinator {
         let admitted = self.admit(request.keys.len());
         let (read, overdue_at) = (Rc::clone(&self.read), self.overdue_at(request.timeout_ms));
         let generation = self.cx.view().transaction_tables().current_generation();
+        let cx = Rc::clone(&self.cx);
+        let reader = TransactionId(self.rng.random());
         Box::pin(async move {
             let _permit = admitted?;
-            transact_get(read, request, generation, overdue_at).await
+            let hold = || HeldItems::hold(&cx, &request, reader, millis_u32(overdue_at - Instant::now()));
+            transact_get(read, &request, generation, overdue_at, hold).await
         })
     }
 }

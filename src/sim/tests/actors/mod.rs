@@ -13,6 +13,7 @@ mod quorums;
 mod read_routing;
 mod stale_deletions;
 mod tombstones;
+mod transactions;
 
 use std::time::Duration;
 
