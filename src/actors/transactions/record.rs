@@ -2,26 +2,48 @@
 //! and so does any node that finishes it in the coordinator's place.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use actix::Recipient;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use tokio::sync::watch;
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
 
 use crate::actors::sequencer::modify_in_turn::decision_after_abort;
+use crate::calendar::millis_u32;
 use crate::item::{Decision, Item, Part, Step, TableName, Token, TransactionId, TransactionRecord};
+use crate::messages::client::{PutError, WriteOutcome};
 use crate::messages::cluster::{View, WallClock};
 use crate::messages::metadata::ChangeTables;
 use crate::messages::modify::{Modified, Modify, ModifyError, ReadSurely};
 use crate::messages::{LinkError, TraceId};
 use crate::metadata::TableChange;
 use crate::metrics::Metrics;
+use crate::system::boxed_task::spawn_boxed;
 
 /// How long an idempotency token is remembered, in ms, as the DynamoDB API promises.
 pub(super) const TOKEN_LIFE_MS: u64 = 600_000;
 
 pub(super) type StepReply = Result<Modified, ModifyError>;
+
+/// The pause before a step or a transaction is tried again.
+pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(20);
+
+/// How often an interrupted step or transaction is tried again. One failover needs one retry,
+/// because a step waits for the next sequencer by itself.
+pub(super) const RETRIES_MAX: usize = 2;
+
+/// Whether a step may have failed only because its sequencer died or was replaced meanwhile.
+pub(super) fn is_interrupted(error: &ModifyError) -> bool {
+    matches!(
+        error,
+        ModifyError::Link(LinkError::ConnectionLost | LinkError::Stopped)
+            | ModifyError::Write(PutError::QuorumNotReached { outcome: WriteOutcome::Unknown, .. })
+    )
+}
 
 /// How a transaction reaches its record and its items.
 #[derive(Clone)]
@@ -44,6 +66,28 @@ impl TransactionContext {
     pub(super) async fn ask(&self, trace: TraceId, item: Part, step: Step, timeout_ms: u32) -> StepReply {
         let modify = Modify { trace, table: item.table, key: item.key, step, timeout_ms: Some(timeout_ms) };
         self.modify.send(modify).await.unwrap_or(Err(LinkError::Stopped.into()))
+    }
+
+    /// Like [`ask`](Self::ask), but repeats an interrupted step. Do not use it to prepare: a late
+    /// copy could prepare a settled item again, and the transaction would then apply twice.
+    async fn ask_with_retries(
+        &self,
+        trace: TraceId,
+        item: &Part,
+        step: impl Fn() -> Step,
+        timeout_ms: u32,
+    ) -> StepReply {
+        let overdue_at = Instant::now() + Duration::from_millis(timeout_ms.into());
+        let mut retries = 0;
+        loop {
+            let reply = self.ask(trace, item.clone(), step(), millis_u32(overdue_at - Instant::now())).await;
+            let may_retry = retries < RETRIES_MAX && Instant::now() + RETRY_PAUSE < overdue_at;
+            if !may_retry || !reply.as_ref().is_err_and(is_interrupted) {
+                return reply;
+            }
+            retries += 1;
+            sleep(RETRY_PAUSE).await;
+        }
     }
 
     /// Returns whether the change was applied.
@@ -82,10 +126,20 @@ impl<'a> Record<'a> {
         }
     }
 
-    pub(super) async fn change(&self, step: Step, timeout_ms: u32) -> StepReply {
+    fn place(&self) -> Part {
         let table = TableName::of_transactions(self.id.generation()).to_string();
         let key = TransactionRecord::key(self.id).to_bytes();
-        self.cx.ask(self.trace, Part { table, key }, step, timeout_ms).await
+        Part { table, key }
+    }
+
+    pub(super) async fn change(&self, step: Step, timeout_ms: u32) -> StepReply {
+        self.cx.ask(self.trace, self.place(), step, timeout_ms).await
+    }
+
+    /// Commits the transaction if it is pending. After an error, it may still be committed.
+    pub(super) async fn try_commit(&self, timeout_ms: u32) -> StepReply {
+        let commit = || Step::Change(TransactionRecord::decide(self.id, Decision::Committed));
+        self.cx.ask_with_retries(self.trace, &self.place(), commit, timeout_ms).await
     }
 
     /// Aborts the transaction unless it is decided. Returns its decision, if that is known now.
@@ -115,8 +169,8 @@ impl<'a> Record<'a> {
     }
 
     async fn try_settle(&self, decision: Decision) -> Vec<ModifyError> {
-        let step = Step::Settle { transaction: self.id, decision };
-        let settle = |part: &Part| self.cx.ask(self.trace, part.clone(), step.clone(), self.cx.timeout_ms);
+        let step = || Step::Settle { transaction: self.id, decision };
+        let settle = |part| self.cx.ask_with_retries(self.trace, part, step, self.cx.timeout_ms);
         join_all(self.parts.iter().map(settle)).await.into_iter().filter_map(Result::err).collect()
     }
 
@@ -132,6 +186,20 @@ impl<'a> Record<'a> {
         if let Err(error) = self.change(step, self.cx.timeout_ms).await {
             debug!(trace = %self.trace, transaction = %self.id, %error, "a finished transaction's record stays for now");
         }
+    }
+
+    /// Undoes a transaction whose commit was never sent. The task outlives the client's deadline.
+    pub(super) fn spawn_rollback(self) -> JoinHandle<()> {
+        let Record { cx, trace, id, parts, fingerprint } = self;
+        let cx = cx.clone();
+        spawn_boxed(async move {
+            let record = Record { cx: &cx, trace, id, parts, fingerprint };
+            if record.settle(Decision::Aborted).await {
+                record.end(Decision::Aborted).await;
+            } else {
+                record.try_abort(cx.timeout_ms).await;
+            }
+        })
     }
 
     /// Finishes a transaction that its coordinator has left behind.

@@ -13,6 +13,9 @@ use tokio::time::Instant;
 
 use super::record::{Record, StepReply, TransactionContext};
 use super::transact_write::WriteTransaction;
+use crate::dynamo::health::{Diagnosis, Symptom};
+use crate::dynamo::node_id::NodeId;
+use crate::dynamo::record_key::RecordKey;
 use crate::item::{
     Action, Decision, Key, Modification, Part, Step, StepOutcome, StreamSettings, StreamView, TableId, TableName,
     TableSchema, Token, TransactionId, TransactionRecord, Turn,
@@ -179,4 +182,21 @@ async fn late_steps_of_one_attempt_leave_the_record_of_the_next_alone() {
     earlier.end(Decision::Aborted).await;
     earlier.end(Decision::Committed).await;
     assert_eq!(events.take(), ["record"]);
+}
+
+#[actix::test]
+async fn records_without_a_token_avoid_a_sick_sequencer() {
+    let (cx, _) = started(&[], &[]);
+    let sick = NodeId::new("b").unwrap();
+    let request = TransactWrite { trace: TraceId(1), writes: Vec::new(), token: None, timeout_ms: None };
+    let mut transaction = WriteTransaction { cx: &cx, request, drawn: 0, overdue_at: Instant::now() };
+    let mut uses_the_node = |view: &View| {
+        let records = view.transaction_tables().current;
+        let key = RecordKey::of_item(view.ring(), records, &TransactionRecord::key(transaction.draw_id(view)));
+        view.sequencer(key.partition(), Some(records)) == Some(&sick)
+    };
+    let mut view = View::of_members(&["a", "b", "c"], 3);
+    assert!((0..50).any(|_| uses_the_node(&view)));
+    view.diagnosis = Diagnosis { nodes: [(sick.clone(), Symptom::SlowNetwork)].into(), ..Diagnosis::default() }.into();
+    assert!(!(0..50).any(|_| uses_the_node(&view)));
 }

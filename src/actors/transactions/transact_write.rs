@@ -3,22 +3,29 @@
 //! A coordinator that dies midway leaves intents and a record behind. A request that meets an
 //! intent looks up the record, and `TransactionRecovery` finishes the transactions that no request
 //! meets.
+//!
+//! All attempts share one deadline, by which the client has its answer. Settling may go on longer.
 
-use std::time::Duration;
+use std::pin::pin;
 
 use futures_util::future::join_all;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::record::{Record, StepReply, TOKEN_LIFE_MS, TransactionContext};
+use super::record::{RETRIES_MAX, RETRY_PAUSE, Record, StepReply, TOKEN_LIFE_MS, TransactionContext, is_interrupted};
 use crate::calendar::millis_u32;
+use crate::dynamo::node_id::NodeId;
+use crate::dynamo::record_key::RecordKey;
 use crate::item::{Decision, Item, Part, Standing, Step, TableSchema, Token, TransactionId, TransactionRecord};
 use crate::messages::cluster::View;
 use crate::messages::modify::{Modified, ModifyError};
 use crate::messages::transaction::{CancelReason, TransactError, TransactWrite, Transacted};
 
-/// The pause before another attempt to begin the record.
-const RETRY_PAUSE: Duration = Duration::from_millis(20);
+/// Adding this to the random part of an id changes both its slot and its number of the attempt.
+const NEXT_DRAW: u128 = (1 << 64) + 1;
+
+/// How many ids are tried to find a record with a healthy sequencer.
+const DRAWS_MAX: usize = 16;
 
 /// The client's answer.
 type Outcome = Result<Transacted, TransactError>;
@@ -32,40 +39,66 @@ pub(super) struct WriteTransaction<'a> {
     pub(super) overdue_at: Instant,
 }
 
-/// Why a record was not begun.
-enum NotBegun {
+/// Why an attempt has ended before its commit. It has changed no item, and never will.
+enum Stopped {
     /// The request is over. It has succeeded if it repeats one that was committed.
     Answered(Outcome),
     /// The obstacle may be gone by now. If no time is left, this is the answer.
     Retry(TransactError),
+    /// The attempt with this id has met a failover. Without a retry, this is the answer.
+    Interrupted(TransactionId, Outcome),
 }
 
-impl WriteTransaction<'_> {
-    pub(super) async fn run(self, client: oneshot::Sender<Outcome>) {
-        let answer = |outcome: Outcome| {
-            self.cx.metrics.transactions.count(&outcome);
+impl<'a> WriteTransaction<'a> {
+    pub(super) async fn run(mut self, client: oneshot::Sender<Outcome>) {
+        let WriteTransaction { cx, overdue_at, .. } = self;
+        let timeout_ms = self.request.timeout_ms.map_or(cx.timeout_ms, |asked| asked.min(cx.timeout_ms));
+        let answer = move |mut outcome: Outcome| {
+            if let Err(TransactError::Aborted { reason } | TransactError::Unknown { reason }) = &mut outcome
+                && Instant::now() + RETRY_PAUSE >= overdue_at
+            {
+                *reason = format!("its deadline of {timeout_ms} ms has passed: {reason}");
+            }
+            cx.metrics.transactions.count(&outcome);
             // The client may be gone. The decision stands regardless.
             let _ = client.send(outcome);
         };
-        let deadline_ms = (self.cx.wall)().saturating_add(self.time_left_ms().into());
-        let record = loop {
-            match self.begin(deadline_ms).await {
-                Ok(record) => break record,
-                Err(NotBegun::Answered(outcome)) => return answer(outcome),
-                Err(NotBegun::Retry(_)) if Instant::now() + RETRY_PAUSE < self.overdue_at => sleep(RETRY_PAUSE).await,
-                Err(NotBegun::Retry(error)) => return answer(Err(error)),
+        let deadline_ms = (cx.wall)().saturating_add(self.time_left_ms().into());
+        let mut interrupted = Vec::new();
+        loop {
+            let stopped = match self.attempt(deadline_ms, &interrupted).await {
+                Ok((record, transacted)) => return self.commit(&record, transacted, answer).await,
+                Err(stopped) => stopped,
+            };
+            let outcome = match stopped {
+                Stopped::Answered(outcome) => return answer(outcome),
+                Stopped::Retry(error) => Err(error),
+                Stopped::Interrupted(id, outcome) => {
+                    interrupted.push(id);
+                    outcome
+                }
+            };
+            if interrupted.len() > RETRIES_MAX || Instant::now() + RETRY_PAUSE >= overdue_at {
+                return answer(outcome);
             }
-        };
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    /// Begins a record and prepares every item. Each attempt has its own id, so that the late steps
+    /// of the `interrupted` ones are never committed.
+    async fn attempt(
+        &mut self,
+        deadline_ms: u64,
+        interrupted: &[TransactionId],
+    ) -> Result<(Record<'a>, Transacted), Stopped> {
+        let record = self.begin(deadline_ms, interrupted).await?;
         match self.prepare(&record, deadline_ms).await {
-            Ok(transacted) => self.commit(&record, transacted, answer).await,
-            // Release the items and the token first, so that the client's retry finds them free.
-            Err(outcome) if record.settle(Decision::Aborted).await => {
-                record.end(Decision::Aborted).await;
-                answer(outcome);
-            }
-            Err(outcome) => {
-                answer(outcome);
-                record.try_abort(self.cx.timeout_ms).await;
+            Ok(transacted) => Ok((record, transacted)),
+            Err(stopped) => {
+                // Release the items and the token first, so that a retry finds them free.
+                let _ = timeout_at(self.overdue_at, record.spawn_rollback()).await;
+                Err(stopped)
             }
         }
     }
@@ -78,7 +111,7 @@ impl WriteTransaction<'_> {
         self.request.writes.iter().filter_map(|write| view.served_table(&write.table).ok())
     }
 
-    async fn begin(&self, deadline_ms: u64) -> Result<Record<'_>, NotBegun> {
+    async fn begin(&mut self, deadline_ms: u64, interrupted: &[TransactionId]) -> Result<Record<'a>, Stopped> {
         let view = self.cx.view();
         if let Some(token) = &self.request.token {
             self.check_former_tables(&view, token).await?;
@@ -88,14 +121,33 @@ impl WriteTransaction<'_> {
             TransactionRecord::begin_with_token(record.id, deadline_ms, &record.parts, record.fingerprint.clone());
         match record.change(Step::Change(begin), self.time_left_ms()).await {
             Ok(_) => Ok(record),
-            Err(error) => Err(self.not_begun(error).await),
+            Err(error) if is_interrupted(&error) => Err(Stopped::Interrupted(record.id, self.without_token(error))),
+            Err(error) => Err(self.not_begun(error, interrupted).await),
         }
     }
 
-    fn new_record(&self, view: &View) -> Record<'_> {
-        let generation = view.transaction_tables().current_generation();
+    /// Prefers an id whose record has a healthy sequencer. A token that is the record's key leaves
+    /// no choice.
+    pub(super) fn draw_id(&mut self, view: &View) -> TransactionId {
+        let tables = view.transaction_tables();
+        let generation = tables.current_generation();
         let token = self.request.token.as_ref();
-        let id = TransactionId::in_generation(generation, (self.cx.wall)(), self.drawn, token);
+        let has_choice = token.is_none() || generation == 0;
+        let mut draws = 0;
+        loop {
+            draws += 1;
+            self.drawn = self.drawn.wrapping_add(NEXT_DRAW);
+            let id = TransactionId::in_generation(generation, (self.cx.wall)(), self.drawn, token);
+            if !has_choice || draws == DRAWS_MAX || has_healthy_sequencer(view, tables.current, id) {
+                return id;
+            }
+        }
+    }
+
+    fn new_record(&mut self, view: &View) -> Record<'a> {
+        let id = self.draw_id(view);
+        let generation = id.generation();
+        let token = self.request.token.as_ref();
         let mut record = Record { cx: self.cx, trace: self.request.trace, id, parts: Vec::new(), fingerprint: None };
         for write in &self.request.writes {
             // The name may pass to another table before the item is settled.
@@ -112,7 +164,7 @@ impl WriteTransaction<'_> {
     }
 
     /// Checks that the request has not been run while an earlier transaction table was current.
-    async fn check_former_tables(&self, view: &View, token: &Token) -> Result<(), NotBegun> {
+    async fn check_former_tables(&self, view: &View, token: &Token) -> Result<(), Stopped> {
         let generations = view.transaction_tables();
         if self.tables(view).any(|table| table.id > generations.current.id) {
             // One of its tables did not exist then.
@@ -122,7 +174,7 @@ impl WriteTransaction<'_> {
             let check = Step::Change(Token::check_unused((self.cx.wall)()));
             let checked = self.cx.ask(self.request.trace, place_of(token, former), check, self.time_left_ms()).await;
             if let Err(error) = checked {
-                return Err(self.not_begun(error).await);
+                return Err(self.not_begun(error, &[]).await);
             }
         }
         Ok(())
@@ -130,22 +182,24 @@ impl WriteTransaction<'_> {
 
     /// Interprets a transaction table's refusal. It finishes an abandoned attempt that holds the
     /// same token, because the client would otherwise have to wait for the recovery.
-    async fn not_begun(&self, error: ModifyError) -> NotBegun {
+    async fn not_begun(&self, error: ModifyError, interrupted: &[TransactionId]) -> Stopped {
         if matches!(error, ModifyError::Refused { .. } | ModifyError::NoSuchTable { .. }) {
             // The generations have changed.
-            return NotBegun::Retry(aborted(&error));
+            return Stopped::Retry(aborted(&error));
         }
         if let Some(item) = present_item(&error)
             && let Some(other) = TransactionRecord::of_item(&item)
             && other.standing != Standing::Decided(Decision::Committed)
         {
-            if other.standing == Standing::Pending && !other.id.is_overdue(other.deadline_ms, (self.cx.wall)()) {
-                return NotBegun::Answered(Err(TransactError::InProgress));
+            let is_abandoned =
+                interrupted.contains(&other.id) || other.id.is_overdue(other.deadline_ms, (self.cx.wall)());
+            if other.standing == Standing::Pending && !is_abandoned {
+                return Stopped::Answered(Err(TransactError::InProgress));
             }
             let _ = timeout_at(self.overdue_at, Record::found(self.cx, other, &item).recover()).await;
-            return NotBegun::Retry(TransactError::InProgress);
+            return Stopped::Retry(TransactError::InProgress);
         }
-        NotBegun::Answered(self.without_token(error))
+        Stopped::Answered(self.without_token(error))
     }
 
     /// Returns the answer to a request that has failed to take its token.
@@ -161,8 +215,7 @@ impl WriteTransaction<'_> {
         }
     }
 
-    /// Prepares every item. The error is the client's answer, and means that nothing is written.
-    async fn prepare(&self, record: &Record<'_>, deadline_ms: u64) -> Result<Transacted, Outcome> {
+    async fn prepare(&self, record: &Record<'_>, deadline_ms: u64) -> Result<Transacted, Stopped> {
         let TransactWrite { trace, writes, token, .. } = &self.request;
         let mut modifications: Vec<_> = writes.iter().map(|write| write.modification.clone()).collect();
         if let Some(token) = token.as_ref().filter(|_| record.id.generation() == 0) {
@@ -175,16 +228,18 @@ impl WriteTransaction<'_> {
             self.cx.ask(*trace, part.clone(), step, self.time_left_ms())
         };
         let mut prepared = join_all(record.parts.iter().zip(modifications).map(prepare)).await;
+        let met_failover = prepared.iter().any(|reply| reply.as_ref().is_err_and(is_interrupted));
+        let stopped =
+            |outcome| if met_failover { Stopped::Interrupted(record.id, outcome) } else { Stopped::Answered(outcome) };
         match prepared.split_off(writes.len()).pop() {
-            Some(Err(of_token)) => Err(self.without_token(of_token)),
-            _ => all_prepared(prepared).map_err(Err),
+            Some(Err(of_token)) => Err(stopped(self.without_token(of_token))),
+            _ => all_prepared(prepared).map_err(|error| stopped(Err(error))),
         }
     }
 
     async fn commit(&self, record: &Record<'_>, transacted: Transacted, answer: impl FnOnce(Outcome)) {
         debug_assert_eq!(transacted.items.len(), self.request.writes.len(), "all items are prepared before a commit");
-        let commit = Step::Change(TransactionRecord::decide(record.id, Decision::Committed));
-        let (decision, outcome) = match record.change(commit, self.time_left_ms()).await {
+        let (decision, outcome) = match record.try_commit(self.time_left_ms()).await {
             Ok(_) => (Decision::Committed, Ok(transacted)),
             // The commit may have been written despite the error.
             Err(error) => match record.try_abort(self.time_left_ms()).await {
@@ -193,15 +248,17 @@ impl WriteTransaction<'_> {
                 None => return answer(Err(TransactError::Unknown { reason: error.to_string() })),
             },
         };
-        let is_settled;
+        let mut settling = pin!(record.settle(decision));
+        let mut settled_in_time = None;
         if self.feeds_a_stream() {
-            // A change enters the stream when it is settled, and the client may close that next.
-            is_settled = record.settle(decision).await;
-            answer(outcome);
-        } else {
-            answer(outcome);
-            is_settled = record.settle(decision).await;
+            // A change enters the stream when it is settled, and the client may read that next.
+            settled_in_time = timeout_at(self.overdue_at, &mut settling).await.ok();
         }
+        answer(outcome);
+        let is_settled = match settled_in_time {
+            Some(is_settled) => is_settled,
+            None => settling.await,
+        };
         if is_settled {
             record.end(decision).await;
         }
@@ -212,6 +269,15 @@ impl WriteTransaction<'_> {
         let own: Vec<u32> = self.tables(&view).map(|table| table.id.0).collect();
         TableSchema::streams_among(&view.tables).any(|(_, stream)| stream.is_open && own.contains(&stream.table))
     }
+}
+
+fn has_healthy_sequencer(view: &View, records: &TableSchema, id: TransactionId) -> bool {
+    let is_healthy = |node: &NodeId| view.reachable.contains(node) && !view.avoids(node);
+    if view.members.iter().all(|known| is_healthy(&known.member.id)) {
+        return true;
+    }
+    let key = RecordKey::of_item(view.ring(), records, &TransactionRecord::key(id));
+    view.sequencer(key.partition(), Some(records)).is_some_and(is_healthy)
 }
 
 /// Returns where a transaction table keeps a token.

@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 use super::{REQUEST_TIMEOUT, cluster, encoded, get, key, put, run};
 use crate::item::expression::{Placeholders, Update};
 use crate::item::hold::Hold;
-use crate::item::{Action, AttributeValue, Conflict, Item, Modification, TableName, TableSchema, TransactionId};
+use crate::item::{Action, AttributeValue, Conflict, Item, Modification, TableName, TableSchema, Token, TransactionId};
 use crate::messages::TraceId;
 use crate::messages::client::{Get, Put};
 use crate::messages::modify::Modify;
@@ -98,5 +98,59 @@ fn a_hold_that_is_never_released_fails_no_write_and_ends_with_the_request_timeou
             assert_eq!(began.elapsed() > REQUEST_TIMEOUT / 4, is_held);
             sleep(REQUEST_TIMEOUT / 2).await;
         }
+    });
+}
+
+/// Of so many transfers that begin 1 ms apart, some are in each of their steps.
+const TRANSFERS: usize = 32;
+
+/// Starts transfers between separate accounts, half of them with a token. Each must be answered by
+/// its deadline.
+async fn start_transfers(scene: &Scene, node: usize) -> Vec<tokio::task::JoinHandle<Result<(), TransactError>>> {
+    let mut running = Vec::new();
+    for number in 0..TRANSFERS {
+        let token = number.is_multiple_of(2).then(|| Token { name: number.to_string(), fingerprint: "same".into() });
+        let request = TransactWrite { token, ..transfer(2 * number, 2 * number + 1) };
+        let coordinator = scene.cluster.actors(node).doors.clients.transact_write;
+        running.push(actix::spawn(async move {
+            let began = Instant::now();
+            let outcome = coordinator.send(request).await.unwrap();
+            assert!(began.elapsed() < REQUEST_TIMEOUT + Duration::from_millis(50), "{:?}", began.elapsed());
+            outcome.map(drop)
+        }));
+        sleep(Duration::from_millis(1)).await;
+    }
+    running
+}
+
+#[test]
+fn transactions_take_effect_once_across_the_death_of_a_leader() {
+    for table in [lww_table().with_leader(), lww_table()] {
+        run(&cluster(3), async |scene| {
+            scene.change_tables(TableChange::Create(table.clone())).await;
+            let node = scene.metadata_leader().await;
+            let running = start_transfers(scene, node).await;
+            scene.crash((node + 1) % 3).await;
+            for outcome in join_all(running).await {
+                assert_eq!(outcome.unwrap(), Ok(()));
+            }
+            assert_eq!(balances(scene, node, 2 * TRANSFERS).await, [-1_i64, 1].repeat(TRANSFERS));
+        });
+    }
+}
+
+#[test]
+fn transactions_on_slow_links_are_answered_at_their_deadline_and_name_it() {
+    run(&cluster(3), async |scene| {
+        scene.change_tables(TableChange::Create(lww_table().with_leader())).await;
+        let running = start_transfers(scene, 0).await;
+        scene.slow_down(0, 1, 600);
+        scene.slow_down(0, 2, 600);
+        let errors: Vec<_> = join_all(running).await.into_iter().filter_map(|outcome| outcome.unwrap().err()).collect();
+        assert!(errors.iter().any(|error| error.to_string().contains("deadline of 2000 ms")), "{errors:?}");
+        scene.slow_down(0, 1, 1);
+        scene.slow_down(0, 2, 1);
+        scene.settle().await;
+        assert_eq!(balances(scene, 0, 2 * TRANSFERS).await.iter().sum::<i64>(), 0);
     });
 }
