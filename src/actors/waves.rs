@@ -36,6 +36,11 @@ impl<R, T: Send + 'static, E: From<LinkError> + Send + 'static> Waves<R, T, E> {
         Self { missing: open.len(), open, replies }
     }
 
+    /// Returns the requests that have had no reply yet.
+    pub(super) fn unanswered(&mut self) -> impl Iterator<Item = &mut R> {
+        self.open.iter_mut().flatten()
+    }
+
     pub(super) fn are_over(&self) -> bool {
         self.missing == 0
     }

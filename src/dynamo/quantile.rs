@@ -12,17 +12,23 @@ pub struct Quantile {
     q: f64,
     estimate: f64,
     least: f64,
+    step: f64,
 }
 
 impl Quantile {
     /// Estimates the `q` quantile (0..1), beginning with `first` and never going below `least`.
     pub fn new(q: f64, first: f64, least: f64) -> Self {
-        Self { q, estimate: first.max(least), least }
+        Self { q, estimate: first.max(least), least, step: STEP }
+    }
+
+    /// Sets the step. A larger one adapts sooner, and is less exact.
+    pub(crate) fn with_step(self, step: f64) -> Self {
+        Self { step, ..self }
     }
 
     pub fn record(&mut self, sample: f64) {
         let toward = if sample > self.estimate { self.q } else { self.q - 1.0 };
-        self.estimate = (self.estimate * (1.0 + STEP * toward)).max(self.least);
+        self.estimate = (self.estimate * (1.0 + self.step * toward)).max(self.least);
     }
 
     pub fn estimate(&self) -> f64 {

@@ -207,12 +207,17 @@ impl<T: Clone, E: Clone> ReadTally<T, E> {
 
     /// Whether some replica has not been asked.
     pub fn can_ask_another(&self) -> bool {
-        self.asked.iter().any(|asked| matches!(asked, ReplicaState::NotYet))
+        self.spare().is_some()
+    }
+
+    /// Returns the first replica that has not been asked.
+    pub(crate) fn spare(&self) -> Option<usize> {
+        self.asked.iter().position(|asked| matches!(asked, ReplicaState::NotYet))
     }
 
     /// Returns one more replica than needed, as a hedge against slow ones.
     pub fn ask_another(&mut self) -> Option<usize> {
-        let at = self.asked.iter().position(|asked| matches!(asked, ReplicaState::NotYet))?;
+        let at = self.spare()?;
         self.asked[at] = ReplicaState::Waiting;
         Some(at)
     }

@@ -12,9 +12,12 @@ use tracing::debug;
 use super::coordination::{Coordination, ask};
 use super::hedging::{Hedging, Next};
 use super::leader_tables::await_leader;
-use super::replicas::{KeyRead, nearest_first, resolved, slot};
+use super::read_routing::newest_ring;
+use super::replicas::{KeyRead, read_order, resolved, slot};
+use crate::dynamo::node_id::NodeId;
 use crate::dynamo::quorum::{ReadTally, Verdict};
 use crate::dynamo::replicas::copies::Quorum;
+use crate::dynamo::replicas::read_kind::ReadKind;
 use crate::dynamo::ring::preference_list::{PreferenceList, Replica, Role};
 use crate::dynamo::versions::precedence::Insistence;
 use crate::dynamo::versions::siblings::Siblings;
@@ -24,10 +27,19 @@ use crate::messages::replica::{ReadReplica, ReadReplicaError, Slot, StaleEpoch, 
 pub(crate) type Tally = ReadTally<Siblings, ReadReplicaError>;
 type Replies = FuturesUnordered<LocalBoxFuture<'static, (usize, Result<Siblings, ReadReplicaError>)>>;
 
-pub(crate) async fn coordinate_get(mut cx: Rc<Coordination>, mut read: KeyRead) -> Result<Siblings, GetError> {
+pub(crate) async fn coordinate_get(cx: Rc<Coordination>, read: KeyRead) -> Result<Siblings, GetError> {
+    read_around(cx, read, None).await
+}
+
+/// Asks the `late` node last, because the same read is already waiting for it elsewhere.
+pub(super) async fn read_around(
+    mut cx: Rc<Coordination>,
+    mut read: KeyRead,
+    late: Option<&NodeId>,
+) -> Result<Siblings, GetError> {
     loop {
         await_leader(&cx, read.trace, read.key.table(), read.key.partition(), read.terms).await?;
-        let failed = match read_once(Rc::clone(&cx), read.clone()).await {
+        let failed = match read_once(Rc::clone(&cx), read.clone(), late).await {
             Ok(siblings) => return Ok(siblings),
             Err(failed) => failed,
         };
@@ -50,25 +62,29 @@ struct ReadFailed {
     stale: Option<StaleEpoch>,
 }
 
-async fn read_once(cx: Rc<Coordination>, read: KeyRead) -> Result<Siblings, ReadFailed> {
+async fn read_once(cx: Rc<Coordination>, read: KeyRead, late: Option<&NodeId>) -> Result<Siblings, ReadFailed> {
     let (list, quorum) = cx.replicas_of(read.key.table(), read.key.partition(), read.terms);
-    let order = read_order(&cx, &list, quorum.r());
+    let order = read_order(&cx, &read, &list, quorum.r(), late);
     let mut tally = Tally::new(quorum.r(), order.len());
     let mut replies = Replies::new();
     let mut hedges = Vec::new();
-    let mut hedging = Hedging::begin(&cx, 1);
+    let mut hedging = Hedging::begin(&cx, ReadKind::Item, 1);
     while tally.verdict() == Verdict::Pending {
         while let Some(at) = tally.ask() {
+            hedging.depend_on(&order[at].node);
             replies.push(ask_replica(&cx, &read, at, &order[at]));
         }
-        match hedging.next(&mut replies, usize::from(tally.can_ask_another())).await {
-            Next::Record((at, outcome)) => {
+        match hedging.next(replies.next(), tally.can_ask_another()).await {
+            Next::Reply((at, outcome)) => {
+                hedging.hear(&outcome);
                 if tally.record(at, outcome) == Verdict::Reached && hedges.contains(&at) {
                     cx.metrics.hedges_won.inc();
                 }
             }
-            Next::AskAnother => {
-                if let Some(at) = tally.ask_another() {
+            Next::Late => {
+                if hedging.may_ask(tally.spare().map(|at| &order[at].node), 1)
+                    && let Some(at) = tally.ask_another()
+                {
                     hedges.push(at);
                     replies.push(ask_replica(&cx, &read, at, &order[at]));
                 }
@@ -87,13 +103,13 @@ async fn read_once(cx: Rc<Coordination>, read: KeyRead) -> Result<Siblings, Read
     let outcome = match tally.verdict() {
         Verdict::Reached if needs_primary(&tally, &order) => {
             let reason = "no primary replica has answered, and the fallback nodes do not have the item".to_owned();
-            let stale = newest(tally.failures().map(|(_, error)| error));
+            let stale = newest_ring(tally.failures().map(|(_, error)| error));
             Err(ReadFailed { error: GetError::Unavailable { reason }, stale })
         }
         Verdict::Reached => Ok(resolved(merged.clone(), read.conflict)),
         Verdict::Pending | Verdict::Failed => {
             let error = not_reached(&list, &order, &tally, quorum);
-            Err(ReadFailed { error, stale: newest(tally.failures().map(|(_, error)| error)) })
+            Err(ReadFailed { error, stale: newest_ring(tally.failures().map(|(_, error)| error)) })
         }
     };
     // Repair after a failed read too, so that the next read finds damaged copies replaced.
@@ -111,24 +127,6 @@ fn needs_primary(tally: &Tally, replicas: &[Replica]) -> bool {
     tally.answers().all(is_empty_fallback) && replicas.iter().any(|replica| replica.role == Role::Primary)
 }
 
-/// Returns the newest ring epoch that any of these failures reports.
-pub(crate) fn newest<'a>(failures: impl Iterator<Item = &'a ReadReplicaError>) -> Option<StaleEpoch> {
-    let stale =
-        failures.filter_map(|error| if let ReadReplicaError::Stale(stale) = error { Some(*stale) } else { None });
-    stale.max_by_key(|stale| stale.epoch)
-}
-
-/// Orders the replicas for a read. This node comes first because reading it costs no message. The
-/// others follow, the fastest expected one first. A node whose disk is stalled comes last.
-pub(crate) fn read_order(cx: &Coordination, list: &PreferenceList, needed: usize) -> Vec<Replica> {
-    let mut order = nearest_first(cx, list);
-    let here = usize::from(order.first().is_some_and(|first| first.node == cx.view.local));
-    let passed_over = if cx.metrics.reads.is_disk_stalled() { here } else { 0 };
-    cx.routing.arrange(&mut order[here..], (needed + passed_over).saturating_sub(here));
-    order.rotate_left(passed_over);
-    order
-}
-
 fn ask_replica(
     cx: &Rc<Coordination>,
     read: &KeyRead,
@@ -140,14 +138,12 @@ fn ask_replica(
     let binds = if read.terms.has_leader() { read.terms.awaits_log() } else { read.terms.strict };
     let message = ReadReplica { trace: read.trace, epoch, key, slot, binds, is_for_repair: false };
     let (asked_at, cx) = (Instant::now(), Rc::clone(cx));
-    let asked = cx.ask_peer(&replica.node, 1);
+    let mut asked = cx.routing.track(ReadKind::Item, &cx.view, &replica.node, 1);
     Box::pin(async move {
         let outcome = ask(replicas.as_ref().map(|r| &r.read), message).await;
-        cx.read_latency.borrow_mut().record(asked_at.elapsed().as_secs_f64());
-        if let Some(mut asked) = asked {
-            asked.hear(&outcome);
-            asked.answered();
-        }
+        cx.routing.record_latency(ReadKind::Item, asked_at.elapsed());
+        asked.hear(&outcome);
+        asked.answered();
         (at, outcome)
     })
 }

@@ -2,28 +2,35 @@
 //!
 //! ```text
 //!   read the local copies ──▶ send fingerprints to R - 1 other replicas ──▶ answer
-//!                               ├─ slow: ask one more replica
-//!                               └─ failed: retry each read alone (coordinate_get)
+//!     └─ late: start rivals     ├─ late: ask one more replica, or else start rivals
+//!                               └─ failed: ask one more, or else retry each read alone
 //! ```
 //!
 //! The group shares one task, one timer and one future per replica, because these are most of the
 //! cost of a single read. A replica whose copy matches the fingerprint does not send the copy. A
 //! read that waits for a disk holds up no other, because replies are taken in waves.
+//!
+//! A *rival* is a hedge that the group cannot make as a whole. It runs the same read alone, without
+//! the late node. The first of the two to finish answers the client.
 
+use std::cell::Cell;
 use std::rc::Rc;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::{LocalBoxStream, SelectAll, Stream, unfold};
 use tokio::time::Instant;
 
-use super::coordinate_get::{Tally, coordinate_get, read_order, repair};
+use super::coordinate_get::{Tally, coordinate_get, read_around, repair};
 use super::coordination::{Coordination, Group};
 use super::hedging::{Hedging, Next};
-use super::read_routing::PeerReads;
-use super::replicas::{KeyRead, resolved, slot};
+use super::read_routing::TrackedReads;
+use super::replicas::{KeyRead, read_order, resolved, slot};
 use super::settle_intents::{holds_intent, settle};
 use crate::actors::waves::{Wave, Waves};
+use crate::dynamo::node_id::NodeId;
 use crate::dynamo::quorum::Verdict;
+use crate::dynamo::replicas::read_kind::ReadKind;
+use crate::dynamo::replicas::replica_ranking::NOTICEABLE_DELAY;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::ring::preference_list::{PreferenceList, Replica, Role};
 use crate::dynamo::versions::context::Context;
@@ -36,18 +43,51 @@ use crate::messages::together::Answers;
 pub(crate) type GetAnswers = Answers<Result<GetReply, GetError>>;
 
 /// A validated read, with its index in the batch and its preference list.
+#[derive(Clone)]
 pub(crate) struct PlacedRead {
     place: usize,
     read: KeyRead,
     list: PreferenceList,
     /// The read quorum, R.
     needed: usize,
+    /// Set once the read has a rival. It says whether either has answered.
+    race: Option<Rc<Cell<bool>>>,
 }
 
 impl PlacedRead {
     pub(crate) fn new(cx: &Coordination, place: usize, read: KeyRead) -> Self {
         let (list, quorum) = cx.replicas_of(read.key.table(), read.key.partition(), read.terms);
-        Self { place, read, list, needed: quorum.r() }
+        Self { place, read, list, needed: quorum.r(), race: None }
+    }
+
+    fn has_lost(&self) -> bool {
+        self.race.as_ref().is_some_and(|is_over| is_over.get())
+    }
+
+    /// Takes the right to answer the client, unless a rival has taken it.
+    fn claim(&self) -> bool {
+        self.race.as_ref().is_none_or(|is_over| !is_over.replace(true))
+    }
+
+    fn fail(&self, error: GetError, answers: &GetAnswers) {
+        if self.claim() {
+            answers.give(self.place, Err(error));
+        }
+    }
+
+    /// Whether a rival could do more than a group that has `asked` so many replicas.
+    fn may_get_rival(&self, asked: usize) -> bool {
+        self.race.is_none() && self.list.reading().len() > asked
+    }
+
+    /// Starts a rival that does without the `late` node, if the budget allows.
+    fn start_rival(&mut self, cx: &Rc<Coordination>, hedging: &Hedging<'_>, late: &NodeId, answers: &GetAnswers) {
+        let others = self.list.reading().iter().map(|replica| &replica.node).filter(|node| *node != late);
+        if !hedging.may_ask(others, 1) {
+            return;
+        }
+        self.race = Some(Rc::default());
+        actix::spawn(run_rival(Rc::clone(cx), self.clone(), late.clone(), answers.clone()));
     }
 
     fn has_quorum_of_fallbacks(&self) -> bool {
@@ -72,7 +112,7 @@ impl Group for ReadGroup {
     type Member = PlacedRead;
 
     fn of(cx: &Coordination, first: PlacedRead) -> Self {
-        Self { order: read_order(cx, &first.list, first.needed), reads: vec![first] }
+        Self { order: read_order(cx, &first.read, &first.list, first.needed, None), reads: vec![first] }
     }
 
     /// A read joins if it has the same R and local shard, and may ask the group's first R replicas,
@@ -122,12 +162,29 @@ pub(crate) async fn coordinate_gets(cx: Rc<Coordination>, mut group: ReadGroup, 
         let open = reads.into_iter().map(|one| Some(OpenRead::new(one, order.len(), None))).collect();
         return QuorumReads { cx, order, needed, partition, begins_here, open, answers }.run().await;
     }
+    if is_one_enough {
+        cx.routing.earn_hedges(ReadKind::Item, reads.len());
+    }
+    let mut hedging = Hedging::after(&cx, ReadKind::Item, cx.hedge_after().max(NOTICEABLE_DELAY));
+    hedging.depend_on(&cx.view.local);
+    let mut asked = cx.routing.track(ReadKind::Item, &cx.view, &cx.view.local, reads.len());
     let local = Some(&cx.replicas.local_shard(partition).read);
     let mut waves = Waves::ask(local, reads.into_iter().map(|one| (read_replica(&cx, &order[0], &one.read), one)));
-    while let Some(mut wave) = waves.next_before(cx.deadline).await {
-        for (one, _) in wave.extract_if(.., |(_, own)| own.is_err() && Instant::now() >= cx.deadline) {
-            answers.give(one.place, Err(too_late_here(&cx, &one)));
-        }
+    while !waves.are_over() {
+        let has_spare = waves.unanswered().any(|one| one.may_get_rival(needed));
+        let next = hedging.next(waves.next(), has_spare).await;
+        let mut wave = match next {
+            Next::Reply(wave) => wave,
+            Next::Late => {
+                for one in waves.unanswered().filter(|one| one.may_get_rival(needed)) {
+                    one.start_rival(&cx, &hedging, &cx.view.local, &answers);
+                }
+                continue;
+            }
+            Next::GiveUp => return waves.unanswered().for_each(|one| one.fail(too_late_here(&cx, one), &answers)),
+        };
+        wave.iter().for_each(|(_, own)| asked.hear(own));
+        wave.retain(|(one, _)| !one.has_lost());
         if is_one_enough {
             answer_from_here(&cx, wave, &answers);
         } else if !wave.is_empty() {
@@ -136,6 +193,7 @@ pub(crate) async fn coordinate_gets(cx: Rc<Coordination>, mut group: ReadGroup, 
             actix::spawn(QuorumReads { cx, order, needed, partition, begins_here, open, answers }.run());
         }
     }
+    asked.answered();
 }
 
 /// The error of a read that has spent all its time on the local copy.
@@ -171,6 +229,11 @@ impl OpenRead {
         Self { one, tally }
     }
 
+    /// Whether so many replicas have failed that the read needs another one.
+    fn is_short(&self) -> bool {
+        self.tally.can_ask_another() && self.tally.answered() + self.tally.waiting() < self.one.needed
+    }
+
     /// Returns the local copy. An unreadable one is compared as if it were empty, so the other
     /// replica sends whatever it holds.
     fn own(&self) -> Siblings {
@@ -196,18 +259,30 @@ struct QuorumReads {
 impl QuorumReads {
     async fn run(mut self) {
         let (cx, asked_at) = (Rc::clone(&self.cx), Instant::now());
-        let mut hedging = Hedging::begin(&cx, self.open.len());
+        let mut hedging = Hedging::begin(&cx, ReadKind::Item, self.open.len());
+        for replica in &self.order[usize::from(self.begins_here)..self.needed] {
+            hedging.depend_on(&replica.node);
+        }
+        for open in self.open.iter().flatten() {
+            hedging.hear_failures(open.tally.failures().map(|(_, error)| error));
+        }
         let mut replies: SelectAll<_> = (usize::from(self.begins_here)..self.needed).map(|at| self.ask(at)).collect();
         while self.tallies().any(|tally| tally.verdict() == Verdict::Pending) {
-            let hedgeable = self.tallies().filter(|tally| tally.can_ask_another()).count();
-            let next = hedging.next(&mut replies, hedgeable).await;
-            cx.read_latency.borrow_mut().record(asked_at.elapsed().as_secs_f64());
-            match next {
-                Next::Record((at, wave)) => self.record(at, wave),
-                Next::AskAnother => {
-                    let another = self.tallies().filter_map(Tally::ask_another).max();
-                    replies.extend(another.map(|at| self.ask(at)));
+            while self.open.iter().flatten().any(OpenRead::is_short) {
+                replies.extend(self.ask_another());
+            }
+            let has_spare = self
+                .open
+                .iter()
+                .flatten()
+                .any(|open| open.tally.can_ask_another() || open.one.may_get_rival(self.order.len()));
+            match hedging.next(replies.next(), has_spare).await {
+                Next::Reply((at, wave)) => {
+                    cx.routing.record_latency(ReadKind::Item, asked_at.elapsed());
+                    wave.iter().for_each(|(_, outcome)| hedging.hear(outcome));
+                    self.record(at, wave);
                 }
+                Next::Late => replies.extend(self.hedge(&hedging)),
                 Next::GiveUp => break,
             }
         }
@@ -224,12 +299,34 @@ impl QuorumReads {
         self.open.iter_mut().flatten().map(|open| &mut open.tally)
     }
 
+    fn ask_another(&mut self) -> Option<Replies> {
+        let at = self.tallies().filter_map(Tally::ask_another).max()?;
+        Some(self.ask(at))
+    }
+
+    /// Asks a spare replica that all reads have in common, or else lets each ask its own.
+    fn hedge(&mut self, hedging: &Hedging<'_>) -> Option<Replies> {
+        let spare = self.tallies().find_map(|tally| tally.spare());
+        if let Some(at) = spare {
+            let reads = self.tallies().count();
+            return if hedging.may_ask([&self.order[at].node], reads) { self.ask_another() } else { None };
+        }
+        for OpenRead { one, tally } in self.open.iter_mut().flatten() {
+            if one.may_get_rival(self.order.len())
+                && let Some(late) = tally.silent().next()
+            {
+                one.start_rival(&self.cx, hedging, &self.order[late].node, &self.answers);
+            }
+        }
+        None
+    }
+
     /// Sends the open reads to the replica at position `at`.
     fn ask(&self, at: usize) -> Replies {
         let (cx, replica) = (&self.cx, &self.order[at]);
         let recipients = cx.replicas.of(&replica.node, self.partition);
         let open = self.open.iter().enumerate().filter_map(|(number, open)| Some((number, open.as_ref()?)));
-        let asked = cx.ask_peer(&replica.node, open.clone().count());
+        let asked = cx.routing.track(ReadKind::Item, &cx.view, &replica.node, open.clone().count());
         if !self.begins_here {
             let requests = open.map(|(number, open)| (read_replica(cx, replica, &open.one.read), number));
             let waves = Waves::ask(recipients.map(|recipients| &recipients.read), requests);
@@ -273,12 +370,12 @@ impl QuorumReads {
     }
 }
 
-/// Passes a peer's waves on, and tells the routing when and how they have ended.
+/// Passes a replica's waves on, and tells the routing when and how they have ended.
 fn measured<R, T: Send + 'static>(
     waves: Waves<R, T, ReadReplicaError>,
-    asked: Option<PeerReads>,
+    asked: TrackedReads,
 ) -> impl Stream<Item = Wave<R, T, ReadReplicaError>> {
-    unfold((waves, asked), |(mut waves, mut asked)| async move {
+    unfold((waves, Some(asked)), |(mut waves, mut asked)| async move {
         let wave = waves.next().await?;
         if let Some(asked) = &mut asked {
             wave.iter().for_each(|(_, outcome)| asked.hear(outcome));
@@ -292,14 +389,28 @@ fn measured<R, T: Send + 'static>(
 
 /// Runs a read on its own, because the group cannot serve it or has missed its quorum.
 async fn retry_alone(cx: Rc<Coordination>, one: PlacedRead, answers: GetAnswers) {
+    if one.has_lost() {
+        return;
+    }
     match coordinate_get(Rc::clone(&cx), one.read.clone()).await {
         Ok(found) => answer(&cx, &one, found, (cx.wall)(), &answers),
-        Err(failed) => answers.give(one.place, Err(failed)),
+        Err(failed) => one.fail(failed, &answers),
+    }
+}
+
+/// A rival that fails says nothing, because the late node may still answer.
+async fn run_rival(cx: Rc<Coordination>, one: PlacedRead, late: NodeId, answers: GetAnswers) {
+    if let Ok(found) = read_around(Rc::clone(&cx), one.read.clone(), Some(&late)).await {
+        cx.metrics.hedges_won.inc_by(u64::from(!one.has_lost()));
+        answer(&cx, &one, found, (cx.wall)(), &answers);
     }
 }
 
 /// Answers a read. If a transaction has prepared the item, its intent is resolved first.
 fn answer(cx: &Rc<Coordination>, one: &PlacedRead, found: Siblings, now_ms: u64, answers: &GetAnswers) {
+    if !one.claim() {
+        return;
+    }
     let (place, trace, key) = (one.place, one.read.trace, &one.read.key);
     let found = resolved(found, one.read.conflict);
     let GetReply { versions, context } = reply(found, key.as_bytes(), now_ms);

@@ -1,7 +1,7 @@
 //! Coordinates a query by index.
 //!
 //! ```text
-//!   all partitions   read a current replica of each, or else a majority (`index_sources`)
+//!   all partitions   read a current replica of each, or else a majority (`sources`)
 //!                    ──▶ merge in index order
 //!   one partition    read R replicas
 //!   then             where replicas disagree, read the item by its key
@@ -17,33 +17,32 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::StreamExt as _;
-use futures_util::future::join_all;
 use futures_util::stream;
-use futures_util::stream::FuturesUnordered;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep};
 
-use super::coordinate_get::{coordinate_get, newest};
-use super::coordination::{Coordination, Terms, any_shard, ask};
-use super::index_sources::{Failed, Sources};
-use super::replicas::{KeyRead, nearest_first, resolved};
+use super::coordinate_get::coordinate_get;
+use super::coordination::{Coordination, Terms, any_shard};
+use super::hedged_reads::{ask_tracked, read_cover, read_quorum};
+use super::read_routing::newest_ring;
+use super::replicas::{KeyRead, page_order, resolved};
 use super::settle_intents::{holds_intent, settle};
+use super::sources::{Alone, Sources};
 use crate::dynamo::indexes::entry::EntryPlace;
-use crate::dynamo::indexes::merge::{Merge, Wanted};
+use crate::dynamo::indexes::merge::{Cover, Merge, Wanted, share};
 use crate::dynamo::indexes::partition_set::PartitionSet;
 use crate::dynamo::key_range::KeyRange;
 use crate::dynamo::node_id::NodeId;
-use crate::dynamo::quorum::{ReadTally, Verdict};
+use crate::dynamo::quorum::Verdict;
 use crate::dynamo::record_key::RecordKey;
+use crate::dynamo::replicas::read_kind::ReadKind;
 use crate::dynamo::ring::PartitionId;
-use crate::dynamo::ring::preference_list::{Replica, Role};
 use crate::dynamo::versions::siblings::{Siblings, Version};
 use crate::item::{Conflict, IndexKeys};
+use crate::messages::TraceId;
 use crate::messages::client::{FailureReason, GetError, ReplicaFailure};
 use crate::messages::index::{
     IndexCost, IndexSlice, IndexedItem, QueryIndex, QueryIndexError, QueryIndexReply, ReadIndex, ReadIndexError,
 };
-use crate::messages::replica::{ReadReplicaError, StaleEpoch};
-use crate::messages::{LinkError, TraceId};
 use crate::wire::budget::PageBudget;
 
 /// The most records requested from a replica at once.
@@ -66,8 +65,6 @@ struct Search {
     table: String,
     index: String,
     keys: IndexKeys,
-    /// The number of partitions in which the items may lie.
-    partitions: u32,
     sources: Sources,
     /// Set if the client names one partition, of which R replicas are read.
     named_partition: Option<PartitionId>,
@@ -140,17 +137,14 @@ impl Search {
         if is_bounded {
             terms = cx.terms(table, None, None)?.without_awaiting_leader();
         }
+        let alone = if is_bounded { Alone::if_current(cx, table, &partitions) } else { Alone::Any };
+        let stored_as = table.storage_name().into_owned();
         Ok(Self {
             trace: query.trace,
-            table: table.storage_name().into_owned(),
+            table: stored_as.clone(),
             index: query.index.clone(),
             keys,
-            partitions: partitions.len(),
-            sources: if is_bounded {
-                Sources::current(cx, table, partitions, terms)
-            } else {
-                Sources::any(partitions, terms)
-            },
+            sources: Sources { kind: ReadKind::page(query.limit), table: stored_as, partitions, terms, alone },
             named_partition,
             cost: Cell::default(),
             terms,
@@ -165,14 +159,14 @@ impl Search {
         range: &KeyRange,
         limit: u32,
     ) -> Result<Found, QueryIndexError> {
-        let patience = Instant::now() + INDEX_BUILD_TIMEOUT;
+        let built_by = Instant::now() + INDEX_BUILD_TIMEOUT;
         loop {
             let read = match self.named_partition {
                 Some(partition) => self.of_replicas(cx, partition, range, limit).await,
                 None => self.of_nodes(cx, merge, range, limit).await,
             };
             match read {
-                Err(QueryIndexError::Building { .. }) if Instant::now() < patience.min(cx.deadline) => {
+                Err(QueryIndexError::Building { .. }) if Instant::now() < built_by.min(cx.deadline) => {
                     *merge = Merge::new();
                     sleep(RETRY_PAUSE).await;
                 }
@@ -181,7 +175,7 @@ impl Search {
         }
     }
 
-    /// Reads the sources of all partitions. If a node fails, other replicas read its partitions.
+    /// Reads the sources of all partitions. Other replicas stand in for late and failed ones.
     async fn of_nodes(
         &self,
         cx: &mut Rc<Coordination>,
@@ -189,35 +183,35 @@ impl Search {
         range: &KeyRange,
         limit: u32,
     ) -> Result<Found, QueryIndexError> {
-        let mut failed = Failed::new();
+        let needed = if self.terms.has_leader() { self.terms.quorum.r() } else { 1 };
+        let all = self.sources.partitions.len();
         loop {
-            if !merge.has_sources() || !failed.is_empty() {
-                let missing = self.sources.missing(cx, &self.table, &merge.cover(), &failed);
-                let needed = if self.terms.has_leader() { self.terms.quorum.r() } else { 1 };
-                merge
-                    .add_sources(missing.ok_or_else(|| not_read(cx, &self.index, needed, failed.clone().into_iter()))?);
+            if !merge.has_sources() {
+                let first = self.sources.missing(cx, &Cover::new());
+                merge.add_sources(first.ok_or_else(|| not_read(cx, &self.index, needed, std::iter::empty()))?);
             }
-            let wanted = merge.wanted(limit, self.partitions);
+            let wanted = merge.wanted(limit, all);
             if wanted.is_empty() {
                 let taken = merge.take(range, limit);
                 return self.agreed(cx, taken, range, |partition| merge.copies(partition)).await;
             }
-            let answers =
-                join_all(wanted.iter().map(|Wanted { node, partitions, limit }| {
-                    self.ask_until_current(cx, node, partitions, range, *limit)
-                }));
-            let mut stale = None;
-            for (answer, wanted) in answers.await.into_iter().zip(wanted) {
-                match answer {
-                    Ok(slice) => merge.answered(wanted, slice.found, slice.covers_up_to),
-                    Err(ReadIndexError::Read(ReadReplicaError::Stale(newer))) => stale = stale.max(Some(newer.epoch)),
-                    Err(error) => drop(failed.insert(wanted.node, error)),
-                }
+            let current: &Coordination = cx;
+            let read = |node: NodeId, partitions: PartitionSet| {
+                let planned = wanted.iter().find(|one| one.node == node && one.partitions == partitions);
+                let limit = planned.map_or_else(|| share(limit, partitions.len(), all), |one| one.limit);
+                async move { self.ask_until_current(current, &node, &partitions, range, limit).await }
+            };
+            let awaited = wanted.iter().map(|one| (one.node.clone(), one.partitions.clone())).collect();
+            let covered = read_cover(current, &self.sources, merge.cover(), awaited, read).await;
+            for (node, partitions, slice) in covered.answers {
+                merge.answered(Wanted { node, partitions, limit }, slice.found, slice.covers_up_to);
             }
-            if let Some(epoch) = stale {
+            if let Err(failed) = covered.outcome {
+                let stale = newest_ring(failed.values());
+                let refused = not_read(cx, &self.index, needed, failed.into_iter());
+                let Some(stale) = stale else { return Err(refused) };
+                *cx = cx.caught_up(stale, &self.table).await.ok_or(refused)?;
                 *merge = Merge::new();
-                let caught_up = cx.caught_up(StaleEpoch { epoch }, &self.table).await;
-                *cx = caught_up.ok_or_else(|| not_read(cx, &self.index, 1, failed.clone().into_iter()))?;
             }
         }
     }
@@ -230,36 +224,21 @@ impl Search {
         range: &KeyRange,
         limit: u32,
     ) -> Result<Found, QueryIndexError> {
+        let partitions = PartitionSet::from_iter([partition]);
+        let kind = self.sources.kind;
         loop {
-            let (list, quorum) = cx.replicas_of(&self.table, partition, self.terms);
-            let primaries = |replica: &Replica| replica.role == Role::Primary;
-            let order: Vec<Replica> = nearest_first(cx, &list).into_iter().filter(primaries).collect();
-            let mut tally: ReadTally<IndexSlice, ReadIndexError> = ReadTally::new(quorum.r(), order.len());
-            let mut replies = FuturesUnordered::new();
-            while tally.verdict() == Verdict::Pending {
-                while let Some(at) = tally.ask() {
-                    let partitions = PartitionSet::from_iter([partition]);
-                    let (cx, node) = (Rc::clone(cx), order[at].node.clone());
-                    replies
-                        .push(async move { (at, self.ask_until_current(&cx, &node, &partitions, range, limit).await) });
-                }
-                match timeout_at(cx.deadline, replies.next()).await {
-                    Ok(Some((at, outcome))) => tally.record(at, outcome),
-                    Ok(None) | Err(_) => break,
-                };
-            }
+            let current: &Coordination = cx;
+            let (order, needed) = page_order(current, kind, &self.table, partition, self.terms);
+            let read = |node| self.ask_until_current(current, node, &partitions, range, limit);
+            let tally = read_quorum(current, kind, &order, needed, read, |_: &IndexSlice| false).await;
             if tally.verdict() == Verdict::Reached {
                 let slices: Vec<IndexSlice> = tally.into_answers().collect();
                 let count = slices.len();
                 return self.agreed(cx, merged(slices, range), range, |_| count).await;
             }
-            let failures = || tally.failures().map(|(at, error)| (order[at].node.clone(), error.clone()));
-            let of_reads = tally.failures().filter_map(|(_, error)| match error {
-                ReadIndexError::Read(error) => Some(error),
-                ReadIndexError::Building => None,
-            });
-            let refused = not_read(cx, &self.index, quorum.r(), failures());
-            let Some(stale) = newest(of_reads) else { return Err(refused) };
+            let failures = tally.failures().map(|(at, error)| (order[at].clone(), error.clone()));
+            let refused = not_read(cx, &self.index, needed, failures);
+            let Some(stale) = newest_ring(tally.failures().map(|(_, error)| error)) else { return Err(refused) };
             *cx = cx.caught_up(stale, &self.table).await.ok_or(refused)?;
         }
     }
@@ -323,11 +302,11 @@ impl Search {
 
     async fn ask(&self, cx: &Coordination, node: &NodeId, message: ReadIndex) -> Result<IndexSlice, ReadIndexError> {
         let recipient = cx.replicas.of(node, any_shard(self.trace)).map(|replica| &replica.index);
-        let slice = timeout_at(patience(cx), ask(recipient, message)).await.unwrap_or(Err(LinkError::TimedOut.into()));
-        let items = slice.as_ref().map_or(0, |slice| slice.found.len() as u64);
-        self.cost
-            .update(|cost| IndexCost { nodes_asked: cost.nodes_asked + 1, items_loaded: cost.items_loaded + items });
+        self.cost.update(|cost| IndexCost { nodes_asked: cost.nodes_asked + 1, ..cost });
         cx.metrics.indexes.nodes_asked.inc();
+        let slice = ask_tracked(cx, self.sources.kind, node, recipient, message).await;
+        let items = slice.as_ref().map_or(0, |slice| slice.found.len() as u64);
+        self.cost.update(|cost| IndexCost { items_loaded: cost.items_loaded + items, ..cost });
         cx.metrics.indexes.items_loaded.inc_by(items);
         slice
     }
@@ -341,7 +320,6 @@ impl Search {
         range: &KeyRange,
         limit: u32,
     ) -> Result<IndexSlice, ReadIndexError> {
-        let patience = patience(cx);
         let may_lag = || match self.named_partition {
             Some(_) => !self.terms.awaits_log(),
             None => self.sources.may_lag(node, partitions),
@@ -350,9 +328,6 @@ impl Search {
             let slice = self.ask(cx, node, self.message(cx, partitions.clone(), range, limit)).await?;
             if !slice.is_behind || may_lag() {
                 return Ok(slice);
-            }
-            if Instant::now() >= patience {
-                return Err(LinkError::TimedOut.into());
             }
             sleep(RETRY_PAUSE).await;
         }
@@ -400,12 +375,6 @@ pub(super) fn not_read(
     failures.extend(down.map(|node| ReplicaFailure { node: node.clone(), reason: FailureReason::Down }));
     let needed = u32::try_from(needed).unwrap_or(u32::MAX);
     GetError::QuorumNotReached { needed, got: 0, failures }.into()
-}
-
-/// A node gets a third of the remaining time, which leaves time to ask another one.
-fn patience(cx: &Coordination) -> Instant {
-    let now = Instant::now();
-    now + cx.deadline.saturating_duration_since(now) / 3
 }
 
 /// Merges slices in the order of the range, up to the position that all of them cover.

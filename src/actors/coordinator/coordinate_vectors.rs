@@ -15,31 +15,31 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::{join_all, try_join_all};
+use futures_util::future::try_join_all;
 use tokio::task::yield_now;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep};
 
 use super::coordinate_get::coordinate_get;
 use super::coordinate_index::{INDEX_BUILD_TIMEOUT, READS_AT_ONCE, RETRY_PAUSE, not_read};
-use super::coordination::{Coordination, Terms, any_shard, ask};
-use super::index_sources::Sources;
+use super::coordination::{Coordination, Terms, any_shard};
+use super::hedged_reads::{ask_tracked, read_cover};
+use super::read_routing::newest_ring;
 use super::replicas::{KeyRead, resolved};
 use super::settle_intents::settle;
+use super::sources::{Alone, Sources};
 use crate::actors::sequencer::modify_in_turn::newest;
 use crate::dynamo::indexes::merge::Cover;
 use crate::dynamo::indexes::partition_set::PartitionSet;
 use crate::dynamo::indexes::ranking::{Candidate, Ranking};
 use crate::dynamo::key_range::KeyRange;
 use crate::dynamo::node_id::NodeId;
+use crate::dynamo::replicas::read_kind::ReadKind;
 use crate::item::vector::VectorLayout;
 use crate::item::{TableSchema, VectorIndex, VectorQuery};
-use crate::messages::LinkError;
 use crate::messages::client::GetError;
 use crate::messages::index::{QueryIndexError, ReadIndex, ReadIndexError};
-use crate::messages::replica::{ReadReplicaError, StaleEpoch};
 use crate::messages::vectors::{Neighbours, RankEntries, SearchError, SearchVectors};
 
 /// A search may take this many request timeouts, because it reads a whole index, and may find none
@@ -65,8 +65,6 @@ struct Search<'a> {
     /// The name under which the table is stored.
     stored_as: String,
     terms: Terms,
-    /// How long one slice may take.
-    request_timeout: Duration,
     sources: Sources,
 }
 
@@ -76,7 +74,6 @@ type Verified = BTreeMap<Candidate, Bytes>;
 pub(crate) async fn coordinate_vectors(
     mut cx: Rc<Coordination>,
     asked: SearchVectors,
-    request_timeout: Duration,
 ) -> Result<Neighbours, SearchError> {
     let view = Arc::clone(&cx.view);
     let table = view.served_table(&asked.table).map_err(GetError::from)?;
@@ -91,8 +88,9 @@ pub(crate) async fn coordinate_vectors(
         Some(value) => PartitionSet::from_iter([view.ring().partition_of(&value)]),
         None => view.ring().partition_ids().collect(),
     };
-    let sources = Sources::current(&cx, table, partitions, terms);
-    let search = Search { asked: &asked, table, index, layout, query, sources, stored_as, terms, request_timeout };
+    let alone = Alone::if_current(&cx, table, &partitions);
+    let sources = Sources { kind: ReadKind::VectorSearch, table: stored_as.clone(), partitions, terms, alone };
+    let search = Search { asked: &asked, table, index, layout, query, sources, stored_as, terms };
     let (mut verified, mut read, mut compared) = (Verified::new(), BTreeSet::new(), 0);
     let (mut after, mut length) = (None, usize::from(asked.limit) + SPARE_CANDIDATES);
     loop {
@@ -110,7 +108,7 @@ pub(crate) async fn coordinate_vectors(
 }
 
 impl Search<'_> {
-    /// Ranks all entries after a candidate. If a node fails, other replicas take its partitions.
+    /// Ranks all entries after a candidate. Other replicas stand in for late and failed ones.
     async fn rank(
         &self,
         cx: &mut Rc<Coordination>,
@@ -119,39 +117,31 @@ impl Search<'_> {
         compared: &mut u64,
     ) -> Result<Ranking, SearchError> {
         let built_by = (Instant::now() + INDEX_BUILD_TIMEOUT).min(cx.deadline);
-        let (mut ranking, mut done, mut failed) = (Ranking::default(), Cover::new(), BTreeMap::new());
+        let needed = self.terms.quorum.r();
+        let (mut ranking, mut done) = (Ranking::default(), Cover::new());
         loop {
-            let Some(planned) = self.sources.missing(cx, &self.stored_as, &done, &failed) else {
-                match not_read(cx, &self.index.name, self.terms.quorum.r(), std::mem::take(&mut failed).into_iter()) {
-                    QueryIndexError::Building { .. } if Instant::now() < built_by => sleep(RETRY_PAUSE).await,
-                    error => return Err(error.into()),
-                }
-                continue;
-            };
-            if planned.is_empty() {
-                return Ok(ranking);
+            let current: &Coordination = cx;
+            let planned = self.sources.missing(current, &done);
+            let planned = planned.ok_or_else(|| not_read(current, &self.index.name, needed, std::iter::empty()))?;
+            let read = |node, partitions| self.rank_on(current, node, partitions, after, length);
+            let covered = read_cover(current, &self.sources, done.clone(), planned, read).await;
+            for (node, partitions, (of_node, count)) in covered.answers {
+                ranking.join(of_node, length);
+                done.push((node, partitions));
+                *compared += count;
             }
-            let ranked = planned.iter().map(|(node, partitions)| self.rank_on(cx, node, partitions, after, length));
-            let mut stale = None;
-            for (outcome, (node, partitions)) in join_all(ranked).await.into_iter().zip(planned) {
-                match outcome {
-                    Ok((of_node, count)) => {
-                        ranking.join(of_node, length);
-                        done.push((node, partitions));
-                        *compared += count;
-                    }
-                    Err(_) if Instant::now() >= cx.deadline => return Err(too_late().into()),
-                    Err(ReadIndexError::Read(ReadReplicaError::Stale(newer))) => stale = stale.max(Some(newer.epoch)),
-                    Err(error) => drop(failed.insert(node, error)),
-                }
+            let Err(failed) = covered.outcome else { return Ok(ranking) };
+            if Instant::now() >= cx.deadline {
+                return Err(too_late().into());
             }
-            if stale.is_none() && failed.is_empty() {
-                return Ok(ranking);
-            }
-            if let Some(epoch) = stale {
-                let stale = StaleEpoch { epoch };
+            if let Some(stale) = newest_ring(failed.values()) {
                 let newer = cx.caught_up(stale, &self.stored_as).await;
                 *cx = newer.ok_or_else(|| GetError::Unavailable { reason: stale.to_string() })?;
+                continue;
+            }
+            match not_read(cx, &self.index.name, needed, failed.into_iter()) {
+                QueryIndexError::Building { .. } if Instant::now() < built_by => sleep(RETRY_PAUSE).await,
+                error => return Err(error.into()),
             }
         }
     }
@@ -160,18 +150,15 @@ impl Search<'_> {
     async fn rank_on(
         &self,
         cx: &Coordination,
-        node: &NodeId,
-        partitions: &PartitionSet,
+        node: NodeId,
+        partitions: PartitionSet,
         after: Option<&Candidate>,
         length: usize,
     ) -> Result<(Ranking, u64), ReadIndexError> {
-        let recipient = cx.replicas.of(node, any_shard(self.asked.trace)).map(|replica| &replica.rank);
+        let recipient = cx.replicas.of(&node, any_shard(self.asked.trace)).map(|replica| &replica.rank);
         let (mut ranking, mut compared) = (Ranking::default(), 0);
         let mut range = KeyRange::prefix(self.query.index_key().clone());
-        // A hung node must leave time to ask another one.
-        let patience = self.request_timeout.min(cx.deadline.saturating_duration_since(Instant::now()) / 3);
-        let decided_by = Instant::now() + patience;
-        while Instant::now() < cx.deadline {
+        loop {
             let read = ReadIndex {
                 trace: self.asked.trace,
                 epoch: cx.epoch(),
@@ -182,12 +169,8 @@ impl Search<'_> {
                 limit: length as u32,
             };
             let message = RankEntries { read, query: self.query.clone(), after: after.cloned(), now_ms: (cx.wall)() };
-            let slice = timeout_at((Instant::now() + patience).min(cx.deadline), ask(recipient, message)).await;
-            let slice = slice.map_err(|_| LinkError::TimedOut)??;
-            if slice.is_behind && !self.sources.may_lag(node, partitions) {
-                if Instant::now() >= decided_by {
-                    break;
-                }
+            let slice = ask_tracked(cx, self.sources.kind, &node, recipient, message).await?;
+            if slice.is_behind && !self.sources.may_lag(&node, &partitions) {
                 sleep(RETRY_PAUSE).await;
                 continue;
             }
@@ -198,7 +181,6 @@ impl Search<'_> {
                 None => return Ok((ranking, compared)),
             }
         }
-        Err(LinkError::TimedOut.into())
     }
 
     /// Returns how many more items are needed that come no later than a candidate.

@@ -1,7 +1,7 @@
 //! The context of a request: the view that it started with, the replicas that it can reach, and its
 //! deadline.
 
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -13,15 +13,15 @@ use tokio::time::{Instant, timeout_at};
 
 use super::covers::Covers;
 use super::follower_reads::FollowerReads;
-use super::read_routing::{PeerReads, ReadRouting};
+use super::read_routing::ReadRouting;
 use super::write_gate::WriteGate;
 use crate::actors::views::Views;
 use crate::dynamo::leaders::log::LogId;
 use crate::dynamo::node_id::NodeId;
-use crate::dynamo::quantile::Quantile;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::replicas::copies::{Quorum, QuorumError};
-use crate::dynamo::replicas::hedge_budget::HedgeBudget;
+use crate::dynamo::replicas::preference::Preference;
+use crate::dynamo::replicas::read_kind::ReadKind;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::ring::preference_list::{PreferenceList, replicas_of};
 use crate::dynamo::ring::topology::Phase;
@@ -200,10 +200,6 @@ pub struct Coordination {
     pub replicas: Rc<Replicas>,
     /// When the request times out.
     pub deadline: Instant,
-    /// How long replicas take to answer a read.
-    pub read_latency: Rc<RefCell<Quantile>>,
-    /// Limits how many reads may ask an extra replica.
-    pub hedges: Rc<RefCell<HedgeBudget>>,
     /// Chooses the replicas that reads ask.
     pub routing: Rc<ReadRouting>,
     pub wall: WallClock,
@@ -218,7 +214,7 @@ pub struct Coordination {
     pub(crate) trailing: Meter,
     /// Knows which replicas of leader tables are current.
     pub(crate) follower_reads: Option<Rc<FollowerReads>>,
-    /// The nodes that index queries ask in the view with which the request arrived.
+    /// The nodes that scans and index queries ask in the view with which the request arrived.
     pub(crate) covers: Rc<Covers>,
     /// Takes the writes of leader tables.
     pub(crate) sequencer: Option<Recipient<Modify>>,
@@ -256,17 +252,23 @@ impl Coordination {
         let (Some(table), Some(reads)) = (table, &self.follower_reads) else { return of_majority };
         let View { local, topology, reachable, .. } = &*self.view;
         let current = reads.read_partition(LogId { partition, table });
-        let (mut behind, mut usable, mut is_current_here) = (0, 0, false);
+        let (mut behind, mut usable, mut reached) = (0, 0, 0);
+        let (mut is_current_here, mut has_healthy) = (false, false);
         for (place, node) in topology.ring().primaries(partition, n).enumerate() {
-            if current.contains(node) && reachable.contains(node) {
+            let is_reachable = reachable.contains(node);
+            reached += usize::from(is_reachable);
+            if is_reachable && current.contains(node) {
                 usable += 1;
                 is_current_here |= node == local;
+                has_healthy |= !self.view.avoids(node);
             } else {
                 behind |= 1 << place;
             }
         }
-        // A read that is sent to a peer needs another one for its hedge.
-        if topology.phase(partition) != Phase::Settled || (!is_current_here && usable < 2) {
+        // The read needs a second replica for its hedge, unless a majority needs this node too.
+        let is_needed_anyway = is_current_here && reached <= terms.quorum.r();
+        let asks_one = is_needed_anyway || (has_healthy && usable >= 2);
+        if topology.phase(partition) != Phase::Settled || !asks_one {
             return of_majority;
         }
         self.metrics.leaders.single_replica_reads.inc();
@@ -321,23 +323,34 @@ impl Coordination {
         Ok(self.terms(table, u8::try_from(r).ok(), None)?.strictly())
     }
 
-    /// How long a read waits before it asks one more replica.
+    /// How long a get waits before it asks one more replica.
     pub fn hedge_after(&self) -> Duration {
-        Duration::from_secs_f64(self.read_latency.borrow().estimate())
+        self.routing.usual_latency(ReadKind::Item)
     }
 
-    /// Spends hedge budget for `reads` reads that wait for a slow replica. Returns whether they may
+    /// Spends hedge budget for `reads` gets that wait for a slow replica. Returns whether they may
     /// ask one more.
     pub fn may_hedge(&self, reads: usize) -> bool {
-        let granted = self.hedges.borrow_mut().spend(reads);
-        let counter = if granted { &self.metrics.hedged_reads } else { &self.metrics.hedges_withheld };
-        counter.inc_by(reads as u64);
-        granted
+        self.routing.grant_hedges(ReadKind::Item, reads, false)
     }
 
-    /// Starts tracking `count` reads sent to `node`. Returns `None` for this node.
-    pub(crate) fn ask_peer(&self, node: &NodeId, count: usize) -> Option<PeerReads> {
-        (*node != self.view.local).then(|| self.routing.ask(node, count))
+    /// Returns what the view says about reading a partition from this node.
+    pub(super) fn preference(&self, node: &NodeId, partition: PartitionId, terms: Terms) -> Preference {
+        let View { local, topology, diagnosis, .. } = &*self.view;
+        if self.view.avoids(node) {
+            return Preference::Sick;
+        }
+        // This node knows its own health, so its being sidelined adds nothing.
+        if topology.sidelined().contains(node) && node != local {
+            return Preference::Sidelined;
+        }
+        if diagnosis.links.is_empty() || !terms.has_leader() {
+            return Preference::Sound;
+        }
+        match topology.sequencer(partition, terms.quorum.n()) {
+            Some(leader) if diagnosis.avoids(node, leader) => Preference::FarFromLeader,
+            _ => Preference::Sound,
+        }
     }
 
     /// Returns the storage key of an item. Items with the same partition key share a partition.

@@ -3,7 +3,7 @@
 //! This is not an actor: the coordinator shares it with its reads. `dynamo::leaders::freshness`
 //! decides, and this node's shards carry the polls. No read waits for a poll.
 
-use std::cell::{OnceCell, RefCell};
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use actix::Recipient;
 use smallvec::SmallVec;
 use tokio::time::Instant;
 
-use crate::dynamo::indexes::merge::Cover;
+use super::covers::Covers;
 use crate::dynamo::indexes::partition_set::PartitionSet;
 use crate::dynamo::leaders::freshness::{Freshness, PollPace, STALENESS_MAX};
 use crate::dynamo::leaders::log::LogId;
@@ -50,7 +50,7 @@ struct Log {
 pub(super) struct CurrentReplicas {
     partitions: BTreeMap<NodeId, PartitionSet>,
     /// The nodes that a read of all these partitions asks while none of them fails.
-    pub(super) usual_cover: OnceCell<Option<Cover>>,
+    pub(super) covers: Covers,
 }
 
 impl CurrentReplicas {

@@ -1,30 +1,32 @@
 //! Reads key ranges from R replicas, and merges their slices up to the last key that all cover.
 //!
-//! Many ranges take one message to each node. Whatever goes wrong there, the first range is then
-//! read alone, which asks further replicas and follows a newer ring.
+//! Many ranges take one message to each node. If too few of those succeed, the ranges are read one
+//! by one, because that also takes slices with gaps.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use actix::Recipient;
 use bytes::Bytes;
-use futures_util::StreamExt as _;
 use futures_util::future::join_all;
-use futures_util::stream::FuturesUnordered;
 use tokio::time::{Instant, timeout_at};
 
-use super::coordinate_get::newest;
-use super::coordination::{Coordination, Terms, ask};
+use super::coordination::{Coordination, Terms};
+use super::hedged_reads::{ask_tracked, read_cover, read_quorum, tracked};
 use super::leader_tables::await_leader;
-use super::replicas::{may_be_stalled, nearest, resolved};
+use super::read_routing::newest_ring;
+use super::replicas::{page_order, resolved};
 use super::scan_ranges::scan_ranges;
+use super::sources::{Alone, Sources};
 use crate::dynamo::feature_level::FeatureLevel;
+use crate::dynamo::indexes::merge::Cover;
+use crate::dynamo::indexes::partition_set::PartitionSet;
 use crate::dynamo::key_range::KeyRange;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::quorum::{ReadTally, Verdict};
 use crate::dynamo::record_key::RecordKey;
+use crate::dynamo::replicas::read_kind::ReadKind;
 use crate::dynamo::ring::PartitionId;
-use crate::dynamo::ring::preference_list::Role;
 use crate::dynamo::versions::siblings::Siblings;
 use crate::item::Conflict;
 use crate::messages::TraceId;
@@ -61,8 +63,8 @@ pub(super) struct RangeReader {
     pub(super) stores_stream: bool,
     conflict: Conflict,
     peers: RangePeers,
-    /// The nodes that have failed a read of many ranges. They are asked last from then on.
-    avoided: BTreeSet<NodeId>,
+    /// Whether many ranges may share a message. That ends once it has failed.
+    reads_together: bool,
 }
 
 impl RangeReader {
@@ -81,7 +83,7 @@ impl RangeReader {
             stores_stream: schema.stream().is_some(),
             conflict: schema.conflict,
             peers,
-            avoided: BTreeSet::new(),
+            reads_together: cx.view.feature_level >= FeatureLevel::BATCHED_READS,
             cx,
         })
     }
@@ -98,7 +100,7 @@ impl RangeReader {
         limit: u32,
         budget: PageBudget,
     ) -> Result<Vec<Merged>, GetError> {
-        if ranges.len() > 1 && self.cx.view.feature_level >= FeatureLevel::BATCHED_READS {
+        if ranges.len() > 1 && self.reads_together {
             let ready = Box::pin(self.await_leaders(ranges)).await;
             let merged = Box::pin(self.read_together(&ranges[..ready], limit, budget)).await;
             if !merged.is_empty() {
@@ -120,16 +122,6 @@ impl RangeReader {
         self.read_alone(&(partition, keys.starting_at(Bytes::copy_from_slice(first.key()))), limit).await
     }
 
-    /// Returns the replicas in the order in which they are asked, and how many must answer.
-    fn replicas(&self, partition: PartitionId) -> (Vec<NodeId>, usize) {
-        let (list, quorum) = self.cx.replicas_of(&self.table, partition, self.terms);
-        // A fallback holds only hints, so it cannot tell that a key is absent.
-        let primaries = nearest(&self.cx, &list).filter(|replica| replica.role == Role::Primary);
-        let mut order: Vec<NodeId> = primaries.map(|replica| replica.node.clone()).collect();
-        order.sort_by_key(|node| (self.avoided.contains(node), may_be_stalled(&self.cx, node)));
-        (order, quorum.r())
-    }
-
     /// Returns how many of the first ranges have all their acknowledged writes on a majority.
     async fn await_leaders(&self, ranges: &[Range]) -> usize {
         if !self.terms.awaits_leader() {
@@ -141,48 +133,57 @@ impl RangeReader {
         join_all(waits).await.iter().take_while(|outcome| matches!(outcome, Ok(Ok(())))).count()
     }
 
-    /// Returns the first ranges, as far as all their replicas have come. There may be none.
+    /// Returns the first ranges, as far as a quorum has come. There may be none.
     async fn read_together(&mut self, ranges: &[Range], limit: u32, budget: PageBudget) -> Vec<Merged> {
-        let mut quorums = Vec::new();
-        let mut shares: BTreeMap<NodeId, Vec<Range>> = BTreeMap::new();
-        for range in ranges {
-            let (mut nodes, needed) = self.replicas(range.0);
-            nodes.truncate(needed);
-            if nodes.len() < needed || nodes.iter().any(|node| self.avoided.contains(node)) {
-                break;
+        let sources = Sources {
+            kind: ReadKind::page(limit),
+            table: self.table.clone(),
+            partitions: ranges.iter().map(|(partition, _)| *partition).collect(),
+            terms: self.terms,
+            alone: Alone::Never,
+        };
+        let Some(first) = sources.missing(&self.cx, &Cover::new()) else { return Vec::new() };
+        let read = |node: NodeId, partitions: PartitionSet| {
+            let share: Vec<Range> = ranges.iter().filter(|range| partitions.contains(range.0)).cloned().collect();
+            // All replies together take no more memory than those for a single range.
+            let max_bytes = budget.free_bytes() * share.len() / ranges.len();
+            self.ask_for_ranges(node, share, limit, max_bytes)
+        };
+        let covered = read_cover(&self.cx, &sources, Cover::new(), first, read).await;
+        let merged = self.merge_ranges(ranges, covered.answers);
+        if let Err(failed) = covered.outcome {
+            let newer = match newest_ring(failed.values()) {
+                Some(stale) => self.cx.caught_up(stale, &self.table).await,
+                None => None,
+            };
+            match newer {
+                Some(newer) => self.cx = newer,
+                None => self.reads_together = false,
             }
-            for node in &nodes {
-                shares.entry(node.clone()).or_default().push(range.clone());
-            }
-            quorums.push(nodes);
         }
-        // All replies together take no more memory than those for a single range.
-        let requests = shares.iter().map(|(node, share)| {
-            let max_bytes = budget.free_bytes() * share.len() / quorums.len();
-            self.ask_for_ranges(node, share.clone(), limit, max_bytes)
-        });
-        let replies = join_all(requests).await;
-        let mut slices = BTreeMap::new();
-        for (node, reply) in shares.into_keys().zip(replies) {
-            match reply.filter(|reply| !reply.iter().any(|slice| slice.has_gaps)) {
-                Some(reply) => _ = slices.insert(node, reply.into_iter()),
-                None => _ = self.avoided.insert(node),
-            }
-        }
-        let merged = ranges.iter().zip(quorums).map_while(|((_, range), nodes)| {
-            let copies: Option<Vec<_>> = nodes.iter().map(|node| slices.get_mut(node)?.next()).collect();
-            Some(merge(copies?, range, self.conflict))
+        merged
+    }
+
+    /// Merges the first ranges, as far as each has the slices of a quorum.
+    fn merge_ranges(&self, ranges: &[Range], answers: Vec<(NodeId, PartitionSet, Vec<ScanSlice>)>) -> Vec<Merged> {
+        let mut answers: Vec<_> =
+            answers.into_iter().map(|(_, partitions, slices)| (partitions, slices.into_iter())).collect();
+        let merged = ranges.iter().map_while(|(partition, range)| {
+            let holders = answers.iter_mut().filter(|(partitions, _)| partitions.contains(*partition));
+            let copies: Vec<ScanSlice> = holders.filter_map(|(_, slices)| slices.next()).collect();
+            let (_, quorum) = self.cx.replicas_of(&self.table, *partition, self.terms);
+            (copies.len() >= quorum.r()).then(|| merge(copies, range, self.conflict))
         });
         merged.collect()
     }
 
     async fn ask_for_ranges(
         &self,
-        node: &NodeId,
+        node: NodeId,
         ranges: Vec<Range>,
         limit: u32,
         max_bytes: usize,
-    ) -> Option<Vec<ScanSlice>> {
+    ) -> Result<Vec<ScanSlice>, ReadReplicaError> {
         let scan = ScanRanges {
             trace: self.trace,
             epoch: self.cx.epoch(),
@@ -192,11 +193,19 @@ impl RangeReader {
             max_bytes,
             is_consistent: self.terms.awaits_log(),
         };
-        if *node == self.cx.view.local {
-            let patience = self.half_time().saturating_duration_since(Instant::now()) / 2;
-            return scan_ranges(&self.cx.replicas, scan, PageBudget::default(), patience).await.ok();
+        let kind = ReadKind::page(limit);
+        let slices = if node == self.cx.view.local {
+            let replicas = Rc::clone(&self.cx.replicas);
+            let time_slice = self.cx.deadline.saturating_duration_since(Instant::now()) / 4;
+            let request = async move { scan_ranges(&replicas, scan, PageBudget::default(), time_slice).await };
+            tracked(&self.cx, kind, &node, request).await?
+        } else {
+            ask_tracked(&self.cx, kind, &node, self.peers.get(&node), scan).await?
+        };
+        if slices.iter().any(|slice| slice.has_gaps) {
+            return Err(ReadReplicaError::Unfilled);
         }
-        timeout_at(self.half_time(), ask(self.peers.get(node), scan)).await.ok()?.ok()
+        Ok(slices)
     }
 
     /// Reads one range, and retries whenever a replica reports a newer ring.
@@ -212,8 +221,10 @@ impl RangeReader {
                 limit,
                 is_consistent: self.terms.awaits_log(),
             };
-            let (order, needed) = self.replicas(*partition);
-            let tally = self.ask_quorum(&order, needed, &scan).await;
+            let kind = ReadKind::page(limit);
+            let (order, needed) = page_order(&self.cx, kind, &self.table, *partition, self.terms);
+            let read = |node| self.ask_for_range(node, scan.clone());
+            let tally = read_quorum(&self.cx, kind, &order, needed, read, |slice: &ScanSlice| slice.has_gaps).await;
             if tally.verdict() == Verdict::Reached {
                 return Ok(merge(tally.into_answers().collect(), range, self.conflict));
             }
@@ -222,33 +233,14 @@ impl RangeReader {
                 continue;
             }
             let failed = not_reached(&order, &tally, needed);
-            let Some(stale) = newest(tally.failures().map(|(_, error)| error)) else { return Err(failed) };
+            let Some(stale) = newest_ring(tally.failures().map(|(_, error)| error)) else { return Err(failed) };
             self.cx = self.cx.caught_up(stale, &self.table).await.ok_or(failed)?;
-            self.avoided.clear();
         }
     }
 
-    /// If a replica is silent for half of the remaining time, another one is asked.
-    async fn ask_quorum(&self, order: &[NodeId], needed: usize, scan: &ScanReplica) -> Tally {
-        let read = |at: usize| {
-            let recipient = self.cx.replicas.of(&order[at], scan.partition).map(|replica| &replica.scan);
-            async move { (at, ask(recipient, scan.clone()).await) }
-        };
-        let (mut tally, mut replies) = (Tally::new(needed, order.len()), FuturesUnordered::new());
-        while tally.verdict() == Verdict::Pending {
-            replies.extend(std::iter::from_fn(|| tally.ask()).map(read));
-            let patience = if tally.can_ask_another() { self.half_time() } else { self.cx.deadline };
-            let Ok(Some((at, outcome))) = timeout_at(patience, replies.next()).await else {
-                let Some(spare) = tally.ask_another() else { break };
-                replies.push(read(spare));
-                continue;
-            };
-            if outcome.as_ref().is_ok_and(|slice| slice.has_gaps) {
-                tally.need_another();
-            }
-            tally.record(at, outcome);
-        }
-        tally
+    async fn ask_for_range(&self, node: &NodeId, scan: ScanReplica) -> Result<ScanSlice, ReadReplicaError> {
+        let recipient = self.cx.replicas.of(node, scan.partition).map(|replica| &replica.scan);
+        ask_tracked(&self.cx, ReadKind::page(scan.limit), node, recipient, scan).await
     }
 }
 

@@ -1,10 +1,11 @@
 //! Chooses the replicas that a coordinator's reads ask, and tracks their latency.
 //!
-//! This is not an actor: the coordinator shares it with its read tasks. The order comes from
-//! [`ReplicaRanking`], or is random if so configured. The measurements are kept in memory only.
+//! This is not an actor: the coordinator shares it with its read tasks. Replicas are sorted by
+//! their [`Preference`], and then by [`ReplicaRanking`], or at random if so configured. Each
+//! [`ReadKind`] has its own measurements and hedge budget, which are kept in memory only.
 
-use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::cell::{RefCell, RefMut};
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -16,48 +17,80 @@ use tracing::debug;
 
 use crate::config::ReadOrder;
 use crate::dynamo::node_id::NodeId;
+use crate::dynamo::quantile::Quantile;
+use crate::dynamo::replicas::hedge_budget::HedgeBudget;
+use crate::dynamo::replicas::preference::Preference;
+use crate::dynamo::replicas::read_kind::ReadKind;
 use crate::dynamo::replicas::replica_ranking::{Ending, ReplicaRanking};
 use crate::dynamo::ring::preference_list::Replica;
 use crate::messages::cluster::View;
-use crate::messages::replica::ReadReplicaError;
+use crate::messages::index::ReadIndexError;
+use crate::messages::replica::{ReadReplicaError, StaleEpoch};
 use crate::metrics::{Metrics, PeerRouting};
 
 /// The routing state that a coordinator's reads share.
 pub struct ReadRouting {
     reads: ReadOrder,
-    /// The ranking's times count from here.
+    /// The rankings' times count from here.
     epoch: Instant,
-    learned: RefCell<Learned>,
+    learned: [RefCell<Learned>; ReadKind::ALL.len()],
+    rng: RefCell<StdRng>,
+    /// The metrics of each peer that has been asked.
+    peers: RefCell<BTreeMap<NodeId, PeerRouting>>,
     metrics: Metrics,
 }
 
+/// What is known of one kind of reads.
 struct Learned {
     ranking: ReplicaRanking,
-    rng: StdRng,
-    /// The metrics of each peer that has been asked.
-    peers: BTreeMap<NodeId, PeerRouting>,
+    latency: Quantile,
+    hedges: HedgeBudget,
 }
 
 impl ReadRouting {
     /// Starts without any measurements.
     pub fn new(reads: ReadOrder, seed: u64, metrics: Metrics) -> Self {
-        let learned =
-            Learned { ranking: ReplicaRanking::default(), rng: StdRng::seed_from_u64(seed), peers: BTreeMap::new() };
-        Self { reads, epoch: Instant::now(), learned: RefCell::new(learned), metrics }
+        let learned = ReadKind::ALL.map(|kind| {
+            RefCell::new(Learned { ranking: ReplicaRanking::default(), latency: kind.latency(), hedges: kind.budget() })
+        });
+        let rng = RefCell::new(StdRng::seed_from_u64(seed));
+        Self { reads, epoch: Instant::now(), learned, rng, peers: RefCell::default(), metrics }
     }
 
     fn now(&self) -> Duration {
         self.epoch.elapsed()
     }
 
-    /// Sorts remote replicas into the order in which they are asked. The first `needed` are asked
-    /// at once, and the rest are for hedges and retries.
-    pub(crate) fn arrange(&self, replicas: &mut [Replica], needed: usize) {
-        if replicas.len() < 2 || needed == 0 {
-            return;
+    fn learned(&self, kind: ReadKind) -> RefMut<'_, Learned> {
+        self.learned[kind as usize].borrow_mut()
+    }
+
+    /// Sorts replicas into the order in which they are asked. The first `needed` are asked at once,
+    /// and the rest are for hedges and retries. This node leads its class unless it is slow,
+    /// because reading it costs no message.
+    pub(super) fn arrange(
+        &self,
+        kind: ReadKind,
+        view: &View,
+        replicas: &mut [Replica],
+        mut needed: usize,
+        preference: impl Fn(&NodeId) -> Preference,
+    ) {
+        let is_slow_here = self.is_slow(kind, view, &view.local);
+        let class = |replica: &Replica| (preference(&replica.node), is_slow_here || replica.node != view.local);
+        replicas.sort_by_key(class);
+        for equals in replicas.chunk_by_mut(|one, other| class(one) == class(other)) {
+            if needed > 0 && equals.len() > 1 {
+                self.rank(kind, equals, needed);
+            }
+            needed = needed.saturating_sub(equals.len());
         }
+    }
+
+    fn rank(&self, kind: ReadKind, replicas: &mut [Replica], needed: usize) {
         let now = self.now();
-        let Learned { ranking, rng, peers } = &mut *self.learned.borrow_mut();
+        let ranking = &mut self.learned(kind).ranking;
+        let rng = &mut *self.rng.borrow_mut();
         let nearest = replicas[0].node.clone();
         match self.reads {
             ReadOrder::Fastest => ranking.rank(replicas, needed, now, rng),
@@ -68,72 +101,163 @@ impl ReadRouting {
         first.inc();
         let (asked, others) = replicas.split_at(needed.min(replicas.len()));
         let Some(last) = asked.last() else { return };
-        let slower = others.iter().filter(|other| ranking.is_slower(&other.node, &last.node, now));
-        for peer in slower.filter_map(|other| peers.get(&other.node)) {
+        for other in others.iter().filter(|other| ranking.is_slower(&other.node, &last.node, now)) {
+            self.count_passed_over(&other.node);
+        }
+    }
+
+    fn count_passed_over(&self, node: &NodeId) {
+        if let Some(peer) = self.peers.borrow().get(node) {
             peer.passed_over.inc();
         }
     }
 
-    /// Records that `count` reads are being sent to a peer.
-    pub(crate) fn ask(self: &Rc<Self>, node: &NodeId, count: usize) -> PeerReads {
-        let Learned { ranking, peers, .. } = &mut *self.learned.borrow_mut();
-        peers.entry(node.clone()).or_insert_with(|| self.metrics.routing.of_peer(node));
-        ranking.begin(node, count, self.now());
-        let (routing, node) = (Rc::clone(self), node.clone());
-        PeerReads { routing, node, count, since: Instant::now(), ending: Ending::Unheard }
+    fn is_slow(&self, kind: ReadKind, view: &View, node: &NodeId) -> bool {
+        let peers = view.reachable.iter().filter(|peer| **peer != view.local && !view.avoids(peer));
+        matches!(self.reads, ReadOrder::Fastest) && self.learned(kind).ranking.is_far_slower(node, peers, self.now())
     }
 
-    fn end(&self, asked: &PeerReads) {
-        let Learned { ranking, peers, .. } = &mut *self.learned.borrow_mut();
+    /// Returns the nodes that a read of many partitions should do without, and counts that choice.
+    pub(super) fn pass_over_slow_nodes(&self, kind: ReadKind, view: &View) -> BTreeSet<NodeId> {
+        let slow: BTreeSet<NodeId> =
+            view.reachable.iter().filter(|node| self.is_slow(kind, view, node)).cloned().collect();
+        for node in &slow {
+            self.learned(kind).ranking.pass_over(node);
+            self.count_passed_over(node);
+        }
+        slow
+    }
+
+    /// Whether the node last took longer than `usual`, and is asked to see if it still does.
+    pub(super) fn is_on_trial(&self, kind: ReadKind, node: &NodeId, usual: Duration, at: Instant) -> bool {
+        self.learned(kind).ranking.is_on_trial(node, usual, at.saturating_duration_since(self.epoch))
+    }
+
+    /// Returns how long the node takes to answer, or zero if it is idle.
+    pub(super) fn backlog(&self, kind: ReadKind, node: &NodeId) -> Duration {
+        let ranking = &self.learned(kind).ranking;
+        let expected_s = ranking.expected_s(node, self.now()).filter(|_| ranking.outstanding(node) > 0);
+        Duration::from_secs_f64(expected_s.unwrap_or_default())
+    }
+
+    /// Returns the time within which nearly all such reads are answered.
+    pub(super) fn usual_latency(&self, kind: ReadKind) -> Duration {
+        Duration::from_secs_f64(self.learned(kind).latency.estimate())
+    }
+
+    pub(super) fn record_latency(&self, kind: ReadKind, took: Duration) {
+        self.learned(kind).latency.record(took.as_secs_f64());
+    }
+
+    pub(super) fn earn_hedges(&self, kind: ReadKind, reads: usize) {
+        self.learned(kind).hedges.earn(reads);
+    }
+
+    /// Returns whether these reads may ask one more replica. A rescue needs no budget.
+    pub(super) fn grant_hedges(&self, kind: ReadKind, reads: usize, is_rescue: bool) -> bool {
+        let is_granted = self.learned(kind).hedges.spend(reads) || is_rescue;
+        let counter = if is_granted { &self.metrics.hedged_reads } else { &self.metrics.hedges_withheld };
+        counter.inc_by(reads as u64);
+        is_granted
+    }
+
+    /// Records that `count` reads are being sent to a node.
+    pub(super) fn track(self: &Rc<Self>, kind: ReadKind, view: &View, node: &NodeId, count: usize) -> TrackedReads {
+        let since = self.now();
+        if *node == view.local {
+            self.learned(kind).ranking.begin_locally(node, count, since);
+        } else {
+            self.peers.borrow_mut().entry(node.clone()).or_insert_with(|| self.metrics.routing.of_peer(node));
+            self.learned(kind).ranking.begin(node, count, since);
+        }
+        TrackedReads { routing: Rc::clone(self), kind, node: node.clone(), count, since, ending: Ending::Unheard }
+    }
+
+    fn end(&self, asked: &TrackedReads) {
+        let ranking = &mut self.learned(asked.kind).ranking;
         let now = self.now();
-        ranking.end(&asked.node, asked.count, asked.since.elapsed(), asked.ending, now);
-        if let Some((peer, expected_s)) = peers.get(&asked.node).zip(ranking.expected_s(&asked.node, now)) {
+        ranking.end(&asked.node, asked.count, now.saturating_sub(asked.since), asked.ending, now);
+        if asked.kind == ReadKind::Item
+            && let Some(peer) = self.peers.borrow().get(&asked.node)
+            && let Some(expected_s) = ranking.expected_s(&asked.node, now)
+        {
             peer.expected_s.set(expected_s);
         }
     }
 
     /// Forgets the nodes that have left the cluster.
     pub(crate) fn view_changed(&self, view: &View) {
-        let (Learned { ranking, peers, .. }, members) = (&mut *self.learned.borrow_mut(), view.topology.nodes());
-        ranking.keep_members(|node| members.contains(node));
-        peers.retain(|node, _| members.contains(node));
+        let members = view.topology.nodes();
+        for kind in ReadKind::ALL {
+            self.learned(kind).ranking.keep_members(|node| members.contains(node));
+        }
+        self.peers.borrow_mut().retain(|node, _| members.contains(node));
     }
 }
 
-/// Reads in flight to a peer. If dropped before the replies arrive, they count as unheard.
-pub(crate) struct PeerReads {
+/// Reads in flight to a node. If dropped before the replies arrive, they count as unheard.
+pub(super) struct TrackedReads {
     routing: Rc<ReadRouting>,
+    kind: ReadKind,
     node: NodeId,
     count: usize,
-    since: Instant,
+    since: Duration,
     ending: Ending,
 }
 
-impl PeerReads {
+impl TrackedReads {
     /// Notes one of the replies.
-    pub(crate) fn hear<T>(&mut self, outcome: &Result<T, ReadReplicaError>) {
-        if let Some(error) = outcome.as_ref().err().filter(|error| is_failure(error)) {
-            debug!(peer = %self.node, %error, "a peer did not answer a read, and counts as slow");
-            self.ending = Ending::Failed;
+    pub(super) fn hear<T, E: ReadFailure>(&mut self, outcome: &Result<T, E>) {
+        match outcome.as_ref().err().and_then(E::cause) {
+            // A damaged copy says nothing about other keys, and an old ring is this node's fault.
+            None | Some(ReadReplicaError::Corrupt | ReadReplicaError::Stale(_)) => {}
+            Some(error) => {
+                debug!(node = %self.node, %error, "a replica did not answer a read, and counts as slow");
+                self.ending = Ending::Failed;
+            }
         }
     }
 
     /// Ends the reads, once all replies have been heard.
-    pub(crate) fn answered(mut self) {
+    pub(super) fn answered(mut self) {
         if self.ending != Ending::Failed {
             self.ending = Ending::Answered;
         }
     }
 }
 
-impl Drop for PeerReads {
+impl Drop for TrackedReads {
     fn drop(&mut self) {
         self.routing.end(self);
     }
 }
 
-/// A damaged copy does not count against the peer. It says nothing about other keys, and the read
-/// that finds it repairs it.
-fn is_failure(error: &ReadReplicaError) -> bool {
-    !matches!(error, ReadReplicaError::Corrupt)
+/// A replica's error for any kind of read.
+pub(super) trait ReadFailure {
+    /// Returns `None` if the replica only lacks an index so far.
+    fn cause(&self) -> Option<&ReadReplicaError>;
+}
+
+impl ReadFailure for ReadReplicaError {
+    fn cause(&self) -> Option<&ReadReplicaError> {
+        Some(self)
+    }
+}
+
+impl ReadFailure for ReadIndexError {
+    fn cause(&self) -> Option<&ReadReplicaError> {
+        match self {
+            Self::Read(error) => Some(error),
+            Self::Building => None,
+        }
+    }
+}
+
+/// Returns the newest ring epoch that any of these failures reports.
+pub(super) fn newest_ring<'a, E: ReadFailure + 'a>(failures: impl IntoIterator<Item = &'a E>) -> Option<StaleEpoch> {
+    let stale = failures.into_iter().filter_map(|failure| match failure.cause() {
+        Some(ReadReplicaError::Stale(stale)) => Some(*stale),
+        _ => None,
+    });
+    stale.max_by_key(|stale| stale.epoch)
 }

@@ -3,6 +3,9 @@
 use super::coordination::{Coordination, Terms};
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
+use crate::dynamo::replicas::preference::Preference;
+use crate::dynamo::replicas::read_kind::ReadKind;
+use crate::dynamo::ring::PartitionId;
 use crate::dynamo::ring::preference_list::{PreferenceList, Replica, Role};
 use crate::dynamo::versions::siblings::Siblings;
 use crate::item::Conflict;
@@ -26,23 +29,38 @@ pub(crate) fn resolved(mut found: Siblings, conflict: Conflict) -> Siblings {
     found
 }
 
-/// Returns the replicas that can serve reads. This node comes first because it is the cheapest.
-pub(crate) fn nearest<'a>(cx: &'a Coordination, list: &'a PreferenceList) -> impl Iterator<Item = &'a Replica> {
-    let is_here = |replica: &&Replica| replica.node == cx.view.local;
-    let here = list.reading().iter().filter(is_here);
-    here.chain(list.reading().iter().filter(move |replica| !is_here(replica)))
+/// Orders the replicas for a get. A hedge names the node that it has found `late`.
+pub(super) fn read_order(
+    cx: &Coordination,
+    read: &KeyRead,
+    list: &PreferenceList,
+    needed: usize,
+    late: Option<&NodeId>,
+) -> Vec<Replica> {
+    let partition = read.key.partition();
+    let preference = |node: &NodeId| match late == Some(node) {
+        true => Preference::Late,
+        false => cx.preference(node, partition, read.terms),
+    };
+    let mut order = list.reading().to_vec();
+    cx.routing.arrange(ReadKind::Item, &cx.view, &mut order, needed, preference);
+    order
 }
 
-pub(crate) fn nearest_first(cx: &Coordination, list: &PreferenceList) -> Vec<Replica> {
-    nearest(cx, list).cloned().collect()
-}
-
-/// Whether a node's disk may hang. Of a peer, this node knows only that it is sidelined.
-pub(crate) fn may_be_stalled(cx: &Coordination, node: &NodeId) -> bool {
-    match *node == cx.view.local {
-        true => cx.metrics.reads.is_disk_stalled(),
-        false => cx.view.topology.sidelined().contains(node),
-    }
+/// Orders the replicas for a page of one partition, and returns how many must answer.
+pub(super) fn page_order(
+    cx: &Coordination,
+    kind: ReadKind,
+    table: &str,
+    partition: PartitionId,
+    terms: Terms,
+) -> (Vec<NodeId>, usize) {
+    let (list, quorum) = cx.replicas_of(table, partition, terms);
+    let mut order = list.reading().to_vec();
+    // A fallback holds only hints, so it cannot tell that a key is absent.
+    order.retain(|replica| replica.role == Role::Primary);
+    cx.routing.arrange(kind, &cx.view, &mut order, quorum.r(), |node| cx.preference(node, partition, terms));
+    (order.into_iter().map(|replica| replica.node).collect(), quorum.r())
 }
 
 /// Returns where a replica stores the key: as its own record, or as a hint for another node.

@@ -5,7 +5,7 @@
 //! versions (a replica does) or about reachability (`RingManager` does). If it dies, requests in
 //! flight are lost, but acknowledged writes are not.
 
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -41,9 +41,7 @@ use crate::calendar::millis;
 use crate::config::ReadOrder;
 use crate::dynamo::load::ranking::Ranking;
 use crate::dynamo::load::top_k::TopK;
-use crate::dynamo::quantile::Quantile;
 use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::replicas::hedge_budget::HedgeBudget;
 use crate::dynamo::versions::context;
 use crate::dynamo::versions::precedence::later_tenure;
 use crate::dynamo::versions::siblings::Change;
@@ -70,22 +68,6 @@ use crate::messages::vectors::{Neighbours, SearchError, SearchVectors};
 use crate::metrics::{Metrics, Outcome, ReadReply};
 use crate::system::boxed_task::spawn_boxed;
 use crate::wire::budget::PageBudget;
-
-/// A read asks one more replica once it has waited for this quantile of the replicas' latency.
-const HEDGE_QUANTILE: f64 = 0.95;
-
-/// The initial estimate of that latency, in seconds.
-const HEDGE_FIRST_S: f64 = 0.02;
-
-/// The shortest hedge delay, in seconds. An earlier hedge costs more than it saves.
-const HEDGE_LEAST_S: f64 = 0.002;
-
-/// Hedges per read in the long run. This bounds the load that hedging adds to replicas.
-const HEDGE_SHARE: f64 = 0.05;
-
-/// The most hedges that can be saved up. They cover the two seconds that it takes to detect a hung
-/// replica.
-const HEDGES_SAVED_MAX: f64 = 1_000.0;
 
 /// The dependencies and settings of a [`ReplicationCoordinator`].
 pub struct CoordinatorParts {
@@ -121,8 +103,6 @@ pub struct ReplicationCoordinator {
     request_timeout: Duration,
     inflight: Rc<Cell<usize>>,
     inflight_max: usize,
-    read_latency: Rc<RefCell<Quantile>>,
-    hedges: Rc<RefCell<HedgeBudget>>,
     routing: Rc<ReadRouting>,
     gate: Arc<WriteGate>,
     /// The keys that this worker's clients request most.
@@ -149,8 +129,6 @@ impl ReplicationCoordinator {
             request_timeout: parts.request_timeout,
             inflight: Rc::default(),
             inflight_max: parts.inflight_max,
-            read_latency: Rc::new(RefCell::new(Quantile::new(HEDGE_QUANTILE, HEDGE_FIRST_S, HEDGE_LEAST_S))),
-            hedges: Rc::new(RefCell::new(HedgeBudget::new(HEDGE_SHARE, HEDGES_SAVED_MAX))),
             routing: Rc::new(ReadRouting::new(parts.reads, parts.seed, parts.metrics.clone())),
             gate: parts.gate,
             keys: TopK::new(KEYS_MAX, LOAD_DECAY, 0),
@@ -216,8 +194,6 @@ impl ReplicationCoordinator {
             views: self.views.clone(),
             replicas: Rc::clone(&self.replicas),
             deadline: Instant::now() + allowed,
-            read_latency: Rc::clone(&self.read_latency),
-            hedges: Rc::clone(&self.hedges),
             routing: Rc::clone(&self.routing),
             wall: Arc::clone(&self.wall),
             gate: Arc::clone(&self.gate),
@@ -648,10 +624,10 @@ impl Handler<Together<ScanRanges>> for ReplicationCoordinator {
     type Result = ();
 
     fn handle(&mut self, Together { requests, answers }: Together<ScanRanges>, _: &mut Self::Context) {
-        let (budget, patience) = (self.pager.budget, self.request_timeout / 8);
+        let (budget, time_slice) = (self.pager.budget, self.request_timeout / 8);
         for (at, scan) in requests.into_iter().enumerate() {
             let (replicas, reply) = (Rc::clone(&self.replicas), answers.to(at));
-            spawn_boxed(async move { reply.give(scan_ranges(&replicas, scan, budget, patience).await) });
+            spawn_boxed(async move { reply.give(scan_ranges(&replicas, scan, budget, time_slice).await) });
         }
     }
 }
@@ -686,10 +662,10 @@ impl Handler<SearchVectors> for ReplicationCoordinator {
 
     fn handle(&mut self, search: SearchVectors, _: &mut Self::Context) -> Self::Result {
         let begun = self.begin_within(self.request_timeout * SEARCH_TIMEOUTS, 1, search.timeout_ms);
-        let (request_timeout, measured) = (self.request_timeout, self.metrics.request("search"));
+        let measured = self.metrics.request("search");
         Box::pin(async move {
             let reply = match begun {
-                Ok(cx) => coordinate_vectors(cx, search, request_timeout).await,
+                Ok(cx) => coordinate_vectors(cx, search).await,
                 Err(overloaded) => Err(GetError::from(overloaded).into()),
             };
             measured.finish(Outcome::of_search(&reply));

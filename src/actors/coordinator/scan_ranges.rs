@@ -10,21 +10,26 @@ use crate::messages::LinkError;
 use crate::messages::replica::{ReadReplicaError, ScanRanges, ScanReplica, ScanSlice};
 use crate::wire::budget::PageBudget;
 
-/// Returns the slices that are read within `patience`. It fails only if the first range does.
+/// Returns the slice of the first range, and of those that follow within the `time_slice`. It fails
+/// only if the first range does.
 pub(super) async fn scan_ranges(
     replicas: &Replicas,
     scan: ScanRanges,
     budget: PageBudget,
-    patience: Duration,
+    time_slice: Duration,
 ) -> Result<Vec<ScanSlice>, ReadReplicaError> {
     let ScanRanges { trace, epoch, table, ranges, mut limit, max_bytes, is_consistent } = scan;
     let mut budget = budget.at_most(max_bytes);
-    let due_at = Instant::now() + patience;
+    let due_at = Instant::now() + time_slice;
     let mut slices = Vec::new();
     for (partition, range) in ranges {
         let scan = ScanReplica { trace, epoch, partition, table: table.clone(), range, limit, is_consistent };
-        let reply = timeout_at(due_at, ask(Some(&replicas.local_shard(partition).scan), scan)).await;
-        let mut slice = match reply.unwrap_or(Err(LinkError::TimedOut.into())) {
+        let reply = ask(Some(&replicas.local_shard(partition).scan), scan);
+        let reply = match slices.is_empty() {
+            true => reply.await,
+            false => timeout_at(due_at, reply).await.unwrap_or(Err(LinkError::TimedOut.into())),
+        };
+        let mut slice = match reply {
             Ok(slice) => slice,
             Err(error) if slices.is_empty() => return Err(error),
             Err(_) => break,

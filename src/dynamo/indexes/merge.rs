@@ -136,7 +136,7 @@ impl<R> Merge<R> {
 
 /// Returns the entries that these partitions are expected to have among the first `limit`, plus two
 /// standard deviations.
-fn share(limit: u32, partitions: u32, all: u32) -> u32 {
+pub(crate) fn share(limit: u32, partitions: u32, all: u32) -> u32 {
     let expected = f64::from(limit) * f64::from(partitions) / f64::from(all);
     limit.min((expected + 2.0 * expected.sqrt()).ceil() as u32)
 }

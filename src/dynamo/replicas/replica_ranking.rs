@@ -51,6 +51,13 @@ const SIGNIFICANT_RATIO: f64 = 1.25;
 /// The weight of a new sample in the mean number of outstanding requests.
 const USUAL_WEIGHT: f64 = 1.0 / 32.0;
 
+/// A smaller delay is no reason to give up a cheaper replica, such as the local one.
+pub(crate) const NOTICEABLE_DELAY: Duration = Duration::from_millis(20);
+
+fn is_far_longer(time_s: f64, than_s: f64) -> bool {
+    time_s > 2.0 * than_s + NOTICEABLE_DELAY.as_secs_f64()
+}
+
 /// How a request to a replica ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ending {
@@ -84,9 +91,20 @@ struct Peer {
     /// Since when the replica has been silent with requests outstanding. Meaningless while none
     /// are.
     silent_since: Duration,
+    /// Whether the last answer took far longer than the mean, although it had no queue behind it.
+    was_outlier: bool,
 }
 
 impl Peer {
+    /// Adds requests, and returns how many are outstanding.
+    fn begin(&mut self, count: usize, now: Duration) -> usize {
+        if self.outstanding == 0 {
+            self.silent_since = now;
+        }
+        self.outstanding += count;
+        self.outstanding
+    }
+
     /// Returns how many times the estimate has halved.
     fn staleness(&self, now: Duration) -> f64 {
         let Some(told_at) = self.told_at else { return f64::INFINITY };
@@ -124,10 +142,38 @@ impl ReplicaRanking {
             others.sort_by(|a, b| self.wait_s(&a.node, now).total_cmp(&self.wait_s(&b.node, now)));
         }
         for Replica { node, .. } in others {
-            if let Some(peer) = self.peers.get_mut(node) {
-                peer.passed_over = peer.passed_over.saturating_add(1);
-            }
+            self.pass_over(node);
         }
+    }
+
+    /// Records that a read has chosen other replicas.
+    pub(crate) fn pass_over(&mut self, node: &NodeId) {
+        if let Some(peer) = self.peers.get_mut(node) {
+            peer.passed_over = peer.passed_over.saturating_add(1);
+        }
+    }
+
+    /// Whether the node is expected to take far longer than the median of the `peers`.
+    pub(crate) fn is_far_slower<'a>(
+        &self,
+        node: &NodeId,
+        peers: impl Iterator<Item = &'a NodeId>,
+        now: Duration,
+    ) -> bool {
+        let expected_s = |node: &NodeId| self.expected_s(node, now).unwrap_or(LEAST_S);
+        let own_s = expected_s(node);
+        if !is_far_longer(own_s, 0.0) {
+            return false;
+        }
+        let mut times_s: Vec<f64> = peers.map(expected_s).collect();
+        times_s.sort_by(f64::total_cmp);
+        let median_s = times_s.get(times_s.len().saturating_sub(1) / 2);
+        median_s.is_some_and(|median_s| is_far_longer(own_s, *median_s))
+    }
+
+    /// Whether the node took longer than `usual`, and looks better only because of decay.
+    pub(crate) fn is_on_trial(&self, node: &NodeId, usual: Duration, now: Duration) -> bool {
+        self.peers.get(node).is_some_and(|peer| peer.took_s > usual.as_secs_f64() && peer.staleness(now) >= 0.5)
     }
 
     fn better(&self, replicas: &[Replica], [one, other]: [usize; 2], now: Duration, rng: &mut impl Rng) -> usize {
@@ -164,12 +210,13 @@ impl ReplicaRanking {
 
     /// Records that `count` requests are sent to the replica.
     pub fn begin(&mut self, node: &NodeId, count: usize, now: Duration) {
-        let peer = self.peers.entry(node.clone()).or_default();
-        if peer.outstanding == 0 {
-            peer.silent_since = now;
-        }
-        peer.outstanding += count;
-        self.usual_outstanding += USUAL_WEIGHT * (peer.outstanding as f64 - self.usual_outstanding);
+        let outstanding = self.peers.entry(node.clone()).or_default().begin(count, now);
+        self.usual_outstanding += USUAL_WEIGHT * (outstanding as f64 - self.usual_outstanding);
+    }
+
+    /// Like [`Self::begin`] for the coordinator's own node, whose queue is unlike those of peers.
+    pub(crate) fn begin_locally(&mut self, node: &NodeId, count: usize, now: Duration) {
+        self.peers.entry(node.clone()).or_default().begin(count, now);
     }
 
     /// Records that requests counted by [`Self::begin`] have ended after `took`.
@@ -185,8 +232,11 @@ impl ReplicaRanking {
         if ending != Ending::Unheard {
             peer.silent_since = now;
         }
-        // The new sample gets the weight that the old estimate has lost by decay.
-        let weight = (1.0 - peer.kept(now)).max(LEAST_WEIGHT);
+        // The new sample gets the weight that the old estimate has lost by decay. A second outlier
+        // in a row replaces the mean, because rare reads would take seconds to move it.
+        let is_outlier = peer.outstanding == 0 && ending == Ending::Answered && is_far_longer(took_s, peer.took_s);
+        let weight = if is_outlier && peer.was_outlier { 1.0 } else { (1.0 - peer.kept(now)).max(LEAST_WEIGHT) };
+        peer.was_outlier = is_outlier;
         peer.took_s += weight * (took_s - peer.took_s);
         peer.told_at = Some(now);
         peer.passed_over = 0;
@@ -448,6 +498,17 @@ mod tests {
         assert!(ranking.is_slower(&node(0), &node(1), now));
         let expected_s = ranking.expected_s(&node(0), now).expect("it was asked");
         assert!(expected_s > 0.01, "{expected_s} s");
+    }
+
+    #[test]
+    fn two_slow_answers_in_a_row_mark_a_replica_unless_its_peer_is_as_slow() {
+        let (mut ranking, now) = two_quick_ones();
+        let peers = [node(0), node(1)];
+        for (at, is_marked) in [(0, false), (0, true), (1, true), (1, false)] {
+            ranking.begin(&node(at), 1, now);
+            ranking.end(&node(at), 1, Duration::from_millis(100), Ending::Answered, now);
+            assert_eq!(ranking.is_far_slower(&node(0), peers.iter(), now), is_marked);
+        }
     }
 
     #[test]

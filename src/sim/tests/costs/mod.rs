@@ -6,6 +6,7 @@ mod background;
 mod ceilings;
 mod index_builds;
 mod requests;
+mod slow_replicas;
 mod table_life;
 
 use std::ops::Range;

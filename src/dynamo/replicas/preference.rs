@@ -1,0 +1,16 @@
+//! The classes into which every read sorts its replicas. Measured latency decides within a class.
+
+/// A read asks a replica only if those of the earlier classes are too few, or late.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Preference {
+    Sound,
+    /// Its link to the partition's leader is sick, so it learns late which entries are committed.
+    FarFromLeader,
+    /// It has answered far more slowly than its peers.
+    Slow,
+    Sidelined,
+    /// The node is sick, or the link to it is.
+    Sick,
+    /// The same request is already waiting for it.
+    Late,
+}
