@@ -3,3 +3,4 @@
 mod cases;
 mod every_operation;
 mod heavy_loads;
+mod slow_follower;
