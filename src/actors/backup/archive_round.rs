@@ -39,6 +39,9 @@ const LOG_BYTES: usize = 24 * 1024 * 1024;
 const BASE_BYTES: usize = 8 * 1024 * 1024;
 const BASE_TIME: Duration = Duration::from_secs(5);
 
+/// A round asks a sick member for no further page after this time.
+const SICK_TIME: Duration = Duration::from_secs(2);
+
 /// What came of a round.
 pub(super) struct RoundOutcome {
     /// The new head; `None` if another node has added a segment first.
@@ -62,7 +65,14 @@ pub(super) async fn run_round(
     let view = backups.view();
     let table_timeline = view.topology.timelines.of(table.id);
     let asking = ArchiveMembers { backups, members: backups.members(), table: &table, table_timeline, archive: id };
-    let Logs { mut round, pages, mut problem, are_all_logging } = asking.read_logs(&head).await;
+    // Only a round with time to spare empties the log of a sick member, which would overflow.
+    let has_sick_peer = view.reachable.iter().any(|node| !view.is_prompt(node));
+    let skips_sick = has_sick_peer && (is_waiting || heading.timeline.is_pressed(backups.parts.archive_interval, days));
+    let mut logs = asking.read_logs(&head, skips_sick).await;
+    if skips_sick && logs.round.absent().count() >= logs.round.w {
+        logs = asking.read_logs(&head, false).await;
+    }
+    let Logs { mut round, pages, mut problem, are_all_logging } = logs;
     if heading.dropped_ms.is_none() && heading.timeline.table_timeline() != table_timeline {
         // This node may be the one that is behind, unless enough members agree with it.
         if round.absent().count() >= round.w {
@@ -175,7 +185,7 @@ struct ArchiveMembers<'a> {
 }
 
 impl ArchiveMembers<'_> {
-    async fn read_logs(&self, head: &Head) -> Logs<'_> {
+    async fn read_logs(&self, head: &Head, skips_sick: bool) -> Logs<'_> {
         let view = self.backups.view();
         let mut w = view.quorum_for(Some(self.table)).w();
         if self.table.mode() != Mode::Siblings {
@@ -185,8 +195,8 @@ impl ArchiveMembers<'_> {
         let round = Round { began_ms, w, has_gap: head.damage.is_some(), ..Round::default() };
         let (mut logs, timeline) =
             (Logs { round, pages: Vec::new(), problem: None, are_all_logging: true }, &head.heading.timeline);
-        for (node, log) in self.members.iter().zip(join_all(self.members.iter().map(|node| self.read_log(node))).await)
-        {
+        let reads = self.members.iter().map(|node| self.read_log(node, skips_sick));
+        for (node, log) in self.members.iter().zip(join_all(reads).await) {
             let mut shown_ms = 0;
             match log {
                 Ok(mut log) => {
@@ -215,7 +225,12 @@ impl ArchiveMembers<'_> {
         logs
     }
 
-    async fn read_log(&self, node: &NodeId) -> Result<ChangePage, ArchiveError> {
+    async fn read_log(&self, node: &NodeId, skips_sick: bool) -> Result<ChangePage, ArchiveError> {
+        let is_prompt = self.backups.view().is_prompt(node);
+        if skips_sick && !is_prompt {
+            return Err(ArchiveError::Member { node: node.clone(), error: LinkError::TimedOut.into() });
+        }
+        let began = Instant::now();
         let (mut log, mut bytes) = (ChangePage::default(), 0);
         loop {
             let asked = ReadChanges {
@@ -234,7 +249,8 @@ impl ArchiveMembers<'_> {
             log.has_gap |= page.has_gap;
             log.is_unfilled |= page.is_unfilled;
             (log.more_from_ms, log.last_segment) = (page.more_from_ms, page.last_segment);
-            if log.more_from_ms.is_none() || bytes >= LOG_BYTES / self.members.len() {
+            let is_late = !is_prompt && began.elapsed() >= SICK_TIME;
+            if log.more_from_ms.is_none() || is_late || bytes >= LOG_BYTES / self.members.len() {
                 return Ok(log);
             }
         }

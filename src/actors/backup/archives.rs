@@ -354,6 +354,10 @@ async fn catch_up(
         && began.elapsed() + pause < CATCH_UP_MAX
     {
         sleep(pause).await;
+        // A round that is under way may wait for a sick member, so its time does not count.
+        let queued = Instant::now();
+        drop(backups.archive(archive.id).turn.lock().await);
+        began += queued.elapsed();
         // Ignore the error, because the existing segments can be restored from a full location.
         let Ok(has_more) = maintain_archive(backups, place, archive.id, true).await else { break };
         pause *= if has_more { 1 } else { 2 };

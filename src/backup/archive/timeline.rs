@@ -6,6 +6,7 @@
 //! round later, when the archive also has the causes of its changes: see `cut`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -202,13 +203,23 @@ impl Timeline {
         if let Some((_, cursor)) = &self.copying {
             return Some(cursor.clone());
         }
+        self.lacks_base(days).then(BaseCursor::default)
+    }
+
+    /// Whether a base has to be copied, or the last segment was more than `interval` behind.
+    pub(crate) fn is_pressed(&self, interval: Duration, days: u16) -> bool {
+        let lag = Duration::from_millis(self.written_ms.saturating_sub(self.complete_ms));
+        self.copying.is_some() || self.lacks_base(days) || lag > interval
+    }
+
+    fn lacks_base(&self, days: u16) -> bool {
         let serves = |Base { begin, end, closed_at, .. }: &Base| {
             closed_at.is_none()
                 && self.bytes - end.bytes < (end.bytes - begin.bytes).max(CHANGES_MIN_BYTES)
                 && self.segment - end.segment < SEGMENTS_MAX
                 && self.age_ms - end.age_ms < u64::from(days) * DAY_MS
         };
-        (!self.bases.last().is_some_and(serves)).then(BaseCursor::default)
+        !self.bases.last().is_some_and(serves)
     }
 
     /// Whether a member logged this change before a base that was copied without it. The base has

@@ -9,6 +9,8 @@ use super::backups::restart_with_a_backup_folder;
 use super::{assert_holds, plan};
 use crate::http::dynamodb::Operation;
 use crate::item::{Mode, TableName};
+use crate::messages::backup::BackupTask;
+use crate::sim::workloads::backup_tasks::{restored, run_task};
 use crate::sim::workloads::streams::{StreamWorkload, TABLE};
 use crate::sim::workloads::table_client::TableClient;
 use crate::sim::workloads::table_requests::Read;
@@ -135,4 +137,29 @@ fn a_backup_beside_a_sick_link_or_node_is_complete_and_hardly_delays_writes() {
             }
         });
     }
+}
+
+#[test]
+fn an_archive_is_begun_and_restored_without_waiting_for_a_sick_node() {
+    assert_holds(&even_plan(3), &async |scene| {
+        let _folder = restart_with_a_backup_folder(scene).await;
+        let table = table(scene, "things", Mode::Lww).await;
+        slow_links(scene, 2, &[0, 1]).await;
+        let mut rng = scene.fork_rng();
+        let archive = BackupTask::Archive { table: "things".to_owned(), days: Some(1) };
+        run_task(&scene.stage, &mut rng, 0, archive).await.unwrap().unwrap();
+        for _ in 0..ITEMS {
+            assert!(table.native_put(0).await);
+        }
+        let restore = BackupTask::RestoreTime {
+            table: "things".to_owned(),
+            at_ms: None,
+            target: "copy".to_owned(),
+            settings: None,
+            left_out: Vec::new(),
+        };
+        let is_whole =
+            async { restored(&scene.stage, &mut rng, restore, "copy").await.is_some_and(|items| items.len() == ITEMS) };
+        assert_within(Duration::from_secs(1), "a restore", is_whole).await;
+    });
 }
