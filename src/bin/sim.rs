@@ -15,7 +15,10 @@ use slipring::config::{Config, environment};
 use slipring::console::simulator;
 use slipring::dynamo::failure_detection::swim::DetectionSpeed;
 use slipring::sim::experiment::Experiment;
-use slipring::sim::{Cast, Defect, Delay, Plan, Report, SimError, measure_detection, run, run_plan, sweep_with};
+use slipring::sim::{
+    Cast, Defect, Delay, Plan, Report, SimError, measure_detection, measure_sickness, run, run_liveness, run_plan,
+    sweep_with,
+};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -69,6 +72,12 @@ enum Command {
         #[arg(long, default_value_t = 1.0)]
         lossy_hours: f64,
     },
+    /// Measure the service beside each kind of sick node or link, and beside a dead node
+    Sickness {
+        /// The seed: the same one gives the same outcome
+        #[arg(long, default_value_t = 1)]
+        seed: u64,
+    },
     /// Run one seed and print what happened
     Replay {
         /// The seed
@@ -119,10 +128,16 @@ struct Variant {
     /// Let an operator handle incidents by the manual: cancelled moves, lost nodes, full disks
     #[arg(long, conflicts_with_all = ["defect", "streams"])]
     operator: bool,
+    /// Run only the liveness phase, in which one node or link stays sick
+    #[arg(long, conflicts_with_all = ["defect", "streams", "operator"])]
+    liveness: bool,
 }
 
 impl Variant {
     fn run(&self, seed: u64) -> Result<Report, SimError> {
+        if self.liveness {
+            return run_liveness(seed);
+        }
         if self.operator {
             return run_plan(seed, &Plan::of_operator(seed));
         }
@@ -145,6 +160,7 @@ fn main() -> ExitCode {
             return experiment(&file, seed, json, plot.as_deref(), requests_max);
         }
         Command::Detection { nodes, deaths, lossy_hours } => detection(&nodes, deaths, lossy_hours),
+        Command::Sickness { seed } => sickness(seed),
         Command::Serve { listen } => return serve(listen),
         Command::Worker => return simulator::work(),
     };
@@ -234,6 +250,7 @@ impl Fuzz {
     fn run(&self) -> Result<bool, SimError> {
         let (mut run, mut violated) = (0_u64, 0_u64);
         let (mut writes, mut acknowledged, mut reads, mut simulated_ms) = (0, 0, 0, 0);
+        let (mut with_liveness, mut shed) = (0_u64, 0_u64);
         let seeds = self.first_seed..self.first_seed.saturating_add(self.seeds);
         let run_seed = |seed| self.variant.run(seed);
         sweep_with(seeds, self.threads, run_seed, |seed, report| {
@@ -242,6 +259,10 @@ impl Fuzz {
             acknowledged += report.acknowledged;
             reads += report.reads;
             simulated_ms += report.simulated_ms;
+            if let Some(comparison) = &report.liveness {
+                with_liveness += 1;
+                shed += u64::from(comparison.shed_after.is_some());
+            }
             let Some(first) = report.violations.first() else { return ControlFlow::Continue(()) };
             violated += 1;
             if self.keep_going {
@@ -254,7 +275,7 @@ impl Fuzz {
         let hours = simulated_ms as f64 / 3_600_000.0;
         println!(
             "{run} seeds from {}: {violated} with violations; {hours:.1} simulated hours; {writes} writes, {acknowledged} acknowledged, \
-             {reads} reads",
+             {reads} reads; {with_liveness} liveness phases, of which {shed} shed a node or a link",
             self.first_seed
         );
         Ok(violated == 0)
@@ -293,10 +314,20 @@ fn detection(nodes: &[usize], deaths: u64, lossy_hours: f64) -> Result<bool, Sim
     Ok(true)
 }
 
+fn sickness(seed: u64) -> Result<bool, SimError> {
+    for comparison in measure_sickness(seed) {
+        println!("{}", comparison?);
+    }
+    Ok(true)
+}
+
 fn replay(seed: u64, timeline: bool, variant: &Variant) -> Result<bool, SimError> {
     let report = variant.run(seed)?;
     println!("{:?}", report.plan);
     println!("{} writes, {} acknowledged, {} reads", report.writes, report.acknowledged, report.reads);
+    if let Some(comparison) = &report.liveness {
+        println!("{comparison}");
+    }
     if timeline {
         report.lines.iter().for_each(|line| println!("{line}"));
     }

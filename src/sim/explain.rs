@@ -32,6 +32,7 @@ impl Report {
             let _ = writeln!(text, "{line}");
         }
         let variant = match self.plan.defect {
+            None if self.liveness.is_some() => " --liveness",
             None if self.plan.has_operator => " --operator",
             None if self.plan.has_only_streams() => " --streams",
             _ => "",

@@ -10,7 +10,8 @@
 //!                         └─▶ Nemesis: injects faults, and heals them at the end
 //! ```
 //!
-//! In place of the nemesis and these workloads, a run may have an `operator`.
+//! In place of the nemesis and these workloads, a run may have an `operator`. In its `liveness`
+//! phase, one node or link of a new cluster stays sick.
 //!
 //! A run has one runtime and one thread. It uses no real clock, and all of its randomness comes
 //! from the seed. So the same seed gives the same trace.
@@ -20,6 +21,7 @@ mod detection;
 pub mod experiment;
 mod explain;
 mod history;
+mod liveness;
 mod nemesis;
 mod observed;
 mod operator;
@@ -33,8 +35,9 @@ mod world;
 
 pub use detection::{DetectionCost, measure_detection};
 pub use history::operations::Violation;
+pub use liveness::{Comparison, measure_sickness};
 pub use observed::{Cast, ObservedCluster, observe};
-pub use run::{Report, run, run_plan};
+pub use run::{Report, run, run_liveness, run_plan};
 pub use scene::{Ending, Scene, Visitor, play, play_with_seed};
 pub use sweep::{sweep, sweep_with};
 pub use workloads::session::Seen;

@@ -1,10 +1,8 @@
 //! One run, from its seed to its report. It injects faults, heals them, checks that the cluster
-//! serves again, and checks that no data was lost.
+//! serves again, and checks that no data was lost. Then its liveness phase follows.
 
-use std::cell::{Cell, RefCell};
 use std::path::Path;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 
 use rand::rngs::StdRng;
@@ -15,7 +13,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::checkers::disk_checker::{self, DiskChecker};
 use super::checkers::{indexes, leader_tables};
-use super::history::operations::{History, Violation};
+use super::history::operations::Violation;
+use super::liveness::{Comparison, Ward, compare_drawn};
 use super::nemesis::Nemesis;
 use super::operator::operate;
 use super::workloads::api_clients::ApiClients;
@@ -85,6 +84,8 @@ pub struct Report {
     pub violations: Vec<Violation>,
     /// The timeline.
     pub lines: Vec<Line>,
+    /// What the liveness phase has measured, if it was run.
+    pub liveness: Option<Comparison>,
 }
 
 /// Runs the plan of a seed, optionally with an injected defect. An error means that the setup
@@ -103,9 +104,39 @@ pub fn run(seed: u64, defect: Option<Defect>) -> Result<Report, SimError> {
         }
         Some(defect) if defect.concerns_operator() => plan = Plan { defect: Some(defect), ..Plan::of_operator(seed) },
         Some(defect) => defect.prepare(&mut plan),
-        None => plan = plan.with_slow_reads(seed),
+        None => return run_both_phases(seed, &plan.with_slow_reads(seed)),
     }
     run_plan(seed, &plan)
+}
+
+/// Each phase has its own cluster and timeline, so a phase that fails is reported alone.
+fn run_both_phases(seed: u64, plan: &Plan) -> Result<Report, SimError> {
+    let mut report = run_plan(seed, plan)?;
+    if !report.violations.is_empty() {
+        return Ok(report);
+    }
+    let second = run_liveness(seed)?;
+    if !second.violations.is_empty() {
+        return Ok(second);
+    }
+    report.trace_hash ^= second.trace_hash;
+    report.simulated_ms += second.simulated_ms;
+    report.events += second.events;
+    report.liveness = second.liveness;
+    Ok(report)
+}
+
+/// Runs only the liveness phase of a seed, exactly as [`run`] does.
+pub fn run_liveness(seed: u64) -> Result<Report, SimError> {
+    let plan = Plan::of_liveness(seed);
+    in_virtual_time(Box::pin(async {
+        let mut ward = Ward::open(seed, &plan, |_| {}).await?;
+        let comparison = compare_drawn(&mut ward).await;
+        ward.close().await;
+        let (writes, acknowledged, reads) = ward.clients.counts();
+        let report = report(seed, &plan, &ward.cluster, &ward.stage);
+        Ok(Report { writes, acknowledged, reads, liveness: Some(comparison), ..report })
+    }))?
 }
 
 /// Runs a plan. The seed decides everything that the plan leaves open. An error means that the
@@ -129,14 +160,14 @@ async fn simulate(seed: u64, plan: &Plan) -> Result<Report, SimError> {
         config.backup.archive_interval_s = 8;
     });
     if plan.has_operator {
-        let stage = set_stage(plan, &cluster, &network, &trace);
+        let stage = Stage::new(plan, &cluster, &network, &trace);
         let tally = operate(plan, &mut cluster, &stage, rng).await;
         let report = report(seed, plan, &cluster, &stage);
         return Ok(Report { writes: tally.writes, acknowledged: tally.acknowledged, reads: tally.reads, ..report });
     }
     (0..cluster.count()).for_each(|at| cluster.start(at));
     sleep(SETTLING).await;
-    let stage = set_stage(plan, &cluster, &network, &trace);
+    let stage = Stage::new(plan, &cluster, &network, &trace);
     let others =
         (!plan.has_only_streams()).then(|| Clients::start(seed, plan, &cluster, &stage, backups.path(), &mut rng));
     let membership = MembershipWorkload::new(stage.clone(), plan, fork_rng(&mut rng));
@@ -244,19 +275,6 @@ impl Clients {
         if let Some(point_in_time) = self.point_in_time {
             concluded(point_in_time, stage, "a point-in-time restore", PointInTimeWorkload::conclude).await;
         }
-    }
-}
-
-fn set_stage(plan: &Plan, cluster: &Cluster, network: &Network, trace: &Trace) -> Stage {
-    Stage {
-        network: network.clone(),
-        addresses: cluster.addresses(),
-        ring: Arc::new(cluster.ring().clone()),
-        roster: cluster.roster().clone(),
-        history: Rc::new(RefCell::new(History::new(plan.promises()))),
-        trace: trace.clone(),
-        at_rest: Rc::new(Cell::new(false)),
-        over: Rc::new(Cell::new(false)),
     }
 }
 
@@ -407,5 +425,6 @@ fn report(seed: u64, plan: &Plan, cluster: &Cluster, stage: &Stage) -> Report {
         reads,
         violations: history.violations().iter().cloned().chain(broken).collect(),
         lines: stage.trace.lines(),
+        liveness: None,
     }
 }

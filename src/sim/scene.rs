@@ -1,9 +1,7 @@
 //! A scripted run. It has the same cluster, clients and invariants as a random run, but a script
 //! decides what happens when.
 
-use std::cell::{Cell, RefCell};
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 
 use rand::rngs::StdRng;
@@ -12,7 +10,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
 use super::checkers::disk_checker::DiskChecker;
-use super::history::operations::{History, Violation};
+use super::history::operations::Violation;
 use super::run::compare;
 use super::workloads::key_value::KeyValueClient;
 use super::workloads::session::{Seen, Session, Value};
@@ -92,18 +90,8 @@ impl Scene {
         network.forge(plan.defect.and_then(Defect::forger));
         let mut cluster = Cluster::found_at_level(level, plan, &network, &trace, fork_rng(&mut rng))?;
         (0..cluster.count()).for_each(|at| cluster.start(at));
-        let history = Rc::new(RefCell::new(History::new(plan.promises())));
-        let stage = Stage {
-            network: network.clone(),
-            addresses: cluster.addresses(),
-            ring: Arc::new(cluster.ring().clone()),
-            roster: cluster.roster().clone(),
-            history: Rc::clone(&history),
-            trace: trace.clone(),
-            at_rest: Rc::new(Cell::new(false)),
-            over: Rc::new(Cell::new(false)),
-        };
-        let disk_checker = DiskChecker::new(plan, history, trace);
+        let stage = Stage::new(plan, &cluster, &network, &trace);
+        let disk_checker = DiskChecker::new(plan, Rc::clone(&stage.history), trace);
         Ok(Self { plan: plan.clone(), network, cluster, disk_checker, stage, clients: Vec::new(), rng })
     }
 

@@ -11,6 +11,7 @@ mod indexes;
 mod linearizability;
 mod moves;
 mod replication;
+mod sickness;
 mod slow_followers;
 mod streams;
 mod triggers;

@@ -162,7 +162,7 @@ impl BackupWorkload {
 }
 
 /// The items of each table of a backup.
-pub(super) fn read(folder: &Path, name: &str) -> Result<BTreeMap<String, Vec<Item>>, String> {
+pub(crate) fn read(folder: &Path, name: &str) -> Result<BTreeMap<String, Vec<Item>>, String> {
     let name: BackupName = name.parse().map_err(|_| "its name".to_owned())?;
     let text = |error: FolderError| error.to_string();
     let folder = Folder::open(folder).map_err(text)?;

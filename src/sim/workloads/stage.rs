@@ -11,8 +11,10 @@ use crate::client::{CallError, Client, ConnectOptions};
 use crate::dynamo::ring::Ring;
 use crate::item::TableSchema;
 use crate::sim::history::operations::History;
+use crate::sim::world::cluster::Cluster;
 use crate::sim::world::network::Network;
 use crate::sim::world::roster::Roster;
+use crate::sim::world::swarm::Plan;
 use crate::sim::world::trace::Trace;
 use crate::wire::handshake::Role;
 use crate::wire::operation::BridgeRequest;
@@ -40,6 +42,19 @@ pub struct Stage {
 }
 
 impl Stage {
+    pub(crate) fn new(plan: &Plan, cluster: &Cluster, network: &Network, trace: &Trace) -> Self {
+        Self {
+            network: network.clone(),
+            addresses: cluster.addresses(),
+            ring: Arc::new(cluster.ring().clone()),
+            roster: cluster.roster().clone(),
+            history: Rc::new(RefCell::new(History::new(plan.promises()))),
+            trace: trace.clone(),
+            at_rest: Rc::new(Cell::new(false)),
+            over: Rc::new(Cell::new(false)),
+        }
+    }
+
     /// Sends a request to a node in the admin role. Returns `None` if nothing was sent.
     pub(crate) async fn ask<M: BridgeRequest>(
         &self,

@@ -429,7 +429,7 @@ impl StreamWorkload {
     }
 }
 
-fn arn(stream: &Stream) -> String {
+pub(crate) fn arn(stream: &Stream) -> String {
     let label = utc(stream.settings.created_ms);
     format!("arn:aws:dynamodb:us-east-1:000000000000:table/{TABLE}/stream/{}", label.trim_end_matches('Z'))
 }

@@ -77,6 +77,10 @@ struct Call {
 }
 
 impl ApiPort {
+    pub(crate) fn view(&self) -> Arc<View> {
+        Arc::clone(&self.views.borrow())
+    }
+
     /// Whether the worker knows this table.
     ///
     /// Clients ask this first. Requests for an unknown table wait on a `watch` channel, which wakes

@@ -111,11 +111,22 @@ impl Storage for Device {
 pub(crate) struct DiskFaults {
     pub(crate) slow: AtomicBool,
     pub(crate) unreadable: AtomicBool,
+    pub(crate) added_sync_ms: AtomicU64,
+    pub(crate) added_read_ms: AtomicU64,
 }
 
 impl DiskFaults {
-    /// Returns how many times longer than usual the disk takes.
-    pub(crate) fn slowness(&self) -> u64 {
+    /// Returns how long a sync takes now.
+    pub(crate) fn sync_ms(&self, usual_ms: u64) -> u64 {
+        usual_ms * self.slowness() + self.added_sync_ms.load(Ordering::Relaxed)
+    }
+
+    /// Returns how long a read takes now.
+    pub(crate) fn read_ms(&self, usual_ms: u64) -> u64 {
+        usual_ms * self.slowness() + self.added_read_ms.load(Ordering::Relaxed)
+    }
+
+    fn slowness(&self) -> u64 {
         if self.slow.load(Ordering::Relaxed) { SLOWNESS } else { 1 }
     }
 

@@ -14,6 +14,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::sleep;
 
+use super::accesses::Accesses;
 use super::defect::Defect;
 use super::delay::Delay;
 use super::device::{Device, DiskFaults};
@@ -69,7 +70,9 @@ impl Disk {
     pub(crate) fn open(&self, seed: u64) -> (SimulatedCommit, DiskWriter) {
         let (queue, waiting) = unbounded_channel();
         let record_commits = Arc::default();
+        let syncs = Accesses::default();
         let writer = DiskWriter {
+            syncs: syncs.clone(),
             record_commits: Arc::clone(&record_commits),
             storage: self.storage.clone(),
             writing: Arc::clone(&self.writing),
@@ -82,7 +85,7 @@ impl Disk {
             waiting,
             rng: StdRng::seed_from_u64(seed),
         };
-        (SimulatedCommit { queue, record_commits }, writer)
+        (SimulatedCommit { queue, record_commits, syncs }, writer)
     }
 
     /// Returns the disk as a process reads it.
@@ -98,12 +101,23 @@ impl Disk {
     /// Returns the readers of a process, whose reads of `storage` take this long.
     pub(crate) fn slow_readers(&self, storage: &Arc<dyn Storage>, latency: Delay, seed: u64) -> Arc<dyn Readers> {
         let (storage, faults) = (Arc::clone(storage), Arc::clone(&self.faults));
-        Arc::new(SimulatedReaders { storage, faults, latency, rng: Mutex::new(StdRng::seed_from_u64(seed)) })
+        let rng = Mutex::new(StdRng::seed_from_u64(seed));
+        Arc::new(SimulatedReaders { storage, faults, latency, rng, for_requests: Accesses::default() })
     }
 
     /// While `slow` is set, reads and writes take a hundred times as long.
     pub fn set_slow(&self, slow: bool) {
         self.faults.slow.store(slow, Ordering::Relaxed);
+    }
+
+    /// Makes each sync take this much longer than usual.
+    pub(super) fn delay_syncs(&self, added_ms: u64) {
+        self.faults.added_sync_ms.store(added_ms, Ordering::Relaxed);
+    }
+
+    /// Makes each read take this much longer than usual, if the plan lets reads take time.
+    pub(super) fn delay_reads(&self, added_ms: u64) {
+        self.faults.added_read_ms.store(added_ms, Ordering::Relaxed);
     }
 
     /// While `unreadable` is set, reads fail.
@@ -132,12 +146,17 @@ impl Disk {
 pub(crate) struct SimulatedCommit {
     queue: UnboundedSender<Waiting>,
     record_commits: Arc<AtomicU64>,
+    syncs: Accesses,
 }
 
 impl CommitterSource for SimulatedCommit {
     fn committer(&self, sink: OutcomeSink) -> Box<dyn Committer> {
         let submitter = Arc::new(Submitter { sink: Mutex::new(sink), backlog_bytes: AtomicUsize::new(0) });
         Box::new(SimulatedCommitter { queue: self.queue.clone(), submitter })
+    }
+
+    fn current_write(&self) -> Option<Duration> {
+        self.syncs.longest()
     }
 
     fn record_commits(&self) -> u64 {
@@ -188,6 +207,7 @@ pub(crate) struct DiskWriter {
     held_back: Option<Waiting>,
     waiting: UnboundedReceiver<Waiting>,
     record_commits: Arc<AtomicU64>,
+    syncs: Accesses,
     rng: StdRng,
 }
 
@@ -278,7 +298,8 @@ impl DiskWriter {
     async fn rest(&mut self) {
         let DiskHabits { latency_min_ms, latency_max_ms, .. } = self.habits;
         let usual_ms = self.rng.random_range(latency_min_ms..=latency_max_ms);
-        sleep(Duration::from_millis(usual_ms * self.faults.slowness())).await;
+        let _running = self.syncs.begin();
+        sleep(Duration::from_millis(self.faults.sync_ms(usual_ms))).await;
     }
 }
 

@@ -1,6 +1,7 @@
 //! The simulated world: processes, their disks and clocks, the network between them, and the faults
 //! that a seed picks for them.
 
+mod accesses;
 pub(super) mod api_port;
 pub(super) mod clock;
 pub(super) mod cluster;
@@ -20,6 +21,7 @@ pub(super) mod process;
 mod readers;
 pub(crate) mod receiver;
 pub(super) mod roster;
+pub(super) mod sickness;
 pub(super) mod stream;
 pub(super) mod swarm;
 pub(super) mod trace;

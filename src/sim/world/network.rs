@@ -33,6 +33,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The first retransmission timeout. It doubles with each further loss, as with TCP.
 const RETRANSMISSION_MIN: Duration = Duration::from_millis(200);
+const RETRANSMISSION_MAX: Duration = Duration::from_secs(120);
 
 /// How many times longer the delays of a slow link are.
 const SLOWNESS: u32 = 100;
@@ -49,12 +50,22 @@ pub(crate) trait CostModel: Send {
     fn done(&mut self, at: &str, arrived: Instant, bytes: &[u8]) -> Instant;
 }
 
+/// What makes a directed link worse than the others.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Impairment {
+    pub(super) added_delay: Duration,
+    pub(super) loss_percent: u32,
+    /// The bandwidth of each connection. As with TCP, a busy one does not starve a quiet one.
+    pub(super) bytes_per_s: Option<u32>,
+}
+
 /// The state of one directed link.
 #[derive(Clone, Copy, Debug, Default)]
 struct Link {
     cut: bool,
     /// How many times longer than usual its delays are.
     slowness: Option<u32>,
+    impairment: Impairment,
     frames: FrameFaults,
     refused: bool,
 }
@@ -65,6 +76,8 @@ struct Pipe {
     /// Each chunk has the instant at which it is due.
     chunks: VecDeque<(Instant, Bytes)>,
     last_due: Option<Instant>,
+    /// When the bytes that wait for bandwidth will have been sent.
+    busy_until: Option<Instant>,
     /// Whether the front chunk's due time already includes the reader's processing time.
     front_is_known: bool,
     /// If the writer has closed the pipe, the instant at which the reader sees that.
@@ -231,6 +244,11 @@ impl Network {
         self.lock().link(from, to).slowness = Some(factor);
     }
 
+    /// Impairs the link from `from` to `to` until it is healed.
+    pub(super) fn impair(&self, from: &str, to: &str, impairment: Impairment) {
+        self.lock().link(from, to).impairment = impairment;
+    }
+
     /// Drops, duplicates and delays frames from `from` to `to` until the link is healed.
     pub fn garble(&self, from: &str, to: &str, faults: FrameFaults) {
         self.lock().link(from, to).frames = faults;
@@ -369,6 +387,16 @@ fn wake(state: MutexGuard<'_, State>, readers: impl IntoIterator<Item = Waker>) 
 }
 
 impl Pipe {
+    /// Queues `bytes` for sending, and returns when the last of them leaves.
+    fn transmit(&mut self, bytes: usize, bytes_per_s: Option<u32>) -> Instant {
+        let now = Instant::now();
+        let Some(bytes_per_s) = bytes_per_s else { return now };
+        let begins = self.busy_until.unwrap_or(now).max(now);
+        let ends = begins + Duration::from_secs(bytes as u64) / bytes_per_s;
+        self.busy_until = Some(ends);
+        ends
+    }
+
     fn keep_front(&mut self, rng: &mut StdRng) {
         let kept = rng.random_range(0..=self.chunks.len());
         self.chunks.truncate(kept);
@@ -385,12 +413,14 @@ impl State {
     }
 
     fn delay(&mut self, from: &str, to: &str, is_reply: bool) -> Duration {
-        let slowness = self.link(from, to).slowness.unwrap_or(1);
-        let lost = self.retransmissions();
+        let Link { slowness, impairment, .. } = *self.link(from, to);
+        let slowness = slowness.unwrap_or(1);
+        let loss_percent = self.loss_percent.max(impairment.loss_percent);
+        let added = impairment.added_delay + self.retransmissions(loss_percent);
         if let Some(physics) = &mut self.physics {
-            return physics.delay(&mut self.rng, from, to, is_reply) * slowness + lost;
+            return physics.delay(&mut self.rng, from, to, is_reply) * slowness + added;
         }
-        Duration::from_millis(self.spread.draw(self.delay, &mut self.rng) * u64::from(slowness)) + lost
+        Duration::from_millis(self.spread.draw(self.delay, &mut self.rng) * u64::from(slowness)) + added
     }
 
     /// Applies frame faults to written bytes. Returns `None` unless both ends are nodes.
@@ -408,11 +438,11 @@ impl State {
         Some(framer.pass(bytes, faults, self.forger, &mut self.rng).freeze())
     }
 
-    fn retransmissions(&mut self) -> Duration {
+    fn retransmissions(&mut self, loss_percent: u32) -> Duration {
         let (mut waited, mut next) = (Duration::ZERO, RETRANSMISSION_MIN);
-        while self.loss_percent > 0 && self.rng.random_ratio(self.loss_percent, 100) {
+        while loss_percent > 0 && self.rng.random_ratio(loss_percent, 100) {
             waited += next;
-            next *= 2;
+            next = RETRANSMISSION_MAX.min(next * 2);
         }
         waited
     }
@@ -430,10 +460,12 @@ impl State {
     }
 
     /// Returns when the next bytes of this pipe are due, which is never before earlier bytes.
-    fn due(&mut self, id: u64, side: usize) -> Option<Instant> {
+    fn due(&mut self, id: u64, side: usize, bytes: usize) -> Option<Instant> {
         let [from, to] = self.connections.get(&id)?.direction(side);
-        let due = Instant::now() + self.delay(&from, &to, side == 1);
+        let delay = self.delay(&from, &to, side == 1);
+        let bytes_per_s = self.links.get(&(from, to)).and_then(|link| link.impairment.bytes_per_s);
         let pipe = &mut self.connections.get_mut(&id)?.pipes[side];
+        let due = pipe.transmit(bytes, bytes_per_s) + delay;
         let due = pipe.last_due.map_or(due, |last| last.max(due));
         pipe.last_due = Some(due);
         Some(due)
@@ -445,7 +477,7 @@ impl State {
             return Err(io::ErrorKind::BrokenPipe.into());
         }
         for piece in pieces.into_iter().filter(|piece| !piece.is_empty()) {
-            let due = self.due(id, side);
+            let due = self.due(id, side, piece.len());
             if let (Some(due), Some(connection)) = (due, self.connections.get_mut(&id)) {
                 connection.pipes[side].chunks.push_back((due, Bytes::copy_from_slice(piece)));
             }
@@ -457,7 +489,7 @@ impl State {
         let usable = self.connections.get(&id).is_some_and(|connection| {
             connection.open[side] && !connection.reset && connection.pipes[side].closed.is_none()
         });
-        let due = if usable { self.due(id, side) } else { None };
+        let due = if usable { self.due(id, side, 0) } else { None };
         let pipe = &mut self.connections.get_mut(&id)?.pipes[side];
         pipe.closed = pipe.closed.or(due);
         pipe.reader.take()

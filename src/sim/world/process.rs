@@ -171,6 +171,15 @@ impl Process {
         changed
     }
 
+    /// Returns a function that suspends or resumes the process, for use in another task.
+    pub(super) fn pause_switch(&self) -> impl Fn(bool) + use<> {
+        let steering = Rc::clone(&self.steering);
+        move |paused| {
+            steering.paused.set(paused);
+            steering.wake();
+        }
+    }
+
     /// Returns the actors of the first worker.
     #[cfg(test)]
     pub(crate) fn actors(&self) -> Actors {

@@ -8,6 +8,7 @@ use rand::RngExt as _;
 use rand::rngs::StdRng;
 use tokio::time::sleep;
 
+use super::accesses::Accesses;
 use super::delay::Delay;
 use super::device::DiskFaults;
 use crate::storage::{Priority, ReadJob, Readers, Storage};
@@ -18,19 +19,26 @@ pub(super) struct SimulatedReaders {
     pub(super) faults: Arc<DiskFaults>,
     pub(super) latency: Delay,
     pub(super) rng: Mutex<StdRng>,
+    pub(super) for_requests: Accesses,
 }
 
 impl Readers for SimulatedReaders {
-    fn submit(&self, _: Priority, job: ReadJob) {
+    fn submit(&self, priority: Priority, job: ReadJob) {
         let mut rng = self.rng.lock().unwrap_or_else(PoisonError::into_inner);
-        let total_ms = rng.random_range(self.latency.min_ms..=self.latency.max_ms) * self.faults.slowness();
+        let total_ms = self.faults.read_ms(rng.random_range(self.latency.min_ms..=self.latency.max_ms));
         let (before_ms, storage) = (rng.random_range(0..=total_ms), Arc::clone(&self.storage));
+        let running = (priority == Priority::Request).then(|| self.for_requests.begin());
         // The task belongs to the calling process, so it pauses and dies with it.
         tokio::task::spawn_local(async move {
             sleep(Duration::from_millis(before_ms)).await;
             let deliver = job(storage.as_ref());
             sleep(Duration::from_millis(total_ms - before_ms)).await;
             deliver();
+            drop(running);
         });
+    }
+
+    fn longest_read(&self) -> Option<Duration> {
+        self.for_requests.longest()
     }
 }

@@ -21,6 +21,9 @@ const PARTITIONS: u32 = 64;
 /// An operator probes every partition after each incident, so that ring is smaller still.
 const OPERATOR_PARTITIONS: u32 = 16;
 
+/// The liveness phase is short, and has to touch all partitions too.
+const LIVENESS_PARTITIONS: u32 = 16;
+
 /// The machines that an operator can add. None is used twice.
 const OPERATOR_SPARES: usize = 16;
 
@@ -265,6 +268,17 @@ impl Plan {
             has_operator: true,
             ..Self::drawn_from(seed)
         }
+    }
+
+    /// The plan of a seed's liveness phase. It has the seed's nodes, links, disks and quorums,
+    /// unless N is so small that no node can be spared.
+    pub(crate) fn of_liveness(seed: u64) -> Self {
+        let drawn = Self::drawn_from(seed).with_slow_reads(seed).without_moves();
+        // With other quorums, some reads or writes need every replica, sick or dead.
+        let n = drawn.n.max(3);
+        let (r, w) = (n / 2 + 1, n / 2 + 1);
+        let streams = StreamPlan { shards: 2, retention_s: TOMBSTONES_KEPT_S, shard_lifetime_s: 0, is_alone: true };
+        Self { n, r, w, partitions: LIVENESS_PARTITIONS, faults: Vec::new(), streams: Some(streams), ..drawn }
     }
 
     /// Whether the run has only the clients of a stream.

@@ -454,6 +454,10 @@ impl Cluster {
         }
     }
 
+    pub(super) fn process(&self, at: usize) -> Option<&Process> {
+        self.nodes[at].process.as_ref()
+    }
+
     #[must_use]
     pub fn clock(&self, at: usize) -> &NodeClock {
         &self.nodes[at].clock
