@@ -270,8 +270,7 @@ impl Plan {
         }
     }
 
-    /// The plan of a seed's liveness phase. It has the seed's nodes, links, disks and quorums,
-    /// unless N is so small that no node can be spared.
+    /// The plan of a seed's liveness phase. It has the seed's nodes, links and disks.
     pub(crate) fn of_liveness(seed: u64) -> Self {
         let drawn = Self::drawn_from(seed).with_slow_reads(seed).without_moves();
         // With other quorums, some reads or writes need every replica, sick or dead.
