@@ -7,6 +7,7 @@ use std::time::Duration;
 use actix::Recipient;
 
 use super::cluster_time::ClusterTime;
+use super::health::disk_health::DiskHealth;
 use crate::actors::archive_backlog::ArchiveBacklog;
 use crate::actors::backup::blocking::Blocking;
 use crate::actors::bridge::bridge_listener::ConnectedPeers;
@@ -50,6 +51,8 @@ pub struct Blueprint {
     pub readers: Option<Arc<dyn Readers>>,
     /// For writes.
     pub commit: Arc<dyn CommitterSource>,
+    /// Where the shards report how their reads have gone.
+    pub disk_health: Arc<DiskHealth>,
     /// The wall clock, corrected by `time`.
     pub wall: WallClock,
     /// Compares this node's clock with those of its peers.

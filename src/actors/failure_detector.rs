@@ -9,23 +9,26 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use actix::{Actor, Addr, AsyncContext, Context, Handler, Recipient};
+use actix::{Actor, Addr, AsyncContext, Context, Handler, MessageResult, Recipient};
 use bytes::{Bytes, BytesMut};
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
+use crate::calendar::millis;
 use crate::dynamo::failure_detection::link_matrix::{LinkMatrix, LinkRow, ROW_INTERVAL};
 use crate::dynamo::failure_detection::own_time::{OwnTime, TICK};
 use crate::dynamo::failure_detection::standing::Standings;
 use crate::dynamo::failure_detection::swim::{DetectionSpeed, Effects, Life, PeerState, Swim, Transition};
+use crate::dynamo::health::LinkWatch;
 use crate::dynamo::node_id::NodeId;
 use crate::messages::LinkError;
 use crate::messages::admin::AdminError;
 use crate::messages::cluster::{LinksChanged, PeerDown, PeerUp, ViewChanged};
 use crate::messages::detection::{
-    DescribeLinks, FollowSilence, Gossip, GossipAnswered, LinkMeasured, Rumours, SilenceChanged, StandingChanged,
+    DescribeLinks, FollowSilence, Gossip, GossipAnswered, LinkMeasured, Rumours, SampleLinks, SilenceChanged,
+    StandingChanged,
 };
 use crate::messages::together::{Answers, Together};
 use crate::metrics::Metrics;
@@ -60,6 +63,7 @@ pub struct FailureDetector {
     swim: Swim,
     standings: Standings,
     matrix: LinkMatrix,
+    watches: BTreeMap<NodeId, LinkWatch>,
     /// How many rows of the link matrix this process has published, and when the next is due.
     rows: u64,
     row_due: Duration,
@@ -80,6 +84,7 @@ impl FailureDetector {
             swim: Swim::new(parts.own.clone(), parts.members.clone(), parts.speed, rng),
             standings: Standings::new(peers, parts.control_thread + 1),
             matrix: LinkMatrix::default(),
+            watches: BTreeMap::new(),
             rows: 0,
             row_due: Duration::ZERO,
             stalls: 0,
@@ -100,6 +105,7 @@ impl FailureDetector {
         let peers = members.iter().filter(|node| **node != self.parts.own.node).cloned().collect();
         self.standings.follow(&peers);
         self.matrix.follow(members);
+        self.watches.retain(|node, _| members.contains(node));
         let effects = self.swim.follow(members.clone());
         self.apply_effects(effects, None, own);
     }
@@ -272,6 +278,9 @@ impl Handler<PeerUp> for FailureDetector {
     fn handle(&mut self, PeerUp { node, worker }: PeerUp, ctx: &mut Self::Context) {
         self.standings.link_changed(&node, worker, true, self.now());
         self.publish_silence();
+        if self.standings.is_connected(&node) {
+            self.watches.entry(node.clone()).or_default().connected(millis(self.began.elapsed()));
+        }
         if worker == self.parts.control_thread {
             let effects = self.swim.introduce_to(&node);
             self.apply_effects(effects, None, &ctx.address());
@@ -283,7 +292,10 @@ impl Handler<PeerUp> for FailureDetector {
 impl Handler<PeerDown> for FailureDetector {
     type Result = ();
 
-    fn handle(&mut self, PeerDown { node, worker }: PeerDown, _: &mut Self::Context) {
+    fn handle(&mut self, PeerDown { node, worker, is_planned }: PeerDown, _: &mut Self::Context) {
+        if let Some(watch) = self.watches.get_mut(&node) {
+            watch.disconnected(is_planned, millis(self.began.elapsed()));
+        }
         self.standings.link_changed(&node, worker, false, self.now());
         self.publish();
     }
@@ -294,11 +306,32 @@ impl Handler<LinkMeasured> for FailureDetector {
 
     /// The control thread's link represents all links to a peer, because they share a network path.
     fn handle(&mut self, LinkMeasured { node, worker, quality }: LinkMeasured, _: &mut Self::Context) {
+        if let Some(watch) = self.watches.get_mut(&node) {
+            if worker == self.parts.control_thread {
+                watch.control_pinged(quality.longest_wait, quality.is_silent, millis(self.began.elapsed()));
+            } else {
+                watch.worker_pinged(quality.longest_wait, quality.bytes);
+            }
+        }
         if worker == self.parts.control_thread && self.parts.members.contains(&node) {
             self.parts.metrics.detection.link_measured(&node, quality);
             self.standings.measured(&node, quality);
             self.publish_silence();
         }
+    }
+}
+
+impl Handler<SampleLinks> for FailureDetector {
+    type Result = MessageResult<SampleLinks>;
+
+    fn handle(&mut self, _: SampleLinks, _: &mut Self::Context) -> Self::Result {
+        let now_ms = millis(self.now());
+        let mut links = BTreeMap::new();
+        for (node, state) in self.standings.states() {
+            let vitals = self.watches.entry(node.clone()).or_default().report(state != PeerState::Down, now_ms);
+            links.extend(vitals.map(|vitals| (node.clone(), vitals)));
+        }
+        MessageResult(links)
     }
 }
 
@@ -482,7 +515,7 @@ mod tests {
             ["a", "b"].iter().for_each(|name| world.see(name, &["a", "b"]));
             sleep(Duration::from_millis(100)).await;
             let before = world.heard["a"].borrow().len();
-            world.detectors["a"].do_send(PeerDown { node: node("c"), worker: 0 });
+            world.detectors["a"].do_send(PeerDown { node: node("c"), worker: 0, is_planned: false });
             world.detectors["a"].do_send(LinkMeasured { node: node("c"), worker: 0, quality: Default::default() });
             sleep(Duration::from_secs(20)).await;
             assert_eq!(world.heard["a"].borrow().len(), before, "{:?}", world.heard["a"].borrow());

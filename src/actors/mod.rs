@@ -17,6 +17,7 @@ mod disk_usage;
 pub mod expiry;
 pub mod failure_detector;
 pub mod gathering;
+pub mod health;
 pub mod hints;
 mod history;
 pub mod indexes;

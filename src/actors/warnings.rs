@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::health::sickness;
 use crate::calendar::{millis, utc};
 use crate::dynamo::failure_detection::lives::Double;
 use crate::dynamo::load::Balance;
@@ -52,6 +53,7 @@ impl Observations {
         let mut all = Vec::new();
         all.extend(coded(WarningCode::NodesUnreachable, warning_of_members(view)));
         all.extend(isolation(view));
+        all.extend(sickness::warnings(view));
         all.extend(metrics.recovery.warnings());
         all.extend(coded(WarningCode::RolledBack, self.rolled_back.iter().map(warning_of_rollback)));
         all.extend(coded(WarningCode::WritesLost, warning_of_timeline(view, self.now_ms)));
@@ -144,7 +146,7 @@ fn warnings_of_ring(view: &View) -> Vec<Warning> {
         warnings.push(WarningCode::PartitionsMoving.says(format!("{left} {partitions_are} moving: see `tasks`")));
     }
     if !view.topology.substitutes().is_empty() {
-        let message = "some partitions have substitute leaders, because links are down: see `links`";
+        let message = "some partitions have substitute leaders, because links are down or nodes are sick: see `links`";
         warnings.push(WarningCode::SubstituteLeaders.says(message));
     }
     warnings

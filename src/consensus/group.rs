@@ -147,6 +147,8 @@ pub struct LogGroup {
     candidates: Vec<Message>,
     /// For how many more ticks the election timeout is short.
     hurried_ticks: usize,
+    /// Whether this member leaves campaigns to the others. It still votes.
+    stands_aside: bool,
     /// The reads that a majority has confirmed, each with the index that it must see.
     confirmed_reads: Vec<raft::ReadState>,
 }
@@ -201,6 +203,7 @@ impl LogGroup {
             inquiry,
             candidates,
             hurried_ticks: 0,
+            stands_aside: false,
             confirmed_reads: Vec::new(),
         };
         group.draw_timeout();
@@ -227,6 +230,11 @@ impl LogGroup {
         }
     }
 
+    /// Says whether this member leaves campaigns to the others.
+    pub(crate) fn stand_aside(&mut self, stands_aside: bool) {
+        self.stands_aside = stands_aside;
+    }
+
     /// Advances time by one tick.
     pub fn tick(&mut self) {
         self.hurried_ticks = self.hurried_ticks.saturating_sub(1);
@@ -247,7 +255,7 @@ impl LogGroup {
         // once, so its entries must be written too. Vote requests have to wait for the disk anyway.
         let waits_for_disk = !self.outstanding.is_empty();
         // `raft` would let a learner believe in its last leader for ever.
-        if waits_for_disk || !self.node.raft.promotable() || !self.inquiry.allows(self.end()) {
+        if waits_for_disk || self.stands_aside || !self.node.raft.promotable() || !self.inquiry.allows(self.end()) {
             self.tick_without_campaigning();
         } else if self.electorate().voters == [self.id] {
             // No other member could lead. An error means that the log holds a membership change

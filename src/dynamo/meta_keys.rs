@@ -16,6 +16,7 @@ keys! {
     CENSUS_JOURNAL = b"census/journal/",
     CENSUS_TALLIES = b"census/tally/",
     CHANGE_LOG = b"changes/",
+    DISK_PROBE = b"disk_probe",
     GARBAGE = b"garbage/",
     LOST_HINTS = b"hints_dirty/",
     CLOCK_CEILINGS = b"hlc_ceiling/",

@@ -9,10 +9,11 @@ use actix_web::{HttpResponse, web};
 use serde_json::json;
 use tokio::sync::watch;
 
+use crate::actors::health::sickness::unreadiness;
 use crate::actors::warnings::isolation;
 use crate::messages::cluster::View;
 use crate::messages::health::{Warning, WarningCode};
-use crate::metrics::{Metrics, ReadMetrics, RecoveryMetrics};
+use crate::metrics::{Metrics, RecoveryMetrics};
 
 /// Whether the node is serving and, if not, what it is waiting for.
 #[derive(Clone, Default)]
@@ -20,8 +21,6 @@ pub struct Health {
     waiting_for: Arc<Mutex<Option<String>>>,
     stopping: Arc<AtomicBool>,
     asked: Arc<Mutex<Option<Instant>>>,
-    /// Tells whether the disk is stalled.
-    reads: ReadMetrics,
     recovery: RecoveryMetrics,
     connecting: Arc<AtomicBool>,
     views: Arc<OnceLock<watch::Receiver<Arc<View>>>>,
@@ -56,7 +55,7 @@ impl Health {
     }
 
     pub(super) fn with_metrics(self, metrics: &Metrics) -> Self {
-        Self { reads: metrics.reads.clone(), recovery: metrics.recovery.clone(), ..self }
+        Self { recovery: metrics.recovery.clone(), ..self }
     }
 
     /// From now on, the node is ready only while it reaches enough members.
@@ -79,8 +78,8 @@ impl Health {
         if self.stopping.load(Ordering::Relaxed) {
             return Some(WarningCode::Stopping.says("it is stopping"));
         }
-        if self.reads.is_disk_stalled() {
-            return Some(WarningCode::DiskStalled.says("its disk is stalled"));
+        if let Some(stall) = self.sickness().filter(|warning| warning.code == WarningCode::DiskStalled) {
+            return Some(stall);
         }
         let waiting_for = self.waiting_for.lock().unwrap_or_else(PoisonError::into_inner);
         waiting_for.as_ref().map(|what| WarningCode::Starting.says(what))
@@ -95,7 +94,11 @@ impl Health {
             return Some(WarningCode::Connecting.says("it is connecting with the other members"));
         }
         let view = Arc::clone(&self.views.get()?.borrow());
-        isolation(&view)
+        isolation(&view).or_else(|| self.sickness())
+    }
+
+    fn sickness(&self) -> Option<Warning> {
+        unreadiness(&self.views.get()?.borrow())
     }
 }
 
@@ -106,6 +109,7 @@ pub(super) async fn show_readiness(health: web::Data<Health>) -> HttpResponse {
     };
     HttpResponse::ServiceUnavailable().json(match code {
         WarningCode::Starting => json!({ "status": code, "waiting_for": message }),
+        WarningCode::NodeSick => json!({ "status": code, "reason": message }),
         _ => json!({ "status": code }),
     })
 }

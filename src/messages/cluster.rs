@@ -168,6 +168,12 @@ impl View {
         best.filter(|relay| !self.avoids(relay) && !self.diagnosis.avoids(relay, target))
     }
 
+    /// Whether the members that are reachable and not sick are a majority.
+    pub(crate) fn has_healthy_majority(&self) -> bool {
+        let healthy = self.reachable.iter().filter(|node| !self.diagnosis.is_sick(node));
+        healthy.count() > self.members.len() / 2
+    }
+
     /// The table with this name, unless it stores a stream.
     pub fn table(&self, name: &str) -> Option<&TableSchema> {
         self.any_table(name).filter(|table| table.stream().is_none())
@@ -311,6 +317,8 @@ pub struct PeerDown {
     pub node: NodeId,
     /// The worker that owned the link.
     pub worker: usize,
+    /// Whether one of the two nodes has closed the link on purpose.
+    pub is_planned: bool,
 }
 
 /// Subscribes a recipient to the view. It gets the current view at once, and every later one.

@@ -1,7 +1,7 @@
 //! Failure detection. These messages pass between the `FailureDetector`s of all nodes, from `Peer`
 //! to `FailureDetector`, and from there to `RingManager`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use actix::{Message, Recipient};
 use bytes::Bytes;
@@ -13,6 +13,7 @@ use crate::dynamo::failure_detection::link_matrix::{LinkCell, LinkRow};
 use crate::dynamo::failure_detection::link_meter::LinkQuality;
 use crate::dynamo::failure_detection::standing::Standing;
 use crate::dynamo::failure_detection::swim::KnownLife;
+use crate::dynamo::health::{Diagnosis, LinkVitals, Vitals};
 use crate::dynamo::node_id::NodeId;
 
 /// The payload of a gossip request or reply between two failure detectors.
@@ -71,3 +72,22 @@ pub(crate) struct FollowSilence(pub(crate) Recipient<SilenceChanged>);
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Vec<LinkCell>, AdminError>")]
 pub struct DescribeLinks;
+
+/// Ends a sample of this node's links, and returns their vitals.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "BTreeMap<NodeId, LinkVitals>")]
+pub(crate) struct SampleLinks;
+
+/// Sends this node's vitals to a peer, which replies with its own.
+#[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<Vitals, LinkError>")]
+#[non_exhaustive]
+pub struct ShareVitals {
+    pub(crate) from: NodeId,
+    pub(crate) vitals: Vitals,
+}
+
+/// Some node or link has fallen sick, or has recovered.
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "()")]
+pub(crate) struct DiagnosisChanged(pub(crate) Diagnosis);

@@ -5,6 +5,7 @@ use actix::Message;
 use serde::{Deserialize, Serialize};
 
 use super::admin::{AdminError, BACKUP_WARNING, DISK_WARNING, TLS_WARNING};
+use crate::dynamo::node_id::NodeId;
 
 /// Requests the node's warnings and its use of memory.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
@@ -17,6 +18,26 @@ pub struct DescribeHealth;
 pub struct HealthReport {
     pub warnings: Vec<Warning>,
     pub memory: MemoryReport,
+}
+
+/// Requests the sick nodes and links, as this node judges them.
+#[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<Vec<Sickness>, AdminError>")]
+pub struct DescribeSickness;
+
+/// A sick node or link.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Sickness {
+    pub node: NodeId,
+    /// The other end, if only a link is sick.
+    pub peer: Option<NodeId>,
+    /// A name that never changes, such as `slow_syncs`.
+    pub symptom: String,
+    /// The symptom in words.
+    pub reason: String,
+    /// Whether other nodes lead the node's partitions.
+    pub is_shed: bool,
 }
 
 /// Something that an operator should look at.

@@ -11,12 +11,19 @@ use prometheus_client::registry::Unit;
 use super::PeerLabel;
 use super::registry::Registry;
 use crate::dynamo::failure_detection::link_meter::LinkQuality;
+use crate::dynamo::health::Diagnosis;
 use crate::dynamo::node_id::NodeId;
 
 #[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
 struct PeerStateLabels {
     peer: String,
     state: &'static str,
+}
+
+#[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
+struct SymptomLabels {
+    peer: String,
+    symptom: &'static str,
 }
 
 /// The states of members, the quality of links, and the outcomes of suspicions.
@@ -26,6 +33,8 @@ pub struct DetectionMetrics {
     probe_failures: Family<PeerLabel, Counter>,
     round_trips: Family<PeerLabel, Gauge<f64, AtomicU64>>,
     losses: Family<PeerLabel, Gauge<f64, AtomicU64>>,
+    sick_nodes: Family<SymptomLabels, Gauge>,
+    sick_links: Gauge,
     gossip_messages: Counter,
     gossip_bytes: Counter,
     /// Peers that began to be suspected.
@@ -58,6 +67,9 @@ impl DetectionMetrics {
         let help = "Share of the pings to a peer that were not answered in time";
         registry.register("link_loss_ratio", help, losses.clone());
         registry.register_with_unit("link_loss", "Older name of slipring_link_loss_ratio", Unit::Ratios, losses);
+        let help = "1 for each member that this node judges to be sick, by symptom";
+        registry.register("node_sick", help, metrics.sick_nodes.clone());
+        registry.register("links_sick", "Sick links between healthy members", metrics.sick_links.clone());
         let gossip_bytes = metrics.gossip_bytes.clone();
         registry.register_with_unit("gossip", "Bytes of the failure detector's messages", Unit::Bytes, gossip_bytes);
         let counters = [
@@ -98,6 +110,15 @@ impl DetectionMetrics {
         let label = PeerLabel { peer: peer.to_string() };
         self.round_trips.remove(&label);
         self.losses.remove(&label);
+    }
+
+    pub(crate) fn diagnosed(&self, diagnosis: &Diagnosis) {
+        self.sick_nodes.clear();
+        for (node, symptom) in &diagnosis.nodes {
+            let labels = SymptomLabels { peer: node.to_string(), symptom: symptom.name() };
+            self.sick_nodes.get_or_create(&labels).set(1);
+        }
+        self.sick_links.set(i64::try_from(diagnosis.links.len()).unwrap_or(i64::MAX));
     }
 
     /// Counts a probe that got neither a direct nor an indirect reply.

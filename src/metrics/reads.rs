@@ -63,10 +63,6 @@ impl ReadMetrics {
         metrics
     }
 
-    pub(crate) fn is_disk_stalled(&self) -> bool {
-        self.stalled_s.get() > 0
-    }
-
     pub(crate) fn warning(&self) -> Option<Warning> {
         let (stalled_s, failed, waiting) = (self.stalled_s.get(), self.failed.get(), self.waiting.get());
         if stalled_s > 0 {

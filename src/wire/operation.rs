@@ -303,4 +303,8 @@ operations! {
     RelayProposal = 162 for Peer(TABLE_FENCES), metadata::RelayProposal => u64, metadata::ProposeError;
     /// Read how far a member's metadata has come.
     ProbeMetadata = 163 for Peer(TABLE_FENCES), metadata::ProbeMetadata => metadata::MetadataProgress, crate::messages::LinkError;
+    /// Exchange the measurements from which sick nodes are found.
+    ShareVitals = 164 for Peer(SICK_NODES), crate::messages::detection::ShareVitals => crate::dynamo::health::Vitals, crate::messages::LinkError;
+    /// Describe the sick nodes and links.
+    DescribeSickness = 165 for Admin, crate::messages::health::DescribeSickness => Vec<crate::messages::health::Sickness>, admin::AdminError;
 }

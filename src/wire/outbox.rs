@@ -37,6 +37,7 @@ struct Shared {
     permits: Mutex<Vec<Box<dyn Send>>>,
     /// Counts the beginnings and the ends of writes, so it is odd during one.
     write_steps: AtomicU64,
+    written_bytes: AtomicU64,
     frame_max_bytes: AtomicUsize,
     closed: AtomicBool,
     /// The number of replies pushed so far.
@@ -56,6 +57,7 @@ impl Outbox {
                 frame_max_bytes: AtomicUsize::new(frame_max_bytes),
                 permits: Mutex::default(),
                 write_steps: AtomicU64::new(0),
+                written_bytes: AtomicU64::new(0),
                 closed: AtomicBool::new(false),
                 replies: AtomicU64::new(0),
                 filled: Notify::new(),
@@ -116,6 +118,11 @@ impl Outbox {
         (steps % 2 == 1).then_some(steps)
     }
 
+    /// Returns the bytes that were written since the last call.
+    pub(crate) fn take_written_bytes(&self) -> u64 {
+        self.shared.written_bytes.swap(0, Ordering::Relaxed)
+    }
+
     /// Bytes waiting to be written.
     pub fn queued_bytes(&self) -> usize {
         self.buffer().len()
@@ -156,6 +163,7 @@ impl Outbox {
             for part in batch.chunks(KEPT_BYTES) {
                 self.shared.write_steps.fetch_add(1, Ordering::Relaxed);
                 send(&mut writer, part).await?;
+                self.shared.written_bytes.fetch_add(part.len() as u64, Ordering::Relaxed);
                 self.shared.write_steps.fetch_add(1, Ordering::Relaxed);
             }
             batch.clear();

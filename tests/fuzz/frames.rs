@@ -61,6 +61,7 @@ const DECODERS: &[(u16, Decode)] = decoders![
     metadata::ReadCommitted,
     metadata::RelayProposal,
     metadata::ProbeMetadata,
+    detection::ShareVitals,
     ring::TendMove,
     admin::DescribeStatus,
     admin::DescribeNodes,

@@ -20,6 +20,8 @@ use crate::actors::bridge::links::{FollowLinks, Links};
 use crate::actors::cluster_time::ClusterTime;
 use crate::actors::disk_usage::DiskUsage;
 use crate::actors::failure_detector::{DetectorParts, FailureDetector};
+use crate::actors::health::disk_watch::DiskWatch;
+use crate::actors::health::health_monitor::{HealthMonitor, HealthParts};
 use crate::actors::hints::hand_over::HintShard;
 use crate::actors::hints::hinted_handoff::{HandoffParts, HintedHandoff};
 use crate::actors::history::HistoryRecorder;
@@ -40,7 +42,6 @@ use crate::actors::metadata_log::log_on_disk::LogWritten;
 use crate::actors::metadata_log::log_recipients::LogRecipients;
 use crate::actors::metadata_log::roll_call::RollCall;
 use crate::actors::metadata_log::{MetadataLog, MetadataLogParts};
-use crate::actors::sequencer::disk_watch::DiskWatch;
 use crate::actors::sequencer::sideliner::Sideliner;
 use crate::actors::tombstones::garbage_collector::{GarbageCollector, GarbageParts, GarbageRecipients};
 use crate::config::Durability;
@@ -50,7 +51,7 @@ use crate::dynamo::load::work::LoadWeights;
 use crate::dynamo::tombstones::collection::settling_time;
 use crate::messages::cluster::{Subscribe, View};
 use crate::messages::console::AttachConsole;
-use crate::messages::detection::FollowSilence;
+use crate::messages::detection::{FollowSilence, ShareVitals};
 use crate::messages::health::DescribeHealth;
 use crate::messages::hints::HintedPartitions;
 use crate::messages::leaders::{CopyLogs, HandOverLeadership};
@@ -64,6 +65,7 @@ pub struct Control {
     pub(super) ring: Addr<RingManager>,
     pub(super) handoff: Addr<HintedHandoff>,
     pub(super) detector: Addr<FailureDetector>,
+    pub(super) monitor: Addr<HealthMonitor>,
     pub(super) admin: Addr<AdminSession>,
     pub(super) repair: Addr<AntiEntropy>,
     pub(super) garbage: Addr<GarbageCollector>,
@@ -178,7 +180,7 @@ pub fn start_control(
     let handoff = handoff_context.run(handoff(blueprint, view, shards, &repair));
     links.do_send(FollowLinks::new(handoff.clone().recipient(), |peer| peer.clone().recipient()));
     ring.do_send(Subscribe(handoff.clone().recipient()));
-    ring.do_send(Subscribe(links.recipient()));
+    ring.do_send(Subscribe(links.clone().recipient()));
     let leaders = start_leader_tables(blueprint, view, shards, (&ring, &log), (&handoff, &repair));
     let admin = AdminSession::new(AdminParts {
         memory: blueprint.memory.clone(),
@@ -200,6 +202,7 @@ pub fn start_control(
     Ok(Control {
         history: start_history(blueprint, view, &ring),
         jobs: JobRelay::default().start(),
+        monitor: start_health_monitor(blueprint, view, &ring, &detector, &links),
         ring,
         detector,
         handoff,
@@ -226,6 +229,28 @@ fn start_history(blueprint: &Blueprint, view: &Arc<View>, ring: &Addr<RingManage
     recorder
 }
 
+fn start_health_monitor(
+    blueprint: &Blueprint,
+    view: &Arc<View>,
+    ring: &Addr<RingManager>,
+    detector: &Addr<FailureDetector>,
+    links: &Addr<Links>,
+) -> Addr<HealthMonitor> {
+    let Blueprint { readers, commit, disk_health, metrics, .. } = blueprint;
+    let parts = HealthParts {
+        view: Arc::clone(view),
+        disk: DiskWatch::new(readers.clone(), Arc::clone(commit), Arc::clone(disk_health), metrics.clone()),
+        links: detector.clone().recipient(),
+        ring: ring.clone().recipient(),
+        sheds_sick_nodes: blueprint.config.failure_detection.shed_sick_nodes,
+        metrics: metrics.clone(),
+    };
+    let monitor = HealthMonitor::new(parts).start();
+    links.do_send(FollowLinks::new(monitor.clone().recipient(), link::<ShareVitals>));
+    ring.do_send(Subscribe(monitor.clone().recipient()));
+    monitor
+}
+
 fn start_sideliner(
     blueprint: &Blueprint,
     view: &Arc<View>,
@@ -237,13 +262,7 @@ fn start_sideliner(
         Sideliner::new(Arc::clone(view), log.clone().recipient(), log.clone().recipient(), blueprint.metrics.clone());
     let usage = DiskUsage::of(&blueprint.storage, blueprint.aside);
     let sideliner = sideliner.with_storage(usage, Arc::clone(&blueprint.unfilled));
-    let disk = DiskWatch::new(
-        blueprint.readers.clone(),
-        Arc::clone(&blueprint.commit),
-        blueprint.request_timeout(),
-        blueprint.metrics.clone(),
-    );
-    let sideliner = sideliner.with_disk_watch(disk).start();
+    let sideliner = sideliner.with_disk_health(Arc::clone(&blueprint.disk_health)).start();
     links.do_send(FollowLinks::new(sideliner.clone().recipient(), link::<HintedPartitions>));
     // The log needs this too, because the silent peer may be its leader.
     detector.do_send(FollowSilence(log.clone().recipient()));

@@ -9,7 +9,7 @@
 //!                                   HintedHandoff, AntiEntropy, GsiIndexer, BackupManager,
 //!                                   PartitionTransfer, GarbageCollector, LoadMonitor,
 //!                                   LoadBalancer, Belonging, Sideliner, Converter,
-//!                                   LeaderMonitor, AdminSession
+//!                                   LeaderMonitor, HealthMonitor, AdminSession
 //!  commit thread                    GroupCommit
 //!  reader threads                   ReaderPool
 //! ```
@@ -87,7 +87,11 @@ pub fn start_shard(blueprint: &Blueprint, shard: usize) -> Result<Shard, ReadErr
         request_timeout: blueprint.request_timeout(),
         shard: context.address().recipient(),
     });
-    Ok(context.run(node.with_readers(readers).with_unsynced(&blueprint.memory.unsynced)))
+    Ok(context.run(
+        node.with_readers(readers)
+            .with_disk_health(Arc::clone(&blueprint.disk_health))
+            .with_unsynced(&blueprint.memory.unsynced),
+    ))
 }
 
 /// A sequencer of one shard's keys.

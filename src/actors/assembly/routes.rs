@@ -23,9 +23,9 @@ use crate::messages::balancing::Rebalance;
 use crate::messages::client::{Delete, DescribeTables, Get, ListTables, Put, Query, Scan, Where};
 use crate::messages::console::ReadJob;
 use crate::messages::counts::{CountItems, ReadCounts};
-use crate::messages::detection::{DescribeLinks, Gossip};
+use crate::messages::detection::{DescribeLinks, Gossip, ShareVitals};
 use crate::messages::garbage::{CollectTombstones, DescribeTombstones, ProbeTombstones};
-use crate::messages::health::DescribeHealth;
+use crate::messages::health::{DescribeHealth, DescribeSickness};
 use crate::messages::hints::HintedPartitions;
 use crate::messages::history::ReadHistory;
 use crate::messages::index::{CheckIndex, CheckOwnIndex, DescribeIndexes, QueryIndex, ReadIndex, ReadIndexStates};
@@ -75,6 +75,8 @@ pub(super) fn routes(
         .together::<ReadCounts>(counter.clone())
         .each::<CountItems>(counter.clone())
         .from_sender::<Gossip>(detector.clone(), |gossip| &gossip.0.from)
+        .from_sender::<ShareVitals>(control.monitor.clone(), |share| &share.from)
+        .each::<DescribeSickness>(control.monitor.clone())
         .from_sender::<StepLog>(log.clone(), |step| &step.from)
         .from_sender::<EnrolLog>(log.clone(), |enrol| &enrol.from)
         .together::<Propose>(log.clone())

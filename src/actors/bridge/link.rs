@@ -10,7 +10,7 @@
 //! It does not interpret the frames. It closes a link that gets no reply for [`SILENT_PINGS_MAX`]
 //! pings, so a hung peer is detected as well as a dead one. It ends when its owner aborts the task.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -42,6 +42,10 @@ const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How often a link pings its peer.
 pub(crate) const PING_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Each interval is up to this much shorter or longer, so that the pings cannot keep step with the
+/// pauses of a throttled process.
+const PING_JITTER: Duration = Duration::from_millis(50);
 
 /// A link is closed after this many ping intervals in a row without a reply.
 const SILENT_PINGS_MAX: u32 = 4;
@@ -224,7 +228,7 @@ impl Link {
             biased;
             stopped = reading => stopped.to_string(),
             written = outbox.write_to(writer) => written.map_or_else(|e| e.to_string(), |()| ReadStopped::Closed.to_string()),
-            () = pings.watch(&outbox, &self.register, &self.pinged) => format!("{SILENT_PINGS_MAX} pings in a row were not answered"),
+            () = pings.watch(&outbox, &self.register, &self.pinged, &mut self.rng) => format!("{SILENT_PINGS_MAX} pings in a row were not answered"),
         };
         outbox.close();
         why
@@ -260,16 +264,20 @@ fn answer_pings(frames: &[Frame], outbox: &Outbox) {
 struct Pings {
     began: Instant,
     meter: RefCell<LinkMeter>,
+    /// The bytes that were received since the last measurement.
+    received_bytes: Cell<usize>,
     peer: NodeId,
     time: Arc<ClusterTime>,
 }
 
 impl Pings {
     fn begin(peer: NodeId, time: Arc<ClusterTime>) -> Self {
-        Self { began: Instant::now(), meter: RefCell::default(), peer, time }
+        Self { began: Instant::now(), meter: RefCell::default(), received_bytes: Cell::new(0), peer, time }
     }
 
     fn hear(&self, frames: &[Frame]) {
+        let bytes: usize = frames.iter().map(|frame| frame.payload.len()).sum();
+        self.received_bytes.set(self.received_bytes.get() + bytes);
         // The peer's own pings do not count, because they also arrive while nothing that this side
         // sends gets through.
         if frames.iter().any(|frame| matches!(frame.kind, FrameKind::Reply | FrameKind::Pong)) {
@@ -287,14 +295,16 @@ impl Pings {
     }
 
     /// Pings and measures; ends when the other side has been silent for too long.
-    async fn watch(&self, outbox: &Outbox, register: &PeerRegister, pinged: &Recipient<LinkPinged>) {
+    async fn watch(&self, outbox: &Outbox, register: &PeerRegister, pinged: &Recipient<LinkPinged>, rng: &mut StdRng) {
         while self.meter.borrow().unheard() < SILENT_PINGS_MAX {
             let number = self.meter.borrow_mut().sent(self.began.elapsed());
             // A full outbox does not end the link. Only silence does.
             let _ = outbox.push(FrameKind::Ping, 0, number, &register.watermark());
-            sleep(PING_INTERVAL).await;
+            sleep(rng.random_range(PING_INTERVAL - PING_JITTER..=PING_INTERVAL + PING_JITTER)).await;
             self.meter.borrow_mut().pinged_by_peer(register.pings_from(&self.peer));
-            pinged.do_send(LinkPinged(self.meter.borrow().quality()));
+            let longest_wait = self.meter.borrow().longest_wait(self.began.elapsed());
+            let bytes = outbox.take_written_bytes() + self.received_bytes.take() as u64;
+            pinged.do_send(LinkPinged(LinkQuality { longest_wait, bytes, ..self.meter.borrow().quality() }));
         }
     }
 }

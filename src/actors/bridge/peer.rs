@@ -212,17 +212,18 @@ impl Peer {
         if let Some(link) = self.link.take() {
             link.abort();
         }
-        if let Some(outbox) = self.outbox.take() {
+        if let Some(outbox) = &self.outbox {
             outbox.close();
-            self.parts.down.do_send(PeerDown { node: self.parts.peer.member.id.clone(), worker: self.parts.worker });
         }
+        self.send_no_more(true);
         self.fail_all(why);
     }
 
     /// Stops sending new requests. Requests in flight still wait for their replies.
-    fn send_no_more(&mut self) {
+    fn send_no_more(&mut self, is_planned: bool) {
         if self.outbox.take().is_some() {
-            self.parts.down.do_send(PeerDown { node: self.parts.peer.member.id.clone(), worker: self.parts.worker });
+            let node = self.parts.peer.member.id.clone();
+            self.parts.down.do_send(PeerDown { node, worker: self.parts.worker, is_planned });
         }
     }
 
@@ -320,7 +321,7 @@ impl Handler<LinkDown> for Peer {
         if self.link.is_none() {
             return;
         }
-        self.send_no_more();
+        self.send_no_more(false);
         self.fail_all(&LinkError::ConnectionLost);
     }
 }
@@ -352,7 +353,7 @@ impl Handler<FramesArrived> for Peer {
 
     fn handle(&mut self, FramesArrived(frames): FramesArrived, _: &mut Self::Context) {
         if frames.iter().any(Frame::is_farewell) {
-            self.send_no_more();
+            self.send_no_more(true);
         }
         for frame in frames.iter().filter(|frame| frame.kind == FrameKind::Reply) {
             self.take_replies(frame);

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crate::actors::health::sickness;
 use crate::dynamo::history::events::EventKind;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::ring::topology::Transition;
@@ -24,6 +25,8 @@ impl Changes {
         let before = std::mem::replace(&mut self.view, Arc::clone(&now));
         let by_kind = [
             (EventKind::Node, self.of_nodes(&before, &now)),
+            (EventKind::Node, sickness::recoveries(&before.diagnosis, &now.diagnosis)),
+            (EventKind::Node, sickness::onsets(&before.diagnosis, &now.diagnosis)),
             (EventKind::Leader, of_leaders(&before, &now)),
             (EventKind::Move, of_moves(&before, &now)),
             (EventKind::Table, of_tables(&before, &now)),

@@ -16,7 +16,7 @@ use crate::dynamo::failure_detection::swim::PeerState;
 use crate::dynamo::node_id::NodeId;
 use crate::messages::admin::{AdminError, DescribeNodes, DescribeRing, NodeRow, RingDescription};
 use crate::messages::cluster::{LeftCluster, MemberAddress, MemberMoved, ReadView, Subscribe, View, ViewChanged};
-use crate::messages::detection::StandingChanged;
+use crate::messages::detection::{DiagnosisChanged, StandingChanged};
 use crate::messages::metadata::MetadataChanged;
 use crate::metrics::Metrics;
 
@@ -131,6 +131,14 @@ impl Handler<StandingChanged> for RingManager {
         if standing.reachable != self.view.reachable.contains(&node) {
             self.turn(&node, standing.reachable);
         }
+    }
+}
+
+impl Handler<DiagnosisChanged> for RingManager {
+    type Result = ();
+
+    fn handle(&mut self, DiagnosisChanged(diagnosis): DiagnosisChanged, _: &mut Self::Context) {
+        self.publish(View { diagnosis: Arc::new(diagnosis), ..View::clone(&self.view) });
     }
 }
 

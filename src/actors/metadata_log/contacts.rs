@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::log_recipients::LogRecipients;
 use crate::dynamo::feature_level::FeatureLevel;
+use crate::dynamo::health::Diagnosis;
 use crate::dynamo::node_id::NodeId;
 use crate::metadata::Metadata;
 
@@ -14,6 +15,7 @@ pub(super) struct Contacts {
     pub(super) metadata: Arc<Metadata>,
     /// The peers that are reachable and have not fallen silent.
     pub(super) answering: BTreeMap<NodeId, LogRecipients>,
+    pub(super) diagnosis: Arc<Diagnosis>,
 }
 
 impl Contacts {

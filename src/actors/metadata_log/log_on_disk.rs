@@ -17,7 +17,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
 use crate::actors::disk_marks;
-use crate::actors::sequencer::disk_watch::STALLED_AFTER;
+use crate::actors::health::disk_watch::STALLED_AFTER;
 use crate::consensus::{Change, Electorate, Entry, LogGroup, Snapshot, Stored};
 use crate::dynamo::meta_keys;
 use crate::dynamo::node_id::NodeId;

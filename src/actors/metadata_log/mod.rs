@@ -19,6 +19,7 @@ mod recover;
 mod relays;
 pub(super) mod roll_call;
 mod spreading;
+mod succession;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -207,7 +208,7 @@ impl MetadataLog {
         }
         let in_force = InForce::at(known.revision().max(metadata.revision()));
         let told = Arc::new(newest(&known, &metadata).clone());
-        let contacts = Contacts { metadata: Arc::clone(&told), answering: BTreeMap::new() };
+        let contacts = Contacts { metadata: Arc::clone(&told), answering: BTreeMap::new(), diagnosis: Arc::default() };
         let mut log = Self {
             view,
             peers: Rc::new(parts.peers),
@@ -355,11 +356,7 @@ impl MetadataLog {
     }
 
     fn tick(&mut self, ctx: &mut Context<Self>) {
-        let seems_down = |node: &NodeId| self.silent.contains(node) || !self.view.reachable.contains(node);
-        if matches!(&*self.leader.borrow(), Leader::Peer(leader) if seems_down(leader)) {
-            self.group.suspect_leader();
-        }
-        self.resign_if_stalled();
+        self.tend_succession();
         if !self.is_frozen() {
             self.group.tick();
         }
@@ -371,19 +368,6 @@ impl MetadataLog {
             overdue.answers.give(overdue.at, Err(ProposeError::Unknown));
         }
         self.go_on(ctx);
-    }
-
-    /// A leader whose disk hangs still sends heartbeats, but can answer no proposal.
-    fn resign_if_stalled(&mut self) {
-        let has_successor = self.group.electorate().voters.len() > 2;
-        if self.group.role() != LogRole::Leader || !has_successor || !self.disk.is_stalled() {
-            return;
-        }
-        warn!("handing over the leadership of the metadata log because the disk is stalled");
-        self.group.resign();
-        for waiting in std::mem::take(&mut self.waiting).into_values() {
-            waiting.answers.give(waiting.at, Err(ProposeError::Unknown));
-        }
     }
 
     /// As the leader, records this version's feature level once all members have it.
@@ -514,7 +498,9 @@ impl MetadataLog {
 
     fn update_contacts(&self) {
         let answering = self.reached_peers().into_iter().filter(|(node, _)| !self.silent.contains(node));
-        self.contacts.borrow_mut().answering = answering.collect();
+        let mut contacts = self.contacts.borrow_mut();
+        contacts.answering = answering.collect();
+        contacts.diagnosis = Arc::clone(&self.view.diagnosis);
     }
 
     /// Restarts the local log under a new id, because it is not the log that the others know.

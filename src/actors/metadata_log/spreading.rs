@@ -1,7 +1,7 @@
 //! Waits until a committed change may be acknowledged.
 //!
 //! This node must have applied it, and the fences that it has raised must be enforced. Each other
-//! member that some peer reaches gets a moment too, so that its clients need no retry.
+//! healthy member that some peer reaches gets a moment too, so that its clients need no retry.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -52,6 +52,7 @@ impl Spreading<'_> {
         members.insert(self.local.clone());
         let mut probes: FuturesUnordered<_> = members.iter().map(|member| self.probe(member.clone(), 0)).collect();
         let mut awaited = members.clone();
+        awaited.retain(|member| !self.contacts.borrow().diagnosis.avoids(self.local, member));
         // The enforced epochs of the members that have applied the change.
         let mut epochs = BTreeMap::new();
         while Instant::now() < deadline {

@@ -18,6 +18,7 @@ use tracing::warn;
 
 use super::Node;
 use super::node_parts::StorageKey;
+use crate::actors::health::disk_health::DiskHealth;
 use crate::messages::replica::ReadReplicaError;
 use crate::messages::together::Answers;
 use crate::messages::{LinkError, Overloaded, TraceId};
@@ -87,6 +88,7 @@ pub(super) struct DiskReads {
     backlog_bytes: usize,
     /// What has overtaken each watched read, by its number.
     watched: BTreeMap<u64, Overtaken>,
+    health: Arc<DiskHealth>,
 }
 
 impl DiskReads {
@@ -137,6 +139,12 @@ impl Node {
         self
     }
 
+    /// Makes the shard report how its reads go.
+    pub(crate) fn with_disk_health(mut self, health: Arc<DiskHealth>) -> Self {
+        self.disk_reads.health = health;
+        self
+    }
+
     /// Fails if too many requests are waiting for the disk.
     pub(super) fn check_backlog(&self) -> Result<(), ReadReplicaError> {
         let Some(inbox) = self.disk_reads.inbox.as_ref().filter(|_| self.disk_reads.is_overloaded()) else {
@@ -154,6 +162,28 @@ impl Node {
         read: impl FnOnce(&dyn Storage) -> T + Send + 'static,
         then: impl FnOnce(&mut Self, T) + Send + 'static,
     ) {
+        self.submit_read(priority, None, read, then);
+    }
+
+    /// Like [`read_disk`](Self::read_disk), for one record. The time that a request waits for it
+    /// shows how well the disk is.
+    pub(super) fn read_one_record<T: Send + 'static>(
+        &mut self,
+        priority: Priority,
+        read: impl FnOnce(&dyn Storage) -> T + Send + 'static,
+        then: impl FnOnce(&mut Self, T) + Send + 'static,
+    ) {
+        let timed_for = (priority == Priority::Request).then(|| Arc::clone(&self.disk_reads.health));
+        self.submit_read(priority, timed_for, read, then);
+    }
+
+    fn submit_read<T: Send + 'static>(
+        &mut self,
+        priority: Priority,
+        timed_for: Option<Arc<DiskHealth>>,
+        read: impl FnOnce(&dyn Storage) -> T + Send + 'static,
+        then: impl FnOnce(&mut Self, T) + Send + 'static,
+    ) {
         match priority {
             Priority::Request => self.metrics.reads.for_requests.inc(),
             Priority::Background => self.metrics.reads.in_background.inc(),
@@ -164,7 +194,13 @@ impl Node {
         };
         self.metrics.reads.waiting.inc();
         let receiver = Arc::clone(inbox);
-        let deliver = move |found| receiver.deliver(Box::new(move |node| then(node, found)));
+        let asked = Instant::now();
+        let deliver = move |found| {
+            if let Some(health) = timed_for {
+                health.looked_up(asked.elapsed());
+            }
+            receiver.deliver(Box::new(move |node| then(node, found)));
+        };
         inbox.link.readers.read(priority, read, deliver);
     }
 
@@ -195,7 +231,8 @@ impl Node {
     /// Counts a read that the device has failed. Ever fewer of them are logged.
     pub(super) fn note_failure<T>(&self, read: &Result<T, ReadReplicaError>) {
         if let Err(ReadReplicaError::Unreadable { reason }) = read {
-            let so_far = self.metrics.reads.failed.inc() + 1;
+            self.metrics.reads.failed.inc();
+            let so_far = self.disk_reads.health.read_failed();
             if so_far.is_power_of_two() {
                 warn!(reason, so_far, "a read of the disk has failed");
             }

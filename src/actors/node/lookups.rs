@@ -134,7 +134,7 @@ impl Node {
     /// Spares the disk a read whose only request has expired while it waited for a reader.
     fn look_up(&mut self, at: StorageKey, priority: Priority, expires_at: Option<Instant>) {
         let read = move |storage: &dyn Storage| ((!is_due(expires_at)).then(|| load(storage, &at)), at);
-        self.read_disk(priority, read, move |node, (loaded, at)| match loaded {
+        self.read_one_record(priority, read, move |node, (loaded, at)| match loaded {
             Some(loaded) => node.looked_up(at, loaded),
             None if node.lookups.is_shared(&at) => node.look_up(at, priority, None),
             None => node.looked_up(at, Err(LinkError::TimedOut.into())),

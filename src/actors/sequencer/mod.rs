@@ -22,7 +22,6 @@
 //! One gap remains on an `lww` table. A read may return a change that a sequencer was writing when
 //! it failed, and that change may later be undone.
 
-pub(super) mod disk_watch;
 pub(super) mod leader_log;
 mod leader_turn;
 pub(super) mod modify_in_turn;

@@ -1,6 +1,6 @@
 //! Proposes which nodes may be sequencers and leaders. While this node leads the metadata log, it
-//! sidelines unreachable nodes. With leader tables, it also sidelines silent ones, and it resigns
-//! and returns for itself.
+//! sidelines unreachable and sick nodes. With leader tables, it also sidelines silent ones, and it
+//! resigns and returns for itself.
 //!
 //! `Sidelining` and `Fitness` decide, and the log makes the change known to all members. If this
 //! actor dies, so does the process, and the next leader of the log takes over.
@@ -17,13 +17,14 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
 
-use super::disk_watch::DiskWatch;
 use crate::actors::coordinator::coordination::ask;
 use crate::actors::disk_usage::DiskUsage;
+use crate::actors::health::disk_health::DiskHealth;
 use crate::actors::unfilled::Unfilled;
 use crate::calendar::millis;
+use crate::dynamo::health::Symptom;
 use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::sidelining::{Condition, Fitness, Sidelining, Wish, first_gone, is_cut_off};
+use crate::dynamo::ring::sidelining::{Condition, Fitness, Sidelining, Wish, first_gone, has_successors, is_cut_off};
 use crate::messages::cluster::{LinksChanged, View, ViewChanged};
 use crate::messages::detection::SilenceChanged;
 use crate::messages::hints::HintedPartitions;
@@ -59,8 +60,9 @@ pub struct Sideliner {
     /// Tells whether the disk is full.
     usage: Option<DiskUsage>,
     is_full: bool,
-    disk: Option<DiskWatch>,
-    /// Whether the disk hangs or fails.
+    disk: Arc<DiskHealth>,
+    /// How many reads had failed at the last check, and whether some of those were new.
+    failed_reads: u64,
     is_faulty: bool,
     unfilled: Arc<Unfilled>,
     /// Tell whether they keep hints for this node.
@@ -91,7 +93,8 @@ impl Sideliner {
             handing_over: None,
             usage: None,
             is_full: false,
-            disk: None,
+            disk: Arc::default(),
+            failed_reads: 0,
             is_faulty: false,
             unfilled: Arc::default(),
             peers: BTreeMap::new(),
@@ -106,16 +109,17 @@ impl Sideliner {
         Self { usage: Some(usage), unfilled, ..self }
     }
 
-    /// Makes the node resign while its disk hangs or fails.
-    pub(crate) fn with_disk_watch(self, disk: DiskWatch) -> Self {
-        Self { disk: Some(disk), ..self }
+    /// Makes the node resign while its disk fails reads.
+    pub(crate) fn with_disk_health(self, disk: Arc<DiskHealth>) -> Self {
+        Self { disk, ..self }
     }
 
     fn check_disk(&mut self, ctx: &mut Context<Self>) {
         if let Some(usage) = self.usage.clone().filter(|_| self.view.has_leader_tables()) {
             ctx.spawn(usage.read().into_actor(self).map(|usage, sideliner, _| sideliner.is_full = usage.refuses_puts));
         }
-        self.is_faulty = self.disk.as_mut().is_some_and(DiskWatch::finds_trouble);
+        let failed_before = std::mem::replace(&mut self.failed_reads, self.disk.failed_reads());
+        self.is_faulty = self.failed_reads > failed_before;
     }
 
     /// Returns the nodes that count as up. Without leader tables, that includes the silent ones.
@@ -125,12 +129,24 @@ impl Sideliner {
 
     /// Returns what the leader of the metadata log would propose.
     fn verdict(&mut self, now_ms: u64) -> Option<RingChange> {
-        let (topology, answering) = (&self.view.topology, self.answering());
-        let next = self.seen.next(topology, &answering, now_ms);
+        let topology = &self.view.topology;
+        let mut able = self.answering();
+        // If most peers seem silent, the fault is more likely with this node, or with all of them.
+        if able.len() <= self.view.members.len() / 2 {
+            able.clone_from(&self.view.reachable);
+        }
+        for node in self.view.diagnosis.nodes.keys() {
+            let Some(symptom) = shed_for(&self.view, node) else { continue };
+            able.remove(node);
+            if symptom != Symptom::Flapping && topology.sidelined().contains(node) {
+                self.seen.note_slowness(node, now_ms);
+            }
+        }
+        let next = self.seen.next(topology, &able, now_ms);
         if !self.view.has_leader_tables() {
             return next.map(|(node, sidelined)| RingChange::Sideline { node, sidelined });
         }
-        let node = first_gone(topology, &answering)?.clone();
+        let node = first_gone(topology, &able)?.clone();
         Some(RingChange::SidelineAt { node, sidelined: true, epoch: topology.epoch() })
     }
 
@@ -145,16 +161,17 @@ impl Sideliner {
         let n = failover_n(&self.view);
         let is_held = |partition| topology.holds(local, partition, n);
         let lacks_logs = self.unfilled.without_logs().into_iter().any(is_held);
-        // If all disks are slow, the cluster is overloaded, and further failovers make that worse.
-        let has_another_resigned =
-            topology.sidelined().iter().any(|node| node != local && self.view.reachable.contains(node));
-        let is_slow = self.disk.as_mut().is_some_and(|disk| disk.is_too_slow(now_ms)) && !has_another_resigned;
-        let has_bad_disk = self.is_full || self.is_faulty || is_slow || lacks_logs;
-        let is_fit = !has_bad_disk && !is_cut_off(topology, local, &self.answering());
+        let is_stalled = self.view.diagnosis.reason_to_shed(local) == Some(Symptom::DiskStalled);
+        let has_bad_disk = self.is_full || self.is_faulty || is_stalled || lacks_logs;
+        let sickness = shed_for(&self.view, local);
+        let is_slow = sickness.is_some_and(|symptom| symptom != Symptom::Flapping);
+        let is_fit = !has_bad_disk && !is_slow && !is_cut_off(topology, local, &self.answering());
         // No other node can lead a partition that has one replica.
         let is_needed = topology.sidelined().contains(local)
             && tables.iter().any(|table| table.has_leader() && self.view.quorum_for(Some(table)).n() == 1);
-        self.fitness.next(topology, local, Condition { is_fit, is_needed, n }, now_ms)
+        let wish = self.fitness.next(topology, local, Condition { is_fit, is_needed, n }, now_ms);
+        // A flapping node is fit between its outages, but must wait until its links are trusted.
+        wish.filter(|wish| *wish == Wish::Resign || sickness.is_none())
     }
 
     /// Whether this node leads partitions that others could take over.
@@ -208,6 +225,19 @@ impl Sideliner {
     }
 }
 
+/// Returns the symptom for which a node must not lead, unless some partition needs it.
+fn shed_for(view: &View, node: &NodeId) -> Option<Symptom> {
+    let symptom = view.diagnosis.reason_to_shed(node)?;
+    // A slow node is better as a follower even if each write needs it. A flapping one is not.
+    if symptom == Symptom::Flapping && !view.has_healthy_majority() {
+        return None;
+    }
+    // A leader table with fewer replicas gets the sidelined node as a substitute.
+    let leaderless = view.tables.iter().filter(|table| !table.has_leader());
+    let n = leaderless.filter_map(|table| table.n).map(usize::from).fold(view.ring().n(), usize::min);
+    has_successors(&view.topology, node, n).then_some(symptom)
+}
+
 /// Returns the N of the tables for whose sake a node resigns. With N = 1, no other could take over.
 fn failover_n(view: &View) -> usize {
     let own = view.tables.iter().filter(|table| table.has_leader()).filter_map(|table| table.n);
@@ -237,14 +267,14 @@ async fn own_change(view: &View, wish: Wish, peers: Vec<Recipient<Together<Hinte
 async fn propose(log: &Recipient<ChangeRing>, change: RingChange) {
     match &change {
         RingChange::Sideline { node, sidelined: true } | RingChange::SidelineAt { node, sidelined: true, .. } => {
-            info!(%node, "a sequencer is unreachable: other nodes take over its partitions");
+            info!(%node, "a sequencer is unreachable or sick: other nodes take over its partitions");
         }
         RingChange::Sideline { node, .. } | RingChange::SidelineAt { node, .. } => {
             info!(%node, "a sequencer is reachable again and takes back its partitions");
         }
         _ => {
             info!(
-                "this node resigns as a leader: it is stopping, lacks a majority, or has a full, new, slow or faulty disk"
+                "this node resigns as a leader: it is stopping or sick, lacks a majority, or has a full, new or faulty disk"
             )
         }
     }

@@ -108,6 +108,7 @@ impl DatabaseFactory {
             storage,
             gate: Arc::default(),
             indexes: Arc::default(),
+            disk_health: Arc::default(),
             unfilled: Arc::default(),
             client_load: ClientLoad::new(&metrics),
             archive_backlog: ArchiveBacklog::new(&metrics),

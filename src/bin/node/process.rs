@@ -535,6 +535,7 @@ impl Opened {
             gate: Arc::default(),
             aside: Blocking::Threads,
             indexes: Arc::default(),
+            disk_health: Arc::default(),
             unfilled: Arc::default(),
             memory: self.memory.clone(),
             client_load: ClientLoad::new(&self.metrics),

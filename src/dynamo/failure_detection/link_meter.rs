@@ -29,6 +29,10 @@ pub struct LinkQuality {
     pub loss_percent: u8,
     /// Whether the peer has stopped answering or pinging, although the link is still open.
     pub is_silent: bool,
+    /// The longest that a ping has waited in the last ping interval.
+    pub(crate) longest_wait: Duration,
+    /// The bytes that were sent and received in that interval.
+    pub(crate) bytes: u64,
 }
 
 /// Measures one connection.
@@ -37,6 +41,10 @@ pub struct LinkMeter {
     last: u64,
     /// Pings that wait for their answer, by number, and when they were sent.
     waiting: BTreeMap<u64, Duration>,
+    /// The last pings that count as lost. Their answers still tell the round trip.
+    late: BTreeMap<u64, Duration>,
+    /// The longest round trip since the last ping was sent.
+    slowest: Duration,
     /// Whether each of the last pings was lost.
     lost: VecDeque<bool>,
     round_trip: Option<Duration>,
@@ -55,9 +63,14 @@ impl LinkMeter {
         while let Some(oldest) = self.waiting.first_entry()
             && now.saturating_sub(*oldest.get()) >= LOST_AFTER
         {
-            oldest.remove();
+            let (number, sent) = oldest.remove_entry();
+            self.late.insert(number, sent);
             self.count(true);
         }
+        while self.late.len() > WINDOW {
+            self.late.pop_first();
+        }
+        self.slowest = Duration::ZERO;
         self.last += 1;
         self.unheard = self.unheard.saturating_add(1);
         self.unpinged = self.unpinged.map(|pings| pings.saturating_add(1));
@@ -72,9 +85,15 @@ impl LinkMeter {
 
     /// Records the reply to a ping.
     pub fn answered(&mut self, number: u64, now: Duration) {
-        let Some(sent) = self.waiting.remove(&number) else { return };
+        let uncounted = self.waiting.remove(&number);
+        let Some(sent) = uncounted.or_else(|| self.late.remove(&number)) else { return };
         let took = now.saturating_sub(sent);
-        self.count(took >= LOST_AFTER);
+        if uncounted.is_some() {
+            self.count(took >= LOST_AFTER);
+        }
+        // Answers keep their order, so earlier pings will get none.
+        self.late.retain(|other, _| *other > number);
+        self.slowest = self.slowest.max(took);
         let mean = self.round_trip.map_or(took, |mean| mean.mul_f64(1.0 - WEIGHT) + took.mul_f64(WEIGHT));
         self.round_trip = Some(mean);
     }
@@ -97,6 +116,12 @@ impl LinkMeter {
         self.unheard
     }
 
+    /// Returns the longest that a ping has waited since the last one was sent, answered or not.
+    pub(crate) fn longest_wait(&self, now: Duration) -> Duration {
+        let oldest = self.late.values().chain(self.waiting.values()).next();
+        oldest.map_or(Duration::ZERO, |sent| now.saturating_sub(*sent)).max(self.slowest)
+    }
+
     pub fn quality(&self) -> LinkQuality {
         let lost = self.lost.iter().filter(|lost| **lost).count();
         let percent = (100 * lost).checked_div(self.lost.len()).unwrap_or(0);
@@ -104,6 +129,7 @@ impl LinkMeter {
             round_trip: self.round_trip,
             loss_percent: u8::try_from(percent).unwrap_or(100),
             is_silent: self.unheard >= SILENT_AFTER_PINGS || self.unpinged >= Some(MUTE_AFTER_PINGS),
+            ..LinkQuality::default()
         }
     }
 
@@ -167,6 +193,16 @@ mod tests {
         meter.answered(number, Duration::from_millis(900));
         meter.answered(77, Duration::from_millis(900));
         assert_eq!((meter.quality(), quality.round_trip), (quality, Some(Duration::from_millis(4))));
+    }
+
+    #[test]
+    fn a_late_answer_counts_toward_the_round_trip() {
+        let mut meter = LinkMeter::default();
+        let [first, ..] = [0, 1, 2].map(|turn| meter.sent(INTERVAL * turn));
+        let late = Duration::from_millis(1_200);
+        assert_eq!(meter.longest_wait(late), late);
+        meter.answered(first, late);
+        assert_eq!((meter.quality().round_trip, meter.longest_wait(late)), (Some(late), late));
     }
 
     /// Plays one ping interval for each pair: whether the peer answers, and the total of its pings.

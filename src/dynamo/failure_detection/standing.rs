@@ -117,6 +117,16 @@ impl Standings {
         self.peers.get(node).is_some_and(|peer| peer.links.contains(&thread))
     }
 
+    /// Whether the links of all threads are up.
+    pub(crate) fn is_connected(&self, node: &NodeId) -> bool {
+        self.peers.get(node).is_some_and(|peer| peer.links.len() == self.links_per_peer)
+    }
+
+    /// Returns each peer with the cluster's verdict on it.
+    pub(crate) fn states(&self) -> impl Iterator<Item = (&NodeId, PeerState)> {
+        self.peers.iter().map(|(node, peer)| (node, peer.state))
+    }
+
     /// Returns the peers whose standing has changed since the last call.
     pub fn changes(&mut self, now: Duration) -> Vec<(NodeId, Standing)> {
         let mut changes = Vec::new();

@@ -8,12 +8,45 @@ use crate::dynamo::node_id::NodeId;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Symptom {
+    DiskStalled,
     LittleCpu,
     SlowSyncs,
     SlowReads,
     SlowNetwork,
     Congested,
     Flapping,
+    /// Only a link has this symptom. A node without links is dead rather than sick.
+    Down,
+}
+
+impl Symptom {
+    /// The name in JSON and in metrics, which never changes.
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::DiskStalled => "disk_stalled",
+            Self::LittleCpu => "little_cpu",
+            Self::SlowSyncs => "slow_syncs",
+            Self::SlowReads => "slow_reads",
+            Self::SlowNetwork => "slow_network",
+            Self::Congested => "congested",
+            Self::Flapping => "flapping",
+            Self::Down => "down",
+        }
+    }
+
+    /// Says what is wrong with a node or a link.
+    pub(crate) const fn reason(self) -> &'static str {
+        match self {
+            Self::DiskStalled => "its disk hangs",
+            Self::LittleCpu => "it gets far less CPU time than its peers",
+            Self::SlowSyncs => "its disk syncs far more slowly than those of its peers",
+            Self::SlowReads => "its disk reads far more slowly than those of its peers",
+            Self::SlowNetwork => "its network is slow or loses packets",
+            Self::Congested => "its connections are congested",
+            Self::Flapping => "it has had several outages within minutes",
+            Self::Down => "it is down",
+        }
+    }
 }
 
 /// The two ends of a link, in the order of their names.
@@ -26,11 +59,33 @@ pub struct Diagnosis {
     pub(crate) nodes: BTreeMap<NodeId, Symptom>,
     /// The sick links between healthy nodes.
     pub(crate) links: BTreeMap<Link, Symptom>,
+    /// Set by `failure_detection.shed_sick_nodes = false`.
+    pub(crate) is_shedding_off: bool,
 }
 
 impl Diagnosis {
     pub(crate) fn is_sick(&self, node: &NodeId) -> bool {
         self.nodes.contains_key(node)
+    }
+
+    #[cfg(test)]
+    pub(crate) fn is_empty(&self) -> bool {
+        self.nodes.is_empty() && self.links.is_empty()
+    }
+
+    /// Returns the symptom for which a node should give up its work, if others can do it. A node
+    /// whose disk hangs can do none, whatever the setting says.
+    pub(crate) fn reason_to_shed(&self, node: &NodeId) -> Option<Symptom> {
+        let symptom = *self.nodes.get(node)?;
+        (!self.is_shedding_off || symptom == Symptom::DiskStalled).then_some(symptom)
+    }
+
+    /// Whether another node should lead the metadata log, which needs good links to all members.
+    /// A link that is down for good does no harm, because nothing waits for it.
+    pub(crate) fn bars_from_metadata_lead(&self, node: &NodeId) -> bool {
+        let mut working = self.links.iter().filter(|(_, symptom)| **symptom != Symptom::Down);
+        let has_sick_link = working.any(|((first, second), _)| first == node || second == node);
+        self.reason_to_shed(node).is_some() || (has_sick_link && !self.is_shedding_off)
     }
 
     /// Whether `to` is sick, or the link between the two nodes is.

@@ -1,5 +1,24 @@
-//! Which nodes and links are sick: they work, but far worse than their peers.
+//! Which nodes and links are *sick*: they work, but far worse than their peers.
+//!
+//! ```text
+//!   pings, syncs, reads, pauses ──▶ Vitals of each node ──▶ judge ──▶ Diagnosis
+//! ```
+//!
+//! Every node makes the same judgement from the same reports. They arrive at different times, so
+//! two nodes may disagree for a moment. That can cost a failover, but never a write, because a
+//! diagnosis only says which node had better do some work.
 
 mod diagnosis;
+mod judgement;
+mod link_watch;
+mod relapses;
+#[cfg(test)]
+mod tests;
+mod vitals;
 
 pub use diagnosis::{Diagnosis, Symptom};
+pub(crate) use judgement::{SLOW_DISK_MS, judge, needs_judging};
+pub(crate) use link_watch::LinkWatch;
+pub(crate) use relapses::{FIRST_WAIT_MS, Relapses};
+pub use vitals::Vitals;
+pub(crate) use vitals::{LinkVitals, SAMPLE_INTERVAL, Samples};

@@ -36,7 +36,7 @@ impl Links<'_> {
 pub(crate) fn needed_substitutes(topology: &Topology, tables: &[Quorums], cells: &[LinkCell]) -> Substitutes {
     let mut substitutes = Substitutes::new();
     let links = Links(cells.iter().filter_map(|cell| Some(((&cell.from, &cell.to), cell.up?))).collect());
-    if links.0.values().all(|is_up| *is_up) {
+    if topology.sidelined().is_empty() && links.0.values().all(|is_up| *is_up) {
         return substitutes;
     }
     for quorums in tables {

@@ -1,8 +1,8 @@
-//! Decides which nodes are sidelined. An unreachable node stops being a sequencer, and resumes
-//! after it has been reachable for a while.
+//! Decides which nodes are sidelined. An unreachable or sick node stops being a sequencer, and
+//! resumes after it has been well for a while. That wait grows with each relapse.
 //!
 //! ```text
-//!   active ── unreachable ──▶ sidelined ── reachable for a while ──▶ active
+//!   active ── unreachable or sick ──▶ sidelined ── well for a while ──▶ active
 //! ```
 //!
 //! The leader of the metadata log proposes each change from its own view of the other nodes. The
@@ -14,20 +14,27 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::topology::Topology;
+use crate::dynamo::health::{FIRST_WAIT_MS, Relapses};
 use crate::dynamo::node_id::NodeId;
 
-/// A node must be reachable for this long before it is a sequencer again, because each change of
-/// sequencer briefly interrupts writes.
-pub const RETURN_AFTER_MS: u64 = 10_000;
+/// A node must be reachable for at least this long before it is a sequencer again.
+pub const RETURN_AFTER_MS: u64 = FIRST_WAIT_MS;
 
 /// What one node has seen of the others.
 #[derive(Clone, Debug, Default)]
 pub struct Sidelining {
     /// Since when each of the sidelined nodes has been reachable without a gap, in ms.
     back_since: BTreeMap<NodeId, u64>,
+    /// The relapses of the nodes that have been too slow.
+    relapses: BTreeMap<NodeId, Relapses>,
 }
 
 impl Sidelining {
+    /// Records that a sidelined node is too slow to return.
+    pub(crate) fn note_slowness(&mut self, node: &NodeId, now_ms: u64) {
+        self.relapses.entry(node.clone()).or_default().failed(now_ms);
+    }
+
     /// Returns the next change: a node, and whether it becomes sidelined. `now_ms` must be
     /// monotonic.
     pub fn next(&mut self, topology: &Topology, reachable: &BTreeSet<NodeId>, now_ms: u64) -> Option<(NodeId, bool)> {
@@ -36,10 +43,14 @@ impl Sidelining {
         for node in sidelined.iter().filter(|node| reachable.contains(*node)) {
             self.back_since.entry(node.clone()).or_insert(now_ms);
         }
+        for (_, relapses) in self.relapses.iter_mut().filter(|(node, _)| !sidelined.contains(*node)) {
+            relapses.trusted(now_ms);
+        }
         let members = topology.ring().members().iter().map(|member| &member.id);
         let gone = members.filter(|node| !reachable.contains(*node) && !sidelined.contains(*node)).min();
-        let stayed = |since: &u64| now_ms.saturating_sub(*since) >= RETURN_AFTER_MS;
-        let back = self.back_since.iter().find(|(_, since)| stayed(since)).map(|(node, _)| node);
+        let wait_ms = |node: &NodeId| self.relapses.get(node).map_or(RETURN_AFTER_MS, Relapses::wait_ms);
+        let has_stayed = |(node, since): &(&NodeId, &u64)| now_ms.saturating_sub(**since) >= wait_ms(node);
+        let back = self.back_since.iter().find(has_stayed).map(|(node, _)| node);
         gone.map(|node| (node.clone(), true)).or_else(|| back.map(|node| (node.clone(), false)))
     }
 }
@@ -48,6 +59,19 @@ impl Sidelining {
 pub(crate) fn first_gone<'a>(topology: &'a Topology, reachable: &BTreeSet<NodeId>) -> Option<&'a NodeId> {
     topology.nodes().into_iter().find(|node| !reachable.contains(*node) && !topology.sidelined().contains(*node))
 }
+
+/// Whether each of a node's partitions has another replica that may lead it, in tables with this N.
+pub(crate) fn has_successors(topology: &Topology, node: &NodeId, n: usize) -> bool {
+    topology.ring().partition_ids().all(|partition| {
+        let replicas: Vec<&NodeId> = topology.rings(partition).reading.primaries(partition, n).collect();
+        let may_lead = |other: &&NodeId| *other != node && !topology.sidelined().contains(*other);
+        !replicas.contains(&node) || replicas.iter().any(may_lead)
+    })
+}
+
+/// A process that finds itself sidelined this early was so before its start. Its peers know whether
+/// that restart was planned.
+const STARTING_MS: u64 = 5_000;
 
 /// A node resigns once it has been unable to lead for this long.
 const RESIGN_AFTER_MS: u64 = 600;
@@ -61,6 +85,8 @@ const RETURN_SOON_MS: u64 = 1_000;
 pub(crate) struct Fitness {
     /// Whether it is able to lead, and since when, in ms.
     state: Option<(bool, u64)>,
+    was_sidelined: bool,
+    relapses: Relapses,
 }
 
 /// What a node knows of itself.
@@ -94,6 +120,12 @@ impl Fitness {
         now_ms: u64,
     ) -> Option<Wish> {
         let is_sidelined = topology.sidelined().contains(local);
+        let was_sidelined = std::mem::replace(&mut self.was_sidelined, is_sidelined);
+        if !is_sidelined {
+            self.relapses.trusted(now_ms);
+        } else if !was_sidelined && now_ms >= STARTING_MS {
+            self.relapses.failed(now_ms);
+        }
         // Only the time since it was sidelined counts toward a return.
         let since = self.state.filter(|(was_fit, _)| *was_fit == is_fit && (is_sidelined || !is_fit));
         let since_ms = since.map_or(now_ms, |(_, since_ms)| since_ms);
@@ -101,34 +133,9 @@ impl Fitness {
         match (is_sidelined, is_fit, now_ms.saturating_sub(since_ms)) {
             (false, false, RESIGN_AFTER_MS..) if topology.can_spare(local, n) => Some(Wish::Resign),
             (true, true, RETURN_SOON_MS..) if is_needed || topology.sidelined().len() > 1 => Some(Wish::ReturnAtOnce),
-            (true, true, RETURN_AFTER_MS..) => Some(Wish::Return),
+            (true, true, fit_ms) if fit_ms >= self.relapses.wait_ms() => Some(Wish::Return),
             _ => None,
         }
-    }
-}
-
-/// A disk counts as slow for this long after its last slow write.
-const SLOW_FOR_MS: u64 = 10_000;
-
-/// Judges whether a leader's own disk keeps it from committing in time. Late writes alone may be
-/// the fault of its followers, and a slow disk alone does no harm while they commit without it.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct CommitPace {
-    slow_until_ms: u64,
-    late_writes: u64,
-    is_too_slow: bool,
-}
-
-impl CommitPace {
-    /// `late_writes` counts the writes that have ever timed out here. `now_ms` must be monotonic.
-    pub(crate) fn is_too_slow(&mut self, has_slow_write: bool, late_writes: u64, now_ms: u64) -> bool {
-        if has_slow_write {
-            self.slow_until_ms = now_ms + SLOW_FOR_MS;
-        }
-        // A node that has resigned has no late writes, so it stays unfit while its disk is slow.
-        self.is_too_slow = now_ms < self.slow_until_ms && (self.is_too_slow || late_writes > self.late_writes);
-        self.late_writes = late_writes;
-        self.is_too_slow
     }
 }
 
@@ -279,10 +286,14 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_is_too_slow_from_a_late_write_until_its_disk_recovers() {
-        let mut pace = super::CommitPace::default();
-        let looks = [(false, 1, 0), (true, 1, 1_000), (false, 2, 2_000), (true, 2, 9_000), (false, 2, 19_000)];
-        let verdicts = looks.map(|(has_slow_write, late, now_ms)| pace.is_too_slow(has_slow_write, late, now_ms));
-        assert_eq!(verdicts, [false, false, true, true, false]);
+    fn a_node_that_is_sidelined_again_waits_longer() {
+        let (active, sidelined) = (three_with_sidelined(&[]), three_with_sidelined(&[0]));
+        let mut fitness = Fitness::default();
+        let waits_s = [60_000, 120_000, 180_000].map(|began_ms| {
+            fitness.next(&active, &node(0), spare(true), began_ms);
+            (0..100)
+                .find(|seconds| fitness.next(&sidelined, &node(0), spare(true), began_ms + seconds * 1_000).is_some())
+        });
+        assert_eq!(waits_s, [10, 30, 90].map(Some));
     }
 }

@@ -1,7 +1,10 @@
 //! The health of a node, with the name of every code.
 
+use serde_json::{from_value, json};
+use slipring::messages::LinkError;
 use slipring::messages::admin::AdminError;
-use slipring::messages::health::{DescribeHealth, HealthReport, MemoryUse, WarningCode};
+use slipring::messages::detection::ShareVitals;
+use slipring::messages::health::{DescribeHealth, DescribeSickness, HealthReport, MemoryUse, WarningCode};
 use slipring::messages::triggers::{DescribeTriggers, TriggerReport, TriggerState};
 
 use super::Records;
@@ -10,6 +13,7 @@ use super::Records;
 const RECOVERY_CODES: [WarningCode; 4] =
     [WarningCode::AwaitingRecovery, WarningCode::RolledBack, WarningCode::WritesLost, WarningCode::StreamGap];
 const TRIGGER_CODES: [WarningCode; 3] = [WarningCode::TriggerFile, WarningCode::TriggerStuck, WarningCode::TriggerGap];
+const SICKNESS_CODES: [WarningCode; 2] = [WarningCode::NodeSick, WarningCode::LinkSick];
 
 pub fn operations(records: &mut Records) {
     let mut replies = MemoryUse::default();
@@ -17,8 +21,8 @@ pub fn operations(records: &mut Records) {
     replies.limit_bytes = 64;
     replies.used_bytes = Some(8);
     let mut report = HealthReport::default();
-    let first_codes =
-        WarningCode::ALL.iter().filter(|code| !RECOVERY_CODES.contains(code) && !TRIGGER_CODES.contains(code));
+    let later_codes = [&RECOVERY_CODES[..], &TRIGGER_CODES, &SICKNESS_CODES].concat();
+    let first_codes = WarningCode::ALL.iter().filter(|code| !later_codes.contains(code));
     report.warnings = first_codes.map(|code| code.says("why")).collect();
     report.memory.budget_bytes = 512;
     report.memory.uses.push(replies);
@@ -27,6 +31,9 @@ pub fn operations(records: &mut Records) {
     records.another_answer(&DescribeHealth, "recovery", &report);
     report.warnings = TRIGGER_CODES.iter().map(|code| code.says("why")).collect();
     records.another_answer(&DescribeHealth, "triggers", &report);
+    report.warnings = SICKNESS_CODES.iter().map(|code| code.says("why")).collect();
+    records.another_answer(&DescribeHealth, "sickness", &report);
+    sickness(records);
 
     let trigger = |state| {
         let mut report = TriggerReport::default();
@@ -36,4 +43,16 @@ pub fn operations(records: &mut Records) {
     };
     let states = [TriggerState::Disabled, TriggerState::Waiting, TriggerState::Running, TriggerState::Failing];
     records.operation(&DescribeTriggers, &states.map(trigger).to_vec(), &[AdminError::Stopping]);
+}
+
+fn sickness(records: &mut Records) {
+    let reading = |ms: u32| json!({"recurring_ms": ms, "peak_ms": 2 * ms, "work": 7});
+    let links = json!({"n2": {"network": reading(4), "queue": reading(5), "is_flapping": true, "is_down": false}});
+    let vitals =
+        json!({"pauses": reading(1), "syncs": reading(2), "reads": reading(3), "is_stalled": false, "links": links});
+    let share: ShareVitals = from_value(json!({"from": "n1", "vitals": vitals})).expect("a request");
+    records.operation(&share, &from_value(vitals).expect("vitals"), &[LinkError::TimedOut]);
+
+    let sick = json!([{"node": "n1", "peer": "n2", "symptom": "flapping", "reason": "why", "is_shed": false}]);
+    records.operation(&DescribeSickness, &from_value(sick).expect("a reply"), &[AdminError::Stopping]);
 }

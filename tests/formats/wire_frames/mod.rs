@@ -133,6 +133,8 @@ const NUMBERS: &[(&str, u16)] = &[
     ("ReadCommitted", 161),
     ("RelayProposal", 162),
     ("ProbeMetadata", 163),
+    ("ShareVitals", 164),
+    ("DescribeSickness", 165),
 ];
 
 const FRAME_MAX_BYTES: usize = 1 << 20;

@@ -110,6 +110,8 @@ fn a_hint_that_is_not_kept_does_not_count_toward_w() {
         let (primaries, others) = scene.placement(KEY);
         scene.take_down(&primaries[2..]).await;
         scene.write(primaries[0], put(KEY, "two")).await.expect("two primaries are up");
+        // The refusal ends the count, so it must come after both acknowledgements.
+        scene.slow_down(primaries[0], others[0], 20);
         let refused = scene.write(primaries[0], Put { w: Some(3), ..put(KEY, "three") }).await;
         let Err(PutError::QuorumNotReached { needed: 3, got: 2, failures, outcome: WriteOutcome::Unknown }) = refused
         else {

@@ -359,6 +359,7 @@ impl Cluster {
             gate: Arc::default(),
             aside: Blocking::AtOnce,
             indexes: Arc::default(),
+            disk_health: Arc::default(),
             unfilled: Arc::default(),
             client_load: ClientLoad::new(&metrics),
             archive_backlog: ArchiveBacklog::new(&metrics),

@@ -1,0 +1,175 @@
+//! Takes this node's vitals, exchanges them with the peers, and sends each new diagnosis to the
+//! `RingManager`.
+//!
+//! Vitals travel only while some node has seen a long delay, so a healthy cluster sends none. If
+//! this actor dies, so does the process. A new one learns the peers' vitals within a second or two.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::{Actor, ActorFutureExt as _, AsyncContext as _, Context, Handler, Recipient, WrapFuture as _};
+use tokio::time::Instant;
+
+use super::disk_watch::DiskWatch;
+use super::sickness;
+use crate::dynamo::failure_detection::own_time::TICK;
+use crate::dynamo::feature_level::FeatureLevel;
+use crate::dynamo::health::{Diagnosis, LinkVitals, SAMPLE_INTERVAL, Samples, Symptom, Vitals, judge, needs_judging};
+use crate::dynamo::node_id::NodeId;
+use crate::messages::admin::AdminError;
+use crate::messages::cluster::{LinksChanged, View, ViewChanged};
+use crate::messages::detection::{DiagnosisChanged, SampleLinks, ShareVitals};
+use crate::messages::health::{DescribeSickness, Sickness};
+use crate::messages::together::Together;
+use crate::metrics::Metrics;
+
+/// A peer's vitals count for this long, because a sick peer's next ones may be late.
+const REPORT_VALID: Duration = Duration::from_secs(8);
+
+type Peer = Recipient<Together<ShareVitals>>;
+
+/// The dependencies and settings of a [`HealthMonitor`].
+pub(crate) struct HealthParts {
+    pub(crate) view: Arc<View>,
+    pub(crate) disk: DiskWatch,
+    pub(crate) links: Recipient<SampleLinks>,
+    pub(crate) ring: Recipient<DiagnosisChanged>,
+    pub(crate) sheds_sick_nodes: bool,
+    pub(crate) metrics: Metrics,
+}
+
+pub(crate) struct HealthMonitor {
+    parts: HealthParts,
+    peers: BTreeMap<NodeId, Peer>,
+    last_tick: Instant,
+    sample_ends: Instant,
+    /// How late the ticks of the current sample were, in total.
+    paused: Duration,
+    pauses: Samples,
+    /// The latest vitals of each node, this one included, and when they arrived.
+    reports: BTreeMap<NodeId, Vitals>,
+    heard: BTreeMap<NodeId, Instant>,
+    diagnosis: Diagnosis,
+}
+
+impl HealthMonitor {
+    pub(crate) fn new(parts: HealthParts) -> Self {
+        Self {
+            peers: BTreeMap::new(),
+            last_tick: Instant::now(),
+            sample_ends: Instant::now() + SAMPLE_INTERVAL,
+            paused: Duration::ZERO,
+            pauses: Samples::default(),
+            reports: BTreeMap::new(),
+            heard: BTreeMap::new(),
+            diagnosis: Diagnosis { is_shedding_off: !parts.sheds_sick_nodes, ..Diagnosis::default() },
+            parts,
+        }
+    }
+
+    fn tick(&mut self, ctx: &mut Context<Self>) {
+        let now = Instant::now();
+        self.paused += (now - self.last_tick).saturating_sub(TICK);
+        self.last_tick = now;
+        self.parts.disk.look();
+        if now >= self.sample_ends {
+            self.sample_ends = now + SAMPLE_INTERVAL;
+            let links = self.parts.links.send(SampleLinks).into_actor(self);
+            ctx.spawn(links.map(|links, monitor, ctx| monitor.end_sample(links.unwrap_or_default(), ctx)));
+        }
+    }
+
+    fn end_sample(&mut self, links: BTreeMap<NodeId, LinkVitals>, ctx: &mut Context<Self>) {
+        self.pauses.add(std::mem::take(&mut self.paused), 0);
+        let vitals = Vitals { pauses: self.pauses.reading(), links, ..self.parts.disk.sample() };
+        self.record(self.parts.view.local.clone(), vitals);
+        self.diagnose();
+
+        let can_compare = !self.peers.is_empty() && self.parts.view.feature_level >= FeatureLevel::SICK_NODES;
+        if can_compare && self.reports.values().any(needs_judging) {
+            self.share_vitals(ctx);
+            self.parts.disk.probe(self.diagnosis.nodes.values().any(|symptom| *symptom == Symptom::SlowSyncs));
+        }
+    }
+
+    fn record(&mut self, node: NodeId, vitals: Vitals) {
+        self.heard.insert(node.clone(), Instant::now());
+        self.reports.insert(node, vitals);
+    }
+
+    fn own_vitals(&self) -> Vitals {
+        self.reports.get(&self.parts.view.local).cloned().unwrap_or_default()
+    }
+
+    fn share_vitals(&self, ctx: &mut Context<Self>) {
+        let share = ShareVitals { from: self.parts.view.local.clone(), vitals: self.own_vitals() };
+        for (node, peer) in &self.peers {
+            let (request, reply) = Together::alone(share.clone());
+            peer.do_send(request);
+            let node = node.clone();
+            ctx.spawn(reply.into_actor(self).map(move |reply, monitor, _| {
+                if let Ok(Ok(vitals)) = reply {
+                    monitor.record(node, vitals);
+                }
+            }));
+        }
+    }
+
+    fn diagnose(&mut self) {
+        let members: BTreeSet<NodeId> = self.parts.view.members.iter().map(|known| known.member.id.clone()).collect();
+        self.heard.retain(|node, at| members.contains(node) && at.elapsed() < REPORT_VALID);
+        self.reports.retain(|node, _| self.heard.contains_key(node));
+        let diagnosis = judge(&self.diagnosis, &members, &self.reports);
+        if diagnosis != self.diagnosis {
+            sickness::log_changes(&self.diagnosis, &diagnosis);
+            self.parts.metrics.detection.diagnosed(&diagnosis);
+            self.parts.ring.do_send(DiagnosisChanged(diagnosis.clone()));
+            self.diagnosis = diagnosis;
+        }
+    }
+}
+
+impl Actor for HealthMonitor {
+    type Context = Context<Self>;
+
+    fn started(&mut self, ctx: &mut Self::Context) {
+        ctx.set_mailbox_capacity(0);
+        ctx.run_interval(TICK, Self::tick);
+    }
+}
+
+impl Handler<Together<ShareVitals>> for HealthMonitor {
+    type Result = ();
+
+    fn handle(&mut self, Together { requests, answers }: Together<ShareVitals>, _: &mut Self::Context) {
+        for (at, ShareVitals { from, vitals }) in requests.into_iter().enumerate() {
+            self.record(from, vitals);
+            answers.give(at, Ok(self.own_vitals()));
+        }
+    }
+}
+
+impl Handler<DescribeSickness> for HealthMonitor {
+    type Result = Result<Vec<Sickness>, AdminError>;
+
+    fn handle(&mut self, _: DescribeSickness, _: &mut Self::Context) -> Self::Result {
+        Ok(sickness::describe(&self.parts.view))
+    }
+}
+
+impl Handler<ViewChanged> for HealthMonitor {
+    type Result = ();
+
+    fn handle(&mut self, ViewChanged(view): ViewChanged, _: &mut Self::Context) {
+        self.parts.view = view;
+    }
+}
+
+impl Handler<LinksChanged<Peer>> for HealthMonitor {
+    type Result = ();
+
+    fn handle(&mut self, LinksChanged(peers): LinksChanged<Peer>, _: &mut Self::Context) {
+        self.peers = peers;
+    }
+}

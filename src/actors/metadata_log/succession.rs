@@ -1,0 +1,54 @@
+//! Moves the leadership of the log away from a node that is down, sick, or at the end of a sick
+//! link. The leader steps down and stands aside, and its followers skip the election timeout.
+
+use tracing::warn;
+
+use super::change_metadata::Leader;
+use super::{LEADERLESS_MAX, MetadataLog};
+use crate::dynamo::node_id::NodeId;
+use crate::messages::metadata::ProposeError;
+
+impl MetadataLog {
+    pub(super) fn tend_succession(&mut self) {
+        let is_barred = self.view.diagnosis.bars_from_metadata_lead(&self.view.local);
+        // If no other member gets elected, this one may have entries that they lack.
+        self.group.stand_aside(is_barred && self.led.elapsed() < LEADERLESS_MAX);
+
+        let leader = self.leader.borrow().clone();
+        match leader {
+            Leader::Peer(leader) if !self.could_lead(&leader) => self.group.suspect_leader(),
+            Leader::ThisNode if is_barred && self.has_better_successor() => {
+                self.step_down("this node or one of its links is sick")
+            }
+            // Such a leader still sends heartbeats, but can answer no proposal.
+            Leader::ThisNode if self.disk.is_stalled() && self.group.electorate().voters.len() > 2 => {
+                self.step_down("the disk is stalled")
+            }
+            _ => {}
+        }
+    }
+
+    fn is_answering(&self, node: &NodeId) -> bool {
+        self.view.reachable.contains(node) && !self.silent.contains(node)
+    }
+
+    fn could_lead(&self, node: &NodeId) -> bool {
+        self.is_answering(node) && !self.view.diagnosis.bars_from_metadata_lead(node)
+    }
+
+    /// Whether a better voter can be elected without the vote of a sick one.
+    fn has_better_successor(&self) -> bool {
+        let voters = self.metadata.members().iter().filter(|(node, _)| self.is_voter(node));
+        let mut healthy = voters.filter(|(node, _)| self.is_answering(node) && !self.view.diagnosis.is_sick(node));
+        let is_majority = healthy.clone().count() > self.group.electorate().voters.len() / 2;
+        is_majority && healthy.any(|(node, member)| self.could_lead(node) && self.group.has_caught_up(member.log_id))
+    }
+
+    fn step_down(&mut self, reason: &str) {
+        warn!("handing over the leadership of the metadata log because {reason}");
+        self.group.resign();
+        for waiting in std::mem::take(&mut self.waiting).into_values() {
+            waiting.answers.give(waiting.at, Err(ProposeError::Unknown));
+        }
+    }
+}

@@ -1,0 +1,238 @@
+//! A node that stands out is found, and no other one is blamed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use proptest::prelude::*;
+
+use super::diagnosis::{Diagnosis, Symptom};
+use super::judgement::judge;
+use super::link_watch::LinkWatch;
+use super::relapses::Relapses;
+use super::vitals::{LinkVitals, Reading, Samples, Vitals};
+use crate::dynamo::node_id::NodeId;
+
+const DELAYS: [Symptom; 5] =
+    [Symptom::LittleCpu, Symptom::SlowSyncs, Symptom::SlowReads, Symptom::SlowNetwork, Symptom::Congested];
+
+fn node(at: usize) -> NodeId {
+    NodeId::new(&format!("n{at}")).unwrap()
+}
+
+fn steady(ms: u32) -> Reading {
+    Reading { recurring_ms: ms, peak_ms: ms, work: 0 }
+}
+
+struct Cluster {
+    members: BTreeSet<NodeId>,
+    reports: BTreeMap<NodeId, Vitals>,
+    diagnosis: Diagnosis,
+}
+
+impl Cluster {
+    fn of(size: usize) -> Self {
+        let report = |at: usize| {
+            let links = (0..size).filter(|peer| *peer != at).map(|peer| (node(peer), LinkVitals::default()));
+            (node(at), Vitals { links: links.collect(), ..Vitals::default() })
+        };
+        Self {
+            members: (0..size).map(node).collect(),
+            reports: (0..size).map(report).collect(),
+            diagnosis: Diagnosis::default(),
+        }
+    }
+
+    fn vitals(&mut self, at: usize) -> &mut Vitals {
+        self.reports.get_mut(&node(at)).unwrap()
+    }
+
+    fn change_link(&mut self, one: usize, other: usize, change: impl Fn(&mut LinkVitals)) {
+        for (from, to) in [(one, other), (other, one)] {
+            self.vitals(from).links.entry(node(to)).and_modify(&change);
+        }
+    }
+
+    fn afflict(&mut self, at: usize, symptom: Symptom, reading: Reading) {
+        let peers = 0..self.members.len();
+        match symptom {
+            Symptom::DiskStalled => self.vitals(at).is_stalled = true,
+            Symptom::LittleCpu => self.vitals(at).pauses = reading,
+            Symptom::SlowSyncs => self.vitals(at).syncs = reading,
+            Symptom::SlowReads => self.vitals(at).reads = reading,
+            Symptom::SlowNetwork => peers.for_each(|peer| self.change_link(at, peer, |link| link.network = reading)),
+            Symptom::Congested => peers.for_each(|peer| self.change_link(at, peer, |link| link.queue = reading)),
+            Symptom::Flapping => peers.for_each(|peer| self.change_link(at, peer, |link| link.is_flapping = true)),
+            Symptom::Down => unreachable!("only links are down"),
+        }
+    }
+
+    fn judged(&mut self) -> &Diagnosis {
+        self.diagnosis = judge(&self.diagnosis, &self.members, &self.reports);
+        &self.diagnosis
+    }
+}
+
+fn any_delay() -> impl Strategy<Value = Symptom> {
+    prop::sample::select(DELAYS.to_vec())
+}
+
+proptest! {
+    #[test]
+    fn one_slow_node_is_named_until_it_recovers(size in 3..8_usize, symptom in any_delay(), ms in 400..9_000_u32) {
+        let mut cluster = Cluster::of(size);
+        cluster.afflict(1, symptom, steady(ms));
+        let expected = Diagnosis { nodes: [(node(1), symptom)].into(), ..Diagnosis::default() };
+        prop_assert_eq!(cluster.judged(), &expected);
+        cluster.afflict(1, symptom, Reading { recurring_ms: 0, ..steady(ms) });
+        prop_assert_eq!(cluster.judged(), &expected, "a good moment is no recovery");
+        cluster.afflict(1, symptom, steady(0));
+        prop_assert!(cluster.judged().is_empty());
+    }
+
+    #[test]
+    fn nothing_is_sick_in_an_evenly_slow_cluster(
+        symptom in any_delay(),
+        least_ms in 200..5_000_u32,
+        factors in prop::collection::vec(1..4_u32, 2..8),
+    ) {
+        let mut cluster = Cluster::of(factors.len());
+        for (at, factor) in factors.iter().enumerate() {
+            cluster.afflict(at, symptom, steady(least_ms * factor));
+        }
+        prop_assert!(cluster.judged().is_empty());
+    }
+
+    #[test]
+    fn only_a_minority_is_ever_slow_enough_to_be_sick(
+        size in 1..8_usize,
+        faults in prop::collection::vec((0..8_usize, any_delay(), 0..3_000_u32), 1..12),
+    ) {
+        let mut cluster = Cluster::of(size);
+        for (at, symptom, ms) in faults {
+            cluster.afflict(at % size, symptom, steady(ms));
+            prop_assert!(2 * cluster.judged().nodes.len() < size);
+        }
+    }
+
+    #[test]
+    fn a_hiccup_of_three_samples_never_recurs(begins in 0..8_usize) {
+        let mut samples = Samples::default();
+        for at in 0..16 {
+            let is_slow = (begins..begins + 3).contains(&at);
+            samples.add(Duration::from_secs(is_slow.into()), 0);
+            prop_assert_eq!(samples.reading().recurring_ms, 0);
+            prop_assert!(!is_slow || samples.reading().peak_ms == 1_000);
+        }
+    }
+}
+
+#[test]
+fn a_slow_link_is_blamed_on_neither_end() {
+    let mut cluster = Cluster::of(3);
+    cluster.change_link(0, 2, |link| link.network = steady(400));
+    let diagnosis = cluster.judged();
+    assert!(diagnosis.nodes.is_empty());
+    assert!(diagnosis.avoids(&node(2), &node(0)) && diagnosis.avoids(&node(0), &node(2)));
+    assert!(!diagnosis.avoids(&node(1), &node(0)));
+}
+
+#[test]
+fn a_node_is_sick_if_most_of_its_links_are() {
+    let mut cluster = Cluster::of(4);
+    cluster.change_link(0, 1, |link| link.network = steady(400));
+    cluster.change_link(0, 2, |link| link.is_flapping = true);
+    let expected = Diagnosis { nodes: [(node(0), Symptom::SlowNetwork)].into(), ..Diagnosis::default() };
+    assert_eq!(cluster.judged(), &expected);
+}
+
+#[test]
+fn a_lost_link_is_named_only_while_its_peer_is_alive() {
+    let reports = |is_alive| {
+        let mut link = LinkWatch::default();
+        [0, 8_000].map(|at_ms| link.report(is_alive, at_ms))
+    };
+    assert_eq!(reports(false), [None, None]);
+    let [None, Some(lost)] = reports(true) else { panic!("the link counts as down after a while") };
+    let mut cluster = Cluster::of(3);
+    cluster.change_link(0, 2, |link| *link = lost);
+    assert_eq!(cluster.judged().links, BTreeMap::from([((node(0), node(2)), Symptom::Down)]));
+}
+
+#[test]
+fn the_leader_of_a_hot_partition_is_busy_rather_than_sick() {
+    let mut cluster = Cluster::of(3);
+    for symptom in [Symptom::LittleCpu, Symptom::SlowReads, Symptom::Congested] {
+        cluster.afflict(0, symptom, Reading { work: 1_000, ..steady(900) });
+    }
+    for follower in [1, 2] {
+        cluster.vitals(follower).links.get_mut(&node(0)).unwrap().network = steady(900);
+    }
+    assert!(cluster.judged().is_empty());
+    cluster.change_link(1, 2, |link| link.queue.work = 1_000);
+    assert!(cluster.judged().is_sick(&node(0)), "its peers do the same work without delay");
+}
+
+#[test]
+fn a_node_stays_sick_when_its_peers_can_no_longer_be_compared() {
+    let mut cluster = Cluster::of(3);
+    cluster.afflict(0, Symptom::SlowNetwork, steady(400));
+    let before = cluster.judged().clone();
+    cluster.reports.remove(&node(2));
+    for at in [0, 1] {
+        cluster.vitals(at).links.remove(&node(2));
+    }
+    assert!(before.is_sick(&node(0)));
+    assert_eq!(cluster.judged(), &before);
+}
+
+#[test]
+fn a_stalled_disk_counts_unless_most_disks_crawl() {
+    for (size, crawling, is_sick) in [(1, 0, true), (3, 0, true), (3, 1, false), (5, 1, true)] {
+        let mut cluster = Cluster::of(size);
+        cluster.afflict(0, Symptom::DiskStalled, steady(0));
+        for at in 1..=crawling {
+            cluster.afflict(at, Symptom::SlowSyncs, steady(4_000));
+        }
+        assert_eq!(cluster.judged().is_sick(&node(0)), is_sick, "{crawling} more of {size}");
+    }
+}
+
+#[test]
+fn a_link_that_has_always_been_long_is_not_slow() {
+    let delay_after = |first_ms: u64| {
+        let mut link = LinkWatch::default();
+        link.connected(0);
+        for took_ms in [first_ms, 180] {
+            link.control_pinged(Duration::from_millis(took_ms), false, 0);
+        }
+        link.report(true, 0).unwrap().network.peak_ms
+    };
+    assert_eq!([delay_after(180), delay_after(1)], [0, 179]);
+}
+
+#[test]
+fn a_link_flaps_from_its_second_unplanned_outage_until_it_is_steady() {
+    for is_planned in [false, true] {
+        let mut link = LinkWatch::default();
+        link.connected(0);
+        let flaps = [5_000, 15_000].map(|at_ms| {
+            link.disconnected(is_planned, at_ms);
+            link.connected(at_ms + 3_000);
+            link.report(true, at_ms + 3_000).unwrap().is_flapping
+        });
+        assert_eq!(flaps, [false, !is_planned]);
+        assert_eq!([47_999, 48_000].map(|at_ms| link.report(true, at_ms).unwrap().is_flapping), [!is_planned, false]);
+    }
+}
+
+#[test]
+fn the_wait_grows_with_each_relapse_until_they_are_forgotten() {
+    let mut relapses = Relapses::default();
+    let waits_s = [0, 60, 120, 180, 240, 300, 600].map(|at_s| {
+        relapses.failed(at_s * 1_000);
+        let wait_ms = relapses.wait_ms();
+        relapses.trusted(at_s * 1_000);
+        wait_ms / 1_000
+    });
+    assert_eq!(waits_s, [10, 30, 90, 270, 300, 300, 10]);
+}
