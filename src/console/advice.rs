@@ -99,11 +99,12 @@ pub(super) fn advice(figures: &Figures<'_>) -> Vec<Advice> {
     let Figures { status, requests, .. } = figures;
     let growth = |node: &str| requests.nodes.iter().find(|row| row.node == node)?.disk_growth_bytes_per_hour;
     let mut advice: Vec<Advice> = status.disks.iter().filter_map(|disk| about_disk(disk, growth(&disk.node))).collect();
-    // While a node is down, the remedy is to bring it back.
-    if requests.silent.is_empty() {
+    // While a node is down or shed, the others do its work, and the remedy is to bring it back.
+    let is_any_shed = status.sick.iter().any(|sickness| sickness.shed);
+    if requests.silent.is_empty() && !is_any_shed {
         advice.extend(about_capacity(&requests.nodes, figures.busy_percent));
     }
-    advice.extend(about_load(figures.is_balanced, &figures.keys, &requests.nodes));
+    advice.extend(about_load(figures.is_balanced || is_any_shed, &figures.keys, &requests.nodes));
     advice.extend(about_backups(figures.backups));
     advice.extend(status.advice.clone().map(|text| (text, open("Tables", "tables"))));
     advice

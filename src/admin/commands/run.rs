@@ -72,7 +72,7 @@ async fn dispatch(session: &Session, command: &Command, format: Format) -> Resul
         Command::Top(arguments) => top::run(session, arguments, format).await,
         Command::Repair(command) => repair::run(session, command, format).await,
         Command::Nodes => Ok(Answer::of(&nodes(session).await?, format)),
-        Command::Links => Ok(Answer::of(&LinksView::from(session.link.ask(&DescribeLinks).await?), format)),
+        Command::Links => Ok(Answer::of(&links(session).await?, format)),
         Command::Security => security::run(session, format).await,
         Command::Ring { all } => {
             let ring = session.link.ask(&DescribeRing).await?;
@@ -126,7 +126,14 @@ pub(crate) async fn nodes(session: &Session) -> Result<NodesView, Failure> {
         node.version = status.map(|status| status.version);
     }
     let load = session.link.ask(&DescribeLoad { keys: 0, partitions: 0 }).await?;
-    Ok(nodes.loaded(&load))
+    let sick = status::sickness(session).await?;
+    Ok(nodes.loaded(&load).diagnosed(&sick))
+}
+
+async fn links(session: &Session) -> Result<LinksView, Failure> {
+    let cells = session.link.ask(&DescribeLinks).await?;
+    let sick = status::sickness(session).await?;
+    Ok(LinksView::from(cells).diagnosed(&sick))
 }
 
 async fn put(session: &Session, arguments: &PutArguments, format: Format) -> Result<Answer, Failure> {

@@ -8,10 +8,11 @@ use crate::admin::answer::{Answer, Format};
 use crate::admin::connection::session::Session;
 use crate::admin::failure::Failure;
 use crate::admin::view::metrics::MetricsView;
+use crate::admin::view::sickness::SicknessView;
 use crate::admin::view::status::{DiskRow, StatusView, clocks, conversion_advice};
 use crate::admin::view::triggers::{MemberTriggers, TriggersView};
 use crate::messages::admin::{DescribeNodes, DescribeStatus, NodeRow, ReadMetrics, Status};
-use crate::messages::health::{DescribeHealth, HealthReport, Warning, WarningCode};
+use crate::messages::health::{DescribeHealth, DescribeSickness, HealthReport, Warning, WarningCode};
 use crate::messages::metadata::DescribeMetadata;
 use crate::messages::repair::{DescribeRepair, RefillStatus};
 
@@ -28,13 +29,17 @@ pub(crate) async fn view(session: &Session) -> Result<StatusView, Failure> {
     let nodes = session.link.ask(&DescribeNodes).await?;
     let memory = health.as_ref().map(|health| health.memory.clone());
     let mut problems = warnings(&status, health);
+    // Only a node that knows the request has such a warning.
+    let has_sick = problems.iter().any(|warning| matches!(warning.code, WarningCode::NodeSick | WarningCode::LinkSick));
+    let sick = if has_sick { sickness(session).await? } else { Vec::new() };
+    let is_sick = |row: &NodeRow| sick.iter().any(|sickness| sickness.is_of_node(row.name.as_str()));
     let mut disks = vec![disk(&status)];
     let mut all_triggers = Vec::new();
     for row in nodes.iter().filter(|row| row.this_node) {
         all_triggers.extend(triggers::of_member(session, row, &status).await);
     }
     let others = nodes.iter().filter(|row| !row.this_node);
-    for (disk, warnings, triggers) in join_all(others.map(|row| of_member(session, row))).await {
+    for (disk, warnings, triggers) in join_all(others.map(|row| of_member(session, row, is_sick(row)))).await {
         all_triggers.extend(triggers);
         if let Some(DiskRow { node, read_only: true, .. }) = &disk {
             problems.push(
@@ -52,13 +57,21 @@ pub(crate) async fn view(session: &Session) -> Result<StatusView, Failure> {
     let triggers = TriggersView::new(&all_triggers, |_| true);
     problems.extend(triggers.warnings().map(|message| WarningCode::TriggerStuck.says(message)));
     disks.sort_by(|a, b| a.node.cmp(&b.node));
-    let refills = join_all(nodes.iter().map(|row| refill_of(session, row))).await;
+    let has_answered = |row: &NodeRow| disks.iter().any(|disk| disk.node == row.name.as_str());
+    let responsive = nodes.iter().filter(|row| has_answered(row) || !is_sick(row));
+    let refills = join_all(responsive.map(|row| refill_of(session, row))).await;
     problems.extend(refills.into_iter().flatten().map(|message| WarningCode::Refilling.says(message)));
     let voters = session.link.ask(&DescribeMetadata).await?.voters.len();
     problems.extend(too_few_voters(status.members, voters).map(|message| WarningCode::TooFewVoters.says(message)));
     let warnings = problems.iter().map(|warning| warning.message.clone()).collect();
     let advice = conversion_advice(&session.tables().await?);
-    Ok(StatusView { clocks: clocks(&metrics), disks, advice, warnings, problems, memory, ..status.into() })
+    Ok(StatusView { clocks: clocks(&metrics), disks, advice, warnings, problems, sick, memory, ..status.into() })
+}
+
+/// Fetches the sick nodes and links. A node of an earlier version knows of none.
+pub(super) async fn sickness(session: &Session) -> Result<Vec<SicknessView>, Failure> {
+    let sick = session.link.ask_if_known(&DescribeSickness).await?.unwrap_or_default();
+    Ok(sick.into_iter().map(SicknessView::from).collect())
 }
 
 fn warnings(status: &Status, health: Option<HealthReport>) -> Vec<Warning> {
@@ -68,9 +81,14 @@ fn warnings(status: &Status, health: Option<HealthReport>) -> Vec<Warning> {
     }
 }
 
-async fn of_member(session: &Session, row: &NodeRow) -> (Option<DiskRow>, Vec<Warning>, Option<MemberTriggers>) {
+/// A sick member that misses the first request gets no other, because each would time out too.
+async fn of_member(
+    session: &Session,
+    row: &NodeRow,
+    is_sick: bool,
+) -> (Option<DiskRow>, Vec<Warning>, Option<MemberTriggers>) {
     let Some(status) = session.ask_member(row, &DescribeStatus).await else {
-        let refusal = session.tls_warning(row).await;
+        let refusal = if is_sick { None } else { session.tls_warning(row).await };
         return (None, Vec::from_iter(refusal.map(|message| WarningCode::Certificate.says(message))), None);
     };
     let health = if status.is_of_early_version() { None } else { session.ask_member(row, &DescribeHealth).await };

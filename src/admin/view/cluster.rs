@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
+use super::sickness::SicknessView;
 use crate::admin::answer::View;
 use crate::admin::blocks::{Block, Cell, Grid, alarming};
 use crate::dynamo::load::NOISE_PER_S;
@@ -42,6 +43,18 @@ pub struct NodeView {
     /// The version that it runs. It is left out if the member did not reply.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
+    /// It is left out unless the member is sick.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sick: Option<SicknessView>,
+}
+
+impl NodeView {
+    fn state_cell(&self) -> Cell {
+        match self.sick {
+            Some(_) => alarming(&format!("{}, sick", self.state), true),
+            None => alarming(&self.state, matches!(self.state.as_str(), "suspect" | "down")),
+        }
+    }
 }
 
 impl From<NodeRow> for NodeView {
@@ -62,6 +75,7 @@ impl From<NodeRow> for NodeView {
             of_mean_percent: None,
             in_balance: None,
             version: None,
+            sick: None,
         }
     }
 }
@@ -88,6 +102,14 @@ impl NodesView {
             .iter()
             .map(|(version, nodes)| Block::Line(format!("version {version}: {}", nodes.join(", "))))
             .collect()
+    }
+
+    /// Marks the sick members.
+    pub(crate) fn diagnosed(mut self, sick: &[SicknessView]) -> Self {
+        for node in &mut self.0 {
+            node.sick = sick.iter().find(|sickness| sickness.is_of_node(&node.name)).cloned();
+        }
+        self
     }
 
     /// Adds each member's load.
@@ -117,7 +139,7 @@ impl View for NodesView {
             let mark = if node.this_node { " (answers)" } else { "" };
             grid.row([
                 Cell::new(format!("{}{mark}", node.name)),
-                alarming(&node.state, matches!(node.state.as_str(), "suspect" | "down")),
+                node.state_cell(),
                 alarming(if node.reachable { "yes" } else { "no" }, !node.reachable),
                 Cell::new(&node.address),
                 Cell::new(node.zone.as_deref().unwrap_or("-")),
@@ -128,7 +150,8 @@ impl View for NodesView {
                 alarming(&of_mean, is_loaded && node.in_balance == Some(false)),
             ]);
         }
-        std::iter::once(grid.into()).chain(self.mixed_versions()).collect()
+        let remarks = self.0.iter().filter_map(|node| node.sick.as_ref()).map(SicknessView::remark);
+        std::iter::once(grid.into()).chain(remarks).chain(self.mixed_versions()).collect()
     }
 }
 
@@ -245,6 +268,7 @@ mod tests {
             of_mean_percent: Some(126.0),
             in_balance: Some(false),
             version: None,
+            sick: None,
         };
         let Block::Grid(grid) = NodesView(vec![node]).blocks().remove(0) else { panic!("a grid comes first") };
         grid.rows[0].iter().any(|cell| cell.is_alarming)

@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 
+use super::sickness::SicknessView;
 use crate::admin::answer::View;
 use crate::admin::blocks::{Block, Cell, Grid, alarming};
 use crate::dynamo::failure_detection::link_matrix::LinkCell;
@@ -26,6 +27,9 @@ pub struct LinkView {
     pub loss_percent: Option<u8>,
     /// Whether the link works in only one direction.
     pub asymmetric: bool,
+    /// It is left out unless the link or one of its ends is sick.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sick: Option<SicknessView>,
 }
 
 impl From<LinkCell> for LinkView {
@@ -37,13 +41,46 @@ impl From<LinkCell> for LinkView {
         };
         let round_trip_ms = cell.round_trip_us.map(|us| f64::from(us) / 1000.0);
         let (from, to) = (cell.from.to_string(), cell.to.to_string());
-        Self { from, to, state, round_trip_ms, loss_percent: cell.loss_percent, asymmetric: cell.asymmetric }
+        Self {
+            from,
+            to,
+            state,
+            round_trip_ms,
+            loss_percent: cell.loss_percent,
+            asymmetric: cell.asymmetric,
+            sick: None,
+        }
     }
 }
 
 impl From<Vec<LinkCell>> for LinksView {
     fn from(cells: Vec<LinkCell>) -> Self {
         Self(cells.into_iter().map(LinkView::from).collect())
+    }
+}
+
+impl LinksView {
+    /// Marks the sick links, and those of the sick nodes.
+    pub(crate) fn diagnosed(mut self, sick: &[SicknessView]) -> Self {
+        for link in &mut self.0 {
+            link.sick = sick.iter().find(|sickness| sickness.affects_link(&link.from, &link.to)).cloned();
+        }
+        self
+    }
+
+    /// Explains each mark in the table once.
+    fn remarks(&self) -> Vec<Block> {
+        let mut remarks = Vec::new();
+        if self.0.iter().any(|link| link.asymmetric) {
+            remarks.push(Block::line("! works in one direction and not in the other"));
+        }
+        for sickness in self.0.iter().filter_map(|link| link.sick.as_ref()) {
+            let remark = sickness.remark();
+            if !remarks.contains(&remark) {
+                remarks.push(remark);
+            }
+        }
+        remarks
     }
 }
 
@@ -55,7 +92,8 @@ impl LinkView {
             ("up", Some(ms)) => format!("{ms:.1} ms{}", loss.unwrap_or_default()),
             (state, _) => state.to_owned(),
         };
-        alarming(&format!("{said}{mark}"), self.state == "down" || self.asymmetric)
+        let sick = if self.sick.is_some() { ", sick" } else { "" };
+        alarming(&format!("{said}{sick}{mark}"), self.state == "down" || self.asymmetric || self.sick.is_some())
     }
 }
 
@@ -74,8 +112,10 @@ impl View for LinksView {
             grid.row(std::iter::once(Cell::new(from)).chain(cells));
         }
         let mut blocks = vec![grid.into()];
-        if self.0.iter().any(|link| link.asymmetric) {
-            blocks.extend([Block::Gap, Block::line("! works in one direction and not in the other")]);
+        let remarks = self.remarks();
+        if !remarks.is_empty() {
+            blocks.push(Block::Gap);
+            blocks.extend(remarks);
         }
         blocks
     }

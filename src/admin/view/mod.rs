@@ -20,6 +20,7 @@ pub mod recovery;
 pub mod repair;
 pub mod restore;
 pub(crate) mod security;
+pub mod sickness;
 pub mod status;
 pub(crate) mod stream;
 pub(crate) mod sync;

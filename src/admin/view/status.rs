@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 
 use super::metrics::MetricsView;
+use super::sickness::SicknessView;
 use super::units::{bytes, count, duration};
 use crate::admin::answer::View;
 use crate::admin::blocks::{Block, Cell, alarming};
@@ -56,6 +57,9 @@ pub struct StatusView {
     pub warnings: Vec<String>,
     /// The same warnings, each with a code for programs.
     pub problems: Vec<Warning>,
+    /// The sick nodes and links. Omitted if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub sick: Vec<SicknessView>,
     /// Omitted for a node of an earlier version.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub memory: Option<MemoryReport>,
@@ -113,6 +117,7 @@ impl From<Status> for StatusView {
             hints: status.hints.into_iter().map(HintsRow::from).collect(),
             problems: status.warnings.iter().cloned().map(Warning::from_text).collect(),
             warnings: status.warnings,
+            sick: Vec::new(),
             memory: None,
             clocks: Vec::new(),
             disks: Vec::new(),
@@ -128,6 +133,7 @@ impl StatusView {
         if self.reachable < self.members {
             troubles.push(format!("{} of {} unreachable", self.members - self.reachable, count_nodes(self.members)));
         }
+        troubles.extend(self.sick.iter().map(SicknessView::summary));
         let wrong: Vec<&str> =
             self.clocks.iter().filter(|clock| clock.wrong).map(|clock| clock.node.as_str()).collect();
         if !wrong.is_empty() {

@@ -45,7 +45,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
     );
     let (status, load, recent) = (status?, load?, recent?);
     let (requests, events) = (recent.requests(), recent.events().0);
-    let nodes = NodesView::from(members?).loaded(&load);
+    let nodes = NodesView::from(members?).loaded(&load).diagnosed(&status.sick);
     let advice = advice(&Figures {
         status: &status,
         requests: &requests,
