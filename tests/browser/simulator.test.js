@@ -122,6 +122,7 @@ const LESSONS = {
   "Partition: sloppy quorum": "“milk, tea” as a hint",
   "Partition: strict quorum": "quorum not reached",
   "Electing a leader": "leads instead of",
+  "A sick leader": "leads instead of",
 };
 
 inBrowser("each lesson opens on a finished run that shows its subject", async (tab) => {

@@ -25,7 +25,7 @@ fn lost_writes(trial: &Trial) -> Option<usize> {
 }
 
 /// Each lesson has its sentences in this order, and so many stale gets, siblings and failures.
-const LESSONS: [(&str, &[&str], [usize; 3]); 7] = [
+const LESSONS: [(&str, &[&str], [usize; 3]); 8] = [
     ("quorum-write", &["n1 stores", "the put is acknowledged", "n2 stores", "found #1"], [0, 1, 0]),
     ("shopping-cart", &["found #2 “milk, eggs” and #3", "found #4 “milk, eggs, tea”."], [0, 2, 0]),
     ("hinted-handoff", &["is killed", "as a hint", "acknowledged", "Hinted handoff:", "deletes its hint"], [0, 1, 0]),
@@ -33,6 +33,7 @@ const LESSONS: [(&str, &[&str], [usize; 3]); 7] = [
     ("partition-sloppy", &["“milk, tea” as a hint", "again", "found #2 “milk, eggs” and #3"], [1, 2, 0]),
     ("partition-strict", &["quorum not reached", "again", "found #2 “milk, eggs”."], [0, 1, 2]),
     ("election", &["is the leader", "is killed", "leads instead of", "to follow it", "found #2"], [0, 1, 0]),
+    ("sick-node", &["n0 falls sick", "acknowledged", "leads instead of n0", "found #3", "fast again"], [0, 1, 0]),
 ];
 
 #[test]

@@ -28,6 +28,7 @@ pub(super) const LESSONS: &[Entry] = entries! { "lessons":
     "partition-sloppy" => "Partition: sloppy quorum",
     "partition-strict" => "Partition: strict quorum",
     "election" => "Electing a leader",
+    "sick-node" => "A sick leader",
 };
 
 pub(super) const PRESETS: &[Entry] = entries! { "experiments":

@@ -26,8 +26,14 @@ pub(super) const VERSION: &str = env!("CARGO_PKG_VERSION");
 const FAULTS_MAX: usize = 32;
 
 /// Each kind of fault with the label of its button.
-pub(super) const FAULT_KINDS: [(&str, &str); 5] =
-    [("crash", "Kill"), ("pause", "Pause"), ("cut", "Cut off"), ("slow", "Slow down"), ("clock", "Turn the clock")];
+pub(super) const FAULT_KINDS: [(&str, &str); 6] = [
+    ("crash", "Kill"),
+    ("pause", "Pause"),
+    ("cut", "Cut off"),
+    ("slow", "Slow down"),
+    ("sick", "Sicken"),
+    ("clock", "Turn the clock"),
+];
 
 /// The fields that an `add` button reads, with their defaults.
 pub(super) const FAULT_FIELDS: [(&str, &str); 4] =

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
-use super::plan::{FaultKind, PlannedFault};
+use super::plan::{FaultKind, PlannedFault, SICK_DELAY_MS};
 use super::schedule::Struck;
 use super::value::{attribute, label, labels};
 use crate::dynamo::leaders::log::{Append, LogId};
@@ -218,6 +218,8 @@ pub(super) fn fault_sentence(Struck { fault, begins }: &Struck, node: usize, act
         (FaultKind::Cut, false) => format!("n{node} reaches the other nodes again."),
         (FaultKind::Slow, true) => format!("Messages from n{node} to other nodes take a hundred times as long."),
         (FaultKind::Slow, false) => format!("Messages from n{node} are fast again."),
+        (FaultKind::Sick, true) => format!("n{node} falls sick: its links take {SICK_DELAY_MS} ms longer each way."),
+        (FaultKind::Sick, false) => format!("The links of n{node} are fast again."),
         (FaultKind::Clock, true) => format!("The clock of n{node} jumps by {:+} ms.", fault.by_ms),
         (FaultKind::Clock, false) => format!("The clock of n{node} is set right."),
     }
@@ -230,6 +232,7 @@ pub(super) fn state(fault: &PlannedFault) -> &'static str {
         FaultKind::Pause => "paused",
         FaultKind::Cut => "cut off",
         FaultKind::Slow => "slow",
+        FaultKind::Sick => "sick",
         FaultKind::Clock => "wrong clock",
     }
 }

@@ -433,7 +433,12 @@ pub enum FaultKind {
     Slow,
     /// Its wall clock is wrong.
     Clock,
+    /// Its links to and from the other nodes get a delay that is too short to count as an outage.
+    Sick,
 }
+
+/// What [`FaultKind::Sick`] adds to each message.
+pub(super) const SICK_DELAY_MS: u64 = 200;
 
 /// How evenly rings spread load, after Dynamo's section 6.2.
 #[derive(Clone, Debug, PartialEq, Serialize)]

@@ -27,8 +27,13 @@ pub(super) const TIME_MAX_MS: u64 = 3_600_000;
 const TIMEOUT_MAX_MS: u64 = 8_000;
 
 /// The faults that need no further key.
-pub(super) const OUTAGES: [(&str, FaultKind); 4] =
-    [("crash", FaultKind::Crash), ("pause", FaultKind::Pause), ("cut", FaultKind::Cut), ("slow", FaultKind::Slow)];
+pub(super) const OUTAGES: [(&str, FaultKind); 5] = [
+    ("crash", FaultKind::Crash),
+    ("pause", FaultKind::Pause),
+    ("cut", FaultKind::Cut),
+    ("slow", FaultKind::Slow),
+    ("sick", FaultKind::Sick),
+];
 
 #[derive(Clone, Copy)]
 enum ChoiceWord {

@@ -9,10 +9,10 @@ use rand::rngs::StdRng;
 use rand::seq::IteratorRandom as _;
 use tokio::time::Instant;
 
-use super::plan::{Failures, FaultKind, PlannedFault, Setup};
+use super::plan::{Failures, FaultKind, PlannedFault, SICK_DELAY_MS, Setup};
 use crate::calendar::millis;
 use crate::sim::world::cluster::Cluster;
-use crate::sim::world::network::Network;
+use crate::sim::world::network::{Impairment, Network};
 
 /// No run lasts this long.
 const FOREVER_MS: u64 = 365 * 86_400_000;
@@ -112,7 +112,9 @@ impl Schedule {
         for node in struck.fault.nodes() {
             match struck.fault.kind {
                 FaultKind::Crash | FaultKind::Pause => self.set_process(node, cluster).await,
-                FaultKind::Cut | FaultKind::Slow => self.set_links(node, &cluster.addresses(), network),
+                FaultKind::Cut | FaultKind::Slow | FaultKind::Sick => {
+                    self.set_links(node, &cluster.addresses(), network)
+                }
                 FaultKind::Clock => {
                     cluster.clock(node).jump(self.of_kind(node, FaultKind::Clock).map(|it| it.by_ms).sum())
                 }
@@ -149,10 +151,34 @@ impl Schedule {
             if self.has(from, FaultKind::Slow) {
                 network.slow(&addresses[from], &addresses[to]);
             }
+            if self.has(from, FaultKind::Sick) || self.has(to, FaultKind::Sick) {
+                let added_delay = Duration::from_millis(SICK_DELAY_MS);
+                network.impair(&addresses[from], &addresses[to], Impairment { added_delay, ..Impairment::default() });
+            }
         }
     }
 }
 
 fn failure(kind: FaultKind, node: usize, for_ms: u64) -> PlannedFault {
     PlannedFault { kind, node, at_ms: 0, for_ms, with: Vec::new(), by_ms: 0, note: String::new() }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::SICK_DELAY_MS;
+    use crate::sim::experiment::{Experiment, Findings};
+
+    #[test]
+    fn a_sick_leader_slows_puts_until_it_is_shed() {
+        let lesson = include_str!("../../../config/lessons/sick-node.toml");
+        let outcome = Experiment::from_toml(Path::new("sick-node.toml"), lesson).unwrap().run(1).unwrap();
+        let Findings::Trials(trials) = &outcome.findings else { panic!("the lesson has a cluster") };
+        let steps = &trials[0].timeline.as_ref().unwrap().steps;
+        let times = |text: &'static str| steps.iter().filter(move |it| it.text.contains(text)).map(|it| it.at_ms);
+        let puts = times("asks n1 to put").zip(times("the put is acknowledged"));
+        let slow_crossings: Vec<u64> = puts.map(|(sent_ms, done_ms)| (done_ms - sent_ms) / SICK_DELAY_MS).collect();
+        assert_eq!(slow_crossings, [0, 4, 0], "{}", outcome.to_text());
+    }
 }

@@ -52,11 +52,11 @@ pub(crate) trait CostModel: Send {
 
 /// What makes a directed link worse than the others.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Impairment {
-    pub(super) added_delay: Duration,
-    pub(super) loss_percent: u32,
+pub(crate) struct Impairment {
+    pub(crate) added_delay: Duration,
+    pub(crate) loss_percent: u32,
     /// The bandwidth of each connection. As with TCP, a busy one does not starve a quiet one.
-    pub(super) bytes_per_s: Option<u32>,
+    pub(crate) bytes_per_s: Option<u32>,
 }
 
 /// The state of one directed link.
@@ -245,7 +245,7 @@ impl Network {
     }
 
     /// Impairs the link from `from` to `to` until it is healed.
-    pub(super) fn impair(&self, from: &str, to: &str, impairment: Impairment) {
+    pub(crate) fn impair(&self, from: &str, to: &str, impairment: Impairment) {
         self.lock().link(from, to).impairment = impairment;
     }
 

@@ -82,7 +82,7 @@ pub(super) fn faults(link: &Link, fields: &Fields, problems: &Problems, report: 
         @if !nodes.is_empty() {
             p.note {
                 "A fault begins at the timeline's cursor, and the simulation runs again with it. No fault goes on for \
-                 more than 30 seconds after the last request."
+                 more than 30 seconds after the last request. A sick node keeps its leaderships for up to ten seconds."
             }
             div.row {
                 (select("Node", node.0, &nodes, node.1))
