@@ -57,6 +57,20 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} reports that acknowledged writes may be lost"
           action: "run slipring-admin status within the hour, and check the tables (docs/operate/failures.md#timelines)"
+      - alert: SlipringNodeSick
+        expr: max by (job, peer) (max_over_time(slipring_node_sick[2m])) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "node {{ $labels.peer }} is far slower than its peers, or keeps failing"
+          action: "slipring-admin status says why; mend or replace that machine (docs/operate/failures.md#a-node-is-sick)"
+      - alert: SlipringLinkSick
+        expr: max by (job) (max_over_time(slipring_links_sick[2m])) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "a link between two nodes is far slower than the others, or keeps failing"
+          action: "slipring-admin links names it; check the network between its ends"
       - alert: SlipringClockWrong
         expr: max by (node) (slipring_clock_wrong) == 1
         for: 5m

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use slipring::metrics::Metrics;
+
 use crate::support::cluster::{Cluster, Node, admin};
 
 #[test]
@@ -16,6 +18,9 @@ fn every_alert_asks_for_metrics_that_a_node_shows() {
         .filter(|word| word.starts_with("slipring_"))
         .collect();
     assert!(missing.len() >= 7, "{missing:?}");
+    // Only a sick node gives this one a value, which `a_sick_node_is_shed` checks.
+    assert!(missing.remove("slipring_node_sick"));
+    assert!(Metrics::new().described().iter().any(|metric| metric.name == "slipring_node_sick"));
     let mut cluster = Cluster::start(2);
     let mut look = |node: &Node| {
         let shown = String::from_utf8_lossy(&admin(node, &["metrics"]).stdout).into_owned();
