@@ -69,7 +69,7 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "a link between two nodes is far slower than the others, or keeps failing"
+          summary: "a link between two nodes is far slower than the others, is down, or keeps failing"
           action: "slipring-admin links names it; check the network between its ends"
       - alert: SlipringClockWrong
         expr: max by (node) (slipring_clock_wrong) == 1
