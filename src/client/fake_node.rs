@@ -20,6 +20,7 @@ use crate::messages::Overloaded;
 use crate::messages::admin::{AdminError, NodeRow, RingDescription};
 use crate::messages::client::{Delete, Get, GetError, GetReply, Put, PutError, PutReply, WriteOutcome};
 use crate::messages::cluster::{ClusterIdentity, FoundedCluster, MemberAddress};
+use crate::messages::health::{HealthReport, Sickness, WarningCode};
 use crate::messages::modify::{Modified, Modify, ModifyError};
 use crate::wire::frame::{Frame, FrameKind, encode};
 use crate::wire::handshake::{Role, Welcome, accept};
@@ -47,6 +48,8 @@ pub(super) enum Behaviour {
 pub(super) struct State {
     pub behaviour: Behaviour,
     pub description: Description,
+    /// The node that it reports as sick and shed.
+    pub shed: Option<NodeId>,
     /// The members that it names in its welcome.
     pub founded: Option<FoundedCluster>,
     /// The gets and puts that it was sent, with the time-out that each asked for.
@@ -75,6 +78,7 @@ impl FakeNode {
         let state = State {
             behaviour: Behaviour::Answer,
             description,
+            shed: None,
             founded: None,
             asked: Vec::new(),
             lessons: 0,
@@ -200,6 +204,17 @@ impl State {
             }
             Operation::ListTables => {
                 encode(out, reply, number, id, &Ok::<_, AdminError>(&self.description.tables), FRAME_MAX_BYTES)
+            }
+            Operation::DescribeHealth => {
+                let warnings = self.shed.iter().map(|node| WarningCode::NodeSick.says(node.to_string())).collect();
+                let report = HealthReport { warnings, ..HealthReport::default() };
+                encode(out, reply, number, id, &Ok::<_, AdminError>(report), FRAME_MAX_BYTES)
+            }
+            Operation::DescribeSickness => {
+                let sickness =
+                    |node| Sickness { node, peer: None, symptom: String::new(), reason: String::new(), is_shed: true };
+                let sick = Vec::from_iter(self.shed.clone().map(sickness));
+                encode(out, reply, number, id, &Ok::<_, AdminError>(sick), FRAME_MAX_BYTES)
             }
             Operation::Get => {
                 return self.take::<Get>(frame, out, &GetReply { versions: Versions::new(), context: context() });

@@ -12,13 +12,17 @@
 //! Each fetch renews the list of members. The seeds are needed only at the start, and when no known
 //! member replies after a long absence.
 
+use std::collections::BTreeSet;
+
 use uuid::Uuid;
 
 use super::connection::{Client, ConnectOptions};
 use super::errors::{LearnError, RouterError};
 use super::route_map::{Description, RouteMap};
+use crate::dynamo::node_id::NodeId;
 use crate::messages::admin::{DescribeNodes, DescribeRing};
 use crate::messages::client::ListTables;
+use crate::messages::health::{DescribeHealth, DescribeSickness, WarningCode};
 use crate::wire::handshake::Role;
 
 /// The result of fetching the route map from one node.
@@ -42,8 +46,18 @@ pub async fn learn(address: &str, options: &ConnectOptions) -> Result<Lesson, Le
     let asked = (client.request(&DescribeNodes), client.request(&DescribeRing), client.request(&ListTables));
     let (nodes, ring, tables) = tokio::try_join!(asked.0, asked.1, asked.2).map_err(no_answer)?;
     let no_map = |source| LearnError::NoMap { address: address.to_owned(), source };
-    let map = RouteMap::of(Description { nodes, ring, tables }).map_err(no_map)?;
+    let mut map = RouteMap::of(Description { nodes, ring, tables }).map_err(no_map)?;
+    map.shed = shed_nodes(&client).await.unwrap_or_default();
     Ok(Lesson { map, cluster_uuid: client.welcome().founded.as_ref().map(|founded| founded.identity.uuid) })
+}
+
+/// Asks for the sick nodes only after a warning of one, because version 0.5.0 would count that
+/// request as a violation of the protocol.
+async fn shed_nodes(client: &Client) -> Option<BTreeSet<NodeId>> {
+    let health = client.request(&DescribeHealth).await.ok()?;
+    health.warnings.iter().find(|warning| warning.code == WarningCode::NodeSick)?;
+    let sick = client.request(&DescribeSickness).await.ok()?;
+    Some(sick.into_iter().filter(|sick| sick.is_shed && sick.peer.is_none()).map(|sick| sick.node).collect())
 }
 
 /// Fetches the route map from the first seed that replies.

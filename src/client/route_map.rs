@@ -12,7 +12,7 @@
 //! any N, and the rest are fallbacks. A map is immutable, and one of an older epoch never replaces
 //! a newer one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use thiserror::Error;
 
@@ -39,6 +39,8 @@ pub struct RouteMap {
     /// The bridge address of each member.
     addresses: BTreeMap<NodeId, String>,
     tables: BTreeMap<String, TableSchema>,
+    /// The sick nodes that the cluster has shed.
+    pub(super) shed: BTreeSet<NodeId>,
 }
 
 /// Why a node's replies do not form a route map. Nothing was changed, so fetch them again.
@@ -77,6 +79,7 @@ impl RouteMap {
             ring: Ring::new(ring.epoch, 1, members, owners)?,
             addresses: nodes.into_iter().map(|row| (row.name, row.address)).collect(),
             tables: tables.into_iter().map(|table| (table.name.to_string(), table)).collect(),
+            shed: BTreeSet::new(),
         })
     }
 
@@ -111,6 +114,12 @@ impl RouteMap {
     /// Every owner once, in the order in which a request for the partition should go to them.
     pub fn walk(&self, partition: PartitionId) -> impl ExactSizeIterator<Item = &NodeId> + Clone + use<'_> {
         self.ring.walk(partition)
+    }
+
+    /// Like [`walk`](Self::walk), but with the shed nodes last.
+    pub(super) fn healthy_first(&self, partition: PartitionId) -> impl Iterator<Item = &NodeId> {
+        let healthy = self.walk(partition).filter(|node| !self.shed.contains(*node));
+        healthy.chain(self.walk(partition).filter(|node| self.shed.contains(*node)))
     }
 
     /// The node that a request for the partition should go to.

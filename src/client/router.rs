@@ -237,6 +237,21 @@ mod tests {
     }
 
     #[test]
+    fn a_shed_node_gets_requests_only_if_no_other_is_connected() {
+        on_one_thread(async {
+            let nodes = three().await;
+            nodes.iter().for_each(|node| node.state.borrow_mut().shed = Some(nodes[0].name.clone()));
+            let router = router(&nodes).await;
+            router.put(put_of(&router, "a")).await.unwrap();
+            assert_eq!(nodes[0].asked(), 0);
+            stop_all(&nodes[1..]).await;
+            eventually(|| connected(&router) == "a").await;
+            router.put(put_of(&router, "a")).await.unwrap();
+            assert_eq!(nodes[0].asked(), 1);
+        });
+    }
+
+    #[test]
     fn one_seed_leads_to_all_members_and_each_key_to_its_owner() {
         on_one_thread(async {
             let nodes = three().await;

@@ -154,8 +154,8 @@ impl Shared {
         // A request without a partition goes to a random node, which reports any error.
         let start = partition.unwrap_or_else(|| PartitionId(state.rng.random()));
         let connection = |node: &NodeId| state.links.get(node)?.connection().cloned();
-        let (at, node, client) = attempts.next(map.walk(start), connection)?;
-        state.counts.to_owner += u64::from(at == 0 && partition.is_some());
+        let (_, node, client) = attempts.next(map.healthy_first(start), connection)?;
+        state.counts.to_owner += u64::from(partition.is_some() && node == map.owner(start));
         Some((node.clone(), client))
     }
 
