@@ -28,4 +28,6 @@ pub(super) mod modify_in_turn;
 pub(super) mod pass_on_modify;
 mod quorum_record;
 pub mod sideliner;
+#[cfg(test)]
+mod tests;
 pub mod write_sequencer;
