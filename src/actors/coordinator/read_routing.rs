@@ -93,7 +93,10 @@ impl ReadRouting {
         let rng = &mut *self.rng.borrow_mut();
         let nearest = replicas[0].node.clone();
         match self.reads {
-            ReadOrder::Fastest => ranking.rank(replicas, needed, now, rng),
+            ReadOrder::Fastest if kind == ReadKind::Item => ranking.rank(replicas, needed, now, rng),
+            // Pages keep the ring's order among equals, because a replica remembers the runs of
+            // tombstones that it has passed.
+            ReadOrder::Fastest => {}
             ReadOrder::Random => replicas.shuffle(rng),
         }
         let counters = &self.metrics.routing;
@@ -117,7 +120,7 @@ impl ReadRouting {
         matches!(self.reads, ReadOrder::Fastest) && self.learned(kind).ranking.is_far_slower(node, peers, self.now())
     }
 
-    /// Returns the nodes that a read of many partitions should do without, and counts that choice.
+    /// Returns the nodes that a page or a search should do without, and counts that choice.
     pub(super) fn pass_over_slow_nodes(&self, kind: ReadKind, view: &View) -> BTreeSet<NodeId> {
         let slow: BTreeSet<NodeId> =
             view.reachable.iter().filter(|node| self.is_slow(kind, view, node)).cloned().collect();

@@ -59,7 +59,9 @@ pub(super) fn page_order(
     let mut order = list.reading().to_vec();
     // A fallback holds only hints, so it cannot tell that a key is absent.
     order.retain(|replica| replica.role == Role::Primary);
-    cx.routing.arrange(kind, &cx.view, &mut order, quorum.r(), |node| cx.preference(node, partition, terms));
+    let slow = cx.routing.pass_over_slow_nodes(kind, &cx.view);
+    let preference = |node: &NodeId| cx.preference(node, partition, terms).or_slow(slow.contains(node));
+    cx.routing.arrange(kind, &cx.view, &mut order, quorum.r(), preference);
     (order.into_iter().map(|replica| replica.node).collect(), quorum.r())
 }
 

@@ -14,7 +14,6 @@ use crate::dynamo::indexes::partition_set::PartitionSet;
 use crate::dynamo::leaders::log::LogId;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::replicas::cover_plan::{CoverPlan, Holder, Need};
-use crate::dynamo::replicas::preference::Preference;
 use crate::dynamo::replicas::read_kind::ReadKind;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::ring::preference_list::Role;
@@ -122,8 +121,7 @@ impl Sources {
         let primaries = list.reading().iter().filter(|replica| replica.role == Role::Primary);
         let holders = primaries.map(|replica| {
             let node = &replica.node;
-            let measured = if slow.contains(node) { Preference::Slow } else { Preference::Sound };
-            let preference = cx.preference(node, partition, self.terms).max(measured);
+            let preference = cx.preference(node, partition, self.terms).or_slow(slow.contains(node));
             Holder { node: node.clone(), suffices: self.suffices(node, partition), preference }
         });
         Need { holders: holders.collect(), quorum: quorum.r() }

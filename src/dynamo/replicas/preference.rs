@@ -1,4 +1,4 @@
-//! The classes into which every read sorts its replicas. Measured latency decides within a class.
+//! The classes into which every read sorts its replicas.
 
 /// A read asks a replica only if those of the earlier classes are too few, or late.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -13,4 +13,11 @@ pub(crate) enum Preference {
     Sick,
     /// The same request is already waiting for it.
     Late,
+}
+
+impl Preference {
+    /// Adds what the coordinator has measured to what the view says.
+    pub(crate) fn or_slow(self, is_slow: bool) -> Self {
+        if is_slow { self.max(Self::Slow) } else { self }
+    }
 }
