@@ -308,15 +308,19 @@ fn a_busy_index_is_read_from_one_replica_even_while_another_is_down() {
         scene.crash(2).await;
         scene.settle().await;
         let asked = scene.cluster.metrics(0).indexes.nodes_asked.clone();
+        let hedged = scene.cluster.metrics(0).hedged_reads.clone();
+        let hedged_before = hedged.get();
         let mut nodes_asked = Vec::new();
         for _ in 0..40 {
-            let before = asked.get();
+            let before = (asked.get(), hedged.get());
             assert!(table.read(0, Read::IndexQuery).await);
-            nodes_asked.push(asked.get() - before);
+            let hedges = hedged.get() - before.1;
+            nodes_asked.push(asked.get() - before.0 - hedges);
             assert!(table.put(1, None).await);
             sleep(Duration::from_millis(250)).await;
         }
         assert_eq!(nodes_asked[0], 2);
         assert_eq!(nodes_asked[20..], [1; 20]);
+        assert!(hedged.get() - hedged_before <= 3, "only a rare late read asks a second node");
     });
 }
