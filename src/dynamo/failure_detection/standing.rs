@@ -11,7 +11,8 @@
 //! ```
 //!
 //! So a peer that only this node cannot reach is avoided here and still used elsewhere. A peer that
-//! the cluster has declared down is avoided even if its connection still looks alive.
+//! the cluster has declared down is avoided even if its connection still looks alive. But a sick
+//! node declares healthy ones down, so a peer that answers first gets time to contradict that.
 //!
 //! A peer is *silent* for a second before its link is given up. It is still reachable then, and the
 //! requests in flight still wait for it. But other nodes take over its leaderships, because a false
@@ -25,6 +26,9 @@ use super::link_meter::LinkQuality;
 use super::steadiness::Steadiness;
 use super::swim::PeerState;
 use crate::dynamo::node_id::NodeId;
+
+/// A peer that answers its pings stays reachable for this long after it was declared down.
+const APPEAL: Duration = Duration::from_secs(5);
 
 /// This node's view of a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,6 +54,8 @@ struct Peer {
     quality: LinkQuality,
     /// The standing that was last returned by `changes`.
     told: Option<Standing>,
+    /// When the peer was last reachable, and not declared down.
+    undisputed_at: Option<Duration>,
 }
 
 impl Peer {
@@ -60,7 +66,21 @@ impl Peer {
             steadiness: Steadiness::default(),
             quality: LinkQuality::default(),
             told,
+            undisputed_at: None,
         }
+    }
+
+    fn is_reachable(&mut self, now: Duration) -> bool {
+        if !self.steadiness.usable(now) {
+            self.undisputed_at = None;
+            return false;
+        }
+        if self.state != PeerState::Down {
+            self.undisputed_at = Some(now);
+            return true;
+        }
+        let answers = self.quality.round_trip.is_some() && !self.quality.is_silent;
+        answers && self.undisputed_at.is_some_and(|at| now.saturating_sub(at) < APPEAL)
     }
 }
 
@@ -131,8 +151,7 @@ impl Standings {
     pub fn changes(&mut self, now: Duration) -> Vec<(NodeId, Standing)> {
         let mut changes = Vec::new();
         for (node, peer) in &mut self.peers {
-            let usable = peer.steadiness.usable(now);
-            let standing = Standing { state: peer.state, reachable: usable && peer.state != PeerState::Down };
+            let standing = Standing { state: peer.state, reachable: peer.is_reachable(now) };
             if peer.told.replace(standing) != Some(standing) {
                 changes.push((node.clone(), standing));
             }
@@ -200,6 +219,18 @@ mod tests {
         standings.follow(&[b.clone(), c.clone()].into());
         assert_eq!(standings.changes(Duration::ZERO), [(b, Standing::UNKNOWN)], "c stays as it was");
         assert_eq!(standings.sights().iter().filter(|sight| sight.up).map(|sight| &sight.to).collect::<Vec<_>>(), [&c]);
+    }
+
+    #[test]
+    fn a_peer_that_answers_has_time_to_contradict_its_death() {
+        let peer = NodeId::new("b").unwrap();
+        let mut standings = Standings::new([peer.clone()], 1);
+        standings.link_changed(&peer, 0, true, Duration::ZERO);
+        standings.measured(&peer, LinkQuality { round_trip: Some(Duration::ZERO), ..LinkQuality::default() });
+        standings.state_changed(&peer, PeerState::Up);
+        standings.changes(Duration::ZERO);
+        standings.state_changed(&peer, PeerState::Down);
+        assert_eq!([APPEAL / 2, APPEAL].map(|now| standings.changes(now)[0].1.reachable), [true, false]);
     }
 
     proptest! {
