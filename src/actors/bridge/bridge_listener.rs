@@ -24,6 +24,7 @@ use tracing::{debug, warn};
 
 use super::bridge_session::{BridgeSession, ConnectionEnded, Surroundings};
 use super::farewell::{ReceivedRequests, take_leave};
+use super::large_frames::Receipts;
 use super::link::FramesArrived;
 use super::peer_register::{Dialled, Entry, PeerRegister};
 use crate::actors::membership::founding::{LocalIdentity, Membership, admit, knows};
@@ -323,7 +324,12 @@ impl ListenerState {
         let (reader, writer) = tokio::io::split(stream);
         let (heard, asked) = (Cell::new(Instant::now()), ReceivedRequests::nothing());
         let ends = self.leaves[usize::from(guest.is_some())].subscribe();
+        let receipts = Receipts::default();
         let before_read = async |announced| {
+            heard.set(Instant::now());
+            if let Some(entry) = &entered {
+                receipts.after_read(announced, entry, &outbox);
+            }
             outbox.drained().await;
             if guest.is_none() {
                 intake.before_read(announced).await;
@@ -331,7 +337,6 @@ impl ListenerState {
         };
         let reading = read_frames(reader, &outbox, before_read, |mut frames| {
             intake.arrived(&mut frames);
-            heard.set(Instant::now());
             asked.hear(&frames);
             if let Some(entry) = &entered {
                 entry.hear(&frames);

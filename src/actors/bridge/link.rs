@@ -23,6 +23,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 use uuid::Uuid;
 
+use super::large_frames::SMALL_FRAME_BYTES;
 use super::peer_register::{Dialled, Entry, PeerRegister};
 use crate::actors::cluster_time::ClusterTime;
 use crate::backoff::Backoff;
@@ -33,7 +34,7 @@ use crate::dynamo::node_id::NodeId;
 use crate::messages::cluster::{ClusterIdentity, MemberAddress};
 use crate::wire::frame::{Frame, FrameKind};
 use crate::wire::handshake::{HandshakeError, Hello, Refusal, Role, Secret, dial_as};
-use crate::wire::outbox::{Outbox, ReadStopped, read_replies};
+use crate::wire::outbox::{Outbox, ReadStopped, read_frames};
 use crate::wire::tls::TlsError;
 use crate::wire::transport::{ByteStream, Connector};
 
@@ -216,7 +217,14 @@ impl Link {
         let (reader, writer) = tokio::io::split(stream);
         let pings = Pings::begin(self.peer.member.id.clone(), Arc::clone(&self.time));
         let frames = self.frames.clone();
-        let reading = read_replies(reader, &outbox, |batch| {
+        // This side never pauses its reads, or large requests and large replies would deadlock.
+        let before_read = |announced: usize| {
+            if announced > SMALL_FRAME_BYTES {
+                pings.meter.borrow_mut().heard();
+            }
+            std::future::ready(())
+        };
+        let reading = read_frames(reader, &outbox, before_read, |batch| {
             pings.hear(&batch);
             answer_pings(&batch, &outbox);
             if let Some(entry) = claimed {

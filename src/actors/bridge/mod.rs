@@ -7,6 +7,7 @@ pub(crate) mod counting;
 mod demands;
 pub(super) mod farewell;
 mod intake;
+mod large_frames;
 pub(super) mod link;
 pub mod links;
 pub mod peer;

@@ -557,6 +557,11 @@ pub struct Entry {
 }
 
 impl Entry {
+    /// Counts the progress of a large frame as a ping, because the real ones wait behind it.
+    pub(super) fn hear_part_of_frame(&self) {
+        self.register.state().pinged(self.connection, None);
+    }
+
     /// Processes the pings and the replies to liveness probes among these frames.
     pub fn hear(&self, frames: &[Frame]) {
         if let Some(ping) = frames.iter().rfind(|frame| frame.kind == FrameKind::Ping && frame.id & PROBE_BIT == 0) {

@@ -50,6 +50,9 @@ pub(crate) trait CostModel: Send {
     fn done(&mut self, at: &str, arrived: Instant, bytes: &[u8]) -> Instant;
 }
 
+/// Over a narrow link, a large write arrives in parts of this size.
+const PACKET_BYTES: usize = 1_400;
+
 /// What makes a directed link worse than the others.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Impairment {
@@ -459,11 +462,16 @@ impl State {
         readers
     }
 
+    fn bandwidth(&self, id: u64, side: usize) -> Option<u32> {
+        let [from, to] = self.connections.get(&id)?.direction(side);
+        self.links.get(&(from, to))?.impairment.bytes_per_s
+    }
+
     /// Returns when the next bytes of this pipe are due, which is never before earlier bytes.
     fn due(&mut self, id: u64, side: usize, bytes: usize) -> Option<Instant> {
         let [from, to] = self.connections.get(&id)?.direction(side);
         let delay = self.delay(&from, &to, side == 1);
-        let bytes_per_s = self.links.get(&(from, to)).and_then(|link| link.impairment.bytes_per_s);
+        let bytes_per_s = self.bandwidth(id, side);
         let pipe = &mut self.connections.get_mut(&id)?.pipes[side];
         let due = pipe.transmit(bytes, bytes_per_s) + delay;
         let due = pipe.last_due.map_or(due, |last| last.max(due));
@@ -476,7 +484,8 @@ impl State {
         if !usable {
             return Err(io::ErrorKind::BrokenPipe.into());
         }
-        for piece in pieces.into_iter().filter(|piece| !piece.is_empty()) {
+        let piece_max = if self.bandwidth(id, side).is_some() { PACKET_BYTES } else { usize::MAX };
+        for piece in pieces.into_iter().flat_map(|piece| piece.chunks(piece_max)) {
             let due = self.due(id, side, piece.len());
             if let (Some(due), Some(connection)) = (due, self.connections.get_mut(&id)) {
                 connection.pipes[side].chunks.push_back((due, Bytes::copy_from_slice(piece)));
