@@ -328,9 +328,15 @@ fn a_follower_that_is_behind_and_a_replica_without_its_disk_are_no_majority() {
             assert_eq!(increment(scene, node, TABLE, KEY).await.ok(), None);
         }
         scene.heal();
-        wait_until(scene, "the empty node serves", async |scene: &mut Scene| counted(scene, leader).await.is_some())
-            .await;
-        assert_eq!(counted(scene, behind).await, Some(6));
+        // Each node redials the witness at its own time, and its first answer must be right.
+        for node in [leader, behind] {
+            let serves = async |scene: &mut Scene| {
+                let count = counted(scene, node).await;
+                assert!(matches!(count, None | Some(6)), "n{node} reads {count:?}");
+                count.is_some()
+            };
+            wait_until(scene, "the node serves", serves).await;
+        }
         wait_until(scene, "it leads again", async |scene: &mut Scene| scene.sequencer(KEY) == Some(leader)).await;
         scene.settle().await;
         count_up(scene, leader, KEY, 7..=9).await;
