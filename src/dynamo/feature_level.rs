@@ -40,6 +40,8 @@ impl FeatureLevel {
     pub(crate) const TABLE_FENCES: Self = Self(5);
     /// Also version 0.6.0: nodes share their vitals, and reading transactions hold their items.
     pub(crate) const SICK_NODES: Self = Self::TABLE_FENCES;
+    /// Reads stay in their zone, and leaders follow the home zones.
+    pub(crate) const ZONES: Self = Self::TABLE_FENCES;
 
     /// The level of this version.
     pub(crate) const CURRENT: Self = Self::TABLE_FENCES;
