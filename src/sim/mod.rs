@@ -47,3 +47,4 @@ pub use world::delay::{Delay, Spread};
 pub use world::fault::Fault;
 pub use world::swarm::{Plan, StreamPlan, TableMode, Workload};
 pub use world::trace::Line;
+pub use world::zone_layout::ZoneLayout;

@@ -161,6 +161,27 @@ impl Scene {
         self.network.heal_all();
     }
 
+    /// Returns the nodes of a zone, including its spares.
+    #[must_use]
+    pub fn nodes_in(&self, zone: &str) -> Vec<usize> {
+        self.plan.zones.nodes_in(zone)
+    }
+
+    /// Cuts all links between a zone and the others. Clients still reach its nodes.
+    pub fn isolate_zone(&self, zone: &str) {
+        self.cluster.isolate_zone(zone);
+    }
+
+    /// Cuts the power of a zone. Its connections go silent, and its peers' dials time out.
+    pub async fn lose_zone(&mut self, zone: &str) {
+        self.cluster.lose_zone(zone).await;
+    }
+
+    /// Ends the loss or the isolation of a zone.
+    pub fn return_zone(&mut self, zone: &str) {
+        self.cluster.return_zone(zone);
+    }
+
     /// Kills a node's process.
     pub async fn crash(&mut self, node: usize) {
         self.cluster.crash(&[node], false).await;

@@ -28,3 +28,4 @@ pub(super) mod trace;
 pub(super) mod trees;
 pub(crate) mod virtual_time;
 pub(super) mod wiretap;
+pub(super) mod zone_layout;

@@ -111,6 +111,8 @@ struct State {
     wiretap: Option<Wiretap>,
     loss_percent: u32,
     links: BTreeMap<(String, String), Link>,
+    /// The delays that distance adds to links. They are no faults, so healing keeps them.
+    distances: BTreeMap<String, BTreeMap<String, Duration>>,
     listeners: BTreeMap<String, UnboundedSender<Incoming>>,
     connections: BTreeMap<u64, Connection>,
     next_id: u64,
@@ -147,6 +149,7 @@ impl Network {
             wiretap: None,
             loss_percent: 0,
             links: BTreeMap::new(),
+            distances: BTreeMap::new(),
             listeners: BTreeMap::new(),
             connections: BTreeMap::new(),
             next_id: 0,
@@ -157,6 +160,11 @@ impl Network {
     /// Sets the distribution of delays.
     pub fn spread(&self, spread: Spread) {
         self.lock().spread = spread;
+    }
+
+    /// Adds a permanent delay to the link from `from` to `to`.
+    pub(crate) fn set_distance(&self, from: &str, to: &str, delay: Duration) {
+        self.lock().distances.entry(from.to_owned()).or_default().insert(to.to_owned(), delay);
     }
 
     /// Injects a defect into the frames between nodes.
@@ -419,7 +427,8 @@ impl State {
         let Link { slowness, impairment, .. } = *self.link(from, to);
         let slowness = slowness.unwrap_or(1);
         let loss_percent = self.loss_percent.max(impairment.loss_percent);
-        let added = impairment.added_delay + self.retransmissions(loss_percent);
+        let distance = self.distances.get(from).and_then(|delays| delays.get(to)).copied().unwrap_or_default();
+        let added = distance + impairment.added_delay + self.retransmissions(loss_percent);
         if let Some(physics) = &mut self.physics {
             return physics.delay(&mut self.rng, from, to, is_reply) * slowness + added;
         }

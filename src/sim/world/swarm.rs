@@ -12,6 +12,7 @@ use super::defect::Defect;
 use super::delay::{Delay, Spread};
 use super::disk::DiskHabits;
 use super::fault::Fault;
+use super::zone_layout::ZoneLayout;
 use crate::item::TableSchema;
 use crate::sim::history::writes::Promises;
 
@@ -70,6 +71,8 @@ pub struct Plan {
     pub nodes: usize,
     /// The number of additional nodes that may join.
     pub spares: usize,
+    /// The zones of the founders and the spares. By default there are none.
+    pub zones: ZoneLayout,
     /// The longest time between two membership changes. `None` keeps the membership fixed.
     pub moves_every_max_ms: Option<u64>,
     /// Whether a node that has left may come back under its name with an empty disk.
@@ -174,6 +177,7 @@ impl Plan {
         let mut plan = Self {
             nodes: rng.random_range(3..=6),
             spares: 0,
+            zones: ZoneLayout::default(),
             moves_every_max_ms: None,
             reuses_names: false,
             partitions: PARTITIONS,
@@ -278,6 +282,13 @@ impl Plan {
         let (r, w) = (n / 2 + 1, n / 2 + 1);
         let streams = StreamPlan { shards: 2, retention_s: TOMBSTONES_KEPT_S, shard_lifetime_s: 0, is_alone: true };
         Self { n, r, w, partitions: LIVENESS_PARTITIONS, faults: Vec::new(), streams: Some(streams), ..drawn }
+    }
+
+    /// Returns this plan with zones. `letters` names the zone of each founder and then of each
+    /// spare, as in `"aabbc"`.
+    #[must_use]
+    pub fn in_zones(self, letters: &str, round_trip_ms: u64) -> Self {
+        Self { zones: ZoneLayout::new(letters, round_trip_ms), ..self }
     }
 
     /// Whether the run has only the clients of a stream.

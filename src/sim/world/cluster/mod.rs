@@ -2,6 +2,7 @@
 
 mod beside;
 mod damage;
+mod zones;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -151,11 +152,7 @@ impl Cluster {
         mut rng: StdRng,
     ) -> Result<Self, SimError> {
         panics::collect();
-        let member = |at: usize| -> Result<MemberAddress, SimError> {
-            let id = NodeId::new(&format!("n{at}")).map_err(SimError::plan)?;
-            Ok(MemberAddress { member: Member { id, zone: None, weight: 1 }, address: format!("n{at}:7400") })
-        };
-        let everybody: Vec<MemberAddress> = (0..plan.nodes + plan.spares).map(member).collect::<Result<_, _>>()?;
+        let everybody = place_nodes(plan, network)?;
         // A ring sorts its members by name, so n10 comes before n2.
         let mut sorted = everybody[..plan.nodes].to_vec();
         sorted.sort_by(|a, b| a.member.id.cmp(&b.member.id));
@@ -334,7 +331,9 @@ impl Cluster {
         storage: Arc<dyn Storage>,
         commit: Arc<dyn CommitterSource>,
     ) -> impl FnOnce(FoundedCluster, EndRecipients) -> Blueprint + use<> {
-        let (config, workers) = (Arc::new(self.config.clone()), self.plan.workers);
+        let mut config = self.config.clone();
+        config.node.zone.clone_from(&local.member.member.zone);
+        let (config, workers) = (Arc::new(config), self.plan.workers);
         let (own, metrics) = (node.clock.wall(), node.metrics.clone());
         let tolerance_ms = self.config.limits.max_clock_skew_ms;
         let time = ClusterTime::new(local.member.member.id.clone(), own, tolerance_ms, metrics.clone());
@@ -554,6 +553,20 @@ pub(crate) fn record_key(ring: &Ring, key: &str) -> Option<RecordKey> {
 /// Derives an independent random number generator for one part of the run.
 pub(crate) fn fork_rng(rng: &mut StdRng) -> StdRng {
     StdRng::from_seed(rng.random())
+}
+
+/// Names the founders and the spares, and sets the distances between their zones.
+fn place_nodes(plan: &Plan, network: &Network) -> Result<Vec<MemberAddress>, SimError> {
+    let address = |at: usize| format!("n{at}:7400");
+    for (from, to) in plan.zones.crossings() {
+        network.set_distance(&address(from), &address(to), plan.zones.round_trip() / 2);
+    }
+    let member = |at: usize| -> Result<MemberAddress, SimError> {
+        let id = NodeId::new(&format!("n{at}")).map_err(SimError::plan)?;
+        let zone = plan.zones.zone_of(at).map(str::to_owned);
+        Ok(MemberAddress { member: Member { id, zone, weight: 1 }, address: address(at) })
+    };
+    (0..plan.nodes + plan.spares).map(member).collect()
 }
 
 fn config(plan: &Plan) -> Config {
