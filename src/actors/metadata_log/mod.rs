@@ -148,6 +148,8 @@ pub struct MetadataLog {
     silent: BTreeSet<NodeId>,
     /// When this node last knew of a leader.
     led: Instant,
+    /// Since when this node has led without reaching a majority of the voters.
+    isolated_since: Option<Instant>,
     /// Whether the disk refused the last write, which has then been logged.
     is_refused: bool,
     /// The current leader, shared with the futures of running changes.
@@ -225,6 +227,7 @@ impl MetadataLog {
             away: BTreeMap::new(),
             silent: BTreeSet::new(),
             led: Instant::now(),
+            isolated_since: None,
             is_refused: false,
             leader: Rc::default(),
             contacts: Rc::new(RefCell::new(contacts)),

@@ -1,12 +1,18 @@
 //! Moves the leadership of the log away from a node that is down, sick, or at the end of a sick
 //! link. The leader steps down and stands aside, and its followers skip the election timeout.
 
+use std::time::Duration;
+
+use tokio::time::Instant;
 use tracing::warn;
 
 use super::change_metadata::Leader;
 use super::{LEADERLESS_MAX, MetadataLog};
 use crate::dynamo::node_id::NodeId;
 use crate::messages::metadata::ProposeError;
+
+/// A leader may lack a reachable majority for this long, which lets a lost link come back.
+const ISOLATION_MAX: Duration = Duration::from_secs(4);
 
 impl MetadataLog {
     pub(super) fn tend_succession(&mut self) {
@@ -15,10 +21,16 @@ impl MetadataLog {
         self.group.stand_aside(is_barred && self.led.elapsed() < LEADERLESS_MAX);
 
         let leader = self.leader.borrow().clone();
+        let is_isolated = matches!(leader, Leader::ThisNode) && !self.reaches_most_voters();
+        self.isolated_since = is_isolated.then(|| self.isolated_since.unwrap_or_else(Instant::now));
         match leader {
             Leader::Peer(leader) if !self.could_lead(&leader) => self.group.suspect_leader(),
             Leader::ThisNode if is_barred && self.has_better_successor() => {
                 self.step_down("this node or one of its links is sick")
+            }
+            // The connections of the log may outlast those of the workers.
+            Leader::ThisNode if self.isolated_since.is_some_and(|since| since.elapsed() >= ISOLATION_MAX) => {
+                self.step_down("this node reaches no majority of the voters")
             }
             // Such a leader still sends heartbeats, but can answer no proposal.
             Leader::ThisNode if self.disk.is_stalled() && self.group.electorate().voters.len() > 2 => {
@@ -26,6 +38,12 @@ impl MetadataLog {
             }
             _ => {}
         }
+    }
+
+    fn reaches_most_voters(&self) -> bool {
+        let reached = self.view.reachable.iter().filter(|node| self.is_voter(node));
+        let members = self.metadata.members().keys().filter(|node| self.is_voter(node));
+        reached.count() > members.count() / 2
     }
 
     fn is_answering(&self, node: &NodeId) -> bool {
@@ -39,7 +57,9 @@ impl MetadataLog {
     /// Whether a better voter can be elected without the vote of a sick one.
     fn has_better_successor(&self) -> bool {
         let voters = self.metadata.members().iter().filter(|(node, _)| self.is_voter(node));
-        let mut healthy = voters.filter(|(node, _)| self.is_answering(node) && !self.view.diagnosis.is_sick(node));
+        let diagnosis = &self.view.diagnosis;
+        let is_alive = |node: &NodeId| self.is_answering(node) || diagnosis.vouched_for.contains(node);
+        let mut healthy = voters.filter(|(node, _)| is_alive(node) && !diagnosis.is_sick(node));
         let is_majority = healthy.clone().count() > self.group.electorate().voters.len() / 2;
         is_majority && healthy.any(|(node, member)| self.could_lead(node) && self.group.has_caught_up(member.log_id))
     }

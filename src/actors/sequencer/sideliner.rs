@@ -130,11 +130,7 @@ impl Sideliner {
     /// Returns what the leader of the metadata log would propose.
     fn verdict(&mut self, now_ms: u64) -> Option<RingChange> {
         let topology = &self.view.topology;
-        let mut able = self.answering();
-        // If most peers seem silent, the fault is more likely with this node, or with all of them.
-        if able.len() <= self.view.members.len() / 2 {
-            able.clone_from(&self.view.reachable);
-        }
+        let mut able = &self.answering() | &self.view.diagnosis.vouched_for;
         for node in self.view.diagnosis.nodes.keys() {
             let Some(symptom) = shed_for(&self.view, node) else { continue };
             able.remove(node);
@@ -197,10 +193,15 @@ impl Sideliner {
         self.busy = true;
         let (status, log, view) = (self.metadata.send(DescribeMetadata), self.log.clone(), Arc::clone(&self.view));
         let peers = self.peers.values().cloned().collect();
+        let answering = self.answering();
         let proposed = async move {
+            let Ok(Ok(status)) = status.await else { return };
             // Without a leader, a proposal would wait, and be out of date by the time it is made.
-            let Ok(Ok(Some(leader))) = status.await.map(|status| status.map(|status| status.leader)) else { return };
-            let change = match (verdict.filter(|_| leader == view.local), wish) {
+            let Some(leader) = status.leader else { return };
+            // If most voters seem gone, the fault is more likely with this node.
+            let heard = status.voters.iter().filter(|voter| answering.contains(*voter)).count();
+            let may_judge = leader == view.local && heard > status.voters.len() / 2;
+            let change = match (verdict.filter(|_| may_judge), wish) {
                 (Some(verdict), _) => Some(verdict),
                 (None, Some(wish)) => own_change(&view, wish, peers).await,
                 (None, None) => None,

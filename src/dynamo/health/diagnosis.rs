@@ -1,6 +1,6 @@
 //! The result of the judgement: the sick nodes and links, each with its reason.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::dynamo::node_id::NodeId;
 
@@ -59,6 +59,8 @@ pub struct Diagnosis {
     pub(crate) nodes: BTreeMap<NodeId, Symptom>,
     /// The sick links between healthy nodes.
     pub(crate) links: BTreeMap<Link, Symptom>,
+    /// The healthy nodes that a sick one has lost, although another healthy one reaches them.
+    pub(crate) vouched_for: BTreeSet<NodeId>,
     /// Set by `failure_detection.shed_sick_nodes = false`.
     pub(crate) is_shedding_off: bool,
 }

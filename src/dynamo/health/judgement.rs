@@ -93,6 +93,7 @@ pub(crate) fn judge(before: &Diagnosis, members: &BTreeSet<NodeId>, reports: &BT
             diagnosis.links.retain(|link, _| !ends_here(link));
         }
     }
+    diagnosis.vouched_for = evidence.vouched_for(&diagnosis);
     diagnosis
 }
 
@@ -168,6 +169,14 @@ impl Evidence<'_> {
             }
         }
         sick
+    }
+
+    fn vouched_for(&self, diagnosis: &Diagnosis) -> BTreeSet<NodeId> {
+        let (sick, healthy): (Vec<_>, Vec<_>) = self.reports.iter().partition(|(node, _)| diagnosis.is_sick(node));
+        let is_lost = |node: &NodeId| sick.iter().any(|(_, vitals)| !vitals.reaches(node));
+        let is_reached = |node: &NodeId| healthy.iter().any(|(_, vitals)| vitals.reaches(node));
+        let candidates = self.members.iter().filter(|node| !diagnosis.is_sick(node));
+        candidates.filter(|node| is_lost(node) && is_reached(node)).cloned().collect()
     }
 
     /// A link is sick only if the way through some healthy node is far better.

@@ -141,8 +141,20 @@ fn a_node_is_sick_if_most_of_its_links_are() {
     let mut cluster = Cluster::of(4);
     cluster.change_link(0, 1, |link| link.network = steady(400));
     cluster.change_link(0, 2, |link| link.is_flapping = true);
-    let expected = Diagnosis { nodes: [(node(0), Symptom::SlowNetwork)].into(), ..Diagnosis::default() };
-    assert_eq!(cluster.judged(), &expected);
+    let diagnosis = cluster.judged();
+    assert_eq!(diagnosis.nodes, BTreeMap::from([(node(0), Symptom::SlowNetwork)]));
+    assert!(diagnosis.links.is_empty());
+}
+
+#[test]
+fn a_sick_node_learns_whether_a_lost_peer_is_alive() {
+    let mut cluster = Cluster::of(3);
+    cluster.afflict(0, Symptom::SlowNetwork, steady(2_000));
+    cluster.reports.remove(&node(2));
+    cluster.vitals(0).links.remove(&node(2));
+    assert_eq!(cluster.judged().vouched_for, BTreeSet::from([node(2)]));
+    cluster.vitals(1).links.remove(&node(2));
+    assert!(cluster.judged().vouched_for.is_empty());
 }
 
 #[test]

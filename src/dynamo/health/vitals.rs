@@ -32,6 +32,13 @@ pub struct Vitals {
     pub(crate) links: BTreeMap<NodeId, LinkVitals>,
 }
 
+impl Vitals {
+    /// Whether the node has a steady link to this peer.
+    pub(super) fn reaches(&self, peer: &NodeId) -> bool {
+        self.links.get(peer).is_some_and(|link| !link.is_down && !link.is_flapping)
+    }
+}
+
 /// One end's report on a link.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LinkVitals {

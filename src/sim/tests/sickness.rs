@@ -166,6 +166,27 @@ fn a_sick_leader_of_the_metadata_hands_over() {
 }
 
 #[test]
+fn a_sick_leader_of_the_metadata_hands_over_although_it_has_lost_a_peer() {
+    holds(async |ward| {
+        let node = ward.metadata_leader().await.unwrap();
+        let healthy = others(node);
+        ward.strike(Sickness { ailment: Ailment::Delay { round_trip_ms: 600 }, node, peer: None });
+        ward.strike(Sickness { ailment: Ailment::Cut, node, peer: Some(healthy[0]) });
+        ward.clients.work(&healthy, seconds(20)).await;
+        assert_ne!(ward.metadata_leader().await, Some(node), "{}", ward.timeline());
+        ward.expect_service(&healthy, seconds(5)).await;
+    });
+}
+
+/// In this seed, the leader keeps the connections of its log, and loses those of its workers.
+#[test]
+#[ignore = "slow"]
+fn a_leader_of_the_metadata_that_reaches_no_majority_steps_down() {
+    let report = run_liveness(52_066).unwrap();
+    assert_eq!(report.violations, [], "{}", report.explain());
+}
+
+#[test]
 fn a_trigger_leaves_a_sick_node_and_delivers_everything() {
     holds(async |ward| {
         let runner = |ward: &Ward, asked: usize| {
