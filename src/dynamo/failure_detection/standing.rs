@@ -29,6 +29,8 @@ use crate::dynamo::node_id::NodeId;
 
 /// A peer that answers its pings stays reachable for this long after it was declared down.
 const APPEAL: Duration = Duration::from_secs(5);
+/// A ping is late after this time, which is a little less than the interval between two.
+const LATE: Duration = Duration::from_millis(400);
 
 /// This node's view of a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -159,8 +161,14 @@ impl Standings {
         changes
     }
 
-    /// Returns the peers that have stopped answering.
+    /// Returns the peers that have stopped answering. None counts while all the others are late
+    /// too, because a delay on all links shows on one of them first.
     pub(crate) fn silent(&self) -> BTreeSet<NodeId> {
+        let others = self.peers.values().filter(|peer| !peer.links.is_empty() && !peer.quality.is_silent);
+        let shortest_wait = others.map(|peer| peer.quality.longest_wait).min();
+        if shortest_wait.is_some_and(|wait| wait >= LATE) {
+            return BTreeSet::new();
+        }
         self.peers.iter().filter(|(_, peer)| peer.quality.is_silent).map(|(node, _)| node.clone()).collect()
     }
 
@@ -198,6 +206,21 @@ mod tests {
             prop::sample::select(PeerState::ALL.to_vec()).prop_map(Event::State),
             (1..4_000_u64).prop_map(Event::Wait),
         ]
+    }
+
+    #[test]
+    fn a_peer_counts_as_silent_unless_the_others_are_late() {
+        let (b, c) = (NodeId::new("b").unwrap(), NodeId::new("c").unwrap());
+        let prompt = LinkQuality::default();
+        let late = LinkQuality { longest_wait: LATE, ..prompt };
+        let silent = LinkQuality { is_silent: true, ..late };
+        let mut standings = Standings::new([b.clone(), c.clone()], 1);
+        standings.link_changed(&c, 0, true, Duration::ZERO);
+        standings.measured(&b, silent);
+        for (quality, expected) in [(prompt, 1), (late, 0), (silent, 2)] {
+            standings.measured(&c, quality);
+            assert_eq!(standings.silent().len(), expected, "{quality:?}");
+        }
     }
 
     #[test]

@@ -207,6 +207,7 @@ fn a_trigger_leaves_a_sick_node_and_delivers_everything() {
 fn evenly_slow_machines_shed_no_node() {
     let ailments = [
         Ailment::Delay { round_trip_ms: 300 },
+        Ailment::Delay { round_trip_ms: 1_200 },
         Ailment::SlowSyncs { added_ms: 300 },
         Ailment::SlowReads { added_ms: 300 },
         Ailment::LittleCpu { pause_ms: 90 },
