@@ -56,8 +56,8 @@ impl Substitutor {
 
     fn judge(&mut self, links: Option<Vec<LinkCell>>) {
         let (Some(metadata), Some(links)) = (&self.metadata, links) else { return };
-        let leader_tables = metadata.tables().iter().filter(|table| table.has_leader());
-        let quorums = leader_tables.filter_map(|table| metadata.quorums(table));
+        let tables = metadata.tables().iter().filter(|table| takes_substitutes(table));
+        let quorums = tables.filter_map(|table| metadata.quorums(table));
         let by_n: BTreeMap<usize, _> = quorums.map(|quorums| (quorums.now.n(), quorums)).collect();
         let topology = metadata.topology();
         let needed = needed_substitutes(topology, &Vec::from_iter(by_n.into_values()), &links);
@@ -68,6 +68,11 @@ impl Substitutor {
         }
         self.last_needed = needed;
     }
+}
+
+/// A leaderless table with one replica has no other sequencer while that node is shed.
+pub(crate) fn takes_substitutes(table: &TableSchema) -> bool {
+    table.has_leader() || table.n == Some(1)
 }
 
 async fn links_if_leading(parts: SubstitutorParts) -> Option<Vec<LinkCell>> {
@@ -93,7 +98,7 @@ impl Handler<MetadataChanged> for Substitutor {
     fn handle(&mut self, MetadataChanged(metadata): MetadataChanged, _: &mut Self::Context) {
         let has_use = metadata.feature_level() >= FeatureLevel::FAILURE_RECOVERY
             && metadata.members().len() > 1
-            && metadata.tables().iter().any(TableSchema::has_leader);
+            && metadata.tables().iter().any(takes_substitutes);
         self.metadata = has_use.then_some(metadata);
     }
 }

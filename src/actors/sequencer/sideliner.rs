@@ -20,6 +20,7 @@ use tracing::{info, warn};
 use crate::actors::coordinator::coordination::ask;
 use crate::actors::disk_usage::DiskUsage;
 use crate::actors::health::disk_health::DiskHealth;
+use crate::actors::leaders::substitutor::takes_substitutes;
 use crate::actors::unfilled::Unfilled;
 use crate::calendar::millis;
 use crate::dynamo::health::Symptom;
@@ -233,9 +234,9 @@ fn shed_for(view: &View, node: &NodeId) -> Option<Symptom> {
     if symptom == Symptom::Flapping && !view.has_healthy_majority() {
         return None;
     }
-    // A leader table with fewer replicas gets the sidelined node as a substitute.
-    let leaderless = view.tables.iter().filter(|table| !table.has_leader());
-    let n = leaderless.filter_map(|table| table.n).map(usize::from).fold(view.ring().n(), usize::min);
+    // The other tables get the sidelined node as a substitute where they need it.
+    let tables = view.tables.iter().filter(|table| !takes_substitutes(table));
+    let n = tables.filter_map(|table| table.n).map(usize::from).fold(view.ring().n(), usize::min);
     has_successors(&view.topology, node, n).then_some(symptom)
 }
 

@@ -76,7 +76,7 @@ impl Ward {
         Ok(ward)
     }
 
-    async fn create(&self, table: &str, change: TableChange) {
+    pub(crate) async fn create(&self, table: &str, change: TableChange) {
         let request = ChangeTables { change };
         let began = Instant::now();
         while self.stage.table(table).is_none() {

@@ -7,6 +7,8 @@ use tokio::time::{Instant, sleep};
 
 use super::seed;
 use crate::config::Config;
+use crate::item::{TableName, TableSchema};
+use crate::metadata::TableChange;
 use crate::sim::liveness::clients::Load;
 use crate::sim::liveness::phase::{compare, expect_warnings};
 use crate::sim::liveness::{Ward, steady_plan};
@@ -265,6 +267,18 @@ fn a_shed_node_replicates_and_serves_when_another_dies() {
         // The dead node may have led the metadata, and its partitions need new leaders.
         ward.clients.work(&[0], seconds(5)).await;
         ward.expect_service(&[0], seconds(10)).await;
+    });
+}
+
+#[test]
+fn a_shed_node_still_orders_the_writes_of_a_table_with_one_replica() {
+    holds(async |ward| {
+        let name = TableName::new("single").unwrap();
+        let table = TableSchema { name, n: Some(1), r: Some(1), w: Some(1), ..TableSchema::kv() };
+        ward.create("single", TableChange::Create(table)).await;
+        ward.shed(SLOW_NODE).await;
+        let view = ward.view(0).unwrap();
+        assert!(view.ring().partition_ids().all(|partition| view.sequencer(partition, view.table("single")).is_some()));
     });
 }
 
