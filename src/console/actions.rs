@@ -9,6 +9,7 @@ use super::html::outcome::{Detail, Outcome};
 use super::html::parts::command;
 use super::jobs::Job;
 use super::permissions::needs;
+use super::playground::zones::Zone;
 use super::playground::{Order, Playground, ShopOrder};
 use super::visit::{Problem, Visit};
 use crate::admin::answer::Format;
@@ -16,8 +17,10 @@ use crate::admin::blocks::Block;
 use crate::admin::command::Command;
 use crate::admin::commands;
 use crate::admin::parse::Request;
+use crate::admin::view::cluster::NodesView;
 use crate::config::Role;
 use crate::http::relay::Reply;
+use crate::messages::admin::DescribeNodes;
 
 pub(super) async fn run(visit: &Visit) -> Result<Reply, Problem> {
     let form = visit.form().await?;
@@ -75,17 +78,35 @@ pub(super) async fn order(visit: &Visit) -> Result<Reply, Problem> {
         visit.state.parts.playground.as_ref().ok_or_else(|| refused("this node is not in a playground"))?;
     let form = visit.form().await?;
     let node = form.text("node");
-    let (order, done) = match form.text("order") {
-        "add" => (Order::Add, "a new node is starting: join it to give it a share of the data".to_owned()),
-        "kill" => (Order::Kill(node.to_owned()), format!("`{node}` was killed with `kill -9`")),
-        "start" => (Order::Start(node.to_owned()), format!("`{node}` is starting")),
+    let (orders, done) = match form.text("order") {
+        "add" => (vec![Order::Add], "a new node is starting: join it to give it a share of the data".to_owned()),
+        "kill" => (vec![Order::Kill(node.to_owned())], format!("`{node}` was killed with `kill -9`")),
+        "start" => (vec![Order::Start(node.to_owned())], format!("`{node}` is starting")),
+        "kill-zone" => {
+            let zone = zone_named(visit, playground, node).await?;
+            let own = visit.state.parts.config.node.name.as_str();
+            (zone.orders_to_kill(own), format!("the nodes of `{}` were killed with `kill -9`", zone.name))
+        }
+        "start-zone" => {
+            let zone = zone_named(visit, playground, node).await?;
+            (zone.orders_to_start(), format!("the nodes of `{}` are starting", zone.name))
+        }
         "load-shop" => return order_shop(playground, ShopOrder::Load, "the example shop is loaded").await,
         "send-traffic" => return order_shop(playground, ShopOrder::SendTraffic, "the traffic has begun").await,
         "stop-traffic" => return order_shop(playground, ShopOrder::StopTraffic, "the traffic has stopped").await,
         _ => return Err(refused("the playground can add, kill and start a node")),
     };
-    playground.ask(order).await.map_err(Problem::Refused)?;
+    for order in orders {
+        playground.ask(order).await.map_err(Problem::Refused)?;
+    }
     Ok(Outcome::of_blocks(&[Block::Line(done)]).reply())
+}
+
+async fn zone_named(visit: &Visit, playground: &Playground, name: &str) -> Result<Zone, Problem> {
+    let nodes = playground.ask(Order::List).await.map_err(Problem::Refused)?;
+    let members = NodesView::from(visit.session().link.ask(&DescribeNodes).await?);
+    let zone = Zone::all(&nodes, &members).into_iter().find(|zone| zone.name == name);
+    zone.ok_or_else(|| Problem::Refused(format!("{name} is not a zone of this playground")))
 }
 
 async fn order_shop(playground: &Playground, order: ShopOrder, done: &str) -> Result<Reply, Problem> {

@@ -21,6 +21,7 @@ mod sizing;
 mod stop;
 mod transport;
 mod triggers_file;
+mod zones;
 
 use std::path::PathBuf;
 use std::process::ExitCode;

@@ -17,6 +17,7 @@ use tokio::sync::{mpsc, oneshot};
 use super::log::{complain, show};
 use super::ports::{PortArguments, Ports};
 use super::stop::StopSignals;
+use super::zones::Zones;
 
 /// Nodes are named `a` to `z`.
 const NODES_MAX: u16 = 26;
@@ -49,6 +50,10 @@ pub struct Arguments {
     /// How many nodes to start [default: all that have data in the folder, or 3 in a new one]
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=26))]
     nodes: Option<u16>,
+    /// Spread the nodes of a new playground over this many zones: east, north, west, ...
+    #[arg(long, value_name = "COUNT", conflicts_with = "add")]
+    #[arg(value_parser = clap::value_parser!(u16).range(2..=Zones::MAX))]
+    zones: Option<u16>,
     /// Start one more node for a running playground; it waits to be joined
     #[arg(long, conflicts_with = "nodes")]
     add: bool,
@@ -139,13 +144,17 @@ async fn play(arguments: &Arguments, nodes: &mut Nodes) -> Result<ExitCode, Stri
     let dir = &arguments.dir;
     let ports = Ports::choose(&arguments.ports, dir)?;
     let plan = Plan::new(dir, arguments.nodes, arguments.add)?;
+    let zones = Zones::choose(arguments.zones, dir, plan.is_new)?;
+    if let Some(count) = arguments.zones.filter(|count| *count > plan.founders) {
+        return Err(format!("{count} zones need --nodes {count} or more"));
+    }
     ports.check_free(plan.numbers.clone())?;
-    let saved = ports.keep(dir).and_then(|()| plan.save(dir));
+    let saved = ports.keep(dir).and_then(|()| plan.save(dir)).and_then(|()| zones.keep(dir));
     saved.map_err(|error| format!("cannot write to {}: {error}", dir.display()))?;
     wait_for_former_nodes(dir, plan.numbers.clone()).await;
     let (orders, ordered) = mpsc::unbounded_channel();
     let shop = ExampleShop::new().map_err(|error| error.to_string())?;
-    let starter = Starter { dir, ports, plan: &plan, orders, shop };
+    let starter = Starter { dir, ports, zones, plan: &plan, orders, shop };
     for number in plan.numbers.clone() {
         nodes.0.push(Node { is_waiting: arguments.add, ..starter.start(number)? });
     }
@@ -173,9 +182,19 @@ async fn wait_for_former_nodes(dir: &Path, numbers: Range<u16>) {
 
 struct Node {
     number: u16,
+    zone: Option<&'static str>,
     child: Child,
     /// The node is not a member yet: it waits to be joined.
     is_waiting: bool,
+}
+
+impl Node {
+    /// Its addresses, its process and its zone, as the greetings show them.
+    fn whereabouts(&self, ports: Ports) -> String {
+        let (bridge, http) = (ports.bridge_of(self.number), ports.http_of(self.number));
+        let zone = self.zone.map(|zone| format!("   zone {zone}")).unwrap_or_default();
+        format!("bridge {bridge}   http://{http}   pid {}{zone}", self.child.id())
+    }
 }
 
 /// Dropping this stops all nodes at the same time and waits for them.
@@ -202,6 +221,7 @@ type Ordered = (Order, oneshot::Sender<OrderReply>);
 struct Starter<'a> {
     dir: &'a Path,
     ports: Ports,
+    zones: Zones,
     plan: &'a Plan,
     orders: mpsc::UnboundedSender<Ordered>,
     shop: ExampleShop,
@@ -210,7 +230,7 @@ struct Starter<'a> {
 impl Starter<'_> {
     fn start(&self, number: u16) -> Result<Node, String> {
         let child = self.spawn(number).map_err(|error| format!("cannot start node {}: {error}", name(number)))?;
-        Ok(Node { number, child, is_waiting: false })
+        Ok(Node { number, zone: self.zones.of(number), child, is_waiting: false })
     }
 
     fn spawn(&self, number: u16) -> std::io::Result<Child> {
@@ -224,6 +244,7 @@ impl Starter<'_> {
             .args(["--with-parent", "--in-playground"])
             .env("SLIPRING__NODE__NAME", name(number))
             .env("SLIPRING__NODE__DATA_DIR", format!("{:?}", dir.join(name(number)).display().to_string()))
+            .envs(self.zones.of(number).map(|zone| ("SLIPRING__NODE__ZONE", zone)))
             .env("SLIPRING__NODE__WORKERS", "1")
             .env("SLIPRING__BACKUP__DIRECTORY", format!("{:?}", dir.join("backups").display().to_string()))
             .env("SLIPRING__CLUSTER__NAME", "playground")
@@ -324,11 +345,11 @@ fn ask(address: &str, path: &str) -> std::io::Result<String> {
 
 fn greeting_of_added_node(nodes: &[Node], ports: Ports) -> String {
     let mut text = String::new();
-    for Node { number, child, .. } in nodes {
-        let (name, own, http, pid) = (name(*number), ports.bridge_of(*number), ports.http_of(*number), child.id());
+    for node in nodes {
+        let own = ports.bridge_of(node.number);
         let first = ports.bridge_of(0);
         // Writing to a String cannot fail, here and below.
-        let _ = writeln!(text, "node {name} waits to be joined   bridge {own}   http://{http}   pid {pid}\n");
+        let _ = writeln!(text, "node {} waits to be joined   {}\n", name(node.number), node.whereabouts(ports));
         let _ = writeln!(text, "stage the join:   slipring-admin --connect {first} cluster join {own}");
         let _ = writeln!(text, "commit it:        slipring-admin --connect {first} cluster commit");
         let _ = writeln!(text, "watch progress:   slipring-admin --connect {first} watch 1 tasks");
@@ -343,10 +364,9 @@ fn greeting(dir: &Path, nodes: &[Node], ports: Ports) -> String {
     let console = ports.http_of(members().next().map_or(0, |node| node.number));
     let mut text = format!("open the console:  http://{console}/console\n\n");
     let _ = writeln!(text, "a cluster of {count} node(s) is serving; its data is in {}\n", dir.display());
-    for Node { number, child, is_waiting } in nodes {
-        let (name, own, http, pid) = (name(*number), ports.bridge_of(*number), ports.http_of(*number), child.id());
-        let note = if *is_waiting { "   waits to be joined" } else { "" };
-        let _ = writeln!(text, "  {name}   bridge {own}   http://{http}   pid {pid}{note}");
+    for node in nodes {
+        let note = if node.is_waiting { "   waits to be joined" } else { "" };
+        let _ = writeln!(text, "  {}   {}{note}", name(node.number), node.whereabouts(ports));
     }
     if IS_DEVELOPMENT_BUILD {
         text += "\nthis development build is slower than a release; to measure speed, use cargo run --release\n";
@@ -356,6 +376,13 @@ fn greeting(dir: &Path, nodes: &[Node], ports: Ports) -> String {
     let _ = writeln!(text, "  (from a checkout:     {cargo} --bin slipring-admin -- --connect {first})");
     if let Some(last) = members().next_back() {
         let _ = writeln!(text, "kill a node:            kill -9 {}", last.child.id());
+    }
+    // The first zone is spared, because the console and the admin session above connect to it.
+    let spared = members().next().and_then(|node| node.zone);
+    if let Some(last) = members().rfind(|node| node.zone != spared) {
+        let in_zone = members().filter(|node| node.zone == last.zone);
+        let pids: Vec<String> = in_zone.map(|node| node.child.id().to_string()).collect();
+        let _ = writeln!(text, "kill a zone:            kill -9 {}", pids.join(" "));
     }
     text + "stop:                   Ctrl-C\n"
 }

@@ -17,12 +17,12 @@ pub(crate) fn button(label: &str, command: &str, arguments: &[&str]) -> Markup {
     }
 }
 
-/// A button that gives an order to the playground.
+/// A button that gives an order to the playground. For an order about a zone, `node` is its name.
 pub(crate) fn order(label: &str, order: &str, node: &str) -> Markup {
     html! {
         form action="playground" method="post" {
             (hidden("order", order)) (hidden("node", node))
-            button.danger[order == "kill"] { (label) }
+            button.danger[order.starts_with("kill")] { (label) }
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use maud::{Markup, html};
 
+use crate::admin::view::cluster::NodesView;
 use crate::admin::view::units::{count, grouped};
 use crate::config::Role;
 use crate::console::code::ApiRequest;
@@ -9,6 +10,7 @@ use crate::console::fields::address;
 use crate::console::html::code::programs;
 use crate::console::html::forms::order;
 use crate::console::playground::shop::{ORDERS, PRODUCTS};
+use crate::console::playground::zones::Zone;
 use crate::console::playground::{Order, PlaygroundNode, ShopOrder, TrafficReport};
 use crate::console::visit::Visit;
 
@@ -34,13 +36,15 @@ impl FirstSteps {
         self.nodes.iter().filter(|node| node.pid.is_none()).map(|node| node.name.as_str()).collect()
     }
 
-    pub(super) fn panel(&self, visit: &Visit) -> Markup {
+    pub(super) fn panel(&self, visit: &Visit, members: &NodesView) -> Markup {
+        let own = visit.state.parts.config.node.name.as_str();
+        let failure = self.zone_failure(own, members).unwrap_or_else(|| self.node_failure(own));
         let endpoint = visit.endpoint();
         html! {
             section.panel #first-steps { div.halves {
                 div.stack {
                     h2 { "Try the cluster" }
-                    ol.steps { li { (self.shop()) } li { (self.traffic()) } li { (self.failure(visit)) } }
+                    ol.steps { li { (self.shop()) } li { (self.traffic()) } li { (failure) } }
                     @if let Some(report) = &self.traffic { (account(report)) }
                 }
                 div.stack {
@@ -80,9 +84,27 @@ impl FirstSteps {
         }
     }
 
+    /// Offers to kill a zone only if the requests would go on. The button spares this page's zone.
+    fn zone_failure(&self, own: &str, members: &NodesView) -> Option<Markup> {
+        let zones = Zone::all(&self.nodes, members);
+        if let Some(zone) = zones.iter().find(|zone| zone.is_down()) {
+            return Some(html! {
+                p { "Zone " (zone.name) " is down. Once it is back, it catches up." }
+                (order(&format!("Restart zone {}", zone.name), "start-zone", &zone.name))
+            });
+        }
+        if zones.len() < 3 || !self.stopped_nodes().is_empty() {
+            return None;
+        }
+        let victim = zones.iter().rfind(|zone| !zone.has(own))?;
+        Some(html! {
+            p { "Kill a whole zone, and see the requests go on." }
+            (order(&format!("Kill zone {}", victim.name), "kill-zone", &victim.name))
+        })
+    }
+
     /// The button spares the node that serves this page.
-    fn failure(&self, visit: &Visit) -> Markup {
-        let own = visit.state.parts.config.node.name.as_str();
+    fn node_failure(&self, own: &str) -> Markup {
         let victim = self.nodes.iter().take(3).rfind(|node| node.name != own).filter(|_| self.nodes.len() >= 3);
         html! {
             @match (self.stopped_nodes().first(), victim) {

@@ -14,6 +14,7 @@ use crate::console::html::layout::Page;
 use crate::console::html::panel::Panel;
 use crate::console::html::parts::error;
 use crate::console::playground::Order;
+use crate::console::playground::zones::Zone;
 use crate::console::visit::{Problem, Visit};
 
 pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
@@ -76,9 +77,22 @@ async fn playground(visit: &Visit, members: &NodesView) -> Markup {
                     }
                 } }
             } }
+            (zone_buttons(&Zone::all(&nodes, members)))
         },
     };
     Panel::new("Playground").tools(true, order("Add a node", "add", "")).around(&body)
+}
+
+fn zone_buttons(zones: &[Zone]) -> Markup {
+    html! {
+        @if !zones.is_empty() { div.tools { @for zone in zones {
+            @if zone.is_down() {
+                (order(&format!("Start zone {}", zone.name), "start-zone", &zone.name))
+            } @else {
+                (order(&format!("Kill zone {}", zone.name), "kill-zone", &zone.name))
+            }
+        } } }
+    }
 }
 
 fn dialogs() -> Markup {

@@ -57,7 +57,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
     let stopped = first_steps.as_ref().map(FirstSteps::stopped_nodes).unwrap_or_default();
     let earlier = html! { a.button href="history?last=24h" { "Last 24 hours" } };
     let content = html! {
-        @if let Some(steps) = &first_steps { (steps.panel(visit)) }
+        @if let Some(steps) = &first_steps { (steps.panel(visit, &nodes)) }
         (health(visit, &status, &stopped, &advice))
         (history::charts(visit, &recent, &requests, &events))
         @if requests.has_errors() {

@@ -11,6 +11,7 @@ mod api;
 mod ledger;
 pub(super) mod shop;
 mod traffic;
+pub(super) mod zones;
 
 use std::io::{self, BufRead as _, BufReader, Write as _};
 use std::os::fd::AsFd as _;
