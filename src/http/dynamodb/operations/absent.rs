@@ -45,7 +45,7 @@ impl Store {
             }
             Op::ListGlobalTables => Ok(empty_list("GlobalTables")),
             Op::CreateGlobalTable => {
-                Err(refusal("global tables", "`slipring-admin sync` copies a table to another cluster"))
+                Err(refusal("global tables", "spread the cluster over several sites, as in docs/operate/sites.md"))
             }
 
             Op::DescribeBulkOperation | Op::CancelBulkOperation => Err(ApiError::table_not_found()),

@@ -27,12 +27,12 @@ pub(super) fn check(operation: Operation, body: &Json<'_>) -> Result<(), ApiErro
         }
         _ => return Ok(()),
     };
-    match names.iter().find(|name| body.get(name).is_some()) {
-        Some(name) => {
-            Err(ApiError::validation(format!("{name} is not supported by this server: leave the parameter out")))
-        }
-        None => Ok(()),
+    let Some(name) = names.iter().find(|name| body.get(name).is_some()) else { return Ok(()) };
+    let mut message = format!("{name} is not supported by this server: leave the parameter out");
+    if *name == "ReplicaUpdates" {
+        message += ". To keep a table at several sites, spread the cluster over them: see docs/operate/sites.md";
     }
+    Err(ApiError::validation(message))
 }
 
 #[cfg(test)]
@@ -48,7 +48,8 @@ mod tests {
 
     #[test]
     fn unsupported_parameters_are_refused_and_not_ignored() {
-        let words = "ReplicaUpdates is not supported by this server: leave the parameter out";
+        let words = "ReplicaUpdates is not supported by this server: leave the parameter out. To keep a table at \
+                     several sites, spread the cluster over them: see docs/operate/sites.md";
         let refused = update("\"ReplicaUpdates\": [{\"Create\": {\"RegionName\": \"eu-west-1\"}}]");
         assert_eq!(refused, Err(ApiError::validation(words)));
         assert!(update("\"ReplicaUpdates\": null").is_ok());
