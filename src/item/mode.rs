@@ -26,6 +26,13 @@ impl TableSchema {
             Conflict::Siblings => Mode::Siblings,
         }
     }
+
+    /// Whether every acknowledged write is on a majority of its own replicas. A leaderless write
+    /// may be only on fallbacks, also one from before a conversion that has not ended.
+    pub(crate) fn writes_to_a_majority(&self) -> bool {
+        let is_led = self.leadership().is_some_and(|leadership| leadership.conversion.is_none());
+        is_led && !self.has_asynchronous_followers()
+    }
 }
 
 impl fmt::Display for Mode {

@@ -8,7 +8,7 @@ use super::state::Metadata;
 use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::replicas::copies::Quorum;
-use crate::dynamo::ring::Ring;
+use crate::dynamo::ring::{Member, Ring};
 use crate::dynamo::timelines::{Counters, Losses};
 use crate::item::{TableId, TableSchema};
 
@@ -39,11 +39,16 @@ impl Metadata {
 
     /// Returns the tables of which a write may have been acknowledged by these nodes alone.
     fn tables_at_risk(&self, losses: &Losses) -> Vec<TableId> {
-        let has_lost = |ring: &Ring, quorum: Quorum| {
-            let lost = losses.keys().filter(|node| ring.member(node).is_some());
-            lost.count() >= quorum.in_cluster_of(ring.owners()).w()
-        };
         let is_at_risk = |table: &&TableSchema| {
+            let heeds_zones = self.feature_level() >= FeatureLevel::ZONES && table.writes_to_a_majority();
+            let has_lost = |ring: &Ring, quorum: Quorum| {
+                let quorum = quorum.in_cluster_of(ring.owners());
+                let lost: Vec<&Member> = losses.keys().filter_map(|node| ring.member(node)).collect();
+                if heeds_zones && share_a_zone(&lost) {
+                    return most_replicas_lost(ring, quorum.n(), losses) >= quorum.w();
+                }
+                lost.len() >= quorum.w()
+            };
             let Some(quorums) = self.quorums(table) else { return true };
             let old_ring = self.topology.transition().map(|moving| moving.from());
             has_lost(self.topology.ring(), quorums.now) || old_ring.is_some_and(|ring| has_lost(ring, quorums.before))
@@ -112,5 +117,54 @@ impl Metadata {
             topology.timelines.forget_tables(|table| live.is_dropped(table));
             topology.timelines.begin(leapt.epoch, recovery.now_ms, tables, &recovery.losses);
         }
+    }
+}
+
+fn share_a_zone(members: &[&Member]) -> bool {
+    let Some(first) = members.first() else { return false };
+    first.zone.is_some() && members.iter().all(|member| member.zone == first.zone)
+}
+
+/// Returns the greatest number of replicas that any one partition has lost.
+fn most_replicas_lost(ring: &Ring, n: usize, losses: &Losses) -> usize {
+    let lost_of = |partition| ring.primaries(partition, n).filter(|node| losses.contains_key(*node)).count();
+    ring.partition_ids().map(lost_of).max().unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::dynamo::ring::claim::claim;
+    use crate::metadata::tests::{create, table};
+    use crate::metadata::{Enrolled, MemberAddress};
+
+    /// Returns whether a leader table and `kv` are at risk without the first two nodes.
+    fn at_risk(zones: &str, level: FeatureLevel) -> [bool; 2] {
+        let mut members = Vec::new();
+        let mut enrolled = Vec::new();
+        for (log_id, zone) in (1_u64..).zip(zones.split(' ')) {
+            let id = NodeId::new(&format!("n{log_id}")).unwrap();
+            let member = Member { id, zone: Some(zone.to_owned()), weight: 1 };
+            members.push(member.clone());
+            enrolled.push(Enrolled { known: MemberAddress { member, address: format!("n{log_id}:7400") }, log_id });
+        }
+        let ring = claim(None, &members, 16, 3).unwrap();
+        let mut metadata = Metadata::founded(enrolled, ring, Quorum::new(3, 2, 2).unwrap()).with_feature_level(level);
+        metadata.apply(1, &create(table("orders").with_leader())).unwrap();
+        let orders = metadata.tables().iter().find(|table| table.name.as_str() == "orders").unwrap();
+        let losses = metadata.losses_of(|node| ["n1", "n2"].contains(&node.as_str()));
+        [orders.id, TableId::BUILT_IN].map(|table| metadata.tables_at_risk(&losses).contains(&table))
+    }
+
+    #[test]
+    fn a_leader_table_keeps_its_timeline_without_one_zone_of_three() {
+        assert_eq!(at_risk("east east north west", FeatureLevel::ZONES), [false, true]);
+        assert_eq!(at_risk("east east west", FeatureLevel::ZONES), [true, true]);
+        assert_eq!(at_risk("east north west west", FeatureLevel::ZONES), [true, true]);
+    }
+
+    #[test]
+    fn the_log_of_an_earlier_level_keeps_its_meaning() {
+        assert_eq!(at_risk("east east north west", FeatureLevel::TIMELINES), [true, true]);
     }
 }

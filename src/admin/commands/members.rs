@@ -12,7 +12,7 @@ use crate::admin::view::plan::{NothingStagedView, PlanView};
 use crate::admin::view::rebalance::RebalanceView;
 use crate::admin::view::recovery::RecoveryView;
 use crate::dynamo::node_id::NodeId;
-use crate::messages::admin::{DescribeNodes, DescribeStatus};
+use crate::messages::admin::{DescribeNodes, DescribeStatus, NodeRow};
 use crate::messages::balancing::{Rebalance, Verdict};
 use crate::messages::metadata::RecoverMetadata;
 use crate::messages::ring::{ChangeRing, CommitPlan, DescribePlan, StageNode};
@@ -73,8 +73,9 @@ async fn warnings_of_loss(session: &Session, staged: &[StagedChange]) -> Result<
     if dead.is_empty() {
         return Ok(Vec::new());
     }
-    let LossView { nodes: dead, mut warnings, .. } = loss(session, dead).await?;
-    for row in session.link.ask(&DescribeNodes).await? {
+    let members = session.link.ask(&DescribeNodes).await?;
+    let LossView { nodes: dead, mut warnings, .. } = loss(session, dead, &members).await?;
+    for row in members {
         if !row.reachable && !dead.contains(&row.name.to_string()) {
             warnings.push(format!("warning: {} is down too, but this plan counts on it and may wait for it: start it, or replace or remove it in the same commit", row.name));
         }
@@ -82,15 +83,16 @@ async fn warnings_of_loss(session: &Session, staged: &[StagedChange]) -> Result<
     Ok(warnings)
 }
 
-async fn loss(session: &Session, dead: Vec<String>) -> Result<LossView, Failure> {
+async fn loss(session: &Session, dead: Vec<String>, members: &[NodeRow]) -> Result<LossView, Failure> {
     let tables = session.tables().await?;
     let status = session.link.ask(&DescribeStatus).await?;
-    Ok(LossView::of(dead, &tables, status.quorum))
+    Ok(LossView::of(dead, &tables, status.quorum, members))
 }
 
 async fn declare_lost(session: &Session, names: &[String], confirm: bool, format: Format) -> Result<Answer, Failure> {
     let nodes = names.iter().map(|name| node(name)).collect::<Result<BTreeSet<_>, _>>()?;
-    let loss = loss(session, nodes.iter().map(NodeId::to_string).collect()).await?;
+    // The zones tell nothing during a move, because its old ring may have fewer.
+    let loss = loss(session, nodes.iter().map(NodeId::to_string).collect(), &[]).await?;
     if !confirm {
         let note = format!("nothing has changed yet: `cluster declare-lost {} --confirm` does this", names.join(","));
         return Ok(Answer::of(&loss, format).note(note));
