@@ -15,6 +15,7 @@ use crate::messages::admin::AdminError;
 use crate::messages::backup::FailureKind;
 use crate::messages::balancing::RebalanceError;
 use crate::messages::client::{FailureReason, GetError, PutError, WriteOutcome};
+use crate::messages::home::HomeError;
 use crate::messages::index::{CheckIndexError, QueryIndexError};
 use crate::messages::metadata::{ChangeError, RecoverError};
 use crate::messages::repair::ControlRepairError;
@@ -72,6 +73,9 @@ pub enum Failure {
     /// The metadata log was not recovered, or the outcome is unknown.
     #[error(transparent)]
     Recover(#[from] CallError<RecoverError>),
+    /// The home was not changed, or the outcome is unknown.
+    #[error(transparent)]
+    Home(#[from] CallError<HomeError>),
     /// An index query failed; nothing was changed.
     #[error(transparent)]
     Index(#[from] CallError<QueryIndexError>),
@@ -166,6 +170,7 @@ impl Failure {
             Self::Stage(error) => stage_exit(error),
             Self::Rebalance(error) => rebalance_exit(error),
             Self::Recover(error) => recover_exit(error),
+            Self::Home(error) => home_exit(error),
             Self::Index(error) => index_exit(error),
             Self::Search(error) => search_exit(error),
             Self::CheckIndex(error) => check_exit(error),
@@ -395,6 +400,16 @@ fn recover_exit(error: &CallError<RecoverError>) -> Exit {
         | CallError::BadAnswer { .. } => Exit::Unknown,
         CallError::Refused(_) => Exit::Conflict,
         CallError::NotSent { .. } => Exit::Usage,
+    }
+}
+
+fn home_exit(error: &CallError<HomeError>) -> Exit {
+    match error {
+        CallError::Refused(HomeError::NoZones | HomeError::UnknownZone { .. }) => Exit::NotFound,
+        CallError::Refused(HomeError::UpgradeNeeded) => Exit::Conflict,
+        CallError::Refused(HomeError::Change(refused)) => refused_exit(refused),
+        CallError::Refused(HomeError::RepeatedZone { .. }) | CallError::NotSent { .. } => Exit::Usage,
+        CallError::ConnectionLost | CallError::TimedOut { .. } | CallError::BadAnswer { .. } => Exit::Unknown,
     }
 }
 

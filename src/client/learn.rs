@@ -20,9 +20,10 @@ use super::connection::{Client, ConnectOptions};
 use super::errors::{LearnError, RouterError};
 use super::route_map::{Description, RouteMap};
 use crate::dynamo::node_id::NodeId;
-use crate::messages::admin::{DescribeNodes, DescribeRing};
+use crate::messages::admin::{DescribeNodes, DescribeRing, DescribeStatus};
 use crate::messages::client::ListTables;
 use crate::messages::health::{DescribeHealth, DescribeSickness, WarningCode};
+use crate::messages::home::DescribeHome;
 use crate::wire::handshake::Role;
 
 /// The result of fetching the route map from one node.
@@ -46,8 +47,12 @@ pub async fn learn(address: &str, options: &ConnectOptions) -> Result<Lesson, Le
     let asked = (client.request(&DescribeNodes), client.request(&DescribeRing), client.request(&ListTables));
     let (nodes, ring, tables) = tokio::try_join!(asked.0, asked.1, asked.2).map_err(no_answer)?;
     let no_map = |source| LearnError::NoMap { address: address.to_owned(), source };
+    let has_zones = nodes.iter().any(|row| row.zone.is_some());
     let mut map = RouteMap::of(Description { nodes, ring, tables }).map_err(no_map)?;
     map.shed = shed_nodes(&client).await.unwrap_or_default();
+    if has_zones {
+        map.leaders = leaders_at_home(&client).await.unwrap_or_default();
+    }
     Ok(Lesson { map, cluster_uuid: client.welcome().founded.as_ref().map(|founded| founded.identity.uuid) })
 }
 
@@ -58,6 +63,16 @@ async fn shed_nodes(client: &Client) -> Option<BTreeSet<NodeId>> {
     health.warnings.iter().find(|warning| warning.code == WarningCode::NodeSick)?;
     let sick = client.request(&DescribeSickness).await.ok()?;
     Some(sick.into_iter().filter(|sick| sick.is_shed && sick.peer.is_none()).map(|sick| sick.node).collect())
+}
+
+/// Returns the leader of each partition, if the cluster has a home. A write that went to the
+/// partition's owner would often leave the home zone, only to be sent back.
+async fn leaders_at_home(client: &Client) -> Option<Vec<Option<NodeId>>> {
+    if !client.request(&DescribeStatus).await.ok()?.knows_home() {
+        return None;
+    }
+    let home = client.request(&DescribeHome).await.ok()?;
+    (!home.zones.is_empty()).then_some(home.leaders)
 }
 
 /// Fetches the route map from the first seed that replies.

@@ -41,6 +41,8 @@ pub struct RouteMap {
     tables: BTreeMap<String, TableSchema>,
     /// The sick nodes that the cluster has shed.
     pub(super) shed: BTreeSet<NodeId>,
+    /// The leader of each partition. It is empty unless the cluster has a home.
+    pub(super) leaders: Vec<Option<NodeId>>,
 }
 
 /// Why a node's replies do not form a route map. Nothing was changed, so fetch them again.
@@ -80,6 +82,7 @@ impl RouteMap {
             addresses: nodes.into_iter().map(|row| (row.name, row.address)).collect(),
             tables: tables.into_iter().map(|table| (table.name.to_string(), table)).collect(),
             shed: BTreeSet::new(),
+            leaders: Vec::new(),
         })
     }
 
@@ -116,10 +119,13 @@ impl RouteMap {
         self.ring.walk(partition)
     }
 
-    /// Like [`walk`](Self::walk), but with the shed nodes last.
+    /// Like [`walk`](Self::walk), but with a known leader first and the shed nodes last.
     pub(super) fn healthy_first(&self, partition: PartitionId) -> impl Iterator<Item = &NodeId> {
-        let healthy = self.walk(partition).filter(|node| !self.shed.contains(*node));
-        healthy.chain(self.walk(partition).filter(|node| self.shed.contains(*node)))
+        let leader = self.leaders.get(partition.0 as usize).and_then(Option::as_ref);
+        let others = self.walk(partition).filter(move |node| Some(*node) != leader);
+        let all = leader.into_iter().chain(others);
+        let healthy = all.clone().filter(|node| !self.shed.contains(*node));
+        healthy.chain(all.filter(|node| self.shed.contains(*node)))
     }
 
     /// The node that a request for the partition should go to.
@@ -186,6 +192,18 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn a_known_leader_is_asked_first_unless_it_is_shed(ring in any_ring()) {
+            let partition = ring.partition_ids().next().unwrap();
+            let mut map = RouteMap::of(description(&ring, 0)).unwrap();
+            let mut expected: Vec<&NodeId> = ring.walk(partition).collect();
+            expected.rotate_right(1);
+            map.leaders = vec![Some(expected[0].clone())];
+            prop_assert!(map.healthy_first(partition).eq(expected.iter().copied()));
+            map.shed.insert(expected[0].clone());
+            prop_assert!(map.healthy_first(partition).eq(ring.walk(partition)));
+        }
+
         /// The client must place keys as the nodes do, or every request would silently take an
         /// extra hop.
         #[test]

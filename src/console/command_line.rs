@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `command` | fixed words, such as `index create` or `--full` |
 //! | `argument` | the next positional argument |
+//! | `argument...` | a further positional argument for each word of the value |
 //! | `--name` | an option, which is left out if its value is empty |
 //! | `--name...` | the same option for each word of the value |
 //! | `:` and `=` | appends this sign and the value to the option before it, as in `--key id:N` |
@@ -60,7 +61,10 @@ impl CommandLine {
             }
         }
         let options: Vec<(&str, &str)> = options.iter().map(|(name, value)| (*name, value.as_str())).collect();
-        Ok(Self::new(&all("command").join(" "), &all("argument"), &options))
+        let mut arguments = all("argument");
+        let listed = fields.all("argument...").flat_map(|list| list.split([' ', ',']));
+        arguments.extend(listed.filter(|word| !word.is_empty()));
+        Ok(Self::new(&all("command").join(" "), &arguments, &options))
     }
 
     pub(crate) fn request(&self) -> Result<Request, UsageError> {

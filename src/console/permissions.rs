@@ -76,6 +76,7 @@ pub(crate) fn needs(command: &Command) -> Result<(Role, Scope<'_>), NotOffered> 
         Command::Backup(BackupCommand::Restore { table, .. }) => {
             (Role::Admin, named_or_all(table.iter().flat_map(|TableAs(names)| names)))
         }
+        Command::Cluster(ClusterCommand::Home(home)) if home.changes_home() => (Role::Admin, Scope::AllTables),
         Command::Status
         | Command::Nodes
         | Command::Links
@@ -91,7 +92,7 @@ pub(crate) fn needs(command: &Command) -> Result<(Role, Scope<'_>), NotOffered> 
         | Command::Events(_)
         | Command::Metrics { .. }
         | Command::Task(TaskCommand::Show { .. })
-        | Command::Cluster(ClusterCommand::Plan)
+        | Command::Cluster(ClusterCommand::Plan | ClusterCommand::Home(_))
         | Command::Repair(RepairCommand::Status)
         | Command::Archive(ArchiveCommand::List)
         | Command::Backup(BackupCommand::List | BackupCommand::Show { .. }) => (Role::Read, Scope::AllTables),

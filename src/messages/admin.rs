@@ -88,6 +88,10 @@ impl Status {
     pub(crate) fn knows_triggers(&self) -> bool {
         !self.is_of_early_version() && self.version != "0.4.0"
     }
+
+    pub(crate) fn knows_home(&self) -> bool {
+        self.knows_triggers() && self.version != "0.5.0"
+    }
 }
 
 /// Requests the members and their shares of the ring.

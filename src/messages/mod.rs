@@ -17,6 +17,7 @@ pub mod garbage;
 pub mod health;
 pub mod hints;
 pub mod history;
+pub mod home;
 pub mod index;
 pub mod leaders;
 pub mod lives;

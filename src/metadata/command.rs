@@ -296,6 +296,10 @@ pub enum Command {
     RecoverDisks(DiskRecovery),
     /// Like `ChangeRing`, and begins a timeline if the change gives up too many nodes.
     ChangeRingAt { change: RingChange, now_ms: u64 },
+    /// Tells the sequencers that the home is about to change. It needs `FeatureLevel::ZONES`.
+    AnnounceHome,
+    /// Replaces the zones that are preferred for sequencers. It needs `FeatureLevel::ZONES`.
+    SetHome { zones: Vec<String> },
 }
 
 /// What a roll call has found.

@@ -224,6 +224,8 @@ impl Metadata {
             Command::ChangeRing(change) => self.change_ring(change)?,
             Command::ChangeRingAt { change, now_ms } => self.change_ring_at(change, *now_ms)?,
             Command::RecoverDisks(recovery) => self.recover_disks(recovery),
+            Command::AnnounceHome => Arc::make_mut(&mut self.topology).announce_home(),
+            Command::SetHome { zones } => Arc::make_mut(&mut self.topology).set_home(zones),
         };
         if changed {
             self.widen_transaction_table(None);

@@ -11,6 +11,7 @@ pub struct RingMetrics {
     awaited: Gauge,
     stalled: Gauge,
     sidelined: Gauge,
+    away_from_home: Gauge,
 }
 
 impl RingMetrics {
@@ -23,6 +24,8 @@ impl RingMetrics {
         registry.register("tasks_stalled", stalled, metrics.stalled.clone());
         let sidelined = "Nodes replaced as sequencers because they were unreachable or resigned";
         registry.register("nodes_sidelined", sidelined, metrics.sidelined.clone());
+        let away = "Partitions that the first home zone does not lead, in the whole cluster; 0 without a home";
+        registry.register("partitions_away_from_home", away, metrics.away_from_home.clone());
         metrics
     }
 
@@ -34,6 +37,11 @@ impl RingMetrics {
     /// Records the number of sidelined nodes, which act as no partition's sequencer.
     pub fn sidelines(&self, nodes: usize) {
         self.sidelined.set(i64::try_from(nodes).unwrap_or(i64::MAX));
+    }
+
+    /// Records the number of partitions that the first home zone does not lead.
+    pub(crate) fn leads_away_from_home(&self, partitions: usize) {
+        self.away_from_home.set(i64::try_from(partitions).unwrap_or(i64::MAX));
     }
 
     /// Records the partition copies that have not arrived yet, and the nodes whose fetching has

@@ -5,8 +5,8 @@ use std::path::Path;
 
 use bytes::BytesMut;
 use slipring::messages::{
-    admin, archive, backup, balancing, client, counts, detection, garbage, hints, index, lives, load, metadata, modify,
-    repair, replica, ring, transaction, vectors,
+    admin, archive, backup, balancing, client, counts, detection, garbage, hints, home, index, lives, load, metadata,
+    modify, repair, replica, ring, transaction, vectors,
 };
 use slipring::wire::frame::{Frame, FrameKind, count_frames, decode};
 use slipring::wire::operation::BridgeRequest;
@@ -105,6 +105,8 @@ const DECODERS: &[(u16, Decode)] = decoders![
     repair::ReadTableDigests,
     counts::ReadCounts,
     counts::CountItems,
+    home::ChangeHome,
+    home::DescribeHome,
 ];
 
 fn decode_message<M: BridgeRequest>(kind: FrameKind, payload: &[u8]) -> Parsed {

@@ -28,6 +28,7 @@ use crate::messages::garbage::{CollectTombstones, DescribeTombstones, ProbeTombs
 use crate::messages::health::{DescribeHealth, DescribeSickness};
 use crate::messages::hints::HintedPartitions;
 use crate::messages::history::ReadHistory;
+use crate::messages::home::{ChangeHome, DescribeHome};
 use crate::messages::index::{CheckIndex, CheckOwnIndex, DescribeIndexes, QueryIndex, ReadIndex, ReadIndexStates};
 use crate::messages::leaders::{CopyLogs, DescribeLeaders, StepPartitionLog};
 use crate::messages::lives::ReadLives;
@@ -125,6 +126,8 @@ pub(super) fn routes(
         .each::<ControlRepair>(repair.clone())
         .each::<DescribeTombstones>(garbage.clone())
         .each::<DescribeLeaders>(control.leaders.clone())
+        .each::<DescribeHome>(control.leaders.clone())
+        .each::<ChangeHome>(log.clone())
         .each::<DescribeIndexes>(indexer.clone())
         .each::<DescribeVectorIndexes>(indexer.clone())
         .each::<CheckIndex>(indexer.clone())

@@ -6,6 +6,7 @@ use tracing::info;
 
 use crate::messages::backup::StartBackupTask;
 use crate::messages::balancing::Rebalance;
+use crate::messages::home::ChangeHome;
 use crate::messages::index::CheckIndex;
 use crate::messages::metadata::{ChangeTables, RecoverMetadata};
 use crate::messages::repair::ControlRepair;
@@ -22,6 +23,7 @@ pub(super) fn log_action(operation: Operation, frame: &Frame, address: &str) {
     let parameters = match operation {
         Operation::ChangeTables => parameters::<ChangeTables>(frame),
         Operation::ChangeRing => parameters::<ChangeRing>(frame),
+        Operation::ChangeHome => parameters::<ChangeHome>(frame),
         Operation::StageNode => parameters::<StageNode>(frame),
         Operation::CommitPlan => parameters::<CommitPlan>(frame),
         Operation::Rebalance => parameters::<Rebalance>(frame),

@@ -58,6 +58,12 @@ fn of_leaders(before: &View, now: &View) -> Vec<String> {
     for node in before.topology.sidelined().difference(now.topology.sidelined()).filter(|node| now.is_member(node)) {
         texts.push(format!("node `{node}` leads its partitions again"));
     }
+    if before.topology.home() != now.topology.home() {
+        texts.push(match now.topology.home() {
+            [] => "the home was cleared, so leaders spread over all zones".to_owned(),
+            zones => format!("the home of the leaders is now `{}`", zones.join("`, then `")),
+        });
+    }
     if before.topology.substitutes() != now.topology.substitutes() {
         texts.push(match now.topology.substitutes().is_empty() {
             true => "the regular leaders took over from their substitutes".to_owned(),

@@ -15,6 +15,7 @@ use crate::dynamo::ring::PartitionId;
 use crate::item::{TableId, TableSchema};
 use crate::messages::admin::AdminError;
 use crate::messages::cluster::{View, ViewChanged};
+use crate::messages::home::{DescribeHome, HomeDescription};
 use crate::messages::leaders::{DescribeLeaders, LeaderRow, LedLog, LogsSummary, SurveyLogs};
 use crate::metrics::Metrics;
 use crate::system::boxed_task::spawn_boxed;
@@ -125,7 +126,18 @@ impl Handler<ViewChanged> for LeaderMonitor {
         gauges.substitutes.set(i64::try_from(view.topology.substitutes().len()).unwrap_or(i64::MAX));
         gauges.term.set(term.cast_signed());
         gauges.conversions.set(i64::try_from(conversions.count()).unwrap_or(i64::MAX));
+        self.metrics.ring.leads_away_from_home(view.topology.partitions_away_from_home(view.quorum.n()));
         self.view = view;
+    }
+}
+
+impl Handler<DescribeHome> for LeaderMonitor {
+    type Result = Result<HomeDescription, AdminError>;
+
+    fn handle(&mut self, _: DescribeHome, _: &mut Self::Context) -> Self::Result {
+        let view = &self.view;
+        let leaders = view.ring().partition_ids().map(|partition| view.sequencer(partition, None).cloned()).collect();
+        Ok(HomeDescription { zones: view.topology.home().to_vec(), leaders })
     }
 }
 

@@ -41,6 +41,8 @@ pub(super) fn log_command(command: &Command, refused: Option<&CommandError>, epo
         Command::ChangeTables(change) => table_event(change),
         Command::ChangeRing(change) | Command::ChangeRingAt { change, .. } => ring_event(change),
         Command::RecoverDisks(_) => Event::new("lost or restored disks recorded"),
+        Command::AnnounceHome => Event::new("change of the home zones announced"),
+        Command::SetHome { .. } => Event::new("home zones changed"),
     };
     let (table, node) = (table.map(tracing::field::display), node.map(tracing::field::display));
     match refused {

@@ -10,6 +10,7 @@ mod catch_up;
 pub(super) mod change_metadata;
 mod confirm;
 mod contacts;
+mod home;
 mod in_force;
 mod log_lines;
 pub mod log_on_disk;

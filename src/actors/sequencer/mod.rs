@@ -3,7 +3,7 @@
 //!
 //! The sequencer of a partition is the first replica on its walk of the ring that the metadata log
 //! has not sidelined. Each change of sequencer begins a *tenure* and raises the partition's fence.
-//! A *turn* is one read-modify-write of a key.
+//! Replicas in the home zones come first. A *turn* is one read-modify-write of a key.
 //!
 //! On a leader table the sequencer is the partition's leader, and a turn appends its result to the
 //! log (`dynamo::leaders`). On an `lww` table a turn reads and writes a quorum. Five rules then

@@ -77,6 +77,8 @@ pub struct WriteSequencer {
     /// The items that reading transactions hold, and the changes that have not joined a queue yet.
     holds: Holds<RecordKey, (RecordKey, Queued)>,
     is_watching_holds: bool,
+    /// When this sequencer heard that the home is about to change.
+    home_notice_at: Option<Instant>,
     started_at: Instant,
 }
 
@@ -134,6 +136,7 @@ impl WriteSequencer {
             waiting: 0,
             holds: Holds::new(),
             is_watching_holds: false,
+            home_notice_at: None,
             started_at: Instant::now(),
         }
     }
@@ -302,11 +305,22 @@ impl WriteSequencer {
 
     /// [`send_turns`](Self::send_turns) must follow.
     fn run_turn(&mut self, key: RecordKey, mut turn: Vec<Queued>) {
+        if self.awaits_new_home(&key) {
+            refuse_all(turn, &ModifyError::NotFirst);
+            return self.turn_context(key).end(Vec::new());
+        }
         for outdated in turn.extract_if(.., |queued| is_outdated_expiry(&self.view, &key, &queued.modify.step)) {
             let reason = "the table's items do not expire by this attribute".to_owned();
             outdated.answer.give(Err(ModifyError::Refused { reason }));
         }
         self.leader_turns.extend(LeaderTurn::begin(self.turn_context(key), turn));
+    }
+
+    /// Whether a turn should be left to the next tenure, which would cut off its write to a quorum.
+    /// The wait is bounded, because the node that has announced the change may be dead.
+    fn awaits_new_home(&self, key: &RecordKey) -> bool {
+        self.home_notice_at.is_some_and(|heard_at| heard_at.elapsed() < self.request_timeout / 2)
+            && !self.view.stored_table(key.table()).is_some_and(TableSchema::has_leader)
     }
 
     fn turn_context(&self, key: RecordKey) -> TurnContext {
@@ -474,6 +488,10 @@ impl Handler<ViewChanged> for WriteSequencer {
     type Result = ();
 
     fn handle(&mut self, ViewChanged(view): ViewChanged, _: &mut Self::Context) {
+        let notice = view.topology.home_notice();
+        if notice != self.view.topology.home_notice() {
+            self.home_notice_at = notice.map(|_| Instant::now());
+        }
         self.views.replace(Arc::clone(&view));
         self.view = view;
     }

@@ -8,7 +8,7 @@ use clap::{ArgGroup, Args, Parser, Subcommand, ValueEnum};
 use super::archive_command::{ArchiveCommand, RestoreArguments};
 pub use super::file_command::{ExportArguments, ExportForm, ImportArguments};
 use super::help_texts::{
-    ALTER_HELP, ARCHIVE_HELP, BACKUP_HELP, CLUSTER_HELP, CREATE_HELP, EXPORT_HELP, IMPORT_HELP, INDEX_HELP,
+    ALTER_HELP, ARCHIVE_HELP, BACKUP_HELP, CLUSTER_HELP, CREATE_HELP, EXPORT_HELP, HOME_HELP, IMPORT_HELP, INDEX_HELP,
     LEADERS_HELP, LINE_HELP, PROGRAM_HELP, PUT_HELP, QUERY_HELP, RECOVER_HELP, SCAN_HELP, SQL_HELP, STREAM_HELP,
     SYNC_HELP, TASK_HELP, TOP_HELP,
 };
@@ -298,6 +298,9 @@ pub enum ClusterCommand {
     /// Recover after a majority of the voters have lost their disks
     #[command(after_help = RECOVER_HELP)]
     Recover(RecoverArguments),
+    /// Show or change the zones in which leaders should be
+    #[command(after_help = HOME_HELP)]
+    Home(HomeArguments),
 }
 
 /// What to do with a task. Its name is what `tasks` shows, or its beginning, `move-7`, for all
@@ -322,6 +325,24 @@ pub enum TaskCommand {
         #[arg(value_name = "TASK")]
         task: TaskName,
     },
+}
+
+/// The arguments of `cluster home`.
+#[derive(Clone, Debug, PartialEq, Args)]
+#[non_exhaustive]
+pub struct HomeArguments {
+    /// The zones, the best first
+    #[arg(value_name = "ZONE")]
+    pub zones: Vec<String>,
+    /// Clear the home, so that leaders spread over all zones
+    #[arg(long, conflicts_with = "zones")]
+    pub none: bool,
+}
+
+impl HomeArguments {
+    pub(crate) fn changes_home(&self) -> bool {
+        self.none || !self.zones.is_empty()
+    }
 }
 
 /// The arguments of `cluster recover`.

@@ -146,6 +146,17 @@ Examples:
   cluster plan
   cluster commit";
 
+/// What follows the help of `cluster home`.
+pub(crate) const HOME_HELP: &str = "\
+Each partition is led from the first of these zones in which it has a healthy replica. A write from that zone then \
+takes one round trip between zones, and a write from any other takes two. The change needs no commit and moves no \
+data. Without arguments, this shows the home and where the leaders are.
+
+Examples:
+  cluster home
+  cluster home eu-west-1 eu-central-1
+  cluster home --none";
+
 /// What follows the help of `cluster recover`.
 pub(crate) const RECOVER_HELP: &str = "\
 Changing members or tables needs a majority of the voters that `metadata` shows. If they have lost their disks, run \

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::home;
 use crate::admin::answer::{Answer, Format};
 use crate::admin::cli::command::{ClusterCommand, RecoverArguments, ReplaceArguments};
 use crate::admin::cli::usage::UsageError;
@@ -30,6 +31,7 @@ pub(crate) async fn run(session: &Session, command: &ClusterCommand, format: For
         }
         ClusterCommand::Remove { dead } => stage(session, StagedChange::Remove { dead: node(dead)? }, format).await,
         ClusterCommand::DeclareLost { nodes, confirm } => declare_lost(session, nodes, *confirm, format).await,
+        ClusterCommand::Home(arguments) => home::run(session, arguments, format).await,
         ClusterCommand::Rebalance => rebalance(session, format).await,
         ClusterCommand::Plan => plan(session, format).await,
         ClusterCommand::Commit => commit(session, format).await,

@@ -5,6 +5,7 @@ pub(crate) mod backups;
 pub(crate) mod count;
 pub(crate) mod export;
 pub(crate) mod history;
+mod home;
 pub mod import;
 pub(super) mod indexes;
 pub(super) mod leaders;

@@ -6,6 +6,7 @@ pub mod backup;
 pub mod cluster;
 pub mod hints;
 pub(crate) mod history;
+pub(crate) mod home;
 pub mod index;
 pub mod item;
 pub mod leaders;

@@ -43,11 +43,26 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
         @if is_admin { (playground(visit, &members).await) }
         (Panel::of("Members", "nodes").tools(is_admin, opener("Join a node", "join", "")).around(&grid))
         (moves)
+        @if members.0.iter().any(|member| member.zone.is_some()) { (home(visit).await) }
         div.halves #details { (links) (metadata) }
         (security)
         @if is_admin { (dialogs()) }
     };
     Ok(Page::live("Nodes", content))
+}
+
+async fn home(visit: &Visit) -> Markup {
+    let is_admin = visit.is(Role::Admin);
+    let tools = html! { (opener("Set the home", "home", "")) (button("Clear the home", "cluster home --none", &[])) };
+    let zones = field("Zones, the best first", "argument...").required().placeholder("eu-west-1 eu-central-1");
+    html! {
+        (Panel::of("Home zones", "cluster home").tools(is_admin, tools).run(visit).await)
+        @if is_admin {
+            (Dialog::new("home", "Set the home zones", "cluster home").around("Set", &html! {
+                (zones) p.note { "The leaders move at once. No data moves, and requests continue." }
+            }))
+        }
+    }
 }
 
 async fn playground(visit: &Visit, members: &NodesView) -> Markup {

@@ -64,7 +64,10 @@ fn substitute(topology: &Topology, partition: PartitionId, quorums: Quorums, lin
     let candidates = replicas.filter(|node| can_commit(node) && is_alive(node));
     let present = topology.substitutes().get(&(partition, n));
     // A sidelined node may be sick, so it stands in only for as long as no other can.
-    candidates.min_by_key(|node| (topology.sidelined().contains(*node), Some(*node) != present)).cloned()
+    let is_sidelined = |node: &NodeId| topology.sidelined().contains(node);
+    candidates
+        .min_by_key(|node| (is_sidelined(node), topology.home_rank(partition, node), Some(*node) != present))
+        .cloned()
 }
 
 #[cfg(test)]

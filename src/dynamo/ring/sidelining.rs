@@ -132,11 +132,23 @@ impl Fitness {
         self.state = Some((is_fit, since_ms));
         match (is_sidelined, is_fit, now_ms.saturating_sub(since_ms)) {
             (false, false, RESIGN_AFTER_MS..) if topology.can_spare(local, n) => Some(Wish::Resign),
-            (true, true, RETURN_SOON_MS..) if is_needed || topology.sidelined().len() > 1 => Some(Wish::ReturnAtOnce),
+            (true, true, RETURN_SOON_MS..) if is_needed || is_short_of_leaders(topology, local, n) => {
+                Some(Wish::ReturnAtOnce)
+            }
             (true, true, fit_ms) if fit_ms >= self.relapses.wait_ms() => Some(Wish::Return),
             _ => None,
         }
     }
+}
+
+/// Whether another node is sidelined beside this one. With a home, its own zone does not count,
+/// because the nodes of a zone come back together, and should catch up before they lead everything.
+fn is_short_of_leaders(topology: &Topology, local: &NodeId, n: usize) -> bool {
+    if topology.home().is_empty() {
+        return topology.sidelined().len() > 1;
+    }
+    let zone_of = |node: &NodeId| topology.ring().member(node).map(|member| &member.zone);
+    topology.sidelined().iter().any(|other| zone_of(other) != zone_of(local)) || !has_successors(topology, local, n)
 }
 
 /// Whether this node cannot reach a majority of some partition's replicas, although the cluster

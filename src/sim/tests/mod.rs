@@ -7,6 +7,7 @@ mod behind;
 mod costs;
 mod detours;
 mod disks;
+mod home;
 mod indexes;
 mod linearizability;
 mod moves;

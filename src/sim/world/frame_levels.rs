@@ -85,6 +85,7 @@ fn level_of_command(command: &Command) -> FeatureLevel {
         Command::ChangeTables(change) => change.required_level(),
         Command::ChangeRing(change) => change.required_level(),
         Command::RaiseFeatureLevel { level, .. } => *level,
+        Command::AnnounceHome | Command::SetHome { .. } => FeatureLevel::ZONES,
         Command::RecoverDisks(_) => FeatureLevel::TIMELINES,
         Command::ChangeRingAt { change, .. } => change.required_level().max(FeatureLevel::TIMELINES),
     }

@@ -10,6 +10,7 @@ mod batched_reads;
 mod console;
 mod current_metadata;
 mod health;
+mod home;
 mod indexes;
 mod leaders;
 mod modify;
@@ -135,6 +136,8 @@ const NUMBERS: &[(&str, u16)] = &[
     ("ProbeMetadata", 163),
     ("ShareVitals", 164),
     ("DescribeSickness", 165),
+    ("ChangeHome", 175),
+    ("DescribeHome", 176),
 ];
 
 const FRAME_MAX_BYTES: usize = 1 << 20;
@@ -299,6 +302,7 @@ fn record_operations() -> Records {
     vectors::operations(&mut records);
     timelines::operations(&mut records);
     current_metadata::operations(&mut records);
+    home::operations(&mut records);
     batched_reads::operations(&mut records);
     records
 }

@@ -23,6 +23,7 @@
 //! first replica in the walk that is not *sidelined* for being unreachable, unless it has a
 //! *substitute* because it cannot reach a majority. When the sequencer changes, a new *tenure*
 //! begins and the fence rises. From then on no quorum accepts the former sequencer's writes.
+//! If the cluster has a *home*, the replicas in those zones come before the others.
 //!
 //! A [cancelled](Topology::cancel) move runs in reverse, with the two rings swapped. Until a
 //! partition is settled, every write reaches W old replicas. So only settled partitions have to be
@@ -36,13 +37,17 @@
 //!  Settled      Copying      the old ring lacks what has been written since
 //! ```
 
+mod home;
 mod lost;
+mod record;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use self::home::{Home, SequencersByN};
+use self::record::TopologyRecord;
 use super::table_fences::TableFences;
 use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
@@ -88,6 +93,7 @@ pub struct Topology {
     /// A timeline begins with a leap of the epoch.
     pub(crate) timelines: Timelines,
     pub(crate) table_fences: TableFences,
+    home: Home,
 }
 
 /// The replicas that are sequencers out of turn, by partition and by the N of the tables.
@@ -201,6 +207,7 @@ impl Topology {
             substitutes: Substitutes::new(),
             timelines: Timelines::default(),
             table_fences: TableFences::default(),
+            home: Home::default(),
         }
     }
 
@@ -233,12 +240,6 @@ impl Topology {
     /// are sidelined.
     pub fn sequencer(&self, partition: PartitionId, n: usize) -> Option<&NodeId> {
         self.substitutes.get(&(partition, n)).or_else(|| self.regular_sequencer(partition, n))
-    }
-
-    /// Returns the first replica that is not sidelined.
-    pub(crate) fn regular_sequencer(&self, partition: PartitionId, n: usize) -> Option<&NodeId> {
-        let mut primaries = self.rings(partition).reading.primaries(partition, n);
-        primaries.find(|node| !self.sidelined.contains(*node))
     }
 
     /// Returns the epoch in which the partition's current sequencer took over.
@@ -329,15 +330,15 @@ impl Topology {
         self.epoch += 1;
     }
 
-    /// The sequencer of each partition, however many replicas it has.
-    fn sequencers(&self) -> Vec<Option<NodeId>> {
-        self.ring.partition_ids().map(|partition| self.sequencer(partition, usize::MAX).cloned()).collect()
+    /// The regular sequencers of each partition.
+    fn sequencers(&self) -> Vec<SequencersByN> {
+        self.ring.partition_ids().map(|partition| self.sequencers_by_n(partition)).collect()
     }
 
-    /// Begins a new tenure for each partition whose sequencer differs from `before`.
-    fn begin_tenures(&mut self, before: &[Option<NodeId>]) {
+    /// Begins a new tenure for each partition whose sequencers differ from `before`.
+    fn begin_tenures(&mut self, before: &[SequencersByN]) {
         let changed = self.ring.partition_ids().zip(before);
-        let changed = changed.filter(|(partition, before)| self.sequencer(*partition, usize::MAX) != before.as_ref());
+        let changed = changed.filter(|(partition, before)| self.sequencers_by_n(*partition) != **before);
         let changed: Vec<PartitionId> = changed.map(|(partition, _)| partition).collect();
         for partition in changed {
             self.begin_tenure(partition);
@@ -513,6 +514,7 @@ impl Topology {
     ) {
         // A table whose N changes must not get another sequencer within one tenure.
         self.install_substitutes(Substitutes::new());
+        self.begin_tenures_for_resizing(&levels);
         let before = self.sequencers();
         let (from, to) = (Arc::clone(&self.ring), to.at_epoch(self.epoch));
         let mut phases = Vec::with_capacity(self.fences.len());
@@ -666,113 +668,6 @@ fn newcomers<'a>(from: &Ring, to: &'a Ring, levels: &[Level], partition: Partiti
         level.changes() || !from.primaries(partition, level.before).any(|old| old == *node)
     };
     levels.iter().flat_map(|level| to.primaries(partition, level.now).filter(|node| is_new(node, level))).collect()
-}
-
-/// The serialized form of a topology.
-#[derive(Clone, Serialize, Deserialize)]
-struct TopologyRecord {
-    epoch: u64,
-    ring: Ring,
-    fences: Vec<u64>,
-    transition: Option<TransitionRecord>,
-    #[serde(default)]
-    sidelined: BTreeSet<NodeId>,
-    #[serde(default)]
-    tenures: Vec<u64>,
-    /// Fields are stored by position, so each of these is `None` only if all later ones are.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    substitutes: Option<Vec<((PartitionId, usize), NodeId)>>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    timelines: Option<Timelines>,
-    /// It is empty below `FeatureLevel::TABLE_FENCES`.
-    #[serde(default, skip_serializing_if = "TableFences::is_empty")]
-    table_fences: TableFences,
-}
-
-#[derive(Clone, Serialize, Deserialize)]
-struct TransitionRecord {
-    began: u64,
-    returns: bool,
-    from: Ring,
-    phases: Vec<Phase>,
-    levels: Vec<Level>,
-    resized: BTreeMap<u32, [u8; 3]>,
-    lost: BTreeSet<NodeId>,
-    arrived: BTreeMap<PartitionId, BTreeSet<NodeId>>,
-}
-
-impl From<Topology> for TopologyRecord {
-    fn from(topology: Topology) -> Self {
-        let Topology { epoch, ring, fences, transition, sidelined, tenures, substitutes, timelines, table_fences } =
-            topology;
-        let timelines = (!timelines.is_empty() || !table_fences.is_empty()).then_some(timelines);
-        let is_needed = !substitutes.is_empty() || timelines.is_some();
-        let substitutes = is_needed.then(|| substitutes.into_iter().collect());
-        let record = |Transition { began, returns, from, phases, levels, resized, lost, arrived, .. }| {
-            TransitionRecord { began, returns, from: Ring::clone(&from), phases, levels, resized, lost, arrived }
-        };
-        let transition = transition.map(record);
-        Self {
-            epoch,
-            ring: Ring::clone(&ring),
-            fences,
-            transition,
-            sidelined,
-            tenures,
-            substitutes,
-            timelines,
-            table_fences,
-        }
-    }
-}
-
-impl From<TopologyRecord> for Topology {
-    fn from(record: TopologyRecord) -> Self {
-        let TopologyRecord {
-            epoch,
-            ring,
-            mut fences,
-            transition,
-            sidelined,
-            mut tenures,
-            substitutes,
-            timelines,
-            table_fences,
-        } = record;
-        let timelines = timelines.unwrap_or_default();
-        let substitutes = substitutes.into_iter().flatten().collect();
-        let partitions = ring.partitions() as usize;
-        // Missing entries get the current epoch, so that damage refuses too many requests, not too
-        // few.
-        fences.resize(partitions, epoch);
-        tenures.resize(partitions, epoch);
-        let fits = |record: &TransitionRecord| {
-            record.from.partitions() as usize == partitions && record.phases.len() == partitions
-        };
-        let moving = |TransitionRecord { began, returns, from, phases, levels, resized, lost, arrived }| Transition {
-            began,
-            returns,
-            from: Arc::new(from),
-            moving: unsettled(&phases),
-            phases,
-            levels,
-            resized,
-            lost,
-            arrived,
-        };
-        let transition = transition.filter(fits).map(moving);
-        Self {
-            epoch,
-            ring: Arc::new(ring),
-            fences,
-            transition,
-            sidelined,
-            tenures,
-            substitutes,
-            timelines,
-            table_fences,
-        }
-    }
 }
 
 /// Steps of a topology: what they change, and what they do not.

@@ -1,0 +1,79 @@
+//! Changes the home zones without failing a request.
+//!
+//! ```text
+//!   check the zones ──▶ AnnounceHome ──▶ the turns under way end ──▶ SetHome
+//! ```
+//!
+//! The next leader of a log decides the writes that its predecessor has left open. An `lww` table
+//! has no log, so such a write would end with an unknown outcome. Its sequencers therefore get a
+//! notice, and begin no turn for a moment. Safety rests on tenures alone, and not on the notice.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::{AsyncContext as _, Handler, ResponseFuture};
+use rand::RngExt as _;
+use tokio::time::sleep;
+
+use super::MetadataLog;
+use super::change_metadata::change_metadata;
+use super::mixed_versions::due_raise;
+use crate::dynamo::feature_level::FeatureLevel;
+use crate::messages::home::{ChangeHome, HomeError};
+use crate::messages::metadata::{ChangeError, ConfirmMetadata, Propose};
+use crate::metadata::{Command, Metadata};
+
+/// How long the turns under way have to end, beyond the round trips of the second proposal.
+const DRAINING: Duration = Duration::from_millis(100);
+
+impl Handler<ChangeHome> for MetadataLog {
+    type Result = ResponseFuture<Result<(), HomeError>>;
+
+    fn handle(&mut self, ChangeHome { zones }: ChangeHome, ctx: &mut Self::Context) -> Self::Result {
+        let proposer = self.proposer(ctx);
+        let [raise_number, notice_number, change_number]: [u64; 3] = self.rng.random();
+        let raise = due_raise(&self.told, &self.view.local, &self.register);
+        let log = ctx.address();
+        Box::pin(async move {
+            let propose = |number, command| change_metadata(proposer.clone(), Propose { number, command });
+            // A new cluster may not have recorded its feature level yet.
+            if let Some(raise) = raise {
+                propose(raise_number, raise).await.map_err(|_| ChangeError::NoLeader)?;
+            }
+            if log.send(ConfirmMetadata).await != Ok(Ok(())) {
+                return Err(ChangeError::NoLeader.into());
+            }
+            let metadata = Arc::clone(&proposer.contacts.borrow().metadata);
+            if metadata.topology().home() == zones {
+                return Ok(());
+            }
+            check_home(&zones, &metadata)?;
+            propose(notice_number, Command::AnnounceHome).await.map_err(|_| ChangeError::NoLeader)?;
+            sleep(DRAINING).await;
+            propose(change_number, Command::SetHome { zones }).await?;
+            Ok(())
+        })
+    }
+}
+
+fn check_home(home: &[String], metadata: &Metadata) -> Result<(), HomeError> {
+    if metadata.feature_level() < FeatureLevel::ZONES {
+        return Err(HomeError::UpgradeNeeded);
+    }
+    let members = metadata.members().values();
+    let zones: BTreeSet<String> = members.filter_map(|enrolled| enrolled.known.member.zone.clone()).collect();
+    let zones = Vec::from_iter(zones);
+    for (at, zone) in home.iter().cloned().enumerate() {
+        if zones.is_empty() {
+            return Err(HomeError::NoZones);
+        }
+        if !zones.contains(&zone) {
+            return Err(HomeError::UnknownZone { zone, zones });
+        }
+        if home[..at].contains(&zone) {
+            return Err(HomeError::RepeatedZone { zone, zones });
+        }
+    }
+    Ok(())
+}

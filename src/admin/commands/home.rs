@@ -1,0 +1,22 @@
+//! `cluster home`: shows or changes the zones that are preferred for leaders.
+
+use crate::admin::answer::{Answer, Format};
+use crate::admin::cli::command::HomeArguments;
+use crate::admin::connection::session::Session;
+use crate::admin::failure::Failure;
+use crate::admin::view::home::HomeView;
+use crate::client::CallError;
+use crate::messages::admin::{DescribeNodes, DescribeStatus};
+use crate::messages::home::{ChangeHome, DescribeHome, HomeError};
+
+pub(super) async fn run(session: &Session, arguments: &HomeArguments, format: Format) -> Result<Answer, Failure> {
+    if !session.link.ask(&DescribeStatus).await?.knows_home() {
+        return Err(Failure::Home(CallError::Refused(HomeError::UpgradeNeeded)));
+    }
+    if arguments.changes_home() {
+        session.link.change(&ChangeHome::to(&arguments.zones)).await?;
+    }
+    let home = session.link.ask(&DescribeHome).await?;
+    let nodes = session.link.ask(&DescribeNodes).await?;
+    Ok(Answer::of(&HomeView::new(home, &nodes), format))
+}

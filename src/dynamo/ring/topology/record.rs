@@ -1,0 +1,138 @@
+//! How a topology is stored.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::home::Home;
+use super::{Level, Phase, Topology, Transition, unsettled};
+use crate::dynamo::node_id::NodeId;
+use crate::dynamo::ring::table_fences::TableFences;
+use crate::dynamo::ring::{PartitionId, Ring};
+use crate::dynamo::timelines::Timelines;
+
+/// The serialized form of a topology.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct TopologyRecord {
+    epoch: u64,
+    ring: Ring,
+    fences: Vec<u64>,
+    transition: Option<TransitionRecord>,
+    #[serde(default)]
+    sidelined: BTreeSet<NodeId>,
+    #[serde(default)]
+    tenures: Vec<u64>,
+    /// Fields are stored by position, so each of these is `None` only if all later ones are.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    substitutes: Option<Vec<((PartitionId, usize), NodeId)>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    timelines: Option<Timelines>,
+    /// It is `None` below `FeatureLevel::TABLE_FENCES`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    table_fences: Option<TableFences>,
+    /// It is unset below `FeatureLevel::ZONES`.
+    #[serde(default, skip_serializing_if = "Home::is_unset")]
+    home: Home,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+struct TransitionRecord {
+    began: u64,
+    returns: bool,
+    from: Ring,
+    phases: Vec<Phase>,
+    levels: Vec<Level>,
+    resized: BTreeMap<u32, [u8; 3]>,
+    lost: BTreeSet<NodeId>,
+    arrived: BTreeMap<PartitionId, BTreeSet<NodeId>>,
+}
+
+impl From<Topology> for TopologyRecord {
+    fn from(topology: Topology) -> Self {
+        let Topology {
+            epoch,
+            ring,
+            fences,
+            transition,
+            sidelined,
+            tenures,
+            substitutes,
+            timelines,
+            table_fences,
+            home,
+        } = topology;
+        let table_fences = (!table_fences.is_empty() || !home.is_unset()).then_some(table_fences);
+        let timelines = (!timelines.is_empty() || table_fences.is_some()).then_some(timelines);
+        let is_needed = !substitutes.is_empty() || timelines.is_some();
+        let substitutes = is_needed.then(|| substitutes.into_iter().collect());
+        let record = |Transition { began, returns, from, phases, levels, resized, lost, arrived, .. }| {
+            TransitionRecord { began, returns, from: Ring::clone(&from), phases, levels, resized, lost, arrived }
+        };
+        let transition = transition.map(record);
+        Self {
+            epoch,
+            ring: Ring::clone(&ring),
+            fences,
+            transition,
+            sidelined,
+            tenures,
+            substitutes,
+            timelines,
+            table_fences,
+            home,
+        }
+    }
+}
+
+impl From<TopologyRecord> for Topology {
+    fn from(record: TopologyRecord) -> Self {
+        let TopologyRecord {
+            epoch,
+            ring,
+            mut fences,
+            transition,
+            sidelined,
+            mut tenures,
+            substitutes,
+            timelines,
+            table_fences,
+            home,
+        } = record;
+        let timelines = timelines.unwrap_or_default();
+        let table_fences = table_fences.unwrap_or_default();
+        let substitutes = substitutes.into_iter().flatten().collect();
+        let partitions = ring.partitions() as usize;
+        // Missing entries get the current epoch, so that damage refuses too many requests, not too
+        // few.
+        fences.resize(partitions, epoch);
+        tenures.resize(partitions, epoch);
+        let fits = |record: &TransitionRecord| {
+            record.from.partitions() as usize == partitions && record.phases.len() == partitions
+        };
+        let moving = |TransitionRecord { began, returns, from, phases, levels, resized, lost, arrived }| Transition {
+            began,
+            returns,
+            from: Arc::new(from),
+            moving: unsettled(&phases),
+            phases,
+            levels,
+            resized,
+            lost,
+            arrived,
+        };
+        let transition = transition.filter(fits).map(moving);
+        Self {
+            epoch,
+            ring: Arc::new(ring),
+            fences,
+            transition,
+            sidelined,
+            tenures,
+            substitutes,
+            timelines,
+            table_fences,
+            home,
+        }
+    }
+}
