@@ -8,10 +8,12 @@ use tokio::sync::watch;
 use super::statement_relay::AttachEvaluator;
 use crate::actors::current_tables::CurrentTables;
 use crate::messages::backup::BackupRecipients;
-use crate::messages::client::{Delete, EventualQuery, Get, GetFromPrimaries, Put, Query, QueryRanges, Scan};
+use crate::messages::client::{
+    Delete, EventualQuery, EventualScan, Get, GetFromPrimaries, Put, Query, QueryRanges, Scan,
+};
 use crate::messages::cluster::{TakeLeave, View};
 use crate::messages::counts::CountItems;
-use crate::messages::index::{DescribeIndexes, QueryIndex};
+use crate::messages::index::{DescribeIndexes, EventualIndexQuery, QueryIndex};
 use crate::messages::metadata::ChangeTables;
 use crate::messages::modify::{ChangeItem, Modify, ReadSurely};
 use crate::messages::streams::StreamRecipients;
@@ -59,6 +61,10 @@ pub struct WorkerDoors {
     pub change: Recipient<Together<ChangeItem>>,
     /// Queries that need not see the latest writes.
     pub eventual_query: Recipient<EventualQuery>,
+    /// Scans that need not see the latest writes.
+    pub eventual_scan: Recipient<EventualScan>,
+    /// Queries of an index that need not see the latest writes.
+    pub eventual_index_query: Recipient<EventualIndexQuery>,
     /// Queries of several partition keys.
     pub query_ranges: Recipient<QueryRanges>,
     /// Counts the items of a table.

@@ -31,6 +31,7 @@ pub mod node;
 mod pacing;
 pub mod rollback_guard;
 pub mod sequencer;
+pub(crate) mod shared_progress;
 pub(crate) mod statement_relay;
 mod streams;
 pub mod tombstones;

@@ -21,10 +21,12 @@ use crate::actors::gathering::Gathering;
 use crate::dynamo::census::RecordSizes;
 use crate::messages::TraceId;
 use crate::messages::backup::BackupRecipients;
-use crate::messages::client::{Delete, EventualQuery, Get, GetError, GetFromPrimaries, Put, Query, QueryRanges, Scan};
+use crate::messages::client::{
+    Delete, EventualQuery, EventualScan, Get, GetError, GetFromPrimaries, Put, Query, QueryRanges, Scan,
+};
 use crate::messages::cluster::View;
 use crate::messages::counts::CountItems;
-use crate::messages::index::{DescribeIndexes, QueryIndex};
+use crate::messages::index::{DescribeIndexes, EventualIndexQuery, QueryIndex};
 use crate::messages::metadata::{ChangeTables, ConfirmMetadata};
 use crate::messages::modify::{ChangeItem, Modify, ReadSurely};
 use crate::messages::streams::StreamRecipients;
@@ -46,6 +48,10 @@ pub struct Store {
     pub get_from_primaries: Gathering<GetFromPrimaries>,
     /// Queries that need not see the latest writes.
     pub eventual_query: Recipient<EventualQuery>,
+    /// Scans that need not see the latest writes.
+    pub eventual_scan: Recipient<EventualScan>,
+    /// Queries of an index that need not see the latest writes.
+    pub eventual_index_query: Recipient<EventualIndexQuery>,
     /// Queries of several partition keys.
     pub query_ranges: Recipient<QueryRanges>,
     /// Counts the items of a table.
@@ -123,6 +129,8 @@ impl Store {
             get: Gathering::new(clients.get),
             get_from_primaries: Gathering::new(get_from_primaries),
             eventual_query,
+            eventual_scan: doors.eventual_scan,
+            eventual_index_query: doors.eventual_index_query,
             query_ranges: doors.query_ranges,
             count_items: doors.count_items,
             delete: clients.delete,

@@ -422,12 +422,20 @@ impl From<crate::item::KeyError> for GetError {
 #[rtype(result = "Result<GetReply, GetError>")]
 pub struct GetFromPrimaries(pub Get);
 
-/// A [`Query`] that one replica of a leader table may answer alone, if all are up to date.
+/// A [`Query`] that one replica of a leader table may answer alone, if it is current.
 #[derive(Clone, Debug, PartialEq, Message)]
 #[rtype(result = "Result<QueryReply, GetError>")]
 #[non_exhaustive]
 pub struct EventualQuery {
     pub query: Query,
+}
+
+/// A [`Scan`] that the current replicas in the coordinator's zone may answer alone.
+#[derive(Clone, Debug, PartialEq, Message)]
+#[rtype(result = "Result<ScanReply, GetError>")]
+#[non_exhaustive]
+pub struct EventualScan {
+    pub scan: Scan,
 }
 
 /// Reads the ranges of several partition keys in their order, with shared round trips. The reply

@@ -141,6 +141,28 @@ impl View {
         self.members.binary_search_by(|known| known.member.id.cmp(node)).is_ok()
     }
 
+    fn recorded_zone(&self, node: &NodeId) -> Option<&str> {
+        let at = self.members.binary_search_by(|known| known.member.id.cmp(node)).ok()?;
+        self.members[at].member.zone.as_deref()
+    }
+
+    /// Whether this node has a zone, and `node` is in it.
+    pub(crate) fn is_in_own_zone(&self, node: &NodeId) -> bool {
+        self.recorded_zone(&self.local).is_some_and(|own| self.recorded_zone(node) == Some(own))
+    }
+
+    /// Whether this node has a zone, and `node` is outside it.
+    pub(crate) fn is_in_other_zone(&self, node: &NodeId) -> bool {
+        self.recorded_zone(&self.local).is_some_and(|own| self.recorded_zone(node) != Some(own))
+    }
+
+    /// Whether this node polls all logs, so that its eventually consistent reads avoid other zones.
+    pub(crate) fn keeps_reads_in_zone(&self) -> bool {
+        let Some(own) = self.recorded_zone(&self.local) else { return false };
+        let has_other_zones = self.members.iter().any(|known| known.member.zone.as_deref() != Some(own));
+        has_other_zones && self.feature_level >= FeatureLevel::ZONES
+    }
+
     /// Whether work should go to `node` only if no other node can do it, because that node or the
     /// link to it is sick. It may be this node.
     pub(crate) fn avoids(&self, node: &NodeId) -> bool {

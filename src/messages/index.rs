@@ -60,6 +60,15 @@ pub struct QueryIndex {
     pub reports_cost: bool,
 }
 
+/// A [`QueryIndex`] that a current replica in the coordinator's zone may answer alone, even if it
+/// names one partition.
+#[derive(Clone, Debug, PartialEq, Message)]
+#[rtype(result = "Result<QueryIndexReply, QueryIndexError>")]
+#[non_exhaustive]
+pub struct EventualIndexQuery {
+    pub query: QueryIndex,
+}
+
 /// The work that one page of an index has taken.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -129,6 +138,10 @@ pub struct ReadIndex {
     pub range: KeyRange,
     /// At most this many records.
     pub limit: u32,
+    /// Whether the replica answers alone, and so need not wait for a distant zone. It is set only
+    /// from the feature level `ZONES` on.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_lag: bool,
 }
 
 /// A replica's records in a range of an index.

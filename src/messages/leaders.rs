@@ -20,6 +20,7 @@ use super::replica::{StaleEpoch, StorageRefusal};
 use super::{LinkError, Overloaded};
 use crate::dynamo::leaders::freshness::{Poll, ReplicaProgress};
 use crate::dynamo::leaders::log::{Append, Ballot, Captured, LogId, Position, Rejection, Tail};
+use crate::dynamo::leaders::progress_journal::{Cursor, ProgressReport, ShardReport};
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
@@ -221,6 +222,37 @@ pub(crate) enum LeadError {
 #[rtype(result = "BTreeMap<LogId, Poll>")]
 pub(crate) struct PollReplicas(pub(crate) Vec<(LogId, Position)>);
 
+/// Asks a member which of its logs have changed since the last reply.
+#[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<ProgressReport, LogError>")]
+#[non_exhaustive]
+pub struct PollProgress {
+    /// The ring epoch that the sender knows. A member with another one refuses.
+    pub(crate) epoch: u64,
+    pub(crate) cursor: Cursor,
+}
+
+/// One shard's part of a [`PollProgress`].
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "Result<ShardReport, LogError>")]
+pub(crate) struct ReportProgress {
+    pub(crate) epoch: u64,
+    /// The number of the last change that the sender has.
+    pub(crate) seen: u64,
+    /// The most logs in the reply.
+    pub(crate) limit: usize,
+}
+
+/// What a round of [`PollProgress`] has found for one shard.
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "()")]
+pub(crate) struct ProgressPolled {
+    /// The peers that are too far away for an eventually consistent read to wait for them.
+    pub(crate) distant: BTreeSet<NodeId>,
+    /// The logs that must catch up, each with an entry that it lacks.
+    pub(crate) behind: Vec<(LogId, Position)>,
+}
+
 /// Counts writes of leader tables toward the hot keys.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
@@ -242,8 +274,9 @@ pub(crate) enum Drained {
     Snapshot(Option<BTreeSet<TableId>>),
     /// Those of this table, and the decisions of transactions.
     Archive(TableId),
-    /// Those of these logs whose keys begin with `prefix`.
-    Index { logs: Vec<LogId>, prefix: Bytes },
+    /// Those of these logs whose keys begin with `prefix`. A reader that `may_lag` does without
+    /// those that a distant zone has yet to decide.
+    Index { logs: Vec<LogId>, prefix: Bytes, may_lag: bool },
 }
 
 /// Fetches the records of some tables that other replicas of a partition hold and this node lacks.

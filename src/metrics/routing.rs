@@ -24,6 +24,7 @@ pub struct RoutingMetrics {
     pub nearest_first: Counter,
     /// Choices whose first replica was another.
     pub other_first: Counter,
+    pub(crate) cross_zone_reads: Counter,
     expected: Family<PeerLabel, Gauge<f64, AtomicU64>>,
     passed_over: Family<PeerLabel, Counter>,
 }
@@ -48,8 +49,12 @@ impl RoutingMetrics {
         let passed_over = Family::default();
         let help = "Replica selections for reads that skipped a peer because it was expected to be slower";
         registry.register("replica_passed_over", help, passed_over.clone());
+        let cross_zone_reads = Counter::default();
+        let help = "Reads of an item or a slice that were sent to a replica in another zone, including consistent \
+                    reads and hedges";
+        registry.register("cross_zone_reads", help, cross_zone_reads.clone());
         let first = |first| choices.get_or_create(&FirstLabel { first }).clone();
-        Self { nearest_first: first("nearest"), other_first: first("other"), expected, passed_over }
+        Self { nearest_first: first("nearest"), other_first: first("other"), cross_zone_reads, expected, passed_over }
     }
 
     /// Returns the routing metrics of one peer.

@@ -307,6 +307,8 @@ operations! {
     ShareVitals = 164 for Peer(SICK_NODES), crate::messages::detection::ShareVitals => crate::dynamo::health::Vitals, crate::messages::LinkError;
     /// Describe the sick nodes and links.
     DescribeSickness = 165 for Admin, crate::messages::health::DescribeSickness => Vec<crate::messages::health::Sickness>, admin::AdminError;
+    /// Read which logs of leader tables have changed.
+    PollProgress = 170 for Peer(ZONES), leaders::PollProgress => crate::dynamo::leaders::progress_journal::ProgressReport, leaders::LogError;
     /// Change the zones that are preferred for leaders.
     ChangeHome = 175 for Admin, crate::messages::home::ChangeHome => (), crate::messages::home::HomeError;
     /// Describe those zones, and where the leaders are.

@@ -32,12 +32,14 @@ use slipring::messages::backup::{
     StartBackupTask,
 };
 use slipring::messages::client::{
-    Delete, EventualQuery, Get, GetError, GetFromPrimaries, GetReply, Put, PutError, PutReply, Query, QueryRanges,
-    QueryReply, Scan, ScanReply, WriteOutcome,
+    Delete, EventualQuery, EventualScan, Get, GetError, GetFromPrimaries, GetReply, Put, PutError, PutReply, Query,
+    QueryRanges, QueryReply, Scan, ScanReply, WriteOutcome,
 };
 use slipring::messages::cluster::{MemberAddress, View};
 use slipring::messages::counts::{CountItems, ItemCounts};
-use slipring::messages::index::{DescribeIndexes, IndexRow, QueryIndex, QueryIndexError, QueryIndexReply};
+use slipring::messages::index::{
+    DescribeIndexes, EventualIndexQuery, IndexRow, QueryIndex, QueryIndexError, QueryIndexReply,
+};
 use slipring::messages::metadata::{ChangeError, ChangeTables, ConfirmMetadata};
 use slipring::messages::modify::{ChangeItem, Modified, Modify, ModifyError, ReadSurely};
 use slipring::messages::streams::{
@@ -283,6 +285,8 @@ fn store(failure: Failure) -> Store {
         get: Gathering::new(behind.clone().recipient()),
         get_from_primaries: Gathering::new(behind.clone().recipient()),
         eventual_query: behind.clone().recipient(),
+        eventual_scan: behind.clone().recipient(),
+        eventual_index_query: behind.clone().recipient(),
         query_ranges: behind.clone().recipient(),
         count_items: behind.clone().recipient(),
         surely: behind.clone().recipient(),
@@ -486,6 +490,22 @@ impl Handler<EventualQuery> for Behind {
     type Result = Result<QueryReply, GetError>;
 
     fn handle(&mut self, eventual: EventualQuery, ctx: &mut Self::Context) -> Self::Result {
+        self.handle(eventual.query, ctx)
+    }
+}
+
+impl Handler<EventualScan> for Behind {
+    type Result = Result<ScanReply, GetError>;
+
+    fn handle(&mut self, eventual: EventualScan, ctx: &mut Self::Context) -> Self::Result {
+        self.handle(eventual.scan, ctx)
+    }
+}
+
+impl Handler<EventualIndexQuery> for Behind {
+    type Result = Result<QueryIndexReply, QueryIndexError>;
+
+    fn handle(&mut self, eventual: EventualIndexQuery, ctx: &mut Self::Context) -> Self::Result {
         self.handle(eventual.query, ctx)
     }
 }

@@ -5,8 +5,8 @@ use std::path::Path;
 
 use bytes::BytesMut;
 use slipring::messages::{
-    admin, archive, backup, balancing, client, counts, detection, garbage, hints, home, index, lives, load, metadata,
-    modify, repair, replica, ring, transaction, vectors,
+    admin, archive, backup, balancing, client, counts, detection, garbage, hints, home, index, leaders, lives, load,
+    metadata, modify, repair, replica, ring, transaction, vectors,
 };
 use slipring::wire::frame::{Frame, FrameKind, count_frames, decode};
 use slipring::wire::operation::BridgeRequest;
@@ -102,6 +102,7 @@ const DECODERS: &[(u16, Decode)] = decoders![
     vectors::RankEntries,
     metadata::DescribeDisk,
     replica::ScanRanges,
+    leaders::PollProgress,
     repair::ReadTableDigests,
     counts::ReadCounts,
     counts::CountItems,

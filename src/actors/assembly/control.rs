@@ -30,6 +30,7 @@ use crate::actors::indexes::index_lag::IndexLag;
 use crate::actors::job_relay::JobRelay;
 use crate::actors::leaders::converter::{Converter, ConverterParts};
 use crate::actors::leaders::leader_monitor::LeaderMonitor;
+use crate::actors::leaders::progress_poller::{PolledShard, PollerParts, ProgressPoller};
 use crate::actors::leaders::substitutor::{Substitutor, SubstitutorParts};
 use crate::actors::load::load_balancer::{BalancerParts, LoadBalancer};
 use crate::actors::load::load_monitor::{LoadMonitor, LoadParts};
@@ -43,6 +44,7 @@ use crate::actors::metadata_log::log_recipients::LogRecipients;
 use crate::actors::metadata_log::roll_call::RollCall;
 use crate::actors::metadata_log::{MetadataLog, MetadataLogParts};
 use crate::actors::sequencer::sideliner::Sideliner;
+use crate::actors::shared_progress::SharedProgress;
 use crate::actors::tombstones::garbage_collector::{GarbageCollector, GarbageParts, GarbageRecipients};
 use crate::config::Durability;
 use crate::dynamo::failure_detection::swim::Life;
@@ -54,7 +56,7 @@ use crate::messages::console::AttachConsole;
 use crate::messages::detection::{FollowSilence, ShareVitals};
 use crate::messages::health::DescribeHealth;
 use crate::messages::hints::HintedPartitions;
-use crate::messages::leaders::{CopyLogs, HandOverLeadership};
+use crate::messages::leaders::{CopyLogs, HandOverLeadership, PollProgress};
 use crate::messages::metadata::{AwaitViewOf, CatchUp, DescribeDisk, FollowMetadata, MetadataChanged};
 use crate::storage::ReadError;
 use crate::wire::transport::Connector;
@@ -79,6 +81,8 @@ pub struct Control {
     pub(super) lives: Addr<LifeWatch>,
     pub(super) sideliner: Addr<Sideliner>,
     pub(super) leaders: Addr<LeaderMonitor>,
+    pub(super) poller: Addr<ProgressPoller>,
+    pub(super) progress: Arc<SharedProgress>,
     pub(super) history: Addr<HistoryRecorder>,
     pub(super) jobs: Addr<JobRelay>,
     pub(super) time: Arc<ClusterTime>,
@@ -168,13 +172,9 @@ pub fn start_control(
     let garbage = start_garbage_collector(blueprint, view, shards, &log);
     links.do_send(FollowLinks::new(garbage.clone().recipient(), GarbageRecipients::of));
     ring.do_send(Subscribe(garbage.clone().recipient()));
-    let indexer = start_indexer(blueprint, view, shards);
-    links.do_send(FollowLinks::new(indexer.clone().recipient(), IndexPeer::of));
-    ring.do_send(Subscribe(indexer.clone().recipient()));
+    let indexer = start_indexer(blueprint, view, shards, &ring, &links);
     let backups = start_backups(blueprint, view, shards, (&ring, &log), &links);
-    let load = start_load_monitor(blueprint, view, shards);
-    links.do_send(FollowLinks::new(load.clone().recipient(), |peer| peer.clone().recipient()));
-    ring.do_send(Subscribe(load.clone().recipient()));
+    let load = start_load_monitor(blueprint, view, shards, &ring, &links);
     let balancer = start_load_balancer(blueprint, view, &load, &log, &planner);
     log.do_send(FollowMetadata(balancer.clone().recipient()));
     let handoff = handoff_context.run(handoff(blueprint, view, shards, &repair));
@@ -182,6 +182,7 @@ pub fn start_control(
     ring.do_send(Subscribe(handoff.clone().recipient()));
     ring.do_send(Subscribe(links.clone().recipient()));
     let leaders = start_leader_tables(blueprint, view, shards, (&ring, &log), (&handoff, &repair));
+    let (poller, progress) = start_poller(blueprint, view, shards, &ring, &links);
     let admin = AdminSession::new(AdminParts {
         memory: blueprint.memory.clone(),
         view: ring.clone().recipient(),
@@ -219,6 +220,8 @@ pub fn start_control(
         lives,
         sideliner,
         leaders,
+        poller,
+        progress,
         time: Arc::clone(&blueprint.time),
     })
 }
@@ -302,6 +305,27 @@ fn start_leader_tables(
     monitor
 }
 
+fn start_poller(
+    blueprint: &Blueprint,
+    view: &Arc<View>,
+    shards: &[Shard],
+    ring: &Addr<RingManager>,
+    links: &Addr<Links>,
+) -> (Addr<ProgressPoller>, Arc<SharedProgress>) {
+    let progress = Arc::new(SharedProgress::new());
+    let polled = |shard: &Shard| PolledShard { report: shard.clone().recipient(), polled: shard.clone().recipient() };
+    let parts = PollerParts {
+        view: Arc::clone(view),
+        process: blueprint.replica.epoch,
+        shards: shards.iter().map(polled).collect(),
+        progress: Arc::clone(&progress),
+    };
+    let poller = ProgressPoller::new(parts).start();
+    links.do_send(FollowLinks::new(poller.clone().recipient(), link::<PollProgress>));
+    ring.do_send(Subscribe(poller.clone().recipient()));
+    (poller, progress)
+}
+
 fn handoff(blueprint: &Blueprint, view: &Arc<View>, shards: &[Shard], repair: &Addr<AntiEntropy>) -> HintedHandoff {
     let hint_shard = |shard: &Shard| HintShard {
         next: shard.clone().recipient(),
@@ -354,7 +378,13 @@ fn start_garbage_collector(
     GarbageCollector::new(parts).start()
 }
 
-fn start_indexer(blueprint: &Blueprint, view: &Arc<View>, shards: &[Shard]) -> Addr<GsiIndexer> {
+fn start_indexer(
+    blueprint: &Blueprint,
+    view: &Arc<View>,
+    shards: &[Shard],
+    ring: &Addr<RingManager>,
+    links: &Addr<Links>,
+) -> Addr<GsiIndexer> {
     let shard = |shard: &Shard| IndexShard {
         build: shard.clone().recipient(),
         sweep: shard.clone().recipient(),
@@ -368,10 +398,19 @@ fn start_indexer(blueprint: &Blueprint, view: &Arc<View>, shards: &[Shard]) -> A
         client_load: blueprint.client_load.clone(),
         metrics: blueprint.metrics.clone(),
     };
-    GsiIndexer::new(parts).start()
+    let indexer = GsiIndexer::new(parts).start();
+    links.do_send(FollowLinks::new(indexer.clone().recipient(), IndexPeer::of));
+    ring.do_send(Subscribe(indexer.clone().recipient()));
+    indexer
 }
 
-fn start_load_monitor(blueprint: &Blueprint, view: &Arc<View>, shards: &[Shard]) -> Addr<LoadMonitor> {
+fn start_load_monitor(
+    blueprint: &Blueprint,
+    view: &Arc<View>,
+    shards: &[Shard],
+    ring: &Addr<RingManager>,
+    links: &Addr<Links>,
+) -> Addr<LoadMonitor> {
     let config = &blueprint.config.balancing;
     let parts = LoadParts {
         view: Arc::clone(view),
@@ -383,7 +422,10 @@ fn start_load_monitor(blueprint: &Blueprint, view: &Arc<View>, shards: &[Shard])
         client_load: blueprint.client_load.clone(),
         metrics: blueprint.metrics.clone(),
     };
-    LoadMonitor::new(parts).start()
+    let load = LoadMonitor::new(parts).start();
+    links.do_send(FollowLinks::new(load.clone().recipient(), |peer| peer.clone().recipient()));
+    ring.do_send(Subscribe(load.clone().recipient()));
+    load
 }
 
 fn start_load_balancer(

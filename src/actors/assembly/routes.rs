@@ -30,7 +30,7 @@ use crate::messages::hints::HintedPartitions;
 use crate::messages::history::ReadHistory;
 use crate::messages::home::{ChangeHome, DescribeHome};
 use crate::messages::index::{CheckIndex, CheckOwnIndex, DescribeIndexes, QueryIndex, ReadIndex, ReadIndexStates};
-use crate::messages::leaders::{CopyLogs, DescribeLeaders, StepPartitionLog};
+use crate::messages::leaders::{CopyLogs, DescribeLeaders, PollProgress, StepPartitionLog};
 use crate::messages::lives::ReadLives;
 use crate::messages::load::{DescribeLoad, ReadLoad};
 use crate::messages::metadata::{
@@ -73,6 +73,7 @@ pub(super) fn routes(
         .each::<ReadStream>(streams.read.clone())
         .each::<DescribeStreams>(streams.describe.clone())
         .together::<ScanRanges>(coordinator.clone())
+        .each::<PollProgress>(control.poller.clone())
         .together::<ReadCounts>(counter.clone())
         .each::<CountItems>(counter.clone())
         .from_sender::<Gossip>(detector.clone(), |gossip| &gossip.0.from)

@@ -76,7 +76,8 @@ pub fn start_worker(
     let views = coordinator.views();
     let coordinator = coordinator.with_frame_max_bytes(blueprint.config.bridge.frame_max_bytes);
     let coordinator = coordinator.with_sequencer(sequencers[worker].clone().recipient());
-    let coordinator = coordinator.with_follower_reads(shards.iter().map(|shard| shard.clone().recipient()).collect());
+    let polls = shards.iter().map(|shard| shard.clone().recipient()).collect();
+    let coordinator = coordinator.with_follower_reads(polls, Arc::clone(&control.progress));
     let coordinator = coordinator.with_trailing(blueprint.memory.trailing.clone());
     let coordinator = coordinator.with_unfilled(Arc::clone(&blueprint.unfilled)).start();
     links.do_send(FollowLinks::new(coordinator.clone().recipient(), ReplicaRecipients::of));
@@ -131,6 +132,8 @@ pub fn start_worker(
         get_from_primaries,
         change: sequencer.clone().recipient(),
         eventual_query: coordinator.clone().recipient(),
+        eventual_scan: coordinator.clone().recipient(),
+        eventual_index_query: coordinator.clone().recipient(),
         query_ranges: coordinator.clone().recipient(),
         count_items: counter.recipient(),
         surely: coordinator.recipient(),

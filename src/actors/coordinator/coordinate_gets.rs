@@ -50,6 +50,8 @@ pub(crate) struct PlacedRead {
     list: PreferenceList,
     /// The read quorum, R.
     needed: usize,
+    /// Whether a healthy replica in this zone may answer alone.
+    stays_in_zone: bool,
     /// Set once the read has a rival. It says whether either has answered.
     race: Option<Rc<Cell<bool>>>,
 }
@@ -57,7 +59,9 @@ pub(crate) struct PlacedRead {
 impl PlacedRead {
     pub(crate) fn new(cx: &Coordination, place: usize, read: KeyRead) -> Self {
         let (list, quorum) = cx.replicas_of(read.key.table(), read.key.partition(), read.terms);
-        Self { place, read, list, needed: quorum.r(), race: None }
+        let is_near = |replica: &Replica| cx.view.is_in_own_zone(&replica.node) && !cx.view.avoids(&replica.node);
+        let stays_in_zone = quorum.r() == 1 && list.reading().iter().any(is_near);
+        Self { place, read, list, needed: quorum.r(), stays_in_zone, race: None }
     }
 
     fn has_lost(&self) -> bool {
@@ -117,13 +121,15 @@ impl Group for ReadGroup {
 
     /// A read joins if it has the same R and local shard, and may ask the group's first R replicas,
     /// even if they are not its best choice. Asking fewer nodes spreads the cost of a message over
-    /// more reads. The first key of each group decides which nodes are asked.
+    /// more reads. The first key of each group decides which nodes are asked. So a read that can
+    /// stay in its zone joins no group that must leave it.
     fn join(&mut self, cx: &Coordination, read: PlacedRead) -> Option<PlacedRead> {
         let shard = |one: &PlacedRead| cx.replicas.shard_of(one.read.key.partition());
         let needed = self.needed();
         let may_ask = |replica: &Replica| read.list.reading().contains(replica);
         if shard(&read) != shard(&self.reads[0])
             || read.needed != self.reads[0].needed
+            || read.stays_in_zone != self.reads[0].stays_in_zone
             || !self.order[..needed].iter().all(may_ask)
         {
             return Some(read);

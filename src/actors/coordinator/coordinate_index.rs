@@ -79,9 +79,10 @@ type Found = (Vec<(EntryPlace, Siblings)>, Option<Bytes>);
 pub(crate) async fn coordinate_index(
     mut cx: Rc<Coordination>,
     query: QueryIndex,
+    is_eventual: bool,
     mut budget: PageBudget,
 ) -> Result<QueryIndexReply, QueryIndexError> {
-    let search = Search::new(&cx, &query)?;
+    let search = Search::new(&cx, &query, is_eventual)?;
     let now = Instant::now();
     let half_time = now + cx.deadline.saturating_duration_since(now) / 2;
     let mut items = Vec::<IndexedItem>::new();
@@ -116,7 +117,7 @@ pub(crate) async fn coordinate_index(
 }
 
 impl Search {
-    fn new(cx: &Coordination, query: &QueryIndex) -> Result<Self, QueryIndexError> {
+    fn new(cx: &Coordination, query: &QueryIndex, is_eventual: bool) -> Result<Self, QueryIndexError> {
         let table = cx.view.served_table(&query.table).map_err(GetError::from)?;
         let keys = table.settings.index(&query.index).and_then(|index| table.index_keys(index));
         let keys = keys.ok_or_else(|| {
@@ -131,7 +132,8 @@ impl Search {
         let is_wanted =
             |partition: &PartitionId| (first..end).contains(partition) && only.is_none_or(|only| only == *partition);
         let partitions: PartitionSet = ring.partition_ids().filter(is_wanted).collect();
-        let named_partition = (first.0.checked_add(1) == Some(end.0)).then_some(first);
+        let stays_in_zone = is_eventual && table.has_leader() && cx.view.keeps_reads_in_zone();
+        let named_partition = (first.0.checked_add(1) == Some(end.0) && !stays_in_zone).then_some(first);
         let mut terms = cx.terms(table, query.r, None)?;
         let is_bounded = table.has_leader() && named_partition.is_none() && query.r != Some(1);
         if is_bounded {
@@ -288,7 +290,14 @@ impl Search {
         values.flat_map(|value| self.keys.of_stored(value)).map(|index_key| EntryPlace::new(&index_key, key))
     }
 
-    fn message(&self, cx: &Coordination, partitions: PartitionSet, range: &KeyRange, limit: u32) -> ReadIndex {
+    fn message(
+        &self,
+        cx: &Coordination,
+        partitions: PartitionSet,
+        range: &KeyRange,
+        limit: u32,
+        may_lag: bool,
+    ) -> ReadIndex {
         ReadIndex {
             trace: self.trace,
             epoch: cx.epoch(),
@@ -297,6 +306,7 @@ impl Search {
             partitions,
             range: range.clone(),
             limit,
+            may_lag,
         }
     }
 
@@ -324,8 +334,9 @@ impl Search {
             Some(_) => !self.terms.awaits_log(),
             None => self.sources.may_lag(node, partitions),
         };
+        let stays_in_zone = cx.view.keeps_reads_in_zone() && may_lag();
         loop {
-            let slice = self.ask(cx, node, self.message(cx, partitions.clone(), range, limit)).await?;
+            let slice = self.ask(cx, node, self.message(cx, partitions.clone(), range, limit, stays_in_zone)).await?;
             if !slice.is_behind || may_lag() {
                 return Ok(slice);
             }

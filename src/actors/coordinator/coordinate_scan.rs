@@ -41,9 +41,12 @@ pub(super) struct Pager {
 }
 
 impl Pager {
-    pub(super) async fn scan(self, cx: Rc<Coordination>, scan: Scan) -> Result<ScanReply, GetError> {
+    pub(super) async fn scan(self, cx: Rc<Coordination>, scan: Scan, is_eventual: bool) -> Result<ScanReply, GetError> {
         let end = scan.until.map_or(u32::MAX, |until| until.0).min(cx.view.ring().partitions());
-        let reader = RangeReader::new(cx, self.peers, scan.trace, &scan.table, scan.r)?;
+        let mut reader = RangeReader::new(cx, self.peers, scan.trace, &scan.table, scan.r)?;
+        if is_eventual && reader.cx.view.keeps_reads_in_zone() {
+            reader.trust_current_replicas();
+        }
         let start = scan.cursor.unwrap_or(ScanCursor { partition: PartitionId(0), after: None });
         let mut after = start.after.as_ref().map(item_key);
         let mut ranges = (start.partition.0..end).map(|partition| {
@@ -68,7 +71,7 @@ impl Pager {
             return Err(GetError::InvalidKey { reason });
         }
         if is_eventual {
-            reader.terms = reader.cx.eventually(reader.terms, &reader.table, partition);
+            reader.trust_current_replicas();
         }
         let page = Page::fill(reader, &mut std::iter::once((partition, query.range)), query.limit, self.budget).await?;
         Ok(QueryReply { items: page.items, next: page.last.as_ref().map(item_key) })
@@ -82,6 +85,9 @@ impl Pager {
         let mut reader = RangeReader::new(cx, self.peers, query.trace, &query.table, query.r)?;
         if query.is_eventual {
             reader.terms = reader.terms.without_awaiting_leader();
+        }
+        if query.is_eventual && reader.cx.view.keeps_reads_in_zone() {
+            reader.trust_current_replicas();
         }
         let page = Page::fill(reader, &mut query.ranges.into_iter(), query.limit, self.budget).await?;
         let mut items = page.items.into_iter();

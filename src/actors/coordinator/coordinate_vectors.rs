@@ -167,6 +167,7 @@ impl Search<'_> {
                 partitions: partitions.clone(),
                 range: range.clone(),
                 limit: length as u32,
+                may_lag: cx.view.keeps_reads_in_zone() && self.sources.may_lag(&node, &partitions),
             };
             let message = RankEntries { read, query: self.query.clone(), after: after.cloned(), now_ms: (cx.wall)() };
             let slice = ask_tracked(cx, self.sources.kind, &node, recipient, message).await?;

@@ -259,13 +259,13 @@ impl Coordination {
             reached += usize::from(is_reachable);
             if is_reachable && current.contains(node) {
                 usable += 1;
-                is_current_here |= node == local;
+                is_current_here |= node == local || self.view.is_in_own_zone(node);
                 has_healthy |= !self.view.avoids(node);
             } else {
                 behind |= 1 << place;
             }
         }
-        // The read needs a second replica for its hedge, unless a majority needs this node too.
+        // The read needs a second replica for its hedge, unless a majority needs the near one too.
         let is_needed_anyway = is_current_here && reached <= terms.quorum.r();
         let asks_one = is_needed_anyway || (has_healthy && usable >= 2);
         if topology.phase(partition) != Phase::Settled || !asks_one {

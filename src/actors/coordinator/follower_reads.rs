@@ -2,17 +2,21 @@
 //!
 //! This is not an actor: the coordinator shares it with its reads. `dynamo::leaders::freshness`
 //! decides, and this node's shards carry the polls. No read waits for a poll.
+//!
+//! With several zones, the rounds of the `ProgressPoller` take the place of these polls, except in
+//! a log that has a replica to catch up.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use actix::Recipient;
 use smallvec::SmallVec;
-use tokio::time::Instant;
 
 use super::covers::Covers;
+use crate::actors::shared_progress::SharedProgress;
 use crate::dynamo::indexes::partition_set::PartitionSet;
 use crate::dynamo::leaders::freshness::{Freshness, PollPace, STALENESS_MAX};
 use crate::dynamo::leaders::log::LogId;
@@ -27,7 +31,7 @@ pub(crate) struct FollowerReads {
     /// This node's shards, in order.
     shards: Vec<Recipient<PollReplicas>>,
     tables: RefCell<BTreeMap<TableId, Table>>,
-    began: Instant,
+    progress: Arc<SharedProgress>,
 }
 
 #[derive(Default)]
@@ -37,12 +41,36 @@ struct Table {
     pace: PollPace,
     /// Spares such a read a look at each log. It holds until this time.
     summary: Option<(Rc<CurrentReplicas>, Duration)>,
+    /// How many rounds all logs have taken.
+    rounds: usize,
 }
 
 #[derive(Default)]
 struct Log {
     pace: PollPace,
     freshness: Freshness,
+    /// How many rounds `freshness` has taken.
+    rounds: usize,
+    /// Whether the last round has left nothing for a poll of this log to find.
+    is_settled: bool,
+}
+
+impl Log {
+    /// Takes the rounds that have ended since the last read.
+    fn follow_rounds(&mut self, id: LogId, progress: &SharedProgress, now: Duration) {
+        if self.rounds == progress.rounds() {
+            return;
+        }
+        // No round ends while the board is borrowed.
+        let board = progress.board();
+        let rounds = progress.rounds();
+        self.is_settled = false;
+        for (began, poll) in board.polls(id, rounds - self.rounds) {
+            self.freshness.polled(began, &poll);
+            self.is_settled = self.freshness.is_settled_by(&poll, now);
+        }
+        self.rounds = rounds;
+    }
 }
 
 /// The partitions of a table in which each node is current.
@@ -64,8 +92,8 @@ impl CurrentReplicas {
 }
 
 impl FollowerReads {
-    pub(super) fn new(shards: Vec<Recipient<PollReplicas>>) -> Rc<Self> {
-        Rc::new(Self { shards, tables: RefCell::default(), began: Instant::now() })
+    pub(super) fn new(shards: Vec<Recipient<PollReplicas>>, progress: Arc<SharedProgress>) -> Rc<Self> {
+        Rc::new(Self { shards, tables: RefCell::default(), progress })
     }
 
     /// A replica stays current in the next view, but the covers may change.
@@ -80,10 +108,11 @@ impl FollowerReads {
 
     /// Counts a read of one partition, and returns its current replicas.
     pub(super) fn read_partition(self: &Rc<Self>, id: LogId) -> SmallVec<[NodeId; 3]> {
-        let now = self.began.elapsed();
+        let now = self.progress.now();
         let mut tables = self.tables.borrow_mut();
         let log = tables.entry(id.table).or_default().logs.entry(id.partition).or_default();
-        if log.pace.count_read(now) {
+        log.follow_rounds(id, &self.progress, now);
+        if !log.is_settled && log.pace.count_read(now) {
             self.poll(id.partition.shard_of(self.shards.len()), PollReplicas(vec![(id, log.freshness.expected())]));
         }
         log.freshness.current(now).map(|(node, _)| node.clone()).collect()
@@ -91,16 +120,29 @@ impl FollowerReads {
 
     /// Counts a read of many partitions, and returns the current replicas of the whole table.
     pub(super) fn read_table(self: &Rc<Self>, id: TableId, view: &View) -> Rc<CurrentReplicas> {
-        let now = self.began.elapsed();
+        let now = self.progress.now();
         let mut tables = self.tables.borrow_mut();
         let table = tables.entry(id).or_default();
+        let rounds = self.progress.rounds();
+        if table.rounds != rounds {
+            for partition in view.ring().partition_ids() {
+                let log = table.logs.entry(partition).or_default();
+                log.follow_rounds(LogId { partition, table: id }, &self.progress, now);
+            }
+            table.rounds = rounds;
+            table.summary = None;
+        }
         if table.pace.count_read(now) {
             let mut by_shard = vec![Vec::new(); self.shards.len()];
             for partition in view.ring().partition_ids() {
-                let expected = table.logs.entry(partition).or_default().freshness.expected();
+                let log = table.logs.entry(partition).or_default();
+                if log.is_settled {
+                    continue;
+                }
+                let expected = log.freshness.expected();
                 by_shard[partition.shard_of(self.shards.len())].push((LogId { partition, table: id }, expected));
             }
-            for (shard, logs) in by_shard.into_iter().enumerate() {
+            for (shard, logs) in by_shard.into_iter().enumerate().filter(|(_, logs)| !logs.is_empty()) {
                 self.poll(shard, PollReplicas(logs));
             }
         }
@@ -110,7 +152,7 @@ impl FollowerReads {
     }
 
     fn poll(self: &Rc<Self>, shard: usize, asked: PollReplicas) {
-        let began = self.began.elapsed();
+        let began = self.progress.now();
         // The polls of single logs are too frequent for a new summary after each.
         let renews_summary = asked.0.len() > 1;
         let polls = self.shards[shard].send(asked);

@@ -1,4 +1,5 @@
 //! Reads key ranges from R replicas, and merges their slices up to the last key that all cover.
+//! In an eventually consistent read, one current replica counts for R.
 //!
 //! Many ranges take one message to each node. If too few of those succeed, the ranges are read one
 //! by one, because that also takes slices with gaps.
@@ -65,6 +66,8 @@ pub(super) struct RangeReader {
     peers: RangePeers,
     /// Whether many ranges may share a message. That ends once it has failed.
     reads_together: bool,
+    /// Whether a current replica may answer alone. That also ends once it has failed.
+    trusts_current: bool,
 }
 
 impl RangeReader {
@@ -84,8 +87,15 @@ impl RangeReader {
             conflict: schema.conflict,
             peers,
             reads_together: cx.view.feature_level >= FeatureLevel::BATCHED_READS,
+            trusts_current: false,
             cx,
         })
+    }
+
+    /// Makes the reads of a leader table eventually consistent.
+    pub(super) fn trust_current_replicas(&mut self) {
+        self.terms = self.terms.without_awaiting_leader();
+        self.trusts_current = self.terms.has_leader();
     }
 
     pub(super) fn half_time(&self) -> Instant {
@@ -135,22 +145,23 @@ impl RangeReader {
 
     /// Returns the first ranges, as far as a quorum has come. There may be none.
     async fn read_together(&mut self, ranges: &[Range], limit: u32, budget: PageBudget) -> Vec<Merged> {
-        let sources = Sources {
-            kind: ReadKind::page(limit),
-            table: self.table.clone(),
-            partitions: ranges.iter().map(|(partition, _)| *partition).collect(),
-            terms: self.terms,
-            alone: Alone::Never,
+        let partitions: PartitionSet = ranges.iter().map(|(partition, _)| *partition).collect();
+        let alone = match self.cx.view.stored_table(&self.table) {
+            Some(table) if self.trusts_current => Alone::if_current(&self.cx, table, &partitions),
+            _ => Alone::Never,
         };
+        let sources =
+            Sources { kind: ReadKind::page(limit), table: self.table.clone(), partitions, terms: self.terms, alone };
         let Some(first) = sources.missing(&self.cx, &Cover::new()) else { return Vec::new() };
         let read = |node: NodeId, partitions: PartitionSet| {
             let share: Vec<Range> = ranges.iter().filter(|range| partitions.contains(range.0)).cloned().collect();
             // All replies together take no more memory than those for a single range.
             let max_bytes = budget.free_bytes() * share.len() / ranges.len();
-            self.ask_for_ranges(node, share, limit, max_bytes)
+            let is_consistent = self.terms.awaits_log() && !sources.may_lag(&node, &partitions);
+            self.ask_for_ranges(node, share, limit, max_bytes, is_consistent)
         };
         let covered = read_cover(&self.cx, &sources, Cover::new(), first, read).await;
-        let merged = self.merge_ranges(ranges, covered.answers);
+        let merged = self.merge_ranges(&sources, ranges, covered.answers);
         if let Err(failed) = covered.outcome {
             let newer = match newest_ring(failed.values()) {
                 Some(stale) => self.cx.caught_up(stale, &self.table).await,
@@ -164,15 +175,28 @@ impl RangeReader {
         merged
     }
 
-    /// Merges the first ranges, as far as each has the slices of a quorum.
-    fn merge_ranges(&self, ranges: &[Range], answers: Vec<(NodeId, PartitionSet, Vec<ScanSlice>)>) -> Vec<Merged> {
+    /// Merges the first ranges, as far as each has the slices of a current replica or a quorum.
+    fn merge_ranges(
+        &self,
+        sources: &Sources,
+        ranges: &[Range],
+        answers: Vec<(NodeId, PartitionSet, Vec<ScanSlice>)>,
+    ) -> Vec<Merged> {
         let mut answers: Vec<_> =
-            answers.into_iter().map(|(_, partitions, slices)| (partitions, slices.into_iter())).collect();
+            answers.into_iter().map(|(node, partitions, slices)| (node, partitions, slices.into_iter())).collect();
         let merged = ranges.iter().map_while(|(partition, range)| {
-            let holders = answers.iter_mut().filter(|(partitions, _)| partitions.contains(*partition));
-            let copies: Vec<ScanSlice> = holders.filter_map(|(_, slices)| slices.next()).collect();
+            let mut copies = Vec::new();
+            let mut has_current = false;
+            for (node, partitions, slices) in &mut answers {
+                if partitions.contains(*partition)
+                    && let Some(slice) = slices.next()
+                {
+                    has_current |= sources.suffices(node, *partition);
+                    copies.push(slice);
+                }
+            }
             let (_, quorum) = self.cx.replicas_of(&self.table, *partition, self.terms);
-            (copies.len() >= quorum.r()).then(|| merge(copies, range, self.conflict))
+            (has_current || copies.len() >= quorum.r()).then(|| merge(copies, range, self.conflict))
         });
         merged.collect()
     }
@@ -183,6 +207,7 @@ impl RangeReader {
         ranges: Vec<Range>,
         limit: u32,
         max_bytes: usize,
+        is_consistent: bool,
     ) -> Result<Vec<ScanSlice>, ReadReplicaError> {
         let scan = ScanRanges {
             trace: self.trace,
@@ -191,7 +216,7 @@ impl RangeReader {
             ranges,
             limit,
             max_bytes,
-            is_consistent: self.terms.awaits_log(),
+            is_consistent,
         };
         let kind = ReadKind::page(limit);
         let slices = if node == self.cx.view.local {
@@ -212,6 +237,10 @@ impl RangeReader {
     async fn read_alone(&mut self, (partition, range): &Range, limit: u32) -> Result<Merged, GetError> {
         loop {
             await_leader(&self.cx, self.trace, &self.table, *partition, self.terms).await?;
+            let terms = match self.trusts_current && !self.cx.is_newer {
+                true => self.cx.eventually(self.terms, &self.table, *partition),
+                false => self.terms,
+            };
             let scan = ScanReplica {
                 trace: self.trace,
                 epoch: self.cx.epoch(),
@@ -219,17 +248,17 @@ impl RangeReader {
                 table: self.table.clone(),
                 range: range.clone(),
                 limit,
-                is_consistent: self.terms.awaits_log(),
+                is_consistent: terms.awaits_log(),
             };
             let kind = ReadKind::page(limit);
-            let (order, needed) = page_order(&self.cx, kind, &self.table, *partition, self.terms);
+            let (order, needed) = page_order(&self.cx, kind, &self.table, *partition, terms);
             let read = |node| self.ask_for_range(node, scan.clone());
             let tally = read_quorum(&self.cx, kind, &order, needed, read, |slice: &ScanSlice| slice.has_gaps).await;
             if tally.verdict() == Verdict::Reached {
                 return Ok(merge(tally.into_answers().collect(), range, self.conflict));
             }
-            if let Some(terms) = self.terms.or_majority() {
-                self.terms = terms;
+            if terms.or_majority().is_some() {
+                self.trusts_current = false;
                 continue;
             }
             let failed = not_reached(&order, &tally, needed);

@@ -12,6 +12,7 @@ use std::time::Duration;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
+use smallvec::SmallVec;
 use tokio::time::Instant;
 use tracing::debug;
 
@@ -67,7 +68,7 @@ impl ReadRouting {
 
     /// Sorts replicas into the order in which they are asked. The first `needed` are asked at once,
     /// and the rest are for hedges and retries. This node leads its class unless it is slow,
-    /// because reading it costs no message.
+    /// because reading it costs no message. The others of its zone follow on the same terms.
     pub(super) fn arrange(
         &self,
         kind: ReadKind,
@@ -76,8 +77,15 @@ impl ReadRouting {
         mut needed: usize,
         preference: impl Fn(&NodeId) -> Preference,
     ) {
-        let is_slow_here = self.is_slow(kind, view, &view.local);
-        let class = |replica: &Replica| (preference(&replica.node), is_slow_here || replica.node != view.local);
+        // Slowness depends on the time, so it must not be judged anew during the sort.
+        let is_near = |node: &NodeId| *node == view.local || view.is_in_own_zone(node);
+        let nodes = replicas.iter().map(|replica| &replica.node);
+        let favoured: SmallVec<[NodeId; 3]> =
+            nodes.filter(|node| is_near(node) && !self.is_slow(kind, view, node)).cloned().collect();
+        let class = |Replica { node, .. }: &Replica| {
+            let is_favoured = favoured.contains(node);
+            (preference(node), !is_favoured, is_favoured && *node != view.local)
+        };
         replicas.sort_by_key(class);
         for equals in replicas.chunk_by_mut(|one, other| class(one) == class(other)) {
             if needed > 0 && equals.len() > 1 {
@@ -172,6 +180,9 @@ impl ReadRouting {
         } else {
             self.peers.borrow_mut().entry(node.clone()).or_insert_with(|| self.metrics.routing.of_peer(node));
             self.learned(kind).ranking.begin(node, count, since);
+            if view.is_in_other_zone(node) {
+                self.metrics.routing.cross_zone_reads.inc_by(count as u64);
+            }
         }
         TrackedReads { routing: Rc::clone(self), kind, node: node.clone(), count, since, ending: Ending::Unheard }
     }

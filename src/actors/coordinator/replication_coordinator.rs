@@ -35,6 +35,7 @@ use super::scan_ranges::scan_ranges;
 use super::settle_intents::{holds_intent, not_put_back, settle};
 use super::write_gate::WriteGate;
 use crate::actors::load::load_monitor::{KEYS_MAX, LOAD_DECAY};
+use crate::actors::shared_progress::SharedProgress;
 use crate::actors::unfilled::Unfilled;
 use crate::actors::views::Views;
 use crate::calendar::millis;
@@ -52,11 +53,12 @@ use crate::memory::Meter;
 use crate::messages::Overloaded;
 use crate::messages::admin::AdminError;
 use crate::messages::client::{
-    Delete, DescribeTables, EventualQuery, FailureReason, Get, GetError, GetFromPrimaries, GetReply, ListTables, Put,
-    PutError, PutReply, Query, QueryRanges, QueryReply, ReplicaFailure, Scan, ScanReply, Where, WhereReply,
+    Delete, DescribeTables, EventualQuery, EventualScan, FailureReason, Get, GetError, GetFromPrimaries, GetReply,
+    ListTables, Put, PutError, PutReply, Query, QueryRanges, QueryReply, ReplicaFailure, Scan, ScanReply, Where,
+    WhereReply,
 };
 use crate::messages::cluster::{LinksChanged, ReadView, View, ViewChanged, WallClock};
-use crate::messages::index::{QueryIndex, QueryIndexError, QueryIndexReply};
+use crate::messages::index::{EventualIndexQuery, QueryIndex, QueryIndexError, QueryIndexReply};
 use crate::messages::leaders::{CountKeys, PollReplicas};
 use crate::messages::load::RankKeys;
 use crate::messages::metadata::HeardOfRing;
@@ -163,9 +165,13 @@ impl ReplicationCoordinator {
         Self { sequencer: Some(sequencer), ..self }
     }
 
-    /// Lets single replicas answer eventually consistent reads, once these shards have polled them.
-    pub(crate) fn with_follower_reads(self, shards: Vec<Recipient<PollReplicas>>) -> Self {
-        Self { follower_reads: Some(FollowerReads::new(shards)), ..self }
+    /// Lets the replicas that polls find current answer eventually consistent reads alone.
+    pub(crate) fn with_follower_reads(
+        self,
+        shards: Vec<Recipient<PollReplicas>>,
+        progress: Arc<SharedProgress>,
+    ) -> Self {
+        Self { follower_reads: Some(FollowerReads::new(shards, progress)), ..self }
     }
 
     /// Subscribes to the views that this coordinator receives.
@@ -581,7 +587,15 @@ impl Handler<Scan> for ReplicationCoordinator {
     type Result = ResponseFuture<Result<ScanReply, GetError>>;
 
     fn handle(&mut self, scan: Scan, _: &mut Self::Context) -> Self::Result {
-        self.read_page("scan", scan.timeout_ms, async |pager, cx| pager.scan(cx, scan).await)
+        self.read_page("scan", scan.timeout_ms, async |pager, cx| pager.scan(cx, scan, false).await)
+    }
+}
+
+impl Handler<EventualScan> for ReplicationCoordinator {
+    type Result = ResponseFuture<Result<ScanReply, GetError>>;
+
+    fn handle(&mut self, EventualScan { scan }: EventualScan, _: &mut Self::Context) -> Self::Result {
+        self.read_page("scan", scan.timeout_ms, async |pager, cx| pager.scan(cx, scan, true).await)
     }
 }
 
@@ -591,7 +605,7 @@ impl Handler<ReadRecords> for ReplicationCoordinator {
 
     fn handle(&mut self, ReadRecords(scan): ReadRecords, _: &mut Self::Context) -> Self::Result {
         let (begun, pager) = (self.begin(1, scan.timeout_ms), self.pager.clone());
-        Box::pin(async move { pager.scan(begun?, scan).await })
+        Box::pin(async move { pager.scan(begun?, scan, false).await })
     }
 }
 
@@ -640,20 +654,38 @@ impl Handler<LinksChanged<Recipient<Together<ScanRanges>>>> for ReplicationCoord
     }
 }
 
-impl Handler<QueryIndex> for ReplicationCoordinator {
-    type Result = ResponseFuture<Result<QueryIndexReply, QueryIndexError>>;
-
-    fn handle(&mut self, query: QueryIndex, _: &mut Self::Context) -> Self::Result {
+impl ReplicationCoordinator {
+    fn query_index(
+        &self,
+        query: QueryIndex,
+        is_eventual: bool,
+    ) -> ResponseFuture<Result<QueryIndexReply, QueryIndexError>> {
         let (begun, budget) = (self.begin(1, query.timeout_ms), self.pager.budget);
         let measured = self.metrics.request("query");
         Box::pin(async move {
             let reply = match begun {
-                Ok(cx) => coordinate_index(cx, query, budget).await,
+                Ok(cx) => coordinate_index(cx, query, is_eventual, budget).await,
                 Err(overloaded) => Err(overloaded.into()),
             };
             measured.finish(Outcome::of_index_query(&reply));
             reply
         })
+    }
+}
+
+impl Handler<QueryIndex> for ReplicationCoordinator {
+    type Result = ResponseFuture<Result<QueryIndexReply, QueryIndexError>>;
+
+    fn handle(&mut self, query: QueryIndex, _: &mut Self::Context) -> Self::Result {
+        self.query_index(query, false)
+    }
+}
+
+impl Handler<EventualIndexQuery> for ReplicationCoordinator {
+    type Result = ResponseFuture<Result<QueryIndexReply, QueryIndexError>>;
+
+    fn handle(&mut self, EventualIndexQuery { query }: EventualIndexQuery, _: &mut Self::Context) -> Self::Result {
+        self.query_index(query, true)
     }
 }
 

@@ -64,7 +64,7 @@ impl Sources {
         partitions.iter().all(|partition| self.suffices(node, partition))
     }
 
-    fn suffices(&self, node: &NodeId, partition: PartitionId) -> bool {
+    pub(super) fn suffices(&self, node: &NodeId, partition: PartitionId) -> bool {
         match &self.alone {
             Alone::Any => true,
             Alone::Current(current) => current.contains(node, partition),
@@ -106,13 +106,11 @@ impl Sources {
     }
 
     fn plan_of(&self, cx: &Coordination, partitions: &PartitionSet, slow: &BTreeSet<NodeId>) -> CoverPlan {
-        let members = || cx.view.members.iter().map(|known| &known.member);
-        let own_zone = members().find(|member| member.id == cx.view.local).map(|member| &member.zone);
-        let neighbours = members().filter(|member| member.zone.is_some() && Some(&member.zone) == own_zone);
+        let members = cx.view.members.iter().map(|known| &known.member.id);
         CoverPlan {
             needs: partitions.iter().map(|partition| (partition, self.need(cx, partition, slow))).collect(),
             local: cx.view.local.clone(),
-            zone: neighbours.map(|member| member.id.clone()).collect(),
+            zone: members.filter(|node| cx.view.is_in_own_zone(node)).cloned().collect(),
         }
     }
 

@@ -2,4 +2,5 @@
 
 pub(crate) mod converter;
 pub(crate) mod leader_monitor;
+pub(crate) mod progress_poller;
 pub(crate) mod substitutor;

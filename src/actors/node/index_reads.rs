@@ -9,7 +9,6 @@ use futures_util::future::{OptionFuture, join_all};
 use tokio::time::Instant;
 
 use super::indexes::ShardIndex;
-use super::logs::BRIEF_WAIT;
 use super::lookups::decode_record;
 use super::slices::is_due;
 use super::{Node, unreadable};
@@ -63,20 +62,16 @@ impl Node {
         for partition in partitions.iter() {
             by_shard.entry(partition.shard_of(self.records.shards())).or_default().push(LogId { partition, table });
         }
-        Some(
-            by_shard
-                .into_iter()
-                .map(|(shard, logs)| (shard, Drained::Index { logs, prefix: prefix.clone() }))
-                .collect(),
-        )
+        let entries = |logs| Drained::Index { logs, prefix: prefix.clone(), may_lag: read.may_lag };
+        Some(by_shard.into_iter().map(|(shard, logs)| (shard, entries(logs))).collect())
     }
 
     /// Returns the wait for the entries that a read could miss, if there are any. It yields whether
     /// some have still not been applied.
     pub(super) fn drain_logs_for(&self, read: &ReadIndex) -> Option<impl Future<Output = bool> + use<>> {
         let awaited = self.awaited_entries(read).filter(|awaited| !awaited.is_empty())?;
-        let drain =
-            |(shard, entries)| Some(self.log_driver.shard(shard)?.send(DrainLogs { entries, patience: BRIEF_WAIT }));
+        let patience = self.logs.index_patience(read.may_lag);
+        let drain = |(shard, entries)| Some(self.log_driver.shard(shard)?.send(DrainLogs { entries, patience }));
         let drained = join_all(awaited.into_iter().map(drain).map(OptionFuture::from));
         Some(async move { drained.await.into_iter().any(|drained| drained != Some(Ok(true))) })
     }

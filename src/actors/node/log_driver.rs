@@ -15,6 +15,7 @@ use super::lookups::Demand;
 use super::node_parts::StorageKey;
 use crate::dynamo::leaders::freshness::{POLL_TIMEOUT, Poll};
 use crate::dynamo::leaders::log::{LogId, Position};
+use crate::dynamo::leaders::progress_journal::ShardReport;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::versions::precedence::Insistence;
@@ -22,8 +23,9 @@ use crate::dynamo::versions::siblings::Siblings;
 use crate::item::{Action, Conflict, Modification, Step};
 use crate::messages::cluster::{LinksChanged, ViewChanged};
 use crate::messages::leaders::{
-    CopyLogs, DrainLogs, FetchRecords, LeadError, LeaderRead, LogError, LogReply, PollReplicas, Proposal, ProposeWrite,
-    ReadAsLeader, RestoreLog, StepPartitionLog, SurveyLogs, TakeTurn, TakeTurns,
+    CopyLogs, DrainLogs, FetchRecords, LeadError, LeaderRead, LogError, LogReply, PollReplicas, ProgressPolled,
+    Proposal, ProposeWrite, ReadAsLeader, ReportProgress, RestoreLog, StepPartitionLog, SurveyLogs, TakeTurn,
+    TakeTurns,
 };
 use crate::messages::metadata::HeardOfRing;
 use crate::messages::modify::Modify;
@@ -438,6 +440,23 @@ impl Handler<PollReplicas> for Node {
         let replies = self.poll_replicas(poll);
         self.finish();
         replies
+    }
+}
+
+impl Handler<ReportProgress> for Node {
+    type Result = Result<ShardReport, LogError>;
+
+    fn handle(&mut self, asked: ReportProgress, _: &mut Self::Context) -> Self::Result {
+        self.logs.report_progress(asked)
+    }
+}
+
+impl Handler<ProgressPolled> for Node {
+    type Result = ();
+
+    fn handle(&mut self, polled: ProgressPolled, _: &mut Self::Context) {
+        self.logs.follow_round(polled);
+        self.finish();
     }
 }
 

@@ -37,6 +37,10 @@ impl Votes {
         self.0.as_ref().is_some_and(|unfilled| unfilled.contains_record_of(partition, table))
     }
 
+    pub(super) fn unfilled_partitions(&self) -> Vec<PartitionId> {
+        self.0.as_ref().map(|unfilled| unfilled.partitions()).unwrap_or_default()
+    }
+
     pub(super) fn lacks_logs(&self, partition: PartitionId) -> bool {
         self.0.as_ref().is_some_and(|unfilled| unfilled.lacks_logs(partition))
     }

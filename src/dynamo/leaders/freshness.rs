@@ -6,6 +6,9 @@
 //! before a poll is at or before the most recent entry of any majority that answers. Under load, a
 //! replica is complete through that entry by the next poll.
 //!
+//! A cluster with several zones polls all logs all the time (`progress_board`), because there even
+//! a rare read should not ask a majority.
+//!
 //! Each replica is judged by itself, so one that is down or behind does not disqualify the others.
 //! Times come from the coordinator's monotonic clock alone.
 
@@ -38,6 +41,13 @@ pub struct ReplicaProgress {
     pub(crate) complete_through: Option<Position>,
 }
 
+impl ReplicaProgress {
+    /// Returns the progress of a replica that has never had an entry.
+    pub(crate) fn empty() -> Self {
+        Self { last: Position::default(), complete_through: Some(Position::default()) }
+    }
+}
+
 /// The replies to one poll of a log.
 #[derive(Clone, Debug)]
 pub(crate) struct Poll {
@@ -47,7 +57,7 @@ pub(crate) struct Poll {
 
 impl Poll {
     /// Returns the earliest entry beyond which nothing was committed, if a majority has answered.
-    fn bound(&self) -> Option<Position> {
+    pub(super) fn bound(&self) -> Option<Position> {
         let ends_by = |voter: usize, bound: Position| {
             self.replies.iter().any(|(node, progress)| *node == self.voters.nodes()[voter] && progress.last <= bound)
         };
@@ -89,6 +99,12 @@ impl Freshness {
     /// Returns the current replicas, each with the time when it ceases to be so.
     pub(crate) fn current(&self, now: Duration) -> impl Iterator<Item = &(NodeId, Duration)> {
         self.current_until.iter().filter(move |(_, until)| now < *until)
+    }
+
+    /// Whether a majority has answered the poll, and each replica that has answered is current.
+    pub(crate) fn is_settled_by(&self, poll: &Poll, now: Duration) -> bool {
+        let is_current = |node: &NodeId| self.current(now).any(|(current, _)| current == node);
+        poll.bound().is_some() && poll.replies.iter().all(|(node, _)| is_current(node))
     }
 
     /// Returns the entry that the replicas should have by now.

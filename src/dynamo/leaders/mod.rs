@@ -78,6 +78,8 @@ pub(crate) mod freshness;
 pub(crate) mod handover;
 pub mod leader;
 pub mod log;
+pub(crate) mod progress_board;
+pub(crate) mod progress_journal;
 pub(crate) mod substitutes;
 #[cfg(test)]
 mod tests;

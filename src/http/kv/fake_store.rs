@@ -32,12 +32,14 @@ use crate::messages::backup::{
     StartBackupTask,
 };
 use crate::messages::client::{
-    Delete, EventualQuery, Get, GetError, GetFromPrimaries, GetReply, Put, PutError, PutReply, Query, QueryRanges,
-    QueryReply, Scan, ScanReply,
+    Delete, EventualQuery, EventualScan, Get, GetError, GetFromPrimaries, GetReply, Put, PutError, PutReply, Query,
+    QueryRanges, QueryReply, Scan, ScanReply,
 };
 use crate::messages::cluster::{MemberAddress, View};
 use crate::messages::counts::{CountItems, ItemCounts};
-use crate::messages::index::{DescribeIndexes, IndexRow, QueryIndex, QueryIndexError, QueryIndexReply};
+use crate::messages::index::{
+    DescribeIndexes, EventualIndexQuery, IndexRow, QueryIndex, QueryIndexError, QueryIndexReply,
+};
 use crate::messages::metadata::{ChangeError, ChangeTables, ConfirmMetadata};
 use crate::messages::modify::{ChangeItem, Modified, Modify, ModifyError, ReadSurely};
 use crate::messages::streams::{
@@ -90,6 +92,8 @@ pub(super) fn open() -> (Shared, Door) {
         get_from_primaries: Gathering::new(replica.clone().recipient()),
         change: Gathering::new(replica.clone().recipient()),
         eventual_query: replica.clone().recipient(),
+        eventual_scan: replica.clone().recipient(),
+        eventual_index_query: replica.clone().recipient(),
         query_ranges: unused.clone().recipient(),
         count_items: unused.clone().recipient(),
         delete: replica.clone().recipient(),
@@ -308,6 +312,22 @@ impl Handler<EventualQuery> for Replica {
     type Result = Result<QueryReply, GetError>;
 
     fn handle(&mut self, eventual: EventualQuery, ctx: &mut Self::Context) -> Self::Result {
+        self.handle(eventual.query, ctx)
+    }
+}
+
+impl Handler<EventualScan> for Replica {
+    type Result = Result<ScanReply, GetError>;
+
+    fn handle(&mut self, eventual: EventualScan, ctx: &mut Self::Context) -> Self::Result {
+        self.handle(eventual.scan, ctx)
+    }
+}
+
+impl Handler<EventualIndexQuery> for Replica {
+    type Result = Result<QueryIndexReply, QueryIndexError>;
+
+    fn handle(&mut self, eventual: EventualIndexQuery, ctx: &mut Self::Context) -> Self::Result {
         self.handle(eventual.query, ctx)
     }
 }

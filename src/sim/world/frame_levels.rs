@@ -7,6 +7,7 @@ use crate::consensus::Content;
 use crate::dynamo::feature_level::FeatureLevel;
 use crate::messages::archive::ReadChanges;
 use crate::messages::backup::HoldInstant;
+use crate::messages::index::ReadIndex;
 use crate::messages::leaders::{LogReply, LogStep, StepPartitionLog};
 use crate::messages::metadata::{Propose, StepLog};
 use crate::messages::modify::SequenceModify;
@@ -35,7 +36,9 @@ fn level_of_request(operation: Operation, frame: &Frame) -> Option<FeatureLevel>
         Operation::HoldInstant => request::<HoldInstant>(frame)?.tables.map(|_| FeatureLevel::TIMELINES),
         Operation::ListBuckets => request::<ListBuckets>(frame)?.tables.first().map(|_| FeatureLevel::BATCHED_READS),
         Operation::Propose => Some(level_of_command(&request::<Propose>(frame)?.command)),
+        Operation::RankEntries => request::<RankEntries>(frame)?.read.may_lag.then_some(FeatureLevel::ZONES),
         Operation::ReadChanges => request::<ReadChanges>(frame)?.timeline.map(|_| FeatureLevel::TIMELINES),
+        Operation::ReadIndex => request::<ReadIndex>(frame)?.may_lag.then_some(FeatureLevel::ZONES),
         Operation::ScanReplica => (request::<ScanReplica>(frame)?.limit == 0).then_some(FeatureLevel::BATCHED_READS),
         Operation::SequenceModify => request::<SequenceModify>(frame)?.omits_items.then_some(FeatureLevel::BUNDLES),
         Operation::StepLog => level_of_entries(&request::<StepLog>(frame)?),

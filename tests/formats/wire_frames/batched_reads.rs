@@ -9,6 +9,7 @@ use slipring::dynamo::ring::PartitionId;
 use slipring::messages::LinkError;
 use slipring::messages::admin::AdminError;
 use slipring::messages::counts::{CountItems, ReadCounts};
+use slipring::messages::leaders::{LogError, PollProgress};
 use slipring::messages::repair::{ListBuckets, ReadTableDigests, RepairError};
 use slipring::messages::replica::{ReadReplicaError, ScanRanges, ScanSlice};
 
@@ -44,4 +45,10 @@ pub fn operations(records: &mut Records) {
     records.operation(&read, &built(json!({"counts": counts, "partitions": [17]})), &[LinkError::Stopped]);
     let count: CountItems = built(json!({"table": 4, "awaits_logs": true}));
     records.operation(&count, &built(json!({"counts": counts, "is_complete": true})), &[AdminError::Stopping]);
+
+    let poll: PollProgress = built(json!({"epoch": 3, "cursor": {"process": 9, "shards": [40]}}));
+    let last = json!({"ballot": {"fence": 3, "attempt": 1}, "index": 12});
+    let change = json!([{"partition": 17, "table": 4}, {"last": last, "complete_through": last}]);
+    let shard = json!({"changes": [change], "through": 41, "has_more": false, "unfilled": [2]});
+    records.operation(&poll, &built(json!({"process": 9, "shards": [shard]})), &[LogError::NotReady]);
 }

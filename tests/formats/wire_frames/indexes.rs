@@ -47,10 +47,20 @@ pub fn index_operations(records: &mut Records) {
     ];
     records.operation(&query, &QueryIndexReply { items, next: Some(place.as_bytes().clone()), cost: None }, &errors);
     let (id, partitions) = (IndexId(0xFEED), [3, 77].map(PartitionId).into_iter().collect());
-    let read = ReadIndex { trace, epoch: 41, table: "orders#3".to_owned(), index: id, partitions, range, limit: 256 };
+    let read = ReadIndex {
+        trace,
+        epoch: 41,
+        table: "orders#3".to_owned(),
+        index: id,
+        partitions,
+        range,
+        limit: 256,
+        may_lag: false,
+    };
     let covers_up_to = Some(place.as_bytes().clone());
     let slice = IndexSlice { found: vec![(place, Siblings::default())], covers_up_to, is_behind: false };
     records.operation(&read, &slice, &[ReadIndexError::Building, ReadIndexError::Read(ReadReplicaError::Corrupt)]);
+    records.another("lagging", &ReadIndex { may_lag: true, ..read });
     let state = IndexState { table: TableId(3), index: id, done: 12, total: 256, for_s: 1.5, lately: 9, lag_s: 0 };
     records.operation(&ReadIndexStates, &vec![state.clone()], &[LinkError::Stopped]);
     records.another_answer(&ReadIndexStates, "behind", &vec![IndexState { lag_s: 12, ..state.clone() }]);

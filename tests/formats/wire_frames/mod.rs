@@ -136,6 +136,7 @@ const NUMBERS: &[(&str, u16)] = &[
     ("ProbeMetadata", 163),
     ("ShareVitals", 164),
     ("DescribeSickness", 165),
+    ("PollProgress", 170),
     ("ChangeHome", 175),
     ("DescribeHome", 176),
 ];

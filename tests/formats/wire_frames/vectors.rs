@@ -40,6 +40,7 @@ pub fn operations(records: &mut Records) {
         partitions,
         range: KeyRange::default(),
         limit: 26,
+        may_lag: false,
     };
     let candidate = json!({"cost": 0.25, "place": EntryPlace::new(b"", &record_key())});
     let query = json!({"vector": [0, 0, 0, 63], "distance": "Cosine", "index_key": [], "filter": search.condition});

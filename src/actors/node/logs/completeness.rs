@@ -28,11 +28,7 @@ impl Logs {
 
     /// Returns the last entry up to which the records on disk include every write of the partition.
     pub(super) fn complete_through(&self, id: LogId) -> Option<Position> {
-        match self.all.get(id) {
-            _ if self.awaits_earlier_records(id) => None,
-            Some(log) => Some(log.state.complete_through()?.min(log.readable)),
-            None => Some(Position::default()),
-        }
+        self.progress(id).complete_through.filter(|_| !self.awaits_earlier_records(id))
     }
 
     /// Fetches the records of the entries that this replica has skipped, in the background.
@@ -79,15 +75,19 @@ impl Logs {
     /// Answers a poll, and catches up if this replica is behind. An idle leader would not tell it.
     pub(super) fn polled(&mut self, id: LogId, fence: u64, expected: Position) -> Result<ReplicaProgress, LogError> {
         self.check_fence(id, fence)?;
-        let last = self.all.get(id).map(|log| log.state.last()).unwrap_or_default();
-        let complete_through = self.complete_through(id);
-        if last < expected {
+        let progress = ReplicaProgress { complete_through: self.complete_through(id), ..self.progress(id) };
+        self.catch_up(id, expected);
+        Ok(progress)
+    }
+
+    /// Takes the next step toward records that are complete through the `expected` entry.
+    pub(super) fn catch_up(&mut self, id: LogId, expected: Position) {
+        if self.progress(id).last < expected {
             self.all.get_or_create(id);
             self.prod(id);
-        } else if complete_through.is_none() {
+        } else if self.complete_through(id).is_none() {
             self.complete_records(id);
         }
-        Ok(ReplicaProgress { last, complete_through })
     }
 
     /// Returns the polls with this node's own replies, and the steps for each peer.

@@ -19,6 +19,7 @@ mod follow;
 mod lead;
 mod moves;
 mod outgoing;
+mod progress;
 mod propose;
 mod reads;
 mod replaced;
@@ -32,7 +33,7 @@ mod unapplied;
 mod waiting;
 mod writer;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -53,6 +54,7 @@ use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::leaders::backlog::Backlog;
 use crate::dynamo::leaders::handover::Handover;
 use crate::dynamo::leaders::log::{Accepted, LogId};
+use crate::dynamo::leaders::progress_journal::ProgressJournal;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::replicas::copies::Quorums;
@@ -68,7 +70,6 @@ use crate::storage::{ReadError, Space};
 use crate::wire::frame::PEER_FRAME_MIN_BYTES;
 
 pub(super) use effect::{Effect, Fetching, Read, ReadReply, Sent};
-pub(super) use reads::BRIEF_WAIT;
 pub use segments::regroup_logs;
 
 /// The pace of retries and of news that no request waits for.
@@ -86,6 +87,10 @@ pub(super) struct Logs {
     view: Option<Arc<View>>,
     live_tables: LiveTables,
     all: Slots,
+    /// It stays empty in a cluster without zones.
+    journal: ProgressJournal,
+    /// The peers for which no eventually consistent read waits.
+    distant: BTreeSet<NodeId>,
     tables: BTreeMap<TableId, LeaderTable>,
     /// The leader tables with indexes, each with the name of its partition key.
     indexed: BTreeMap<TableId, String>,
@@ -182,6 +187,8 @@ impl Logs {
             view: None,
             live_tables: LiveTables::default(),
             all,
+            journal: ProgressJournal::default(),
+            distant: BTreeSet::new(),
             tables: BTreeMap::new(),
             indexed: BTreeMap::new(),
             backlog: Backlog::default(),

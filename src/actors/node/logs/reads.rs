@@ -1,4 +1,7 @@
 //! Holds a read back until the entries that it could miss are in the records.
+//!
+//! An eventually consistent read waits too, so that a client usually sees its own writes. But it
+//! never waits for a distant zone.
 
 use std::time::Duration;
 
@@ -17,7 +20,10 @@ use crate::messages::leaders::{DrainLogs, Drained};
 use crate::messages::replica::{CompareReplica, ReadReplica, ScanReplica, Slot};
 
 /// An eventually consistent read waits this long, which is enough for a healthy leader.
-pub(crate) const BRIEF_WAIT: Duration = Duration::from_millis(100);
+const BRIEF_WAIT: Duration = Duration::from_millis(100);
+
+/// This is enough for a healthy leader in a distant zone.
+const DISTANT_WAIT: Duration = Duration::from_millis(600);
 
 /// A consistent read waits this long. Its coordinator has a deadline of its own.
 const LONG_WAIT: Duration = Duration::from_secs(2);
@@ -45,6 +51,13 @@ impl Read {
         }
     }
 
+    fn may_lag(&self) -> bool {
+        match self {
+            Self::Drain(drain, _) => matches!(drain.entries, Drained::Index { may_lag: true, .. }),
+            _ => !self.is_consistent(),
+        }
+    }
+
     fn patience(&self) -> Duration {
         match self {
             Self::Drain(drain, _) => drain.patience,
@@ -68,13 +81,16 @@ impl Logs {
     /// Returns the read if it may be served now. Otherwise it waits until the entries that it could
     /// miss are in the records, discarded or stalled.
     pub(crate) fn hold_back(&mut self, read: Read, records: &RecordStore) -> Option<Read> {
-        let awaited = match &read {
+        let mut awaited = match &read {
             Read::Record(ReadReplica { key, .. }, _) | Read::Comparison(CompareReplica { key, .. }, _) => {
                 Vec::from_iter(self.awaited_by_read(key, records))
             }
             Read::Scan(scan, _) => Vec::from_iter(self.awaited_by_scan(scan)),
             Read::Drain(drain, _) => self.awaited_by_drain(&drain.entries),
         };
+        if read.may_lag() {
+            awaited = awaited.into_iter().filter_map(|entry| self.within_reach(entry)).collect();
+        }
         if awaited.is_empty() {
             return Some(read);
         }
@@ -90,6 +106,22 @@ impl Logs {
             self.prod(id);
         }
         None
+    }
+
+    /// Returns the part of a wait that needs no distant zone.
+    fn within_reach(&self, awaited: Awaited) -> Option<Awaited> {
+        if !self.is_decided_far_away(awaited.id) {
+            return Some(awaited);
+        }
+        let log = self.all.get(awaited.id)?;
+        let position = awaited.position.min(log.state.position(log.state.committed())?);
+        (position > log.readable).then_some(Awaited { position, ..awaited })
+    }
+
+    /// Returns how long an index read waits. Any other than one that `may_lag` asks again after
+    /// that, and would never catch up with a busy log if a commit took longer.
+    pub(crate) fn index_patience(&self, may_lag: bool) -> Duration {
+        if may_lag || self.distant.is_empty() { BRIEF_WAIT } else { DISTANT_WAIT }
     }
 
     /// Ends a read's wait for one log.
@@ -133,7 +165,7 @@ impl Logs {
             Drained::Archive(table) => {
                 self.all.ids().filter(|id| id.table == *table || decides(id)).filter_map(whole).collect()
             }
-            Drained::Index { logs, prefix } => {
+            Drained::Index { logs, prefix, .. } => {
                 logs.iter().filter_map(|id| self.awaited(*id, |key| key.key().starts_with(prefix))).collect()
             }
         }

@@ -34,6 +34,8 @@ pub(super) struct Slots {
     rows: Vec<BTreeMap<LogId, Box<Slot>>>,
     /// Each has a log at most once, in the order of arrival.
     queues: [Vec<LogId>; QUEUES],
+    /// The logs that were lent out for a change, or removed. `None` until a poll asks for them.
+    changed: Option<Vec<LogId>>,
 }
 
 /// A log in an advance.
@@ -45,7 +47,20 @@ pub(super) struct Visit {
 #[derive(Default)]
 struct Slot {
     is_queued: [bool; QUEUES],
+    /// Whether the log is as `take_changed` last returned it.
+    is_reported: bool,
     log: Log,
+}
+
+impl Slot {
+    fn lend(&mut self, id: LogId, changed: Option<&mut Vec<LogId>>) -> &mut Log {
+        if std::mem::take(&mut self.is_reported)
+            && let Some(changed) = changed
+        {
+            changed.push(id);
+        }
+        &mut self.log
+    }
 }
 
 fn row_of(partition: PartitionId) -> usize {
@@ -62,7 +77,8 @@ impl Slots {
     }
 
     pub(super) fn get_mut(&mut self, id: LogId) -> Option<&mut Log> {
-        Some(&mut self.slot(id)?.log)
+        let slot = self.rows.get_mut(row_of(id.partition))?.get_mut(&id)?;
+        Some(slot.lend(id, self.changed.as_mut()))
     }
 
     fn slot(&mut self, id: LogId) -> Option<&mut Slot> {
@@ -75,11 +91,14 @@ impl Slots {
         if self.rows.len() <= row {
             self.rows.resize_with(row + 1, BTreeMap::new);
         }
-        &mut self.rows[row].entry(id).or_default().log
+        // A missing log is known as an empty one.
+        let slot = self.rows[row].entry(id).or_insert_with(|| Box::new(Slot { is_reported: true, ..Slot::default() }));
+        slot.lend(id, self.changed.as_mut())
     }
 
     pub(super) fn remove(&mut self, id: LogId) -> Option<Log> {
-        let slot = self.rows.get_mut(row_of(id.partition))?.remove(&id)?;
+        let mut slot = self.rows.get_mut(row_of(id.partition))?.remove(&id)?;
+        slot.lend(id, self.changed.as_mut());
         for (queue, is_queued) in self.queues.iter_mut().zip(slot.is_queued) {
             if is_queued {
                 queue.retain(|queued| *queued != id);
@@ -102,9 +121,28 @@ impl Slots {
         row.flat_map(move |row| row.range(logs_of(partition))).map(|(id, slot)| (*id, &slot.log))
     }
 
+    /// The caller must leave the entries alone, because these logs do not count as changed.
     pub(super) fn of_partition_mut(&mut self, partition: PartitionId) -> impl Iterator<Item = (LogId, &mut Log)> {
         let row = self.rows.get_mut(row_of(partition)).into_iter();
         row.flat_map(move |row| row.range_mut(logs_of(partition))).map(|(id, slot)| (*id, &mut slot.log))
+    }
+
+    /// Takes at most `limit` logs that may have changed since they were last taken.
+    pub(super) fn take_changed(&mut self, limit: usize) -> Vec<LogId> {
+        let mut changed = self.changed.take().unwrap_or_else(|| self.ids().collect());
+        let taken = changed.split_off(changed.len().saturating_sub(limit));
+        self.changed = Some(changed);
+        for &id in &taken {
+            if let Some(slot) = self.slot(id) {
+                slot.is_reported = true;
+            }
+        }
+        taken
+    }
+
+    /// Whether `take_changed` has left any logs for its next call.
+    pub(super) fn has_changed(&self) -> bool {
+        self.changed.as_ref().is_some_and(|changed| !changed.is_empty())
     }
 
     /// Adds a log to a queue, unless it is in it already or does not exist.
@@ -167,6 +205,29 @@ mod tests {
     use super::*;
 
     proptest! {
+        #[test]
+        fn exactly_the_logs_that_were_lent_or_removed_count_as_changed(
+            steps in prop::collection::vec((0..4, 0..4_u32), 0..60),
+        ) {
+            let log = |partition| LogId { partition: PartitionId(partition), table: TableId(1) };
+            let mut slots = Slots::default();
+            slots.get_or_create(log(0));
+            prop_assert!(slots.take_changed(0).is_empty() && slots.has_changed());
+            let mut changed = BTreeSet::from([log(0)]);
+            for (step, partition) in steps {
+                let id = log(partition);
+                match step {
+                    0 => {
+                        slots.get_or_create(id);
+                        changed.insert(id);
+                    }
+                    1 => changed.extend(slots.get_mut(id).map(|_| id)),
+                    2 => changed.extend(slots.remove(id).map(|_| id)),
+                    _ => prop_assert_eq!(BTreeSet::from_iter(slots.take_changed(99)), std::mem::take(&mut changed)),
+                }
+            }
+        }
+
         #[test]
         fn a_queue_has_each_existing_log_once(
             steps in prop::collection::vec((0..5, prop::sample::select(&[0, 1, 16_384, u32::MAX][..]), 0..2_u32), 0..60),

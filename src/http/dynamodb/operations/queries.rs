@@ -21,7 +21,7 @@ use crate::item::expression::{
 use crate::item::{Key, KeyValue};
 use crate::messages::client;
 use crate::messages::client::ScanCursor;
-use crate::messages::index::QueryIndex;
+use crate::messages::index::{EventualIndexQuery, QueryIndex};
 
 impl Store {
     pub(super) async fn run_query(&self, query: Query) -> Result<Reply, ApiError> {
@@ -72,12 +72,11 @@ impl Store {
             let (range, partitions) = index.range(terms, forward, query.exclusive_start_key.as_ref())?;
             filter.as_ref().map_or(Ok(()), |filter| check_query_filter(filter, index.key_names()))?;
             old_filter.as_ref().map_or(Ok(()), |filter| check_old_query_filter(filter, index.key_names()))?;
-            let r = table.replicas_to_read(query.consistent_read);
             let (filter, limit) = (filter.or(old_filter), query.limit);
             index.check_projection(projection.as_ref())?;
             index.check_filter(filter.as_ref())?;
             let mut page = Page::new(&table, PageSpec { index: Some(&index), filter, projection, limit });
-            self.read_index(&mut page, &index, range, partitions, r).await?;
+            self.read_index(&mut page, &index, range, partitions, query.consistent_read).await?;
             return page.finish(query.consistent_read);
         }
         let keys = terms.for_keys(&table.partition_key, table.sort_key.as_ref())?;
@@ -194,7 +193,11 @@ impl Store {
                 r: table.replicas_to_read(consistent),
                 timeout_ms: None,
             };
-            let reply = self.scan.send(message).await?.map_err(failures::of_get)?;
+            let reply = match consistent {
+                Some(true) => self.scan.send(message).await?,
+                _ => self.eventual_scan.send(client::EventualScan { scan: message }).await?,
+            };
+            let reply = reply.map_err(failures::of_get)?;
             let covered = reply.next.as_ref().and_then(|next| next.after.as_ref());
             page.take_in_time(reply.items, covered.map(RecordKey::key))?;
             match reply.next.filter(|_| !page.is_full()) {
@@ -211,7 +214,7 @@ impl Store {
         index: &IndexView<'_>,
         mut range: KeyRange,
         partitions: Option<[PartitionId; 2]>,
-        r: Option<u8>,
+        consistent: Option<bool>,
     ) -> Result<(), ApiError> {
         loop {
             let message = QueryIndex {
@@ -221,11 +224,15 @@ impl Store {
                 partitions,
                 range: range.clone(),
                 limit: page.room(),
-                r,
+                r: page.table.replicas_to_read(consistent),
                 timeout_ms: None,
                 reports_cost: false,
             };
-            let reply = self.query_index.send(message).await?.map_err(failures::of_index_query)?;
+            let reply = match consistent {
+                Some(true) => self.query_index.send(message).await?,
+                _ => self.eventual_index_query.send(EventualIndexQuery { query: message }).await?,
+            };
+            let reply = reply.map_err(failures::of_index_query)?;
             match page.take(reply.items.into_iter().map(|item| item.versions), reply.next)? {
                 Some(last) => range = range.after(last),
                 None => return Ok(()),

@@ -195,8 +195,7 @@ impl Store {
     ) -> Result<(), ApiError> {
         let mut range = read.range.clone();
         if let Some(index) = page.index() {
-            let r = page.table.replicas_to_read(consistent);
-            return self.read_index(page, index, range, index.partitions(read.partition), r).await;
+            return self.read_index(page, index, range, index.partitions(read.partition), consistent).await;
         }
         if let Some(QueryReply { items, next }) = beginning {
             let Some(last) = page.take(items, next)? else { return Ok(()) };

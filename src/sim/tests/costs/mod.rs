@@ -8,6 +8,7 @@ mod index_builds;
 mod requests;
 mod slow_replicas;
 mod table_life;
+mod zone_reads;
 
 use std::ops::Range;
 use std::sync::atomic::Ordering;

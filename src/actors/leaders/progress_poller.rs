@@ -1,0 +1,222 @@
+//! Asks each member once a second which of its logs have changed, in a cluster with several zones.
+//! So even the first read of a log knows whether the replica in its zone is current.
+//!
+//! `dynamo::leaders::progress_board` sums up the replies. While a round fails, coordinators poll
+//! the logs that they read often, as in a cluster without zones.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::{
+    Actor, ActorFutureExt as _, AsyncContext as _, Context, Handler, Recipient, ResponseFuture, WrapFuture as _,
+};
+use futures_util::future::join_all;
+use tokio::time::{Instant, timeout};
+
+use crate::actors::coordinator::coordination::ask;
+use crate::actors::shared_progress::SharedProgress;
+use crate::dynamo::leaders::freshness::POLL_TIMEOUT;
+use crate::dynamo::leaders::log::{LogId, Position};
+use crate::dynamo::leaders::progress_board::{ProgressBoard, ROUND_INTERVAL, Scope};
+use crate::dynamo::leaders::progress_journal::ProgressReport;
+use crate::dynamo::node_id::NodeId;
+use crate::item::TableSchema;
+use crate::messages::LinkError;
+use crate::messages::cluster::{LinksChanged, View, ViewChanged};
+use crate::messages::leaders::{LogError, PollProgress, ProgressPolled, ReportProgress};
+use crate::messages::together::Together;
+
+/// The most logs in one reply, which then has about 200 KB.
+const CHANGES_MAX: usize = 8_192;
+
+/// A peer in another zone is distant, unless it has recently answered within this time.
+const NEAR_ROUND_TRIP: Duration = Duration::from_millis(10);
+
+/// One quick answer counts for this long, because a busy peer is no farther away.
+const NEAR_FOR: Duration = Duration::from_secs(10);
+
+type Peer = Recipient<Together<PollProgress>>;
+
+pub(crate) struct PolledShard {
+    pub(crate) report: Recipient<ReportProgress>,
+    pub(crate) polled: Recipient<ProgressPolled>,
+}
+
+/// The dependencies of a [`ProgressPoller`].
+pub(crate) struct PollerParts {
+    pub(crate) view: Arc<View>,
+    /// Differs for each start of this node.
+    pub(crate) process: u64,
+    /// This node's shards, in order.
+    pub(crate) shards: Vec<PolledShard>,
+    pub(crate) progress: Arc<SharedProgress>,
+}
+
+pub(crate) struct ProgressPoller {
+    parts: PollerParts,
+    peers: BTreeMap<NodeId, Peer>,
+    /// `None` while the cluster has no use for rounds.
+    scope: Option<Arc<Scope>>,
+    phase: Phase,
+    near_until: BTreeMap<NodeId, Duration>,
+    /// The peers that the shards know as distant.
+    distant: BTreeSet<NodeId>,
+}
+
+#[derive(Clone, Copy)]
+enum Phase {
+    Off,
+    InRound,
+    BetweenRounds,
+}
+
+struct Reply {
+    node: NodeId,
+    took: Duration,
+    report: ProgressReport,
+}
+
+impl ProgressPoller {
+    pub(crate) fn new(parts: PollerParts) -> Self {
+        Self {
+            scope: scope_of(&parts.view),
+            parts,
+            peers: BTreeMap::new(),
+            phase: Phase::Off,
+            near_until: BTreeMap::new(),
+            distant: BTreeSet::new(),
+        }
+    }
+
+    fn tick(&mut self, ctx: &mut Context<Self>) {
+        match (self.phase, self.scope.clone()) {
+            (Phase::InRound, _) | (Phase::Off, None) => {}
+            (Phase::BetweenRounds, None) => self.turn_off(),
+            (_, Some(scope)) => self.begin_round(scope, ctx),
+        }
+    }
+
+    fn turn_off(&mut self) {
+        self.phase = Phase::Off;
+        self.parts.progress.end_round(|board| *board = ProgressBoard::default());
+        self.tell_shards(BTreeSet::new(), &[]);
+    }
+
+    fn begin_round(&mut self, scope: Arc<Scope>, ctx: &mut Context<Self>) {
+        self.phase = Phase::InRound;
+        let began = self.parts.progress.now();
+        let asked = scope.topology.nodes().into_iter().filter(|node| self.parts.view.is_prompt(node));
+        let polls = join_all(asked.map(|node| self.poll(node.clone(), scope.topology.epoch())));
+        ctx.spawn(polls.into_actor(self).map(move |replies, poller, _| poller.end_round(began, scope, replies)));
+    }
+
+    fn poll(&self, node: NodeId, epoch: u64) -> impl Future<Output = Option<Reply>> + use<> {
+        let poll = PollProgress { epoch, cursor: self.parts.progress.board().cursor(&node) };
+        let report: ResponseFuture<Result<ProgressReport, LogError>> = if node == self.parts.view.local {
+            self.report(&poll)
+        } else {
+            let peer = self.peers.get(&node).cloned();
+            Box::pin(async move { ask(peer.as_ref(), poll).await })
+        };
+        async move {
+            let asked_at = Instant::now();
+            let report = timeout(POLL_TIMEOUT, report).await.ok()?.ok()?;
+            Some(Reply { node, took: asked_at.elapsed(), report })
+        }
+    }
+
+    /// Answers a poll from all shards of this node.
+    fn report(&self, poll: &PollProgress) -> ResponseFuture<Result<ProgressReport, LogError>> {
+        let process = self.parts.process;
+        let limit = CHANGES_MAX.div_ceil(self.parts.shards.len());
+        let replies = join_all(self.parts.shards.iter().enumerate().map(|(number, shard)| {
+            shard.report.send(ReportProgress { epoch: poll.epoch, seen: poll.cursor.seen_of(process, number), limit })
+        }));
+        Box::pin(async move {
+            let mut shards = Vec::new();
+            for reply in replies.await {
+                shards.push(reply.unwrap_or(Err(LinkError::Stopped.into()))?);
+            }
+            Ok(ProgressReport { process, shards })
+        })
+    }
+
+    fn end_round(&mut self, began: Duration, scope: Arc<Scope>, replies: Vec<Option<Reply>>) {
+        self.phase = Phase::BetweenRounds;
+        self.near_until.retain(|_, until| began < *until);
+        let mut reports = Vec::new();
+        for Reply { node, took, report } in replies.into_iter().flatten() {
+            if took <= NEAR_ROUND_TRIP {
+                self.near_until.insert(node.clone(), began + NEAR_FOR);
+            }
+            reports.push((node, report));
+        }
+        let view = &self.parts.view;
+        let behind = self.parts.progress.end_round(|board| {
+            board.record(began, scope, reports);
+            board.due_catch_ups(&view.local)
+        });
+        let distant =
+            self.peers.keys().filter(|node| view.is_in_other_zone(node) && !self.near_until.contains_key(*node));
+        let distant = distant.cloned().collect();
+        self.tell_shards(distant, &behind);
+    }
+
+    fn tell_shards(&mut self, distant: BTreeSet<NodeId>, behind: &[(LogId, Position)]) {
+        if distant == self.distant && behind.is_empty() {
+            return;
+        }
+        let shards = &self.parts.shards;
+        for (number, shard) in shards.iter().enumerate() {
+            let own = behind.iter().filter(|(id, _)| id.partition.shard_of(shards.len()) == number);
+            shard.polled.do_send(ProgressPolled { distant: distant.clone(), behind: own.copied().collect() });
+        }
+        self.distant = distant;
+    }
+}
+
+/// A table that is being converted is left out, because it has writes from outside its logs.
+fn scope_of(view: &View) -> Option<Arc<Scope>> {
+    if !view.keeps_reads_in_zone() {
+        return None;
+    }
+    let is_polled = |table: &&TableSchema| table.leadership().is_some_and(|leadership| leadership.conversion.is_none());
+    let with_quorums = |table: &TableSchema| (table.id, view.quorums(&table.storage_name(), None, None));
+    let tables: BTreeMap<_, _> = view.listed_tables().filter(is_polled).map(with_quorums).collect();
+    (!tables.is_empty()).then(|| Arc::new(Scope { topology: Arc::clone(&view.topology), tables }))
+}
+
+impl Actor for ProgressPoller {
+    type Context = Context<Self>;
+
+    fn started(&mut self, ctx: &mut Self::Context) {
+        ctx.set_mailbox_capacity(0);
+        ctx.run_interval(ROUND_INTERVAL, Self::tick);
+    }
+}
+
+impl Handler<PollProgress> for ProgressPoller {
+    type Result = ResponseFuture<Result<ProgressReport, LogError>>;
+
+    fn handle(&mut self, poll: PollProgress, _: &mut Self::Context) -> Self::Result {
+        self.report(&poll)
+    }
+}
+
+impl Handler<ViewChanged> for ProgressPoller {
+    type Result = ();
+
+    fn handle(&mut self, ViewChanged(view): ViewChanged, _: &mut Self::Context) {
+        self.scope = scope_of(&view);
+        self.parts.view = view;
+    }
+}
+
+impl Handler<LinksChanged<Peer>> for ProgressPoller {
+    type Result = ();
+
+    fn handle(&mut self, LinksChanged(peers): LinksChanged<Peer>, _: &mut Self::Context) {
+        self.peers = peers;
+    }
+}

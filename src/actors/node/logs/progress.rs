@@ -1,0 +1,59 @@
+//! A shard's side of the `ProgressPoller`'s rounds: it reports the logs that have changed, and acts
+//! on what its own node has found.
+
+use super::Logs;
+use crate::dynamo::leaders::freshness::ReplicaProgress;
+use crate::dynamo::leaders::log::LogId;
+use crate::dynamo::leaders::progress_journal::ShardReport;
+use crate::messages::leaders::{LogError, ProgressPolled, ReportProgress};
+
+impl Logs {
+    /// The epochs must be equal, so that both nodes agree on the replicas of every log.
+    pub(crate) fn report_progress(&mut self, asked: ReportProgress) -> Result<ShardReport, LogError> {
+        if self.topology.as_ref().map(|topology| topology.epoch()) != Some(asked.epoch) {
+            return Err(LogError::NotReady);
+        }
+        for id in self.all.take_changed(asked.limit) {
+            self.record_progress(id);
+        }
+        let mut report = self.journal.report(asked.seen, asked.limit);
+        report.has_more |= self.all.has_changed();
+        report.unfilled = self.votes.unfilled_partitions().into_iter().collect();
+        Ok(report)
+    }
+
+    fn record_progress(&mut self, id: LogId) {
+        let stores_transactions = self.tables.get(&id.table).is_some_and(|table| table.stores_transactions);
+        let is_hidden = stores_transactions || self.streams.contains_key(&id.table);
+        if is_hidden || self.live_tables.is_dropped(id.table) {
+            return self.journal.forget(id);
+        }
+        self.journal.record(id, self.progress(id));
+    }
+
+    /// Returns what the log alone says, whatever else the node has lost.
+    pub(super) fn progress(&self, id: LogId) -> ReplicaProgress {
+        let Some(log) = self.all.get(id) else { return ReplicaProgress::empty() };
+        let complete_through = log.state.complete_through().map(|applied| applied.min(log.readable));
+        ReplicaProgress { last: log.state.last(), complete_through }
+    }
+
+    pub(crate) fn follow_round(&mut self, ProgressPolled { distant, behind }: ProgressPolled) {
+        self.distant = distant;
+        for (id, expected) in behind {
+            // The partition may have moved since the round began.
+            if self.voters(id).is_some_and(|voters| voters.number(&self.local).is_some()) {
+                self.catch_up(id, expected);
+            }
+        }
+    }
+
+    /// Whether this replica learns the fate of an entry only from a distant zone.
+    pub(super) fn is_decided_far_away(&self, id: LogId) -> bool {
+        if self.distant.is_empty() {
+            return false;
+        }
+        let (Some((leader, _)), Some(voters)) = (self.appointed(id), self.voters(id)) else { return false };
+        self.distant.contains(&leader) || !voters.is_majority(|voter| !self.distant.contains(&voters.nodes()[voter]))
+    }
+}

@@ -1,0 +1,43 @@
+//! The progress of all logs, which the `ProgressPoller` records and all coordinators read.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{PoisonError, RwLock, RwLockReadGuard};
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::dynamo::leaders::progress_board::ProgressBoard;
+
+pub(crate) struct SharedProgress {
+    board: RwLock<ProgressBoard>,
+    /// Every read checks this first, and so takes the lock only once for each log and round.
+    rounds: AtomicUsize,
+    began: Instant,
+}
+
+impl SharedProgress {
+    pub(crate) fn new() -> Self {
+        Self { board: RwLock::default(), rounds: AtomicUsize::new(0), began: Instant::now() }
+    }
+
+    /// Returns the time on the clock of the polls.
+    pub(crate) fn now(&self) -> Duration {
+        self.began.elapsed()
+    }
+
+    /// Returns how many rounds have ended.
+    pub(crate) fn rounds(&self) -> usize {
+        self.rounds.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn board(&self) -> RwLockReadGuard<'_, ProgressBoard> {
+        self.board.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn end_round<T>(&self, record: impl FnOnce(&mut ProgressBoard) -> T) -> T {
+        let mut board = self.board.write().unwrap_or_else(PoisonError::into_inner);
+        let outcome = record(&mut board);
+        self.rounds.fetch_add(1, Ordering::Release);
+        outcome
+    }
+}
