@@ -110,6 +110,17 @@ impl Electorate {
         self.voters.iter().chain(&self.learners).copied()
     }
 
+    /// Returns the electorate that a change would lead to.
+    pub(crate) fn after(&self, MemberChange { member, rank }: MemberChange) -> Self {
+        let changed = |ids: &[u64], their_rank: Rank| {
+            let mut ids: Vec<u64> = ids.iter().copied().filter(|id| *id != member).collect();
+            ids.extend((rank == their_rank).then_some(member));
+            ids.sort_unstable();
+            ids
+        };
+        Self { voters: changed(&self.voters, Rank::Voter), learners: changed(&self.learners, Rank::Learner) }
+    }
+
     pub(super) fn to_raft(&self) -> eraftpb::ConfState {
         eraftpb::ConfState::from((self.voters.clone(), self.learners.clone()))
     }

@@ -19,19 +19,22 @@
 //! The crate panics when it is used against its rules. `group` keeps those rules when a disk is
 //! slow or full, and `sound` filters out malformed messages.
 
+mod candidate;
 mod forms;
 mod group;
 mod inquiry;
 mod memory_log;
 mod recovery;
 mod sound;
+mod spread;
 mod voters;
 
+pub use candidate::Candidate;
 pub use forms::{Content, Electorate, Entry, HardState, Kind, MemberChange, Message, Rank, Snapshot};
 pub use group::{Change, Effect, LogGroup, LogRole, ProposeRefusal, StepRefusal, Stored};
 pub use recovery::{LEAP, Majority, VoterState, may_begin_anew};
-pub(crate) use voters::demotion;
-pub use voters::{Candidate, VOTERS_MAX, next_change};
+pub use voters::{VOTERS_MAX, next_change};
+pub(crate) use voters::{demotion, settled_voters};
 
 #[cfg(test)]
 mod tests;

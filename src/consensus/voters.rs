@@ -3,21 +3,12 @@
 
 use std::collections::BTreeMap;
 
+use super::candidate::Candidate;
 use super::forms::{Electorate, MemberChange, Rank};
+use super::spread::Spread;
 
 /// More voters than this make every decision slower and hardly safer.
 pub const VOTERS_MAX: usize = 5;
-
-/// What is known of a member of the cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Candidate {
-    /// The member is reachable, or was recently.
-    pub is_there: bool,
-    /// The member has all committed entries.
-    pub has_caught_up: bool,
-    /// The member is not about to leave.
-    pub stays: bool,
-}
 
 /// Returns the next change of the electorate, or `None` if none is needed or no member can be
 /// promoted now. `members` holds the cluster's members by their ids in the log.
@@ -27,6 +18,8 @@ pub struct Candidate {
 /// 3. While too few voters are reachable, a reachable learner that has caught up is promoted.
 /// 4. If there are then too many voters, an absent one is demoted, or else any but the leader.
 ///    A majority of the rest must have caught up, because a node may have died a moment ago.
+///
+/// If the votes can be spread over zones, `spread` takes the place of the last two steps.
 ///
 /// A leaving member counts as absent and fills no voter's seat. So it has lost its vote by the time
 /// it leaves. A leader that is about to leave hands the lead to another member first.
@@ -39,6 +32,10 @@ pub fn next_change(electorate: &Electorate, members: &BTreeMap<u64, Candidate>, 
     }
     if let Some(new) = members.keys().copied().find(|member| electorate.rank(*member) == Rank::None) {
         return change(new, Rank::Learner);
+    }
+    let spread = Spread { electorate, members, leader };
+    if let Some(target) = spread.target() {
+        return spread.step_toward(&target);
     }
     let stays = |member: &u64| members.get(member).is_none_or(|known| known.stays);
     let is_there =
@@ -82,6 +79,17 @@ pub(crate) fn demotion(
     Some(MemberChange { member: followers.find(leaves_a_majority)?, rank: Rank::Learner })
 }
 
+/// Returns the indexes of members that could end up as the voters, if all are up. `zones` has the
+/// zone of each member.
+pub(crate) fn settled_voters(zones: &[usize]) -> Vec<usize> {
+    let members: BTreeMap<u64, Candidate> = (0..).zip(zones.iter().copied().map(Candidate::healthy)).collect();
+    let mut electorate = Electorate { voters: vec![0], learners: members.keys().copied().skip(1).collect() };
+    while let Some(change) = next_change(&electorate, &members, 0) {
+        electorate = electorate.after(change);
+    }
+    electorate.voters.into_iter().map(|id| id as usize).collect()
+}
+
 /// An even number of voters tolerates no more failures than one voter fewer. Two are still better
 /// than one, because then one lost disk loses no committed entry.
 fn wanted_voters(members: usize) -> usize {
@@ -100,16 +108,8 @@ mod tests {
     /// Applies changes until none is left. Panics if that takes too many.
     fn settle(electorate: &mut Electorate, members: &BTreeMap<u64, Candidate>, leader: u64) -> usize {
         for step in 0..200 {
-            let Some(MemberChange { member, rank }) = next_change(electorate, members, leader) else { return step };
-            electorate.voters.retain(|known| *known != member);
-            electorate.learners.retain(|known| *known != member);
-            match rank {
-                Rank::Voter => electorate.voters.push(member),
-                Rank::Learner => electorate.learners.push(member),
-                Rank::None => {}
-            }
-            electorate.voters.sort_unstable();
-            electorate.learners.sort_unstable();
+            let Some(change) = next_change(electorate, members, leader) else { return step };
+            *electorate = electorate.after(change);
             assert!(electorate.voters.contains(&leader), "the leader stays a voter");
         }
         panic!("it does not settle: {electorate:?} {members:?}");
@@ -122,7 +122,7 @@ mod tests {
             voters in prop::collection::btree_set(0_u64..15, 1..8),
             learners in prop::collection::btree_set(0_u64..15, 0..8),
         ) {
-            let candidate = |(is_there, stays): &(bool, bool)| Candidate { is_there: *is_there, has_caught_up: true, stays: *stays };
+            let candidate = |(is_there, stays): &(bool, bool)| Candidate { is_there: *is_there, stays: *stays, ..Candidate::healthy(0) };
             let members: BTreeMap<u64, Candidate> = (1..).zip(there.iter().map(candidate)).collect();
             let leader = *voters.iter().find(|voter| members.contains_key(voter)).unwrap_or(&1);
             let voters = voters.into_iter().chain([leader]).collect::<std::collections::BTreeSet<_>>();
@@ -147,7 +147,7 @@ mod tests {
 
     #[test]
     fn a_learner_that_has_not_caught_up_is_not_promoted() {
-        let slow = Candidate { is_there: true, has_caught_up: false, stays: true };
+        let slow = Candidate { has_caught_up: false, ..Candidate::healthy(0) };
         let members = BTreeMap::from([(1, Candidate { has_caught_up: true, ..slow }), (2, slow)]);
         let electorate = Electorate { voters: vec![1], learners: vec![2] };
         assert_eq!(next_change(&electorate, &members, 1), None);
@@ -155,7 +155,7 @@ mod tests {
 
     #[test]
     fn of_two_leaving_voters_the_dead_one_is_demoted_first() {
-        let leaving = |has_caught_up| Candidate { is_there: true, has_caught_up, stays: false };
+        let leaving = |has_caught_up| Candidate { has_caught_up, stays: false, ..Candidate::healthy(0) };
         let members =
             BTreeMap::from([(1, Candidate { stays: true, ..leaving(true) }), (2, leaving(true)), (3, leaving(false))]);
         let electorate = Electorate { voters: vec![1, 2, 3], learners: Vec::new() };

@@ -10,6 +10,7 @@ mod catch_up;
 pub(super) mod change_metadata;
 mod confirm;
 mod contacts;
+mod electorate;
 mod home;
 mod in_force;
 mod log_lines;
@@ -40,14 +41,11 @@ use crate::actors::metadata_log::change_metadata::{Leader, Proposer, change_meta
 use crate::actors::metadata_log::confirm::Confirmations;
 use crate::actors::metadata_log::contacts::Contacts;
 use crate::actors::metadata_log::in_force::InForce;
-use crate::actors::metadata_log::log_lines::{log_command, log_leader, log_voter_change};
+use crate::actors::metadata_log::log_lines::{log_command, log_leader};
 use crate::actors::metadata_log::log_on_disk::{LoadedLog, LogOnDisk, LogWritten, by_number};
 use crate::actors::metadata_log::log_recipients::LogRecipients;
 use crate::actors::metadata_log::roll_call::RollCall;
-use crate::consensus::{
-    Candidate, Effect, Kind, LogGroup, LogRole, Message as LogMessage, ProposeRefusal, Rank, StepRefusal, demotion,
-    next_change,
-};
+use crate::consensus::{Effect, Kind, LogGroup, LogRole, Message as LogMessage, ProposeRefusal, Rank, StepRefusal};
 use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::messages::LinkError;
@@ -61,7 +59,7 @@ use crate::messages::metadata::{
 use crate::messages::ring::ChangeRing;
 use crate::messages::storage::StorageFailed;
 use crate::messages::together::{Answers, Together};
-use crate::metadata::{Command, CommandError, Enrolled, Metadata, RingChange, next_log_id};
+use crate::metadata::{Command, CommandError, Metadata, RingChange, next_log_id};
 use crate::metrics::Metrics;
 use crate::storage::{Committer, ReadError, Space, Storage};
 
@@ -366,6 +364,7 @@ impl MetadataLog {
         }
         self.tick_roll_call(ctx);
         self.raise_feature_level();
+        self.finish_change_of_voters();
         self.disk.write_next();
         let now = Instant::now();
         for (_, overdue) in self.waiting.extract_if(.., |_, waiting| waiting.until <= now) {
@@ -419,26 +418,6 @@ impl MetadataLog {
         let enrol = EnrolLog { from: self.view.local.clone(), log_id };
         for peer in self.peers.values() {
             peer.enrol.do_send(Together { requests: vec![enrol.clone()], answers: Answers::ignored() });
-        }
-    }
-
-    fn care_for_voters(&mut self) {
-        let is_there = |node: &NodeId| self.away.get(node).is_none_or(|since| since.elapsed() < ABSENCE_MAX);
-        let candidate = |(node, member): (&NodeId, &Enrolled)| {
-            let has_caught_up = self.group.has_caught_up(member.log_id);
-            let stays = self.metadata.topology().ring().member(node).is_some();
-            (member.log_id, Candidate { is_there: is_there(node), has_caught_up, stays })
-        };
-        let members: BTreeMap<u64, Candidate> = self.metadata.members().iter().map(candidate).collect();
-        // A member that owns nothing holds up the next change, so it goes even without a successor.
-        let leavers = self.metadata.members().iter().filter(|(node, _)| self.metadata.is_leaving(node));
-        let leavers: Vec<u64> = leavers.map(|(_, member)| member.log_id).collect();
-        let electorate = self.group.electorate();
-        let next = next_change(electorate, &members, self.group.id());
-        if let Some(change) = next.or_else(|| demotion(electorate, &members, self.group.id(), &leavers))
-            && self.group.propose_change(change).is_ok()
-        {
-            log_voter_change(self.node_of(change.member), change);
         }
     }
 

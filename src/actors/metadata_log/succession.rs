@@ -46,7 +46,7 @@ impl MetadataLog {
         reached.count() > members.count() / 2
     }
 
-    fn is_answering(&self, node: &NodeId) -> bool {
+    pub(super) fn is_answering(&self, node: &NodeId) -> bool {
         self.view.reachable.contains(node) && !self.silent.contains(node)
     }
 

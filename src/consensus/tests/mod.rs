@@ -3,3 +3,4 @@
 mod group;
 mod inquiry;
 mod process;
+mod spread;

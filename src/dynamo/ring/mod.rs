@@ -312,7 +312,7 @@ fn all_walks(members: &[Member], owners: &[u16]) -> (Vec<u16>, usize) {
 }
 
 /// The zone of each member as a number from 0; a member without a zone is a zone of its own.
-pub(super) fn zone_numbers(members: &[Member]) -> Vec<usize> {
+pub(crate) fn zone_numbers(members: &[Member]) -> Vec<usize> {
     let mut numbers = BTreeMap::new();
     let mut next = 0..members.len();
     members
