@@ -71,6 +71,20 @@ groups:
         annotations:
           summary: "a link between two nodes is far slower than the others, is down, or keeps failing"
           action: "slipring-admin links names it; check the network between its ends"
+      - alert: SlipringZoneRisk
+        expr: max by (job) (slipring_warnings{code="zone_risk"}) > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "the cluster would not survive the loss of one of its zones"
+          action: "slipring-admin status names the zone and the remedy (docs/operate/sites.md)"
+      - alert: SlipringZoneSetting
+        expr: max by (job, code) (slipring_warnings{code=~"zone_changed|zone_missing"}) > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "a member has no zone, or its node.zone is not the zone that it joined with"
+          action: "slipring-admin status names the node and the remedy (docs/operate/sites.md)"
       - alert: SlipringClockWrong
         expr: max by (node) (slipring_clock_wrong) == 1
         for: 5m

@@ -9,17 +9,20 @@ use std::time::Duration;
 
 use actix::{Actor, AsyncContext, Context, Handler, Recipient, ResponseFuture};
 use tokio::time::Instant;
+use tracing::warn;
 
 use super::cluster_time::ClusterTime;
+use super::survival::changed_zone;
 use super::warnings::{Observations, Refusals};
 use crate::actors::backup::blocking::Blocking;
 use crate::actors::bridge::peer_register::PeerRegister;
 use crate::actors::disk_usage::DiskUsage;
 use crate::dynamo::replicas::copies::Quorum;
+use crate::dynamo::survival::Survival;
 use crate::memory::Memory;
 use crate::messages::admin::{AdminError, DescribeHints, DescribeStatus, ReadMetrics, Status};
-use crate::messages::cluster::ReadView;
-use crate::messages::health::{DescribeHealth, HealthReport, MemoryReport};
+use crate::messages::cluster::{ReadView, View};
+use crate::messages::health::{DescribeHealth, DescribeSurvival, HealthReport, MemoryReport};
 use crate::messages::hints::CountHints;
 use crate::messages::load::DescribeImbalance;
 use crate::messages::metadata::DescribeMetadata;
@@ -74,6 +77,8 @@ pub struct AdminSession {
     started: Instant,
     /// The totals at each refresh of the last minute, and at the one before.
     refusals: VecDeque<Refusals>,
+    /// `node.zone`.
+    zone: Option<String>,
 }
 
 impl AdminSession {
@@ -84,7 +89,16 @@ impl AdminSession {
             parts,
             started: Instant::now(),
             refusals: [Refusals::default()].into(),
+            zone: None,
         }
+    }
+
+    /// Sets the configured zone, and logs a warning if the cluster has recorded another one.
+    pub(crate) fn in_zone(self, zone: Option<&str>, view: &View) -> Self {
+        if let Some(warning) = changed_zone(view, zone) {
+            warn!("{}", warning.message);
+        }
+        Self { zone: zone.map(str::to_owned), ..self }
     }
 
     fn memory(&self) -> MemoryReport {
@@ -102,6 +116,7 @@ impl AdminSession {
     fn observe(&self) -> impl Future<Output = Result<Observations, AdminError>> + use<> {
         let parts = self.parts.clone();
         let usage = self.usage.clone().read();
+        let zone = self.zone.clone();
         let now = self.total_refusals();
         let before = self.refusals.back().unwrap_or(&now);
         let last_minute =
@@ -119,6 +134,7 @@ impl AdminSession {
                 doubles: parts.register.doubles(),
                 clocks: parts.time.errors(),
                 last_minute,
+                zone,
                 rolled_back: parts.register.rolled_back_peers(),
                 now_ms: parts.time.wall()(),
             })
@@ -176,7 +192,20 @@ impl Handler<DescribeHealth> for AdminSession {
             metrics.triggers.refresh_gauges(&observed.view.local, observed.now_ms);
             let warnings = observed.warnings(&metrics);
             metrics.health.show(&warnings);
+            metrics.health.show_survival(&observed.outlook().survival());
             Ok(HealthReport { warnings, memory })
+        })
+    }
+}
+
+impl Handler<DescribeSurvival> for AdminSession {
+    type Result = ResponseFuture<Result<Survival, AdminError>>;
+
+    fn handle(&mut self, DescribeSurvival { unfit }: DescribeSurvival, _: &mut Self::Context) -> Self::Result {
+        let observed = self.observe();
+        Box::pin(async move {
+            let observed = observed.await?;
+            Ok(observed.outlook().without(&unfit).survival())
         })
     }
 }

@@ -34,6 +34,7 @@ pub mod sequencer;
 pub(crate) mod shared_progress;
 pub(crate) mod statement_relay;
 mod streams;
+mod survival;
 pub mod tombstones;
 pub mod transactions;
 pub mod unfilled;

@@ -1,9 +1,10 @@
 //! Derives a node's warnings from what its actors report.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::health::sickness;
+use super::survival::{Outlook, changed_zone};
 use crate::calendar::{millis, utc};
 use crate::dynamo::failure_detection::lives::Double;
 use crate::dynamo::load::Balance;
@@ -11,6 +12,7 @@ use crate::dynamo::node_id::NodeId;
 use crate::dynamo::replicas::copies::Quorums;
 use crate::dynamo::ring::preference_list::replicas_of;
 use crate::dynamo::ring::topology::Phase;
+use crate::dynamo::ring::zone_numbers;
 use crate::dynamo::versions::wall_clocks::ClockError;
 use crate::item::TableSchema;
 use crate::messages::admin::HintsRow;
@@ -37,6 +39,8 @@ pub(super) struct Observations {
     /// The members that this node refuses, because their disks are older copies.
     pub(super) rolled_back: Vec<NodeId>,
     pub(super) now_ms: u64,
+    /// `node.zone`.
+    pub(super) zone: Option<String>,
 }
 
 /// How much a node has turned away.
@@ -47,6 +51,10 @@ pub(super) struct Refusals {
 }
 
 impl Observations {
+    pub(super) fn outlook(&self) -> Outlook<'_> {
+        Outlook::now(&self.view, &self.metadata.voters)
+    }
+
     pub(super) fn warnings(&self, metrics: &Metrics) -> Vec<Warning> {
         let view = &*self.view;
         let restoring = view.tables.iter().filter(|table| table.settings.later.is_restoring);
@@ -62,6 +70,8 @@ impl Observations {
         all.extend(coded(WarningCode::Restoring, restoring.map(warning_of_restore)));
         all.extend(coded(WarningCode::Converting, warning_of_conversions(view)));
         all.extend(warnings_of_ring(view));
+        all.extend(self.outlook().warnings());
+        all.extend(changed_zone(view, self.zone.as_deref()));
         if self.usage.refuses_puts {
             all.push(
                 WarningCode::DiskFull.says("the disk is full: writes are refused until there is space, reads go on"),
@@ -93,12 +103,24 @@ fn coded(code: WarningCode, messages: impl IntoIterator<Item = String>) -> impl 
 pub(crate) fn isolation(view: &View) -> Option<Warning> {
     let reachable = view.reachable.len();
     let members = view.members.iter().filter(|known| !view.topology.is_lost(&known.member.id)).count();
-    if reachable > members / 2 {
+    if reachable > members / 2 && !misses_most_zones(view) {
         return None;
     }
     let [reads, writes] = unserved(view, view.quorum.into(), view.sloppy && !view.has_leader_tables());
     let message = format!("this node reaches only {reachable} of {members} members, so /health answers 503");
     (reads.max(writes) > view.ring().partitions() as usize / 2).then(|| WarningCode::Isolated.says(message))
+}
+
+/// A zone that is cut off has one replica of each partition, even if it has most of the members.
+fn misses_most_zones(view: &View) -> bool {
+    let members = view.ring().members();
+    if members.iter().all(|member| member.zone.is_none()) {
+        return false;
+    }
+    let zones = zone_numbers(members);
+    let reached = members.iter().zip(&zones).filter(|(member, _)| view.reachable.contains(&member.id));
+    let reached: BTreeSet<usize> = reached.map(|(_, zone)| *zone).collect();
+    2 * reached.len() < BTreeSet::from_iter(zones).len()
 }
 
 fn warning_of_members(view: &View) -> Option<String> {

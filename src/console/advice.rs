@@ -50,6 +50,7 @@ pub(super) fn remedies(code: WarningCode) -> Vec<Remedy> {
         Code::RepairPaused => Remedy::Run { label: "Resume repair", command: "repair resume" },
         Code::Imbalance => open("Load", "load"),
         Code::AwaitingRecovery | Code::RolledBack | Code::NodeSick => open("Nodes", "nodes"),
+        Code::ZoneRisk | Code::ZoneChanged | Code::ZoneMissing => open("Nodes", "nodes"),
         Code::LinkSick => open("Links", "nodes#links"),
         Code::Backups | Code::WritesLost => open("Backups", "backups"),
         Code::StreamStuck | Code::StreamGap | Code::TriggerStuck | Code::TriggerGap => open("Tables", "tables"),

@@ -22,6 +22,7 @@ pub mod record_key;
 pub mod replicas;
 pub mod ring;
 pub(crate) mod streams;
+pub mod survival;
 pub mod timelines;
 pub mod tombstones;
 pub(crate) mod triggers;

@@ -5,7 +5,9 @@ use actix::Message;
 use serde::{Deserialize, Serialize};
 
 use super::admin::{AdminError, BACKUP_WARNING, DISK_WARNING, TLS_WARNING};
+use super::metadata::ChangeError;
 use crate::dynamo::node_id::NodeId;
+use crate::dynamo::survival::Survival;
 
 /// Requests the node's warnings and its use of memory.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
@@ -38,6 +40,30 @@ pub struct Sickness {
     pub reason: String,
     /// Whether other nodes lead the node's partitions.
     pub is_shed: bool,
+}
+
+/// Requests what the cluster survives now, as this node sees it.
+#[derive(Clone, Debug, Default, PartialEq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<Survival, AdminError>")]
+#[non_exhaustive]
+pub struct DescribeSurvival {
+    /// Nodes that count as down although they answer, because they refuse reads or writes.
+    pub unfit: Vec<NodeId>,
+}
+
+/// Requests what the cluster would survive after a commit of the staged changes.
+#[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<PlannedSurvival, ChangeError>")]
+pub struct DescribePlannedSurvival;
+
+/// What the present and the planned members survive while all of them are up.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct PlannedSurvival {
+    pub before: Survival,
+    pub after: Survival,
+    /// The warnings about zones that `status` would show afterwards.
+    pub warnings: Vec<Warning>,
 }
 
 /// Something that an operator should look at.
@@ -126,6 +152,9 @@ codes! {
     TriggerGap = "trigger_gap",
     NodeSick = "node_sick",
     LinkSick = "link_sick",
+    ZoneRisk = "zone_risk",
+    ZoneChanged = "zone_changed",
+    ZoneMissing = "zone_missing",
     #[serde(other)]
     Other = "other",
 }
@@ -152,6 +181,7 @@ impl WarningCode {
                 | Self::TriggerFile
                 | Self::TriggerStuck
                 | Self::TriggerGap
+                | Self::ZoneChanged
         )
     }
 

@@ -313,4 +313,8 @@ operations! {
     ChangeHome = 175 for Admin, crate::messages::home::ChangeHome => (), crate::messages::home::HomeError;
     /// Describe those zones, and where the leaders are.
     DescribeHome = 176 for Admin, crate::messages::home::DescribeHome => crate::messages::home::HomeDescription, admin::AdminError;
+    /// Describe the losses that the cluster survives.
+    DescribeSurvival = 180 for Admin, health::DescribeSurvival => crate::dynamo::survival::Survival, admin::AdminError;
+    /// Describe the losses that the cluster would survive after the staged changes.
+    DescribePlannedSurvival = 181 for Admin, health::DescribePlannedSurvival => health::PlannedSurvival, metadata::ChangeError;
 }

@@ -5,8 +5,8 @@ use std::path::Path;
 
 use bytes::BytesMut;
 use slipring::messages::{
-    admin, archive, backup, balancing, client, counts, detection, garbage, hints, home, index, leaders, lives, load,
-    metadata, modify, repair, replica, ring, transaction, vectors,
+    admin, archive, backup, balancing, client, counts, detection, garbage, health, hints, home, index, leaders, lives,
+    load, metadata, modify, repair, replica, ring, transaction, vectors,
 };
 use slipring::wire::frame::{Frame, FrameKind, count_frames, decode};
 use slipring::wire::operation::BridgeRequest;
@@ -80,6 +80,8 @@ const DECODERS: &[(u16, Decode)] = decoders![
     lives::ReadLives,
     ring::ChangeRing,
     ring::DescribePlan,
+    health::DescribeSurvival,
+    health::DescribePlannedSurvival,
     ring::CommitPlan,
     ring::DescribeTasks,
     balancing::Rebalance,

@@ -207,7 +207,7 @@ pub fn start_control(
         ring,
         detector,
         handoff,
-        admin: admin.start(),
+        admin: admin.in_zone(blueprint.local.member.member.zone.as_deref(), view).start(),
         repair,
         garbage,
         indexer,

@@ -25,7 +25,7 @@ use crate::messages::console::ReadJob;
 use crate::messages::counts::{CountItems, ReadCounts};
 use crate::messages::detection::{DescribeLinks, Gossip, ShareVitals};
 use crate::messages::garbage::{CollectTombstones, DescribeTombstones, ProbeTombstones};
-use crate::messages::health::{DescribeHealth, DescribeSickness};
+use crate::messages::health::{DescribeHealth, DescribePlannedSurvival, DescribeSickness, DescribeSurvival};
 use crate::messages::hints::HintedPartitions;
 use crate::messages::history::ReadHistory;
 use crate::messages::home::{ChangeHome, DescribeHome};
@@ -115,6 +115,7 @@ pub(super) fn routes(
         .each::<RunStatement>(statements.clone())
         .each::<DescribeStatus>(admin.clone())
         .each::<DescribeHealth>(admin.clone())
+        .each::<DescribeSurvival>(admin.clone())
         .each::<DescribeTriggers>(admin.clone())
         .each::<ReadHistory>(control.history.clone())
         .each::<ReadJob>(control.jobs.clone())
@@ -140,6 +141,7 @@ pub(super) fn routes(
         .each::<ChangeRing>(log.clone())
         .each::<StageNode>(planner.clone())
         .each::<DescribePlan>(planner.clone())
+        .each::<DescribePlannedSurvival>(planner.clone())
         .each::<CommitPlan>(planner.clone())
         .each::<DescribeTasks>(transfer.clone());
     debug_assert!(routes.missing().is_empty(), "operations without a receiver: {:?}", routes.missing());

@@ -5,6 +5,7 @@
 //! `metadata` determines what may be staged and who will own what. If it dies, so does the process.
 //! Staged changes are in the log.
 
+use std::cell::OnceCell;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -20,16 +21,18 @@ use tracing::info;
 use super::founding::{LocalIdentity, ask_node};
 use crate::actors::backup::blocking::Blocking;
 use crate::actors::disk_usage::DiskUsage;
+use crate::actors::survival::after_plan;
 use crate::dynamo::census::Count;
 use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::messages::cluster::ClusterIdentity;
 use crate::messages::counts::CountStoredItems;
+use crate::messages::health::{DescribePlannedSurvival, PlannedSurvival};
 use crate::messages::metadata::{ChangeError, MetadataChanged};
 use crate::messages::ring::{
     ChangeRing, CommitPlan, DescribePlan, NEWCOMER_PATIENCE, PlanDescription, PlannedNode, StageError, StageNode,
 };
-use crate::metadata::{Enrolled, Metadata, Plan, RingChange, StagedChange};
+use crate::metadata::{CommandError, Enrolled, Metadata, Plan, RingChange, StagedChange};
 use crate::storage::Storage;
 use crate::wire::handshake::Secret;
 use crate::wire::transport::Connector;
@@ -57,6 +60,8 @@ pub struct PlannerParts {
 pub struct Planner {
     parts: Rc<PlannerParts>,
     metadata: Option<Arc<Metadata>>,
+    /// The plan for this metadata. It is kept because claiming a large ring takes seconds.
+    plan: OnceCell<Result<(Plan, RingChange), CommandError>>,
     usage: DiskUsage,
     shards: Vec<Recipient<CountStoredItems>>,
     records_per_s: u64,
@@ -68,7 +73,15 @@ impl Planner {
     pub fn new(parts: PlannerParts) -> Self {
         let rng = StdRng::seed_from_u64(parts.seed);
         let usage = DiskUsage::of(&parts.storage, parts.aside);
-        Self { parts: Rc::new(parts), metadata: None, usage, shards: Vec::new(), records_per_s: 1, rng }
+        Self {
+            parts: Rc::new(parts),
+            metadata: None,
+            plan: OnceCell::new(),
+            usage,
+            shards: Vec::new(),
+            records_per_s: 1,
+            rng,
+        }
     }
 
     /// Lets the estimates also count the items, whose rate limits a move of small ones.
@@ -85,7 +98,7 @@ impl Planner {
 
     fn plan(&self) -> Result<(Plan, RingChange), ChangeError> {
         let metadata = self.metadata.as_ref().ok_or(ChangeError::NoLeader)?;
-        Ok(metadata.plan()?)
+        Ok(self.plan.get_or_init(|| metadata.plan()).clone()?)
     }
 
     fn describe(&self, stored: Count) -> Result<PlanDescription, ChangeError> {
@@ -168,6 +181,7 @@ impl Handler<MetadataChanged> for Planner {
 
     fn handle(&mut self, MetadataChanged(metadata): MetadataChanged, _: &mut Self::Context) {
         self.metadata = Some(metadata);
+        self.plan = OnceCell::new();
     }
 }
 
@@ -196,6 +210,16 @@ impl Handler<DescribePlan> for Planner {
 
     fn handle(&mut self, _: DescribePlan, _: &mut Self::Context) -> Self::Result {
         Box::pin(self.stored().into_actor(self).map(|stored, planner, _| planner.describe(stored)))
+    }
+}
+
+impl Handler<DescribePlannedSurvival> for Planner {
+    type Result = Result<PlannedSurvival, ChangeError>;
+
+    fn handle(&mut self, _: DescribePlannedSurvival, _: &mut Self::Context) -> Self::Result {
+        let metadata = self.metadata.as_ref().ok_or(ChangeError::NoLeader)?;
+        let (plan, _) = self.plan()?;
+        Ok(after_plan(metadata, plan.ring))
     }
 }
 

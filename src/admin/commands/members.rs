@@ -9,12 +9,13 @@ use crate::admin::cli::usage::UsageError;
 use crate::admin::connection::session::Session;
 use crate::admin::failure::Failure;
 use crate::admin::view::loss::LossView;
-use crate::admin::view::plan::{NothingStagedView, PlanView};
+use crate::admin::view::plan::{NothingStagedView, PlanView, PlannedSurvivalView};
 use crate::admin::view::rebalance::RebalanceView;
 use crate::admin::view::recovery::RecoveryView;
 use crate::dynamo::node_id::NodeId;
 use crate::messages::admin::{DescribeNodes, DescribeStatus, NodeRow};
 use crate::messages::balancing::{Rebalance, Verdict};
+use crate::messages::health::DescribePlannedSurvival;
 use crate::messages::metadata::RecoverMetadata;
 use crate::messages::ring::{ChangeRing, CommitPlan, DescribePlan, StageNode};
 use crate::metadata::{RingChange, StagedChange};
@@ -65,8 +66,18 @@ async fn stage(session: &Session, change: StagedChange, format: Format) -> Resul
 async fn plan(session: &Session, format: Format) -> Result<Answer, Failure> {
     let plan = session.link.send(&DescribePlan).await?;
     let loss = warnings_of_loss(session, &plan.staged).await?;
-    let answer = loss.into_iter().fold(Answer::of(&PlanView::from(plan), format), Answer::note);
+    let survives = planned_survival(session).await?;
+    let answer = loss.into_iter().fold(Answer::of(&PlanView { survives, ..plan.into() }, format), Answer::note);
     Ok(answer.note("nothing moves yet: `cluster commit` does this, `cluster abort` forgets it"))
+}
+
+async fn planned_survival(session: &Session) -> Result<Option<PlannedSurvivalView>, Failure> {
+    let status = session.link.ask(&DescribeStatus).await?;
+    if !status.knows_survival() {
+        return Ok(None);
+    }
+    let planned = session.link.ask_if_known(&DescribePlannedSurvival).await?;
+    Ok(planned.map(PlannedSurvivalView::from))
 }
 
 /// Warns of the acknowledged writes that may be lost with the dead nodes of a plan.
@@ -119,8 +130,9 @@ async fn rebalance(session: &Session, format: Format) -> Result<Answer, Failure>
 async fn commit(session: &Session, format: Format) -> Result<Answer, Failure> {
     let plan = session.link.send(&DescribePlan).await?;
     let loss = warnings_of_loss(session, &plan.staged).await?;
+    let survives = planned_survival(session).await?;
     session.link.change(&CommitPlan { planned_at: plan.planned_at }).await?;
-    let answer = loss.into_iter().fold(Answer::of(&PlanView::from(plan), format), Answer::note);
+    let answer = loss.into_iter().fold(Answer::of(&PlanView { survives, ..plan.into() }, format), Answer::note);
     Ok(answer.note("partitions begin to move: `watch 2 tasks` shows how far they are"))
 }
 

@@ -10,9 +10,11 @@ use crate::admin::failure::Failure;
 use crate::admin::view::metrics::MetricsView;
 use crate::admin::view::sickness::SicknessView;
 use crate::admin::view::status::{DiskRow, StatusView, clocks, conversion_advice};
+use crate::admin::view::survival::SurvivalView;
 use crate::admin::view::triggers::{MemberTriggers, TriggersView};
+use crate::dynamo::node_id::NodeId;
 use crate::messages::admin::{DescribeNodes, DescribeStatus, NodeRow, ReadMetrics, Status};
-use crate::messages::health::{DescribeHealth, DescribeSickness, HealthReport, Warning, WarningCode};
+use crate::messages::health::{DescribeHealth, DescribeSickness, DescribeSurvival, HealthReport, Warning, WarningCode};
 use crate::messages::metadata::DescribeMetadata;
 use crate::messages::repair::{DescribeRepair, RefillStatus};
 
@@ -60,12 +62,34 @@ pub(crate) async fn view(session: &Session) -> Result<StatusView, Failure> {
     let has_answered = |row: &NodeRow| disks.iter().any(|disk| disk.node == row.name.as_str());
     let responsive = nodes.iter().filter(|row| has_answered(row) || !is_sick(row));
     let refills = join_all(responsive.map(|row| refill_of(session, row))).await;
-    problems.extend(refills.into_iter().flatten().map(|message| WarningCode::Refilling.says(message)));
+    let (mut unfit, refills): (Vec<NodeId>, Vec<String>) = refills.into_iter().flatten().unzip();
+    let is_full = |node: &NodeId| disks.iter().any(|disk| disk.read_only && disk.node == node.as_str());
+    unfit.extend(nodes.iter().map(|row| row.name.clone()).filter(is_full));
+    let survives = survival(session, &status, unfit).await?;
+    problems.extend(refills.into_iter().map(|message| WarningCode::Refilling.says(message)));
     let voters = session.link.ask(&DescribeMetadata).await?.voters.len();
     problems.extend(too_few_voters(status.members, voters).map(|message| WarningCode::TooFewVoters.says(message)));
     let warnings = problems.iter().map(|warning| warning.message.clone()).collect();
     let advice = conversion_advice(&session.tables().await?);
-    Ok(StatusView { clocks: clocks(&metrics), disks, advice, warnings, problems, sick, memory, ..status.into() })
+    Ok(StatusView {
+        clocks: clocks(&metrics),
+        disks,
+        advice,
+        warnings,
+        problems,
+        sick,
+        memory,
+        survives,
+        ..status.into()
+    })
+}
+
+async fn survival(session: &Session, status: &Status, unfit: Vec<NodeId>) -> Result<Option<SurvivalView>, Failure> {
+    if !status.knows_survival() {
+        return Ok(None);
+    }
+    let survival = session.link.ask_if_known(&DescribeSurvival { unfit }).await?;
+    Ok(survival.map(SurvivalView::from))
 }
 
 /// Fetches the sick nodes and links. A node of an earlier version knows of none.
@@ -102,19 +126,20 @@ fn too_few_voters(members: u32, voters: usize) -> Option<String> {
     })
 }
 
-/// Returns a warning if the member is being refilled, because stopping another node would then stop
-/// reads.
-async fn refill_of(session: &Session, row: &NodeRow) -> Option<String> {
+/// Returns the member and a warning if it is being refilled, because stopping another node would
+/// then stop reads.
+async fn refill_of(session: &Session, row: &NodeRow) -> Option<(NodeId, String)> {
     let RefillStatus { partitions_left, waits_for } = session.ask_member(row, &DescribeRepair).await?.refill?;
     let names: Vec<String> = waits_for.iter().map(ToString::to_string).collect();
     let advice = match names.is_empty() {
         true => "stop no other node until it has fetched them".to_owned(),
         false => format!("it waits for {}, which must come back or be replaced", names.join(", ")),
     };
-    Some(format!(
+    let warning = format!(
         "{} has lost its disk or its last writes, and answers no reads of {partitions_left} partition(s): {advice}",
         row.name
-    ))
+    );
+    Some((row.name.clone(), warning))
 }
 
 fn disk(status: &Status) -> DiskRow {

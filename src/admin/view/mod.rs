@@ -24,6 +24,7 @@ pub(crate) mod security;
 pub mod sickness;
 pub mod status;
 pub(crate) mod stream;
+pub mod survival;
 pub(crate) mod sync;
 pub mod table;
 pub mod tasks;

@@ -2,9 +2,11 @@
 
 use serde::Serialize;
 
+use super::survival::SurvivalView;
 use super::units::{bytes, duration};
 use crate::admin::answer::View;
 use crate::admin::blocks::{Block, Cell, Grid};
+use crate::messages::health::{PlannedSurvival, Warning};
 use crate::messages::ring::PlanDescription;
 use crate::metadata::StagedChange;
 
@@ -31,6 +33,38 @@ pub struct PlanView {
     pub balance: f64,
     /// What each node has before and after.
     pub nodes: Vec<PlannedNodeView>,
+    /// Omitted for a node of an earlier version.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub survives: Option<PlannedSurvivalView>,
+}
+
+/// What the present and the planned members survive while all of them are up.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct PlannedSurvivalView {
+    pub before: SurvivalView,
+    pub after: SurvivalView,
+    /// Whether the cluster survives less afterwards.
+    pub lowered: bool,
+    /// The warnings about zones that `status` would show afterwards.
+    pub problems: Vec<Warning>,
+}
+
+impl From<PlannedSurvival> for PlannedSurvivalView {
+    fn from(PlannedSurvival { before, after, warnings }: PlannedSurvival) -> Self {
+        Self { lowered: after.is_less_than(&before), before: before.into(), after: after.into(), problems: warnings }
+    }
+}
+
+impl View for PlannedSurvivalView {
+    fn blocks(&self) -> Vec<Block> {
+        let mut lines = vec![format!("afterwards the cluster survives {}", self.after.summary)];
+        if self.lowered {
+            lines.push(format!("warning: that is less than the present members survive: {}", self.before.summary));
+        }
+        lines.extend(self.problems.iter().map(|warning| format!("warning: {}", warning.message)));
+        lines.into_iter().map(Block::Line).collect()
+    }
 }
 
 /// Nothing is staged.
@@ -83,6 +117,7 @@ impl From<PlanDescription> for PlanView {
             fewest_replicas: plan.fewest_replicas,
             balance: (plan.balance * 1000.0).round() / 1000.0,
             nodes: nodes.collect(),
+            survives: None,
         }
     }
 }
@@ -137,6 +172,33 @@ impl View for PlanView {
             "each partition has at least {} replicas meanwhile; balance afterwards {:.3}",
             self.fewest_replicas, self.balance,
         )));
+        blocks.extend(self.survives.iter().flat_map(View::blocks));
         blocks
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::{PlannedSurvival, PlannedSurvivalView, View};
+    use crate::admin::paint::Paint;
+
+    #[test]
+    fn a_plan_that_lowers_what_is_survived_says_so() {
+        let survival = |zones: &[&str]| {
+            json!({
+                "nodes": 1, "any_zone": zones.is_empty(), "critical_nodes": [], "critical_zones": zones,
+                "lacks_quorum": false,
+            })
+        };
+        let planned = json!({"before": survival(&[]), "after": survival(&["east"]), "warnings": []});
+        let view = PlannedSurvivalView::from(from_value::<PlannedSurvival>(planned).unwrap());
+        let text = "afterwards the cluster survives the loss of any one node, but not of zone east\n\
+                    warning: that is less than the present members survive: the loss of any one zone\n";
+        assert_eq!(view.text(Paint::default()), text);
+        let shown = json!(view);
+        assert_eq!(shown["lowered"], true);
+        assert_eq!(shown["after"]["critical_zones"], json!(["east"]));
     }
 }

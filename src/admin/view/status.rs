@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use super::metrics::MetricsView;
 use super::sickness::SicknessView;
+use super::survival::SurvivalView;
 use super::units::{bytes, count, duration};
 use crate::admin::answer::View;
 use crate::admin::blocks::{Block, Cell, alarming};
@@ -63,6 +64,9 @@ pub struct StatusView {
     /// Omitted for a node of an earlier version.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub memory: Option<MemoryReport>,
+    /// What the cluster survives now. Omitted for a node of an earlier version.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub survives: Option<SurvivalView>,
     /// A suggestion that says nothing about the cluster's health. Omitted if there is none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub advice: Option<String>,
@@ -119,6 +123,7 @@ impl From<Status> for StatusView {
             warnings: status.warnings,
             sick: Vec::new(),
             memory: None,
+            survives: None,
             clocks: Vec::new(),
             disks: Vec::new(),
             advice: None,
@@ -219,6 +224,7 @@ fn count_nodes(nodes: u32) -> String {
 impl View for StatusView {
     fn blocks(&self) -> Vec<Block> {
         let mut rows = vec![("health", self.health())];
+        rows.extend(self.survives.iter().map(|survives| ("survives", Cell::new(&survives.summary))));
         rows.extend(self.facts().into_iter().map(|(label, fact)| (label, fact.into())));
         rows.extend(self.warnings.iter().map(|warning| ("warning", alarming(warning, true))));
         rows.extend(self.advice.iter().map(|advice| ("advice", Cell::new(advice))));

@@ -86,6 +86,9 @@ fn health(visit: &Visit, status: &StatusView, stopped: &[&str], advice: &[(Strin
     html! {
         section.panel.health.(tone) #health {
             header { h2 { (sentence(&health.text)) } (command(&"status".into())) }
+            @if let Some(survives) = &status.survives {
+                p.note #survives { "The cluster survives " (survives.summary) "." }
+            }
             ul.findings {
                 @for warning in &status.problems { li {
                     span.badge.warning { "Problem" }

@@ -15,6 +15,7 @@ mod replication;
 mod sickness;
 mod slow_followers;
 mod streams;
+mod survival;
 mod triggers;
 mod upgrades;
 

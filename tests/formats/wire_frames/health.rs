@@ -4,7 +4,10 @@ use serde_json::{from_value, json};
 use slipring::messages::LinkError;
 use slipring::messages::admin::AdminError;
 use slipring::messages::detection::ShareVitals;
-use slipring::messages::health::{DescribeHealth, DescribeSickness, HealthReport, MemoryUse, WarningCode};
+use slipring::messages::health::{
+    DescribeHealth, DescribePlannedSurvival, DescribeSickness, DescribeSurvival, HealthReport, MemoryUse, WarningCode,
+};
+use slipring::messages::metadata::ChangeError;
 use slipring::messages::triggers::{DescribeTriggers, TriggerReport, TriggerState};
 
 use super::Records;
@@ -14,6 +17,7 @@ const RECOVERY_CODES: [WarningCode; 4] =
     [WarningCode::AwaitingRecovery, WarningCode::RolledBack, WarningCode::WritesLost, WarningCode::StreamGap];
 const TRIGGER_CODES: [WarningCode; 3] = [WarningCode::TriggerFile, WarningCode::TriggerStuck, WarningCode::TriggerGap];
 const SICKNESS_CODES: [WarningCode; 2] = [WarningCode::NodeSick, WarningCode::LinkSick];
+const ZONE_CODES: [WarningCode; 3] = [WarningCode::ZoneRisk, WarningCode::ZoneChanged, WarningCode::ZoneMissing];
 
 pub fn operations(records: &mut Records) {
     let mut replies = MemoryUse::default();
@@ -21,7 +25,7 @@ pub fn operations(records: &mut Records) {
     replies.limit_bytes = 64;
     replies.used_bytes = Some(8);
     let mut report = HealthReport::default();
-    let later_codes = [&RECOVERY_CODES[..], &TRIGGER_CODES, &SICKNESS_CODES].concat();
+    let later_codes = [&RECOVERY_CODES[..], &TRIGGER_CODES, &SICKNESS_CODES, &ZONE_CODES].concat();
     let first_codes = WarningCode::ALL.iter().filter(|code| !later_codes.contains(code));
     report.warnings = first_codes.map(|code| code.says("why")).collect();
     report.memory.budget_bytes = 512;
@@ -34,6 +38,7 @@ pub fn operations(records: &mut Records) {
     report.warnings = SICKNESS_CODES.iter().map(|code| code.says("why")).collect();
     records.another_answer(&DescribeHealth, "sickness", &report);
     sickness(records);
+    survival(records);
 
     let trigger = |state| {
         let mut report = TriggerReport::default();
@@ -43,6 +48,15 @@ pub fn operations(records: &mut Records) {
     };
     let states = [TriggerState::Disabled, TriggerState::Waiting, TriggerState::Running, TriggerState::Failing];
     records.operation(&DescribeTriggers, &states.map(trigger).to_vec(), &[AdminError::Stopping]);
+}
+
+fn survival(records: &mut Records) {
+    let survival =
+        json!({"nodes": 0, "any_zone": false, "critical_nodes": ["n1"], "critical_zones": ["a"], "lacks_quorum": true});
+    let planned = json!({"before": survival, "after": survival, "warnings": ZONE_CODES.map(|code| code.says("why"))});
+    let request: DescribeSurvival = from_value(json!({"unfit": ["n2"]})).expect("a request");
+    records.operation(&request, &from_value(survival).expect("a reply"), &[AdminError::Stopping]);
+    records.operation(&DescribePlannedSurvival, &from_value(planned).expect("a reply"), &[ChangeError::NoLeader]);
 }
 
 fn sickness(records: &mut Records) {

@@ -139,6 +139,8 @@ const NUMBERS: &[(&str, u16)] = &[
     ("PollProgress", 170),
     ("ChangeHome", 175),
     ("DescribeHome", 176),
+    ("DescribeSurvival", 180),
+    ("DescribePlannedSurvival", 181),
 ];
 
 const FRAME_MAX_BYTES: usize = 1 << 20;

@@ -1,0 +1,188 @@
+//! Says what the cluster survives, now or after a plan, and warns of its zones.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::consensus::settled_voters;
+use crate::dynamo::node_id::NodeId;
+use crate::dynamo::replicas::copies::Quorums;
+use crate::dynamo::ring::topology::Topology;
+use crate::dynamo::ring::{Ring, zone_numbers};
+use crate::dynamo::survival::{Layout, Survival, any_of};
+use crate::item::TableSchema;
+use crate::messages::cluster::View;
+use crate::messages::health::{PlannedSurvival, Warning, WarningCode};
+use crate::metadata::Metadata;
+
+/// With fewer zones, one of them holds half of every quorum's nodes or more.
+const ZONES_MIN: usize = 3;
+
+/// A cluster's quorums, and the nodes that are up for them.
+pub(super) struct Outlook<'a> {
+    topology: &'a Topology,
+    /// Tables with the same quorums are judged together.
+    tables: Vec<(Quorums, Vec<&'a TableSchema>)>,
+    voters: Vec<NodeId>,
+    up: BTreeSet<NodeId>,
+}
+
+/// What the loss of one zone would leave without a quorum.
+#[derive(Default)]
+struct Risk<'a> {
+    metadata: bool,
+    tables: Vec<&'a TableSchema>,
+}
+
+impl<'a> Outlook<'a> {
+    /// The cluster as this node sees it now.
+    pub(super) fn now(view: &'a View, voters: &[NodeId]) -> Self {
+        let tables = view.tables.iter().map(|table| (view.quorums(&table.storage_name(), None, None), table));
+        Self { topology: &view.topology, tables: grouped(tables), voters: voters.to_vec(), up: view.reachable.clone() }
+    }
+
+    /// The cluster once it has settled on this topology, with all members up.
+    fn settled(metadata: &'a Metadata, topology: &'a Topology) -> Self {
+        let tables = metadata.tables().iter().filter_map(|table| Some((metadata.quorums(table)?, table)));
+        let members = topology.ring().members();
+        let voters = settled_voters(&zone_numbers(members));
+        let voters = voters.into_iter().map(|at| members[at].id.clone()).collect();
+        Self { topology, tables: grouped(tables), voters, up: all_nodes(topology) }
+    }
+
+    /// Counts these nodes as down.
+    pub(super) fn without(mut self, nodes: &[NodeId]) -> Self {
+        self.up.retain(|node| !nodes.contains(node));
+        self
+    }
+
+    pub(super) fn survival(&self) -> Survival {
+        let layout = Layout::new(self.topology, &self.up);
+        let tables = self.tables.iter().map(|(quorums, _)| layout.of_table(*quorums));
+        tables.fold(layout.of_metadata(&self.voters), Survival::and)
+    }
+
+    /// Names the zones that cannot be lost, and the members that lack a zone.
+    pub(super) fn warnings(&self) -> Vec<Warning> {
+        let members = self.topology.ring().members();
+        let without_zone = members.iter().filter(|member| member.zone.is_none());
+        let without_zone: Vec<&str> = without_zone.map(|member| member.id.as_str()).collect();
+        if without_zone.len() == members.len() {
+            return Vec::new();
+        }
+        let mut warnings = self.warnings_of_risk();
+        if !without_zone.is_empty() {
+            warnings.push(WarningCode::ZoneMissing.says(format!(
+                "no zone is recorded for {}, so several copies of an item may share a zone: for each, join a new node \
+                 that has node.zone, and run `cluster leave`",
+                without_zone.join(", ")
+            )));
+        }
+        warnings
+    }
+
+    /// Zones with the same risk and the same remedy share one warning.
+    fn warnings_of_risk(&self) -> Vec<Warning> {
+        let risks = self.risks(&self.up);
+        if risks.is_empty() {
+            return Vec::new();
+        }
+        let lasting = self.risks(&all_nodes(self.topology));
+        let mut alike: BTreeMap<(String, String), Vec<String>> = BTreeMap::new();
+        for (zone, risk) in risks {
+            let remedy = self.remedy(lasting.get(&zone));
+            alike.entry((risk.subject(), remedy)).or_default().push(zone);
+        }
+        let messages = alike.into_iter().map(|((subject, remedy), zones)| {
+            format!("the loss of zone {} would leave {subject} without a quorum: {remedy}", any_of(zones))
+        });
+        messages.map(|message| WarningCode::ZoneRisk.says(message)).collect()
+    }
+
+    fn risks(&self, up: &BTreeSet<NodeId>) -> BTreeMap<String, Risk<'a>> {
+        let layout = Layout::new(self.topology, up);
+        let mut risks: BTreeMap<String, Risk<'a>> = BTreeMap::new();
+        for zone in layout.of_metadata(&self.voters).critical_zones {
+            risks.entry(zone).or_default().metadata = true;
+        }
+        for (quorums, tables) in &self.tables {
+            for zone in layout.of_table(*quorums).critical_zones {
+                risks.entry(zone).or_default().tables.extend_from_slice(tables);
+            }
+        }
+        risks
+    }
+
+    /// `lasting` is the risk that would remain if all nodes were up.
+    fn remedy(&self, lasting: Option<&Risk<'_>>) -> String {
+        let zones = BTreeSet::from_iter(zone_numbers(self.topology.ring().members()));
+        match lasting {
+            Some(_) if zones.len() < ZONES_MIN => "join a node in a third zone".to_owned(),
+            _ if self.topology.transition().is_some() => "let the partitions finish moving, see `tasks`".to_owned(),
+            None => "start or replace the nodes that are down".to_owned(),
+            Some(risk) if risk.tables.is_empty() => {
+                "the votes spread by themselves once all members are up and upgraded, see `metadata`".to_owned()
+            }
+            Some(risk) => format!("use `alter` to give {} N = 3, with R and W of at most 2", named(&risk.tables)),
+        }
+    }
+}
+
+impl Risk<'_> {
+    fn subject(&self) -> String {
+        match (self.metadata, self.tables.is_empty()) {
+            (_, true) => "the metadata".to_owned(),
+            (true, false) => format!("the metadata and {}", named(&self.tables)),
+            (false, false) => named(&self.tables),
+        }
+    }
+}
+
+/// Compares the present ring with a planned one.
+pub(super) fn after_plan(metadata: &Metadata, ring: Ring) -> PlannedSurvival {
+    let topology = Topology::settled(ring);
+    let planned = Outlook::settled(metadata, &topology);
+    let before = Outlook::settled(metadata, metadata.topology()).survival();
+    PlannedSurvival { before, after: planned.survival(), warnings: planned.warnings() }
+}
+
+/// Warns if `node.zone` is not the zone with which this node became a member.
+pub(super) fn changed_zone(view: &View, configured: Option<&str>) -> Option<Warning> {
+    let node = &view.local;
+    let recorded = view.ring().member(node)?.zone.as_deref();
+    if recorded == configured {
+        return None;
+    }
+    let [configured, recorded] =
+        [configured, recorded].map(|zone| zone.map_or("no zone".to_owned(), |zone| format!("zone {zone}")));
+    Some(WarningCode::ZoneChanged.says(format!(
+        "{node} is configured with {configured}, but joined with {recorded}, which still places its copies: set \
+         node.zone back, or join a new node and run `cluster leave {node}`"
+    )))
+}
+
+fn all_nodes(topology: &Topology) -> BTreeSet<NodeId> {
+    topology.nodes().into_iter().cloned().collect()
+}
+
+fn grouped<'a>(tables: impl Iterator<Item = (Quorums, &'a TableSchema)>) -> Vec<(Quorums, Vec<&'a TableSchema>)> {
+    let mut groups: Vec<(Quorums, Vec<&TableSchema>)> = Vec::new();
+    for (quorums, table) in tables {
+        match groups.iter_mut().find(|(known, _)| *known == quorums) {
+            Some((_, group)) => group.push(table),
+            None => groups.push((quorums, vec![table])),
+        }
+    }
+    groups
+}
+
+/// Hidden tables take their replication from the listed ones, so their own names would not help.
+fn named(tables: &[&TableSchema]) -> String {
+    let listed: Vec<&TableSchema> = tables.iter().copied().filter(|table| !table.is_hidden()).collect();
+    match listed.len() {
+        0 => "the tables with streams or transactions".to_owned(),
+        1 => format!("the table {}", TableSchema::list_briefly(&listed)),
+        _ => format!("the tables {}", TableSchema::list_briefly(&listed)),
+    }
+}
+
+#[cfg(test)]
+mod tests;

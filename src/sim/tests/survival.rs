@@ -1,0 +1,129 @@
+//! A cluster over three zones survives the loss of any one, and says so.
+
+use std::time::Duration;
+
+use super::{assert_holds, plan, seed, timeline};
+use crate::dynamo::feature_level::FeatureLevel;
+use crate::item::{Mode, TableName};
+use crate::messages::health::{DescribeHealth, DescribePlannedSurvival, DescribeSurvival, WarningCode};
+use crate::messages::metadata::DescribeMetadata;
+use crate::messages::ring::ChangeRing;
+use crate::metadata::{RingChange, StagedChange};
+use crate::sim::scene::play_at_level;
+use crate::sim::workloads::table_client::TableClient;
+use crate::sim::{Plan, Scene};
+
+const ANY_ZONE: &str = "the loss of any one zone";
+
+/// An absent voter is replaced within this time.
+const LONG_ABSENCE: Duration = Duration::from_secs(45);
+
+fn plan_in(zones: &str) -> Plan {
+    plan(zones.len()).in_zones(zones, 10)
+}
+
+async fn survives(scene: &mut Scene, node: usize) -> String {
+    scene.client("operator", node).ask(&DescribeSurvival::default()).await.unwrap().unwrap().to_string()
+}
+
+async fn warning(scene: &mut Scene, node: usize, code: WarningCode) -> Option<String> {
+    let health = scene.client("operator", node).ask(&DescribeHealth).await.unwrap().unwrap();
+    health.warnings.into_iter().find(|warning| warning.code == code).map(|warning| warning.message)
+}
+
+async fn leader_table(scene: &mut Scene) -> TableClient {
+    let name = TableName::new("items").unwrap();
+    let rng = scene.fork_rng();
+    let table = TableClient::new(scene.stage.clone(), scene.cluster.api_ports(), &scene.plan, name, Mode::Leader, rng);
+    assert!(table.create(0).await);
+    table
+}
+
+async fn assert_takes_writes(table: &TableClient, node: usize) {
+    for _ in 0..24 {
+        assert!(table.put(node, None).await, "a put has failed");
+    }
+}
+
+async fn assert_serves_without(scene: &mut Scene, zone: &str, through: usize) {
+    let table = leader_table(scene).await;
+    let promised = survives(scene, through).await;
+    scene.lose_zone(zone).await;
+    scene.settle().await;
+    assert_takes_writes(&table, through).await;
+    assert_eq!(promised, ANY_ZONE);
+    assert!(survives(scene, through).await.starts_with("no loss of"));
+}
+
+#[test]
+fn a_rolling_upgrade_alone_makes_zones_of_3_2_and_2_safe() {
+    let ending = play_at_level(FeatureLevel::TIMELINES, seed(), &plan_in("aaabbcc"), async |scene| {
+        for node in scene.members() {
+            let risk = warning(scene, 0, WarningCode::ZoneRisk).await.unwrap();
+            assert!(risk.starts_with("the loss of zone a would leave the metadata"), "{risk}");
+            scene.crash(node).await;
+            scene.cluster.set_level(node, FeatureLevel::CURRENT);
+            scene.start(node);
+            scene.wait(Duration::from_secs(6)).await;
+        }
+        scene.settle().await;
+        assert_serves_without(scene, "a", 6).await;
+    });
+    let ending = ending.unwrap();
+    assert_eq!(ending.violations, [], "{}", timeline(&ending));
+}
+
+#[test]
+fn a_long_reboot_moves_no_vote_into_a_full_zone() {
+    assert_holds(&plan_in("abcaba"), &async |scene| {
+        let voters = scene.ask(&DescribeMetadata).await.unwrap().voters;
+        scene.crash(2).await;
+        scene.wait(LONG_ABSENCE).await;
+        assert_eq!(scene.ask(&DescribeMetadata).await.unwrap().voters, voters);
+        scene.start(2);
+        scene.settle().await;
+        assert_serves_without(scene, "a", 1).await;
+    });
+}
+
+#[test]
+fn two_small_zones_serve_while_the_one_with_most_nodes_is_isolated() {
+    assert_holds(&plan_in("abbbc"), &async |scene| {
+        let table = leader_table(scene).await;
+        scene.isolate_zone("b");
+        scene.settle().await;
+        assert_takes_writes(&table, 0).await;
+        assert_eq!(warning(scene, 0, WarningCode::Isolated).await, None);
+        assert!(warning(scene, 2, WarningCode::Isolated).await.is_some());
+    });
+}
+
+#[test]
+fn the_votes_follow_a_join_and_the_leave_of_their_leader() {
+    assert_holds(&Plan { spares: 1, compared_every_s: Some(30), ..plan(5) }.in_zones("aabbcc", 10), &async |scene| {
+        let leave = StagedChange::Leave { node: scene.stage.roster.name(4) };
+        scene.ask(&ChangeRing { change: RingChange::Stage(leave) }).await.unwrap();
+        let planned = scene.ask(&DescribePlannedSurvival).await.unwrap();
+        assert!(planned.after.is_less_than(&planned.before));
+        scene.ask(&ChangeRing { change: RingChange::Abort }).await.unwrap();
+
+        assert!(scene.join(5).await);
+        let leader = scene.metadata_leader().await;
+        assert!(scene.leave(leader).await);
+        scene.wait(LONG_ABSENCE).await;
+        assert_eq!(survives(scene, 5).await, ANY_ZONE);
+    });
+}
+
+#[test]
+fn a_changed_zone_is_a_warning_until_it_is_set_back() {
+    assert_holds(&plan_in("abc"), &async |scene| {
+        for (zone, is_changed) in [(Some("a"), true), (None, true), (Some("c"), false)] {
+            scene.crash(2).await;
+            scene.cluster.configure_zone(2, zone);
+            scene.start(2);
+            scene.settle().await;
+            assert_eq!(warning(scene, 2, WarningCode::ZoneChanged).await.is_some(), is_changed);
+        }
+    });
+}
