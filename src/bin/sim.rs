@@ -16,8 +16,8 @@ use slipring::console::simulator;
 use slipring::dynamo::failure_detection::swim::DetectionSpeed;
 use slipring::sim::experiment::Experiment;
 use slipring::sim::{
-    Cast, Defect, Delay, Plan, Report, SimError, measure_detection, measure_sickness, run, run_liveness, run_plan,
-    sweep_with,
+    Cast, Defect, Delay, Plan, Report, SimError, measure_detection, measure_sickness, measure_zones, run, run_liveness,
+    run_plan, run_with_drawn_zones, sweep_with,
 };
 
 #[global_allocator]
@@ -78,6 +78,12 @@ enum Command {
         #[arg(long, default_value_t = 1)]
         seed: u64,
     },
+    /// Measure the round trips between three zones, and how long the loss of one stops writes
+    Zones {
+        /// The seed: the same one gives the same outcome
+        #[arg(long, default_value_t = 1)]
+        seed: u64,
+    },
     /// Run one seed and print what happened
     Replay {
         /// The seed
@@ -131,6 +137,12 @@ struct Variant {
     /// Run only the liveness phase, in which one node or link stays sick
     #[arg(long, conflicts_with_all = ["defect", "streams", "operator"])]
     liveness: bool,
+    /// Give every seed zones, and run only what concerns them
+    #[arg(long, conflicts_with_all = ["defect", "streams", "operator", "liveness"])]
+    zones: bool,
+    /// Give no seed zones
+    #[arg(long, conflicts_with = "zones")]
+    no_zones: bool,
 }
 
 impl Variant {
@@ -143,6 +155,12 @@ impl Variant {
         }
         if self.streams {
             return run_plan(seed, &Plan::of_streams(seed));
+        }
+        if self.zones {
+            return run_plan(seed, &Plan::of_zones(seed));
+        }
+        if self.defect.is_none() && !self.no_zones {
+            return run_with_drawn_zones(seed);
         }
         run(seed, Defect::ALL.into_iter().find(|known| Some(known.name()) == self.defect.as_deref()))
     }
@@ -161,6 +179,7 @@ fn main() -> ExitCode {
         }
         Command::Detection { nodes, deaths, lossy_hours } => detection(&nodes, deaths, lossy_hours),
         Command::Sickness { seed } => sickness(seed),
+        Command::Zones { seed } => zones(seed),
         Command::Serve { listen } => return serve(listen),
         Command::Worker => return simulator::work(),
     };
@@ -251,6 +270,7 @@ impl Fuzz {
         let (mut run, mut violated) = (0_u64, 0_u64);
         let (mut writes, mut acknowledged, mut reads, mut simulated_ms) = (0, 0, 0, 0);
         let (mut with_liveness, mut shed) = (0_u64, 0_u64);
+        let (mut with_zones, mut survived) = (0_u64, 0_u64);
         let seeds = self.first_seed..self.first_seed.saturating_add(self.seeds);
         let run_seed = |seed| self.variant.run(seed);
         sweep_with(seeds, self.threads, run_seed, |seed, report| {
@@ -259,6 +279,8 @@ impl Fuzz {
             acknowledged += report.acknowledged;
             reads += report.reads;
             simulated_ms += report.simulated_ms;
+            with_zones += u64::from(!report.plan.zones.is_empty());
+            survived += u64::from(report.has_survived_a_zone);
             if let Some(comparison) = &report.liveness {
                 with_liveness += 1;
                 shed += u64::from(comparison.shed_after.is_some());
@@ -275,7 +297,8 @@ impl Fuzz {
         let hours = simulated_ms as f64 / 3_600_000.0;
         println!(
             "{run} seeds from {}: {violated} with violations; {hours:.1} simulated hours; {writes} writes, {acknowledged} acknowledged, \
-             {reads} reads; {with_liveness} liveness phases, of which {shed} shed a node or a link",
+             {reads} reads; {with_liveness} liveness phases, of which {shed} shed a node or a link; \
+             {with_zones} runs with zones, of which {survived} served every partition without one",
             self.first_seed
         );
         Ok(violated == 0)
@@ -318,6 +341,11 @@ fn sickness(seed: u64) -> Result<bool, SimError> {
     for comparison in measure_sickness(seed) {
         println!("{}", comparison?);
     }
+    Ok(true)
+}
+
+fn zones(seed: u64) -> Result<bool, SimError> {
+    println!("{}", measure_zones(seed)?);
     Ok(true)
 }
 

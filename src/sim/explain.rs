@@ -35,10 +35,17 @@ impl Report {
             None if self.liveness.is_some() => " --liveness",
             None if self.plan.has_operator => " --operator",
             None if self.plan.has_only_streams() => " --streams",
+            None if self.plan.has_only_zones => " --zones",
+            None if self.lacks_its_zones() => " --no-zones",
             _ => "",
         };
         let _ = writeln!(text, "again: slipring-sim replay --seed {}{defect}{variant}", self.seed);
         text
+    }
+
+    /// Whether the run had no zones, although `replay` would give its seed some.
+    fn lacks_its_zones(&self) -> bool {
+        self.plan.zones.is_empty() && !self.plan.clone().with_drawn_zones(self.seed).zones.is_empty()
     }
 
     /// Returns the start of the timeline, shortly before the first mention of the affected write.

@@ -11,7 +11,7 @@
 //! ```
 //!
 //! In place of the nemesis and these workloads, a run may have an `operator`. In its `liveness`
-//! phase, one node or link of a new cluster stays sick.
+//! phase, one node or link of a new cluster stays sick. A run with `zones` loses one in the end.
 //!
 //! A run has one runtime and one thread. It uses no real clock, and all of its randomness comes
 //! from the seed. So the same seed gives the same trace.
@@ -32,12 +32,13 @@ mod sweep;
 mod tests;
 mod workloads;
 mod world;
+mod zones;
 
 pub use detection::{DetectionCost, measure_detection};
 pub use history::operations::Violation;
 pub use liveness::{Comparison, measure_sickness};
 pub use observed::{Cast, ObservedCluster, observe};
-pub use run::{Report, run, run_liveness, run_plan};
+pub use run::{Report, run, run_liveness, run_plan, run_with_drawn_zones};
 pub use scene::{Ending, Scene, Visitor, play, play_with_seed};
 pub use sweep::{sweep, sweep_with};
 pub use workloads::session::Seen;
@@ -48,3 +49,4 @@ pub use world::fault::Fault;
 pub use world::swarm::{Plan, StreamPlan, TableMode, Workload};
 pub use world::trace::Line;
 pub use world::zone_layout::ZoneLayout;
+pub use zones::{ZoneCosts, measure_zones};

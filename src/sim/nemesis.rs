@@ -44,6 +44,15 @@ const FULL_MS: u64 = 10_000;
 /// sequencer to take over and acknowledge some.
 const BEHIND_MS: std::ops::RangeInclusive<u64> = 6_000..=15_000;
 
+/// How long a zone is usually away. That is often longer than a read may lag.
+const OUTAGE_MS: std::ops::RangeInclusive<u64> = 1_000..=15_000;
+
+/// How long a long outage lasts, so that the absent nodes lose their votes.
+const LONG_OUTAGE_MS: std::ops::RangeInclusive<u64> = 32_000..=40_000;
+
+/// The longest time after an outage in which no other begins.
+const RESPITE_MAX_MS: u64 = 15_000;
+
 /// How often the disks are checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -62,6 +71,7 @@ enum Later {
     OthersDie(usize),
     /// The `forgetful` node loses its disk while this node is behind.
     LoseDiskBeside(usize),
+    ReturnZone(String),
 }
 
 /// The fault injector.
@@ -78,6 +88,8 @@ pub struct Nemesis<'a> {
     forgetful: usize,
     /// Disks that fail, or have failed.
     failing: BTreeSet<usize>,
+    /// No outage of a zone and no long reboot begins before this instant.
+    next_outage: Instant,
 }
 
 impl<'a> Nemesis<'a> {
@@ -93,7 +105,19 @@ impl<'a> Nemesis<'a> {
         let addresses = cluster.addresses();
         let forgetful = rng.random_range(0..cluster.count());
         let (later, failing) = (Vec::new(), BTreeSet::new());
-        Self { plan, cluster, disk_checker, network, trace, rng, addresses, later, forgetful, failing }
+        Self {
+            plan,
+            cluster,
+            disk_checker,
+            network,
+            trace,
+            rng,
+            addresses,
+            later,
+            forgetful,
+            failing,
+            next_outage: Instant::now(),
+        }
     }
 
     /// Injects random and ordered faults until `end`, then heals everything.
@@ -192,6 +216,7 @@ impl<'a> Nemesis<'a> {
                     self.crash(&others, false).await;
                 }
                 Later::LoseDiskBeside(behind) => self.lose_disk_beside(behind).await,
+                Later::ReturnZone(zone) => self.cluster.return_zone(&zone),
             }
         }
     }
@@ -235,6 +260,7 @@ impl<'a> Nemesis<'a> {
                 let other = (node + self.rng.random_range(1..count)) % count;
                 self.strike_link(fault, node, other);
             }
+            Fault::ZoneLoss | Fault::ZoneIsolation | Fault::LongReboot => self.begin_outage(fault, node).await,
             Fault::SlowNode => self.slow_down(node, count),
             Fault::Pause => {
                 self.cluster.pause(node, true);
@@ -252,6 +278,26 @@ impl<'a> Nemesis<'a> {
     async fn crash(&mut self, nodes: &[usize], silently: bool) {
         self.cluster.crash(nodes, silently).await;
         nodes.iter().for_each(|node| self.later(Later::Restart(*node)));
+    }
+
+    /// Takes a node or its zone away. One outage is under way at a time, because a cluster without
+    /// two zones acknowledges nothing.
+    async fn begin_outage(&mut self, fault: Fault, node: usize) {
+        let Some(zone) = self.plan.zones.zone_of(node) else { return };
+        if Instant::now() < self.next_outage {
+            return;
+        }
+        match fault {
+            Fault::ZoneLoss => self.cluster.lose_zone(zone).await,
+            Fault::ZoneIsolation => self.cluster.isolate_zone(zone),
+            _ => self.cluster.crash(&[node], false).await,
+        }
+        let is_reboot = fault == Fault::LongReboot;
+        let range_ms = if is_reboot || self.rng.random_ratio(1, 6) { LONG_OUTAGE_MS } else { OUTAGE_MS };
+        let due = Instant::now() + Duration::from_millis(self.rng.random_range(range_ms));
+        let end = if is_reboot { Later::Restart(node) } else { Later::ReturnZone(zone.to_owned()) };
+        self.later.push((due, end));
+        self.next_outage = due + self.within(RESPITE_MAX_MS);
     }
 
     /// Starts a node with a disk that has no reserve left. The node must not be running.

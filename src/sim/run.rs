@@ -37,6 +37,8 @@ use super::world::fault::Fault;
 use super::world::network::Network;
 use super::world::swarm::Plan;
 use super::world::trace::{Line, Trace};
+use super::zones::survival;
+use super::zones::workload::ZoneWorkload;
 use crate::dynamo::tombstones::collection::dead_since_ms;
 use crate::dynamo::versions::siblings::Siblings;
 use crate::sim::world::virtual_time::in_virtual_time;
@@ -86,10 +88,12 @@ pub struct Report {
     pub lines: Vec<Line>,
     /// What the liveness phase has measured, if it was run.
     pub liveness: Option<Comparison>,
+    /// Whether the cluster lost a zone in the end, and still served every partition.
+    pub has_survived_a_zone: bool,
 }
 
-/// Runs the plan of a seed, optionally with an injected defect. An error means that the setup
-/// failed, not that the database did.
+/// Runs the plan of a seed without zones, optionally with an injected defect. An error means that
+/// the setup failed, not that the database did.
 pub fn run(seed: u64, defect: Option<Defect>) -> Result<Report, SimError> {
     let mut plan = Plan::drawn_from(seed);
     match defect {
@@ -107,6 +111,11 @@ pub fn run(seed: u64, defect: Option<Defect>) -> Result<Report, SimError> {
         None => return run_both_phases(seed, &plan.with_slow_reads(seed)),
     }
     run_plan(seed, &plan)
+}
+
+/// Like [`run`] without a defect, but about a third of the seeds get zones.
+pub fn run_with_drawn_zones(seed: u64) -> Result<Report, SimError> {
+    run_both_phases(seed, &Plan::drawn_from(seed).with_slow_reads(seed).with_drawn_zones(seed))
 }
 
 /// Each phase has its own cluster and timeline, so a phase that fails is reported alone.
@@ -168,8 +177,7 @@ async fn simulate(seed: u64, plan: &Plan) -> Result<Report, SimError> {
     (0..cluster.count()).for_each(|at| cluster.start(at));
     sleep(SETTLING).await;
     let stage = Stage::new(plan, &cluster, &network, &trace);
-    let others =
-        (!plan.has_only_streams()).then(|| Clients::start(seed, plan, &cluster, &stage, backups.path(), &mut rng));
+    let others = plan.has_all_clients().then(|| Clients::start(seed, plan, &cluster, &stage, backups.path(), &mut rng));
     let membership = MembershipWorkload::new(stage.clone(), plan, fork_rng(&mut rng));
     let membership = spawn_boxed(membership.work());
     let converter = spawn_boxed(LeaderTableWorkload::new(stage.clone(), plan, seed ^ 1 << 60).work());
@@ -180,6 +188,10 @@ async fn simulate(seed: u64, plan: &Plan) -> Result<Report, SimError> {
         let folder = backups.path().to_owned();
         let rng = StdRng::seed_from_u64(seed ^ 1 << 55);
         spawn_boxed(LaggingNodeWorkload::new(stage.clone(), cluster.api_ports(), plan, folder, orders, rng).work())
+    });
+    let zones = (!plan.zones.is_empty()).then(|| {
+        let rng = StdRng::seed_from_u64(seed ^ 1 << 52);
+        spawn_boxed(ZoneWorkload::new(stage.clone(), cluster.api_ports(), plan, rng).work())
     });
     let mut disk_checker = DiskChecker::new(plan, Rc::clone(&stage.history), trace.clone());
     let end = Instant::now() + Duration::from_millis(plan.faulty_ms);
@@ -209,6 +221,9 @@ async fn simulate(seed: u64, plan: &Plan) -> Result<Report, SimError> {
         if let Some(lagging) = lagging {
             concluded(lagging, &stage, "the workload of lagging nodes", std::future::ready).await;
         }
+        if let Some(zones) = zones {
+            concluded(zones, &stage, "the workload of zones", std::future::ready).await;
+        }
         if let Some(others) = others {
             others.conclude(&stage).await;
         }
@@ -222,12 +237,13 @@ async fn simulate(seed: u64, plan: &Plan) -> Result<Report, SimError> {
     disk_checker.expect_no_hints(&cluster).await;
     compare(plan, &cluster, &mut disk_checker, &stage, &mut rng).await;
     indexes::check(&cluster, &stage, &mut rng).await;
+    let has_survived_a_zone = survival::check(plan, &mut cluster, &stage, &mut rng).await;
     cluster.end().await;
-    Ok(report(seed, plan, &cluster, &stage))
+    Ok(Report { has_survived_a_zone, ..report(seed, plan, &cluster, &stage) })
 }
 
-/// The running workloads, except those of the members, the leader tables, the stream and the
-/// lagging nodes.
+/// The running workloads, except those of the members, the leader tables, the stream, the zones and
+/// the lagging nodes.
 struct Clients {
     key_value: Vec<JoinHandle<()>>,
     table_changes: JoinHandle<TableChangeWorkload>,
@@ -426,5 +442,6 @@ fn report(seed: u64, plan: &Plan, cluster: &Cluster, stage: &Stage) -> Report {
         violations: history.violations().iter().cloned().chain(broken).collect(),
         lines: stage.trace.lines(),
         liveness: None,
+        has_survived_a_zone: false,
     }
 }

@@ -79,6 +79,15 @@ fn an_operator_recovers_from_every_incident() {
     }
 }
 
+#[test]
+#[ignore = "slow"]
+fn a_settled_cluster_survives_the_loss_of_a_zone() {
+    let reports = all_hold(sweep_seeds(8), |seed| run_plan(seed, &Plan::of_zones(seed)));
+    assert!(reports.iter().any(|report| report.has_survived_a_zone), "no run has lost a zone in the end");
+    assert!(reports.iter().any(|report| mentions(report, "shall be the home: Ok")), "no home has changed");
+    assert!(total(&reports, "linearizable operations: ") > reports.len() * 30, "the runs prove little");
+}
+
 /// Each pool admits about one request at a time, so requests wait and are throttled under faults.
 #[test]
 #[ignore = "slow"]

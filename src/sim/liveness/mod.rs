@@ -15,7 +15,6 @@ mod requests;
 mod ward;
 
 pub use benchmark::measure_sickness;
-#[cfg(test)]
 pub(super) use benchmark::steady_plan;
 pub use comparison::Comparison;
 pub(super) use phase::compare_drawn;

@@ -18,6 +18,7 @@ mod streams;
 mod survival;
 mod triggers;
 mod upgrades;
+mod zone_runs;
 
 use std::rc::Rc;
 

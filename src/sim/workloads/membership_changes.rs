@@ -378,14 +378,20 @@ impl MembershipWorkload {
         None
     }
 
+    /// Compares the members of each zone, because a small zone may hold as much as a large one.
     fn expect_balance(&self) {
         let known = self.stage.roster.newest();
         let ring = known.topology().ring();
         let weights: BTreeSet<u32> = ring.members().iter().map(|member| member.weight).collect();
-        let shares: Vec<usize> = ring.members().iter().map(|member| ring.owned_by(&member.id).count()).collect();
-        let spread = shares.iter().max().zip(shares.iter().min()).map_or(0, |(most, least)| most - least);
-        if weights.len() == 1 && spread > 1 {
-            self.stage.report(format!("the ring is not balanced although all weigh the same: {shares:?}"));
+        let mut by_zone: BTreeMap<Option<&str>, Vec<usize>> = BTreeMap::new();
+        for member in ring.members() {
+            by_zone.entry(member.zone.as_deref()).or_default().push(ring.owned_by(&member.id).count());
+        }
+        for shares in by_zone.values() {
+            let spread = shares.iter().max().zip(shares.iter().min()).map_or(0, |(most, least)| most - least);
+            if weights.len() == 1 && spread > 1 {
+                self.stage.report(format!("the ring is not balanced although all weigh the same: {shares:?}"));
+            }
         }
     }
 

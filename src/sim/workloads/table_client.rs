@@ -89,6 +89,11 @@ impl TableClient {
         self.schema.mode() != Mode::Siblings
     }
 
+    /// Whether the node runs and knows the table, so that a request does not wait for a view.
+    pub(crate) fn is_known_to(&self, node: usize) -> bool {
+        (0..self.workers).all(|worker| self.ports.connect(node, worker).is_some_and(|port| port.knows(self.name())))
+    }
+
     pub(crate) fn acknowledged_items(&self) -> Vec<usize> {
         self.history.borrow().acknowledged_items()
     }

@@ -61,10 +61,16 @@ pub enum Fault {
     /// One node misses writes, because it is down or cut off. Then another node loses its disk, and
     /// the two reconnect before the first has caught up.
     LostDiskWhileBehind,
+    /// All machines of a zone lose their power.
+    ZoneLoss,
+    /// A zone is partitioned from all others.
+    ZoneIsolation,
+    /// A node is down for so long that another takes its vote, perhaps in another zone.
+    LongReboot,
 }
 
 impl Fault {
-    pub const ALL: [Self; 28] = [
+    pub const ALL: [Self; 31] = [
         Self::Crash,
         Self::SilentCrash,
         Self::PowerFailure,
@@ -93,7 +99,13 @@ impl Fault {
         Self::LostDisk,
         Self::LateReturn,
         Self::LostDiskWhileBehind,
+        Self::ZoneLoss,
+        Self::ZoneIsolation,
+        Self::LongReboot,
     ];
+
+    /// The faults that only runs with zones have.
+    pub(crate) const OF_ZONES: [Self; 3] = [Self::ZoneLoss, Self::ZoneIsolation, Self::LongReboot];
 
     /// Whether the fault makes a node lose acknowledged writes. Such faults hit only one node of a
     /// run, and only if W guarantees a second copy.

@@ -29,3 +29,4 @@ pub(super) mod trees;
 pub(crate) mod virtual_time;
 pub(super) mod wiretap;
 pub(super) mod zone_layout;
+mod zone_plans;

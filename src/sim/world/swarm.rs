@@ -135,6 +135,8 @@ pub struct Plan {
     pub streams: Option<StreamPlan>,
     /// Whether an operator handles one incident after another, in place of `faults` and `workload`.
     pub has_operator: bool,
+    /// Whether the run leaves out the clients that do not concern zones.
+    pub has_only_zones: bool,
     /// The injected defect that the run should find.
     pub defect: Option<Defect>,
 }
@@ -213,6 +215,7 @@ impl Plan {
             other_n: None,
             streams: None,
             has_operator: false,
+            has_only_zones: false,
             defect: None,
         };
         // Tombstones are collected only after a period without faults, so some runs need long gaps.
@@ -294,6 +297,10 @@ impl Plan {
     /// Whether the run has only the clients of a stream.
     pub(crate) fn has_only_streams(&self) -> bool {
         self.streams.is_some_and(|streams| streams.is_alone)
+    }
+
+    pub(crate) fn has_all_clients(&self) -> bool {
+        !self.has_only_streams() && !self.has_only_zones
     }
 
     /// Gives most runs leader tables. N changes only if no node is lost and none loses writes,
@@ -395,7 +402,7 @@ impl Plan {
     /// Whether the run makes nodes miss changes of tables, and checks their answers. No disk may
     /// forget, because a change is acknowledged once a bare majority of the replicas knows it.
     pub(crate) fn checks_lagging_nodes(&self) -> bool {
-        !self.one_forgets() && !self.has_only_streams() && self.defect.is_none()
+        !self.one_forgets() && self.has_all_clients() && self.defect.is_none()
     }
 
     /// Whether a node that is no primary of a key may count toward its quorum.
@@ -428,6 +435,7 @@ fn faults(rng: &mut StdRng, w: u8) -> Vec<Fault> {
     let chance = rng.random_range(0.05..0.4);
     let possible =
         Fault::ALL.into_iter().filter(|fault| !matches!(fault, Fault::LateReturn | Fault::LostDiskWhileBehind));
+    let possible = possible.filter(|fault| !Fault::OF_ZONES.contains(fault));
     let possible = possible.filter(|fault| w > 1 || !fault.makes_forget());
     let drawn: Vec<Fault> = possible.filter(|_| rng.random_bool(chance)).collect();
     drawn.into_iter().flat_map(|fault| vec![fault; rng.random_range(1..=4)]).collect()

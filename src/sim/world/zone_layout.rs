@@ -18,6 +18,17 @@ impl ZoneLayout {
         Self { letters: letters.to_owned(), round_trip_ms }
     }
 
+    /// Whether no node has a zone.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.letters.is_empty()
+    }
+
+    pub(crate) fn names(&self) -> Vec<&str> {
+        let names: BTreeSet<&str> = (0..self.letters.len()).filter_map(|node| self.zone_of(node)).collect();
+        names.into_iter().collect()
+    }
+
     pub(crate) fn zone_of(&self, node: usize) -> Option<&str> {
         self.letters.get(node..=node)
     }
