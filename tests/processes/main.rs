@@ -37,3 +37,4 @@ mod sync;
 mod tables;
 mod triggers;
 mod vectors;
+mod zones;

@@ -1,11 +1,14 @@
-//! A rolling upgrade under transactions on a table with a stream loses and repeats nothing.
+//! A rolling upgrade under transactions on a table with a stream loses and repeats nothing. It
+//! also makes a cluster in three zones survive the loss of any one.
 
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::streams::{BOTH, TABLE, briefly, call, create, key, records};
-use crate::support::cluster::{Cluster, ask, wait_until};
+use crate::support::cluster::{Cluster, PRODUCTION_TIMEOUT, ask, wait_until};
+use crate::support::dynamodb::create_table;
 use crate::support::dynamodb::writers::{Client, Outcome, Run, Running};
+use crate::support::{orders, zones};
 
 const CLIENTS: u64 = 4;
 const PREVIOUS_VERSION: &str = "0.5.0";
@@ -45,14 +48,26 @@ fn transact(id: u64, mut client: Client, run: &Run) -> u64 {
     acknowledged
 }
 
-fn upgrade_under_load() {
+fn start_previous_release(cluster: &mut Cluster) {
     let previous = std::env::var_os("SLIPRING_PREVIOUS_NODE").expect("the path of the previous slipring-node");
-    let mut cluster = Cluster::prepare(3, &[("ring.partitions", "64")]);
     for node in &mut cluster.nodes {
         node.start_program(&previous);
     }
     cluster.wait_until_connected();
     cluster.wait_for_feature_level();
+}
+
+fn upgrade(cluster: &mut Cluster, at: usize) {
+    assert_eq!(ask(&cluster.nodes[at], &["nodes"])[at]["version"], PREVIOUS_VERSION);
+    cluster.nodes[at].tell(Signal::TERM);
+    assert_eq!(cluster.nodes[at].wait_until_ended(), Some(0));
+    cluster.start_all();
+    assert_eq!(ask(&cluster.nodes[at], &["nodes"])[at]["version"], env!("CARGO_PKG_VERSION"));
+}
+
+fn upgrade_under_load() {
+    let mut cluster = Cluster::prepare(3, &[("ring.partitions", "64")]);
+    start_previous_release(&mut cluster);
     let arn = create(&cluster.nodes[0], TABLE, BOTH);
     let addresses: Vec<String> = cluster.nodes.iter().map(|node| node.http.clone()).collect();
     let clients = Running::start(CLIENTS, &addresses, crate::inputs::seed(), transact);
@@ -66,11 +81,7 @@ fn upgrade_under_load() {
         for node in &cluster.nodes {
             assert_eq!(node.metric_sum("slipring_feature_level"), PREVIOUS_FEATURE_LEVEL);
         }
-        assert_eq!(ask(&cluster.nodes[at], &["nodes"])[at]["version"], PREVIOUS_VERSION);
-        cluster.nodes[at].tell(Signal::TERM);
-        assert_eq!(cluster.nodes[at].wait_until_ended(), Some(0));
-        cluster.start_all();
-        assert_eq!(ask(&cluster.nodes[at], &["nodes"])[at]["version"], env!("CARGO_PKG_VERSION"));
+        upgrade(&mut cluster, at);
     }
     for node in &cluster.nodes {
         node.wait_until("raises the feature level", || node.metric_sum("slipring_feature_level") == FEATURE_LEVEL);
@@ -95,7 +106,27 @@ fn upgrade_under_load() {
     }
 }
 
+fn upgrade_and_lose_the_first_zone() {
+    let mut cluster = zones::prepare(&zones::THREE_TWO_TWO, &[PRODUCTION_TIMEOUT]);
+    start_previous_release(&mut cluster);
+    let first = &cluster.nodes[0];
+    create_table(&first.http, orders::TABLE);
+    orders::put_all(first, "before");
+    assert_eq!(ask(first, &["metadata"])["voters"], json!(["n0", "n1", "n2", "n3", "n4"]));
+
+    for at in 0..cluster.nodes.len() {
+        upgrade(&mut cluster, at);
+    }
+    zones::assert_survives_without(&mut cluster, &[0, 1, 2], "before");
+}
+
 mod needs_previous_release {
+    #[test]
+    #[ignore = "needs the slipring-node of 0.5.0 (commit d3a1dec) in SLIPRING_PREVIOUS_NODE"]
+    fn a_rolling_upgrade_lets_seven_nodes_lose_their_first_zone() {
+        super::upgrade_and_lose_the_first_zone();
+    }
+
     #[test]
     #[ignore = "needs the slipring-node of 0.5.0 (commit d3a1dec) in SLIPRING_PREVIOUS_NODE"]
     fn a_rolling_upgrade_loses_and_repeats_no_transaction() {

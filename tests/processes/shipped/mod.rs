@@ -7,6 +7,7 @@ mod opening_examples;
 pub mod playground;
 mod quickstart_page;
 mod shop;
+mod sites_page;
 mod systemd;
 mod testing_page;
 mod triggers_page;

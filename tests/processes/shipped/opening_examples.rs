@@ -18,6 +18,9 @@ const WITHOUT_EXAMPLE: [(&str, &str); 6] = [
     ("use/client.md", "its example is Rust, and the documentation test of `slipring::client` covers the same calls"),
 ];
 
+/// Pages whose examples need special nodes. `sites_page` and `triggers_page` run them.
+const WITH_OWN_NODES: [&str; 2] = ["operate/sites.md", "use/triggers.md"];
+
 /// The sections that open with an example of their own, by page and heading.
 const SECTIONS_WITH_EXAMPLE: [(&str, &str); 8] = [
     ("internals/simulator.md", "Experiments"),
@@ -103,8 +106,7 @@ pub(super) fn on_a_playground(run: impl FnOnce(&mut Terminal) -> Result<(), Stri
 /// Runs all examples that have this prerequisite, and reports their failures together.
 fn run_opening_examples(prerequisite: Needs, prepare: impl Fn(&mut Terminal)) {
     let mut examples = opening_examples();
-    // `triggers_page` runs that page's example, whose nodes need a file.
-    examples.retain(|(name, steps)| needs(steps) == prerequisite && name != "use/triggers.md");
+    examples.retain(|(name, steps)| needs(steps) == prerequisite && !WITH_OWN_NODES.contains(&name.as_str()));
     assert!(!examples.is_empty(), "no page has such an example");
     let failure = |(name, steps): &(String, Vec<Step>)| {
         let outcome = on_a_playground(|terminal| {
@@ -193,7 +195,7 @@ mod needs_python {
     fn opening_examples_run_one_after_the_other() {
         let python = Environment::with_requirements().python();
         let mut examples = opening_examples();
-        examples.retain(|(name, _)| name != "use/triggers.md");
+        examples.retain(|(name, _)| !WITH_OWN_NODES.contains(&name.as_str()));
         examples.sort_by(|one, other| one.0.cmp(&other.0));
         let outcome = on_a_playground(|terminal| {
             terminal.add_to_path(python.parent().expect("a folder"));

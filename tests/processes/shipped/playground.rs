@@ -9,6 +9,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use tempfile::NamedTempFile;
 
 use crate::support::cluster::{PATIENCE, PortLease, can_be_bound, http_get, lease_port_range};
+use crate::support::http_client;
 use crate::support::pages::Terminal;
 
 /// Consecutive ports for the nodes of a playground: first the bridge ports, then the HTTP ports.
@@ -189,4 +190,55 @@ fn an_added_node_is_restarted_with_the_others_before_and_after_it_has_joined() {
     drop(second);
 
     Playground::start(&dir, &[]).wait_until_it_says("a cluster of 4 node(s) is serving");
+}
+
+/// Presses a button of the console, once this page shows it.
+fn press(http: &str, (page, label): (&str, &str), form: &str) {
+    let shown = || http_get(http, &format!("/console/{page}")).unwrap_or_default().1;
+    wait_until(|| shown().contains(label), || format!("{label:?} never came: {}", shown()));
+    let headers = format!("Host: {http}\r\nOrigin: http://{http}\r\n");
+    let answer = http_client::ask(http, "POST /console/playground", &headers, form);
+    assert_eq!(answer.status, 200, "{answer:?}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_console_kills_a_whole_zone_and_brings_it_back() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let nodes = Nodes::new(4);
+    let playground = nodes.start_with(folder.path(), &["--nodes", "4", "--zones", "3"]);
+    playground.wait_until_it_says("is serving");
+    let status = || admin(&nodes.bridge(1), &["status"]);
+    wait_until(|| status().contains("the loss of any one zone"), status);
+
+    press(&nodes.http(1), ("nodes", "Kill zone east"), "order=kill-zone&node=east");
+    playground.wait_until_it_says("node a has exited");
+    playground.wait_until_it_says("node d has exited");
+    wait_until(|| status().contains("2 reachable of 4"), status);
+    admin(&nodes.bridge(1), &["put", "kv", "meanwhile", "{}"]);
+
+    press(&nodes.http(1), ("", "Restart zone east"), "order=start-zone&node=east");
+    wait_until(|| status().contains("4 reachable of 4"), status);
+
+    // The overview spares the zone of the node that serves it.
+    press(&nodes.http(2), ("", "Kill zone north"), "order=kill-zone&node=north");
+    playground.wait_until_it_says("node b has exited");
+}
+
+#[test]
+fn the_folder_remembers_its_zones() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let (dir, nodes) = (folder.path(), Nodes::new(2));
+    let (code, said) = nodes.start_with(dir, &["--nodes", "2", "--zones", "3"]).end();
+    assert!(code == Some(1) && said.contains("3 zones need --nodes 3"), "{said}");
+
+    let first = nodes.start_with(dir, &["--nodes", "2", "--zones", "2"]);
+    first.wait_until_it_says("kill a zone:");
+    let members = admin(&nodes.bridge(0), &["nodes"]);
+    assert!(members.contains("east") && members.contains("north"), "{members}");
+    drop(first);
+
+    let (code, said) = Playground::start(dir, &["--zones", "3"]).end();
+    assert!(code == Some(1) && said.contains("needs another --dir"), "{said}");
+    Playground::start(dir, &[]).wait_until_it_says("zone north");
 }

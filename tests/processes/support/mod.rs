@@ -14,6 +14,7 @@ pub mod pages;
 pub mod preload;
 pub mod python;
 pub mod receiver;
+pub mod zones;
 
 /// Runs a future to its end on this thread.
 pub fn block_on<T>(work: impl Future<Output = T>) -> T {
