@@ -81,10 +81,12 @@ pub(crate) fn judge(before: &Diagnosis, members: &BTreeSet<NodeId>, reports: &BT
     diagnosis.links = evidence.sick_links(before, &healthy);
 
     // A node is sick too if most of its links are, although they may differ in their symptoms.
+    // A new one does not count yet, because it may be the first sign that its other end is sick.
     for node in healthy {
         let ends_here = |(first, second): &Link| first == node || second == node;
         let own = diagnosis.links.iter().filter(|(link, symptom)| ends_here(link) && **symptom != Symptom::Down);
-        let symptoms: Vec<Symptom> = own.map(|(_, symptom)| *symptom).collect();
+        let lasting = own.filter(|(link, _)| before.is_sick(node) || before.links.contains_key(*link));
+        let symptoms: Vec<Symptom> = lasting.map(|(_, symptom)| *symptom).collect();
         if diagnosis.nodes.len() < minority
             && symptoms.len() > minority
             && let Some(&symptom) = symptoms.iter().min()

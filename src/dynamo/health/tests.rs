@@ -141,6 +141,7 @@ fn a_node_is_sick_if_most_of_its_links_are() {
     let mut cluster = Cluster::of(4);
     cluster.change_link(0, 1, |link| link.network = steady(400));
     cluster.change_link(0, 2, |link| link.is_flapping = true);
+    assert!(cluster.judged().nodes.is_empty(), "the other links of node 2 may be about to flap too");
     let diagnosis = cluster.judged();
     assert_eq!(diagnosis.nodes, BTreeMap::from([(node(0), Symptom::SlowNetwork)]));
     assert!(diagnosis.links.is_empty());
