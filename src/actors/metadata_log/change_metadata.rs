@@ -15,7 +15,7 @@ use crate::actors::coordinator::coordination::ask;
 use crate::dynamo::node_id::NodeId;
 use crate::messages::LinkError;
 use crate::messages::metadata::{CHANGE_PATIENCE, ChangeError, Propose, ProposeError, RelayProposal};
-use crate::metadata::Command;
+use crate::metadata::{Command, RingChange};
 
 /// The pause before the leader is looked for again.
 const LOOK_INTERVAL: Duration = Duration::from_millis(50);
@@ -73,6 +73,11 @@ fn may_be_relayed(command: &Command) -> bool {
     !matches!(command, Command::ChangeRing(change) if change.appoints_leaders())
 }
 
+/// The nodes of a lost zone are sidelined one after the other, and writes wait for the last.
+fn sidelines_a_peer(command: &Command, local: &NodeId) -> bool {
+    matches!(command, Command::ChangeRing(RingChange::SidelineAt { node, sidelined: true, .. }) if node != local)
+}
+
 /// Retries the proposal until it is answered or times out. That is safe because a proposal has a
 /// number and is applied only once.
 pub(super) async fn change_metadata(proposer: Proposer, proposal: Propose) -> Result<u64, ChangeError> {
@@ -83,7 +88,8 @@ pub(super) async fn change_metadata(proposer: Proposer, proposal: Propose) -> Re
         _ => Vec::new(),
     };
     let Proposer { local, here, contacts, .. } = &proposer;
-    Spreading { local, here, contacts, revision, fenced }.finish(deadline).await?;
+    let is_urgent = sidelines_a_peer(&proposal.command, local);
+    Spreading { local, here, contacts, revision, fenced, is_urgent }.finish(deadline).await?;
     Ok(revision)
 }
 

@@ -36,6 +36,8 @@ pub(super) struct Spreading<'a> {
     pub(super) revision: u64,
     /// The names whose fences must be enforced.
     pub(super) fenced: Vec<&'a TableName>,
+    /// Whether to wait for no member on which the change does not depend.
+    pub(super) is_urgent: bool,
 }
 
 /// The outcome of one probe.
@@ -56,7 +58,7 @@ impl Spreading<'_> {
         // The enforced epochs of the members that have applied the change.
         let mut epochs = BTreeMap::new();
         while Instant::now() < deadline {
-            let is_courteous = !awaited.is_empty() && Instant::now() < courtesy_ends;
+            let is_courteous = !self.is_urgent && !awaited.is_empty() && Instant::now() < courtesy_ends;
             if !is_courteous && epochs.contains_key(self.local) && self.is_enforced(&epochs) {
                 return Ok(());
             }

@@ -211,9 +211,14 @@ impl Sideliner {
                 propose(&log, change).await;
             }
         };
-        ctx.spawn(proposed.into_actor(self).map(|(), sideliner, _| {
+        let sidelined_before = self.view.topology.sidelined().len();
+        ctx.spawn(proposed.into_actor(self).map(move |(), sideliner, ctx| {
             sideliner.busy = false;
             sideliner.end_hand_over();
+            // The rest of that node's zone may be gone too.
+            if sideliner.view.topology.sidelined().len() > sidelined_before {
+                sideliner.look(ctx);
+            }
         }));
     }
 
