@@ -68,7 +68,7 @@ async fn shed_nodes(client: &Client) -> Option<BTreeSet<NodeId>> {
 /// Returns the leader of each partition, if the cluster has a home. A write that went to the
 /// partition's owner would often leave the home zone, only to be sent back.
 async fn leaders_at_home(client: &Client) -> Option<Vec<Option<NodeId>>> {
-    if !client.request(&DescribeStatus).await.ok()?.knows_home() {
+    if !client.request(&DescribeStatus).await.ok()?.knows_zones() {
         return None;
     }
     let home = client.request(&DescribeHome).await.ok()?;

@@ -89,11 +89,7 @@ impl Status {
         !self.is_of_early_version() && self.version != "0.4.0"
     }
 
-    pub(crate) fn knows_survival(&self) -> bool {
-        self.knows_triggers() && self.version != "0.5.0"
-    }
-
-    pub(crate) fn knows_home(&self) -> bool {
+    pub(crate) fn knows_zones(&self) -> bool {
         self.knows_triggers() && self.version != "0.5.0"
     }
 }

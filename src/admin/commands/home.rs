@@ -10,7 +10,7 @@ use crate::messages::admin::{DescribeNodes, DescribeStatus};
 use crate::messages::home::{ChangeHome, DescribeHome, HomeError};
 
 pub(super) async fn run(session: &Session, arguments: &HomeArguments, format: Format) -> Result<Answer, Failure> {
-    if !session.link.ask(&DescribeStatus).await?.knows_home() {
+    if !session.link.ask(&DescribeStatus).await?.knows_zones() {
         return Err(Failure::Home(CallError::Refused(HomeError::UpgradeNeeded)));
     }
     if arguments.changes_home() {

@@ -73,7 +73,7 @@ async fn plan(session: &Session, format: Format) -> Result<Answer, Failure> {
 
 async fn planned_survival(session: &Session) -> Result<Option<PlannedSurvivalView>, Failure> {
     let status = session.link.ask(&DescribeStatus).await?;
-    if !status.knows_survival() {
+    if !status.knows_zones() {
         return Ok(None);
     }
     let planned = session.link.ask_if_known(&DescribePlannedSurvival).await?;

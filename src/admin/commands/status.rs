@@ -85,7 +85,7 @@ pub(crate) async fn view(session: &Session) -> Result<StatusView, Failure> {
 }
 
 async fn survival(session: &Session, status: &Status, unfit: Vec<NodeId>) -> Result<Option<SurvivalView>, Failure> {
-    if !status.knows_survival() {
+    if !status.knows_zones() {
         return Ok(None);
     }
     let survival = session.link.ask_if_known(&DescribeSurvival { unfit }).await?;

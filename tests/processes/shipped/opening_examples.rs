@@ -195,7 +195,7 @@ mod needs_python {
     fn opening_examples_run_one_after_the_other() {
         let python = Environment::with_requirements().python();
         let mut examples = opening_examples();
-        examples.retain(|(name, _)| !WITH_OWN_NODES.contains(&name.as_str()));
+        examples.retain(|(name, _)| !super::WITH_OWN_NODES.contains(&name.as_str()));
         examples.sort_by(|one, other| one.0.cmp(&other.0));
         let outcome = on_a_playground(|terminal| {
             terminal.add_to_path(python.parent().expect("a folder"));
