@@ -375,6 +375,9 @@ impl LogGroup {
             self.candidates.push(message.clone());
             return Ok(());
         }
+        if asks_for_vote && message.kind == Kind::PreVote {
+            self.give_way_to(message);
+        }
         let term = self.term();
         let stepped = self.node.step(message.to_raft()).map_err(|_| StepRefusal::Unexpected);
         if waits {
@@ -387,6 +390,20 @@ impl LogGroup {
         }
         self.draw_timeout();
         stepped
+    }
+
+    /// Postpones a hurried campaign for a rival with a lower id that this member would vote for.
+    /// Between distant members, two campaigns would otherwise often overlap and split the vote.
+    fn give_way_to(&mut self, pre_vote: &Message) {
+        let is_preferred = pre_vote.from < self.id && (pre_vote.log_term, pre_vote.index) >= self.end();
+        let term = self.term();
+        let raft = &mut self.node.raft;
+        if self.hurried_ticks > 0 && raft.leader_id == 0 && is_preferred {
+            if raft.state == StateRole::PreCandidate {
+                raft.become_follower(term, 0);
+            }
+            raft.election_elapsed = 0;
+        }
     }
 
     /// Refuses messages that reveal a rolled-back disk, because `raft` would panic on them.
