@@ -88,6 +88,13 @@ fn a_settled_cluster_survives_the_loss_of_a_zone() {
     assert!(total(&reports, "linearizable operations: ") > reports.len() * 30, "the runs prove little");
 }
 
+#[test]
+#[ignore = "slow"]
+fn a_run_with_zones_repeats_itself() {
+    let hash = || run_plan(seed(), &Plan::of_zones(seed())).expect("a run").trace_hash;
+    assert_eq!(hash(), hash());
+}
+
 /// Each pool admits about one request at a time, so requests wait and are throttled under faults.
 #[test]
 #[ignore = "slow"]

@@ -10,6 +10,9 @@ use xxhash_rust::xxh3::Xxh3;
 use crate::calendar::millis;
 use crate::wire::frame::count_frames;
 
+/// Marks a node's report of its memory. It has the size of the real process, so it is not hashed.
+const MEMORY_REPORT: &[u8] = b"write_buffers";
+
 /// One line of a timeline.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Line {
@@ -79,7 +82,8 @@ impl Trace {
         record.bytes_sent += bytes.len() as u64;
         record.frames_sent += count_frames(bytes).unwrap_or(1);
         let is_in_bytes = |text: &[u8]| bytes.windows(text.len()).any(|at| at[0] == text[0] && at == text);
-        if !record.ignored.as_deref().map(str::as_bytes).is_some_and(is_in_bytes) {
+        let is_ignored = record.ignored.as_deref().map(str::as_bytes).is_some_and(is_in_bytes);
+        if !is_ignored && !is_in_bytes(MEMORY_REPORT) {
             record.hasher.update(bytes);
         }
     }
