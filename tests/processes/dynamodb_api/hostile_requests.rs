@@ -105,6 +105,10 @@ fn send_all(address: &str, first: u64, count: u64) -> BTreeMap<u16, u64> {
             connection = open(address);
             answer = exchange(&mut connection, &hostile);
         }
+        if answer.as_ref().is_ok_and(|answer| answer.as_ref().is_some_and(has_met_a_change)) {
+            connection = open(address);
+            answer = exchange(&mut connection, &hostile);
+        }
         let outcome = answer.and_then(|answer| check(&hostile, answer));
         match outcome {
             Ok(answer) => {
@@ -115,6 +119,11 @@ fn send_all(address: &str, first: u64, count: u64) -> BTreeMap<u16, u64> {
         }
     }
     statuses
+}
+
+/// Another client has changed the table meanwhile, so the node asks for an invalid request again.
+fn has_met_a_change(answer: &Answer) -> bool {
+    answer.status == 503 && String::from_utf8_lossy(&answer.body).contains("has just changed")
 }
 
 fn open(address: &str) -> Connection {
