@@ -85,10 +85,10 @@ impl<'a> Outlook<'a> {
         if risks.is_empty() {
             return Vec::new();
         }
-        let lasting = self.risks(&all_nodes(self.topology));
+
         let mut alike: BTreeMap<(String, String), Vec<String>> = BTreeMap::new();
         for (zone, risk) in risks {
-            let remedy = self.remedy(lasting.get(&zone));
+            let remedy = self.remedy(&risk);
             alike.entry((risk.subject(), remedy)).or_default().push(zone);
         }
         let messages = alike.into_iter().map(|((subject, remedy), zones)| {
@@ -111,26 +111,37 @@ impl<'a> Outlook<'a> {
         risks
     }
 
-    /// `lasting` is the risk that would remain if all nodes were up.
-    fn remedy(&self, lasting: Option<&Risk<'_>>) -> String {
+    /// Nodes that are down come first, because no partition moves without them.
+    fn remedy(&self, risk: &Risk<'_>) -> String {
         let zones = BTreeSet::from_iter(zone_numbers(self.topology.ring().members()));
-        match lasting {
-            Some(_) if zones.len() < ZONES_MIN => "join a node in a third zone".to_owned(),
-            _ if self.topology.transition().is_some() => "let the partitions finish moving, see `tasks`".to_owned(),
-            None => "start or replace the nodes that are down".to_owned(),
-            Some(risk) if risk.tables.is_empty() => {
-                "the votes spread by themselves once all members are up and upgraded, see `metadata`".to_owned()
-            }
-            Some(risk) => format!("use `alter` to give {} N = 3, with R and W of at most 2", named(&risk.tables)),
+        let is_missed = |node: &NodeId| !self.up.contains(node) && !self.topology.is_lost(node);
+        if self.topology.nodes().into_iter().any(is_missed) {
+            "start or replace the nodes that are down".to_owned()
+        } else if zones.len() < ZONES_MIN {
+            "join a node in a third zone".to_owned()
+        } else if self.topology.transition().is_some() {
+            "let the partitions finish moving, see `tasks`".to_owned()
+        } else if risk.tables.is_empty() {
+            "the votes spread by themselves once all members are up and upgraded, see `metadata`".to_owned()
+        } else if risk.tables.iter().all(|table| table.is_hidden()) {
+            "wait until the records that were stored with a former N have expired".to_owned()
+        } else {
+            format!("use `alter` to give {} N = 3, with R and W of at most 2", named(&risk.tables))
         }
     }
 }
 
 impl Risk<'_> {
     fn subject(&self) -> String {
+        // The outcomes of all transactions are stored with the greatest N of any table.
+        let stops_transactions = self.tables.iter().any(|table| table.transaction_generation().is_some());
+        let has_listed = self.tables.iter().any(|table| !table.is_hidden());
         match (self.metadata, self.tables.is_empty()) {
             (_, true) => "the metadata".to_owned(),
             (true, false) => format!("the metadata and {}", named(&self.tables)),
+            (false, false) if stops_transactions && has_listed => {
+                format!("{} and the transactions of all tables", named(&self.tables))
+            }
             (false, false) => named(&self.tables),
         }
     }
@@ -178,7 +189,7 @@ fn grouped<'a>(tables: impl Iterator<Item = (Quorums, &'a TableSchema)>) -> Vec<
 fn named(tables: &[&TableSchema]) -> String {
     let listed: Vec<&TableSchema> = tables.iter().copied().filter(|table| !table.is_hidden()).collect();
     match listed.len() {
-        0 => "the tables with streams or transactions".to_owned(),
+        0 => "some streams or transactions".to_owned(),
         1 => format!("the table {}", TableSchema::list_briefly(&listed)),
         _ => format!("the tables {}", TableSchema::list_briefly(&listed)),
     }

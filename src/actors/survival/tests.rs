@@ -6,15 +6,16 @@ use proptest::prelude::*;
 
 use super::{Outlook, after_plan};
 use crate::consensus::{Candidate, Electorate, next_change};
+use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::replicas::copies::Quorum;
 use crate::dynamo::ring::claim::claim;
 use crate::dynamo::ring::topology::Topology;
 use crate::dynamo::ring::{Member, Ring, zone_numbers};
 use crate::dynamo::survival::Survival;
-use crate::item::TableSchema;
+use crate::item::{TableName, TableSchema};
 use crate::messages::health::WarningCode;
-use crate::metadata::{Command, Enrolled, MemberAddress, Metadata, RingChange, StagedChange};
+use crate::metadata::{Command, Enrolled, MemberAddress, Metadata, RingChange, StagedChange, TableChange};
 
 const USUAL: [u8; 3] = [3, 2, 2];
 
@@ -217,6 +218,24 @@ fn each_risk_has_its_own_remedy() {
     assert!(Cluster::settled("xxy").risks(USUAL)[0].ends_with("join a node in a third zone"));
     assert!(Cluster::founded("xxxyyzz").risks(USUAL)[0].contains("the votes spread by themselves"));
     assert!(Cluster::settled("xyyyz").risks([5, 3, 3])[0].contains("give the table kv N = 3"));
+}
+
+#[test]
+fn no_other_n_is_advised_while_a_node_is_down() {
+    let mut cluster = Cluster::settled("xxyyzz");
+    cluster.down.insert(node(5));
+    assert!(cluster.risks([4, 3, 3])[0].ends_with("start or replace the nodes that are down"));
+}
+
+#[test]
+fn the_risk_of_a_wide_table_includes_all_transactions() {
+    let (mut metadata, ring) = Cluster::settled("xxyyz").plan(StagedChange::Join(enrolled(member(5, 'z'))));
+    let name = TableName::new("wide").unwrap();
+    let wide = TableSchema { name, n: Some(4), r: Some(3), w: Some(3), ..TableSchema::kv().with_leader() };
+    metadata = metadata.with_feature_level(FeatureLevel::CURRENT);
+    metadata.apply(2, &Command::ChangeTables(TableChange::Create(wide))).unwrap();
+    let warnings = after_plan(&metadata, ring).warnings;
+    assert!(warnings[0].message.contains("the table wide and the transactions of all tables"), "{warnings:?}");
 }
 
 #[test]

@@ -21,6 +21,8 @@ pub(crate) struct HomeView {
 struct ZoneView {
     zone: String,
     members: usize,
+    /// The members that the answering node reaches.
+    reachable: usize,
     /// The partitions that it leads in tables with the cluster's N.
     leads: usize,
 }
@@ -30,7 +32,8 @@ impl HomeView {
         let view_of = |zone: &String| {
             let members: Vec<&NodeRow> = nodes.iter().filter(|row| row.zone.as_ref() == Some(zone)).collect();
             let led = leaders.iter().flatten().filter(|leader| members.iter().any(|row| row.name == **leader));
-            ZoneView { zone: zone.clone(), members: members.len(), leads: led.count() }
+            let reachable = members.iter().filter(|row| row.reachable).count();
+            ZoneView { zone: zone.clone(), members: members.len(), reachable, leads: led.count() }
         };
         let in_use: BTreeSet<&String> = nodes.iter().filter_map(|row| row.zone.as_ref()).collect();
         let others = in_use.into_iter().filter(|zone| !home.contains(zone));
@@ -46,12 +49,20 @@ impl View for HomeView {
         }
         let home = if self.home.is_empty() { "none".to_owned() } else { self.home.join(", then ") };
         let mut grid = Grid::new(&["ZONE", "MEMBERS", "LEADS PARTITIONS"]).numbers(&[1, 2]);
-        for ZoneView { zone, members, leads } in &self.zones {
+        for ZoneView { zone, members, leads, .. } in &self.zones {
             grid.row([Cell::new(zone), alarming(&members.to_string(), *members == 0), Cell::new(leads)]);
         }
         let mut blocks = vec![Block::Line(format!("home: {home}")), Block::Gap, grid.into()];
         for ZoneView { zone, .. } in self.zones.iter().filter(|zone| zone.members == 0) {
             blocks.push(Block::Line(format!("{zone} has no member, so it is skipped until one joins")));
+        }
+        let in_use: Vec<&ZoneView> = self.zones.iter().filter(|zone| zone.members > 0).collect();
+        let unreached: Vec<&&ZoneView> = in_use.iter().filter(|zone| zone.reachable == 0).collect();
+        for ZoneView { zone, .. } in &unreached {
+            blocks.push(Block::Line(format!("no member of {zone} can be reached from here")));
+        }
+        if 2 * unreached.len() > in_use.len() {
+            blocks.push(Block::line("this node is cut off, so its answer may be out of date"));
         }
         blocks
     }
@@ -76,17 +87,18 @@ mod tests {
             partitions: 1,
             share_percent: 50.0,
             this_node: false,
-            reachable: true,
+            reachable: zone == "b",
         });
         let leaders = vec![Some(nodes[1].name.clone()), None];
         let view = HomeView::new(HomeDescription { zones: vec!["c".to_owned(), "b".to_owned()], leaders }, &nodes);
         let zones = json!([
-            {"zone": "c", "members": 0, "leads": 0},
-            {"zone": "b", "members": 1, "leads": 1},
-            {"zone": "a", "members": 1, "leads": 0},
+            {"zone": "c", "members": 0, "reachable": 0, "leads": 0},
+            {"zone": "b", "members": 1, "reachable": 1, "leads": 1},
+            {"zone": "a", "members": 1, "reachable": 0, "leads": 0},
         ]);
         assert_eq!(json!(view), json!({"home": ["c", "b"], "zones": zones}));
         let text = view.text(Paint::default());
         assert!(text.starts_with("home: c, then b\n") && text.contains("c has no member"), "{text}");
+        assert!(text.ends_with("no member of a can be reached from here\n"), "{text}");
     }
 }

@@ -58,7 +58,7 @@ impl From<PlannedSurvival> for PlannedSurvivalView {
 
 impl View for PlannedSurvivalView {
     fn blocks(&self) -> Vec<Block> {
-        let mut lines = vec![format!("afterwards the cluster survives {}", self.after.summary)];
+        let mut lines = vec![format!("afterwards, with all members up, the cluster survives {}", self.after.summary)];
         if self.lowered {
             lines.push(format!("warning: that is less than the present members survive: {}", self.before.summary));
         }
@@ -194,7 +194,8 @@ mod tests {
         };
         let planned = json!({"before": survival(&[]), "after": survival(&["east"]), "warnings": []});
         let view = PlannedSurvivalView::from(from_value::<PlannedSurvival>(planned).unwrap());
-        let text = "afterwards the cluster survives the loss of any one node, but not of zone east\n\
+        let text = "afterwards, with all members up, the cluster survives the loss of any one node, \
+                    but not of zone east\n\
                     warning: that is less than the present members survive: the loss of any one zone\n";
         assert_eq!(view.text(Paint::default()), text);
         let shown = json!(view);

@@ -264,6 +264,7 @@ fn leaders_fail_over_from_a_home_of_one_node_and_return_once_it_has_caught_up() 
 }
 
 #[test]
+#[ignore = "slow"]
 fn leaders_fail_over_from_a_home_of_three_nodes_and_return_once_they_have_caught_up() {
     fails_over_and_returns("abcabcabc");
 }

@@ -28,7 +28,7 @@ fn the_home_is_set_shown_and_cleared_and_wrong_zones_are_refused() {
 
     assert_eq!(ask(node, &["cluster", "home", "west", "north"])["home"], json!(["west", "north"]));
     wait_for_leaders(node, &["n2"]);
-    let west = json!({"zone": "west", "members": 1, "leads": 16});
+    let west = json!({"zone": "west", "members": 1, "reachable": 1, "leads": 16});
     other.wait_until("shows the home", || ask(other, &["cluster", "home"])["zones"][0] == west);
 
     let mistakes = [("south", 3, "the zones are east, north, west"), ("east", 2, "twice"), ("--none", 2, "--none")];
