@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use clap::builder::PossibleValuesParser;
 use clap::{Parser, Subcommand};
-use slipring::config::{Config, environment};
+use slipring::config::{Config, ENVIRONMENT_PREFIX, environment, ignored};
 use slipring::console::simulator;
 use slipring::dynamo::failure_detection::swim::DetectionSpeed;
 use slipring::sim::experiment::Experiment;
@@ -31,6 +31,9 @@ const USAGE: u8 = 2;
 
 /// How many simulations `serve` runs at the same time by default.
 const SIMULATIONS: u64 = 2;
+
+/// The prefix of the only variables that `serve` reads. The other commands read none.
+const CONSOLE_PREFIX: &str = "SLIPRING__CONSOLE__";
 
 /// The real actors of a whole cluster on one thread in virtual time. The same seed gives the same
 /// run.
@@ -167,7 +170,9 @@ impl Variant {
 }
 
 fn main() -> ExitCode {
-    let outcome = match Arguments::parse().command {
+    let command = Arguments::parse().command;
+    warn_of_variables(&command);
+    let outcome = match command {
         Command::Fuzz { seeds, first_seed, keep_going, threads, variant } => {
             let threads = threads.unwrap_or_else(|| available_parallelism().map_or(1, usize::from));
             let fuzz = Fuzz { first_seed, seeds, keep_going, threads, variant };
@@ -193,9 +198,24 @@ fn main() -> ExitCode {
     }
 }
 
+fn warn_of_variables(command: &Command) {
+    let mut env = environment();
+    if matches!(command, Command::Serve { .. }) {
+        for warning in ignored::variables_for_settings(&env) {
+            eprintln!("warning: {warning}");
+        }
+        env.retain(|variable, _| !variable.starts_with(CONSOLE_PREFIX));
+    }
+    for variable in env.keys().filter(|variable| variable.starts_with(ENVIRONMENT_PREFIX)) {
+        eprintln!("warning: {variable} has no effect: the seed or the experiment configures the simulated nodes");
+    }
+}
+
 /// The bounds of a simulation are the settings of `[console]`, which the environment can change.
 fn serve(listen: SocketAddr) -> ExitCode {
-    let mut config = match Config::load(None, &environment()) {
+    let mut env = environment();
+    env.retain(|variable, _| variable.starts_with(CONSOLE_PREFIX));
+    let mut config = match Config::load(None, &env) {
         Ok(config) => config,
         Err(problems) => {
             eprintln!("{problems}");

@@ -16,6 +16,8 @@ mod access_keys;
 mod bucket_key;
 pub mod declare;
 mod file_text;
+#[doc(hidden)]
+pub mod ignored;
 mod in_memory;
 mod keys;
 mod load;

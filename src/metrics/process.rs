@@ -33,6 +33,8 @@ pub struct ProcessMetrics {
     pub http_refused_pages: Counter,
     /// 1 from the signal that stops the node until it has ended.
     pub stopping: Gauge,
+    /// The databases of an in-memory node besides its main one.
+    pub separate_databases: Gauge,
 }
 
 impl ProcessMetrics {
@@ -70,6 +72,11 @@ impl ProcessMetrics {
                 "Requests refused for their Origin or Host header",
             ),
             stopping: gauge(registry, "stopping", "1 while the node is shutting down"),
+            separate_databases: gauge(
+                registry,
+                "separate_databases",
+                "Databases of an in-memory node besides its first",
+            ),
         }
     }
 

@@ -16,7 +16,7 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `args`, `checks`, `failure` | the command line, its validation, and exit codes |
+//! | `args`, `checks`, `ignored`, `failure` | the command line, its validation, and exit codes |
 //! | `distribution`, `pacer`, `keys` | which key to use, when to send, and each key's context |
 //! | `requests`, `frames`, `worker`, `tally` | sending requests, reading and counting replies |
 //! | `target`, `route`, `run`, `report` | connecting, routing keys, running, and reporting |
@@ -31,7 +31,8 @@
 
 use std::process::ExitCode;
 
-use clap::Parser;
+use clap::{CommandFactory as _, FromArgMatches as _};
+use slipring::config::ignored::variables_for_flags;
 
 mod args;
 mod ceiling;
@@ -46,6 +47,7 @@ mod etcd;
 mod failure;
 mod frames;
 mod http;
+mod ignored;
 mod item_requests;
 mod keys;
 mod limits;
@@ -70,7 +72,14 @@ use failure::Failure;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    match run(Arguments::parse()) {
+    let matches = Arguments::command().get_matches();
+    let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    let mut warnings = variables_for_flags(&Arguments::command());
+    warnings.extend(ignored::warnings(&arguments, &matches));
+    for warning in warnings {
+        eprintln!("slipring-bench: warning: {warning}");
+    }
+    match run(arguments) {
         Ok(0) => ExitCode::SUCCESS,
         Ok(_) => ExitCode::from(10),
         Err(failure) => {

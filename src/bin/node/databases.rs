@@ -87,6 +87,7 @@ impl DatabaseFactory {
         let doors = start_worker(&foundation, 0, Box::new(listener), &connector, &mut rng);
         let store = Store::new(doors, &foundation.blueprint, rng.random(), Census::default());
         self.started.borrow_mut().push(foundation);
+        self.blueprint.metrics.process.separate_databases.inc();
         Ok(Database::new(vec![store], dialler))
     }
 

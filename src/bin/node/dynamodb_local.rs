@@ -16,6 +16,8 @@ const DATA_FOLDER: &str = "slipring-data";
 pub struct LocalFlags {
     pub shared_db: bool,
     pub db_path: Option<PathBuf>,
+    /// The flags that tune Java or SQLite, without their values.
+    pub ignored: Vec<String>,
     cors: Option<String>,
     delays_statuses: bool,
 }
@@ -38,11 +40,13 @@ impl LocalFlags {
                 "-dbPath" | "--dbPath" => flags.db_path = Some(value()?.into()),
                 "-cors" | "--cors" => flags.cors = Some(value()?.to_string_lossy().into_owned()),
                 "-delayTransientStatuses" => flags.delays_statuses = true,
-                "-optimizeDbBeforeStartup" | "-disableTelemetry" => {}
+                "-optimizeDbBeforeStartup" => flags.ignored.push(flag.to_owned()),
+                // The node sends no telemetry, and needs no library.
+                "-disableTelemetry" | "-Djava.library.path" => {}
                 // These are for Java itself.
                 "-jar" => drop(value()?),
                 "java" if own.len() == 1 => {}
-                _ if flag.starts_with("-D") || flag.starts_with("-X") => {}
+                _ if flag.starts_with("-D") || flag.starts_with("-X") => flags.ignored.push(flag.to_owned()),
                 _ if flag.len() > 2 && flag.starts_with('-') && !flag.starts_with("--") => {
                     return Err(format!("there is no flag {flag}: see --help, and mind upper and lower case"));
                 }
@@ -105,7 +109,7 @@ mod tests {
     #[test]
     fn the_flags_of_java_are_dropped_and_those_of_the_node_are_kept() {
         let line = "node java -Xmx1G -Djava.library.path=lib -jar Local.jar -inMemory --seed java -port 1 -sharedDb";
-        let flags = LocalFlags { shared_db: true, ..LocalFlags::default() };
+        let flags = LocalFlags { shared_db: true, ignored: vec!["-Xmx1G".to_owned()], ..LocalFlags::default() };
         assert_eq!(split(line), Ok((Some(flags), "node --in-memory --seed java --port 1".into())));
         assert_eq!(split("node --in-memory --port 1"), Ok((None, "node --in-memory --port 1".into())));
         assert_eq!(split("node -dbPath=a=b"), split("node -dbPath a=b"));

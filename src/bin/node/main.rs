@@ -26,8 +26,8 @@ mod zones;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::{Parser, Subcommand};
-use slipring::config::{Config, ConfigError, StandIn, environment};
+use clap::{CommandFactory as _, Parser, Subcommand};
+use slipring::config::{Config, ConfigError, StandIn, environment, ignored};
 use slipring::console::simulator;
 use slipring::metrics::Metrics;
 use slipring::seed::Seed;
@@ -119,6 +119,14 @@ impl Arguments {
                 Some("--in-memory starts a single node, and a playground keeps its data on disk: choose one of them")
             }
             Self { restored: true, command: Some(_), .. } => Some("--restored is for a single node, not a playground"),
+            Self { check: true, command: Some(_), .. } => Some("--check is for a single node, not a playground"),
+            Self { config: Some(_), command: Some(_), .. } => Some(
+                "--config is for a single node: leave `playground` out, or give the playground its settings as \
+                 variables, such as SLIPRING__REPLICATION__W=3",
+            ),
+            Self { port: Some(_), command: Some(_), local: None, .. } => {
+                Some("--port is for a single node: use `slipring-node playground --http-port PORT`")
+            }
             Self { port: Some(_), in_memory: false, local: None, .. } => {
                 Some("--port needs --in-memory. A durable node takes its port from http.listen")
             }
@@ -131,6 +139,21 @@ impl Arguments {
             }
             _ => None,
         }
+    }
+
+    /// Names the flags and variables that will not do what they ask for.
+    fn warnings(&self) -> Vec<String> {
+        let mut warnings = ignored::variables_for_flags(&Self::command());
+        warnings.extend(ignored::variables_for_settings(&environment()));
+        if let Some(local) = &self.local {
+            warnings.extend(local.ignored.iter().map(|flag| format!("{flag} has no effect")));
+            warnings.extend(local.warnings(self.in_memory).into_iter().map(str::to_owned));
+        }
+        // clap does not require a flag that conflicts with another one, such as `--restored`.
+        if self.separate_databases && !self.in_memory {
+            warnings.push("--separate-databases has no effect without --in-memory".to_owned());
+        }
+        warnings
     }
 
     /// Whether the node stands in for DynamoDB Local.
@@ -172,6 +195,15 @@ fn main() -> ExitCode {
             return ExitCode::from(USAGE);
         }
     };
+    // These bypass the log, because its filter may hide warnings and `--check` has no log.
+    for warning in arguments.warnings() {
+        complain(&format!("slipring-node: warning: {warning}"));
+    }
+    if arguments.with_parent
+        && let Err(error) = stop::stop_with_parent()
+    {
+        complain(&format!("slipring-node: warning: --with-parent has no effect: {error}"));
+    }
     match &arguments.command {
         Some(Command::Playground(arguments)) => return playground::run(arguments),
         Some(Command::Worker) => return simulator::work(),
@@ -184,10 +216,8 @@ fn main() -> ExitCode {
             return ExitCode::from(USAGE);
         }
     };
-    if arguments.with_parent
-        && let Err(error) = stop::stop_with_parent()
-    {
-        complain(&format!("slipring-node: warning: --with-parent has no effect: {error}"));
+    for warning in ignored::settings(&config, arguments.in_memory) {
+        complain(&format!("slipring-node: warning: {warning}"));
     }
     let seed = arguments.seed.as_deref().map(|folder| Seed::read_with(folder, &arguments.seed_var));
     let seed = match seed.transpose() {
@@ -214,9 +244,6 @@ fn main() -> ExitCode {
             };
         }
     };
-    for warning in arguments.local.iter().flat_map(|local| local.warnings(arguments.in_memory)) {
-        tracing::warn!("{warning}");
-    }
     if arguments.in_memory && arguments.separates_databases() && config.streams.triggers_file.is_some() {
         tracing::warn!("triggers see only the database of the first access key and region");
     }

@@ -155,6 +155,7 @@ async fn play(arguments: &Arguments, nodes: &mut Nodes) -> Result<ExitCode, Stri
     let (orders, ordered) = mpsc::unbounded_channel();
     let shop = ExampleShop::new().map_err(|error| error.to_string())?;
     let starter = Starter { dir, ports, zones, plan: &plan, orders, shop };
+    starter.warn_of_replaced_variables();
     for number in plan.numbers.clone() {
         nodes.0.push(Node { is_waiting: arguments.add, ..starter.start(number)? });
     }
@@ -233,8 +234,33 @@ impl Starter<'_> {
         Ok(Node { number, zone: self.zones.of(number), child, is_waiting: false })
     }
 
+    /// The settings that the playground chooses for a node. It inherits all others.
+    fn settings(&self, number: u16) -> Vec<(&'static str, String)> {
+        let folder = |name: &str| format!("{:?}", self.dir.join(name).display().to_string());
+        let mut settings = vec![
+            ("SLIPRING__NODE__NAME", name(number)),
+            ("SLIPRING__NODE__DATA_DIR", folder(&name(number))),
+            ("SLIPRING__NODE__WORKERS", "1".to_owned()),
+            ("SLIPRING__BACKUP__DIRECTORY", folder("backups")),
+            ("SLIPRING__CLUSTER__NAME", "playground".to_owned()),
+            ("SLIPRING__BRIDGE__LISTEN", self.ports.bridge_of(number)),
+            ("SLIPRING__HTTP__LISTEN", self.ports.http_of(number)),
+            self.plan.membership(number, self.ports),
+        ];
+        settings.extend(self.zones.of(number).map(|zone| ("SLIPRING__NODE__ZONE", zone.to_owned())));
+        settings
+    }
+
+    fn warn_of_replaced_variables(&self) {
+        for (variable, value) in self.settings(self.plan.numbers.start) {
+            if std::env::var(variable).is_ok_and(|asked| asked != value) {
+                complain(&format!("slipring-node: warning: {variable} has no effect: the playground sets it itself"));
+            }
+        }
+    }
+
     fn spawn(&self, number: u16) -> std::io::Result<Child> {
-        let (dir, ports, (key, value)) = (self.dir, self.ports, self.plan.membership(number, self.ports));
+        let (dir, ports) = (self.dir, self.ports);
         std::fs::create_dir_all(dir)?;
         let log = std::fs::OpenOptions::new().create(true).append(true).open(log_of(dir, number))?;
         let (near, far) = UnixStream::pair()?;
@@ -242,16 +268,8 @@ impl Starter<'_> {
         tokio::spawn(take_orders_with_shop(near, self.orders.clone(), self.shop.clone()));
         Command::new(std::env::current_exe()?)
             .args(["--with-parent", "--in-playground"])
-            .env("SLIPRING__NODE__NAME", name(number))
-            .env("SLIPRING__NODE__DATA_DIR", format!("{:?}", dir.join(name(number)).display().to_string()))
-            .envs(self.zones.of(number).map(|zone| ("SLIPRING__NODE__ZONE", zone)))
-            .env("SLIPRING__NODE__WORKERS", "1")
-            .env("SLIPRING__BACKUP__DIRECTORY", format!("{:?}", dir.join("backups").display().to_string()))
-            .env("SLIPRING__CLUSTER__NAME", "playground")
+            .envs(self.settings(number))
             .env(SIMULATIONS, std::env::var_os(SIMULATIONS).unwrap_or_else(|| "2".into()))
-            .env(key, value)
-            .env("SLIPRING__BRIDGE__LISTEN", ports.bridge_of(number))
-            .env("SLIPRING__HTTP__LISTEN", ports.http_of(number))
             .stdin(OwnedFd::from(far))
             .stdout(Stdio::null())
             .stderr(log)
