@@ -21,8 +21,9 @@ function programPath(name = "slipring-node") {
 }
 
 /** @type {typeof import("./types").start} */
-async function start({ seed, seedVars = {}, port = 0, args = [], triggers } = {}) {
+async function start({ seed, seedVars = {}, port = 0, args = [], triggers, likeDynamoDBLocal = false } = {}) {
   const flags = ["--in-memory", "--port", String(port), "--with-parent", ...args];
+  if (likeDynamoDBLocal) flags.push("--like-dynamodb-local");
   if (seed !== undefined) flags.push("--seed", seed);
   for (const [name, value] of Object.entries(seedVars)) flags.push(`--seed-var=${name}=${value}`);
   /** @type {NodeJS.ProcessEnv} */

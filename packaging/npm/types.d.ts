@@ -5,6 +5,8 @@ export interface Options {
   seedVars?: Record<string, string>;
   /** The HTTP port. The default is a free one. */
   port?: number;
+  /** Whether the node answers like DynamoDB Local where that differs from AWS. */
+  likeDynamoDBLocal?: boolean;
   /** Further flags for `slipring-node`. */
   args?: string[];
   /** The triggers by their names, or the path of a triggers file. */

@@ -158,6 +158,12 @@ declare_config! {
                 names without a dot, private names (such as `.local`, `.internal` or `.test`) and the hosts in \
                 `http.cors_origins` or the cluster's addresses need no entry. Other names are refused, to prevent \
                 DNS rebinding.";
+        /// Whether the node answers like DynamoDB Local where that differs from AWS. It also lowers
+        /// the default of `garbage.walk_interval_s` to 1.
+        like_dynamodb_local: bool = false,
+            unit "", within Rule::Switch,
+            choose "Turn it on only for test suites that were written for DynamoDB Local. The flag \
+                `--like-dynamodb-local` does the same.";
     }
 
     /// The web console at `/console` of the HTTP port.

@@ -7,6 +7,7 @@ use std::path::Path;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
+use super::dialect::Dialect;
 use super::file_text::{self, lookalike};
 use super::nearest::{key_suggestion, section_suggestion, variable_suggestion};
 use super::relations::{self, Origins};
@@ -194,6 +195,9 @@ impl Loading {
 
     /// The configuration, if nothing is wrong with it.
     pub(super) fn finish(mut self) -> Result<Config, ConfigError> {
+        if !self.origins.contains_key("garbage.walk_interval_s") {
+            self.config.garbage.walk_interval_s = Dialect::of(&self.config).walk_interval_s();
+        }
         if !self.incomplete {
             let origins = Some(&self.origins);
             let violations = relations::violations(&self.config, origins, &self.broken);

@@ -15,6 +15,7 @@
 mod access_keys;
 mod bucket_key;
 pub mod declare;
+mod dialect;
 mod file_text;
 #[doc(hidden)]
 pub mod ignored;
@@ -40,6 +41,7 @@ use std::path::Path;
 
 pub use access_keys::{AccessKeyPair, AccessKeysError, read_access_keys};
 pub use bucket_key::BucketKey;
+pub use dialect::Dialect;
 pub(crate) use file_text::read_text;
 pub(crate) use in_memory::BACKUPS_IN_MEMORY;
 pub use in_memory::StandIn;

@@ -49,11 +49,12 @@ use actix_web::http::header::ContentType;
 use actix_web::{HttpResponse, web};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
 
 use self::entrance::Entrance;
 use self::health::{show_liveness, show_readiness};
 use crate::actors::statement_relay::AttachEvaluator;
-use crate::config::AccessKeyPair;
+use crate::config::{AccessKeyPair, Dialect};
 use crate::dynamo::census::RecordSizes;
 use crate::memory::Memory;
 use crate::messages::Overloaded;
@@ -88,6 +89,9 @@ const CONNECTIONS_MAX: usize = 1024;
 /// be idle for half of that time.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// How often a call that waits for the node's start checks its door.
+const START_CHECK_INTERVAL: Duration = Duration::from_millis(10);
+
 const NOT_SERVING: &str = "the node does not serve yet: see /health";
 
 const TLS_REQUIRED: &str = "this node requires TLS: use an https:// endpoint";
@@ -111,6 +115,7 @@ pub struct Door {
     closing: Arc<AtomicBool>,
     /// `None` on a durable node.
     testing: Option<Testing>,
+    dialect: Dialect,
 }
 
 /// Why a request cannot reach the store. The request was not executed.
@@ -140,6 +145,7 @@ impl Door {
             closing: Arc::clone(closing),
             statements: site.metrics.statements.clone(),
             testing: site.admission.testing.clone(),
+            dialect: site.admission.dialect,
             ..Self::default()
         }
     }
@@ -179,6 +185,13 @@ impl Door {
         }
     }
 
+    async fn wait_until_open(&self, patience: Duration) {
+        let deadline = Instant::now() + patience;
+        while matches!(self.enter(), Err(Closed::NotServing)) && Instant::now() < deadline {
+            sleep(START_CHECK_INTERVAL).await;
+        }
+    }
+
     fn store(&self) -> Option<&Store> {
         self.store.get()
     }
@@ -212,6 +225,8 @@ pub struct Admission {
     /// `None` refuses the routes under `/testing`, as a durable node must.
     pub testing: Option<Testing>,
     pub request_log: RequestLog,
+    /// The server whose answers the DynamoDB API gives.
+    pub dialect: Dialect,
 }
 
 impl Default for Admission {
@@ -228,12 +243,16 @@ impl Default for Admission {
             console: None,
             testing: None,
             request_log: RequestLog::default(),
+            dialect: Dialect::Aws,
         }
     }
 }
 
 impl Api for Door {
     async fn run(&self, request: Request, caller: &Caller<'_>) -> Result<Reply, ApiError> {
+        if let Some(patience) = self.dialect.wait_for_start() {
+            self.wait_until_open(patience).await;
+        }
         match self.enter() {
             Ok(store) => {
                 let operation = request.operation();
@@ -306,6 +325,7 @@ impl Site {
             .health(health)
             .scheme(scheme)
             .console(console.is_some())
+            .dialect(self.admission.dialect)
             .register(config);
         let refusal = door.shut.as_ref().map(Closed::as_refusal);
         KvEndpoint::new(door.clone(), long_polls_max, self.metrics.kv.clone())

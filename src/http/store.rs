@@ -18,6 +18,7 @@ use crate::actors::blueprint::Blueprint;
 use crate::actors::client_recipients::WorkerDoors;
 use crate::actors::current_tables::{CurrentTables, check_refusal};
 use crate::actors::gathering::Gathering;
+use crate::config::Dialect;
 use crate::dynamo::census::RecordSizes;
 use crate::messages::TraceId;
 use crate::messages::backup::BackupRecipients;
@@ -96,6 +97,8 @@ pub struct Store {
     pub census: Census,
     /// Bounds the memory of queries, scans and batch gets.
     pub large_reads: LargeReads,
+    /// The server whose answers the DynamoDB API gives.
+    pub dialect: Dialect,
 }
 
 /// Generates trace ids. Each worker starts from a different number at each process start.
@@ -148,6 +151,7 @@ impl Store {
             transact_get: clients.transact_get,
             change_tables: clients.change_tables,
             confirm: clients.tables.confirm,
+            dialect: Dialect::of(&blueprint.config),
             views,
             wall: Arc::clone(&blueprint.wall),
             large_reads: LargeReads::new(&blueprint.config, blueprint.metrics.clone()),

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use actix::{Actor, Context, Handler};
 use bytes::Bytes;
-use slipring::config::Config;
+use slipring::config::{Config, Dialect};
 use slipring::dynamo::node_id::NodeId;
 use slipring::dynamo::replicas::copies::Quorum;
 use slipring::dynamo::ring::Member;
@@ -323,6 +323,7 @@ fn store(failure: Failure) -> Store {
         views,
         wall: Arc::new(|| 1),
         large_reads: LargeReads::new(&Config::default(), Metrics::new()),
+        dialect: Dialect::Aws,
         traces: Traces::from(1),
         census: Census::default(),
     }

@@ -77,6 +77,12 @@ test("a worker resets only its own database", async () => {
   assert.deepEqual(await tables(node), ["orders"]);
 });
 
+test("a node can answer like DynamoDB Local", async () => {
+  const [local, aws] = await Promise.all([start({ likeDynamoDBLocal: true }), start()]);
+  await assert.rejects(client(local).scan({ TableName: "missing" }), /non-existent table/);
+  await assert.rejects(client(aws).scan({ TableName: "missing" }), /resource not found/);
+});
+
 test("a failed start says why", () => {
   const { stderr } = run("node", "-e", "require('slipring').start({ args: ['--config', 'missing.toml'] })");
   assert.match(stderr, /missing\.toml.*ended with 2/s);

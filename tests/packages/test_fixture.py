@@ -39,6 +39,15 @@ def test_the_admin_program_reaches_the_bridge(seeded):
     assert b"orders" in subprocess.check_output(command)
 
 
+@pytest.mark.parametrize(
+    ("slipring_like_dynamodb_local", "words"), [(True, "non-existent table"), (False, "resource not found")]
+)
+def test_a_node_can_answer_like_dynamodb_local(slipring_node: slipring.Node, words: str) -> None:
+    dynamodb = client(slipring_node)
+    with pytest.raises(dynamodb.exceptions.ResourceNotFoundException, match=words):
+        dynamodb.scan(TableName="missing")
+
+
 def test_a_failed_start_says_why(capfd):
     with pytest.raises(RuntimeError, match="ended with 2"), slipring.start(args=["--config", "missing.toml"]):
         pass

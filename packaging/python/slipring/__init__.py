@@ -67,9 +67,15 @@ def start(
     *,
     port: int = 0,
     seed_vars: Mapping[str, str] | None = None,
+    like_dynamodb_local: bool = False,
 ) -> Iterator[Node]:
-    """Runs a node until the block or this process ends. `args` are further flags, and port 0 is a free one."""
+    """Runs a node until the block or this process ends. `args` are further flags, and port 0 is a free one.
+
+    With `like_dynamodb_local`, the node answers like DynamoDB Local where that differs from AWS.
+    """
     command = [str(program_path()), "--in-memory", "--port", str(port), "--with-parent", *args]
+    if like_dynamodb_local:
+        command.append("--like-dynamodb-local")
     if seed is not None:
         command += ["--seed", os.fspath(seed)]
     command += [f"--seed-var={name}={value}" for name, value in (seed_vars or {}).items()]

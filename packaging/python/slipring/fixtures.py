@@ -27,9 +27,23 @@ def slipring_triggers() -> Triggers | None:
 
 
 @pytest.fixture
+def slipring_like_dynamodb_local() -> bool:
+    """Whether `slipring_node` answers like DynamoDB Local. Override this fixture to turn that on."""
+    return False
+
+
+@pytest.fixture
 def slipring_node(
-    slipring_seed: str | Path | None, slipring_seed_vars: Mapping[str, str], slipring_triggers: Triggers | None
+    slipring_seed: str | Path | None,
+    slipring_seed_vars: Mapping[str, str],
+    slipring_triggers: Triggers | None,
+    slipring_like_dynamodb_local: bool,
 ) -> Iterator[Node]:
     """An in-memory node for this test alone."""
-    with start(slipring_seed, triggers=slipring_triggers, seed_vars=slipring_seed_vars) as node:
+    with start(
+        slipring_seed,
+        triggers=slipring_triggers,
+        seed_vars=slipring_seed_vars,
+        like_dynamodb_local=slipring_like_dynamodb_local,
+    ) as node:
         yield node

@@ -74,6 +74,9 @@ struct Arguments {
     /// With --in-memory: log every request with its body, and every error with its message.
     #[arg(long)]
     verbose: bool,
+    /// Answer like DynamoDB Local where that differs from AWS, for test suites that expect it.
+    #[arg(long, overrides_with = "like_dynamodb_local")]
+    like_dynamodb_local: bool,
     /// Accept a data directory that comes from a snapshot, and refill it from the other nodes.
     #[arg(long, conflicts_with = "in_memory")]
     restored: bool,
@@ -134,6 +137,9 @@ impl Arguments {
             Self { local: Some(LocalFlags { db_path: Some(_), .. }), in_memory: true, .. } => {
                 Some("-inMemory keeps no files, and -dbPath does: choose one of them")
             }
+            Self { like_dynamodb_local: true, command: Some(_), .. } => {
+                Some("--like-dynamodb-local is for a single node, not a playground")
+            }
             Self { local: Some(LocalFlags { shared_db: true, .. }), separate_databases: true, .. } => {
                 Some("-sharedDb is the opposite of --separate-databases: choose one of them")
             }
@@ -166,8 +172,12 @@ impl Arguments {
     }
 
     fn load_config(&self) -> Result<Config, ConfigError> {
+        let mut env = environment();
+        if self.like_dynamodb_local {
+            env.insert("SLIPRING__HTTP__LIKE_DYNAMODB_LOCAL".to_owned(), "true".to_owned());
+        }
         if !self.is_stand_in() {
-            return Config::load(self.config.as_deref(), &environment());
+            return Config::load(self.config.as_deref(), &env);
         }
         let mut stand_in = StandIn::default();
         stand_in.in_memory = self.in_memory;
@@ -175,7 +185,7 @@ impl Arguments {
         if let Some(local) = &self.local {
             local.apply(&mut stand_in);
         }
-        Config::load_stand_in(self.config.as_deref(), &environment(), stand_in)
+        Config::load_stand_in(self.config.as_deref(), &env, stand_in)
     }
 }
 

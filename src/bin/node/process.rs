@@ -28,7 +28,7 @@ use slipring::actors::disk_marks::has_restore_label;
 use slipring::actors::membership::founding::{FoundingError, LocalIdentity, check_founded, found_or_join};
 use slipring::actors::node::regroup_logs;
 use slipring::actors::rollback_guard::RollbackError;
-use slipring::config::{Config, Durability, LimitsSection, TriggersError};
+use slipring::config::{Config, Dialect, Durability, LimitsSection, TriggersError};
 use slipring::console::playground::Playground;
 use slipring::console::{Console, ConsoleParts};
 use slipring::dynamo::node_id::{NodeId, NodeIdError};
@@ -408,9 +408,7 @@ impl Opened {
         health.ready();
         let (node, uuid) = (&blueprint.local.member.member.id, blueprint.founded.identity.uuid);
         info!(%node, cluster = blueprint.founded.identity.name, %uuid, bridge = %self.config.bridge.listen, http = %self.config.http.listen, "ready");
-        if self.options.announces {
-            show(&announcement(&self.config, self.transport.http.is_some()));
-        }
+        self.announce();
         let triggers = self.triggers.take();
         let open_connections = Connections { health, http: server, bridge: listeners, hand_over, triggers, metrics };
         let stopped = serve_until_stopped(open_connections, &self.config.limits, signals, ended);
@@ -422,6 +420,15 @@ impl Opened {
         }
         recovery::close_disk(&blueprint).await;
         Ok(())
+    }
+
+    fn announce(&self) {
+        let Options { announces, in_memory, separates_databases, .. } = self.options;
+        let banner = Dialect::of(&self.config).banner(&self.config, in_memory, separates_databases);
+        if announces || banner.is_some() {
+            show(&announcement(&self.config, self.transport.http.is_some()));
+            show(&banner.unwrap_or_default());
+        }
     }
 
     /// Makes `/health` depend on the other members.
@@ -478,6 +485,7 @@ impl Opened {
             console: console.map(Console::relay),
             testing: testing.cloned(),
             request_log: RequestLog::new(&self.config, self.options.is_verbose),
+            dialect: Dialect::of(&self.config),
         }
     }
 

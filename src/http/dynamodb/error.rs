@@ -17,6 +17,7 @@ use std::fmt;
 
 use super::json_out::JsonWriter;
 use super::stored_item::StoredItem;
+use crate::config::Dialect;
 use crate::item::Item;
 
 /// An error message for the client.
@@ -259,6 +260,16 @@ impl ApiError {
     #[must_use]
     pub fn no_such_table(name: &str) -> Self {
         Self::ResourceNotFound { message: format!("Requested resource not found: Table: {name} not found").into() }
+    }
+
+    /// Returns this error in the words of `dialect`.
+    pub(super) fn in_dialect(mut self, dialect: Dialect) -> Self {
+        if let Self::ResourceNotFound { message } | Self::ResourceInUse { message } = &mut self
+            && let Some(text) = dialect.reword(message)
+        {
+            *message = Cow::Borrowed(text);
+        }
+        self
     }
 
     /// Creates an [`ApiError::ConditionalCheckFailed`].

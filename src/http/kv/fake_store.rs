@@ -10,7 +10,7 @@ use bytes::Bytes;
 use tokio::sync::watch;
 
 use crate::actors::gathering::Gathering;
-use crate::config::Config;
+use crate::config::{Config, Dialect};
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::replicas::copies::Quorum;
 use crate::dynamo::ring::Member;
@@ -129,6 +129,7 @@ pub(super) fn open() -> (Shared, Door) {
         views: watch::Sender::new(view).subscribe(),
         wall: Arc::new(|| 0),
         large_reads: LargeReads::new(&Config::default(), Metrics::new()),
+        dialect: Dialect::Aws,
         traces: Traces::from(1),
         census: Census::default(),
     });

@@ -4,6 +4,7 @@ mod aws_files;
 mod dynamodb_local;
 mod faults_and_reset;
 mod keeps_nothing;
+mod like_dynamodb_local;
 mod projects;
 mod seeds;
 mod tools;

@@ -37,7 +37,7 @@ use super::json_out::JsonWriter;
 use super::operation::Operation;
 use super::requests::Request;
 use super::signature::{self, AccessKey};
-use crate::config::Role;
+use crate::config::{Dialect, Role};
 use crate::dynamo::census::RecordSizes;
 use crate::http::Health;
 use crate::http::body::{self, BODY_DEADLINE, Body, BodyError};
@@ -142,6 +142,7 @@ pub struct Endpoint<A> {
     scheme: &'static str,
     /// Whether browsers are sent on to the console.
     has_console: bool,
+    dialect: Dialect,
     body_deadline: Duration,
     clock: Option<fn() -> SystemTime>,
     request_ids: RefCell<StdRng>,
@@ -157,6 +158,7 @@ impl<A: Api + 'static> Endpoint<A> {
             health: Health::default(),
             scheme: "http",
             has_console: false,
+            dialect: Dialect::Aws,
             body_deadline: BODY_DEADLINE,
             clock: None,
             request_ids: RefCell::new(StdRng::from_seed(seed())),
@@ -199,6 +201,10 @@ impl<A: Api + 'static> Endpoint<A> {
 
     pub(crate) fn console(self, has_console: bool) -> Self {
         Self { has_console, ..self }
+    }
+
+    pub(crate) fn dialect(self, dialect: Dialect) -> Self {
+        Self { dialect, ..self }
     }
 
     /// Sets the timeout for receiving a body.
@@ -261,15 +267,18 @@ impl<A: Api + 'static> Endpoint<A> {
     /// otherwise.
     fn status_reply(&self, request: &HttpRequest) -> HttpReply {
         let (host, held_up) = (host(request), self.health.held_up());
-        let is_person = value(request, &header::ACCEPT).is_some_and(|types| types.starts_with(b"text/html"));
+        let wants_html = value(request, &header::ACCEPT).is_some_and(|types| types.starts_with(b"text/html"));
+        let user_agent = value(request, &header::USER_AGENT).unwrap_or_default();
+        let is_person = wants_html && self.dialect.shows_pages_to(user_agent);
         match (is_person, held_up) {
             (true, None) if self.has_console => HttpReply::to_console(),
             (true, held_up) => {
                 HttpReply::page(held_up.is_none(), front_page(&format!("{}://{host}", self.scheme), held_up.as_deref()))
             }
-            (false, _) => match self.health.unready() {
-                None => HttpReply::healthy(&host),
-                Some(why) => HttpReply::unhealthy(&why.message),
+            (false, _) => match (self.health.unready(), self.dialect.probe_refusal()) {
+                (Some(why), _) => HttpReply::unhealthy(&why.message),
+                (None, Some(refusal)) => HttpReply::json(400, refusal.into()),
+                (None, None) => HttpReply::healthy(&host),
             },
         }
     }
@@ -292,6 +301,7 @@ impl<A: Api + 'static> Endpoint<A> {
         let caller = self.identify(request, &body, &keys)?;
         let mut call = Call::new(request, &self.entrance, caller.key, operation, &body, tracked)?;
         let reply = call.run(&self.api, body, &caller).await;
+        let reply = reply.map_err(|error| error.in_dialect(self.dialect));
         reply.inspect_err(|error| call.report_failure(error))
     }
 

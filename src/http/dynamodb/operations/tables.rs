@@ -50,25 +50,33 @@ impl Store {
 
     pub(super) async fn describe_table(&self, asked: DescribeTable, caller: &Caller<'_>) -> Result<Reply, ApiError> {
         let table = self.known_table(&asked.table_name).await?;
-        let latest =
-            self.count_items.send(CountItems { table: table.id, awaits_logs: true }).await?.unwrap_or_default();
-        let counts = self.census.shown(&self.view(), &table, &latest);
-        let building = self.unfinished_indexes(&table).await;
-        let status = if table.settings.later.is_restoring { "CREATING" } else { "ACTIVE" };
-        let state = TableState { status, counts, building, stream: table.latest_stream() };
+        let state = self.table_state(&table).await?;
         Ok(Reply::object(|out| {
             out.name("Table");
             describe::write(out, &table.definition(), &state, caller);
         }))
     }
 
+    async fn table_state(&self, table: &super::Table) -> Result<TableState, ApiError> {
+        let latest =
+            self.count_items.send(CountItems { table: table.id, awaits_logs: true }).await?.unwrap_or_default();
+        let counts = self.census.shown(&self.view(), table, &latest);
+        let building = self.unfinished_indexes(table).await;
+        let status = if table.settings.later.is_restoring { "CREATING" } else { "ACTIVE" };
+        Ok(TableState { status, counts, building, stream: table.latest_stream() })
+    }
+
     pub(super) async fn delete_table(&self, delete: DeleteTable, caller: &Caller<'_>) -> Result<Reply, ApiError> {
         let table = self.known_table(&delete.table_name).await?;
+        let state = if self.dialect.describes_deleted_tables() { Some(self.table_state(&table).await?) } else { None };
         let name = table.name.clone();
         self.change(&delete.table_name, TableChange::Drop { table: name }).await?;
         Ok(Reply::object(|out| {
             out.name("TableDescription");
-            describe::write_deleted(out, &table, caller);
+            match &state {
+                Some(state) => describe::write(out, &table.definition(), state, caller),
+                None => describe::write_deleted(out, &table, caller),
+            }
         }))
     }
 
