@@ -15,7 +15,7 @@ RUN python3 packaging/licenses.py "$(rustc --print host-tuple)" >/release/LICENS
 FROM scratch AS release
 COPY --from=build /release /
 
-FROM debian:bookworm-slim
+FROM debian:bookworm-slim AS slipring-node
 # Backups in a bucket go over https.
 RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates && rm -rf /var/lib/apt/lists/*
 RUN useradd --system --uid 10001 --home-dir /data slipring && install -d -o slipring -m 700 /data
@@ -34,3 +34,20 @@ VOLUME /data
 EXPOSE 7400 8000
 HEALTHCHECK --interval=5s --timeout=3s --start-period=30s CMD ["slipring-admin", "status"]
 ENTRYPOINT ["slipring-node"]
+
+# Replaces amazon/dynamodb-local:  docker build -t slipring-local --target dynamodb-local .
+FROM slipring-node AS dynamodb-local
+USER root
+# The health checks of Compose files call curl.
+RUN apt-get update && apt-get install -y --no-install-recommends curl && rm -rf /var/lib/apt/lists/*
+# Testcontainers for Go sets the entry point to `java`. The node drops Java's own flags.
+RUN ln -s slipring-node /usr/local/bin/java
+# Existing volumes belong to DynamoDB Local's user.
+RUN useradd --uid 1000 dynamodblocal && chown -R dynamodblocal /home/dynamodblocal
+USER dynamodblocal
+ENV SLIPRING__NODE__DATA_DIR=slipring-data
+ENV SLIPRING__HTTP__LIKE_DYNAMODB_LOCAL=true
+CMD ["-jar", "DynamoDBLocal.jar", "-inMemory"]
+
+# The last stage is the default target.
+FROM slipring-node

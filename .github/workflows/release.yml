@@ -76,7 +76,9 @@ jobs:
           docker compose up --no-build --wait
           docker compose exec -T a slipring-admin status
           docker compose down --volumes
-          docker save slipring | gzip >"target/packages/slipring-image-$(uname -m).tar.gz"
+          docker build --tag slipring-local --target dynamodb-local --build-context release=target/archive .
+          docker run --rm slipring-local -inMemory --check
+          docker save slipring slipring-local | gzip >"target/packages/slipring-image-$(uname -m).tar.gz"
       - name: Try the chart
         if: matrix.runner == 'ubuntu-24.04'
         run: |

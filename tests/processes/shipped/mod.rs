@@ -9,5 +9,6 @@ mod quickstart_page;
 mod shop;
 mod sites_page;
 mod systemd;
+mod testcontainers;
 mod testing_page;
 mod triggers_page;
