@@ -135,6 +135,7 @@ impl AdminSession {
                 clocks: parts.time.errors(),
                 last_minute,
                 zone,
+                is_durable: parts.storage.is_durable(),
                 rolled_back: parts.register.rolled_back_peers(),
                 now_ms: parts.time.wall()(),
             })

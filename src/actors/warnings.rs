@@ -41,6 +41,7 @@ pub(super) struct Observations {
     pub(super) now_ms: u64,
     /// `node.zone`.
     pub(super) zone: Option<String>,
+    pub(super) is_durable: bool,
 }
 
 /// How much a node has turned away.
@@ -69,6 +70,10 @@ impl Observations {
         all.extend(coded(WarningCode::NoQuorum, warnings_of_majority(view)));
         all.extend(coded(WarningCode::Restoring, restoring.map(warning_of_restore)));
         all.extend(coded(WarningCode::Converting, warning_of_conversions(view)));
+        // An in-memory node is always a cluster of its own.
+        if self.is_durable {
+            all.extend(coded(WarningCode::TooFewMembers, warning_of_copies(view)));
+        }
         all.extend(warnings_of_ring(view));
         all.extend(self.outlook().warnings());
         all.extend(changed_zone(view, self.zone.as_deref()));
@@ -153,15 +158,18 @@ fn warning_of_timeline(view: &View, now_ms: u64) -> Option<String> {
     ))
 }
 
+fn warning_of_copies(view: &View) -> Option<String> {
+    let effective = view.quorum.in_cluster_of(view.ring().owners());
+    if effective == view.quorum {
+        return None;
+    }
+    let (n, count) = (view.quorum.n(), effective.n());
+    let (members, copies) = if count == 1 { ("member", "copy") } else { ("members", "copies") };
+    Some(format!("N = {n}, but the cluster has {count} {members}: each item has {count} {copies}"))
+}
+
 fn warnings_of_ring(view: &View) -> Vec<Warning> {
     let mut warnings = Vec::new();
-    let effective = view.quorum.in_cluster_of(view.ring().owners());
-    if effective != view.quorum {
-        let members = effective.n();
-        let message =
-            format!("N = {}, but the cluster has {members} member(s): each item has {members} copies", view.quorum.n());
-        warnings.push(WarningCode::TooFewMembers.says(message));
-    }
     if let Some(moving) = view.topology.transition() {
         let left = moving.count(Phase::Copying) + moving.count(Phase::Switched);
         let partitions_are = if left == 1 { "partition is" } else { "partitions are" };

@@ -97,6 +97,9 @@ pub enum Failure {
     /// The table has no stream.
     #[error("the table `{table}` has no stream; `alter {table} --stream new-and-old-images` turns one on")]
     NoStream { table: String },
+    /// The table has no stream, and its mode allows none.
+    #[error("the table `{table}` has no stream, and only a leader table can have one; {advice}")]
+    NoStreamInMode { table: String, advice: String },
     /// The table has no index of that name; nothing was sent.
     #[error("the table `{table}` has no index `{index}`; `index list {table}` shows those that it has")]
     NoSuchIndex { table: String, index: String },
@@ -145,7 +148,8 @@ pub enum Failure {
 }
 
 fn list(errors: &[ConnectError]) -> String {
-    let advice = errors.iter().find_map(advice_on_authentication).map(str::to_owned);
+    let advice = errors.iter().find_map(advice_on_authentication);
+    let advice = advice.or_else(|| errors.iter().find_map(advice_on_address)).map(str::to_owned);
     errors.iter().map(ToString::to_string).chain(advice).collect::<Vec<_>>().join("; ")
 }
 
@@ -177,9 +181,11 @@ impl Failure {
             Self::Statement { error, writes } => statement_exit(error, *writes),
             Self::Stream(error) => stream_exit(error),
             Self::Sync(error) => sync_exit(error),
-            Self::NoSuchTable { .. } | Self::NoSuchTask { .. } | Self::NoSuchIndex { .. } | Self::NoStream { .. } => {
-                Exit::NotFound
-            }
+            Self::NoSuchTable { .. }
+            | Self::NoSuchTask { .. }
+            | Self::NoSuchIndex { .. }
+            | Self::NoStream { .. }
+            | Self::NoStreamInMode { .. } => Exit::NotFound,
             Self::NothingWaits { .. } => Exit::Conflict,
             Self::BadItem(_) => Exit::VerificationFailed,
             Self::BackupTask { kind, .. } => task_exit(*kind),
@@ -225,6 +231,17 @@ impl Failure {
                 | Self::Read(CallError::ConnectionLost | CallError::TimedOut { .. })
                 | Self::Describe(_)
         ) || matches!(self.exit(), Exit::Unavailable)
+    }
+}
+
+/// Returns what to do, if no bridge listens at the address.
+fn advice_on_address(error: &ConnectError) -> Option<&'static str> {
+    match error {
+        ConnectError::Unreachable { .. } | ConnectError::Handshake { source: HandshakeError::NotSlipring, .. } => Some(
+            "pass the node's cluster port as --connect HOST:PORT. It is 7400 by default, but a node with --port or \
+             -port takes a free one, and prints it as \"bridge\"",
+        ),
+        _ => None,
     }
 }
 

@@ -7,6 +7,7 @@ use clap::Parser;
 
 use super::answer::{Answer, Format, Paint, say};
 use super::cli::command::{Command, Program};
+use super::cli::ignored;
 use super::cli::parse::{Request, is_statement, parse_line};
 use super::cli::statement_text::StatementEnd;
 use super::cli::usage::UsageError;
@@ -27,6 +28,9 @@ pub fn program() -> Exit {
         Err(error) if error.use_stderr() => return failed(&UsageError::of_arguments(&error).into()),
         Err(asked_for) => return conclude(Ok(Answer::shows(asked_for.render().to_string()))),
     };
+    for warning in ignored::of_process() {
+        say(&format!("warning: {warning}"));
+    }
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(source) => return failed(&Failure::File { path: "runtime".to_owned(), source }),

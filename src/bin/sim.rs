@@ -32,8 +32,8 @@ const USAGE: u8 = 2;
 /// How many simulations `serve` runs at the same time by default.
 const SIMULATIONS: u64 = 2;
 
-/// The prefix of the only variables that `serve` reads. The other commands read none.
-const CONSOLE_PREFIX: &str = "SLIPRING__CONSOLE__";
+/// The prefixes of the variables that `serve` reads. The other commands read none.
+const READ_BY_SERVE: [&str; 3] = ["SLIPRING__CONSOLE__", "SLIPRING__HTTP__HOSTS", "SLIPRING__BRIDGE__ADVERTISE"];
 
 /// The real actors of a whole cluster on one thread in virtual time. The same seed gives the same
 /// run.
@@ -198,23 +198,27 @@ fn main() -> ExitCode {
     }
 }
 
+fn is_read_by_serve(variable: &str) -> bool {
+    READ_BY_SERVE.iter().any(|prefix| variable.starts_with(*prefix))
+}
+
 fn warn_of_variables(command: &Command) {
     let mut env = environment();
     if matches!(command, Command::Serve { .. }) {
         for warning in ignored::variables_for_settings(&env) {
             eprintln!("warning: {warning}");
         }
-        env.retain(|variable, _| !variable.starts_with(CONSOLE_PREFIX));
+        env.retain(|variable, _| !is_read_by_serve(variable));
     }
     for variable in env.keys().filter(|variable| variable.starts_with(ENVIRONMENT_PREFIX)) {
-        eprintln!("warning: {variable} has no effect: the seed or the experiment configures the simulated nodes");
+        eprintln!("warning: {variable} has no effect on the simulator");
     }
 }
 
 /// The bounds of a simulation are the settings of `[console]`, which the environment can change.
 fn serve(listen: SocketAddr) -> ExitCode {
     let mut env = environment();
-    env.retain(|variable, _| variable.starts_with(CONSOLE_PREFIX));
+    env.retain(|variable, _| is_read_by_serve(variable));
     let mut config = match Config::load(None, &env) {
         Ok(config) => config,
         Err(problems) => {

@@ -14,7 +14,7 @@ use crate::wire::handshake::HandshakeError;
 #[derive(Debug, Error)]
 pub enum ConnectError {
     /// There is no listener, or the network does not lead there.
-    #[error("cannot connect to {address}: {source}; is the node running?")]
+    #[error("cannot connect to {address}: {source} (is the node running?)")]
     Unreachable {
         /// The address that was dialled.
         address: String,

@@ -69,17 +69,21 @@ impl<C: Default> Key<C> {
         }
     }
 
-    pub(super) fn wrong_type(&self, value: String) -> Fault {
-        Fault::WrongType {
-            key: self.path.to_owned(),
-            value,
-            expected: self.rule.expected(),
-            allowed: self.rule.allowed(),
+    /// Describes the allowed values. A listener's example is its own default, because the other
+    /// listener's port is taken.
+    pub(super) fn allowed(&self) -> String {
+        match self.rule {
+            Rule::Listen => format!("{}, like {}", self.rule.allowed(), self.default_setting()),
+            _ => self.rule.allowed(),
         }
     }
 
+    pub(super) fn wrong_type(&self, value: String) -> Fault {
+        Fault::WrongType { key: self.path.to_owned(), value, expected: self.rule.expected(), allowed: self.allowed() }
+    }
+
     pub(super) fn not_allowed(&self, value: String) -> Fault {
-        let (key, allowed) = (self.path.to_owned(), self.rule.allowed());
+        let (key, allowed) = (self.path.to_owned(), self.allowed());
         if self.rule.is_range() {
             Fault::OutOfRange { key, value, allowed }
         } else {

@@ -1,7 +1,7 @@
 //! Finds the variables and settings that were meant to have an effect, and have none.
 //!
 //! Other software sets variables that begin with `SLIPRING_` too, such as Kubernetes for a service
-//! of that name. So only a name that resembles a flag or a setting counts, and it is never an error.
+//! of that name. So only a name that resembles a flag or a setting counts, and never as an error.
 
 use std::collections::BTreeMap;
 

@@ -91,7 +91,7 @@ fn type_and_unit(key: &Key) -> String {
 }
 
 fn allowed(key: &Key) -> String {
-    let allowed = key.rule.allowed();
+    let allowed = key.allowed();
     match allowed.split_once("..=") {
         Some((min, max)) if key.unit == "bytes" => {
             let sizes = (size(min.parse().ok()), size(max.parse().ok()));

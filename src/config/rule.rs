@@ -140,7 +140,7 @@ impl Rule {
                 format!("1..=63 characters a-z, 0-9 or -{or_empty}")
             }
             Rule::Path { optional } => format!("a path{}", or_empty(optional)),
-            Rule::Listen => "an IP address and a port, like \"127.0.0.1:7400\"".to_owned(),
+            Rule::Listen => "an IP address and a port".to_owned(),
             Rule::Address => "\"host:port\" that others can connect to, or empty".to_owned(),
             Rule::Server => {
                 "a server, like \"https://s3.example.com\" or \"http://localhost:9000\", or empty".to_owned()

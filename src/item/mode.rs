@@ -27,6 +27,16 @@ impl TableSchema {
         }
     }
 
+    /// Says how the items of this leaderless table get into a leader table.
+    pub(crate) fn way_to_leader_mode(&self) -> String {
+        match self.conflict {
+            Conflict::Lww => format!("run `alter {} --mode leader` first", self.name),
+            Conflict::Siblings => "this one cannot be converted, so export it, and import the file into a new table \
+                                   from `create TABLE --key ATTR --mode leader`"
+                .to_owned(),
+        }
+    }
+
     /// Whether every acknowledged write is on a majority of its own replicas. A leaderless write
     /// may be only on fallbacks, also one from before a conversion that has not ended.
     pub(crate) fn writes_to_a_majority(&self) -> bool {

@@ -66,7 +66,7 @@ impl Metadata {
     fn why_no_stream(&self, table: &TableSchema, settings: StreamSettings) -> Option<String> {
         let shards_max = u32::from(StreamSettings::SHARDS_MAX).min(self.topology.ring().partitions());
         Some(match table.leadership() {
-            None => format!("only a leader table can have a stream; run `alter {} --mode leader` first", table.name),
+            None => format!("only a leader table can have a stream; {}", table.way_to_leader_mode()),
             Some(leadership) if leadership.conversion.is_some() => {
                 "it is still being converted to a leader table; `tasks` shows the progress".to_owned()
             }

@@ -215,7 +215,7 @@ fn texts_that_are_not_allowed_say_what_is() {
         (
             "[http]\nlisten = \"localhost\"",
             "node.toml:2: http.listen = \"localhost\" is not allowed: must be an IP address and a port, like \
-             \"127.0.0.1:7400\"",
+             \"127.0.0.1:8000\"",
         ),
         (
             "[bridge]\nadvertise = \"0.0.0.0:7400\"",

@@ -235,9 +235,11 @@ pub struct TopArguments {
     /// What to compare
     pub what: TopSubject,
     /// The maximum number of keys or partitions to show
-    #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u16).range(1..=256))]
+    #[arg(long, value_name = "N", default_value_t = TOP_LIMIT, value_parser = clap::value_parser!(u16).range(1..=256))]
     pub limit: u16,
 }
+
+pub(super) const TOP_LIMIT: u16 = 10;
 
 /// What `top` compares.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

@@ -5,6 +5,7 @@ pub mod command;
 mod file_command;
 pub(super) mod help_texts;
 pub mod history_command;
+pub(super) mod ignored;
 mod index_arguments;
 pub mod json_text;
 pub mod parse;

@@ -7,13 +7,16 @@ use thiserror::Error;
 
 use crate::item::partiql::{Statement, StatementError, without_leading_comments};
 
+pub(super) const SQL_LIMIT: u32 = 20;
+
 /// The arguments of `sql`.
 #[derive(Clone, Debug, PartialEq, Args)]
 pub struct SqlArguments {
     /// The statement, in quotes
     pub statement: StatementText,
     /// The maximum number of items to show
-    #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    #[arg(long, value_name = "N", default_value_t = SQL_LIMIT)]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub limit: u32,
 }
 

@@ -114,6 +114,9 @@ async fn copy<W: Write>(
     let key = &table.partition_key.name;
     let keys = [key, arguments.key.as_ref().unwrap_or(key)].map(String::clone);
     let (form, is_packed) = form_of(arguments);
+    if arguments.bare_cells && !matches!(form, ExportForm::Csv | ExportForm::Tsv) {
+        session.say("--bare-cells has no effect on JSON");
+    }
     let form = match form {
         ExportForm::Lines => Form::Lines,
         ExportForm::Dynamodb => Form::DynamoDb,

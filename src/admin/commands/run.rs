@@ -11,6 +11,7 @@ use super::{
 };
 use crate::admin::answer::{Answer, Format};
 use crate::admin::cli::command::{Command, DeleteArguments, GetArguments, KeyArguments, PutArguments, WatchArguments};
+use crate::admin::cli::ignored;
 use crate::admin::cli::json_text;
 use crate::admin::cli::parse::{Request, parse_words};
 use crate::admin::cli::usage::UsageError;
@@ -53,8 +54,12 @@ async fn with_current_tables(session: &Session, command: &Command, format: Forma
     let is_for_items = matches!(command, Put(_) | Get(_) | Delete(_) | Where(_) | Scan(_) | Query(_) | Explain(_));
     loop {
         let outcome = dispatch(session, command, format).await;
+        let assumed = session.take_assumed();
+        if let Some(note) = ignored::of_command(command, assumed.as_ref()).filter(|_| outcome.is_ok()) {
+            session.say(note);
+        }
         let is_refused = is_for_items && matches!(outcome, Err(Failure::Usage(_) | Failure::NoSuchIndex { .. }));
-        let Some(assumed) = session.take_assumed().filter(|_| is_refused) else { return outcome };
+        let Some(assumed) = assumed.filter(|_| is_refused) else { return outcome };
         session.confirm_tables().await?;
         if session.tables().await?.contains(&assumed) {
             return outcome;

@@ -65,7 +65,7 @@ pub(super) async fn switch(
 pub(crate) async fn show(session: &Session, arguments: &StreamArguments, format: Format) -> Result<Answer, Failure> {
     let table = session.table(&arguments.table).await?;
     let streams = of_table(session, &table).await?;
-    let newest = streams.last().ok_or_else(|| Failure::NoStream { table: arguments.table.clone() })?;
+    let newest = streams.last().ok_or_else(|| no_stream(&table))?;
     let place = match &arguments.from {
         Some(StreamFrom::Oldest) => StreamPlace::oldest(newest),
         Some(StreamFrom::Place(place)) if streams.iter().any(|stream| place.is_in(stream)) => place.clone(),
@@ -85,12 +85,21 @@ pub(crate) async fn show(session: &Session, arguments: &StreamArguments, format:
     reader.print_rest(arguments.follow, format).await
 }
 
+fn no_stream(schema: &TableSchema) -> Failure {
+    let table = schema.name.to_string();
+    if schema.has_leader() {
+        Failure::NoStream { table }
+    } else {
+        Failure::NoStreamInMode { table, advice: schema.way_to_leader_mode() }
+    }
+}
+
 fn unavailable(reason: String) -> CallError<StreamError> {
     CallError::Refused(StreamError::Read(GetError::Unavailable { reason }))
 }
 
 async fn newest_stream(session: &Session, table: &TableSchema) -> Result<StreamDescription, Failure> {
-    of_table(session, table).await?.pop().ok_or_else(|| Failure::NoStream { table: table.name.to_string() })
+    of_table(session, table).await?.pop().ok_or_else(|| no_stream(table))
 }
 
 /// Returns the last records of a table's newest stream, the oldest of them first.

@@ -43,7 +43,8 @@ pub(crate) async fn list(session: &Session, format: Format) -> Result<Answer, Fa
     let vectors = session.vector_indexes().await?;
     let view = |table| TableView::new(table, status.quorum.into()).with_vector_indexes(vectors.of(table.id));
     let views = tables.iter().map(view).collect();
-    Ok(Answer::of(&TablesView(views), format))
+    let answer = Answer::of(&TablesView(views), format);
+    Ok(session.note_on_databases().await.into_iter().fold(answer, Answer::note))
 }
 
 pub(crate) async fn describe(session: &Session, table: &str, format: Format) -> Result<Answer, Failure> {
@@ -245,6 +246,9 @@ fn setting_changes(table: &TableSchema, arguments: &AlterArguments) -> Result<Ve
     }
     if let Some(expired) = arguments.expired {
         let hides = expired == ExpiredItems::Hidden;
+        if hides && table.conflict == Conflict::Siblings {
+            return Err(UsageError::NoTtlAttribute { table: table.name.to_string() });
+        }
         if hides && attribute.is_none() {
             return Err(UsageError::NothingExpires { table: table.name.to_string() });
         }

@@ -16,7 +16,7 @@ use crate::config::Secret;
 use crate::messages::metadata::CHANGE_PATIENCE;
 use crate::messages::ring::NEWCOMER_PATIENCE;
 use crate::messages::streams::SETTLE_PATIENCE;
-use crate::wire::handshake::{self, Role};
+use crate::wire::handshake::{self, HandshakeError, Role};
 use crate::wire::operation::BridgeRequest;
 use crate::wire::transport::LocalDialler;
 
@@ -120,6 +120,9 @@ impl Link {
     }
 
     async fn connect(&self, address: &str, local: Option<&LocalDialler>) -> Result<Client, ConnectError> {
+        if is_url(address) {
+            return Err(ConnectError::Handshake { address: address.to_owned(), source: HandshakeError::NotSlipring });
+        }
         let connecting = async {
             let Some(local) = local else { return Client::connect(address, self.options.clone()).await };
             let options = ConnectOptions { tls: None, ..self.options.clone() };
@@ -206,9 +209,14 @@ impl Link {
     }
 }
 
+/// A URL is the endpoint of an SDK, and never the address of a bridge.
+fn is_url(address: &str) -> bool {
+    address.contains("://")
+}
+
 fn with_port(address: &str) -> String {
     let address = address.trim();
-    if address.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok()) {
+    if is_url(address) || address.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok()) {
         address.to_owned()
     } else {
         format!("{address}:{DEFAULT_PORT}")

@@ -13,7 +13,7 @@ use crate::config::Rights;
 use crate::dynamo::versions::context::Context;
 use crate::item::{TableBinding, TableSchema, VectorIndexes};
 use crate::messages::TraceId;
-use crate::messages::admin::{NodeRow, TLS_WARNING};
+use crate::messages::admin::{NodeRow, ReadMetrics, TLS_WARNING};
 use crate::messages::client::{DescribeTables, GetError, ListTables, Where};
 use crate::messages::metadata::ConfirmMetadata;
 use crate::messages::vectors::DescribeVectorIndexes;
@@ -117,8 +117,25 @@ impl Session {
                 *self.assumed.lock().unwrap_or_else(PoisonError::into_inner) = Some(table.clone());
                 Ok(table.clone())
             }
-            None => Err(Failure::NoSuchTable { table: name.to_owned(), hint: hint(name, &names) }),
+            None => {
+                let mut hint = hint(name, &names);
+                hint.extend(self.note_on_databases().await.map(|note| format!(" ({note})")));
+                Err(Failure::NoSuchTable { table: name.to_owned(), hint })
+            }
         }
+    }
+
+    /// Returns a note if the node has databases that this session cannot see.
+    pub(crate) async fn note_on_databases(&self) -> Option<String> {
+        let metrics = self.link.ask(&ReadMetrics).await.ok()?;
+        let others = metrics.lines().find_map(|line| line.strip_prefix("slipring_separate_databases "))?;
+        let count = others.parse::<u64>().ok()? + 1;
+        (count > 1).then(|| {
+            format!(
+                "the node has {count} databases, and this is that of the first access key and region; to share one, \
+                 start the node with -sharedDb, and without --separate-databases"
+            )
+        })
     }
 
     /// Returns the definition that was fetched last, and forgets it.

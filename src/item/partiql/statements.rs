@@ -15,7 +15,9 @@ impl Statement {
         cursor.take(";");
         match cursor.peek(0) {
             Token::End => Ok(statement),
-            _ if cursor.is_at("LIMIT") => Err(cursor.error("use the parameter Limit or the option --limit, not LIMIT")),
+            _ if cursor.is_at("LIMIT") => {
+                Err(cursor.error("use the parameter Limit or the command `sql \"STATEMENT\" --limit N`, not LIMIT"))
+            }
             _ => Err(cursor.error("expected the end of the statement")),
         }
     }

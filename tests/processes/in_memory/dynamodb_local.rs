@@ -39,6 +39,10 @@ fn the_flags_decide_whether_keys_and_regions_share_their_tables() {
         let listed = CALLERS.map(|caller| ask(&node, caller, "ListTables", &json!({})));
         assert_eq!(listed.map(|list| list["TableNames"].as_array().unwrap().len()), expected, "{command:?}");
         assert!(node.admin(&["scan", "notes"]).status.success(), "the first key has the main database");
+        for words in [&["scan", "missing"][..], &["tables"]] {
+            let said = String::from_utf8(node.admin(words).stderr).unwrap();
+            assert_eq!(said.contains("3 databases"), expected == [1, 0, 0], "{command:?}: {said}");
+        }
     }
 }
 

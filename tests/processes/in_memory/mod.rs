@@ -1,8 +1,10 @@
 //! A node that stands in for DynamoDB Local.
 
+mod advice;
 mod aws_files;
 mod dynamodb_local;
 mod faults_and_reset;
+mod ignored_flags;
 mod keeps_nothing;
 mod like_dynamodb_local;
 mod projects;

@@ -132,7 +132,15 @@ async fn open(
             }
             names.as_slice()
         }
-        Kind::JsonLines | Kind::JsonDocument => &[],
+        Kind::JsonLines | Kind::JsonDocument => {
+            if arguments.decimal_mark.is_some() {
+                session.say("--decimal-mark has no effect on JSON");
+            }
+            if arguments.bare_cells {
+                session.say("--bare-cells has no effect on JSON");
+            }
+            &[]
+        }
     };
     if let Some(unknown) = arguments.types.iter().find(|column| !names.contains(&column.name)) {
         let reason = format!("`--type` names {:?}, and the file has no such column of CSV", unknown.name);

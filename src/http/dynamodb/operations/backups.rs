@@ -203,14 +203,16 @@ impl Store {
         let summary = &backup.summary;
         if summary.tables.len() > 1 {
             return Err(ApiError::validation(format!(
-                "The backup {0} holds other tables, too: delete it with `slipring-admin backup delete {0}`",
+                "The backup {0} holds other tables, too: delete it with \
+                 `slipring-admin backup delete {0} --confirm {0}`",
                 summary.name
             )));
         }
         let shown = self.backups.show.send(ShowBackup { name: summary.name.clone() }).await?.map_err(of_manager)?;
         if shown.is_some_and(|shown| shown.is_foreign) {
             return Err(ApiError::validation(format!(
-                "The backup {0} belongs to another cluster: delete it with `slipring-admin backup delete {0}`",
+                "The backup {0} belongs to another cluster: delete it with \
+                 `slipring-admin backup delete {0} --confirm {0}`",
                 summary.name
             )));
         }

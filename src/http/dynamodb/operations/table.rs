@@ -31,7 +31,8 @@ pub(super) fn refuse_siblings(table: &TableSchema) -> Result<(), ApiError> {
     match table.conflict {
         Conflict::Lww => Ok(()),
         Conflict::Siblings => Err(ApiError::validation(format!(
-            "The table {} keeps siblings, which this API cannot show: use a table with conflict = lww",
+            "The table {} keeps siblings, which this API cannot show: use a table from CreateTable, or from \
+             `slipring-admin create TABLE --key ATTR --mode leader`",
             table.name
         ))),
     }

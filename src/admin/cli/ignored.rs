@@ -1,0 +1,44 @@
+//! Finds the options that have no effect. They are not refused, because scripts may pass them.
+
+use clap::CommandFactory as _;
+use clap::parser::ValueSource;
+
+use super::command::{Command, DeleteArguments, Program, PutArguments, TOP_LIMIT, TopSubject};
+use super::statement_text::SQL_LIMIT;
+use crate::config::ignored::variables_for_flags;
+use crate::item::TableSchema;
+
+/// Returns the warnings about the variables and the connection options of this process.
+pub(crate) fn of_process() -> Vec<String> {
+    let program = Program::command();
+    let mut warnings = variables_for_flags(&program);
+    if let Ok(matches) = program.try_get_matches()
+        && let Some(sync) = matches.subcommand_matches("sync")
+    {
+        for (id, flag) in [("connect", "--connect"), ("secret_file", "--secret-file")] {
+            if sync.value_source(id) == Some(ValueSource::CommandLine) {
+                warnings.push(format!("{flag} has no effect on `sync`, which uses only the endpoints of its job"));
+            }
+        }
+    }
+    warnings
+}
+
+/// Returns the note about an option of a command that has run on this table.
+pub(crate) fn of_command(command: &Command, table: Option<&TableSchema>) -> Option<&'static str> {
+    match command {
+        Command::Put(PutArguments { w: Some(_), .. }) | Command::Delete(DeleteArguments { w: Some(_), .. }) => {
+            table?.has_leader().then_some("--w has no effect in a leader table")
+        }
+        Command::Alter(alter) if alter.shards.is_some() && alter.stream.is_none() => {
+            Some("--shards has no effect without --stream")
+        }
+        Command::Top(top) if top.what == TopSubject::Nodes && top.limit != TOP_LIMIT => {
+            Some("--limit has no effect: `top nodes` shows all nodes")
+        }
+        Command::Sql(sql) if command.writes() && sql.limit != SQL_LIMIT => {
+            Some("--limit has no effect on a statement that writes")
+        }
+        _ => None,
+    }
+}
