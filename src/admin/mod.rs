@@ -8,8 +8,8 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `program`, `repl` | runs one command, a script, or a session with history and completion |
-//! | `cli` | the commands and their help, the parsing of a typed line, and usage errors |
+//! | `program`, `script`, `repl` | runs one command, a script, or a session at a terminal |
+//! | `cli` | the commands and their help, the parsing of a typed line, usage errors and advice |
 //! | `commands` | the implementation of each command; `commands::run` dispatches |
 //! | `connection` | the connection with reconnects and retries, and the state that commands share |
 //! | `files` | encodings, CSV column types and atomic output for `import` and `export` |
@@ -31,13 +31,15 @@ pub mod mode;
 mod paint;
 mod program;
 mod repl;
+mod script;
 pub mod view;
 
+pub(crate) use cli::doubts;
 pub use cli::{
     archive_command, command, history_command, json_text, parse, statement_text, stream_command, usage, words,
 };
 pub use commands::import;
-pub use commands::run::with_key;
+pub use commands::keys::with_key;
 pub use commands::tables::new_table;
 pub(crate) use files::export_form::row as csv_row;
 pub(crate) use files::formulas::Formulas;

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use maud::html;
 
-use super::command_line::CommandLine;
+use super::command_line::{CommandLine, typed_line};
 use super::html::outcome::{Detail, Outcome};
 use super::html::parts::command;
 use super::jobs::Job;
@@ -15,9 +15,9 @@ use super::visit::{Problem, Visit};
 use crate::admin::answer::Format;
 use crate::admin::blocks::Block;
 use crate::admin::command::Command;
-use crate::admin::commands;
 use crate::admin::parse::Request;
 use crate::admin::view::cluster::NodesView;
+use crate::admin::{commands, doubts};
 use crate::config::Role;
 use crate::http::relay::Reply;
 use crate::messages::admin::DescribeNodes;
@@ -37,6 +37,9 @@ pub(super) async fn run(visit: &Visit) -> Result<Reply, Problem> {
         visit.audit(&line.to_string());
     }
     let (job, state) = (add_job(visit, line)?, Rc::clone(&visit.state));
+    for note in typed_line(&form).into_iter().flat_map(doubts::about_line) {
+        job.report.say(&note);
+    }
     let running = job.run(visit.session(), async move |session| {
         let mut answer = commands::run::run(session, &command, Format { json, ..Format::default() }).await?;
         if json {

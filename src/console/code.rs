@@ -5,7 +5,7 @@
 
 use serde_json::{Value, json};
 
-use super::command_line::quoted;
+use crate::admin::words::quoted;
 use crate::item::{Item, item_to_dynamodb_json};
 
 /// A list or a map stays on one line if it is no longer than this.

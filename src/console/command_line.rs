@@ -16,7 +16,7 @@ use super::fields::Fields;
 use crate::admin::command::Command;
 use crate::admin::parse::{Request, parse_words, words_of};
 use crate::admin::usage::UsageError;
-use crate::admin::words;
+use crate::admin::words::{self, quoted};
 
 /// The words of a command.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -44,8 +44,8 @@ impl CommandLine {
     }
 
     pub(crate) fn of_form(fields: &Fields) -> Result<Self, UsageError> {
-        if let Some(line) = fields.get("line").map(str::trim) {
-            return Ok(Self(words_of(line.strip_prefix("slipring-admin ").unwrap_or(line))?));
+        if let Some(line) = typed_line(fields) {
+            return Ok(Self(words_of(line)?));
         }
         let all = |name| fields.all(name).collect::<Vec<_>>();
         let mut options: Vec<(&str, String)> = Vec::new();
@@ -92,21 +92,17 @@ impl fmt::Display for CommandLine {
     }
 }
 
+/// Returns the field `line` without the program's name.
+pub(super) fn typed_line(fields: &Fields) -> Option<&str> {
+    let line = fields.get("line")?.trim();
+    Some(line.strip_prefix("slipring-admin ").unwrap_or(line))
+}
+
 /// Splits a list of values. It may have been pasted from a command line, with the option's name.
 fn values_of(option: &str, list: &str) -> Result<Vec<String>, UsageError> {
     let prefix = format!("{option}=");
     let values = words::split(list)?.into_iter().filter(|word| word != option);
     Ok(values.map(|word| word.trim_start_matches(&prefix).trim_end_matches(',').to_owned()).collect())
-}
-
-/// Quotes a word for a POSIX shell, if it needs that.
-pub(crate) fn quoted(word: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.:,/=@+".contains(c);
-    if !word.is_empty() && word.chars().all(is_plain) {
-        word.to_owned()
-    } else {
-        format!("'{}'", word.replace('\'', r"'\''"))
-    }
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use slipring::item::{
 };
 
 fn key(key: &str) -> KeyArguments {
-    KeyArguments { table: "kv".to_owned(), key: key.to_owned(), sort: None }
+    KeyArguments { table: "kv".to_owned(), key: key.to_owned(), sort: None, object: false }
 }
 
 fn put(at: &str, item: &str) -> PutArguments {
@@ -77,7 +77,25 @@ fn the_session_has_words_of_its_own() {
     for (line, expected) in cases {
         assert_eq!(parse_line(line), Ok(expected), "{line}");
     }
-    assert_eq!(complaint("\\jsn on"), "\\jsn on is no setting; there are: \\json on|off, \\timing on|off");
+    assert_eq!(
+        complaint("\\jsn on"),
+        "\\jsn on is no setting; there are: \\json on|off, \\timing on|off, \\set ON_ERROR_STOP on|off"
+    );
+}
+
+#[test]
+fn pasted_lines_are_neither_arguments_nor_part_of_a_comment() {
+    for lines in ["export kv\ntables", "# tidy up\ndelete kv a", "delete kv a; -- first\ndelete kv b"] {
+        assert!(complaint(lines).starts_with("nothing was run"), "{lines}");
+    }
+}
+
+#[test]
+fn help_teaches_a_table_for_sdks() {
+    for (line, example) in [("help", "SDK: create orders"), ("help create", "Examples:\n  create accounts")] {
+        let Ok(Request::Help(text)) = parse_line(line) else { panic!("{line} is no help") };
+        assert!(text.contains(&format!("{example} --key id --mode leader")), "{text}");
+    }
 }
 
 #[test]
@@ -166,7 +184,8 @@ fn orders() -> TableSchema {
 }
 
 fn keyed(table: &TableSchema, at: &str, sort: Option<&str>, json: &str) -> Result<String, UsageError> {
-    let arguments = KeyArguments { table: String::new(), key: at.to_owned(), sort: sort.map(str::to_owned) };
+    let arguments =
+        KeyArguments { table: String::new(), key: at.to_owned(), sort: sort.map(str::to_owned), object: false };
     let item = item_from_json(&serde_json::from_str(json).expect("it succeeds"))?;
     with_key(item, table, &arguments).map(|item| item_to_json(&item).to_string())
 }

@@ -391,10 +391,14 @@ pub struct KeyArguments {
     /// The table
     pub table: String,
     /// The partition key: a string, a number or base64, according to its type
+    #[arg(allow_negative_numbers = true)]
     pub key: String,
     /// The sort key, if the table has one
-    #[arg(long, value_name = "S")]
+    #[arg(long, value_name = "S", allow_negative_numbers = true)]
     pub sort: Option<String>,
+    /// KEY is a whole key or item, in plain or DynamoDB JSON; implied by JSON without quotes
+    #[arg(long, overrides_with = "object")]
+    pub object: bool,
 }
 
 /// The arguments of `scan`.
@@ -403,6 +407,7 @@ pub struct ScanArguments {
     /// The table
     pub table: String,
     /// Only the items of this partition key, in the order of their sort keys
+    #[arg(allow_negative_numbers = true)]
     pub key: Option<String>,
     /// The first sort key, inclusive
     #[arg(long, value_name = "S", requires = "key", allow_hyphen_values = true)]
@@ -560,7 +565,7 @@ pub struct CreateArguments {
     /// Its own N, R and W.
     #[command(flatten)]
     pub quorum: OwnQuorum,
-    /// How writes are ordered [default: as --conflict says]
+    /// How writes are ordered; AWS SDKs need `leader` or `lww` [default: as --conflict says]
     #[arg(long, value_enum)]
     pub mode: Option<Mode>,
     /// How concurrent writes are resolved in a table without leaders
@@ -669,8 +674,9 @@ pub struct PutArguments {
     /// Which item.
     #[command(flatten)]
     pub key: KeyArguments,
-    /// The item, in plain JSON
+    /// The item, in plain JSON, unless KEY is the whole item
     #[arg(value_name = "JSON", allow_negative_numbers = true)]
+    #[arg(required_unless_present = "object", default_value = "", hide_default_value = true)]
     pub item: String,
     /// Hide the item after this many seconds
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=MAX_TTL_S))]

@@ -17,6 +17,8 @@ Session commands:
   \\timing [on|off]  print how long each command took
   exit              leave (also Ctrl-D); Ctrl-C cancels a line or a running command
 
+A script stops at its first failure after: \\set ON_ERROR_STOP on
+To make a table for an AWS SDK: create orders --key id --mode leader
 A PartiQL statement needs no command, and ends with a semicolon: SELECT * FROM orders;
 `help COMMAND` shows its arguments and examples.";
 
@@ -83,12 +85,15 @@ Examples:
 
 /// What follows the help of `create`.
 pub(crate) const CREATE_HELP: &str = "\
+For a table that AWS SDKs and PartiQL can use, give --mode leader and a name of at least three characters. Without \
+--mode, the table keeps siblings, and the DynamoDB API cannot see it.
+
 When the command returns, the table exists on every reachable node. Other nodes learn of it when they reconnect.
 
 Examples:
-  create sessions --key id --w 1
-  create orders --key customer --sort at:N --conflict lww
-  create accounts --key id --mode leader";
+  create accounts --key id --mode leader
+  create orders --key customer --sort at:N --mode lww
+  create carts --key id --mode siblings --w 1";
 
 /// What follows the help of `alter`.
 pub(crate) const ALTER_HELP: &str = "\
@@ -188,6 +193,7 @@ the context of a `get` replaces the siblings that the `get` returned.
 Examples:
   put kv cart:1 {\"items\": [\"milk\"]}             in a session; in a shell put the JSON in quotes
   put kv cart:1 {\"items\": [\"milk\", \"tea\"]} --context AQx5…
+  put kv {\"key\": \"cart:2\", \"items\": []}         a whole item, as `scan` prints it
   put kv session:9 {\"user\": 7} --ttl 3600";
 
 /// What follows the help of `top`.

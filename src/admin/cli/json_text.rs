@@ -36,8 +36,8 @@ pub fn parse_all(text: &str) -> Result<Vec<Value>, JsonTextError> {
     values.map_err(|error| JsonTextError::new(text, &error))
 }
 
-/// Returns the length in bytes of the JSON value at the start of `text`. White space or the end of
-/// the text must follow the value.
+/// Returns the length in bytes of the JSON value at the start of `text`. White space, a semicolon
+/// or the end of the text must follow the value.
 pub fn value_length(text: &str) -> Result<usize, JsonTextError> {
     let mut values = serde_json::Deserializer::from_str(text).into_iter::<Value>();
     match values.next() {
@@ -48,7 +48,9 @@ pub fn value_length(text: &str) -> Result<usize, JsonTextError> {
     let end = values.byte_offset();
     let follows = text.get(end..).and_then(|rest| rest.chars().next());
     match follows {
-        Some(next) if !next.is_whitespace() => Err(JsonTextError::at(text, end, "unexpected text after the value")),
+        Some(next) if !next.is_whitespace() && next != ';' => {
+            Err(JsonTextError::at(text, end, "unexpected text after the value"))
+        }
         _ => Ok(end),
     }
 }

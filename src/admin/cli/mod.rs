@@ -2,7 +2,9 @@
 
 pub mod archive_command;
 pub mod command;
+pub(crate) mod doubts;
 mod file_command;
+pub(super) mod habits;
 pub(super) mod help_texts;
 pub mod history_command;
 pub(super) mod ignored;

@@ -4,9 +4,10 @@ use clap::Parser;
 use clap::error::ErrorKind;
 
 use super::command::{Command, Line};
-use super::statement_text::begins_like_statement;
+use super::habits::{ONE_AT_A_TIME, advice, advised};
+use super::statement_text::{StatementEnd, begins_like_statement};
 use super::usage::UsageError;
-use super::words;
+use super::words::{self, Words};
 use crate::item::partiql::without_leading_comments;
 
 /// A parsed line.
@@ -26,6 +27,8 @@ pub enum Request {
     Json(Option<bool>),
     /// Turn the timing of commands on or off. `None` toggles it.
     Timing(Option<bool>),
+    /// Whether a script ends at its next failure.
+    StopOnError(bool),
     /// End the session.
     Exit,
 }
@@ -33,7 +36,7 @@ pub enum Request {
 /// Parses a line. Where possible, an error suggests what was meant.
 pub fn parse_line(line: &str) -> Result<Request, UsageError> {
     let line = line.trim();
-    if line.starts_with('#') || is_comment(line) {
+    if line.lines().all(|part| part.trim_start().starts_with('#') || part.is_empty()) || is_comment(line) {
         return Ok(Request::Nothing);
     }
     if let Some(setting) = line.strip_prefix('\\') {
@@ -41,6 +44,7 @@ pub fn parse_line(line: &str) -> Result<Request, UsageError> {
     }
     let words = words_of(line)?;
     match words.iter().map(String::as_str).collect::<Vec<_>>().as_slice() {
+        [] => Ok(Request::Nothing),
         ["exit" | "quit"] => Ok(Request::Exit),
         ["help", name @ ("exit" | "quit")] => Ok(Request::Help(format!("{name}: leave the session\n"))),
         ["help"] | ["?"] => Ok(Request::Help(overview())),
@@ -54,25 +58,39 @@ fn is_comment(line: &str) -> bool {
     !is_option && without_leading_comments(line).is_empty()
 }
 
-/// Whether a line is a PartiQL statement. `delete from KEY` is the command `delete` on the table
-/// `from`. As a statement, it would lack its `WHERE`.
+/// Whether a line is a PartiQL statement. Without a semicolon, `delete from KEY` is the command
+/// `delete` on the table `from`.
 pub(crate) fn is_statement(line: &str) -> bool {
-    begins_like_statement(line)
-        && !is_comment(line)
-        && !words::split(line).is_ok_and(|words| parse_words(words).is_ok())
+    let is_ended = || line.trim_end().ends_with(';') && StatementEnd::default().is_in(line);
+    let is_command = || words::split(line).is_ok_and(|words| Line::try_parse_from(words).is_ok());
+    begins_like_statement(line) && !is_comment(line) && (is_ended() || !is_command())
 }
 
 /// Splits a line into words. A statement becomes the argument of `sql`, with its quotes.
 pub(crate) fn words_of(line: &str) -> Result<Vec<String>, UsageError> {
-    if is_statement(line) { Ok(vec!["sql".to_owned(), line.to_owned()]) } else { words::split(line) }
+    if is_statement(line) {
+        return Ok(vec!["sql".to_owned(), line.to_owned()]);
+    }
+    if let Some(setting) = line.strip_prefix('\\') {
+        parse_setting(setting)?;
+        return Err(UsageError::Arguments { text: format!("{line} needs a session of `slipring-admin`") });
+    }
+    let words = Words::of(line)?;
+    // The second of two pasted commands could pass for an argument of the first.
+    if words.all.iter().any(|word| word.follows_line_break) {
+        return Err(UsageError::Arguments { text: ONE_AT_A_TIME.to_owned() });
+    }
+    let texts = words.texts();
+    let guarded = words.with_guarded_keys().filter(|_| Line::try_parse_from(&texts).is_err());
+    Ok(guarded.unwrap_or(texts))
 }
 
 /// Parses a command that is already split into words.
 pub fn parse_words(words: Vec<String>) -> Result<Request, UsageError> {
-    match Line::try_parse_from(words) {
+    match Line::try_parse_from(&words) {
         Ok(Line { command, json }) => Ok(Request::Run { command: Box::new(command), json }),
         Err(error) if error.kind() == ErrorKind::DisplayHelp => Ok(Request::Help(error.render().to_string())),
-        Err(error) => Err(UsageError::of_arguments(&error)),
+        Err(error) => Err(advised(UsageError::of_arguments(&error), &words)),
     }
 }
 
@@ -83,10 +101,11 @@ pub fn overview() -> String {
 }
 
 fn parse_setting(setting: &str) -> Result<Request, UsageError> {
+    let setting = setting.trim_end_matches(';');
     let words: Vec<&str> = setting.split_whitespace().collect();
     let switch = |word: &str| match word {
-        "on" => Some(true),
-        "off" => Some(false),
+        "on" | "true" | "1" => Some(true),
+        "off" | "false" | "0" => Some(false),
         _ => None,
     };
     let request = match words.as_slice() {
@@ -94,11 +113,18 @@ fn parse_setting(setting: &str) -> Result<Request, UsageError> {
         ["timing"] => Some(Request::Timing(None)),
         ["json", word] => switch(word).map(|on| Request::Json(Some(on))),
         ["timing", word] => switch(word).map(|on| Request::Timing(Some(on))),
+        ["set", "ON_ERROR_STOP"] => Some(Request::StopOnError(true)),
+        ["set", "ON_ERROR_STOP", word] => switch(word).map(Request::StopOnError),
         ["q" | "quit"] => Some(Request::Exit),
         ["?" | "h" | "help"] => Some(Request::Help(overview())),
         _ => None,
     };
-    request.ok_or_else(|| UsageError::Arguments {
-        text: format!("\\{setting} is no setting; there are: \\json on|off, \\timing on|off"),
-    })
+    request.ok_or_else(|| unknown_setting(&format!("\\{setting}")))
+}
+
+fn unknown_setting(line: &str) -> UsageError {
+    let words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
+    let settings = r"there are: \json on|off, \timing on|off, \set ON_ERROR_STOP on|off";
+    let hint = advice(&words).unwrap_or_else(|| settings.to_owned());
+    UsageError::Arguments { text: format!("{line} is no setting; {hint}") }
 }

@@ -168,7 +168,7 @@ const TYPOS_MAX: usize = 2;
 fn nearest_command(name: &str) -> String {
     let line = Line::command();
     let names = line.get_subcommands().map(clap::Command::get_name).chain(["help", "exit"]);
-    let distance = |known: &str| strsim::damerau_levenshtein(name, known);
+    let distance = |known: &str| strsim::damerau_levenshtein(&name.to_ascii_lowercase(), known);
     match names.min_by_key(|known| distance(known)) {
         Some(nearest) if distance(nearest) <= TYPOS_MAX.min(name.chars().count() / 2) => {
             format!("did you mean `{nearest}`?")

@@ -1,5 +1,6 @@
 //! Runs the commands. `run` dispatches, and each other module has the commands of one topic.
 
+mod absence;
 pub(super) mod archives;
 pub(crate) mod backups;
 pub(crate) mod count;
@@ -8,6 +9,7 @@ pub(crate) mod history;
 mod home;
 pub mod import;
 pub(super) mod indexes;
+pub(super) mod keys;
 pub(super) mod leaders;
 mod matches;
 pub(crate) mod members;

@@ -3,6 +3,7 @@
 use serde::Serialize;
 use serde_json::Value;
 
+use super::keys::key_from_texts;
 use crate::admin::answer::{Answer, Format, View};
 use crate::admin::blocks::{Block, Grid};
 use crate::admin::cli::usage::UsageError;
@@ -70,7 +71,7 @@ pub(super) async fn search(session: &Session, arguments: &SearchArguments, forma
     let (vector, own_key) = match &arguments.vector {
         Some(VectorText(vector)) => (vector.clone(), None),
         None => {
-            let key = table.key_from_text(arguments.like.as_deref().unwrap_or_default(), arguments.sort.as_deref());
+            let key = key_from_texts(&table, arguments.like.as_deref().unwrap_or_default(), arguments.sort.as_deref());
             let key = key.map_err(UsageError::from)?;
             let Some(item) = read(session, &table, &key).await? else {
                 return Ok(Answer::silent(Exit::NotFound).note("no such item"));

@@ -6,15 +6,16 @@ use std::time::Duration;
 use futures_util::future::{LocalBoxFuture, join_all};
 
 use super::{
-    archives, backups, count, export, history, import, indexes, leaders, members, query, repair, scan, security, sql,
-    status, streams, sync, tables, tasks, top, triggers, truncate,
+    absence, archives, backups, count, export, history, import, indexes, keys, leaders, members, query, repair, scan,
+    security, sql, status, streams, sync, tables, tasks, top, triggers, truncate,
 };
 use crate::admin::answer::{Answer, Format};
 use crate::admin::cli::command::{Command, DeleteArguments, GetArguments, KeyArguments, PutArguments, WatchArguments};
+use crate::admin::cli::doubts;
 use crate::admin::cli::ignored;
-use crate::admin::cli::json_text;
 use crate::admin::cli::parse::{Request, parse_words};
 use crate::admin::cli::usage::UsageError;
+use crate::admin::cli::words::quoted;
 use crate::admin::connection::session::{Session, now_ms};
 use crate::admin::exit::Exit;
 use crate::admin::failure::Failure;
@@ -26,7 +27,7 @@ use crate::admin::view::metrics::MetricsView;
 use crate::admin::view::place::PlaceView;
 use crate::admin::view::tombstones::TombstonesView;
 use crate::dynamo::versions::context::Context;
-use crate::item::{Item, Key, KeyError, TableSchema, item_from_json};
+use crate::item::{Key, TableSchema};
 use crate::messages::admin::{DescribeHints, DescribeNodes, DescribeRing, DescribeStatus, ReadMetrics};
 use crate::messages::client::{Delete, Get, Put, Where};
 use crate::messages::detection::DescribeLinks;
@@ -40,7 +41,18 @@ pub fn run<'a>(
     command: &'a Command,
     format: Format,
 ) -> LocalBoxFuture<'a, Result<Answer, Failure>> {
-    Box::pin(with_current_tables(session, command, format))
+    Box::pin(with_doubts(session, command, format))
+}
+
+/// Adds the notes on arguments that may have been misread, which may also explain a failure.
+async fn with_doubts(session: &Session, command: &Command, format: Format) -> Result<Answer, Failure> {
+    let mut outcome = with_current_tables(session, command, format).await;
+    let notes = doubts::about_command(command);
+    match &mut outcome {
+        Ok(answer) => answer.notes.extend(notes),
+        Err(_) => notes.iter().for_each(|note| session.say(note)),
+    }
+    outcome
 }
 
 /// Keeps a command from taking a table's former definition for the truth. Valid reads and writes
@@ -142,11 +154,10 @@ async fn links(session: &Session) -> Result<LinksView, Failure> {
 }
 
 async fn put(session: &Session, arguments: &PutArguments, format: Format) -> Result<Answer, Failure> {
-    let json = json_text::parse(&arguments.item).map_err(UsageError::from)?;
-    let item = item_from_json(&json).map_err(UsageError::from)?;
+    let given = keys::given_attributes(arguments)?;
     let context = context(session, arguments.context.as_deref())?;
     let table = session.table(&arguments.key.table).await?;
-    let item = with_key(item, &table, &arguments.key)?;
+    let item = keys::whole_item(given, &table, &arguments.key)?;
     let message = Put {
         trace: session.trace(),
         table: arguments.key.table.clone(),
@@ -166,26 +177,6 @@ async fn put(session: &Session, arguments: &PutArguments, format: Format) -> Res
     })
 }
 
-/// Adds the key attributes from KEY and `--sort` to the item, which may already have them. Fails if
-/// the item has another key or exceeds a limit, or if the key does not fit the table.
-pub fn with_key(mut item: Item, table: &TableSchema, arguments: &KeyArguments) -> Result<Item, UsageError> {
-    let sort_in_item = || table.sort_key.as_ref().and_then(|sort| item.get(&sort.name)).is_some();
-    let key = match &arguments.sort {
-        None if sort_in_item() => {
-            let bare = TableSchema { sort_key: None, ..table.clone() };
-            bare.key_from_text(&arguments.key, None)?
-        }
-        sort => table.key_from_text(&arguments.key, sort.as_deref())?,
-    };
-    table.partition_key.fill(&mut item, key.partition)?;
-    if let (Some(attribute), Some(value)) = (&table.sort_key, key.sort) {
-        attribute.fill(&mut item, value)?;
-    }
-    table.key_of(&item)?;
-    item.validate()?;
-    Ok(item)
-}
-
 /// Parses the value of `--context`. `last` means the context from the last command.
 fn context(session: &Session, token: Option<&str>) -> Result<Option<Context>, UsageError> {
     match token {
@@ -196,12 +187,12 @@ fn context(session: &Session, token: Option<&str>) -> Result<Option<Context>, Us
 
 async fn key_of(session: &Session, arguments: &KeyArguments) -> Result<(TableSchema, Key), Failure> {
     let table = session.table(&arguments.table).await?;
-    let key: Result<Key, KeyError> = table.key_from_text(&arguments.key, arguments.sort.as_deref());
-    Ok((table, key.map_err(UsageError::from)?))
+    let key = keys::named_key(&table, arguments)?;
+    Ok((table, key))
 }
 
 async fn get(session: &Session, arguments: &GetArguments, format: Format) -> Result<Answer, Failure> {
-    let KeyArguments { table, key: text, .. } = &arguments.key;
+    let table = &arguments.key.table;
     let (_, key) = key_of(session, &arguments.key).await?;
     let message = Get {
         trace: session.trace(),
@@ -219,15 +210,28 @@ async fn get(session: &Session, arguments: &GetArguments, format: Format) -> Res
         (0, false) => Answer::silent(Exit::NotFound).note("no such item"),
         (1, _) | (_, true) => answer,
         (count, false) => answer.note(format!(
-            "{count} siblings: merge them and write the result back with `put {table} {text} JSON --context {}`",
+            "{count} siblings: merge them and write the result back with `put {table} {} JSON --context {}`",
+            retyped(&arguments.key),
             if session.is_one_command() { view.context.as_str() } else { "last" }
         )),
     })
 }
 
+/// Writes the arguments that name a key, for a shell or a session.
+fn retyped(arguments: &KeyArguments) -> String {
+    let sort = arguments.sort.as_ref().map(|sort| format!(" --sort={}", quoted(sort))).unwrap_or_default();
+    let object = if arguments.object { " --object" } else { "" };
+    format!("{}{sort}{object}", quoted(&arguments.key))
+}
+
 async fn delete(session: &Session, arguments: &DeleteArguments, format: Format) -> Result<Answer, Failure> {
     let context = context(session, arguments.context.as_deref())?;
-    let (_, key) = key_of(session, &arguments.key).await?;
+    let (table, key) = key_of(session, &arguments.key).await?;
+    if arguments.key.object && keys::object(&table, &arguments.key)? != table.key_attributes(&key) {
+        session.say("note: only the key counts; for a condition on other attributes, use `DELETE FROM … WHERE …;`");
+    }
+    // A context is valid only for its own key, so that key is not mistyped.
+    let absence = if context.is_none() { absence::note(session, &table, &key).await } else { None };
     let message = Delete {
         trace: session.trace(),
         table: arguments.key.table.clone(),
@@ -239,7 +243,8 @@ async fn delete(session: &Session, arguments: &DeleteArguments, format: Format) 
     let reply = session.link.send(&message).await?;
     session.remember(&reply.context);
     let written = WrittenView::from(reply);
-    let answer = Answer::of(&written, format);
+    let mut answer = Answer::of(&written, format);
+    answer.notes.extend(absence);
     Ok(match written.siblings {
         0 => answer,
         _ => answer.note("not all of it is gone: what the context has not seen is still there, see `get`"),

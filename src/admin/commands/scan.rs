@@ -5,6 +5,7 @@ use std::ops::Bound;
 use serde::Serialize;
 use serde_json::Value;
 
+use super::keys::bare_text;
 use crate::admin::answer::{Answer, Format, Paint, View};
 use crate::admin::cli::command::ScanArguments;
 use crate::admin::cli::usage::UsageError;
@@ -39,7 +40,8 @@ pub(crate) async fn run(session: &Session, arguments: &ScanArguments, format: Fo
     let view = match &arguments.key {
         None => first_of_table(session, arguments).await?,
         Some(key) => {
-            let partition = table.partition_key.value_from_text(key).map_err(UsageError::from)?;
+            let text = bare_text(table.partition_key.kind, key);
+            let partition = table.partition_key.value_from_text(&text).map_err(UsageError::from)?;
             let range = range(&table, &partition, arguments).map_err(UsageError::from)?;
             first_of_partition(session, arguments, range).await?
         }
@@ -57,7 +59,8 @@ fn range(table: &TableSchema, partition: &KeyValue, arguments: &ScanArguments) -
         (_, None) => Ok(Bound::Unbounded),
         (None, Some(_)) => Err(KeyError::UnexpectedSortKey),
         (Some(attribute), Some(text)) => {
-            let key = Key { partition: partition.clone(), sort: Some(attribute.value_from_text(text)?) };
+            let sort = attribute.value_from_text(&bare_text(attribute.kind, text))?;
+            let key = Key { partition: partition.clone(), sort: Some(sort) };
             key.check_size().map(|()| Bound::Included(key.to_bytes()))
         }
     };

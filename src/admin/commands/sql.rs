@@ -3,11 +3,13 @@
 use serde::Serialize;
 use serde_json::Value;
 
+use super::absence;
 use super::query::SLICE;
 use crate::admin::answer::{Answer, Format, Paint, View};
 use crate::admin::cli::statement_text::{SqlArguments, StatementText};
 use crate::admin::connection::session::Session;
 use crate::admin::failure::Failure;
+use crate::item::partiql::{Statement, Verb, split_key};
 use crate::item::{Item, item_to_json};
 use crate::messages::statement::RunStatement;
 
@@ -68,10 +70,21 @@ impl Rows {
     }
 }
 
+/// Returns a note if the statement is a `DELETE` that finds no item.
+async fn note_on_absence(session: &Session, statement: &Statement) -> Result<Option<String>, Failure> {
+    let (Verb::Delete(_), Some(condition)) = (&statement.verb, &statement.condition) else { return Ok(None) };
+    let table = session.served_table(&statement.table).await?;
+    let names = std::iter::once(&table.partition_key).chain(&table.sort_key).map(|key| key.name.as_str());
+    let key = split_key(condition, names).and_then(|(attributes, _)| table.key_of(&attributes).ok());
+    let Some(key) = key else { return Ok(None) };
+    Ok(absence::note(session, &table, &key).await)
+}
+
 pub(super) async fn run(session: &Session, arguments: &SqlArguments, format: Format) -> Result<Answer, Failure> {
     let (statement, limit) = (&arguments.statement, arguments.limit as usize);
     // Without a condition, one more item shows whether there are more.
     let slice = if statement.parsed.condition.is_some() { SLICE } else { arguments.limit + 1 };
+    let absence = note_on_absence(session, &statement.parsed).await?;
     let rows = Rows::fetch(session, statement, (None, slice), |rows| rows.items.len() > limit).await?;
     let view = SqlView {
         items: rows.items.iter().take(limit).map(item_to_json).collect(),
@@ -79,7 +92,8 @@ pub(super) async fn run(session: &Session, arguments: &SqlArguments, format: For
         read: rows.read,
         is_read: statement.parsed.is_read(),
     };
-    let answer = Answer::of(&view, format);
+    let mut answer = Answer::of(&view, format);
+    answer.notes.extend(absence);
     Ok(match view.more && !format.json {
         true => answer.note("there are more: `sql STATEMENT --limit N` shows them"),
         false => answer,

@@ -19,9 +19,12 @@ use self::completion::{CommandCompleter, WholeLine};
 use self::prompt::SessionPrompt;
 use super::answer::{Answer, Format, Paint, report, say};
 use super::cli::command::Command;
+use super::cli::doubts;
+use super::cli::habits::{Boundary, boundaries};
 use super::cli::parse::{Request, parse_line};
+use super::cli::usage::UsageError;
 use super::commands::run::run;
-use super::conclusion::conclude;
+use super::conclusion::{conclude, say_time_since};
 use super::connection::session::Session;
 use super::exit::Exit;
 use super::failure::Failure;
@@ -36,6 +39,8 @@ pub(super) async fn interact(session: Session, mut format: Format) -> Exit {
     }
     let mut editor = editor(&session);
     let mut timing = false;
+    // Lines that were typed ahead of a refused `BEGIN` rely on being undone together.
+    let mut last_boundary = Boundary::End;
     loop {
         let (returned, signal) = match read_line(editor).await {
             Ok(read) => read,
@@ -55,17 +60,34 @@ pub(super) async fn interact(session: Session, mut format: Format) -> Exit {
             Ok(Request::Exit) => return Exit::Ok,
             Ok(Request::Json(setting)) => format.json = toggled("json", format.json, setting),
             Ok(Request::Timing(setting)) => timing = toggled("timing", timing, setting),
+            Ok(Request::StopOnError(_)) => say("ON_ERROR_STOP applies only to scripts"),
             Ok(Request::Nothing) => {}
             Ok(Request::Help(text)) => {
                 conclude(Ok(Answer::shows(text)));
             }
+            Ok(Request::Run { command, .. }) if last_boundary == Boundary::Begin && command.writes() => {
+                let text = "nothing was written, because it could not be rolled back; to write again, type `ROLLBACK`";
+                report(&UsageError::Arguments { text: text.to_owned() }.into());
+            }
             Ok(Request::Run { command, json }) => {
+                doubts::about_line(&line).iter().for_each(|note| say(note));
                 let format = Format { json: format.json || json, ..format };
                 run_command(&session, &command, format, timing).await;
             }
-            Err(error) => report(&error.into()),
+            Err(error) => last_boundary = refuse(&line, error, last_boundary),
         }
     }
+}
+
+/// Reports a line that cannot be run, and returns the latest boundary of a transaction.
+fn refuse(line: &str, error: UsageError, before: Boundary) -> Boundary {
+    let after = boundaries(line).pop().unwrap_or(before);
+    if (before, after) == (Boundary::Begin, Boundary::End) {
+        say("nothing was written since the transaction was refused; writes now take effect at once");
+    } else {
+        report(&error.into());
+    }
+    after
 }
 
 async fn greet(session: &Session) -> Result<(), Failure> {
@@ -85,7 +107,7 @@ async fn run_command(session: &Session, command: &Command, format: Format, timin
     };
     conclude(outcome);
     if timing {
-        say(&format!("{:.1} ms", started.elapsed().as_secs_f64() * 1000.0));
+        say_time_since(started);
     }
 }
 

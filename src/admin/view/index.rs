@@ -241,7 +241,7 @@ impl CheckView {
 }
 
 /// The parts of a key, the partition key first.
-fn key_json(key: &[u8]) -> Value {
+pub(crate) fn key_json(key: &[u8]) -> Value {
     let Ok(Key { partition, sort }) = Key::from_bytes(key) else { return Value::Null };
     let parts = std::iter::once(("partition", partition)).chain(sort.map(|sort| ("sort", sort)));
     item_to_json(&parts.map(|(name, value)| (name, value.into())).collect::<Item>())

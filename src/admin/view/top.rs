@@ -5,6 +5,7 @@ use serde::Serialize;
 use super::units::{bytes, shortened};
 use crate::admin::answer::View;
 use crate::admin::blocks::{Block, Cell, Grid, alarming};
+use crate::admin::cli::words::quoted_key;
 use crate::dynamo::load::ranking::Ranked;
 use crate::dynamo::load::{LoadRates, NOISE_PER_S};
 use crate::dynamo::record_key::RecordKey;
@@ -141,21 +142,15 @@ impl HotKeyView {
         }
     }
 
-    /// Formats the key as the arguments of a command.
     fn text(&self) -> String {
-        let sort = self.sort.as_ref().map(|sort| format!(" --sort {}", quoted(sort))).unwrap_or_default();
-        shortened(&format!("{}{sort}", quoted(&self.key)), KEY_CHARS_MAX)
+        shortened(&key_arguments(&self.key, self.sort.as_deref()), KEY_CHARS_MAX)
     }
 }
 
-/// Quotes a word that the REPL would otherwise not read as one word.
-fn quoted(word: &str) -> String {
-    let is_plain = |c: char| !c.is_whitespace() && !c.is_control() && !matches!(c, '"' | '\'' | '\\');
-    if !word.is_empty() && !word.starts_with('-') && word.chars().all(is_plain) {
-        word.to_owned()
-    } else {
-        format!("{word:?}")
-    }
+/// Formats a key as the arguments of a command.
+pub(crate) fn key_arguments(partition: &str, sort: Option<&str>) -> String {
+    let sort = sort.map(|sort| format!(" --sort {}", quoted_key(sort))).unwrap_or_default();
+    format!("{}{sort}", quoted_key(partition))
 }
 
 impl From<ClusterLoad> for TopPartitionsView {

@@ -3,6 +3,7 @@
 mod admin_end_to_end;
 mod csv_files;
 mod damaged_files;
+mod habits;
 mod import_export;
 mod import_settles_with_all_replicas;
 mod sql;

@@ -14,9 +14,10 @@ fn started(nodes: usize) -> Cluster {
 }
 
 /// Returns the standard output, the standard error and the exit code.
-fn script(node: &Node, lines: &str) -> (String, String, Option<i32>) {
+pub(super) fn script(node: &Node, lines: &str) -> (String, String, Option<i32>) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_slipring-admin"));
     command.args(["--connect", &node.bridge]).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    command.current_dir(node.log.parent().expect("a folder"));
     let mut process = command.spawn().expect("it starts");
     process.stdin.take().expect("a pipe").write_all(lines.as_bytes()).expect("it reads");
     let output = process.wait_with_output().expect("it ends");

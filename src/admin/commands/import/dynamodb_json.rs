@@ -45,7 +45,7 @@ fn tagged_set(cell: &str) -> Option<Value> {
 }
 
 /// Returns the attributes of a record in DynamoDB JSON, or any other record unchanged as the error.
-pub(super) fn typed(mut record: Map<String, Value>, key: &str) -> Result<Map<String, Value>, Map<String, Value>> {
+pub(crate) fn typed(mut record: Map<String, Value>, key: &str) -> Result<Map<String, Value>, Map<String, Value>> {
     if is_typed(&record, key) {
         return Ok(record);
     }

@@ -12,7 +12,7 @@ mod column_types;
 mod columns;
 mod decimal_mark;
 mod document;
-mod dynamodb_json;
+pub(super) mod dynamodb_json;
 mod prefix;
 pub mod progress;
 mod record;

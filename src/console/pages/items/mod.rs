@@ -10,8 +10,9 @@ use maud::{Markup, html};
 
 use self::grid::Columns;
 use self::statement::{allowed_statement, confirmation, is_statement, sql_line};
-use crate::admin::command::QueryArguments;
-use crate::admin::statement_text::StatementText;
+use crate::admin::command::{Command, QueryArguments};
+use crate::admin::doubts;
+use crate::admin::statement_text::{SqlArguments, StatementText};
 use crate::config::Role;
 use crate::console::code::ApiRequest;
 use crate::console::command_line::CommandLine;
@@ -20,7 +21,7 @@ use crate::console::html::code::programs;
 use crate::console::html::forms::{hidden, opener};
 use crate::console::html::layout::Page;
 use crate::console::html::panel::Panel;
-use crate::console::html::parts::{empty, error};
+use crate::console::html::parts::{empty, error, sentence};
 use crate::console::items::api_request::{is_served, of_query};
 use crate::console::items::browsing::{ItemPage, browse, selected};
 use crate::console::items::query::ItemQuery;
@@ -34,6 +35,19 @@ enum Shown {
     Selected(ItemPage, StatementText),
     /// A statement that waits for a click.
     Write(StatementText),
+}
+
+impl Shown {
+    /// Returns the notes on what may have been misread in the query.
+    fn notes(&self) -> Vec<String> {
+        let command = match self {
+            Self::Matches(_, arguments) => Command::Query(arguments.clone()),
+            Self::Selected(_, statement) | Self::Write(statement) => {
+                Command::Sql(SqlArguments { statement: statement.clone(), limit: 1 })
+            }
+        };
+        doubts::about_command(&command)
+    }
 }
 
 pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
@@ -63,6 +77,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
         section.panel.own #find {
             (form::choosers(&tables, &query, &table_tools(visit, &table)))
             (form::query(&query, &columns))
+            @for note in shown.iter().flat_map(Shown::notes) { p.note { (sentence(&note)) } }
         }
         (results(visit, &query, &columns, &shown))
         (dialogs::all(visit, &table))

@@ -1,0 +1,232 @@
+//! Notes on input that may not mean what it seems to. The input keeps its effect, because a
+//! script may rely on that.
+
+use serde_json::{Map, Value};
+
+use super::command::{Command, CreateArguments, IndexCommand, KeyArguments, PutArguments};
+use super::json_text;
+use super::parse::is_statement;
+use super::words::{Word, Words, printed_text, quoted};
+use crate::item::expression::{AttributeType, Condition, Operand, SetValue, Source, Test};
+use crate::item::partiql::{Statement, Verb};
+use crate::item::{value_from_dynamodb_json, value_to_json};
+
+/// Returns the notes on how a line was split into words.
+pub(crate) fn about_line(line: &str) -> Vec<String> {
+    let words = match Words::of(line) {
+        Ok(words) if !is_statement(line) => words.all,
+        _ => return Vec::new(),
+    };
+    let of_words = words.iter().filter(|word| !word.is_json).filter_map(about_word);
+    of_words.chain(about_dashes(&words)).map(|doubt| format!("note: {doubt}")).collect()
+}
+
+fn about_word(word: &Word<'_>) -> Option<String> {
+    let (text, typed) = (word.text.as_str(), word.typed);
+    if typed == text {
+        let reason = literal_reason(text, word.is_key)?;
+        return Some(format!("`{text}` is taken as it stands, because {reason}; if you mean that, type `'{text}'`"));
+    }
+    let escapes_letter = typed.split(r"\\").any(|part| part.split('\\').skip(1).any(needs_no_escape));
+    if escapes_letter && typed.matches('\\').count() > text.matches('\\').count() {
+        let literal = quoted(typed.trim_matches('"'));
+        return Some(match printed_text(typed) {
+            Some(_) if word.is_key => {
+                format!("{typed} is read with its escapes; to keep a backslash, type `{literal}`")
+            }
+            _ => format!("`{typed}` is read as `{text}`; to keep a backslash, type `{literal}`"),
+        });
+    }
+    let quotes = ['"', '\''];
+    let typed = typed.strip_prefix("--where=").unwrap_or(typed);
+    let is_syntax = typed.starts_with('{') || (word.is_key && !typed.starts_with(quotes));
+    let has_lost_quotes = typed.contains(quotes) && !text.contains(quotes);
+    let enclosed = if typed.contains('\'') { format!("{typed:?}") } else { quoted(typed) };
+    (has_lost_quotes && (is_syntax || Condition::from_plain_text(typed).is_ok()))
+        .then(|| format!("`{typed}` is read without its quotes; to keep them, type `{enclosed}`"))
+}
+
+fn needs_no_escape(text: &str) -> bool {
+    text.chars().next().is_none_or(char::is_alphanumeric)
+}
+
+/// Says why a word without quotes lacks the meaning that it has in other programs.
+fn literal_reason(word: &str, is_key: bool) -> Option<&'static str> {
+    Some(match word.chars().next()? {
+        '“' | '”' | '„' | '‘' | '’' | '`' => "only straight quotes enclose a word",
+        '$' | '~' => "a session expands no variables",
+        '>' | '<' | '|' | '&' => "a session has no pipes or redirections",
+        '#' => "a comment needs a line of its own",
+        _ if word.contains(';') => "a semicolon ends a command only at the end of the line",
+        _ if !is_key => return None,
+        _ if word.contains(['*', '%']) => "a key is no pattern (`query` has `begins_with`)",
+        _ if word.trim_end_matches('=').contains(['=', '<', '>']) => "a key is only a value (`query` takes conditions)",
+        _ if word.contains(',') => "a command takes one key (`--sort` gives its sort key)",
+        _ if word.ends_with('…') => "a shortened key cannot be completed (`--json` prints it whole)",
+        _ => return None,
+    })
+}
+
+fn about_dashes(words: &[Word<'_>]) -> Option<String> {
+    let at = words.iter().position(|word| word.typed == "--")?;
+    let following = &words[at + 1..];
+    let next = &following.first()?.text;
+    let is_needless = following.iter().all(|word| !word.text.starts_with('-'));
+    is_needless.then(|| format!("`{next}` is an argument; to begin a comment behind a command, type `; --`"))
+}
+
+/// Returns the notes on a command's arguments.
+pub(crate) fn about_command(command: &Command) -> Vec<String> {
+    let doubts = match command {
+        Command::Put(put) => vec![about_key(&put.key), about_item(put)],
+        Command::Get(get) => vec![about_key(&get.key)],
+        Command::Delete(delete) => vec![about_key(&delete.key), about_from(&delete.key)],
+        Command::Where(key) => vec![about_key(key)],
+        Command::Scan(scan) => vec![scan.key.as_deref().and_then(about_scanned_key)],
+        Command::Query(query) | Command::Explain(query) => vec![about_filter(query.condition.as_deref())],
+        Command::Count(count) => vec![about_filter(count.condition.as_deref())],
+        Command::Export(export) => vec![about_filter(export.condition.as_deref())],
+        Command::Sql(sql) => vec![about_statement(&sql.statement.parsed)],
+        Command::Create(create) => {
+            vec![about_partition_key(create), create.sort.as_ref().and_then(|sort| about_name(&sort.name))]
+        }
+        Command::Alter(alter) => vec![alter.ttl_attribute.as_deref().and_then(about_name)],
+        Command::Index(IndexCommand::Create(index)) => {
+            vec![index.key.iter().chain(&index.sort).find_map(|key| about_name(&key.name))]
+        }
+        _ => Vec::new(),
+    };
+    doubts.into_iter().flatten().map(|doubt| format!("note: {doubt}")).collect()
+}
+
+fn object(text: &str) -> Option<Map<String, Value>> {
+    match json_text::parse(text) {
+        Ok(Value::Object(members)) => Some(members),
+        _ => None,
+    }
+}
+
+/// Whether a key's text is a JSON object other than a binary value.
+fn is_json_key(text: &str) -> bool {
+    object(text).is_some_and(|members| members.keys().any(|name| name != "$binary"))
+}
+
+fn about_key(key: &KeyArguments) -> Option<String> {
+    (!key.object && is_json_key(&key.key))
+        .then(|| "this JSON is taken for the text of the key; to have its attributes read, add `--object`".to_owned())
+}
+
+fn about_scanned_key(key: &str) -> Option<String> {
+    let is_condition = key.contains([' ', '"', '\'']) && Condition::from_plain_text(key).is_ok();
+    (is_condition || is_json_key(key))
+        .then(|| format!("`{key}` is taken for the text of a partition key; `query` takes a condition"))
+}
+
+fn about_from(KeyArguments { table, key, .. }: &KeyArguments) -> Option<String> {
+    table
+        .eq_ignore_ascii_case("from")
+        .then(|| format!("`{table}` is taken for a table; for a statement, type `DELETE FROM {key} WHERE …;`"))
+}
+
+fn about_item(put: &PutArguments) -> Option<String> {
+    let is_in_key = put.item.is_empty();
+    if !is_in_key && !put.item.trim_start().starts_with('{') && json_text::parse(&put.item).is_err() {
+        let table = &put.key.table;
+        return Some(format!(
+            r#"an item is an object, such as `{{"NAME": "VALUE"}}`; `import {table} FILE` reads a file"#
+        ));
+    }
+    let record = object(if is_in_key { &put.key.key } else { &put.item })?;
+    let enclosed = record.get("Item").and_then(Value::as_object).filter(|_| record.len() == 1);
+    let mut attributes = enclosed.unwrap_or(&record).clone();
+    let mut typed = 0;
+    for json in attributes.values_mut() {
+        if let Ok(value) = value_from_dynamodb_json(json) {
+            *json = value_to_json(&value);
+            typed += 1;
+        }
+    }
+    // The type of its key shows that such an item is in DynamoDB JSON.
+    let is_understood = is_in_key && typed == attributes.len();
+    let plain = Value::Object(attributes);
+    (typed > 0 && !is_understood)
+        .then(|| format!("the types of DynamoDB JSON are taken for nested maps here; for their values, type `{plain}`"))
+}
+
+fn about_partition_key(create: &CreateArguments) -> Option<String> {
+    let name = &create.key.name;
+    let Some((first, second)) = name.split_once(',').filter(|_| !name.contains('=')) else { return about_name(name) };
+    let kind = create.key.kind;
+    Some(format!(
+        "`{name}` is taken for one name; for two keys, create the table with `--key {first} --sort {second}:{kind}`"
+    ))
+}
+
+fn about_name(name: &str) -> Option<String> {
+    name.contains([',', '=', '(', '{'])
+        .then(|| format!("`{name}` is taken for the name of one attribute; the option needs only a name, such as `id`"))
+}
+
+fn about_filter(text: Option<&str>) -> Option<String> {
+    let text = text?;
+    let Ok(condition) = Condition::from_plain_text(text) else {
+        let advice = r#"names and values stand in the condition itself, as in `'city = "Oslo"'`"#;
+        return text.contains([':', '#']).then(|| advice.to_owned());
+    };
+    let name = tests_of(&condition).into_iter().find_map(compared_attribute)?;
+    Some(format!("`{name}` is taken for an attribute; for a string, type `\"{name}\"` in a condition in single quotes"))
+}
+
+fn about_statement(statement: &Statement) -> Option<String> {
+    let table = &statement.table;
+    let Some(condition) = &statement.condition else {
+        let deletes = matches!(statement.verb, Verb::Delete(_));
+        return deletes.then(|| format!("to delete all items, type `truncate {table} --confirm {table}`"));
+    };
+    let tests = tests_of(condition);
+    if let Some(name) = tests.iter().copied().find_map(compared_attribute).or(copied_attribute(&statement.verb)) {
+        return Some(format!("`{name}` is taken for an attribute; for a string, type `'{name}'`"));
+    }
+    let asks_for_null = tests.iter().any(|test| matches!(test, Test::HasType { expected: AttributeType::Null, .. }));
+    asks_for_null.then(|| "an absent attribute is not NULL; for that, type `IS MISSING` or `IS NOT MISSING`".to_owned())
+}
+
+fn tests_of(condition: &Condition) -> Vec<&Test> {
+    match condition {
+        Condition::Test(test) => vec![test.as_ref()],
+        Condition::Not(inner) => tests_of(inner),
+        Condition::All(parts) | Condition::Any(parts) => parts.iter().flat_map(tests_of).collect(),
+    }
+}
+
+/// Returns an attribute that stands where a value is usual.
+fn compared_attribute(test: &Test) -> Option<&str> {
+    let (subject, others) = match test {
+        Test::Compare { left, right, .. } => (left, vec![right]),
+        Test::Between { operand, lower, upper } => (operand, vec![lower, upper]),
+        Test::In { operand, alternatives } => (operand, alternatives.iter().collect()),
+        Test::BeginsWith { operand, prefix } => (operand, vec![prefix]),
+        Test::Contains { container, element } => (container, vec![element]),
+        _ => return None,
+    };
+    subject.path()?;
+    others.into_iter().find_map(|operand| match operand {
+        Operand::Of(source) => attribute_of(source),
+        Operand::SizeOf(_) => None,
+    })
+}
+
+fn copied_attribute(verb: &Verb) -> Option<&str> {
+    let Verb::Update(update, _) = verb else { return None };
+    update.sets.iter().find_map(|(_, value)| match value {
+        SetValue::Of(operand) => attribute_of(&operand.otherwise),
+        _ => None,
+    })
+}
+
+fn attribute_of(source: &Source) -> Option<&str> {
+    match source {
+        Source::Path(path) => Some(path.root()),
+        Source::Value(_) => None,
+    }
+}
