@@ -34,6 +34,13 @@ use crate::item::due_list::DueList;
 use crate::item::expression::KeySpan;
 use crate::item::{IndexId, TableId, TableSchema};
 
+/// The words with which the DynamoDB API refuses a table whose indexes name too many attributes.
+pub(crate) const TOO_MANY_PROJECTED: &str = "Number of projected attributes in all indexes exceeds limit";
+
+/// Slipring's own member in `CreateTable` and `UpdateTable`. It says that the indexes are copied
+/// from a stored table, so they are not refused with [`TOO_MANY_PROJECTED`].
+pub(crate) const IS_COPY: &str = "SlipringCopy";
+
 /// Reads the next items in the order of an index.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<QueryIndexReply, QueryIndexError>")]

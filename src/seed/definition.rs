@@ -4,6 +4,7 @@ use serde_json::{Map, Value, json};
 
 use super::unknown::text_of;
 use crate::http::dynamodb::{ApiError, Operation, Request};
+use crate::messages::index::IS_COPY;
 
 /// Members of `describe-table`'s output that report a state, and so are dropped without a warning.
 const STATES: [&str; 18] = [
@@ -121,6 +122,10 @@ fn of_description(mut table: Members) -> Members {
         }
     }
     remove_everywhere(&mut table, &|name, _| STATES.contains(&name));
+    // The table exists, so it is copied even if a request for a new one would be refused.
+    let is_out_of_range = |units: &Value| units.as_i64().is_some_and(|units| units == 0 || units < -1);
+    remove_everywhere(&mut table, &|name, value| name.ends_with("RequestUnits") && is_out_of_range(value));
+    table.insert(IS_COPY.to_owned(), true.into());
     table
 }
 

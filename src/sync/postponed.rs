@@ -57,7 +57,7 @@ impl Mirror<'_> {
 
     /// Sends a request until the index exists, or no longer does.
     async fn change_index(&self, name: &str, request: &Value, should_exist: bool) -> Result<(), SyncError> {
-        let call = Call { patience: Some(PATIENCE), ..Call::new("UpdateTable", request) };
+        let mut call = Call { patience: Some(PATIENCE), ..Call::new("UpdateTable", request) };
         let mut outcome = Ok(());
         loop {
             match self.target().describe().await?.index(name) {
@@ -66,7 +66,7 @@ impl Mirror<'_> {
                 index if index.is_some() == should_exist => return Ok(()),
                 _ => {
                     outcome?;
-                    outcome = match self.shared.target.send(&call).await {
+                    outcome = match self.shared.target.send_definition(&mut call, request).await {
                         // DynamoDB changes one index at a time.
                         Err(error) if error.is_outage() || error.code() == "ResourceInUseException" => Ok(()),
                         sent => sent.map(drop),

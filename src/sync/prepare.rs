@@ -238,8 +238,9 @@ impl Checked<'_> {
     }
 
     async fn create_target(&self, source: Table<'_>, target: Table<'_>) -> Result<(), SyncError> {
-        let create = Call::new("CreateTable", &self.source.definition(target.name));
-        match target.side.send(&create).await {
+        let definition = self.source.definition(target.name);
+        let mut create = Call::new("CreateTable", &definition);
+        match target.side.send_definition(&mut create, &definition).await {
             // An attempt whose answer was lost has created it.
             Err(error) if error.code() == "ResourceInUseException" && create.is_in_doubt.get() => {}
             Err(error) if error.code() == "ResourceInUseException" => {

@@ -16,6 +16,7 @@ use super::rate::{Lane, Rate};
 use super::room::{REPLY_MAX_BYTES, Room};
 use crate::backoff::Backoff;
 use crate::item::Raw;
+use crate::messages::index::{IS_COPY, TOO_MANY_PROJECTED};
 use crate::system::now_ms;
 
 /// A request that waits for the rate looks this often whether that has grown.
@@ -148,6 +149,19 @@ impl Side {
             }
             self.pause(&mut backoff).await;
         }
+    }
+
+    /// Sends a `call` whose `request` defines indexes of the source. If they project too many
+    /// attributes, it is repeated as a copy, which Slipring accepts.
+    pub(super) async fn send_definition(&self, call: &mut Call, request: &Value) -> Result<Raw, SyncError> {
+        match self.send(call).await {
+            Err(error) if error.to_string().contains(TOO_MANY_PROJECTED) => {}
+            sent => return sent,
+        }
+        let mut copy = request.clone();
+        copy[IS_COPY] = true.into();
+        call.request = copy.to_string().into();
+        self.send(call).await
     }
 
     /// Returns for how long a call is repeated that fails in this way.

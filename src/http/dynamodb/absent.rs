@@ -51,7 +51,7 @@ absent_operations! {
     PutResourcePolicy: Admin, OF_RESOURCE;
 
     DescribeContributorInsights: Read, OF_TABLE;
-    ListContributorInsights: Read, OF_NOTHING;
+    ListContributorInsights: Read, LIST_CONTRIBUTOR_INSIGHTS;
     UpdateContributorInsights: Admin, UPDATE_CONTRIBUTOR_INSIGHTS;
 
     DescribeKinesisStreamingDestination: Read, OF_TABLE;
@@ -63,7 +63,7 @@ absent_operations! {
     DescribeGlobalTable: Read, OF_GLOBAL_TABLE;
     DescribeGlobalTableSettings: Read, OF_GLOBAL_TABLE;
     DescribeTableReplicaAutoScaling: Read, OF_TABLE;
-    ListGlobalTables: Read, OF_NOTHING;
+    ListGlobalTables: Read, LIST_GLOBAL_TABLES;
     UpdateGlobalTable: Admin, OF_GLOBAL_TABLE;
     UpdateGlobalTableSettings: Admin, OF_GLOBAL_TABLE;
     UpdateTableReplicaAutoScaling: Admin, OF_TABLE;

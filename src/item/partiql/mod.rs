@@ -20,7 +20,7 @@ mod tokens;
 mod values;
 
 pub(crate) use keys::split_key;
-pub(crate) use tokens::{CHARS_MAX, StatementError, possible_tables, without_leading_comments};
+pub(crate) use tokens::{CHARS_MAX, StatementError, possible_tables, value_bytes, without_leading_comments};
 
 use super::expression::{Condition, DocumentPath, PathStep, Update};
 use super::value::Item;

@@ -51,6 +51,18 @@ pub(super) struct Cursor<'a> {
 
 pub(super) type Parsed<T> = Result<T, StatementError>;
 
+/// Returns the size of a valid statement's parameters and literals. A number in the text counts as
+/// one byte, which is the least that it can have.
+pub(crate) fn value_bytes(text: &str, parameters: &[AttributeValue]) -> usize {
+    let tokens = Cursor::new(text, parameters).map(|cursor| cursor.tokens).unwrap_or_default();
+    let literals = tokens.iter().map(|(_, token)| match token {
+        Token::Text(literal) => literal.len(),
+        Token::Number(_) => 1,
+        _ => 0,
+    });
+    literals.chain(parameters.iter().map(AttributeValue::size)).sum()
+}
+
 impl<'a> Cursor<'a> {
     pub(super) fn new(text: &'a str, parameters: &'a [AttributeValue]) -> Parsed<Self> {
         if let Some((offset, _)) = text.char_indices().nth(CHARS_MAX) {

@@ -7,6 +7,7 @@ mod faults_and_reset;
 mod ignored_flags;
 mod keeps_nothing;
 mod like_dynamodb_local;
+mod limits;
 mod projects;
 mod seeds;
 mod tools;

@@ -95,6 +95,25 @@ fn of_two_jobs_that_begin_together_only_one_gets_the_target() {
 }
 
 #[test]
+fn a_table_that_projects_more_than_dynamodb_allows_opens_and_is_copied_with_all_its_indexes() {
+    let mut cluster = Cluster::start_with(1, &SMALL);
+    let node = &mut cluster.nodes[0];
+    create(node, "orders", 5);
+    let projected = Vec::from_iter((0..20).map(|at| format!("a{at}"))).join(",");
+    // The items have a number as `n`, so that index is postponed.
+    for key in ["a", "b", "c", "d", "e", "n"] {
+        ask(node, &["index", "create", "orders", &format!("by-{key}"), "--key", key, "--project", &projected]);
+    }
+    node.restart();
+    node.wait_until_healthy();
+    let job = Job::new(&node.http, &node.http, "orders=copy");
+    job.expect(&["run", "--once"], 0, "the target gets it after the copy");
+    wait_until("the index is built", || job.expect(&["verify"], 0, "5 at the target").contains("all equal"));
+    let copy = call(node, "DescribeTable", &json!({"TableName": "copy"}));
+    assert_eq!(copy.to_string().matches(r#""a19""#).count(), 6, "{copy}");
+}
+
+#[test]
 fn an_index_that_items_do_not_fit_comes_after_the_copy_and_later_definitions_are_named() {
     let cluster = Cluster::start_with(1, &SMALL);
     let node = &cluster.nodes[0];

@@ -178,7 +178,7 @@ pub(super) fn check_defined_once(defined: &[KeyAttribute]) -> Result<(), ApiErro
 }
 
 /// Returns the first name that occurs twice.
-fn repeated<'a>(names: impl IntoIterator<Item = &'a String>) -> Option<&'a String> {
+pub(super) fn repeated<'a>(names: impl IntoIterator<Item = &'a String>) -> Option<&'a String> {
     let mut seen = BTreeSet::new();
     names.into_iter().find(|name| !seen.insert(*name))
 }

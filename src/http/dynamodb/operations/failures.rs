@@ -4,6 +4,7 @@ use actix::MailboxError;
 
 use crate::http::dynamodb::error::{ApiError, CancellationCode, CancellationReason};
 use crate::http::dynamodb::stored_item::StoredItem;
+use crate::item::SettingError;
 use crate::messages::LinkError;
 use crate::messages::client::{GetError, PutError};
 use crate::messages::index::QueryIndexError;
@@ -155,6 +156,7 @@ pub(super) fn of_change(error: ChangeError, name: &str) -> ApiError {
             CommandError::Protected { .. } => ApiError::validation(
                 "Resource cannot be deleted as it is currently protected against deletion. Disable deletion protection first.",
             ),
+            CommandError::Setting { reason: SettingError::TooManyTags, .. } => ApiError::validation(message),
             CommandError::TooManyTables | CommandError::Setting { .. } => {
                 ApiError::LimitExceeded { message: message.into() }
             }

@@ -23,6 +23,7 @@
 //! | `transfers`, `transfer_view` | exports and imports |
 //! | `streams`, `stream_names`, `stream_record` | DynamoDB Streams; its names; its records |
 //! | `capacity`, `collections` | consumed capacity; item collection metrics |
+//! | `quotas` | DynamoDB's limits that span several parameters |
 //! | `failures` | converts the actors' errors to API errors |
 //!
 //! Nothing here knows how items are replicated. Every write goes to the sequencer of its key, which
@@ -46,6 +47,7 @@ mod legacy;
 mod overrides;
 mod page;
 mod queries;
+mod quotas;
 mod reach;
 mod selects;
 mod settings;

@@ -1,6 +1,7 @@
 //! Applies the overrides of a restore request to a table's settings.
 
 use super::definitions::{check_definitions, echoed, set_global_indexes, set_local_indexes};
+use super::quotas::check_projections;
 use super::throughput::{index_billing, provisioned};
 use super::vector_definitions::left_out;
 use crate::http::dynamodb::error::ApiError;
@@ -52,6 +53,7 @@ fn overridden(source: &TableSchema, restore: &RestoreTableFromBackup) -> Result<
     let names: Vec<&str> = own.iter().map(|key| key.name.as_str()).collect();
     next.define_keys_only(&names);
     check_definitions(names[0], names.get(1).copied(), &next, &[])?;
+    check_projections(before, &next)?;
     Ok(next)
 }
 

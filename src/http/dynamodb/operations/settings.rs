@@ -1,6 +1,6 @@
 //! Tags, TTL, `DescribeLimits` and `DescribeEndpoints`.
 
-use super::{Store, describe};
+use super::{Store, describe, quotas};
 use crate::http::dynamodb::endpoint::{Caller, Reply};
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::requests::{
@@ -43,6 +43,7 @@ impl Store {
         if tag.tags.is_empty() {
             return Err(ApiError::validation("Atleast one Tag needs to be provided as Input."));
         }
+        quotas::check_tags(&tag.tags)?;
         let table = self.tagged(&tag.resource_arn).await?;
         let change = |Tag { key: name, value }: &Tag| SettingChange::Tag { name: name.clone(), value: value.clone() };
         self.configure(&table, tag.tags.iter().map(change).collect()).await?;

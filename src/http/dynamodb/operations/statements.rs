@@ -22,7 +22,7 @@ use crate::http::dynamodb::requests::{
 };
 use crate::http::dynamodb::stored_item::StoredItem;
 use crate::item::expression::{Condition, DocumentPath, Test};
-use crate::item::partiql::{Statement, StatementError, Verb, split_key};
+use crate::item::partiql::{Statement, StatementError, Verb, split_key, value_bytes};
 use crate::item::{Action, Key, Modification};
 
 /// A statement on a single item.
@@ -135,7 +135,9 @@ impl Store {
             };
             Ok(ParsedAction { table, place, modification: single.modification()?, shows })
         });
-        let written = self.write_together(actions, request.client_request_token.clone()).await;
+        let pairs = statements.iter().zip(&request.transact_statements);
+        let sizes = pairs.map(|(statement, asked)| payload_bytes(statement, asked));
+        let written = self.write_together(actions, sizes.sum(), request.client_request_token.clone()).await;
         let Written { costs, kind, .. } = written.map_err(|error| with_duplicates(error, &statements))?;
         Ok(Reply::object(|out| {
             out.name("Responses").array(|_| {});
@@ -254,6 +256,14 @@ impl From<StatementError> for ApiError {
 
 fn parse(asked: &ParameterizedStatement) -> Result<Statement, ApiError> {
     Ok(Statement::parse(&asked.statement, asked.parameters.as_deref().unwrap_or_default())?)
+}
+
+/// Returns what a statement adds to the size of its transaction.
+fn payload_bytes(statement: &Statement, asked: &ParameterizedStatement) -> usize {
+    match &statement.verb {
+        Verb::Insert(item) => item.size(),
+        _ => value_bytes(&asked.statement, asked.parameters.as_deref().unwrap_or_default()),
+    }
 }
 
 /// Refuses a mixture of reads and writes.

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use super::definitions::{
     check_defined_once, echoed, first_of_parts, index_schema, key_attribute, stream_view, undefined,
 };
-use super::throughput;
+use super::{quotas, throughput};
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::requests::{
     BillingMode, CreateGlobalSecondaryIndex, GlobalSecondaryIndexUpdate, TableClass, UpdateGlobalSecondaryIndex,
@@ -37,6 +37,7 @@ pub(super) fn changes(table: &TableSchema, update: &UpdateTable, now_ms: u64) ->
 
     let actions = update.global_secondary_index_updates.as_deref().unwrap_or_default();
     check_actions(settings, actions)?;
+    quotas::check_index_actions(actions)?;
     for index in &settings.global_indexes {
         let mut updates = actions.iter().filter_map(|action| action.update.as_ref());
         changes.extend(index_units(settings, billing, index, updates.find(|asked| asked.index_name == index.name))?);
@@ -48,6 +49,12 @@ pub(super) fn changes(table: &TableSchema, update: &UpdateTable, now_ms: u64) ->
             changes.extend(new_index(table, billing, create, &defined)?);
         }
         changes.extend(action.delete.as_ref().map(|delete| SettingChange::DropIndex(delete.index_name.clone())));
+    }
+    // The metadata log refuses changes that cannot be applied.
+    if update.is_copy != Some(true)
+        && let Ok(next) = table.configured(&changes)
+    {
+        quotas::check_projections(settings, &next)?;
     }
     Ok(changes)
 }

@@ -7,7 +7,7 @@ use super::definitions::{
 };
 use super::describe::TableState;
 use super::vector_definitions::{check_together, vector_change, vector_index};
-use super::{Store, describe, failures, table_update, throughput};
+use super::{Store, describe, failures, quotas, table_update, throughput};
 use crate::actors::indexes::readiness::is_active;
 use crate::http::dynamodb::endpoint::{Caller, Reply};
 use crate::http::dynamodb::error::ApiError;
@@ -226,6 +226,10 @@ impl Store {
         let vectors: Vec<VectorIndex> =
             vectors.map(|index| vector_index(index, &settings.attributes)).collect::<Result<_, _>>()?;
         check_definitions(partition, sort, &settings, &vectors)?;
+        quotas::check_tags(create.tags.as_deref().unwrap_or_default())?;
+        if create.is_copy != Some(true) {
+            quotas::check_projections(&TableSettings::default(), &settings)?;
+        }
         // A vector index holds the definitions of its own attributes.
         settings.define_keys_only(&Vec::from_iter([partition].into_iter().chain(sort)));
         let attribute = |name: &str| {

@@ -74,16 +74,20 @@ pub(super) fn limits_in_force(settings: &TableSettings, index: &IndexSchema) -> 
 /// The on-demand limits after a request that leaves the table with this billing.
 pub(super) fn on_demand(table: Billing, before: Units, asked: Option<&OnDemandThroughput>) -> Result<Units, ApiError> {
     let asked = asked.map_or([None; 2], |asked| [asked.max_read_request_units, asked.max_write_request_units]);
-    if table == Billing::PayPerRequest {
-        return Ok(merged(before, asked));
+    for (name, units) in ["MaxReadRequestUnits", "MaxWriteRequestUnits"].into_iter().zip(asked) {
+        let Some(units) = units.filter(|units| *units != UNLIMITED) else { continue };
+        if table != Billing::PayPerRequest {
+            return Err(ApiError::invalid_parameter(format_args!(
+                "{name} for OnDemandThroughput cannot be specified when the table BillingMode is PROVISIONED"
+            )));
+        }
+        if units < 1 {
+            return Err(ApiError::invalid_parameter(format_args!(
+                "Requested {name} for OnDemandThroughput is outside of valid range"
+            )));
+        }
     }
-    let mut named = ["MaxReadRequestUnits", "MaxWriteRequestUnits"].into_iter().zip(asked);
-    match named.find(|(_, units)| units.is_some_and(|units| units != UNLIMITED)) {
-        Some((name, _)) => Err(ApiError::invalid_parameter(format_args!(
-            "{name} for OnDemandThroughput cannot be specified when the table BillingMode is PROVISIONED"
-        ))),
-        None => Ok(None),
-    }
+    Ok(on_demand_in_force(table, merged(before, asked)))
 }
 
 /// The warm throughput after a request. It belongs to both billing modes.

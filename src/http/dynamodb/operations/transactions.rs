@@ -9,6 +9,7 @@ use sha2::{Digest as _, Sha256};
 use super::capacity::Cost;
 use super::collections::Collections;
 use super::items::{ConditionParameters, shows_item};
+use super::quotas::{self, TRANSACTION_MAX_BYTES};
 use super::table::Table;
 use super::{Store, capacity, expressions, failures};
 use crate::http::dynamodb::endpoint::Reply;
@@ -20,14 +21,11 @@ use crate::http::dynamodb::requests::{
 use crate::http::dynamodb::stored_item::StoredItem;
 use crate::http::large_reads::LargeRead;
 use crate::item::expression::{Condition, ExpressionKind, Projection, Update, UpdateError};
-use crate::item::{Action, IndexKeyError, Item, Key, MAX_ITEM_BYTES, Modification, Token};
+use crate::item::{Action, IndexKeyError, Item, Key, Modification, Token};
 use crate::messages::transaction::{CancelReason, TransactError, TransactGet, TransactWrite, TransactedWrite};
 
 /// A transactional read or write consumes twice the usual capacity.
 const CAPACITY_FACTOR: f64 = 2.0;
-
-/// The maximum total size of the items in one transaction.
-const TRANSACTION_MAX_BYTES: usize = 4 * 1024 * 1024;
 
 const ONE_EACH: &str = "Transaction request cannot include multiple operations on one item";
 
@@ -61,8 +59,10 @@ struct ItemRead {
 
 impl Store {
     pub(super) async fn transact_write(&self, request: TransactWriteItems) -> Result<Reply, ApiError> {
+        let payload_bytes = request.transact_items.iter().map(quotas::payload_bytes).sum();
         let actions = request.transact_items.into_iter().map(asked);
-        let Written { costs, kind, collections } = self.write_together(actions, request.client_request_token).await?;
+        let Written { costs, kind, collections } =
+            self.write_together(actions, payload_bytes, request.client_request_token).await?;
         Ok(Reply::object(|out| {
             let costs = costs.iter().map(|(table, cost)| (table.as_str(), cost));
             capacity::write_all(out, request.return_consumed_capacity, costs, kind);
@@ -74,6 +74,7 @@ impl Store {
     pub(super) async fn write_together(
         &self,
         actions: impl Iterator<Item = Result<ParsedAction, ApiError>>,
+        payload_bytes: usize,
         token: Option<String>,
     ) -> Result<Written, ApiError> {
         let (mut asked, mut writes, mut reasons) = (Vec::new(), Vec::new(), Vec::new());
@@ -94,7 +95,8 @@ impl Store {
             asked.push(one);
         }
         check_fit(reasons)?;
-        check_items(&writes)?;
+        check_distinct(&writes)?;
+        quotas::check_payload(payload_bytes)?;
         let token = token.map(|name| Token { name, fingerprint: fingerprint(&writes) });
         let write = TransactWrite { trace: self.traces.current(), writes, token, timeout_ms: None };
         let transacted = self.transact_write.send(write).await?.map_err(|error| of_write(error, &asked))?;
@@ -299,18 +301,10 @@ fn key(table: &Table, asked: &mut ParsedAction) -> Result<Key, ApiError> {
     Ok(key)
 }
 
-/// Checks that the items are distinct and within the size limit of a transaction.
-fn check_items(writes: &[TransactedWrite]) -> Result<(), ApiError> {
+fn check_distinct(writes: &[TransactedWrite]) -> Result<(), ApiError> {
     let distinct: BTreeSet<_> = writes.iter().map(|write| (&write.table, &write.key)).collect();
     if distinct.len() < writes.len() {
         return Err(ApiError::validation(ONE_EACH));
-    }
-    let put = writes.iter().map(|write| match &write.modification.action {
-        Action::Put(item) => item.size().min(MAX_ITEM_BYTES),
-        _ => 0,
-    });
-    if put.sum::<usize>() > TRANSACTION_MAX_BYTES {
-        return Err(ApiError::validation("The items of a transaction cannot have more than 4 MB together"));
     }
     Ok(())
 }

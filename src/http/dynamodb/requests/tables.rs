@@ -289,6 +289,8 @@ structure! {
         "DeletionProtectionEnabled" => deletion_protection_enabled: Option<bool>;
         "VectorIndexes" => vector_indexes: Option<Vec<VectorIndex>>;
         "ResourcePolicy" => resource_policy: Option<String>;
+        /// Slipring's own member, which lifts the limit on the projections of all indexes.
+        "SlipringCopy" => is_copy: Option<bool>;
     }
 }
 
@@ -347,6 +349,8 @@ structure! {
         "TableClass" => table_class: Option<TableClass>;
         "DeletionProtectionEnabled" => deletion_protection_enabled: Option<bool>;
         "WarmThroughput" => warm_throughput: Option<WarmThroughput>;
+        /// Slipring's own member, which lifts the limit on the projections of all indexes.
+        "SlipringCopy" => is_copy: Option<bool>;
     }
 }
 

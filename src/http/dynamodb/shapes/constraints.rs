@@ -26,6 +26,9 @@ use crate::http::dynamodb::json::Json;
 /// The maximum number of violations in one error.
 const REPORTED_MAX: usize = 10;
 
+/// The allowed lengths of an attribute name.
+const ATTRIBUTE_LENGTHS: Lengths = Lengths { min: 0, max: 65_535 };
+
 /// Checks a whole body, and reports up to ten violations in one [`ApiError::Validation`].
 pub(super) fn check(body: &Json<'_>, structure: &Structure) -> Result<(), ApiError> {
     for member in structure.members {
@@ -164,7 +167,7 @@ fn check_text(json: &Json<'_>, text: &str, rules: Text, place: &ValuePath<'_>, f
     let lengths = match rules.kind {
         // An empty name or ARN is reported only as empty, without the pattern or the usual minimum.
         Kind::TableOfItems if text.is_empty() => Lengths { min: 1, max: usize::MAX },
-        Kind::TableOfItems => NAME_LENGTHS,
+        Kind::TableOfItems | Kind::NewTable => NAME_LENGTHS,
         _ => rules.lengths,
     };
     let check_lengths = |faults: &mut Violations| check_lengths(json, length(name), shape, lengths, place, faults);
@@ -183,18 +186,24 @@ fn check_text(json: &Json<'_>, text: &str, rules: Text, place: &ValuePath<'_>, f
             faults.add(place, json, shape, format!("Member must satisfy enum value set: [{set}]"));
         }
         Kind::Enumeration(_) => {}
+        Kind::Pattern { expression, matches } => {
+            if !matches(text) {
+                faults.add(place, json, shape, pattern(expression));
+            }
+            check_lengths(faults);
+        }
         Kind::Any => check_lengths(faults),
     }
 }
 
 fn check_pattern(json: &Json<'_>, name: &str, shape: Shape, place: &ValuePath<'_>, faults: &mut Violations) {
     if !is_name(name) {
-        faults.add(place, json, shape, pattern());
+        faults.add(place, json, shape, pattern(NAME_PATTERN));
     }
 }
 
-fn pattern() -> String {
-    format!("Member must satisfy regular expression pattern: {NAME_PATTERN}")
+fn pattern(expression: &str) -> String {
+    format!("Member must satisfy regular expression pattern: {expression}")
 }
 
 fn check_range(
@@ -288,6 +297,9 @@ fn check_map(
     if map.names == Names::OfTables {
         check_names(json, fields, shape, place, faults);
     }
+    if map.names == Names::OfAttributes && !fields.iter().all(|(name, _)| fits(length(name), ATTRIBUTE_LENGTHS)) {
+        faults.add(place, json, shape, format!("Map keys must satisfy constraint: [{}]", at_most(ATTRIBUTE_LENGTHS)));
+    }
     let value_fits = |value: &Json<'_>| match value {
         Json::Array(elements) => fits(elements.len(), map.value_lengths),
         _ => true,
@@ -310,7 +322,7 @@ fn check_names(
 ) {
     let is_table = |name: &str| is_name(name) && fits(length(name), NAME_LENGTHS);
     if !fields.iter().all(|(name, _)| is_table(table_named_by(name))) {
-        let rules = [at_most(NAME_LENGTHS), at_least(NAME_LENGTHS), pattern()].join(", ");
+        let rules = [at_most(NAME_LENGTHS), at_least(NAME_LENGTHS), pattern(NAME_PATTERN)].join(", ");
         faults.add(place, json, shape, format!("Map keys must satisfy constraint: [{rules}]"));
     }
 }

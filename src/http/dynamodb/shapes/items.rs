@@ -1,8 +1,8 @@
 //! The shapes of single-item requests, and the parts that other requests share with them.
 
 use super::words::{
-    BOOLEAN, TABLE_OF_ITEMS, TEXT, VALUE, VALUES, list, list_of, map, map_of, one_of, optional, required, structure,
-    text,
+    BOOLEAN, TABLE_OF_ITEMS, TEXT, VALUE, VALUES, by_attribute, list, list_of, map, map_of, one_of, optional, required,
+    structure, text,
 };
 use super::{List, Map, Shape, Structure};
 
@@ -39,7 +39,7 @@ static ATTRIBUTE_VALUES: List = list_of(VALUE, 0, usize::MAX);
 
 /// Legacy conditions.
 const EXPECTED: Shape = map(&EXPECTED_MAP);
-static EXPECTED_MAP: Map = map_of(structure(&EXPECTED_ATTRIBUTE_VALUE));
+static EXPECTED_MAP: Map = by_attribute(structure(&EXPECTED_ATTRIBUTE_VALUE));
 static EXPECTED_ATTRIBUTE_VALUE: Structure = Structure {
     name: "ExpectedAttributeValue",
     members: &[
@@ -50,7 +50,7 @@ static EXPECTED_ATTRIBUTE_VALUE: Structure = Structure {
     ],
 };
 
-static ATTRIBUTE_UPDATES: Map = map_of(structure(&ATTRIBUTE_VALUE_UPDATE));
+static ATTRIBUTE_UPDATES: Map = by_attribute(structure(&ATTRIBUTE_VALUE_UPDATE));
 static ATTRIBUTE_VALUE_UPDATE: Structure = Structure {
     name: "AttributeValueUpdate",
     members: &[optional("Action", one_of(&["ADD", "PUT", "DELETE"])), optional("Value", VALUE)],

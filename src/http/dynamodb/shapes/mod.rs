@@ -96,6 +96,11 @@ pub(super) enum Kind {
     Any,
     /// One of these strings.
     Enumeration(&'static [&'static str]),
+    /// A string that matches a regular expression of the service model, which `matches` implements.
+    Pattern {
+        expression: &'static str,
+        matches: fn(&str) -> bool,
+    },
     /// The name of a table or index: `[a-zA-Z0-9_.-]+`.
     Name,
     /// Like `Name`, but DynamoDB checks the length before the pattern.
@@ -138,7 +143,7 @@ pub(super) struct List {
 pub(super) struct Map {
     pub(super) value: Shape,
     pub(super) lengths: Lengths,
-    /// Whether the keys are table names, and how DynamoDB reports invalid ones.
+    /// What the keys name, and how DynamoDB reports invalid ones.
     pub(super) names: Names,
     /// The allowed lengths of the values, if they are lists.
     pub(super) value_lengths: Lengths,
@@ -148,6 +153,8 @@ pub(super) struct Map {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Names {
     Any,
+    /// Attribute names.
+    OfAttributes,
     /// Table names, checked with the other constraints. The error prints the map as JSON.
     OfTables,
     /// Table names, checked only after everything else has passed.
@@ -229,6 +236,10 @@ mod words {
         Shape::Text(Text { kind, lengths: Lengths { min, max } })
     }
 
+    pub(super) const fn pattern(expression: &'static str, matches: fn(&str) -> bool, min: usize, max: usize) -> Shape {
+        named(Kind::Pattern { expression, matches }, min, max)
+    }
+
     pub(super) const fn integer(min: i64, max: i64) -> Shape {
         Shape::Integer(Range { min, max })
     }
@@ -255,6 +266,10 @@ mod words {
 
     pub(super) const fn map_of(value: Shape) -> Map {
         Map { value, lengths: Lengths::ANY, names: Names::Any, value_lengths: Lengths::ANY }
+    }
+
+    pub(super) const fn by_attribute(value: Shape) -> Map {
+        Map { names: Names::OfAttributes, ..map_of(value) }
     }
 
     /// The table name or ARN of an item operation.

@@ -4,7 +4,7 @@ use super::items::{
     ATTRIBUTE_VALUE_LIST, ATTRIBUTES_TO_GET, COMPARISON, CONDITIONAL_OPERATOR, CONSUMED_CAPACITY, NAMES,
 };
 use super::words::{
-    BOOLEAN, INDEX, TABLE_OF_ITEMS, TEXT, VALUES, integer, map, map_of, one_of, optional, required, structure,
+    BOOLEAN, INDEX, TABLE_OF_ITEMS, TEXT, VALUES, by_attribute, integer, map, one_of, optional, required, structure,
 };
 use super::{Map, Shape, Structure};
 
@@ -14,7 +14,7 @@ const LIMIT: Shape = integer(1, i64::MAX);
 
 /// Legacy conditions.
 const CONDITIONS: Shape = map(&CONDITIONS_MAP);
-static CONDITIONS_MAP: Map = map_of(structure(&CONDITION));
+static CONDITIONS_MAP: Map = by_attribute(structure(&CONDITION));
 static CONDITION: Structure = Structure {
     name: "Condition",
     members: &[optional("AttributeValueList", ATTRIBUTE_VALUE_LIST), required("ComparisonOperator", COMPARISON)],

@@ -7,6 +7,7 @@ use super::words::{
     table_name, text,
 };
 use super::{Kind, List, Member, Shape, Structure};
+use crate::messages::index::IS_COPY;
 
 pub(super) const BILLING_MODE: Shape = one_of(&["PROVISIONED", "PAY_PER_REQUEST"]);
 const TABLE_CLASS: Shape = one_of(&["STANDARD", "STANDARD_INFREQUENT_ACCESS"]);
@@ -114,6 +115,7 @@ pub(crate) static CREATE_TABLE: Structure = Structure {
         optional("VectorIndexes", VECTOR_INDEXES),
         optional("GlobalTableSourceArn", text(1, 1024)),
         optional("GlobalTableSettingsReplicationMode", SETTINGS_REPLICATION),
+        optional(IS_COPY, BOOLEAN),
     ],
 };
 
@@ -173,6 +175,7 @@ pub(crate) static UPDATE_TABLE: Structure = Structure {
         optional("OnDemandThroughput", ON_DEMAND_THROUGHPUT),
         optional("WarmThroughput", WARM_THROUGHPUT),
         optional("GlobalTableSettingsReplicationMode", SETTINGS_REPLICATION),
+        optional(IS_COPY, BOOLEAN),
     ],
 };
 
@@ -186,12 +189,12 @@ pub(crate) static LIST_TABLES: Structure = Structure {
     members: &[optional("Limit", integer(1, 100)), optional("ExclusiveStartTableName", INDEX)],
 };
 
-const RESOURCE_ARN: Member = required_first("ResourceArn", TEXT, "Invalid TableArn");
+const RESOURCE_ARN: Member = required_first("ResourceArn", text(0, 1283), "Invalid TableArn");
 
 pub(crate) static TAG_RESOURCE: Structure =
     Structure { name: "TagResourceInput", members: &[RESOURCE_ARN, required("Tags", list(&TAGS))] };
 
-static TAG_KEYS: List = list_of(TEXT, 0, usize::MAX);
+static TAG_KEYS: List = list_of(text(1, 128), 0, usize::MAX);
 
 pub(crate) static UNTAG_RESOURCE: Structure =
     Structure { name: "UntagResourceInput", members: &[RESOURCE_ARN, required("TagKeys", list(&TAG_KEYS))] };

@@ -1,18 +1,25 @@
 //! The shapes of export and import requests.
 
 use super::tables::CREATE_TABLE;
-use super::words::{LONG, integer, list, list_of, named, one_of, optional, required, structure, text};
-use super::{Kind, List, Structure};
+use super::words::{LONG, integer, list, list_of, named, one_of, optional, pattern, required, structure, text};
+use super::{Kind, List, Shape, Structure, is_name};
 
-static HEADER: List = list_of(text(1, 65_536), 1, 255);
+const BUCKET: Shape = pattern(r"^[a-z0-9A-Z]+[\.\-\w]*[a-z0-9A-Z]+$", is_bucket, 1, 255);
+const BUCKET_OWNER: Shape = pattern("[0-9]{12}", is_account, 0, usize::MAX);
+const CLIENT_TOKEN: Shape = pattern(r"^[^\$]+$", is_client_token, 1, 1024);
+const COLUMN: Shape = pattern(r"[\x20-\x21\x23-\x2B\x2D-\x7E]*", is_column, 1, 65_536);
+const IMPORT_TOKEN: Shape = pattern("([0-9a-f]{16})+", is_import_token, 112, 1024);
+
+static HEADER: List = list_of(COLUMN, 1, 255);
 
 pub(crate) static EXPORT_TABLE_TO_POINT_IN_TIME: Structure = Structure {
     name: "ExportTableToPointInTimeInput",
     members: &[
         required("TableArn", named(Kind::TableOfItems, 1, 1024)),
         optional("ExportTime", LONG),
-        optional("ClientToken", text(1, 1024)),
-        required("S3Bucket", text(1, 255)),
+        optional("ClientToken", CLIENT_TOKEN),
+        required("S3Bucket", BUCKET),
+        optional("S3BucketOwner", BUCKET_OWNER),
         optional("S3Prefix", text(0, 1024)),
         optional("ExportFormat", one_of(&["DYNAMODB_JSON", "ION"])),
         optional("ExportType", one_of(&["FULL_EXPORT", "INCREMENTAL_EXPORT"])),
@@ -33,7 +40,11 @@ pub(crate) static LIST_EXPORTS: Structure = Structure {
 
 static S3_BUCKET_SOURCE: Structure = Structure {
     name: "S3BucketSource",
-    members: &[required("S3Bucket", text(1, 255)), optional("S3KeyPrefix", text(0, 1024))],
+    members: &[
+        required("S3Bucket", BUCKET),
+        optional("S3BucketOwner", BUCKET_OWNER),
+        optional("S3KeyPrefix", text(0, 1024)),
+    ],
 };
 
 static CSV_OPTIONS: Structure = Structure {
@@ -47,7 +58,7 @@ static INPUT_FORMAT_OPTIONS: Structure =
 pub(crate) static IMPORT_TABLE: Structure = Structure {
     name: "ImportTableInput",
     members: &[
-        optional("ClientToken", text(1, 1024)),
+        optional("ClientToken", CLIENT_TOKEN),
         required("S3BucketSource", structure(&S3_BUCKET_SOURCE)),
         required("InputFormat", one_of(&["DYNAMODB_JSON", "ION", "CSV"])),
         optional("InputFormatOptions", structure(&INPUT_FORMAT_OPTIONS)),
@@ -64,6 +75,27 @@ pub(crate) static LIST_IMPORTS: Structure = Structure {
     members: &[
         optional("TableArn", named(Kind::TableOfItems, 1, 1024)),
         optional("PageSize", integer(1, 25)),
-        optional("NextToken", text(1, 1024)),
+        optional("NextToken", IMPORT_TOKEN),
     ],
 };
+
+fn is_bucket(name: &str) -> bool {
+    let [first, .., last] = name.as_bytes() else { return false };
+    first.is_ascii_alphanumeric() && last.is_ascii_alphanumeric() && is_name(name)
+}
+
+fn is_account(id: &str) -> bool {
+    id.len() == 12 && id.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+fn is_client_token(token: &str) -> bool {
+    !token.contains('$')
+}
+
+fn is_column(name: &str) -> bool {
+    name.bytes().all(|byte| matches!(byte, b' '..=b'~')) && !name.contains(['"', ','])
+}
+
+fn is_import_token(token: &str) -> bool {
+    token.len().is_multiple_of(16) && token.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
+}

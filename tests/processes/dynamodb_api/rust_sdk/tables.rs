@@ -7,7 +7,6 @@ use aws_sdk_dynamodb::client::Waiters;
 use aws_sdk_dynamodb::error::DisplayErrorContext;
 use aws_sdk_dynamodb::operation::create_table::CreateTableError;
 use aws_sdk_dynamodb::operation::describe_table::DescribeTableError;
-use aws_sdk_dynamodb::operation::tag_resource::TagResourceError;
 use aws_sdk_dynamodb::types::{
     BillingMode, GlobalSecondaryIndex, KeyType, Projection, ProjectionType, ProvisionedThroughput, ScalarAttributeType,
     TableStatus, Tag, TimeToLiveSpecification, TimeToLiveStatus,
@@ -101,7 +100,7 @@ async fn tags_come_and_go(client: &Client) {
     let many = (0..50).map(|at| tag(&format!("t{at}"), "x")).collect();
     let refused = client.tag_resource().resource_arn(&arn).set_tags(Some(many)).send().await;
     let refused = refused.expect_err("51 tags are too many").into_service_error();
-    assert!(matches!(refused, TagResourceError::LimitExceededException(_)), "{}", DisplayErrorContext(&refused));
+    assert_eq!(refused.meta().code(), Some("ValidationException"), "{}", DisplayErrorContext(&refused));
 }
 
 async fn expiry_is_kept(client: &Client) {

@@ -78,6 +78,12 @@ fn text(kind: Kind, lengths: Lengths) -> BoxedStrategy<Value> {
     let text = match kind {
         Kind::Enumeration(words) => prop::sample::select(words).prop_map(str::to_owned).boxed(),
         Kind::Name | Kind::NewName | Kind::TableOfItems | Kind::Table | Kind::NewTable => "[a-zA-Z0-9_.-]{3,8}".boxed(),
+        Kind::Pattern { expression, .. } => {
+            // The generator takes no anchors, and its `\w` is not limited to ASCII.
+            let expression = expression.trim_matches(['^', '$']).replace(r"\w", "a-zA-Z0-9_");
+            let matching = prop::string::string_regex(&expression).unwrap();
+            matching.prop_filter("it is too short", move |text| text.len() >= lengths.min).boxed()
+        }
         Kind::Any => {
             let characters = vec(prop::char::range('a', 'z'), few(lengths));
             characters.prop_map(|characters| characters.into_iter().collect()).boxed()
