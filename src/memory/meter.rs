@@ -53,6 +53,14 @@ impl Holding {
         &self.meter
     }
 
+    pub(crate) fn grow(&mut self, bytes: usize) {
+        self.resize(self.bytes + bytes);
+    }
+
+    pub(crate) fn shrink_to(&mut self, bytes: usize) {
+        self.resize(self.bytes.min(bytes));
+    }
+
     pub(crate) fn resize(&mut self, bytes: usize) {
         let before = std::mem::replace(&mut self.bytes, bytes);
         if bytes != before {

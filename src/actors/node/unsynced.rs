@@ -15,7 +15,7 @@ impl Node {
     }
 
     pub(super) fn count_unsynced(&mut self) {
-        self.unsynced.resize(self.records.pending().bytes() + self.logs.unsaved_bytes());
+        self.unsynced.resize(self.records.pending().bytes() + self.logs.unsynced_bytes());
     }
 
     /// Fails if the disk is too far behind for another write.

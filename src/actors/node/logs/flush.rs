@@ -56,7 +56,7 @@ impl Logs {
     /// Applies and trims a log, and adds its changes to the batch.
     pub(super) fn gather(&mut self, id: LogId, batch: &mut OpenBatch, records: &mut RecordStore) {
         let is_crowded = self.is_crowded(id);
-        let Some(Log { state, role, replies, waiters, is_damaged, feed, replaced, awaits_disk, .. }) =
+        let Some(Log { state, role, replies, waiters, is_damaged, feed, replaced, awaits_disk, unapplied, .. }) =
             self.all.get_mut(id)
         else {
             return;
@@ -95,6 +95,10 @@ impl Logs {
             true
         });
         replaced.release(state);
+        if let Some(unapplied) = unapplied {
+            let remaining = state.after(state.applied().index);
+            unapplied.shrink_to(remaining.map(|(_, entry)| entry.bytes()).sum());
+        }
         let trimmed = state.trim();
         *awaits_disk = state.applied().index < state.committed();
         // The last reply waits for the rest, because it tells the leader how far they are applied.

@@ -124,7 +124,8 @@ impl Logs {
         let log = self.all.get_or_create(id);
         let bytes_before = log.state.bytes();
         let accepted = log.state.accept(append);
-        self.unsaved_bytes += log.state.bytes().saturating_sub(bytes_before);
+        let unapplied = log.unapplied.get_or_insert_with(|| self.unapplied.hold(0));
+        unapplied.grow(log.state.bytes().saturating_sub(bytes_before));
         log.yield_if_outvoted();
         log.quiet_ticks = 0;
         let accepted = accepted?;

@@ -61,6 +61,7 @@ use crate::dynamo::replicas::copies::Quorums;
 use crate::dynamo::ring::PartitionId;
 use crate::dynamo::ring::topology::Topology;
 use crate::item::{StreamSettings, StreamView, TableId, TableSchema};
+use crate::memory::Meter;
 use crate::messages::cluster::View;
 use crate::messages::health::WarningCode;
 use crate::messages::replica::StoredRecord;
@@ -105,8 +106,8 @@ pub(super) struct Logs {
     writer: LogWriter,
     /// Whether the unsaved logs need a batch now. Otherwise they wait for one until the next tick.
     is_batch_due: bool,
-    /// The size of the entries that leaders have sent since the last batch.
-    unsaved_bytes: usize,
+    /// The entries that leaders have sent, until they become pending records.
+    unapplied: Meter,
     outgoing: Outgoing,
     /// Numbers the reads that wait for a log.
     last_read: u64,
@@ -198,7 +199,7 @@ impl Logs {
             handover: Handover::default(),
             writer,
             is_batch_due: false,
-            unsaved_bytes: 0,
+            unapplied: Meter::unlimited(),
             outgoing: Outgoing::default(),
             last_read: 0,
             reads: BTreeMap::new(),
@@ -230,8 +231,11 @@ impl Logs {
         self.effects.pop_front()
     }
 
-    pub(super) fn unsaved_bytes(&self) -> usize {
-        self.unsaved_bytes
+    /// Returns the size of the entries that wait for the disk. While it is idle they wait for their
+    /// leaders instead, and must not keep out the entries that decide them.
+    pub(super) fn unsynced_bytes(&self) -> usize {
+        let is_disk_busy = self.writer.is_busy() || !self.all.queued(Queue::Unsaved).is_empty();
+        if is_disk_busy { self.unapplied.used() } else { 0 }
     }
 
     pub(super) fn needs_advance(&self) -> bool {
@@ -269,9 +273,6 @@ impl Logs {
             self.count_backlog(id);
             self.queue_steps(id);
             feeds.extend(self.due_feed(id));
-        }
-        if batch.is_some() || self.all.queued(Queue::Unsaved).is_empty() {
-            self.unsaved_bytes = 0;
         }
         if let Some(batch) = batch {
             self.submit(batch, records);

@@ -10,6 +10,7 @@ use crate::dynamo::leaders::candidate::Candidate;
 use crate::dynamo::leaders::feed::Feed;
 use crate::dynamo::leaders::leader::Leader;
 use crate::dynamo::leaders::log::{Ballot, Fate, PartitionLog, Position, Tail};
+use crate::memory::Holding;
 use crate::messages::leaders::{LeadError, LogError, LogReply, TakeTurn, WriteReply};
 use crate::messages::replica::StorageRefusal;
 use crate::messages::together::{Answers, ReplyTo};
@@ -45,6 +46,8 @@ pub(super) struct Log {
     pub(super) feed: Feed,
     /// The size with which the log is counted in the shard's backlog.
     pub(super) backlog_bytes: usize,
+    /// The memory of the entries that leaders have sent, and that are not applied yet.
+    pub(super) unapplied: Option<Holding>,
 }
 
 #[derive(Default)]

@@ -122,6 +122,10 @@ impl LogWriter {
         }
     }
 
+    pub(super) fn is_busy(&self) -> bool {
+        self.in_flight.is_some()
+    }
+
     pub(super) fn needs_tick(&self) -> bool {
         !self.deletions.is_empty() || !self.segments.is_empty()
     }
