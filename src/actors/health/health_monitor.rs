@@ -15,7 +15,9 @@ use super::disk_watch::DiskWatch;
 use super::sickness;
 use crate::dynamo::failure_detection::own_time::TICK;
 use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::health::{Diagnosis, LinkVitals, SAMPLE_INTERVAL, Samples, Symptom, Vitals, judge, needs_judging};
+use crate::dynamo::health::{
+    Diagnosis, LinkHistory, LinkVitals, SAMPLE_INTERVAL, Samples, Symptom, Vitals, judge, needs_judging,
+};
 use crate::dynamo::node_id::NodeId;
 use crate::messages::admin::AdminError;
 use crate::messages::cluster::{LinksChanged, View, ViewChanged};
@@ -51,6 +53,7 @@ pub(crate) struct HealthMonitor {
     reports: BTreeMap<NodeId, Vitals>,
     heard: BTreeMap<NodeId, Instant>,
     diagnosis: Diagnosis,
+    history: LinkHistory,
 }
 
 impl HealthMonitor {
@@ -64,6 +67,7 @@ impl HealthMonitor {
             reports: BTreeMap::new(),
             heard: BTreeMap::new(),
             diagnosis: Diagnosis { is_shedding_off: !parts.sheds_sick_nodes, ..Diagnosis::default() },
+            history: LinkHistory::default(),
             parts,
         }
     }
@@ -120,7 +124,8 @@ impl HealthMonitor {
         let members: BTreeSet<NodeId> = self.parts.view.members.iter().map(|known| known.member.id.clone()).collect();
         self.heard.retain(|node, at| members.contains(node) && at.elapsed() < REPORT_VALID);
         self.reports.retain(|node, _| self.heard.contains_key(node));
-        let diagnosis = judge(&self.diagnosis, &members, &self.reports);
+        let diagnosis = judge(&self.diagnosis, &self.history, &members, &self.reports);
+        self.history.add(&self.diagnosis, &diagnosis);
         if diagnosis != self.diagnosis {
             sickness::log_changes(&self.diagnosis, &diagnosis);
             self.parts.metrics.detection.diagnosed(&diagnosis);

@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::diagnosis::{Diagnosis, Link, Symptom};
+use super::link_history::LinkHistory;
 use super::vitals::{LinkVitals, Reading, Vitals};
 use crate::dynamo::node_id::NodeId;
 
@@ -58,7 +59,12 @@ pub(crate) fn needs_judging(vitals: &Vitals) -> bool {
 }
 
 /// Returns the diagnosis that follows `before`. `reports` has the recent vitals of any members.
-pub(crate) fn judge(before: &Diagnosis, members: &BTreeSet<NodeId>, reports: &BTreeMap<NodeId, Vitals>) -> Diagnosis {
+pub(crate) fn judge(
+    before: &Diagnosis,
+    history: &LinkHistory,
+    members: &BTreeSet<NodeId>,
+    reports: &BTreeMap<NodeId, Vitals>,
+) -> Diagnosis {
     let mut diagnosis = Diagnosis { is_shedding_off: before.is_shedding_off, ..Diagnosis::default() };
     if !reports.values().any(needs_judging) {
         return diagnosis;
@@ -80,16 +86,19 @@ pub(crate) fn judge(before: &Diagnosis, members: &BTreeSet<NodeId>, reports: &BT
     let healthy: Vec<&NodeId> = members.iter().filter(|node| !diagnosis.is_sick(node)).collect();
     diagnosis.links = evidence.sick_links(before, &healthy);
 
-    // A node is sick too if most of its links are, although they may differ in their symptoms.
+    // A node is sick too if most of its links are, even in turn or with different symptoms.
     // A new one does not count yet, because it may be the first sign that its other end is sick.
     for node in healthy {
         let ends_here = |(first, second): &Link| first == node || second == node;
         let own = diagnosis.links.iter().filter(|(link, symptom)| ends_here(link) && **symptom != Symptom::Down);
         let lasting = own.filter(|(link, _)| before.is_sick(node) || before.links.contains_key(*link));
-        let symptoms: Vec<Symptom> = lasting.map(|(_, symptom)| *symptom).collect();
+        let symptom = lasting.clone().map(|(_, symptom)| *symptom).min();
+        let mut peers: BTreeSet<&NodeId> = history.slow_peers(node).filter(|peer| !diagnosis.is_sick(peer)).collect();
+        peers.extend(lasting.map(|((first, second), _)| if first == node { second } else { first }));
+        let has_mostly_sick_links = peers.len() > minority;
         if diagnosis.nodes.len() < minority
-            && symptoms.len() > minority
-            && let Some(&symptom) = symptoms.iter().min()
+            && has_mostly_sick_links
+            && let Some(symptom) = symptom
         {
             diagnosis.nodes.insert(node.clone(), symptom);
             diagnosis.links.retain(|link, _| !ends_here(link));

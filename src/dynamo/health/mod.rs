@@ -10,6 +10,7 @@
 
 mod diagnosis;
 mod judgement;
+mod link_history;
 mod link_watch;
 mod relapses;
 #[cfg(test)]
@@ -18,6 +19,7 @@ mod vitals;
 
 pub use diagnosis::{Diagnosis, Symptom};
 pub(crate) use judgement::{SLOW_DISK_MS, judge, needs_judging};
+pub(crate) use link_history::LinkHistory;
 pub(crate) use link_watch::LinkWatch;
 pub(crate) use relapses::{FIRST_WAIT_MS, Relapses};
 pub use vitals::Vitals;

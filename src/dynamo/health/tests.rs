@@ -7,6 +7,7 @@ use proptest::prelude::*;
 
 use super::diagnosis::{Diagnosis, Symptom};
 use super::judgement::judge;
+use super::link_history::LinkHistory;
 use super::link_watch::LinkWatch;
 use super::relapses::Relapses;
 use super::vitals::{LinkVitals, Reading, Samples, Vitals};
@@ -27,6 +28,7 @@ struct Cluster {
     members: BTreeSet<NodeId>,
     reports: BTreeMap<NodeId, Vitals>,
     diagnosis: Diagnosis,
+    history: LinkHistory,
 }
 
 impl Cluster {
@@ -39,6 +41,7 @@ impl Cluster {
             members: (0..size).map(node).collect(),
             reports: (0..size).map(report).collect(),
             diagnosis: Diagnosis::default(),
+            history: LinkHistory::default(),
         }
     }
 
@@ -67,8 +70,24 @@ impl Cluster {
     }
 
     fn judged(&mut self) -> &Diagnosis {
-        self.diagnosis = judge(&self.diagnosis, &self.members, &self.reports);
+        let diagnosis = judge(&self.diagnosis, &self.history, &self.members, &self.reports);
+        self.history.add(&self.diagnosis, &diagnosis);
+        self.diagnosis = diagnosis;
         &self.diagnosis
+    }
+
+    /// Congests a link for a few seconds, and returns the nodes that are sick at their end.
+    fn burst(&mut self, one: usize, other: usize) -> Vec<NodeId> {
+        self.change_link(one, other, |link| link.queue = steady(900));
+        self.wait(5);
+        self.change_link(one, other, |link| link.queue = steady(0));
+        self.diagnosis.nodes.keys().cloned().collect()
+    }
+
+    fn wait(&mut self, seconds: usize) {
+        for _ in 0..seconds {
+            self.judged();
+        }
     }
 }
 
@@ -145,6 +164,35 @@ fn a_node_is_sick_if_most_of_its_links_are() {
     let diagnosis = cluster.judged();
     assert_eq!(diagnosis.nodes, BTreeMap::from([(node(0), Symptom::SlowNetwork)]));
     assert!(diagnosis.links.is_empty());
+}
+
+#[test]
+fn a_node_is_sick_if_most_of_its_links_are_slow_in_turn() {
+    let mut cluster = Cluster::of(5);
+    assert!(cluster.burst(1, 0).is_empty());
+    assert!(cluster.burst(1, 2).is_empty());
+    assert_eq!(cluster.burst(1, 3), [node(1)]);
+    assert!(cluster.judged().is_empty());
+    cluster.wait(30);
+    assert!(cluster.burst(1, 4).is_empty(), "the earlier bursts are forgotten");
+}
+
+#[test]
+fn a_node_stays_sick_for_a_while_if_only_one_of_its_links_recovers() {
+    let mut cluster = Cluster::of(4);
+    cluster.change_link(1, 0, |link| link.queue = steady(900));
+    assert_eq!(cluster.burst(1, 2), [node(1)]);
+    assert!(cluster.judged().is_sick(&node(1)));
+    cluster.wait(30);
+    assert!(cluster.judged().nodes.is_empty());
+}
+
+#[test]
+fn a_slow_link_to_a_sick_node_is_not_held_against_its_other_end() {
+    let mut cluster = Cluster::of(3);
+    cluster.burst(1, 0);
+    assert_eq!(cluster.burst(1, 2), [node(1)]);
+    assert!(cluster.burst(0, 2).is_empty());
 }
 
 #[test]

@@ -188,6 +188,14 @@ fn a_leader_of_the_metadata_that_reaches_no_majority_steps_down() {
     assert_eq!(report.violations, [], "{}", report.explain());
 }
 
+/// In this seed, a node's bandwidth is almost enough.
+#[test]
+#[ignore = "slow"]
+fn a_node_whose_links_are_congested_in_turn_is_shed() {
+    let report = run_liveness(54_043).unwrap();
+    assert_eq!(report.violations, [], "{}", report.explain());
+}
+
 #[test]
 fn a_trigger_leaves_a_sick_node_and_delivers_everything() {
     holds(async |ward| {
