@@ -545,6 +545,7 @@ fn top_keys_as_they_are_typed() {
     kv     longlonglonglonglonglonglonglonglonglonglonglonglonglonglon…        223         2.0      3.0   0.2 %
     kv     "line\nbreak" --sort plain                                          223         1.0      2.0   0.1 %
     900.3 requests of clients per second in all; any other key at most 1.0
+    in full: longlonglonglonglonglonglonglonglonglonglonglonglonglonglonglonglonglonglonglonglonglonglonglonglonglonglonglonglonglong
     "#);
     insta::assert_snapshot!(json(&view), @r#"{"keys":[{"table":"kv","key":"cart:1","sort":null,"partition":223,"requests_per_s":812.4,"at_most_per_s":812.4,"share_percent":90.2},{"table":"kv","key":"two words","sort":"it's","partition":223,"requests_per_s":40.0,"at_most_per_s":40.5,"share_percent":4.4},{"table":"kv","key":"longlonglonglonglonglonglonglonglonglonglonglonglonglonglonglonglonglonglonglonglonglonglonglonglonglonglonglonglonglong","sort":null,"partition":223,"requests_per_s":2.0,"at_most_per_s":3.0,"share_percent":0.2},{"table":"kv","key":"line\nbreak","sort":"plain","partition":223,"requests_per_s":1.0,"at_most_per_s":2.0,"share_percent":0.1}],"requests_per_s":900.3,"others_at_most_per_s":1.0,"silent":["c"]}"#);
     let quiet = TopKeysView::from(ClusterLoad { keys: Ranking::default(), ..cluster_load() });

@@ -62,7 +62,7 @@ fn literal_reason(word: &str, is_key: bool) -> Option<&'static str> {
         _ if word.contains(['*', '%']) => "a key is no pattern (`query` has `begins_with`)",
         _ if word.trim_end_matches('=').contains(['=', '<', '>']) => "a key is only a value (`query` takes conditions)",
         _ if word.contains(',') => "a command takes one key (`--sort` gives its sort key)",
-        _ if word.ends_with('…') => "a shortened key cannot be completed (`--json` prints it whole)",
+        _ if word.ends_with('…') => "a shortened key cannot be completed (`top keys` prints it whole below)",
         _ => return None,
     })
 }

@@ -12,7 +12,7 @@ use crate::dynamo::record_key::RecordKey;
 use crate::item::{Key, KeyValue, TableSchema};
 use crate::messages::load::{ClusterLoad, MemberLoad};
 
-/// Longer keys are truncated in tables, but not in JSON.
+/// A longer key is shortened in the table, and printed whole below it.
 const KEY_CHARS_MAX: usize = 60;
 
 /// The keys that clients ask for most.
@@ -143,7 +143,7 @@ impl HotKeyView {
     }
 
     fn text(&self) -> String {
-        shortened(&key_arguments(&self.key, self.sort.as_deref()), KEY_CHARS_MAX)
+        key_arguments(&self.key, self.sort.as_deref())
     }
 }
 
@@ -251,7 +251,7 @@ impl View for TopKeysView {
         for key in &self.keys {
             grid.row([
                 Cell::new(&key.table),
-                Cell::new(key.text()),
+                Cell::new(shortened(&key.text(), KEY_CHARS_MAX)),
                 Cell::new(key.partition),
                 rate(key.requests_per_s),
                 rate(key.at_most_per_s),
@@ -260,7 +260,10 @@ impl View for TopKeysView {
         }
         let (all, others) = (self.requests_per_s, self.others_at_most_per_s);
         let total = format!("{all:.1} requests of clients per second in all; any other key at most {others:.1}");
-        vec![grid.into(), Block::Line(total)]
+        let mut blocks = vec![grid.into(), Block::Line(total)];
+        let long_keys = self.keys.iter().map(HotKeyView::text).filter(|text| text.chars().count() > KEY_CHARS_MAX);
+        blocks.extend(long_keys.map(|text| Block::Preformatted(format!("in full: {text}\n"))));
+        blocks
     }
 }
 
