@@ -9,7 +9,7 @@ use slipring::item::{
 };
 
 fn key(key: &str) -> KeyArguments {
-    KeyArguments { table: "kv".to_owned(), key: key.to_owned(), sort: None, object: false }
+    KeyArguments { table: "kv".to_owned(), key: key.to_owned(), sort: None, object: false, or_text: None }
 }
 
 fn put(at: &str, item: &str) -> PutArguments {
@@ -184,8 +184,13 @@ fn orders() -> TableSchema {
 }
 
 fn keyed(table: &TableSchema, at: &str, sort: Option<&str>, json: &str) -> Result<String, UsageError> {
-    let arguments =
-        KeyArguments { table: String::new(), key: at.to_owned(), sort: sort.map(str::to_owned), object: false };
+    let arguments = KeyArguments {
+        table: String::new(),
+        key: at.to_owned(),
+        sort: sort.map(str::to_owned),
+        object: false,
+        or_text: None,
+    };
     let item = item_from_json(&serde_json::from_str(json).expect("it succeeds"))?;
     with_key(item, table, &arguments).map(|item| item_to_json(&item).to_string())
 }

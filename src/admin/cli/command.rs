@@ -399,6 +399,9 @@ pub struct KeyArguments {
     /// KEY is a whole key or item, in plain or DynamoDB JSON; implied by JSON without quotes
     #[arg(long, overrides_with = "object")]
     pub object: bool,
+    /// The key if that JSON lacks the key attribute. A session passes KEY without its quotes here
+    #[arg(long, hide = true)]
+    pub or_text: Option<String>,
 }
 
 /// The arguments of `scan`.

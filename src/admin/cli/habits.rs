@@ -15,6 +15,9 @@ pub(super) const ONE_AT_A_TIME: &str = "nothing was run: enter one command or st
 const NO_TRANSACTIONS: &str = "each write takes effect at once, and cannot be rolled back; \
                                transactions need the DynamoDB API";
 
+const NEEDS_STATEMENT: &str = "a write with a condition needs a statement, such as `DELETE FROM TABLE WHERE …;`, \
+                               or `INSERT INTO TABLE VALUE {…};` for an item that must be new";
+const EXPIRY_NEEDS_PUT: &str = "only `put … --ttl SECONDS` sets an expiry, and it replaces the whole item";
 const PUT_WITH_TTL: &str = r#"put TABLE KEY {"NAME": "VALUE"} --ttl SECONDS"#;
 
 /// Beginnings of lines in lower case, and the lines to type instead. `$` is the table: the value
@@ -39,8 +42,9 @@ const COUNTERPARTS: &[(&str, &str)] = &[
     ("update-time-to-live", "alter $ --ttl-attribute ATTRIBUTE"),
     ("explain select|explain analyze", "explain TABLE 'CONDITION'"),
     ("get|mget|hget|hgetall|exists|ttl|get-item|batch-get-item", "get TABLE KEY"),
-    ("set|mset|hset|hmset|put-item", r#"put TABLE KEY {"NAME": "VALUE"}"#),
-    ("setex|expire", PUT_WITH_TTL),
+    ("hset|hmset", "UPDATE TABLE SET NAME = 'VALUE' WHERE id = 'KEY';"),
+    ("set|mset|put-item", r#"put TABLE KEY {"NAME": "VALUE"}"#),
+    ("setex", PUT_WITH_TTL),
     ("del|delete|unlink|delete-item", "delete TABLE KEY"),
     ("incr|incrby|hincrby|update-item", "UPDATE TABLE SET n = n + 1 WHERE id = 'KEY';"),
     ("monitor|subscribe", "stream TABLE --follow"),
@@ -72,6 +76,9 @@ pub(crate) fn boundaries(text: &str) -> Vec<Boundary> {
 }
 
 fn boundary(statement: &str) -> Option<Boundary> {
+    let statement = statement.trim();
+    let statement =
+        statement.strip_prefix("sql ").map_or(statement, |argument| argument.trim_matches([' ', '"', '\'']));
     let words: Vec<&str> = without_leading_comments(statement).split_whitespace().take(3).collect();
     match words.as_slice() {
         ["begin" | "multi", ..] | ["start", "transaction", ..] | [r"\set", "autocommit", "off"] => {
@@ -98,6 +105,8 @@ pub(super) fn advice(words: &[String]) -> Option<String> {
     let line = match first.to_ascii_lowercase().as_str() {
         _ if !boundaries(&lower).is_empty() => return Some(NO_TRANSACTIONS.to_owned()),
         _ if has_second_command(&lower) => return Some(ONE_AT_A_TIME.to_owned()),
+        _ if is_conditional_write(&lower) => return Some(NEEDS_STATEMENT.to_owned()),
+        "expire" => return Some(EXPIRY_NEEDS_PUT.to_owned()),
         r"\c" | r"\connect" | "use" => return Some("a cluster has one database: type `tables`".to_owned()),
         r"\i" | "source" => return Some("in a shell, type `slipring-admin < FILE`".to_owned()),
         r"\d" | r"\d+" if rest.is_empty() => "tables".to_owned(),
@@ -111,6 +120,16 @@ pub(super) fn advice(words: &[String]) -> Option<String> {
         _ => line_for(words)?,
     };
     Some(format!("type `{line}`"))
+}
+
+/// The counterpart of such a line would write without its condition.
+fn is_conditional_write(line: &str) -> bool {
+    let has_word = |wanted: &str| line.split([' ', '=']).any(|word| word == wanted);
+    match line.split(' ').next() {
+        Some("truncate" | "delete") if has_word("where") => true,
+        Some("set") => has_word("nx") || has_word("xx"),
+        _ => has_word("--condition-expression") || has_word("--expected"),
+    }
 }
 
 fn has_second_command(line: &str) -> bool {
@@ -163,7 +182,7 @@ fn counterpart(words: &[String]) -> Option<String> {
     let lower = words.join(" ").to_ascii_lowercase() + " ";
     COUNTERPARTS.iter().find_map(|(beginnings, line)| {
         let beginning = beginnings.split('|').find(|beginning| lower.starts_with(&format!("{beginning} ")))?;
-        let next = words.get(beginning.split(' ').count()).and_then(|word| word.split('(').next());
+        let next = words.get(beginning.split(' ').count()).and_then(|word| word.split(['(', ',']).next());
         let table = value_of("--table-name", words).or(next).filter(|name| name.starts_with(char::is_alphanumeric));
         Some(line.replace('$', table.unwrap_or("TABLE")))
     })

@@ -81,8 +81,8 @@ impl<'a> Words<'a> {
     /// Returns the words as a shell would pass them.
     pub(super) fn texts(&self) -> Vec<String> {
         let mut texts: Vec<String> = self.all.iter().map(|word| word.text.clone()).collect();
-        if self.has_object() {
-            texts.insert(1, "--object".to_owned());
+        for option in self.implied_options() {
+            texts.insert(1, option);
         }
         texts
     }
@@ -95,7 +95,7 @@ impl<'a> Words<'a> {
             return None;
         }
         let mut options = vec![self.command().to_owned()];
-        options.extend(self.has_object().then(|| "--object".to_owned()));
+        options.extend(self.implied_options());
         let mut positionals = vec!["--".to_owned()];
         for word in &self.all[1..] {
             match word.role {
@@ -120,10 +120,18 @@ impl<'a> Words<'a> {
         self.names_item() || self.command() == "scan"
     }
 
-    /// Whether KEY is JSON without quotes, which implies `--object`.
-    fn has_object(&self) -> bool {
-        let is_object = |word: &Word<'_>| word.is_key && word.is_json && word.role == Role::Positional;
-        self.names_item() && self.all.iter().any(is_object)
+    /// A KEY that is JSON without quotes implies `--object`. Scripts also use such a word as a
+    /// key's text, so that reading is passed along.
+    fn implied_options(&self) -> Vec<String> {
+        let is_object = |word: &&Word<'_>| word.is_key && word.is_json && word.role == Role::Positional;
+        let Some(key) = self.all.iter().find(is_object).filter(|_| self.names_item()) else { return Vec::new() };
+        let mut options = vec!["--object".to_owned()];
+        if let Ok((text, length)) = shell_word(key.typed, 0)
+            && length == key.typed.len()
+        {
+            options.push(format!("--or-text={text}"));
+        }
+        options
     }
 
     /// Reads the word that follows these.

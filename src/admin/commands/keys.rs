@@ -25,6 +25,13 @@ pub(super) fn key_from_texts(table: &TableSchema, partition: &str, sort: Option<
     table.key_from_text(&bare_text(table.partition_key.kind, partition), sort.as_deref())
 }
 
+/// Returns the arguments with KEY as a text, if it is JSON that names no key of this table.
+pub(super) fn as_text(table: &TableSchema, arguments: &KeyArguments) -> Option<KeyArguments> {
+    let text = arguments.or_text.as_ref().filter(|_| table.partition_key.kind == KeyKind::S)?;
+    let names_key = object(table, arguments).is_ok_and(|item| item.get(&table.partition_key.name).is_some());
+    (!names_key).then(|| KeyArguments { key: text.clone(), object: false, ..arguments.clone() })
+}
+
 /// Returns the key that KEY and `--sort` name.
 pub(super) fn named_key(table: &TableSchema, arguments: &KeyArguments) -> Result<Key, UsageError> {
     if arguments.object {

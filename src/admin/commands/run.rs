@@ -157,7 +157,8 @@ async fn put(session: &Session, arguments: &PutArguments, format: Format) -> Res
     let given = keys::given_attributes(arguments)?;
     let context = context(session, arguments.context.as_deref())?;
     let table = session.table(&arguments.key.table).await?;
-    let item = keys::whole_item(given, &table, &arguments.key)?;
+    let key = if given.is_some() { interpreted(session, &table, &arguments.key) } else { arguments.key.clone() };
+    let item = keys::whole_item(given, &table, &key)?;
     let message = Put {
         trace: session.trace(),
         table: arguments.key.table.clone(),
@@ -185,15 +186,22 @@ fn context(session: &Session, token: Option<&str>) -> Result<Option<Context>, Us
     }
 }
 
+fn interpreted(session: &Session, table: &TableSchema, arguments: &KeyArguments) -> KeyArguments {
+    let Some(as_text) = keys::as_text(table, arguments) else { return arguments.clone() };
+    let name = &table.partition_key.name;
+    session.say(&format!("note: this JSON has no attribute `{name}`, so it is taken for the text `{}`", as_text.key));
+    as_text
+}
+
 async fn key_of(session: &Session, arguments: &KeyArguments) -> Result<(TableSchema, Key), Failure> {
     let table = session.table(&arguments.table).await?;
-    let key = keys::named_key(&table, arguments)?;
+    let key = keys::named_key(&table, &interpreted(session, &table, arguments))?;
     Ok((table, key))
 }
 
 async fn get(session: &Session, arguments: &GetArguments, format: Format) -> Result<Answer, Failure> {
     let table = &arguments.key.table;
-    let (_, key) = key_of(session, &arguments.key).await?;
+    let (schema, key) = key_of(session, &arguments.key).await?;
     let message = Get {
         trace: session.trace(),
         table: table.clone(),
@@ -211,7 +219,7 @@ async fn get(session: &Session, arguments: &GetArguments, format: Format) -> Res
         (1, _) | (_, true) => answer,
         (count, false) => answer.note(format!(
             "{count} siblings: merge them and write the result back with `put {table} {} JSON --context {}`",
-            retyped(&arguments.key),
+            retyped(keys::as_text(&schema, &arguments.key).as_ref().unwrap_or(&arguments.key)),
             if session.is_one_command() { view.context.as_str() } else { "last" }
         )),
     })
@@ -227,7 +235,8 @@ fn retyped(arguments: &KeyArguments) -> String {
 async fn delete(session: &Session, arguments: &DeleteArguments, format: Format) -> Result<Answer, Failure> {
     let context = context(session, arguments.context.as_deref())?;
     let (table, key) = key_of(session, &arguments.key).await?;
-    if arguments.key.object && keys::object(&table, &arguments.key)? != table.key_attributes(&key) {
+    let is_object = arguments.key.object && keys::as_text(&table, &arguments.key).is_none();
+    if is_object && keys::object(&table, &arguments.key)? != table.key_attributes(&key) {
         session.say("note: only the key counts; for a condition on other attributes, use `DELETE FROM … WHERE …;`");
     }
     // A context is valid only for its own key, so that key is not mistyped.

@@ -47,7 +47,7 @@ fn plain(text: &str) -> (String, Option<String>) {
 
 fn options(line: &clap::Command, command: &str) -> Vec<(String, Option<String>)> {
     let arguments = line.find_subcommand(command).into_iter().flat_map(clap::Command::get_arguments);
-    let named = arguments.filter_map(|argument| {
+    let named = arguments.filter(|argument| !argument.is_hide_set()).filter_map(|argument| {
         let about = argument.get_help().map(ToString::to_string);
         argument.get_long().map(|long| (format!("--{long}"), about))
     });
@@ -93,12 +93,18 @@ impl Completer for CommandCompleter {
     }
 }
 
+/// As in psql, `\q` also ends the session in the middle of a statement.
+pub(super) fn quits(text: &str) -> bool {
+    text.lines().next_back().is_some_and(|line| line.trim() == r"\q")
+}
+
 /// Lets unfinished JSON, an open quote or an unfinished statement continue on the next line.
 pub(super) struct WholeLine;
 
 impl Validator for WholeLine {
     fn validate(&self, line: &str) -> ValidationResult {
         match parse_line(line) {
+            _ if quits(line) => ValidationResult::Complete,
             _ if is_statement(line) && !StatementEnd::default().is_in(line) => ValidationResult::Incomplete,
             Err(error) if error.is_incomplete() => ValidationResult::Incomplete,
             _ => ValidationResult::Complete,
@@ -117,6 +123,11 @@ mod tests {
         let mut completer = CommandCompleter::new(TableNames::of(&["kv", "orders"]));
         let found = completer.complete(line, line.len());
         found.suggestions().iter().map(|suggestion| suggestion.value.clone()).collect()
+    }
+
+    #[test]
+    fn quitting_ends_an_unfinished_statement() {
+        assert!(matches!(WholeLine.validate("SELECT * FROM orders\n\\q"), ValidationResult::Complete));
     }
 
     #[test]

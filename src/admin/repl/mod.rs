@@ -15,7 +15,7 @@ use reedline::{
     default_emacs_keybindings,
 };
 
-use self::completion::{CommandCompleter, WholeLine};
+use self::completion::{CommandCompleter, WholeLine, quits};
 use self::prompt::SessionPrompt;
 use super::answer::{Answer, Format, Paint, report, say};
 use super::cli::command::Command;
@@ -52,7 +52,7 @@ pub(super) async fn interact(session: Session, mut format: Format) -> Exit {
         };
         editor = returned;
         let line = match signal {
-            Signal::Success(line) => line,
+            Signal::Success(line) if !quits(&line) => line,
             Signal::CtrlC => continue,
             _ => return Exit::Ok,
         };

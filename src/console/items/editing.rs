@@ -210,7 +210,7 @@ fn draft(table: &TableSchema, form: &Fields) -> Result<(Key, Item), Problem> {
     let typed = form.get("key").map(|key| (key.to_owned(), form.get("sort").map(str::to_owned)));
     let stored = stored_key(form).map(|key| (key.partition.to_text(), key.sort.as_ref().map(KeyValue::to_text)));
     if let Some((key, sort)) = stored.or(typed) {
-        let arguments = KeyArguments { table: table.name.to_string(), key, sort, object: false };
+        let arguments = KeyArguments { table: table.name.to_string(), key, sort, object: false, or_text: None };
         item = with_key(item, table, &arguments).map_err(|error| {
             let UsageError::OtherKey { attribute, given } = error else { return error.into() };
             Problem::Refused(format!("the key attribute {attribute:?} must be {given}: another key needs a new item"))

@@ -30,8 +30,13 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
             "Where a key lives",
             CommandLine::new("where", &[table, key], &[("--sort", sort.unwrap_or_default())]),
         );
-        let arguments =
-            KeyArguments { table: table.to_owned(), key: key.to_owned(), sort: sort.map(str::to_owned), object: false };
+        let arguments = KeyArguments {
+            table: table.to_owned(),
+            key: key.to_owned(),
+            sort: sort.map(str::to_owned),
+            object: false,
+            or_text: None,
+        };
         placed = Some(place(&session, &arguments).await);
     }
     let marked = placed.as_ref().and_then(|placed| Some(placed.as_ref().ok()?.partition));

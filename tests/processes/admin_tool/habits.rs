@@ -131,6 +131,7 @@ fn a_script_stops_at_a_transaction_and_on_request_at_any_failure() {
     let scripts = [
         ("BEGIN;\nDELETE FROM todo WHERE id = 'x';\nROLLBACK;", 2, "", "the script stops"),
         ("/* a trial */ start transaction;\ndelete todo x", 2, "", "the script stops"),
+        ("sql \"BEGIN\"\ndelete todo x", 2, "", "the script stops"),
         ("MULTI\ndel todo x\nDISCARD", 2, "", "the script stops"),
         ("\\set ON_ERROR_STOP on\nexport todo no/folder\ntruncate todo --confirm todo", 1, "", "the script stops"),
         ("export todo no/folder\ntruncate todo --confirm todo", 1, "-x-y", "ON_ERROR_STOP"),

@@ -59,7 +59,7 @@ fn items_go_when_their_time_is_over() {
         assert!(answer.is_done() && !is_there(&mut connection, &id), "{id}: {}", answer.error());
     }
     let (code, why) = refusal(node, &["alter", "kv", "--expired", "hidden"]);
-    assert!(code == 2 && why.contains("--ttl-attribute"), "{code}: {why}");
+    assert!(code == 2 && why.contains("put --ttl"), "{code}: {why}");
     let (code, why) = refusal(node, &["alter", "kv", "--ttl-attribute", "end"]);
     assert!(code == 2 && why.contains("put --ttl"), "{code}: {why}");
 }
