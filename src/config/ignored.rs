@@ -23,7 +23,7 @@ pub fn variables_for_flags(program: &clap::Command) -> Vec<String> {
 
 /// Returns a warning for each variable that was meant as a setting, and is not written as one.
 pub fn variables_for_settings(env: &BTreeMap<String, String>) -> Vec<String> {
-    warnings(env, |_, name| advice_on_setting(name))
+    warnings(env, |variable, name| advice_on_setting(name).filter(|_| !variable.starts_with(ENVIRONMENT_PREFIX)))
 }
 
 /// Returns a warning for each changed setting that such a node does not use.
@@ -47,7 +47,7 @@ pub fn settings(config: &Config, is_in_memory: bool) -> Vec<String> {
 fn warnings(env: &BTreeMap<String, String>, advise: impl Fn(&str, &str) -> Option<String>) -> Vec<String> {
     let mut warnings = Vec::new();
     for (variable, value) in env {
-        if variable.starts_with(ENVIRONMENT_PREFIX) || is_service_link(variable, value) {
+        if is_service_link(variable, value) {
             continue;
         }
         let plain = variable.to_lowercase().replace("__", "_");

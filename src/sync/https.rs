@@ -170,12 +170,15 @@ fn date_ms(headers: &HeaderMap) -> Option<u64> {
     date.timestamp_millis().try_into().ok()
 }
 
+/// A shorter secret is a stand-in's dummy, and taking it out would garble ordinary words.
+const SECRET_MIN_BYTES: usize = 4;
+
 /// AWS quotes a request whose signature is wrong, with its session token, so that is taken out.
 fn refusal(status: StatusCode, body: &Value, key: &AwsCredential) -> Fault {
     let code = body["__type"].as_str().and_then(|name| name.rsplit('#').next());
     let message = body["message"].as_str().or(body["Message"].as_str());
     let mut message = message.unwrap_or("the reply gives no reason").to_owned();
-    for secret in key.token.iter().chain([&key.secret_key]).filter(|secret| !secret.is_empty()) {
+    for secret in key.token.iter().chain([&key.secret_key]).filter(|secret| secret.len() >= SECRET_MIN_BYTES) {
         message = message.replace(secret, "(secret)");
     }
     let message = message.chars().take_while(|c| !c.is_control()).take(MESSAGE_CHARS).collect();

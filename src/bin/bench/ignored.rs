@@ -16,6 +16,14 @@ pub fn warnings(arguments: &Arguments, matches: &ArgMatches) -> Vec<String> {
     flags.iter().map(|(id, circumstance)| format!("--{} has no effect {circumstance}", id.replace('_', "-"))).collect()
 }
 
+/// Warns if the load goes to the default address, although `slipring-admin` is pointed elsewhere.
+pub fn address_of_admin(matches: &ArgMatches) -> Option<String> {
+    std::env::var_os("SLIPRING_ADMIN_CONNECT")?;
+    let uses_default =
+        matches.subcommand().is_none() && matches.value_source("connect") != Some(ValueSource::CommandLine);
+    uses_default.then(|| "SLIPRING_ADMIN_CONNECT has no effect: use the flag --connect".to_owned())
+}
+
 /// Returns the id of each flag that the command does not use, with the circumstance.
 fn unused_flags(command: &Command) -> Vec<(&'static str, &'static str)> {
     let mut flags = Vec::new();

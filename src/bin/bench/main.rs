@@ -76,6 +76,7 @@ fn main() -> ExitCode {
     let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let mut warnings = variables_for_flags(&Arguments::command());
     warnings.extend(ignored::warnings(&arguments, &matches));
+    warnings.extend(ignored::address_of_admin(&matches));
     for warning in warnings {
         eprintln!("slipring-bench: warning: {warning}");
     }

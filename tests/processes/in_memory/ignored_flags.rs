@@ -56,7 +56,9 @@ fn each_program_names_the_variables_that_were_meant_for_it() {
         ("SLIPRING_CONFIG", "slipring-node --check"),
         ("SLIPRING_PORT", "slipring-node --check"),
         ("SLIPRING_CONNECT", "slipring-admin"),
+        ("SLIPRING__ADMIN__CONNECT", "slipring-admin"),
         ("SLIPRING_ADMIN_TIMEOUT_MS", "slipring-admin"),
+        ("SLIPRING_ADMIN_CONNECT", "slipring-bench --keys 0"),
         ("SLIPRING_BENCH_CONNECT", "slipring-bench disk-reads missing"),
         ("SLIPRING__REPLICATION__W", "slipring-sim fuzz --seeds 0"),
     ] {

@@ -13,6 +13,7 @@ use super::selects::{Rows, row};
 use super::table::Table;
 use super::transactions::{KeySource, ParsedAction, Written, cost_of_read};
 use super::{Store, failures};
+use crate::config::Dialect;
 use crate::http::dynamodb::endpoint::{Caller, Reply};
 use crate::http::dynamodb::error::{ApiError, CancellationCode, CancellationReason};
 use crate::http::dynamodb::json_out::JsonWriter;
@@ -98,7 +99,7 @@ impl Store {
                 let no_room = Err(ApiError::Throttling { message: "The reply has no room for this item".into() });
                 for (table, result) in tables.iter().zip(&results) {
                     let result = if only_reads && out.len() > JSON_MAX_BYTES { &no_room } else { result };
-                    out.object(|out| write_response(out, *table, result));
+                    out.object(|out| write_response(out, *table, result, self.dialect));
                 }
             });
             let costs = tables
@@ -288,13 +289,14 @@ fn with_duplicates(mut error: ApiError, statements: &[Statement]) -> ApiError {
     error
 }
 
-fn write_response(out: &mut JsonWriter, table: Option<&str>, result: &Result<Rows, ApiError>) {
+fn write_response(out: &mut JsonWriter, table: Option<&str>, result: &Result<Rows, ApiError>, dialect: Dialect) {
     table.into_iter().for_each(|table| out.name("TableName").text(table));
     match result {
         Ok(rows) => rows.items.iter().for_each(|item| item.write(out.name("Item"), None)),
         Err(error) => out.name("Error").object(|out| {
             out.name("Code").text(batch_code(error));
-            out.name("Message").text(&error.message().unwrap_or_default());
+            let message = error.message().unwrap_or_default();
+            out.name("Message").text(dialect.reword(&message).unwrap_or(&message));
             if let ApiError::ConditionalCheckFailed { item: Some(item) } = error {
                 item.write(out.name("Item"), None);
             }
