@@ -24,6 +24,10 @@ const OUTAGE_MS: u32 = 1_000;
 /// A suspect's delay must be this many times that of its peers.
 const RATIO: u32 = 4;
 
+/// A node falls sick by its links only if this many are, or all. One sick link and another that is
+/// slow by chance say nothing about the end that they share.
+const SICK_LINKS_MIN: usize = 3;
+
 /// A symptom, and the shortest delay that counts as one.
 #[derive(Clone, Copy)]
 struct Rule {
@@ -95,7 +99,8 @@ pub(crate) fn judge(
         let symptom = lasting.clone().map(|(_, symptom)| *symptom).min();
         let mut peers: BTreeSet<&NodeId> = history.slow_peers(node).filter(|peer| !diagnosis.is_sick(peer)).collect();
         peers.extend(lasting.map(|((first, second), _)| if first == node { second } else { first }));
-        let has_mostly_sick_links = peers.len() > minority;
+        let is_proven = before.is_sick(node) || peers.len() >= SICK_LINKS_MIN.min(members.len() - 1);
+        let has_mostly_sick_links = is_proven && peers.len() > minority;
         if diagnosis.nodes.len() < minority
             && has_mostly_sick_links
             && let Some(symptom) = symptom

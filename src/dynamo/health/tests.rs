@@ -157,8 +157,9 @@ fn a_slow_link_is_blamed_on_neither_end() {
 
 #[test]
 fn a_node_is_sick_if_most_of_its_links_are() {
-    let mut cluster = Cluster::of(4);
+    let mut cluster = Cluster::of(5);
     cluster.change_link(0, 1, |link| link.network = steady(400));
+    cluster.change_link(0, 3, |link| link.network = steady(400));
     cluster.change_link(0, 2, |link| link.is_flapping = true);
     assert!(cluster.judged().nodes.is_empty(), "the other links of node 2 may be about to flap too");
     let diagnosis = cluster.judged();
@@ -180,11 +181,19 @@ fn a_node_is_sick_if_most_of_its_links_are_slow_in_turn() {
 #[test]
 fn a_node_stays_sick_for_a_while_if_only_one_of_its_links_recovers() {
     let mut cluster = Cluster::of(4);
+    cluster.burst(1, 3);
     cluster.change_link(1, 0, |link| link.queue = steady(900));
     assert_eq!(cluster.burst(1, 2), [node(1)]);
     assert!(cluster.judged().is_sick(&node(1)));
     cluster.wait(30);
     assert!(cluster.judged().nodes.is_empty());
+}
+
+#[test]
+fn a_sick_link_and_a_burst_on_another_do_not_make_their_node_sick() {
+    let mut cluster = Cluster::of(4);
+    cluster.change_link(1, 0, |link| link.is_flapping = true);
+    assert!(cluster.burst(1, 2).is_empty());
 }
 
 #[test]
