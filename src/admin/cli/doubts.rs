@@ -7,9 +7,11 @@ use super::command::{Command, CreateArguments, IndexCommand, KeyArguments, PutAr
 use super::json_text;
 use super::parse::is_statement;
 use super::words::{Word, Words, printed_text, quoted};
-use crate::item::expression::{AttributeType, Condition, Operand, SetValue, Source, Test};
+use crate::item::expression::{AttributeType, Comparator, Condition, Operand, SetOperand, SetValue, Source, Test};
 use crate::item::partiql::{Statement, Verb};
-use crate::item::{value_from_dynamodb_json, value_to_json};
+use crate::item::{AttributeValue, value_from_dynamodb_json, value_from_json, value_to_json};
+
+const TYPES: [&str; 10] = ["S", "N", "B", "BOOL", "NULL", "SS", "NS", "BS", "L", "M"];
 
 /// Returns the notes on how a line was split into words.
 pub(crate) fn about_line(line: &str) -> Vec<String> {
@@ -148,9 +150,20 @@ fn about_item(put: &PutArguments) -> Option<String> {
     }
     // The type of its key shows that such an item is in DynamoDB JSON.
     let is_understood = is_in_key && typed == attributes.len();
+    if typed == 0 {
+        return attributes.values().find_map(|json| about_map(&value_from_json(json).ok()?));
+    }
     let plain = Value::Object(attributes);
-    (typed > 0 && !is_understood)
+    (!is_understood)
         .then(|| format!("the types of DynamoDB JSON are taken for nested maps here; for their values, type `{plain}`"))
+}
+
+/// Points out a map that looks like a value in DynamoDB JSON, or like a set as the REPL prints it.
+fn about_map(value: &AttributeValue) -> Option<String> {
+    let AttributeValue::M(members) = value else { return None };
+    let name = members.keys().next().filter(|_| members.len() == 1)?;
+    let is_type = TYPES.contains(&name.as_str()) || name.starts_with('$');
+    is_type.then(|| format!("`{name}` is taken for the name of an attribute in a nested map, and not for a type"))
 }
 
 fn about_partition_key(create: &CreateArguments) -> Option<String> {
@@ -173,11 +186,17 @@ fn about_filter(text: Option<&str>) -> Option<String> {
         let advice = r#"names and values stand in the condition itself, as in `'city = "Oslo"'`"#;
         return text.contains([':', '#']).then(|| advice.to_owned());
     };
-    let name = tests_of(&condition).into_iter().find_map(compared_attribute)?;
+    let tests = tests_of(&condition);
+    let Some(name) = tests.iter().copied().find_map(compared_attribute) else {
+        return tests.into_iter().find_map(about_quoted_number);
+    };
     Some(format!("`{name}` is taken for an attribute; for a string, type `\"{name}\"` in a condition in single quotes"))
 }
 
 fn about_statement(statement: &Statement) -> Option<String> {
+    if let Some(doubt) = written_values(&statement.verb).into_iter().find_map(about_map) {
+        return Some(doubt);
+    }
     let table = &statement.table;
     let Some(condition) = &statement.condition else {
         let deletes = matches!(statement.verb, Verb::Delete(_));
@@ -187,8 +206,38 @@ fn about_statement(statement: &Statement) -> Option<String> {
     if let Some(name) = tests.iter().copied().find_map(compared_attribute).or(copied_attribute(&statement.verb)) {
         return Some(format!("`{name}` is taken for an attribute; for a string, type `'{name}'`"));
     }
+    if let Some(doubt) = tests.iter().copied().find_map(about_quoted_number) {
+        return Some(doubt);
+    }
     let asks_for_null = tests.iter().any(|test| matches!(test, Test::HasType { expected: AttributeType::Null, .. }));
     asks_for_null.then(|| "an absent attribute is not NULL; for that, type `IS MISSING` or `IS NOT MISSING`".to_owned())
+}
+
+/// SQL would convert such a string. In an equality it is usually meant, as for a postal code.
+fn about_quoted_number(test: &Test) -> Option<String> {
+    let bound = match test {
+        Test::Compare { comparator: Comparator::Equal | Comparator::NotEqual, .. } => return None,
+        Test::Compare { right: bound, .. } | Test::Between { lower: bound, .. } => bound,
+        _ => return None,
+    };
+    let Operand::Of(Source::Value(AttributeValue::S(text))) = bound else { return None };
+    let is_number = text.parse::<f64>().is_ok_and(f64::is_finite);
+    is_number.then(|| format!("{text} in quotes is a string, which no number matches; for a number, type `{text}`"))
+}
+
+fn written_values(verb: &Verb) -> Vec<&AttributeValue> {
+    match verb {
+        Verb::Insert(item) => item.iter().map(|(_, value)| value).collect(),
+        Verb::Update(update, _) => update.sets.iter().filter_map(|(_, value)| literal_of(value)).collect(),
+        _ => Vec::new(),
+    }
+}
+
+fn literal_of(value: &SetValue) -> Option<&AttributeValue> {
+    match value {
+        SetValue::Of(SetOperand { otherwise: Source::Value(literal), .. }) => Some(literal),
+        _ => None,
+    }
 }
 
 fn tests_of(condition: &Condition) -> Vec<&Test> {

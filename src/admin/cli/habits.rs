@@ -40,6 +40,7 @@ const COUNTERPARTS: &[(&str, &str)] = &[
     ("flushall|flushdb", "truncate TABLE --confirm TABLE"),
     ("alter table|update-table", "help alter"),
     ("update-time-to-live", "alter $ --ttl-attribute ATTRIBUTE"),
+    ("hdel", "UPDATE TABLE REMOVE NAME WHERE id = 'KEY';"),
     ("explain select|explain analyze", "explain TABLE 'CONDITION'"),
     ("get|mget|hget|hgetall|exists|ttl|get-item|batch-get-item", "get TABLE KEY"),
     ("hset|hmset", "UPDATE TABLE SET NAME = 'VALUE' WHERE id = 'KEY';"),
@@ -52,6 +53,13 @@ const COUNTERPARTS: &[(&str, &str)] = &[
     ("count", r#"count $ 'NAME = "VALUE"'"#),
     ("scan", "scan $ --limit N"),
     ("quit|exit", "exit"),
+];
+
+/// A command, an option in lower case that gives it another counterpart, and that line.
+const WITH_OPTIONS: [(&str, &str, &str); 3] = [
+    ("update-time-to-live ", "enabled=false", "alter $ --no-ttl-attribute"),
+    ("scan ", "--select count", "count $"),
+    ("scan ", "--filter-expression", r#"query $ 'NAME = "VALUE"'"#),
 ];
 
 /// Parts of SQL that PartiQL lacks, in lower case, and what to type instead.
@@ -180,10 +188,13 @@ fn value_of<'a>(option: &str, words: &'a [String]) -> Option<&'a str> {
 
 fn counterpart(words: &[String]) -> Option<String> {
     let lower = words.join(" ").to_ascii_lowercase() + " ";
+    let with_option =
+        WITH_OPTIONS.iter().find(|(command, option, _)| lower.starts_with(command) && lower.contains(option));
     COUNTERPARTS.iter().find_map(|(beginnings, line)| {
         let beginning = beginnings.split('|').find(|beginning| lower.starts_with(&format!("{beginning} ")))?;
         let next = words.get(beginning.split(' ').count()).and_then(|word| word.split(['(', ',']).next());
         let table = value_of("--table-name", words).or(next).filter(|name| name.starts_with(char::is_alphanumeric));
+        let line = with_option.map_or(line, |(_, _, line)| line);
         Some(line.replace('$', table.unwrap_or("TABLE")))
     })
 }

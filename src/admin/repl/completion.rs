@@ -104,11 +104,21 @@ pub(super) struct WholeLine;
 impl Validator for WholeLine {
     fn validate(&self, line: &str) -> ValidationResult {
         match parse_line(line) {
-            _ if quits(line) => ValidationResult::Complete,
+            _ if quits(line) || is_ended_elsewhere(line) => ValidationResult::Complete,
             _ if is_statement(line) && !StatementEnd::default().is_in(line) => ValidationResult::Incomplete,
             Err(error) if error.is_incomplete() => ValidationResult::Incomplete,
             _ => ValidationResult::Complete,
         }
+    }
+}
+
+/// Whether psql or redis-cli would send this line. A wait for its semicolon would swallow the next
+/// ones, so it gets its error at once.
+fn is_ended_elsewhere(line: &str) -> bool {
+    match line.split_whitespace().collect::<Vec<_>>()[..] {
+        [select, database] if select.eq_ignore_ascii_case("select") => database.parse::<u8>().is_ok(),
+        [.., r"\g" | r"\gx" | r"\G"] => is_statement(line),
+        _ => false,
     }
 }
 
@@ -128,6 +138,12 @@ mod tests {
     #[test]
     fn quitting_ends_an_unfinished_statement() {
         assert!(matches!(WholeLine.validate("SELECT * FROM orders\n\\q"), ValidationResult::Complete));
+    }
+
+    #[test]
+    fn a_line_that_another_shell_would_send_waits_for_no_semicolon() {
+        let waits = |line| matches!(WholeLine.validate(line), ValidationResult::Incomplete);
+        assert_eq!(["SELECT 1", r"SELECT * FROM orders \gx", "SELECT id"].map(waits), [false, false, true]);
     }
 
     #[test]
