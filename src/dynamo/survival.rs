@@ -51,7 +51,7 @@ impl fmt::Display for Survival {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let nodes = match self.nodes {
             0 if self.lacks_quorum => return f.write_str("no further loss: a quorum is missing already"),
-            0 => return write!(f, "no loss of {}", any_of(&self.critical_nodes)),
+            0 => return write!(f, "not the loss of {}", any_of(&self.critical_nodes)),
             1 if self.any_zone => return f.write_str("the loss of any one zone"),
             1 => "any one node".to_owned(),
             count => format!("any {count} nodes"),

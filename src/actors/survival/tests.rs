@@ -192,7 +192,7 @@ proptest! {
 #[test]
 fn the_line_says_what_a_layout_survives() {
     let line = |zones: &str, quorum| Cluster::settled(zones).line(quorum);
-    assert_eq!(line("-", USUAL), "no loss of n0");
+    assert_eq!(line("-", USUAL), "not the loss of n0");
     assert_eq!(line("---", USUAL), "the loss of any one node");
     assert_eq!(line("xxx", USUAL), "the loss of any one node");
     assert_eq!(line("-----", [5, 3, 3]), "the loss of any 2 nodes");
@@ -205,7 +205,7 @@ fn the_line_says_what_a_layout_survives() {
 fn the_line_counts_the_nodes_that_are_down() {
     let mut cluster = Cluster::settled("xyz");
     cluster.down.insert(node(2));
-    assert_eq!(cluster.line(USUAL), "no loss of n0 or n1");
+    assert_eq!(cluster.line(USUAL), "not the loss of n0 or n1");
     let warning = "the loss of zone x or y would leave the metadata and the table kv without a quorum: start or \
                    replace the nodes that are down";
     assert_eq!(cluster.risks(USUAL), [warning]);

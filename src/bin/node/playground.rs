@@ -308,7 +308,10 @@ async fn wait_until_ready(nodes: &mut Vec<Node>, dir: &Path, ports: Ports, plan:
         }
         if begun.elapsed() > READY_TIMEOUT {
             let (seconds, dir) = (READY_TIMEOUT.as_secs(), dir.display());
-            return Err(format!("the nodes are not serving after {seconds} s; their logs are in {dir}"));
+            let unhealthy = members().filter(|node| !is_healthy(&ports.http_of(node.number)));
+            let names: Vec<String> = unhealthy.map(|node| name(node.number)).collect();
+            let which = if names.is_empty() { String::new() } else { format!(" ({})", names.join(", ")) };
+            return Err(format!("the nodes{which} are not serving after {seconds} s; their logs are in {dir}"));
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
@@ -342,12 +345,15 @@ fn is_waiting(address: &str) -> bool {
     ask(address, "/health").is_ok_and(|answer| answer.contains("waiting to be joined"))
 }
 
+fn is_healthy(address: &str) -> bool {
+    ask(address, "/health").is_ok_and(|answer| answer.starts_with("HTTP/1.1 200"))
+}
+
 /// Whether a node is serving and sees this many members, itself included. Until then it would
 /// refuse the first write.
 fn is_ready(address: &str, members: usize) -> bool {
     let is_up = |line: &&str| line.starts_with("slipring_peer_up{") && line.ends_with(" 1");
-    let is_healthy = || ask(address, "/health").is_ok_and(|answer| answer.starts_with("HTTP/1.1 200"));
-    is_healthy() && ask(address, "/metrics").is_ok_and(|answer| answer.lines().filter(is_up).count() >= members)
+    is_healthy(address) && ask(address, "/metrics").is_ok_and(|answer| answer.lines().filter(is_up).count() >= members)
 }
 
 /// Sends a minimal HTTP GET and returns the raw response.
