@@ -29,6 +29,8 @@ impl Default for RequestLog {
 pub(super) enum Problem {
     Abandoned,
     Failed,
+    /// Some items of a batch have failed, although its status is 200.
+    PartlyFailed,
     Slow,
 }
 
@@ -96,6 +98,14 @@ pub(super) fn application_trace(traceparent: &str) -> Option<&str> {
     (is_known_form && is_id(trace, 32) && is_id(parent, 16) && is_hex(flags, 2)).then_some(trace)
 }
 
+/// Returns the root of a valid `X-Amzn-Trace-Id` header, in the form of AWS X-Ray.
+pub(super) fn amazon_trace(header: &str) -> Option<&str> {
+    let root = header.split(';').find_map(|field| field.trim().strip_prefix("Root="))?;
+    let is_hex = |text: &str, digits| text.len() == digits && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let (time, id) = root.strip_prefix("1-")?.split_once('-')?;
+    (is_hex(time, 8) && is_hex(id, 24)).then_some(root)
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
@@ -142,6 +152,17 @@ mod tests {
         ];
         for header in invalid {
             assert_eq!(application_trace(&header), None, "{header}");
+        }
+    }
+
+    #[test]
+    fn only_a_valid_root_gives_an_amazon_trace_id() {
+        let root = "1-5759e988-bd862e3fe1be46a994272793";
+        for valid in [format!("Root={root}"), format!("Self={root}0; Root={root};Sampled=1")] {
+            assert_eq!(amazon_trace(&valid), Some(root));
+        }
+        for invalid in [format!("Parent={root}"), format!("Root={root}0"), "Root=1-a secret".to_owned()] {
+            assert_eq!(amazon_trace(&invalid), None, "{invalid}");
         }
     }
 

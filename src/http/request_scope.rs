@@ -15,6 +15,7 @@ struct Scope {
     trace: TraceId,
     notes: Cell<Notes>,
     index: RefCell<Option<String>>,
+    unprocessed_reason: RefCell<Option<String>>,
 }
 
 /// The figures of a request so far.
@@ -26,11 +27,14 @@ pub(super) struct Notes {
     pub(super) scanned: Option<u64>,
     /// How many of them have passed the filter.
     pub(super) returned: Option<u64>,
+    /// How many items of its batch have failed with a server error.
+    pub(super) unprocessed: Option<u64>,
 }
 
 /// Runs `work` as the request with this trace id.
 pub(super) fn within<F: Future>(trace: TraceId, work: F) -> impl Future<Output = F::Output> {
-    SCOPE.scope(Scope { trace, notes: Cell::default(), index: RefCell::default() }, work)
+    let (index, unprocessed_reason) = Default::default();
+    SCOPE.scope(Scope { trace, notes: Cell::default(), index, unprocessed_reason }, work)
 }
 
 pub(super) fn trace() -> Option<TraceId> {
@@ -54,6 +58,18 @@ pub(super) fn note_items(scanned: u64, returned: u64) {
         *notes.scanned.get_or_insert(0) += scanned;
         *notes.returned.get_or_insert(0) += returned;
     });
+}
+
+/// Counts a failed item of a batch. Only the first one's reason is kept.
+pub(super) fn note_unprocessed(reason: &impl ToString) {
+    update(|notes| *notes.unprocessed.get_or_insert(0) += 1);
+    let _ = SCOPE.try_with(|scope| {
+        scope.unprocessed_reason.borrow_mut().get_or_insert_with(|| reason.to_string());
+    });
+}
+
+pub(super) fn unprocessed_reason() -> Option<String> {
+    SCOPE.try_with(|scope| scope.unprocessed_reason.borrow().clone()).unwrap_or_default()
 }
 
 /// Counts the time of `wait` as a wait for memory, even if the client hangs up meanwhile.

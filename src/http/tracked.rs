@@ -14,7 +14,7 @@ use tracing::{Level, event};
 
 use super::body::{self, Body};
 use super::entrance::{Answered, Entrance, LOGGED_BYTES_MAX, claimed_key, client_address};
-use super::request_log::{Problem, RequestLog, application_trace};
+use super::request_log::{Problem, RequestLog, amazon_trace, application_trace};
 use super::request_scope;
 
 /// A verbose line has this much of a body, a path or a message.
@@ -112,6 +112,7 @@ impl<'a> Tracked<'a> {
         let problem = match answered.status {
             None => Some(Problem::Abandoned),
             Some(500..) => Some(Problem::Failed),
+            Some(_) if request_scope::notes().unprocessed.is_some() => Some(Problem::PartlyFailed),
             Some(_) => is_slow.then_some(Problem::Slow),
         };
         entrance.count(answered, has_table);
@@ -122,6 +123,7 @@ impl<'a> Tracked<'a> {
             // The message of a refusal may quote values.
             let has_message = entrance.request_log.is_verbose || problem == Some(Problem::Failed);
             let message = if has_message { message() } else { None };
+            let message = message.or_else(request_scope::unprocessed_reason);
             self.log(problem, ending, took, message.as_deref(), left_out);
         }
     }
@@ -141,7 +143,9 @@ impl<'a> Tracked<'a> {
         // An unknown id may be a secret that was pasted into the wrong field.
         let key = Some(claimed_key(http)).filter(|key| !key.is_empty() && !entrance.is_from_stranger(http));
         let path = http.uri().path_and_query().map(|path| path.as_str()).filter(|path| is_verbose && *path != "/");
-        let traceparent = http.headers().get("traceparent").and_then(|value| value.to_str().ok());
+        let header = |name: &str| http.headers().get(name)?.to_str().ok();
+        let trace_id = header("traceparent").and_then(application_trace);
+        let trace_id = trace_id.or_else(|| amazon_trace(header("x-amzn-trace-id")?));
         let notes = request_scope::notes();
         macro_rules! line {
             ($level:expr, $text:literal) => {
@@ -161,9 +165,10 @@ impl<'a> Tracked<'a> {
                     waited_ms = milliseconds(notes.waited),
                     scanned = notes.scanned,
                     returned = notes.returned,
+                    unprocessed = notes.unprocessed,
                     request_bytes = self.request_bytes,
                     reply_bytes = ending.map(|ending| ending.reply_bytes),
-                    trace_id = traceparent.and_then(application_trace),
+                    trace_id,
                     left_out = (left_out > 0).then_some(left_out),
                     path = path.map(|path| cut(path, VERBOSE_BYTES_MAX)),
                     body = self.body,
@@ -174,6 +179,7 @@ impl<'a> Tracked<'a> {
         match problem {
             Some(Problem::Abandoned) => line!(Level::WARN, "a request was abandoned"),
             Some(Problem::Failed) => line!(Level::WARN, "a request has failed"),
+            Some(Problem::PartlyFailed) => line!(Level::WARN, "a request has failed in part"),
             Some(Problem::Slow) => line!(Level::WARN, "a request was slow"),
             None => line!(Level::INFO, "a request was answered"),
         }

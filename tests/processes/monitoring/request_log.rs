@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::support::cluster::{Cluster, Node, ask};
+use crate::support::cluster::{Cluster, Node, PRODUCTION_TIMEOUT, ask};
 use crate::support::dynamodb::{Connection, create_table, headers};
 use crate::support::http_client::{self, Answer};
 
@@ -64,6 +64,34 @@ fn a_line_describes_its_request_without_keys_or_values() {
         "request_bytes": scan.to_string().len(), "reply_bytes": answer.body.len(),
     });
     assert!(expected.as_object().expect("fields").iter().all(|(name, value)| line[name] == *value), "{line}");
+}
+
+#[test]
+fn a_line_has_the_root_of_an_amazon_trace() {
+    let cluster = Cluster::start_with(1, &[JSON, ("log.requests", "all")]);
+    let (node, root) = (&cluster.nodes[0], "1-5759e988-bd862e3fe1be46a994272793");
+    let answer = send(node, "ListTables", &format!("X-Amzn-Trace-Id: Root={root};Sampled=1\r\n"), &json!({}));
+    assert_eq!(line_of(node, &answer)["trace_id"], root);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_batch_that_fails_in_part_is_logged_with_the_count_and_a_reason() {
+    let mut cluster = Cluster::start_with(3, &[JSON, PRODUCTION_TIMEOUT, ("log.slow_request_ms", "0")]);
+    ask(&cluster.nodes[0], &["create", "orders", "--key", "id", "--mode", "leader", "--n", "1"]);
+    let puts = Vec::from_iter((0..25).map(|id| json!({"PutRequest": {"Item": {"id": {"S": format!("{MARK}{id}")}}}})));
+    let batch = json!({"RequestItems": {"orders": puts}});
+    let whole = send(&cluster.nodes[0], "BatchWriteItem", "", &batch);
+    assert_eq!(whole.body, r#"{"UnprocessedItems":{}}"#);
+    cluster.kill(&[2]);
+
+    let node = &cluster.nodes[0];
+    let partial = send(node, "BatchWriteItem", "", &batch);
+    let reply: Value = serde_json::from_str(&partial.body).expect("JSON");
+    let unprocessed = reply["UnprocessedItems"]["orders"].as_array().expect("unprocessed writes").len();
+    let line = line_of(node, &partial);
+    assert!(line["status"] == 200 && line["unprocessed"] == unprocessed && line["reason"].is_string(), "{line}");
+    assert!(!node.log_text().contains(&whole.headers["x-amzn-requestid"]) && !node.log_text().contains(MARK));
 }
 
 #[test]

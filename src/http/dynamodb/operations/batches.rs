@@ -16,6 +16,7 @@ use crate::http::dynamodb::json_out::JsonWriter;
 use crate::http::dynamodb::requests::{BatchGetItem, BatchWriteItem, KeysAndAttributes, WriteRequest};
 use crate::http::dynamodb::stored_item::StoredItem;
 use crate::http::large_reads::LargeRead;
+use crate::http::request_scope;
 use crate::item::expression::Projection;
 use crate::item::{Action, Key};
 
@@ -152,6 +153,7 @@ impl Store {
             join_all(attempted.iter().map(|key| self.read(&reading.table, key, reading.asked.consistent_read)))
         });
         let outcomes = join_all(reads).await;
+        note_failures(outcomes.iter().flatten());
         check_progress(outcomes.iter().flatten())?;
         let mut room = REPLY_MAX_BYTES;
         let mut found = Vec::with_capacity(readings.len());
@@ -186,6 +188,7 @@ impl Store {
             join_all(attempted.iter().map(|(request, key)| self.write_one(&writing.table, request, key, tells)))
         });
         let outcomes = join_all(writes).await;
+        note_failures(outcomes.iter().flatten());
         check_progress(outcomes.iter().flatten())?;
         let mut unprocessed: BTreeMap<&str, Vec<&WriteRequest>> = BTreeMap::new();
         let (mut costs, mut collections) = (BTreeMap::<&str, Cost>::new(), Collections::default());
@@ -267,6 +270,15 @@ fn check_distinct(keys: impl IntoIterator<Item = impl Ord>) -> Result<(), ApiErr
     match keys.into_iter().all(|key| seen.insert(key)) {
         true => Ok(()),
         false => Err(ApiError::validation("Provided list of item keys contains duplicates")),
+    }
+}
+
+/// Tells the request log of the items that would have got a server error by themselves.
+pub(super) fn note_failures<'a, T: 'a>(outcomes: impl IntoIterator<Item = &'a Result<T, ApiError>>) {
+    for outcome in outcomes {
+        if let Err(error @ ApiError::ServiceUnavailable { .. }) = outcome {
+            request_scope::note_unprocessed(error);
+        }
     }
 }
 

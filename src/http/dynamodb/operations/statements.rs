@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures_util::future::join_all;
 
 use super::access::authorize_statements;
-use super::batches::{JSON_MAX_BYTES, check_progress};
+use super::batches::{JSON_MAX_BYTES, check_progress, note_failures};
 use super::capacity::{self, Cost, Kind};
 use super::items::{Returned, Wanted, shows_item};
 use super::selects::{Rows, row};
@@ -88,6 +88,7 @@ impl Store {
             Err(error) => Err(error.clone()),
         };
         let results = join_all(singles.iter().zip(&batch.statements).map(run)).await;
+        note_failures(&results);
         // DynamoDB reports a conflict with a transaction as the result of its statement.
         let has_conflict = results.iter().any(|result| matches!(result, Err(ApiError::TransactionConflict)));
         if !has_conflict {
