@@ -179,6 +179,13 @@ groups:
         annotations:
           summary: "a trigger waits, fails, is behind or runs on no node, or its file is wrong"
           action: "slipring-admin status and slipring-admin triggers say why (docs/use/triggers.md#operating-triggers)"
+      - alert: SlipringFilesDiffer
+        expr: max by (job) (slipring_warnings{code="files_differ"}) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "the members have different triggers, so those triggers discard no record and may fall behind"
+          action: "slipring-admin status names the odd member (docs/use/triggers.md#changing-the-file)"
       - alert: SlipringTriggerGap
         expr: slipring_warnings{code="trigger_gap"} > 0
         labels: {severity: ticket}

@@ -21,11 +21,13 @@ function programPath(name = "slipring-node") {
 }
 
 /** @type {typeof import("./types").start} */
-async function start({ seed, seedVars = {}, port = 0, args = [], triggers, likeDynamoDBLocal = false } = {}) {
+async function start(options = {}) {
+  const { seed, seedVars = {}, lambdaEndpoint, port = 0, args = [], triggers, likeDynamoDBLocal = false } = options;
   const flags = ["--in-memory", "--port", String(port), "--with-parent", ...args];
   if (likeDynamoDBLocal) flags.push("--like-dynamodb-local");
   if (seed !== undefined) flags.push("--seed", seed);
   for (const [name, value] of Object.entries(seedVars)) flags.push(`--seed-var=${name}=${value}`);
+  if (lambdaEndpoint !== undefined) flags.push(`--lambda-endpoint=${lambdaEndpoint}`);
   /** @type {NodeJS.ProcessEnv} */
   const env = { SLIPRING__LOG__FILTER: "error", ...process.env };
   const file = triggers && typeof triggers === "object" ? writeTriggers(triggers) : undefined;

@@ -3,6 +3,8 @@ export interface Options {
   seed?: string;
   /** Values for the parameters and variables of the seed's templates, by their names. */
   seedVars?: Record<string, string>;
+  /** Where the stream handlers of the seed's templates are called, such as serverless-offline's Lambda port. */
+  lambdaEndpoint?: string | URL;
   /** The HTTP port. The default is a free one. */
   port?: number;
   /** Whether the node answers like DynamoDB Local where that differs from AWS. */

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, AsyncContext, Context, Handler, Recipient, ResponseFuture};
+use tokio::sync::watch;
 use tokio::time::Instant;
 use tracing::warn;
 
@@ -17,6 +18,7 @@ use super::warnings::{Observations, Refusals};
 use crate::actors::backup::blocking::Blocking;
 use crate::actors::bridge::peer_register::PeerRegister;
 use crate::actors::disk_usage::DiskUsage;
+use crate::dynamo::bulletins::Findings;
 use crate::dynamo::replicas::copies::Quorum;
 use crate::dynamo::survival::Survival;
 use crate::memory::Memory;
@@ -79,6 +81,7 @@ pub struct AdminSession {
     refusals: VecDeque<Refusals>,
     /// `node.zone`.
     zone: Option<String>,
+    findings: watch::Receiver<Arc<Findings>>,
 }
 
 impl AdminSession {
@@ -90,7 +93,13 @@ impl AdminSession {
             started: Instant::now(),
             refusals: [Refusals::default()].into(),
             zone: None,
+            findings: watch::channel(Arc::default()).1,
         }
+    }
+
+    /// Has the warnings include what the members' bulletins say.
+    pub(crate) fn with_findings(self, findings: watch::Receiver<Arc<Findings>>) -> Self {
+        Self { findings, ..self }
     }
 
     /// Sets the configured zone, and logs a warning if the cluster has recorded another one.
@@ -117,6 +126,7 @@ impl AdminSession {
         let parts = self.parts.clone();
         let usage = self.usage.clone().read();
         let zone = self.zone.clone();
+        let findings = Arc::clone(&self.findings.borrow());
         let now = self.total_refusals();
         let before = self.refusals.back().unwrap_or(&now);
         let last_minute =
@@ -135,6 +145,7 @@ impl AdminSession {
                 clocks: parts.time.errors(),
                 last_minute,
                 zone,
+                findings,
                 is_durable: parts.storage.is_durable(),
                 rolled_back: parts.register.rolled_back_peers(),
                 now_ms: parts.time.wall()(),

@@ -7,6 +7,7 @@ pub mod assembly;
 pub mod backup;
 pub mod blueprint;
 pub mod bridge;
+mod bulletin_board;
 pub mod client_load;
 pub mod client_recipients;
 pub mod cluster_time;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::health::sickness;
 use super::survival::{Outlook, changed_zone};
 use crate::calendar::{millis, utc};
+use crate::dynamo::bulletins::Findings;
 use crate::dynamo::failure_detection::lives::Double;
 use crate::dynamo::load::Balance;
 use crate::dynamo::node_id::NodeId;
@@ -13,6 +14,7 @@ use crate::dynamo::replicas::copies::Quorums;
 use crate::dynamo::ring::preference_list::replicas_of;
 use crate::dynamo::ring::topology::Phase;
 use crate::dynamo::ring::zone_numbers;
+use crate::dynamo::triggers::reach;
 use crate::dynamo::versions::wall_clocks::ClockError;
 use crate::item::TableSchema;
 use crate::messages::admin::HintsRow;
@@ -41,6 +43,7 @@ pub(super) struct Observations {
     pub(super) now_ms: u64,
     /// `node.zone`.
     pub(super) zone: Option<String>,
+    pub(super) findings: Arc<Findings>,
     pub(super) is_durable: bool,
 }
 
@@ -91,6 +94,8 @@ impl Observations {
         all.extend(coded(WarningCode::Backups, metrics.backups.warnings()));
         all.extend(coded(WarningCode::StreamStuck, metrics.streams.warning()));
         all.extend(metrics.triggers.warnings(&view.local, self.now_ms));
+        all.extend(coded(WarningCode::TriggerStuck, warnings_of_stand_ins(&view.local, &self.findings)));
+        all.extend(coded(WarningCode::FilesDiffer, self.findings.describe_differences()));
         all.extend(metrics.reads.warning());
         all.extend(metrics.process.coded_warnings());
         all.extend(metrics.security.warnings(&view.local));
@@ -132,6 +137,14 @@ fn warning_of_members(view: &View) -> Option<String> {
     let members = view.members.iter().map(|known| &known.member.id);
     let down: Vec<String> = members.filter(|node| !view.reachable.contains(node)).map(ToString::to_string).collect();
     (!down.is_empty()).then(|| format!("{} cannot be reached from here: see `nodes`", down.join(", ")))
+}
+
+fn warnings_of_stand_ins(local: &NodeId, findings: &Findings) -> impl Iterator<Item = String> {
+    findings.reaches.iter().filter_map(move |(trigger, reaches)| {
+        let runner = reach::runner(local, reaches);
+        let warning = || format!("the trigger `{trigger}` runs on {runner}, because {local} cannot reach its receiver");
+        (runner != local).then(warning)
+    })
 }
 
 fn warning_of_rollback(node: &NodeId) -> String {

@@ -17,7 +17,7 @@ use slipring::dynamo::failure_detection::swim::DetectionSpeed;
 use slipring::sim::experiment::Experiment;
 use slipring::sim::{
     Cast, Defect, Delay, Plan, Report, SimError, measure_detection, measure_sickness, measure_zones, run, run_liveness,
-    run_plan, run_with_drawn_zones, sweep_with,
+    run_plan, run_triggers, run_with_drawn_zones, sweep_with,
 };
 
 #[global_allocator]
@@ -143,6 +143,9 @@ struct Variant {
     /// Give every seed zones, and run only what concerns them
     #[arg(long, conflicts_with_all = ["defect", "streams", "operator", "liveness"])]
     zones: bool,
+    /// Run only a trigger, through edits, unequal files, restarts and outages of its receiver
+    #[arg(long, conflicts_with_all = ["defect", "streams", "operator", "liveness", "zones"])]
+    triggers: bool,
     /// Give no seed zones
     #[arg(long, conflicts_with = "zones")]
     no_zones: bool,
@@ -152,6 +155,9 @@ impl Variant {
     fn run(&self, seed: u64) -> Result<Report, SimError> {
         if self.liveness {
             return run_liveness(seed);
+        }
+        if self.triggers {
+            return run_triggers(seed);
         }
         if self.operator {
             return run_plan(seed, &Plan::of_operator(seed));

@@ -61,6 +61,7 @@ pub use rule::Rule;
 pub use secret::{SECRET_MAX_BYTES, SECRET_MIN_BYTES, Secret, SecretError};
 pub use setting::{Durability, LogFormat, LoggedRequests, Placement, ReadOrder, Setting, TlsMode};
 pub use tls_files::{TlsFileError, TlsFiles};
+pub(crate) use triggers::{Start, TRIGGER_NAME_BYTES_MAX};
 pub use triggers::{Trigger, TriggersError, parse_triggers, read_triggers};
 
 /// The declaration of one configuration key.

@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use chrono::DateTime;
 use reqwest::Url;
+use serde_json::json;
 use thiserror::Error;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
@@ -25,6 +26,7 @@ use super::load::Document;
 use super::nearest::nearest;
 use super::secret::{read_private, read_public};
 use super::setting::Setting;
+use crate::dynamo::shared_files::Digest;
 use crate::dynamo::triggers::backlog::Policy;
 use crate::dynamo::triggers::filter::Filter;
 use crate::item::TableName;
@@ -32,7 +34,7 @@ use crate::item::TableName;
 /// A larger file is assumed not to be a file of triggers.
 const FILE_BYTES_MAX: usize = 1 << 20;
 
-const NAME_BYTES_MAX: usize = 64;
+pub(crate) const TRIGGER_NAME_BYTES_MAX: usize = 64;
 
 const KEYS: [&str; 14] = [
     "table",
@@ -51,15 +53,33 @@ const KEYS: [&str; 14] = [
     "bearer_token",
 ];
 
-/// One section of the file. `Debug` shows neither its token nor its URLs.
+/// The first record that a new trigger delivers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Start {
+    Oldest,
+    /// A time in ms since the Unix epoch.
+    At(u64),
+    /// The first change after the items of the seed.
+    AfterSeed,
+}
+
+impl Start {
+    pub(crate) fn time_ms(self) -> Option<u64> {
+        match self {
+            Self::At(time_ms) => Some(time_ms),
+            Self::Oldest | Self::AfterSeed => None,
+        }
+    }
+}
+
+/// One section of the file, or one handler of a seed. `Debug` shows neither its token nor its URLs.
 #[derive(Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Trigger {
     pub(crate) name: String,
     pub(crate) table: TableName,
     pub(crate) url: Url,
-    /// The time of the first record that a new trigger delivers. `None` stands for the oldest one.
-    pub(crate) start_ms: Option<u64>,
+    pub(crate) start: Start,
     pub(crate) is_enabled: bool,
     /// A record passes if there are none, or if one matches.
     pub(crate) filters: Vec<Filter>,
@@ -68,6 +88,10 @@ pub struct Trigger {
     pub(crate) failure_url: Option<Url>,
     pub(crate) timeout: Duration,
     pub(crate) bearer_token: Option<String>,
+    /// All such triggers of a node together make one call at a time.
+    pub(crate) is_exclusive: bool,
+    /// The name under which a seed's handler is called.
+    pub(crate) function: Option<String>,
 }
 
 impl fmt::Debug for Trigger {
@@ -83,7 +107,7 @@ impl Trigger {
             name: name.to_owned(),
             table,
             url,
-            start_ms: None,
+            start: Start::Oldest,
             is_enabled: true,
             filters: Vec::new(),
             policy: Policy::default(),
@@ -91,7 +115,26 @@ impl Trigger {
             failure_url: None,
             timeout: Duration::from_secs(30),
             bearer_token: None,
+            is_exclusive: false,
+            function: None,
         }
+    }
+
+    /// Returns the name under which the cluster keeps the trigger's position.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Returns what members compare. It must not change between versions, so a new key may count
+    /// only where it is set.
+    pub(crate) fn digest(&self) -> Digest {
+        let Policy { batch_size, parallel, retries, max_age_ms, bisects } = self.policy;
+        let filters: Vec<&str> = self.filters.iter().map(Filter::text).collect();
+        let source = json!([self.table.as_str(), self.start.time_ms(), self.is_enabled, filters]);
+        let batches = json!([batch_size, parallel, retries, max_age_ms, bisects, self.has_partial_failures]);
+        let failure_url = self.failure_url.as_ref().map(Url::as_str);
+        let calls = json!([self.url.as_str(), failure_url, self.timeout.as_secs(), self.bearer_token]);
+        Digest::of(json!([source, batches, calls]).to_string().as_bytes())
     }
 
     fn has_credentials(&self) -> bool {
@@ -147,14 +190,17 @@ struct Section<'a> {
 impl Section<'_> {
     fn trigger(&self, name: &str) -> Result<Trigger, Mistake> {
         let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
-        if !is_plain || !(1..=NAME_BYTES_MAX).contains(&name.len()) {
-            return Err((self.offset, format!("a trigger's name has up to {NAME_BYTES_MAX} letters, digits, - and _")));
+        if !is_plain || !(1..=TRIGGER_NAME_BYTES_MAX).contains(&name.len()) {
+            return Err((
+                self.offset,
+                format!("a trigger's name has up to {TRIGGER_NAME_BYTES_MAX} letters, digits, - and _"),
+            ));
         }
         self.refuse_unknown_keys()?;
         let missing = |key| (self.offset, format!("[{name}] lacks the key {key}"));
         let table = self.get("table", table_name)?.ok_or_else(|| missing("table"))?;
         let mut trigger = Trigger::new(name, table, self.get("url", url)?.ok_or_else(|| missing("url"))?);
-        trigger.start_ms = self.get("start", start)?.ok_or_else(|| missing("start, which is \"oldest\" or a time"))?;
+        trigger.start = self.get("start", start)?.ok_or_else(|| missing("start, which is \"oldest\" or a time"))?;
         trigger.is_enabled = self.get("enabled", switch)?.unwrap_or(trigger.is_enabled);
         trigger.filters = self.filters()?;
         trigger.has_partial_failures = self.get("partial_failures", switch)?.unwrap_or_default();
@@ -227,15 +273,17 @@ fn url(value: &DeValue<'_>) -> Result<Url, String> {
 }
 
 /// Lambda's `LATEST` is not offered, because the changes before a node's first read would be lost.
-fn start(value: &DeValue<'_>) -> Result<Option<u64>, String> {
+fn start(value: &DeValue<'_>) -> Result<Start, String> {
     let text = match value {
-        DeValue::String(text) if text == "oldest" => return Ok(None),
+        DeValue::String(text) if text == "oldest" => return Ok(Start::Oldest),
         DeValue::String(text) => text.to_string(),
         DeValue::Datetime(time) => time.to_string(),
         _ => String::new(),
     };
     let start_ms = DateTime::parse_from_rfc3339(&text).ok().and_then(|time| time.timestamp_millis().try_into().ok());
-    start_ms.map(Some).ok_or_else(|| "\"oldest\", or a time with its zone, such as 2026-12-24T13:05:00Z".to_owned())
+    start_ms
+        .map(Start::At)
+        .ok_or_else(|| "\"oldest\", or a time with its zone, such as 2026-12-24T13:05:00Z".to_owned())
 }
 
 fn switch(value: &DeValue<'_>) -> Result<bool, String> {
@@ -265,7 +313,7 @@ mod tests {
                         max_age_s = 3\nbisect = true\npartial_failures = true\nfailure_url = 'https://b/'\n\
                         timeout_s = 4\nbearer_token = 's3cr3t'";
         let expected = Trigger {
-            start_ms: Some(1_500),
+            start: Start::At(1_500),
             is_enabled: false,
             filters: vec![Filter::parse(r#"{"eventID": ["1"]}"#).unwrap()],
             policy: Policy { batch_size: 5, parallel: 2, retries: Some(0), max_age_ms: Some(3_000), bisects: true },
@@ -278,6 +326,38 @@ mod tests {
         assert!(!format!("{expected:?}").contains("s3cr3t"));
         assert_eq!(parse(&(LEAST.replace("'oldest'", "1970-01-01T01:00:01.5+01:00") + optional)), Ok(vec![expected]));
         assert_eq!(parse("# none yet\n"), Ok(Vec::new()));
+    }
+
+    #[test]
+    fn the_digest_follows_every_key_but_not_the_layout() {
+        let digest = |text: &str| parse(text).unwrap()[0].digest();
+        let keys = [
+            "enabled = false",
+            r#"filters = ['{"eventID": ["1"]}']"#,
+            "batch_size = 5",
+            "parallel = 2",
+            "retries = 0",
+            "max_age_s = 3",
+            "bisect = true",
+            "partial_failures = true",
+            "failure_url = 'https://b/'",
+            "timeout_s = 4",
+            "bearer_token = 'x'",
+        ];
+        let mut texts = keys.map(|key| format!("{LEAST}{key}")).to_vec();
+        texts.extend(
+            [("orders", "carts"), ("s3cr3t", "b"), ("'oldest'", "2026-12-24T13:05:00Z")]
+                .map(|(from, to)| LEAST.replace(from, to)),
+        );
+        texts.push(LEAST.to_owned());
+        let digests = std::collections::BTreeSet::from_iter(texts.iter().map(|text| digest(text)));
+        assert_eq!(digests.len(), KEYS.len() + 1);
+
+        let respelt = format!("# Note\r\n{LEAST}batch_size = 100\nfilters = [' {{ \"eventID\" : [\"1\"] }} ']");
+        assert_eq!(digest(&respelt), digest(&texts[1]));
+        let hashed =
+            r#"[["orders",null,true,[]],[100,1,null,null,false,false],["http://localhost/s3cr3t",null,30,null]]"#;
+        assert_eq!(digest(LEAST), Digest::of(hashed.as_bytes()));
     }
 
     #[test]

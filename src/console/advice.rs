@@ -68,6 +68,7 @@ pub(super) fn remedies(code: WarningCode) -> Vec<Remedy> {
         | Code::OpenFiles
         | Code::LogFailing
         | Code::TriggerFile
+        | Code::FilesDiffer
         | Code::Other => return Vec::new(),
     };
     vec![remedy]

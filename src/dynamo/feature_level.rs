@@ -42,6 +42,8 @@ impl FeatureLevel {
     pub(crate) const SICK_NODES: Self = Self::TABLE_FENCES;
     /// Reads stay in their zone, and leaders follow the home zones.
     pub(crate) const ZONES: Self = Self::TABLE_FENCES;
+    /// Members exchange bulletins.
+    pub(crate) const BULLETINS: Self = Self::TABLE_FENCES;
 
     /// The level of this version.
     pub(crate) const CURRENT: Self = Self::TABLE_FENCES;

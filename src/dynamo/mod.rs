@@ -2,6 +2,7 @@
 
 pub mod anti_entropy;
 mod baselines;
+pub mod bulletins;
 pub(crate) mod census;
 pub mod failure_detection;
 pub(crate) mod fair_share;
@@ -21,6 +22,7 @@ pub mod quorum;
 pub mod record_key;
 pub mod replicas;
 pub mod ring;
+pub(crate) mod shared_files;
 pub(crate) mod streams;
 pub mod survival;
 pub mod timelines;

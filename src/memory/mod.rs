@@ -6,8 +6,8 @@
 //!                                on the node that a client asks    on the nodes that it asks
 //! ```
 //!
-//! Triggers take their pages from `replies`, after they have taken as much from a smaller pool of
-//! their own. So slow receivers cannot keep that memory from clients.
+//! The reads and the calls of triggers count as replies. Each of the two also has a smaller pool of
+//! its own, so slow receivers keep that memory neither from clients nor from other triggers' reads.
 //!
 //! Work only waits for a pool to the right of those that it holds, so pools cannot deadlock, not
 //! even across nodes. Replication, probes and the admin take no permit, because they free memory.
@@ -97,8 +97,10 @@ pub struct Pools {
     pub(crate) bodies: Pool,
     pub(crate) values: Pool,
     pub(crate) replies: Pool,
-    /// The part of `replies` that triggers hold.
-    pub(crate) triggers: Pool,
+    /// The part of `replies` that the calls of triggers hold. Its tenants are the receivers.
+    pub(crate) trigger_calls: Pool,
+    /// The part that triggers hold while they read a page.
+    pub(crate) trigger_reads: Pool,
     /// Writes that other nodes have passed on to this leader.
     pub(crate) forwarded: Pool,
     /// Records that other nodes have asked this replica for.
@@ -135,7 +137,8 @@ impl Memory {
             bodies: pool(shares.bodies, request_timeout),
             values: pool(shares.values, request_timeout / 2),
             replies: pool(shares.replies, request_timeout / 2),
-            triggers: pool(shares.replies / 4, request_timeout),
+            trigger_calls: pool(shares.replies / 4, request_timeout),
+            trigger_reads: pool(shares.replies / 4, request_timeout),
             // The deadline of a peer's request is already running.
             forwarded: pool(shares.forwarded, request_timeout / 4),
             replica_reads: pool(shares.replica_reads, request_timeout / 2),

@@ -155,6 +155,7 @@ codes! {
     ZoneRisk = "zone_risk",
     ZoneChanged = "zone_changed",
     ZoneMissing = "zone_missing",
+    FilesDiffer = "files_differ",
     #[serde(other)]
     Other = "other",
 }
@@ -182,6 +183,7 @@ impl WarningCode {
                 | Self::TriggerStuck
                 | Self::TriggerGap
                 | Self::ZoneChanged
+                | Self::FilesDiffer
         )
     }
 
@@ -196,6 +198,7 @@ impl WarningCode {
             Self::WritesLost => Some("writes may be lost"),
             Self::StreamGap => Some("a stream has lost records"),
             Self::TriggerFile | Self::TriggerStuck | Self::TriggerGap => Some("triggers need attention"),
+            Self::FilesDiffer => Some("the members' files differ"),
             _ => None,
         }
     }

@@ -8,6 +8,7 @@ pub mod admin;
 pub mod archive;
 pub mod backup;
 pub mod balancing;
+pub mod bulletins;
 pub mod client;
 pub mod cluster;
 pub mod console;

@@ -1,10 +1,15 @@
 //! Triggers, which post the records of streams to the operator's URLs.
 
+use std::sync::Arc;
+
 use actix::{Message, Recipient};
 use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
 
 use super::admin::AdminError;
+use super::bulletins::Announce;
 use super::leaders::SurveyLogs;
+use crate::dynamo::bulletins::Findings;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::triggers::checkpoint::Totals;
 use crate::item::TableId;
@@ -61,4 +66,6 @@ pub(crate) struct AwaitRecord {
 pub struct TriggerRecipients {
     pub(crate) records: Recipient<AwaitRecord>,
     pub(crate) logs: Recipient<SurveyLogs>,
+    pub(crate) announce: Recipient<Announce>,
+    pub(crate) findings: watch::Receiver<Arc<Findings>>,
 }

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use super::definition::{Definition, Members, as_request, name_after};
 use super::error::SeedError;
+use super::handlers::Handlers;
 use super::plan::{PlanError, plan, stem_of_table, table_of_items};
 use super::template::Template;
 use super::unknown::Supplied;
@@ -34,10 +35,13 @@ pub(super) struct Folder {
     pub(super) tables: Vec<SeedTable>,
     /// What the definitions ask for and will not get.
     pub(super) warnings: Vec<String>,
+    pub(super) handlers: Handlers,
     /// The index in `tables` for each NAME that a file of items may have.
     stems: BTreeMap<String, usize>,
     /// The canonical paths of the files that a `serverless.yml` includes.
     included: BTreeSet<PathBuf>,
+    /// Those that its functions include. Such a file may also define tables or hold items.
+    included_by_functions: BTreeSet<PathBuf>,
 }
 
 impl Folder {
@@ -68,14 +72,21 @@ impl Folder {
             return Err(SeedError::Definition { path: path.to_owned(), reason });
         }
         for name in item_files {
-            let at = table_of_items(&name, &folder.stems).map_err(misnamed)?;
-            folder.tables[at].items.push(regular_file(path.join(name))?);
+            match table_of_items(&name, &folder.stems) {
+                Ok(at) => folder.tables[at].items.push(regular_file(path.join(name))?),
+                Err(_) if folder.functions_include(&path.join(name)) => {}
+                Err(error) => return Err(misnamed(error)),
+            }
         }
         Ok(folder)
     }
 
     fn includes(&self, path: &Path) -> bool {
         path.canonicalize().is_ok_and(|path| self.included.contains(&path))
+    }
+
+    fn functions_include(&self, path: &Path) -> bool {
+        path.canonicalize().is_ok_and(|path| self.included_by_functions.contains(&path))
     }
 
     fn add_definitions(&mut self, path: &Path, supplied: &Supplied) -> Result<(), SeedError> {
@@ -88,14 +99,21 @@ impl Folder {
         if let Some(stem) = stem.filter(|_| document.get("Properties").is_some()) {
             document = json!({"Resources": {stem: document}});
         }
-        let template = serverless::template_of(&document, supplied, |name| self.include(&path.with_file_name(name)));
+        let read = |name: &str| include(&path.with_file_name(name), &mut self.included);
+        let template = serverless::template_of(&document, supplied, read);
         match (template.map_err(|unbounded| invalid(unbounded.to_string()))?, document, stem) {
-            (Some(template), ..) => self.add_template(path, &template, supplied)?,
+            (Some(template), document, _) => {
+                let tables = self.add_template(path, &template, supplied)?;
+                let read = |name: &str| include(&path.with_file_name(name), &mut self.included_by_functions);
+                let functions = serverless::functions_of(&document, supplied, read);
+                self.handlers.add(&template, &functions, &tables, supplied);
+            }
             (None, Value::Object(members), Some(stem)) => {
                 let mut table = as_request(members);
                 name_after(stem, &mut table);
                 self.add_table(path, table)?;
             }
+            _ if self.functions_include(path) => {}
             _ => return Err(invalid("it is neither a template with Resources nor a table in NAME.table.json".into())),
         }
         if let Some(stem) = stem.filter(|_| self.tables.len() == first + 1) {
@@ -104,27 +122,27 @@ impl Folder {
         Ok(())
     }
 
-    fn include(&mut self, path: &Path) -> Result<Option<Value>, String> {
-        if !path.exists() {
-            return Ok(None);
-        }
-        self.included.extend(path.canonicalize());
-        let document = regular_file(path.to_owned()).and_then(|path| read_document(&path));
-        document.map(Some).map_err(|error| error.to_string())
-    }
-
-    fn add_template(&mut self, path: &Path, template: &Value, supplied: &Supplied) -> Result<(), SeedError> {
+    /// Returns the name of each table by its logical id.
+    fn add_template(
+        &mut self,
+        path: &Path,
+        template: &Value,
+        supplied: &Supplied,
+    ) -> Result<BTreeMap<String, String>, SeedError> {
         let invalid = |reason| SeedError::Definition { path: path.to_owned(), reason };
         let template = Template::read(template, supplied).map_err(|unbounded| invalid(unbounded.to_string()))?;
         if !template.errors.is_empty() {
             return Err(invalid(template.errors.join("\n")));
         }
         self.warnings.extend(template.warnings.iter().map(|text| format!("{}: {text}", path.display())));
+        let mut names = BTreeMap::new();
         for (id, members) in template.tables {
-            self.stems.entry(id).or_insert(self.tables.len());
+            let at = self.tables.len();
+            self.stems.entry(id.clone()).or_insert(at);
             self.add_table(path, members)?;
+            names.insert(id, self.tables[at].name.clone());
         }
-        Ok(())
+        Ok(names)
     }
 
     fn add_table(&mut self, path: &Path, members: Members) -> Result<(), SeedError> {
@@ -137,6 +155,16 @@ impl Folder {
         self.tables.push(SeedTable { name, path: path.to_owned(), requests, items: Vec::new() });
         Ok(())
     }
+}
+
+/// Reads a file that a `serverless.yml` includes, and notes it in `included`.
+fn include(path: &Path, included: &mut BTreeSet<PathBuf>) -> Result<Option<Value>, String> {
+    if !path.exists() {
+        return Ok(None);
+    }
+    included.extend(path.canonicalize());
+    let document = regular_file(path.to_owned()).and_then(|path| read_document(&path));
+    document.map(Some).map_err(|error| error.to_string())
 }
 
 fn list(folder: &Path) -> io::Result<Vec<String>> {

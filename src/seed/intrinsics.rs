@@ -1,5 +1,7 @@
 //! Evaluates CloudFormation's intrinsic functions. A parameter has its default unless supplied.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Map, Value};
 
 use super::allowance::{Allowance, Unbounded};
@@ -9,6 +11,8 @@ use super::unknown::{MARK, Supplied, Unresolved, reasons_within, text_of};
 pub(super) struct Resolver<'a> {
     pub(super) template: &'a Value,
     pub(super) supplied: &'a Supplied,
+    /// Replaces values that only a deployment knows, unless they are supplied.
+    pub(super) stand_ins: &'a BTreeMap<String, String>,
     pub(super) allowance: &'a Allowance,
 }
 
@@ -51,6 +55,11 @@ impl Resolver<'_> {
             Some(reason) => Err(Unresolved::Unknown((*reason).to_owned())),
             None => Ok(resolved),
         }
+    }
+
+    /// Resolves every part of `value`, or says why that is impossible.
+    pub(super) fn value_of(self, value: &Value) -> Result<Value, String> {
+        self.known(value).map_err(Unresolved::into_reason)
     }
 
     pub(super) fn condition(self, name: &Value) -> Result<bool, Unresolved> {
@@ -153,8 +162,8 @@ impl Resolver<'_> {
 
     /// Returns a value that comes from AWS or from another stack.
     fn deployed(self, name: &str) -> Result<Value, Unresolved> {
-        let value = self.supplied.get(name).map(Value::from);
-        value.ok_or_else(|| Unresolved::supply(&format!("only a deployment knows {name}"), name))
+        let value = self.supplied.get(name).or_else(|| self.stand_ins.get(name).map(String::as_str));
+        value.map(Value::from).ok_or_else(|| Unresolved::supply(&format!("only a deployment knows {name}"), name))
     }
 
     fn substitute(self, text: &str, variables: &Value) -> Result<Value, Unresolved> {
@@ -202,6 +211,8 @@ fn is_function(name: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use serde_json::{Value, json};
 
     use super::Resolver;
@@ -226,7 +237,8 @@ mod tests {
 
     fn resolve(text: &str, supplied: &[(String, String)]) -> Result<Value, Unbounded> {
         let (template, supplied) = (&yaml::parse(TEMPLATE).unwrap(), &Supplied::new(supplied));
-        Resolver { template, supplied, allowance: &Allowance::default() }.resolve(&yaml::parse(text).unwrap())
+        let resolver = Resolver { template, supplied, stand_ins: &BTreeMap::new(), allowance: &Allowance::default() };
+        resolver.resolve(&yaml::parse(text).unwrap())
     }
 
     #[test]

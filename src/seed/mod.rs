@@ -8,6 +8,7 @@
 //!   unknown      what only a deployment knows, unless `--seed-var` supplies it
 //!   allowance    bounds every expansion
 //!   definition   one table ──▶ CreateTable, UpdateTimeToLive
+//!   handlers     the functions that handle streams ──▶ triggers
 //!   this file    files of items ──▶ `slipring-admin import`, over the bridge within this process
 //! ```
 //!
@@ -18,6 +19,7 @@ mod allowance;
 mod definition;
 mod error;
 mod folder;
+mod handlers;
 mod intrinsics;
 mod plan;
 mod serverless;
@@ -37,6 +39,7 @@ use crate::admin::connection::report::Report;
 use crate::admin::connection::session::Session;
 use crate::admin::exit::Exit;
 use crate::admin::import;
+use crate::config::Trigger;
 use crate::http::Health;
 use crate::http::dynamodb::{Api as _, Caller};
 use crate::http::store::Store;
@@ -45,11 +48,14 @@ use crate::wire::transport::LocalDialler;
 pub use error::SeedError;
 use error::without_options;
 use folder::{Folder, SeedTable};
+use handlers::Handlers;
+pub use handlers::{LambdaEndpoint, LambdaEndpointError, SeedTriggers, SeedTriggersError};
 use unknown::Supplied;
 
-/// The tables of a seed folder, with the paths of their items.
+/// The tables of a seed folder, with the paths of their items and the handlers of their streams.
 pub struct Seed {
     tables: Vec<SeedTable>,
+    handlers: Handlers,
     warnings: Vec<String>,
 }
 
@@ -72,14 +78,26 @@ impl Seed {
     /// Reads a folder with `values` for the parameters and variables of its templates, by name.
     pub fn read_with(folder: &Path, values: &[(String, String)]) -> Result<Self, SeedError> {
         let supplied = Supplied::new(values);
-        let Folder { tables, mut warnings, .. } = Folder::read(folder, &supplied)?;
-        warnings.extend(supplied.unused().map(|name| format!("no table depends on --seed-var {name}")));
-        Ok(Self { tables, warnings })
+        let Folder { tables, handlers, mut warnings, .. } = Folder::read(folder, &supplied)?;
+        warnings.extend(supplied.unused().map(|name| format!("no table or handler depends on --seed-var {name}")));
+        Ok(Self { tables, handlers, warnings })
     }
 
     /// Names each part of the definitions that is not applied.
     pub fn warnings(&self) -> &[String] {
         &self.warnings
+    }
+
+    /// Returns the triggers that call the stream handlers at `endpoint`. Without one, there are
+    /// only warnings, and never an error. `of_file` has the triggers of `streams.triggers_file`.
+    pub fn triggers(
+        &self,
+        endpoint: Option<&LambdaEndpoint>,
+        of_file: &[Trigger],
+    ) -> Result<SeedTriggers, SeedTriggersError> {
+        let Some(endpoint) = endpoint else { return Ok(self.handlers.uncalled(of_file)) };
+        let tables = self.tables.iter().map(|table| table.name.as_str()).collect();
+        self.handlers.called_at(endpoint, &tables, of_file)
     }
 
     /// Creates all tables and then loads their items. Stops after the first file that has an error.

@@ -1,5 +1,7 @@
 //! Finds the tables of a CloudFormation template, including those of SAM and the CDK.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Value, json};
 
 use super::allowance::{Allowance, Unbounded};
@@ -39,7 +41,7 @@ pub(super) struct Template {
 
 impl Template {
     pub(super) fn read(template: &Value, supplied: &Supplied) -> Result<Self, Unbounded> {
-        let resolver = Resolver { template, supplied, allowance: &Allowance::default() };
+        let resolver = Resolver { template, supplied, stand_ins: &BTreeMap::new(), allowance: &Allowance::default() };
         let mut found = Self::default();
         for (id, resource) in template["Resources"].as_object().into_iter().flatten() {
             match resource["Type"].as_str() {

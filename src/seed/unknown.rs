@@ -53,6 +53,14 @@ impl Unresolved {
         }
     }
 
+    /// Returns the reason, for a value whose failure need not fail the seed.
+    pub(super) fn into_reason(self) -> String {
+        match self {
+            Self::Unknown(reason) => reason,
+            Self::Unbounded(unbounded) => unbounded.to_string(),
+        }
+    }
+
     /// See [`Unbounded::blame`].
     pub(super) fn blame(self, culprit: &str) -> Self {
         match self {

@@ -12,6 +12,7 @@
 //!
 //! In place of the nemesis and these workloads, a run may have an `operator`. In its `liveness`
 //! phase, one node or link of a new cluster stays sick. A run with `zones` loses one in the end.
+//! A run of `triggers` has the faults of a deployment instead.
 //!
 //! A run has one runtime and one thread. It uses no real clock, and all of its randomness comes
 //! from the seed. So the same seed gives the same trace.
@@ -30,6 +31,7 @@ mod scene;
 mod sweep;
 #[cfg(test)]
 mod tests;
+mod triggers;
 mod workloads;
 mod world;
 mod zones;
@@ -41,6 +43,7 @@ pub use observed::{Cast, ObservedCluster, observe};
 pub use run::{Report, run, run_liveness, run_plan, run_with_drawn_zones};
 pub use scene::{Ending, Scene, Visitor, play, play_with_seed};
 pub use sweep::{sweep, sweep_with};
+pub use triggers::run_triggers;
 pub use workloads::session::Seen;
 pub use world::cluster::SimError;
 pub use world::defect::Defect;

@@ -426,7 +426,7 @@ fn compared(copies: &Copies) -> String {
     copies.iter().map(one).collect::<Vec<_>>().join("; ")
 }
 
-fn report(seed: u64, plan: &Plan, cluster: &Cluster, stage: &Stage) -> Report {
+pub(super) fn report(seed: u64, plan: &Plan, cluster: &Cluster, stage: &Stage) -> Report {
     let history = stage.history.borrow();
     let (writes, acknowledged, reads) = history.counts();
     let broken = cluster.broken().iter().map(|what| Violation { key: None, write: None, what: what.clone() });

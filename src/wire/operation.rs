@@ -317,4 +317,6 @@ operations! {
     DescribeSurvival = 180 for Admin, health::DescribeSurvival => crate::dynamo::survival::Survival, admin::AdminError;
     /// Describe the losses that the cluster would survive after the staged changes.
     DescribePlannedSurvival = 181 for Admin, health::DescribePlannedSurvival => health::PlannedSurvival, metadata::ChangeError;
+    /// Exchange the digests of files, and news for triggers.
+    ExchangeBulletins = 185 for Peer(BULLETINS), crate::messages::bulletins::ExchangeBulletins => crate::dynamo::bulletins::Bulletin, crate::messages::LinkError;
 }

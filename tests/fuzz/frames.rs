@@ -62,6 +62,7 @@ const DECODERS: &[(u16, Decode)] = decoders![
     metadata::RelayProposal,
     metadata::ProbeMetadata,
     detection::ShareVitals,
+    slipring::messages::bulletins::ExchangeBulletins,
     ring::TendMove,
     admin::DescribeStatus,
     admin::DescribeNodes,

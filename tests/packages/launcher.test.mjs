@@ -55,6 +55,24 @@ test("a trigger gets the seed's items that pass its filter, also after a reset",
   assert.deepEqual(ids, ["o-1", "o-1"]);
 });
 
+test("the handler of a template is called only with an endpoint", async (context) => {
+  const paths = [];
+  const receiver = http.createServer(async (request, response) => {
+    await json(request);
+    paths.push(request.url);
+    response.end();
+  });
+  await once(receiver.listen(0, "127.0.0.1"), "listening");
+  context.after(() => receiver.close());
+  const seed = "handlers.yml";
+  await assert.rejects((await start({ seed })).waitForTriggers(), /invoicer .* is not called/);
+  const node = await start({ seed, lambdaEndpoint: `http://127.0.0.1:${receiver.address().port}` });
+  await client(node).putItem({ TableName: "orders", Item: { id: { S: "o-1" } } });
+  await node.waitForTriggers();
+  await node.stop();
+  assert.deepEqual(paths, ["/2015-03-31/functions/shop-dev-invoicer/invocations"]);
+});
+
 test("a node takes a port and values for its seed", async () => {
   const table = "{Type: AWS::Serverless::SimpleTable, Properties: {TableName: !Ref Name}}";
   writeFileSync("template.yaml", `Resources: {Notes: ${table}}`);

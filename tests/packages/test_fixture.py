@@ -4,7 +4,9 @@ import socket
 import subprocess
 import sys
 import time
+from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
+from threading import Thread
 
 import boto3
 import pytest
@@ -74,6 +76,40 @@ def test_the_wait_for_a_trigger_says_why_it_fails():
         trigger = {"table": "orders", "url": f"http://127.0.0.1:{deaf.getsockname()[1]}", "bearer_token": "x"}
         with slipring.start("seed", triggers={"deaf": trigger}) as node, pytest.raises(RuntimeError, match="`deaf`"):
             node.wait_for_triggers(timeout=0.5)
+
+
+def test_the_wait_names_a_handler_that_is_not_called():
+    with slipring.start("handlers.yml") as node, pytest.raises(RuntimeError, match="invoicer .* is not called"):
+        node.wait_for_triggers()
+
+
+class TestWithLambdaEndpoint:
+    @pytest.fixture
+    def paths(self):
+        return []
+
+    @pytest.fixture
+    def slipring_seed(self):
+        return "handlers.yml"
+
+    @pytest.fixture
+    def slipring_lambda_endpoint(self, paths):
+        class Receiver(BaseHTTPRequestHandler):
+            def do_POST(self):
+                self.rfile.read(int(self.headers["Content-Length"]))
+                paths.append(self.path)
+                self.send_response(200)
+                self.end_headers()
+
+        with HTTPServer(("127.0.0.1", 0), Receiver) as server:
+            Thread(target=server.serve_forever).start()
+            yield f"http://127.0.0.1:{server.server_port}"
+            server.shutdown()
+
+    def test_the_handler_of_a_template_is_called(self, slipring_node, paths):
+        client(slipring_node).put_item(TableName="orders", Item={"id": {"S": "o-1"}})
+        slipring_node.wait_for_triggers()
+        assert paths == ["/2015-03-31/functions/shop-dev-invoicer/invocations"]
 
 
 def test_a_node_takes_a_port_and_values_for_its_seed(tmp_path):

@@ -68,10 +68,12 @@ def start(
     port: int = 0,
     seed_vars: Mapping[str, str] | None = None,
     like_dynamodb_local: bool = False,
+    lambda_endpoint: str | None = None,
 ) -> Iterator[Node]:
     """Runs a node until the block or this process ends. `args` are further flags, and port 0 is a free one.
 
     With `like_dynamodb_local`, the node answers like DynamoDB Local where that differs from AWS.
+    With `lambda_endpoint`, it calls the stream handlers of the seed's templates at that URL.
     """
     command = [str(program_path()), "--in-memory", "--port", str(port), "--with-parent", *args]
     if like_dynamodb_local:
@@ -79,6 +81,8 @@ def start(
     if seed is not None:
         command += ["--seed", os.fspath(seed)]
     command += [f"--seed-var={name}={value}" for name, value in (seed_vars or {}).items()]
+    if lambda_endpoint is not None:
+        command.append(f"--lambda-endpoint={lambda_endpoint}")
     environment = {"SLIPRING__LOG__FILTER": "error", **os.environ}
     with ExitStack() as stack:
         if isinstance(triggers, Mapping):

@@ -27,6 +27,12 @@ def slipring_triggers() -> Triggers | None:
 
 
 @pytest.fixture
+def slipring_lambda_endpoint() -> str | None:
+    """Where `slipring_node` calls the stream handlers of its seed. Override this fixture to name a URL."""
+    return None
+
+
+@pytest.fixture
 def slipring_like_dynamodb_local() -> bool:
     """Whether `slipring_node` answers like DynamoDB Local. Override this fixture to turn that on."""
     return False
@@ -38,6 +44,7 @@ def slipring_node(
     slipring_seed_vars: Mapping[str, str],
     slipring_triggers: Triggers | None,
     slipring_like_dynamodb_local: bool,
+    slipring_lambda_endpoint: str | None,
 ) -> Iterator[Node]:
     """An in-memory node for this test alone."""
     with start(
@@ -45,5 +52,6 @@ def slipring_node(
         triggers=slipring_triggers,
         seed_vars=slipring_seed_vars,
         like_dynamodb_local=slipring_like_dynamodb_local,
+        lambda_endpoint=slipring_lambda_endpoint,
     ) as node:
         yield node

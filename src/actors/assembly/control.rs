@@ -8,6 +8,7 @@ use std::time::Duration;
 use actix::{Actor, Addr, AsyncContext as _, Context, Recipient};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
+use tokio::sync::watch;
 
 use super::{Shard, link, start_links};
 use crate::actors::admin_session::{AdminParts, AdminSession};
@@ -17,6 +18,7 @@ use crate::actors::anti_entropy::{AntiEntropy, AntiEntropyParts};
 use crate::actors::backup::backup_manager::{BackupManager, BackupParts, BackupPeer};
 use crate::actors::blueprint::Blueprint;
 use crate::actors::bridge::links::{FollowLinks, Links};
+use crate::actors::bulletin_board::BulletinBoard;
 use crate::actors::cluster_time::ClusterTime;
 use crate::actors::disk_usage::DiskUsage;
 use crate::actors::failure_detector::{DetectorParts, FailureDetector};
@@ -47,10 +49,13 @@ use crate::actors::sequencer::sideliner::Sideliner;
 use crate::actors::shared_progress::SharedProgress;
 use crate::actors::tombstones::garbage_collector::{GarbageCollector, GarbageParts, GarbageRecipients};
 use crate::config::Durability;
+use crate::dynamo::bulletins::{Announcement, Findings};
 use crate::dynamo::failure_detection::swim::Life;
 use crate::dynamo::hints::handoff_rate::RateBounds;
 use crate::dynamo::load::work::LoadWeights;
+use crate::dynamo::shared_files::{Entries, SharedFile};
 use crate::dynamo::tombstones::collection::settling_time;
+use crate::messages::bulletins::{Announce, ExchangeBulletins};
 use crate::messages::cluster::{Subscribe, View};
 use crate::messages::console::AttachConsole;
 use crate::messages::detection::{FollowSilence, ShareVitals};
@@ -68,6 +73,8 @@ pub struct Control {
     pub(super) handoff: Addr<HintedHandoff>,
     pub(super) detector: Addr<FailureDetector>,
     pub(super) monitor: Addr<HealthMonitor>,
+    pub(super) board: Addr<BulletinBoard>,
+    pub(super) findings: watch::Receiver<Arc<Findings>>,
     pub(super) admin: Addr<AdminSession>,
     pub(super) repair: Addr<AntiEntropy>,
     pub(super) garbage: Addr<GarbageCollector>,
@@ -183,23 +190,8 @@ pub fn start_control(
     ring.do_send(Subscribe(links.clone().recipient()));
     let leaders = start_leader_tables(blueprint, view, shards, (&ring, &log), (&handoff, &repair));
     let (poller, progress) = start_poller(blueprint, view, shards, &ring, &links);
-    let admin = AdminSession::new(AdminParts {
-        memory: blueprint.memory.clone(),
-        view: ring.clone().recipient(),
-        hints: handoff.clone().recipient(),
-        lost_hints: handoff.clone().recipient(),
-        repair: repair.clone().recipient(),
-        metadata: log.clone().recipient(),
-        imbalance: load.clone().recipient(),
-        register: Arc::clone(&blueprint.connected),
-        time: Arc::clone(&blueprint.time),
-        storage: Arc::clone(&blueprint.storage),
-        aside: blueprint.aside,
-        cluster_name: blueprint.founded.identity.name.clone(),
-        cluster_uuid: blueprint.founded.identity.uuid,
-        durability: describe_durability(blueprint),
-        metrics,
-    });
+    let (board, findings) = start_bulletin_board(blueprint, view, &ring, &links);
+    let admin = admin_session(blueprint, (&ring, &log), (&handoff, &repair), &load).with_findings(findings.clone());
     Ok(Control {
         history: start_history(blueprint, view, &ring),
         jobs: JobRelay::default().start(),
@@ -208,6 +200,8 @@ pub fn start_control(
         detector,
         handoff,
         admin: admin.in_zone(blueprint.local.member.member.zone.as_deref(), view).start(),
+        board,
+        findings,
         repair,
         garbage,
         indexer,
@@ -226,10 +220,51 @@ pub fn start_control(
     })
 }
 
+fn admin_session(
+    blueprint: &Blueprint,
+    (ring, log): (&Addr<RingManager>, &Addr<MetadataLog>),
+    (handoff, repair): (&Addr<HintedHandoff>, &Addr<AntiEntropy>),
+    load: &Addr<LoadMonitor>,
+) -> AdminSession {
+    AdminSession::new(AdminParts {
+        memory: blueprint.memory.clone(),
+        view: ring.clone().recipient(),
+        hints: handoff.clone().recipient(),
+        lost_hints: handoff.clone().recipient(),
+        repair: repair.clone().recipient(),
+        metadata: log.clone().recipient(),
+        imbalance: load.clone().recipient(),
+        register: Arc::clone(&blueprint.connected),
+        time: Arc::clone(&blueprint.time),
+        storage: Arc::clone(&blueprint.storage),
+        aside: blueprint.aside,
+        cluster_name: blueprint.founded.identity.name.clone(),
+        cluster_uuid: blueprint.founded.identity.uuid,
+        durability: describe_durability(blueprint),
+        metrics: blueprint.metrics.clone(),
+    })
+}
+
 fn start_history(blueprint: &Blueprint, view: &Arc<View>, ring: &Addr<RingManager>) -> Addr<HistoryRecorder> {
     let recorder = HistoryRecorder::new(blueprint, view).start();
     ring.do_send(Subscribe(recorder.clone().recipient()));
     recorder
+}
+
+fn start_bulletin_board(
+    blueprint: &Blueprint,
+    view: &Arc<View>,
+    ring: &Addr<RingManager>,
+    links: &Addr<Links>,
+) -> (Addr<BulletinBoard>, watch::Receiver<Arc<Findings>>) {
+    let (publisher, findings) = watch::channel(Arc::default());
+    let board = BulletinBoard::new(Arc::clone(view), blueprint.replica.epoch, publisher).start();
+    links.do_send(FollowLinks::new(board.clone().recipient(), link::<ExchangeBulletins>));
+    ring.do_send(Subscribe(board.clone().recipient()));
+    if blueprint.config.streams.triggers_file.is_none() {
+        board.do_send(Announce(Announcement::File(SharedFile::Triggers, Entries::new())));
+    }
+    (board, findings)
 }
 
 fn start_health_monitor(

@@ -20,6 +20,7 @@ use crate::messages::backup::{
     ReleaseHeld, ResumeWrites, ShareBackupFolder, StartBackupTask,
 };
 use crate::messages::balancing::Rebalance;
+use crate::messages::bulletins::ExchangeBulletins;
 use crate::messages::client::{Delete, DescribeTables, Get, ListTables, Put, Query, Scan, Where};
 use crate::messages::console::ReadJob;
 use crate::messages::counts::{CountItems, ReadCounts};
@@ -78,6 +79,7 @@ pub(super) fn routes(
         .each::<CountItems>(counter.clone())
         .from_sender::<Gossip>(detector.clone(), |gossip| &gossip.0.from)
         .from_sender::<ShareVitals>(control.monitor.clone(), |share| &share.from)
+        .from_sender::<ExchangeBulletins>(control.board.clone(), |exchange| &exchange.from)
         .each::<DescribeSickness>(control.monitor.clone())
         .from_sender::<StepLog>(log.clone(), |step| &step.from)
         .from_sender::<EnrolLog>(log.clone(), |enrol| &enrol.from)

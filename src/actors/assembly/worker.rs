@@ -189,7 +189,7 @@ fn attach_logs(
     links: &Addr<Links>,
 ) -> TriggerRecipients {
     let (shard, sequencer) = (&foundation.shards[worker], &foundation.sequencers[worker]);
-    let Control { log, repair, .. } = &foundation.control;
+    let Control { log, repair, board, findings, .. } = &foundation.control;
     let logs = AttachLeader {
         turns: shard.clone().recipient(),
         read: shard.clone().recipient(),
@@ -209,7 +209,12 @@ fn attach_logs(
     links.do_send(FollowLinks::new(shard.clone().recipient(), link::<StepPartitionLog>));
     foundation.control.ring.do_send(Subscribe(shard.clone().recipient()));
     sequencer.do_send(logs);
-    TriggerRecipients { records: streams.recipient(), logs: shard.clone().recipient() }
+    TriggerRecipients {
+        records: streams.recipient(),
+        logs: shard.clone().recipient(),
+        announce: board.clone().recipient(),
+        findings: findings.clone(),
+    }
 }
 
 fn start_stream_writer(
@@ -223,6 +228,7 @@ fn start_stream_writer(
         logs,
         query: coordinator.clone().recipient(),
         change_tables: control.log.clone().recipient(),
+        announce: control.board.clone().recipient(),
         retention: Retention { max_age_ms: settings.retention_s.saturating_mul(1_000), max_bytes: settings.max_bytes },
         lifetime_ms: (settings.shard_lifetime_s > 0).then(|| settings.shard_lifetime_s.saturating_mul(1_000)),
         request_timeout: blueprint.request_timeout(),

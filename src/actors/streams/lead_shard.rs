@@ -4,6 +4,7 @@
 //! It makes one write at a time, under the ballot with which it loaded the shard. After any
 //! failure it loads the shard again.
 
+use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -23,6 +24,7 @@ use crate::dynamo::streams::retention::Retention;
 use crate::dynamo::streams::shard::Shard;
 use crate::dynamo::versions::siblings::Change;
 use crate::dynamo::versions::version::VersionVector;
+use crate::messages::bulletins::Announce;
 use crate::messages::client::Query;
 use crate::messages::cluster::WallClock;
 use crate::messages::leaders::{LeadError, LeaderRead, ProposeWrite, ReadAsLeader};
@@ -44,6 +46,7 @@ pub(crate) struct ShardContext {
     pub(crate) logs: AttachLeader,
     pub(crate) query: Recipient<Query>,
     pub(crate) change_tables: Recipient<ChangeTables>,
+    pub(crate) announce: Recipient<Announce>,
     /// How much a whole stream keeps.
     pub(crate) retention: Retention,
     /// How long a period stays open, if periods close.
@@ -68,11 +71,13 @@ pub(super) enum Job {
 struct Lost;
 
 /// Leads a shard until the sender of `jobs` is dropped. `on_end` is called once it has ended.
+/// `next_number` is kept at the number after its last record.
 pub(super) async fn lead_shard(
     cx: Rc<ShardContext>,
     stored: StoredShard,
     shards: u16,
     mut jobs: UnboundedReceiver<Job>,
+    next_number: &Cell<Option<u64>>,
     on_end: impl Fn(),
 ) {
     let retention = Retention { max_bytes: cx.retention.max_bytes / u64::from(shards), ..cx.retention };
@@ -85,6 +90,9 @@ pub(super) async fn lead_shard(
             None => append(Leading::begin(&cx, &stored, retention).await.ok(), &batch).await,
             appended => appended,
         };
+        if let Some(leading) = &leading {
+            next_number.set(Some(leading.shard.head().next));
+        }
         let division = batch.iter().find_map(|job| if let Job::Tick(division) = job { Some(*division) } else { None });
         let ticks = is_trimming || division.is_some();
         let ends = batch.iter().any(|job| matches!(job, Job::End));

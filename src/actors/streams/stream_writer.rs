@@ -21,6 +21,7 @@ use super::lead_shard::{Job, lead_shard};
 use super::stored_shard::StoredShard;
 use crate::actors::coordinator::coordination::ask;
 use crate::actors::sequencer::pass_on_modify::next_hop;
+use crate::dynamo::bulletins::{Announcement, ShardEnd};
 use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::leaders::log::LogId;
 use crate::dynamo::node_id::NodeId;
@@ -28,6 +29,7 @@ use crate::dynamo::ring::PartitionId;
 use crate::dynamo::streams::periods::Division;
 use crate::dynamo::streams::shard::shard_fed_by;
 use crate::item::{TableId, TableSchema};
+use crate::messages::bulletins::Announce;
 use crate::messages::cluster::{LinksChanged, View, ViewChanged};
 use crate::messages::streams::{DrainFeed, FeedError, FeedShard};
 use crate::messages::together::{Answers, Together};
@@ -68,6 +70,8 @@ pub(crate) struct StreamWriter {
 struct Led {
     jobs: UnboundedSender<Job>,
     ending: Rc<Cell<Ending>>,
+    /// The number after its last record, once it is loaded.
+    next_number: Rc<Cell<Option<u64>>>,
     task: JoinHandle<()>,
 }
 
@@ -106,6 +110,12 @@ impl StreamWriter {
                 }
             }
         }
+        // A trigger can no longer read whether it has missed the last records of a deleted stream.
+        for (&(stream, shard), led) in before.iter().filter(|((stream, _), _)| view.stream(*stream).is_none()) {
+            if let Some(end) = led.next_number.get() {
+                self.cx.announce.do_send(Announce(Announcement::ShardEnd(ShardEnd { stream, shard, end })));
+            }
+        }
         self.deposed.retain(|_, task| !task.is_finished());
         self.deposed.extend(before.into_iter().map(|(id, led)| (id, led.task)));
     }
@@ -113,15 +123,17 @@ impl StreamWriter {
     fn lead(&mut self, stored: StoredShard, shards: u16) -> Led {
         let ((jobs, received), ending) = (unbounded_channel(), Rc::new(Cell::new(Ending::Open)));
         let (cx, ended) = (Rc::clone(&self.cx), Rc::clone(&ending));
+        let next_number = Rc::new(Cell::new(None));
+        let noted_number = Rc::clone(&next_number);
         let predecessor = self.deposed.remove(&(stored.stream(), stored.number));
         let task = spawn_boxed(async move {
             // The ballot does not tell two tasks of one node apart.
             if let Some(predecessor) = predecessor {
                 let _ = predecessor.await;
             }
-            lead_shard(cx, stored, shards, received, move || ended.set(Ending::Ended)).await;
+            lead_shard(cx, stored, shards, received, &noted_number, move || ended.set(Ending::Ended)).await;
         });
-        Led { jobs, ending, task }
+        Led { jobs, ending, next_number, task }
     }
 
     fn deliver(&self, feed: FeedShard, answers: &Answers<Result<(), FeedError>>, at: usize) {
@@ -279,6 +291,7 @@ mod tests {
             logs: AttachLeader { read: log.start().recipient(), propose, count, turns: other.clone().recipient() },
             query: other.clone().recipient(),
             change_tables: other.clone().recipient(),
+            announce: other.clone().recipient(),
             retention: Retention { max_age_ms: u64::MAX, max_bytes: u64::MAX },
             lifetime_ms: None,
             request_timeout: Duration::from_secs(5),

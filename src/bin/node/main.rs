@@ -30,7 +30,7 @@ use clap::{CommandFactory as _, Parser, Subcommand};
 use slipring::config::{Config, ConfigError, StandIn, environment, ignored};
 use slipring::console::simulator;
 use slipring::metrics::Metrics;
-use slipring::seed::Seed;
+use slipring::seed::{LambdaEndpoint, Seed, SeedTriggers};
 
 use certificates::Certificates;
 use dynamodb_local::LocalFlags;
@@ -68,6 +68,11 @@ struct Arguments {
     /// env:TABLE=orders. Repeat it for each value.
     #[arg(long, value_name = "NAME=VALUE", requires = "seed", value_parser = name_and_value)]
     seed_var: Vec<(String, String)>,
+    /// With --seed: call the stream handlers of its templates at this URL, such as that of
+    /// `sam local start-lambda` or serverless-offline.
+    // clap's own error would quote a URL with its password.
+    #[arg(long, value_name = "URL")]
+    lambda_endpoint: Option<String>,
     /// With --in-memory: keep a separate database for each access key and region.
     #[arg(long, requires = "in_memory")]
     separate_databases: bool,
@@ -110,6 +115,13 @@ impl Arguments {
     /// Explains why these arguments do not go together, if they do not.
     fn conflict(&self) -> Option<&'static str> {
         match self {
+            Self { lambda_endpoint: Some(_), command: Some(_), .. } => {
+                Some("--lambda-endpoint is for a single node, not a playground")
+            }
+            Self { lambda_endpoint: Some(_), seed: None, .. } => Some(
+                "--lambda-endpoint needs --seed, because it calls the stream handlers of the seed's templates. \
+                 Without a template, define triggers in streams.triggers_file",
+            ),
             Self { seed: Some(_), in_memory: false, .. } => Some(
                 "--seed needs --in-memory, because a restart would load the seed over newer data. \
                  Load a durable node with `slipring-admin import`",
@@ -171,6 +183,23 @@ impl Arguments {
         self.separate_databases || self.local.as_ref().is_some_and(|local| !local.shared_db)
     }
 
+    /// Reads the seed, if there is one, and prints its warnings.
+    fn read_seed(&self, config: &Config) -> Result<(Option<Seed>, SeedTriggers), String> {
+        let Some(folder) = &self.seed else { return Ok((None, SeedTriggers::default())) };
+        let endpoint = self.lambda_endpoint.as_deref().map(str::parse::<LambdaEndpoint>);
+        let endpoint = endpoint.transpose().map_err(|error| format!("--lambda-endpoint: {error}"))?;
+        let seed = Seed::read_with(folder, &self.seed_var).map_err(|error| format!("--seed: {error}"))?;
+        warn_of_seed(seed.warnings());
+        let of_file = config.triggers().map_err(|error| format!("streams.triggers_file cannot be used: {error}"))?;
+        let triggers = seed.triggers(endpoint.as_ref(), &of_file);
+        let mut triggers = triggers.map_err(|error| format!("--lambda-endpoint: {error}"))?;
+        // Otherwise these go to the log, so that a suite which wants only the tables can hide them.
+        if self.check || endpoint.is_some() {
+            warn_of_seed(&std::mem::take(&mut triggers.warnings));
+        }
+        Ok((Some(seed), triggers))
+    }
+
     fn load_config(&self) -> Result<Config, ConfigError> {
         let mut env = environment();
         if self.like_dynamodb_local {
@@ -229,17 +258,13 @@ fn main() -> ExitCode {
     for warning in ignored::settings(&config, arguments.in_memory) {
         complain(&format!("slipring-node: warning: {warning}"));
     }
-    let seed = arguments.seed.as_deref().map(|folder| Seed::read_with(folder, &arguments.seed_var));
-    let seed = match seed.transpose() {
-        Ok(seed) => seed,
-        Err(error) => {
-            complain(&format!("slipring-node: --seed: {error}"));
+    let (seed, seed_triggers) = match arguments.read_seed(&config) {
+        Ok(read) => read,
+        Err(problem) => {
+            complain(&format!("slipring-node: {problem}"));
             return ExitCode::from(USAGE);
         }
     };
-    for warning in seed.iter().flat_map(Seed::warnings) {
-        complain(&format!("slipring-node: warning: --seed: {warning}"));
-    }
     if arguments.check {
         return check(&config);
     }
@@ -254,7 +279,11 @@ fn main() -> ExitCode {
             };
         }
     };
-    if arguments.in_memory && arguments.separates_databases() && config.streams.triggers_file.is_some() {
+    for warning in &seed_triggers.warnings {
+        tracing::warn!("{warning}");
+    }
+    let has_triggers = config.streams.triggers_file.is_some() || arguments.lambda_endpoint.is_some();
+    if arguments.in_memory && arguments.separates_databases() && has_triggers {
         tracing::warn!("triggers see only the database of the first access key and region");
     }
     if cfg!(not(target_os = "linux")) && !arguments.in_memory {
@@ -269,6 +298,7 @@ fn main() -> ExitCode {
         is_verbose: arguments.verbose,
         is_restored: arguments.restored,
         seed,
+        seed_triggers,
         in_playground: arguments.in_playground,
     };
     match process::run(config, metrics, options) {
@@ -277,6 +307,12 @@ fn main() -> ExitCode {
             tracing::error!("{error}");
             ExitCode::from(error.exit_code())
         }
+    }
+}
+
+fn warn_of_seed(warnings: &[String]) {
+    for warning in warnings {
+        complain(&format!("slipring-node: warning: --seed: {warning}"));
     }
 }
 

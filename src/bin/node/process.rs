@@ -37,7 +37,7 @@ use slipring::dynamo::ring::Member;
 use slipring::dynamo::versions::version::ReplicaId;
 use slipring::http::census::Census;
 use slipring::http::store::Store;
-use slipring::http::triggers::{TriggerParts, TriggerRunner, Triggers};
+use slipring::http::triggers::TriggerParts;
 use slipring::http::{self, Admission, Database, DatabaseOrder, Health, Hosts, Origins, RequestLog, Testing, Worker};
 use slipring::memory::Memory;
 use slipring::messages::cluster::{FoundedCluster, MemberAddress, TakeLeave, View};
@@ -48,7 +48,7 @@ use slipring::messages::lives::RunsTwice;
 use slipring::messages::metadata::CatchUp;
 use slipring::messages::triggers::TriggerRecipients;
 use slipring::metrics::Metrics;
-use slipring::seed::{Seed, SeedError, SeedTarget};
+use slipring::seed::{Seed, SeedError, SeedTarget, SeedTriggers};
 use slipring::storage::{
     ClaimedDirectory, CommitterSource, DataDirectory, EngineOpenError, EngineOptions, FjallStorage, GroupCommit,
     OpenError, ReadError, ReaderPool, Readers, StateFile, StateFileError, Storage, VolatileStorage,
@@ -71,7 +71,8 @@ use super::peers::Peers;
 use super::sizing;
 use super::stop::{Connections, StopSignals};
 use super::transport::Transport;
-use crate::{recovery, triggers_file};
+use super::triggers_file::{self, LoadedTriggers};
+use crate::recovery;
 
 /// How often the node checks for a failed sync.
 const FAILURE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -159,17 +160,18 @@ pub struct Options {
     pub is_verbose: bool,
     pub is_restored: bool,
     pub seed: Option<Seed>,
+    pub seed_triggers: SeedTriggers,
     pub in_playground: bool,
 }
 
 /// Runs a node until it is told to stop.
-pub fn run(mut config: Config, metrics: Metrics, options: Options) -> Result<(), StartError> {
+pub fn run(mut config: Config, metrics: Metrics, mut options: Options) -> Result<(), StartError> {
     metrics.backups.interval.set(config.backup.interval_s);
     sizing::fit(&mut config);
     let files = divide_files(&mut config, &metrics);
     let (keys, follow_keys) = KeyFiles::load(&config, &metrics)?;
     std::thread::Builder::new().name("key files".to_owned()).spawn(follow_keys)?;
-    let (triggers, trigger_runner) = load_triggers(&config, &metrics)?.unzip();
+    let triggers = load_triggers(&config, std::mem::take(&mut options.seed_triggers), &metrics)?;
     let certificates = Certificates::load(&config)?;
     let transport = Transport::new(&config, certificates.as_ref().map(Certificates::current), &metrics);
     certificates.map(|certificates| certificates.keep_renewing(metrics.clone())).transpose()?;
@@ -191,7 +193,6 @@ pub fn run(mut config: Config, metrics: Metrics, options: Options) -> Result<(),
         memory: memory_of(&config, config.node.workers),
         keys,
         triggers,
-        trigger_runner,
         config: Arc::new(config),
         local,
         founded,
@@ -210,13 +211,12 @@ pub fn run(mut config: Config, metrics: Metrics, options: Options) -> Result<(),
     system.block_on(node.live(bridge, http))
 }
 
-fn load_triggers(config: &Config, metrics: &Metrics) -> Result<Option<(Triggers, TriggerRunner)>, StartError> {
-    if config.streams.triggers_file.is_none() {
-        return Ok(None);
+fn load_triggers(config: &Config, of_seed: SeedTriggers, metrics: &Metrics) -> Result<LoadedTriggers, StartError> {
+    let (triggers, follow) = triggers_file::load(config, of_seed, metrics)?;
+    if let Some(follow) = follow {
+        std::thread::Builder::new().name("triggers file".to_owned()).spawn(follow)?;
     }
-    let (triggers, runner, follow) = triggers_file::load(config, metrics)?;
-    std::thread::Builder::new().name("triggers file".to_owned()).spawn(follow)?;
-    Ok(Some((triggers, runner)))
+    Ok(triggers)
 }
 
 /// Where a node keeps its data, and what it has found there.
@@ -317,9 +317,7 @@ async fn refresh_health(reporter: Recipient<DescribeHealth>) {
 struct Opened {
     memory: Memory,
     keys: KeyFiles,
-    /// `None` without a file of triggers.
-    triggers: Option<Triggers>,
-    trigger_runner: Option<TriggerRunner>,
+    triggers: LoadedTriggers,
     config: Arc<Config>,
     local: LocalIdentity,
     /// The cluster that the data directory already belongs to, if any.
@@ -386,21 +384,16 @@ impl Opened {
                 () = signals.next() => return Ok(()),
                 loaded = seed.load(SeedTarget { stores: &stores, bridge, secret, health: &health }) => loaded?,
             }
-            gate.send_replace(true);
         }
+        // No client may write before this, or a trigger that starts after the seed would miss it.
+        self.start_triggers(&stores, for_triggers, &blueprint).await?;
+        gate.send_replace(true);
         if let Some((testing, orders)) = testing {
             testing.set_main_database(Database::new(stores.clone(), dialler));
             let factory = DatabaseFactory::new(blueprint.clone(), self.options.seed.take());
             actix_rt::spawn(factory.serve(orders));
         }
         handles.iter().zip(&stores).for_each(|(worker, store)| worker.door.open(store.clone()));
-        if let Some(runner) = self.trigger_runner.take() {
-            runner.start(TriggerParts::new(
-                stores.into_iter().zip(for_triggers).collect(),
-                &blueprint,
-                rng().random(),
-            ))?;
-        }
         if let Some(console) = console {
             console.use_clock(Arc::clone(&blueprint.wall));
             console.attach_to(&job_relay);
@@ -409,7 +402,7 @@ impl Opened {
         let (node, uuid) = (&blueprint.local.member.member.id, blueprint.founded.identity.uuid);
         info!(%node, cluster = blueprint.founded.identity.name, %uuid, bridge = %self.config.bridge.listen, http = %self.config.http.listen, "ready");
         self.announce();
-        let triggers = self.triggers.take();
+        let triggers = self.triggers.handle.take();
         let open_connections = Connections { health, http: server, bridge: listeners, hand_over, triggers, metrics };
         let stopped = serve_until_stopped(open_connections, &self.config.limits, signals, ended);
         tokio::select! {
@@ -419,6 +412,22 @@ impl Opened {
             outcome = stopped => outcome?,
         }
         recovery::close_disk(&blueprint).await;
+        Ok(())
+    }
+
+    /// Returns once each trigger knows where it starts.
+    async fn start_triggers(
+        &mut self,
+        stores: &[Store],
+        recipients: Vec<TriggerRecipients>,
+        blueprint: &Blueprint,
+    ) -> Result<(), StartError> {
+        let (Some(runner), Some(triggers)) = (self.triggers.runner.take(), &self.triggers.handle) else {
+            return Ok(());
+        };
+        let workers = stores.iter().cloned().zip(recipients).collect();
+        runner.start(TriggerParts::new(workers, blueprint, rng().random()))?;
+        triggers.resume().await;
         Ok(())
     }
 
@@ -469,7 +478,8 @@ impl Opened {
     fn testing(&self) -> Option<(Testing, mpsc::UnboundedReceiver<DatabaseOrder>)> {
         let new = || Testing::new(self.options.separates_databases, &self.metrics);
         let (testing, orders) = self.options.in_memory.then(new)?;
-        Some((testing.with_triggers(self.triggers.clone()), orders))
+        let testing = testing.with_triggers(self.triggers.handle.clone());
+        Some((testing.with_uncalled_handler(self.triggers.uncalled.clone()), orders))
     }
 
     fn admission(&self, console: Option<&Console>, testing: Option<&Testing>) -> Admission {

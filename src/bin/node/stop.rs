@@ -149,7 +149,7 @@ impl Connections {
     /// A handler may call this node, so its call ends before the HTTP port closes.
     async fn stop_triggers(&self) {
         if let Some(triggers) = &self.triggers {
-            // The next owner repeats a call that outlasts this timeout.
+            // The next owner repeats a call that outlasts this, once its `timeout_s` is over.
             let _ = timeout(TRIGGER_GRACE, triggers.stop()).await;
         }
     }

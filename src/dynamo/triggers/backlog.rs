@@ -29,9 +29,16 @@ impl Default for Policy {
 }
 
 impl Policy {
-    /// Returns how many records are read at once.
+    /// Returns how many records are delivered between two checkpoints.
     pub(crate) fn page_records(&self) -> u32 {
         PAGE_RECORDS_MAX.min(self.batch_size * self.parallel)
+    }
+
+    /// Returns how many records to read for the next page, if the filters pass as many as they
+    /// have of the last one.
+    pub(crate) fn records_to_read(&self, examined: usize, passed: usize) -> u32 {
+        let needed = (self.page_records() as usize * examined).checked_div(passed).unwrap_or(usize::MAX);
+        u32::try_from(needed).unwrap_or(u32::MAX).clamp(self.page_records(), PAGE_RECORDS_MAX)
     }
 }
 
@@ -55,7 +62,7 @@ pub(crate) struct Backlog {
 
 impl Backlog {
     pub(crate) fn new(records: impl IntoIterator<Item = Pending>, end: u64, policy: Policy) -> Self {
-        let mut lanes = Vec::from_iter((0..policy.parallel).map(|_| Lane { batches: VecDeque::new(), policy }));
+        let mut lanes = Vec::from_iter((0..policy.parallel).map(|_| Lane::new(policy)));
         for record in records {
             lanes[(record.key_hash % u64::from(policy.parallel)) as usize].push(record);
         }
@@ -79,12 +86,27 @@ impl Backlog {
     pub(crate) fn place(&self) -> u64 {
         self.oldest().map_or(self.end, |record| record.number)
     }
+
+    /// Whether the lanes must take turns. A crash may break the calls of all lanes, and only the
+    /// one that has caused it should lose a retry.
+    pub(crate) fn suspects_crash(&self) -> bool {
+        self.lanes.iter().any(|lane| lane.suspicion != Suspicion::None && !lane.batches.is_empty())
+    }
+
+    /// Returns the next time at which a record becomes too old. A pause must end then, or the
+    /// records behind that one would grow too old without a call.
+    pub(crate) fn next_expiry_ms(&self, now_ms: u64) -> Option<u64> {
+        let expiry_of = |lane: &Lane| Some(lane.batch().first()?.at_ms + lane.policy.max_age_ms? + 1);
+        self.lanes.iter().filter_map(expiry_of).filter(|expiry_ms| *expiry_ms > now_ms).min()
+    }
 }
 
 /// What happens next to the first batch of a lane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Step {
     Call,
+    /// A call without records, which shows whether a server answers at all.
+    Probe,
     /// The text is Lambda's name for the reason.
     GiveUp(&'static str),
 }
@@ -94,6 +116,19 @@ pub(crate) enum Step {
 pub(crate) struct Lane {
     batches: VecDeque<Batch>,
     policy: Policy,
+    suspicion: Suspicion,
+    /// While this is unset, the lane repeats its batches whatever the policy says.
+    pub(crate) may_give_up: bool,
+}
+
+/// Whether the lane's calls may be crashing the handler.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Suspicion {
+    None,
+    /// A call has ended without the handler's answer.
+    Raised,
+    /// A probe has just been answered, so the records are to blame if the next call is not.
+    Probed,
 }
 
 #[derive(Debug, Default)]
@@ -103,6 +138,10 @@ struct Batch {
 }
 
 impl Lane {
+    fn new(policy: Policy) -> Self {
+        Self { batches: VecDeque::new(), policy, suspicion: Suspicion::None, may_give_up: true }
+    }
+
     fn push(&mut self, record: Pending) {
         let has_room = |batch: &&mut Batch| {
             let bytes: usize = batch.records.iter().map(|record| record.bytes).sum();
@@ -125,19 +164,35 @@ impl Lane {
             self.policy.max_age_ms.is_some_and(|max_age_ms| now_ms.saturating_sub(record.at_ms) > max_age_ms)
         };
         let too_old = self.batches.front()?.records.iter().take_while(is_too_old).count();
-        if too_old > 0 {
+        if too_old > 0 && self.may_give_up {
             self.split(too_old);
             return Some(Step::GiveUp("RecordAgeExceeded"));
         }
-        Some(if self.is_exhausted() { Step::GiveUp("RetryAttemptsExhausted") } else { Step::Call })
+        if self.is_exhausted() {
+            return Some(Step::GiveUp("RetryAttemptsExhausted"));
+        }
+        Some(if self.suspicion == Suspicion::Raised { Step::Probe } else { Step::Call })
+    }
+
+    /// Ends a [`Step::Probe`] that was answered.
+    pub(crate) fn probed(&mut self) {
+        self.suspicion = Suspicion::Probed;
     }
 
     /// Takes the verdict on a [`Step::Call`]. Returns whether the next step needs no pause.
     pub(crate) fn settle(&mut self, verdict: &Verdict) -> bool {
+        let was_probed = self.suspicion == Suspicion::Probed;
+        let is_unanswered = matches!(verdict, Verdict::BrokenOff(_) | Verdict::GatewayTimeout);
+        self.suspicion = if is_unanswered { Suspicion::Raised } else { Suspicion::None };
         let accepted = match verdict {
             Verdict::Accepted => return self.batches.pop_front().is_some(),
-            Verdict::NotReached(_) => return false,
             Verdict::Failed { accepted, .. } => *accepted,
+            Verdict::TooLarge if self.batch().len() > 1 => return self.halve(),
+            Verdict::TooLarge => 0,
+            Verdict::BrokenOff(_) | Verdict::GatewayTimeout if was_probed => 0,
+            Verdict::BrokenOff(_) | Verdict::GatewayTimeout | Verdict::NotReached(_) | Verdict::NoConnection(_) => {
+                return false;
+            }
         };
         let batch = self.batches.front_mut().expect("a call has a batch");
         assert!(accepted < batch.records.len(), "a failed batch has a failed record");
@@ -145,10 +200,8 @@ impl Lane {
             // The earlier failures were those of other records.
             *batch = Batch { records: batch.records.split_off(accepted), failures: 0 };
         }
-        let records = batch.records.len();
-        if self.policy.bisects && records > 1 {
-            self.split(records / 2);
-            return true;
+        if self.policy.bisects && batch.records.len() > 1 {
+            return self.halve();
         }
         batch.failures = batch.failures.saturating_add(1);
         self.is_exhausted()
@@ -159,8 +212,16 @@ impl Lane {
         self.batches.pop_front();
     }
 
+    /// Splits the first batch. Returns `false` if it has only one record.
+    pub(crate) fn halve(&mut self) -> bool {
+        let records = self.batch().len();
+        self.split((records / 2).max(1));
+        records > 1
+    }
+
     fn is_exhausted(&self) -> bool {
-        self.batches.front().zip(self.policy.retries).is_some_and(|(batch, retries)| batch.failures > retries)
+        let retries = self.policy.retries.filter(|_| self.may_give_up);
+        self.batches.front().zip(retries).is_some_and(|(batch, retries)| batch.failures > retries)
     }
 
     /// Leaves only this many records in the first batch.
@@ -213,6 +274,53 @@ mod tests {
     }
 
     #[test]
+    fn a_pause_ends_when_the_oldest_record_expires() {
+        let backlog = Backlog::new((5..8).map(record), 8, Policy { max_age_ms: Some(10), ..Policy::default() });
+        assert_eq!([backlog.next_expiry_ms(9), backlog.next_expiry_ms(16)], [Some(16), None]);
+    }
+
+    #[test]
+    fn a_broken_call_uses_up_a_retry_only_after_an_answered_probe() {
+        for unanswered in [Verdict::BrokenOff(String::new()), Verdict::GatewayTimeout] {
+            let mut lane = lane(3, Policy { retries: Some(0), ..Policy::default() });
+            assert!(!lane.settle(&unanswered));
+            assert_eq!(lane.next_step(0), Some(Step::Probe));
+            lane.probed();
+            assert_eq!(lane.next_step(0), Some(Step::Call));
+            assert!(lane.settle(&unanswered));
+            assert_eq!(lane.next_step(0), Some(Step::GiveUp("RetryAttemptsExhausted")));
+        }
+    }
+
+    #[test]
+    fn a_call_that_is_too_large_is_halved_until_one_record_is_left() {
+        let mut lane = lane(4, Policy { retries: Some(0), ..Policy::default() });
+        for rest in [vec![0, 1], vec![0]] {
+            assert!(lane.settle(&Verdict::TooLarge));
+            assert_eq!((lane.next_step(0), numbers(&lane)), (Some(Step::Call), rest));
+        }
+        assert!(lane.settle(&Verdict::TooLarge));
+        assert_eq!((lane.next_step(0), numbers(&lane)), (Some(Step::GiveUp("RetryAttemptsExhausted")), vec![0]));
+    }
+
+    #[test]
+    fn a_lane_that_may_not_give_up_repeats_its_batch_after_a_pause() {
+        let mut lane = lane(2, Policy { retries: Some(0), max_age_ms: Some(1), ..Policy::default() });
+        lane.may_give_up = false;
+        assert!(!lane.settle(&Verdict::failed("")));
+        assert_eq!(lane.next_step(100), Some(Step::Call));
+        lane.may_give_up = true;
+        assert_eq!(lane.next_step(0), Some(Step::GiveUp("RetryAttemptsExhausted")));
+    }
+
+    #[test]
+    fn more_records_are_read_the_fewer_pass() {
+        let policy = Policy { batch_size: 2, ..Policy::default() };
+        let reads = [(2, 2), (40, 2), (2, 0)].map(|(examined, passed)| policy.records_to_read(examined, passed));
+        assert_eq!(reads, [2, 40, PAGE_RECORDS_MAX]);
+    }
+
+    #[test]
     fn a_batch_stays_within_six_megabytes() {
         let large = (0..3).map(|number| Pending { bytes: 2_500_000, ..record(number) });
         assert_eq!(numbers(&Backlog::new(large, 3, Policy::default()).lanes[0]), [0, 1]);
@@ -246,6 +354,7 @@ mod tests {
                         lane.skip();
                         batch.len()
                     }
+                    (Step::Probe, _) => unreachable!("every call is answered"),
                     (Step::Call, None) => {
                         lane.settle(&Verdict::Accepted);
                         batch.len()

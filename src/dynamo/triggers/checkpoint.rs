@@ -6,6 +6,11 @@
 //!
 //! A node takes a trigger over by raising the item's term. Each of its later writes requires that
 //! term, so a former owner finds out at its next write, after at most one more page.
+//!
+//! An owner that must stop during a call writes how long that call may still take. The next owner
+//! waits that long by its own clock, unless the call ends sooner and the owner lets go.
+
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
@@ -13,6 +18,9 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::dynamo::node_id::NodeId;
 use crate::item::expression::{Comparator, Condition, DocumentPath, Operand, Source, Test};
 use crate::item::{Action, AttributeValue, Item, Key, KeyValue, Modification, Number, TableId, shard_key};
+
+/// How long an owner has to let go, or to say that it has a call under way.
+pub(crate) const HANDOVER_MAX: Duration = Duration::from_secs(10);
 
 const TERM: &str = "term";
 const JSON: &str = "checkpoint";
@@ -30,6 +38,40 @@ pub(crate) struct Checkpoint {
     /// Whether that stream is closed and done.
     pub(crate) has_ended: bool,
     pub(crate) totals: Totals,
+    /// How long the last calls of a stopping owner may still take. Version 0.5.0 ignores this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) busy_ms: Option<u64>,
+}
+
+/// What a trigger had not done when its stream was deleted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Remainder {
+    Nothing,
+    /// At most this many records.
+    Records(u64),
+    Unknown,
+}
+
+impl Remainder {
+    /// `ends` has the number after the last record of each shard, where that is known.
+    pub(crate) fn of(reached: Option<&Checkpoint>, stream: TableId, ends: &[Option<u64>]) -> Self {
+        let Some(reached) = reached else {
+            let was_empty = ends.iter().all(|end| *end == Some(1));
+            return if was_empty { Self::Nothing } else { Self::Unknown };
+        };
+        if reached.stream != stream {
+            return Self::Unknown;
+        }
+        if reached.has_ended {
+            return Self::Nothing;
+        }
+        let left = ends.iter().zip(&reached.next).map(|(end, next)| Some((*end)?.saturating_sub(*next)));
+        match left.sum() {
+            Some(0) => Self::Nothing,
+            Some(records) => Self::Records(records),
+            None => Self::Unknown,
+        }
+    }
 }
 
 /// What a trigger has done on all nodes.
@@ -53,7 +95,7 @@ pub(crate) struct Incident {
 
 impl Checkpoint {
     pub(crate) fn new(stream: TableId, next: Vec<u64>) -> Self {
-        Self { term: 0, owner: None, stream, next, has_ended: false, totals: Totals::default() }
+        Self { term: 0, owner: None, stream, next, has_ended: false, totals: Totals::default(), busy_ms: None }
     }
 
     /// Returns the key of a trigger's checkpoint in the table of this stream.
@@ -86,9 +128,13 @@ impl Checkpoint {
         Modification { condition: Some(Condition::Test(Box::new(test))), action: Action::Put(key_attributes) }
     }
 
-    /// Whether another node may still have a call under way, and can say when that has ended.
-    pub(crate) fn is_in_use(&self, local: &NodeId, is_reachable: impl Fn(&NodeId) -> bool) -> bool {
-        self.owner.as_ref().is_some_and(|owner| owner != local && is_reachable(owner))
+    /// Returns how long a node waits for this checkpoint to change before it takes the trigger.
+    pub(crate) fn patience(&self, local: &NodeId, may_be_running: impl Fn(&NodeId) -> bool) -> Duration {
+        match (&self.owner, self.busy_ms) {
+            (_, Some(busy_ms)) => Duration::from_millis(busy_ms),
+            (Some(owner), None) if owner != local && may_be_running(owner) => HANDOVER_MAX,
+            _ => Duration::ZERO,
+        }
     }
 
     /// Goes on with the first records of a later stream.
@@ -118,6 +164,29 @@ mod tests {
         let second = write(2, Some(1), first.as_ref()).unwrap();
         assert_eq!(write(1, Some(1), second.as_ref()), Err(Refused::ConditionFailed));
         assert_eq!(Checkpoint::from_item(&second.unwrap().to_bytes()).unwrap().term, 2);
+    }
+
+    #[test]
+    fn an_announced_call_is_waited_for_even_if_its_node_is_gone_or_has_restarted() {
+        let [a, b] = ["a", "b"].map(|name| NodeId::new(name).unwrap());
+        let owned = Checkpoint { owner: Some(a.clone()), ..Checkpoint::new(TableId(7), vec![5]) };
+        let patience = |found: &Checkpoint| {
+            [(&b, true), (&b, false), (&a, true)].map(|(local, is_up)| found.patience(local, |_| is_up).as_secs())
+        };
+        assert_eq!(patience(&owned), [10, 0, 0]);
+        assert_eq!(patience(&Checkpoint { busy_ms: Some(25_000), ..owned }), [25; 3]);
+    }
+
+    #[test]
+    fn nothing_remains_of_a_deleted_stream_only_if_every_shard_is_known_to_be_done() {
+        let reached = Checkpoint::new(TableId(7), vec![5, 9]);
+        let remainder = |ends| Remainder::of(Some(&reached), TableId(7), ends);
+        assert_eq!(remainder(&[Some(5), Some(9)]), Remainder::Nothing);
+        assert_eq!(remainder(&[Some(6), Some(11)]), Remainder::Records(3));
+        assert_eq!(remainder(&[Some(5), None]), Remainder::Unknown);
+        assert_eq!(Remainder::of(Some(&reached), TableId(8), &[Some(1), Some(1)]), Remainder::Unknown);
+        assert_eq!(Remainder::of(None, TableId(7), &[Some(1)]), Remainder::Nothing);
+        assert_eq!(Remainder::of(None, TableId(7), &[Some(2)]), Remainder::Unknown);
     }
 
     #[test]

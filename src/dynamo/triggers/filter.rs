@@ -3,23 +3,35 @@
 //! A pattern has the shape of the record, with lists of accepted values at its leaves. It matches
 //! if all its fields do. An array in the record matches if one of its elements does.
 
-use serde_json::{Map, Value};
+use std::cmp::Ordering;
+
+use serde_json::{Map, Number, Value};
 
 use super::record_shape;
 use crate::item::Raw;
 
-const OPERATORS: &str = "prefix, suffix, anything-but, equals-ignore-case and exists";
+const OPERATORS: &str = "prefix, suffix, anything-but, equals-ignore-case, numeric and exists";
+
+const NUMERIC_FORM: &str = r#"`numeric` takes one or two comparisons, such as [">", 0, "<=", 5]"#;
+
+/// A pattern for a whole record.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Filter {
+    pattern: Pattern,
+    /// The pattern as compact JSON.
+    text: String,
+}
 
 /// A pattern for one JSON object.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Filter(Vec<Clause>);
+struct Pattern(Vec<Clause>);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Clause {
-    Nested(String, Filter),
+    Nested(String, Pattern),
     /// The member passes one of these tests.
     Leaf(String, Vec<Test>),
-    Or(Vec<Filter>),
+    Or(Vec<Pattern>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,6 +39,15 @@ enum Test {
     Exists(bool),
     Is(Comparison),
     AnythingBut(Vec<Comparison>),
+    /// The member is a number within all these bounds.
+    Numeric(Vec<Bound>),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Bound {
+    /// How a number may compare with the limit.
+    allowed: &'static [Ordering],
+    limit: Number,
 }
 
 /// The texts of the comparisons that ignore case are in lower case.
@@ -47,14 +68,25 @@ impl Filter {
             Value::Object(fields) if fields.contains_key("Pattern") || fields.contains_key("Filters") => {
                 Err("write only the pattern, without `Filters` and `Pattern` around it".to_owned())
             }
-            pattern => {
-                let filter = Self::of(&pattern)?;
-                record_shape::check(&pattern)?;
-                Ok(filter)
+            mut json => {
+                let pattern = Pattern::of(&json)?;
+                record_shape::check(&json)?;
+                json.sort_all_objects();
+                Ok(Self { pattern, text: json.to_string() })
             }
         }
     }
 
+    pub(crate) fn text(&self) -> &str {
+        &self.text
+    }
+
+    pub(crate) fn matches(&self, record: &Raw) -> bool {
+        self.pattern.matches_at(Some(record))
+    }
+}
+
+impl Pattern {
     fn of(pattern: &Value) -> Result<Self, String> {
         match pattern {
             Value::Object(fields) if !fields.is_empty() => {
@@ -63,10 +95,6 @@ impl Filter {
             }
             _ => Err("a pattern must be an object with at least one field".to_owned()),
         }
-    }
-
-    pub(crate) fn matches(&self, record: &Raw) -> bool {
-        self.matches_at(Some(record))
     }
 
     fn matches_at(&self, value: Option<&Raw>) -> bool {
@@ -86,12 +114,12 @@ impl Clause {
         match value {
             Value::Array(choices) if choices.is_empty() => Err(format!("the list of `{name}` is empty")),
             Value::Array(choices) if name == "$or" => {
-                choices.iter().map(Filter::of).collect::<Result<_, _>>().map(Self::Or)
+                choices.iter().map(Pattern::of).collect::<Result<_, _>>().map(Self::Or)
             }
             Value::Array(choices) => {
                 Ok(Self::Leaf(name.to_owned(), choices.iter().map(Test::of).collect::<Result<_, _>>()?))
             }
-            Value::Object(_) if name != "$or" => Ok(Self::Nested(name.to_owned(), Filter::of(value)?)),
+            Value::Object(_) if name != "$or" => Ok(Self::Nested(name.to_owned(), Pattern::of(value)?)),
             _ => Err(format!("the value of `{name}` must be in a list")),
         }
     }
@@ -99,12 +127,12 @@ impl Clause {
     fn matches_in(&self, object: Option<&Raw>) -> bool {
         let member = |name: &str| object?.at(&[name]);
         match self {
-            Self::Nested(name, filter) => filter.matches_at(member(name).as_ref()),
+            Self::Nested(name, pattern) => pattern.matches_at(member(name).as_ref()),
             Self::Leaf(name, tests) => {
                 let member = member(name);
                 tests.iter().any(|test| test.passes(member.as_ref()))
             }
-            Self::Or(filters) => filters.iter().any(|filter| filter.matches_at(object)),
+            Self::Or(patterns) => patterns.iter().any(|pattern| pattern.matches_at(object)),
         }
     }
 }
@@ -123,6 +151,10 @@ impl Test {
             ("anything-but", excluded) => {
                 one_or_many(excluded)?.iter().map(Comparison::literal).collect::<Result<_, _>>().map(Self::AnythingBut)
             }
+            ("numeric", Value::Array(bounds)) if matches!(bounds.len(), 2 | 4) => {
+                bounds.chunks(2).map(Bound::of).collect::<Result<_, _>>().map(Self::Numeric)
+            }
+            ("numeric", _) => Err(NUMERIC_FORM.to_owned()),
             (operator, operand) => Comparison::of(operator, operand).map(Self::Is),
         }
     }
@@ -133,7 +165,28 @@ impl Test {
             Self::Exists(exists) => has_leaf(&|_| true) == *exists,
             Self::Is(comparison) => has_leaf(&|leaf| comparison.holds_for(leaf)),
             Self::AnythingBut(excluded) => has_leaf(&|leaf| !excluded.iter().any(|each| each.holds_for(leaf))),
+            Self::Numeric(bounds) => has_leaf(&|leaf| bounds.iter().all(|bound| bound.holds_for(leaf))),
         }
+    }
+}
+
+impl Bound {
+    fn of(pair: &[Value]) -> Result<Self, String> {
+        let [Value::String(operator), Value::Number(limit)] = pair else { return Err(NUMERIC_FORM.to_owned()) };
+        let allowed: &[Ordering] = match operator.as_str() {
+            "<" => &[Ordering::Less],
+            "<=" => &[Ordering::Less, Ordering::Equal],
+            "=" => &[Ordering::Equal],
+            ">=" => &[Ordering::Equal, Ordering::Greater],
+            ">" => &[Ordering::Greater],
+            _ => return Err(NUMERIC_FORM.to_owned()),
+        };
+        Ok(Self { allowed, limit: limit.clone() })
+    }
+
+    fn holds_for(&self, leaf: &Value) -> bool {
+        let (Some(number), Some(limit)) = (leaf.as_f64(), self.limit.as_f64()) else { return false };
+        number.partial_cmp(&limit).is_some_and(|ordering| self.allowed.contains(&ordering))
     }
 }
 
@@ -154,7 +207,7 @@ impl Comparison {
             ("prefix", _, Some(text)) => Ok(Self::PrefixIgnoringCase(text)),
             ("suffix", _, Some(text)) => Ok(Self::SuffixIgnoringCase(text)),
             ("prefix" | "suffix" | "equals-ignore-case", ..) => Err(format!("`{operator}` takes a string")),
-            ("numeric", ..) => Err("`numeric` cannot match an attribute, because its numbers are strings".to_owned()),
+            ("numeric" | "exists" | "anything-but", ..) => Err(format!("`anything-but` cannot hold `{operator}`")),
             _ => Err(format!("`{operator}` is not supported here: the operators are {OPERATORS}")),
         }
     }
@@ -201,11 +254,11 @@ mod tests {
     use proptest::prelude::*;
     use serde_json::{Value, json};
 
-    use super::Filter;
+    use super::{Filter, Pattern};
     use crate::item::{Raw, arbitrary, item_to_dynamodb_json};
 
     fn matches(pattern: &Value, record: &Value) -> bool {
-        Filter::of(pattern).unwrap().matches(&Raw::of(record))
+        Pattern::of(pattern).unwrap().matches_at(Some(&Raw::of(record)))
     }
 
     #[test]
@@ -224,6 +277,9 @@ mod tests {
             (json!({"$or": [{"eventName": ["INSERT"]}, {"eventName": ["REMOVE"]}]}), false),
             (json!({"dynamodb": {"OldImage": {"state": {"S": [{"exists": false}]}}}}), true),
             (json!({"dynamodb": {"OldImage": {"state": {"S": [{"anything-but": "Paid"}]}}}}), false),
+            (json!({"dynamodb": {"SizeBytes": [{"numeric": [">", 0, "<=", 30]}]}}), true),
+            (json!({"dynamodb": {"SizeBytes": [{"numeric": [">", 0, "<", 30]}]}}), false),
+            (json!({"dynamodb": {"SizeBytes": [{"numeric": [">=", 30.5]}]}}), false),
             (new(json!({"state": [{"exists": true}]})), false),
             (new(json!({"total": {"N": [5]}})), false),
             (new(json!({"tags": {"SS": ["y"]}})), true),
@@ -254,7 +310,8 @@ mod tests {
             (r#"{"Pattern": "{}"}"#, "only the pattern"),
             (r#"{"eventName": "INSERT"}"#, "must be in a list"),
             (r#"{"eventName": []}"#, "is empty"),
-            (r#"{"a": [{"numeric": [">", 1]}]}"#, "numbers are strings"),
+            (r#"{"dynamodb": {"Keys": {"a": {"N": [{"numeric": [">", 1]}]}}}}"#, "numbers are strings"),
+            (r#"{"dynamodb": {"SizeBytes": [{"numeric": ["!=", 1]}]}}"#, "one or two comparisons"),
             (r#"{"a": [{"wildcard": "*"}]}"#, "`wildcard` is not supported"),
             (r#"{"a": [{"prefix": 1}]}"#, "takes a string"),
             (r#"{"a": [{"prefix": "a", "suffix": "b"}]}"#, "exactly one operator"),

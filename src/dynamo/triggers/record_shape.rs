@@ -17,7 +17,8 @@ enum Place {
     Typed,
     EventName,
     Text,
-    OtherScalar,
+    Number,
+    Boolean,
 }
 
 pub(super) fn check(pattern: &Value) -> Result<(), String> {
@@ -37,7 +38,12 @@ fn check_at(place: Place, name: &str, pattern: &Value) -> Result<(), String> {
 
 fn check_values(place: Place, name: &str, values: &Value) -> Result<(), String> {
     let mut literals = values.as_array().into_iter().flatten().filter(|value| !value.is_object());
+    let has_numeric = values.as_array().into_iter().flatten().any(|value| value.get("numeric").is_some());
     match place {
+        _ if has_numeric && place != Place::Number => Err(
+            "`numeric` matches only ApproximateCreationDateTime and SizeBytes, because an item's numbers are strings"
+                .to_owned(),
+        ),
         Place::Typed => Err(format!(r#"`{name}` needs its type, as in {{"{name}": {{"S": […]}}}}"#)),
         Place::Record | Place::Change | Place::Identity | Place::Attributes => {
             Err(format!("`{name}` is an object, so name one of its fields"))
@@ -46,7 +52,7 @@ fn check_values(place: Place, name: &str, values: &Value) -> Result<(), String> 
             Err("`eventName` is INSERT, MODIFY or REMOVE".to_owned())
         }
         Place::Text if !literals.all(Value::is_string) => Err(format!("the values of `{name}` must be in quotes")),
-        Place::EventName | Place::Text | Place::OtherScalar => Ok(()),
+        Place::EventName | Place::Text | Place::Number | Place::Boolean => Ok(()),
     }
 }
 
@@ -61,9 +67,8 @@ impl Place {
             | (Self::Change, "SequenceNumber" | "StreamViewType")
             | (Self::Identity, "type" | "principalId")
             | (Self::Typed, "S" | "N" | "B" | "SS" | "NS" | "BS") => Self::Text,
-            (Self::Change, "ApproximateCreationDateTime" | "SizeBytes") | (Self::Typed, "BOOL" | "NULL") => {
-                Self::OtherScalar
-            }
+            (Self::Change, "ApproximateCreationDateTime" | "SizeBytes") => Self::Number,
+            (Self::Typed, "BOOL" | "NULL") => Self::Boolean,
             (Self::Change, "Keys" | "NewImage" | "OldImage") | (Self::Typed, "M") => Self::Attributes,
             (Self::Attributes, _) | (Self::Typed, "L") => Self::Typed,
             (Self::Record, _) => {
@@ -103,5 +108,6 @@ mod tests {
         }
         let nested = json!({"lines": {"L": {"M": {"paid": {"BOOL": [true]}, "sku": {"S": [{"prefix": "a"}]}}}}});
         assert_eq!(check(&new(nested)), Ok(()));
+        assert_eq!(check(&json!({"dynamodb": {"ApproximateCreationDateTime": [{"numeric": [">", 1]}]}})), Ok(()));
     }
 }

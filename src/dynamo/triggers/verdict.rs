@@ -20,6 +20,13 @@ pub(crate) struct Reply {
     pub(crate) body: Vec<u8>,
 }
 
+impl Reply {
+    /// Whether it names records that have failed, in any spelling.
+    pub(crate) fn lists_failures(&self) -> bool {
+        serde_json::from_slice(&self.body).is_ok_and(|report| lists_failures(&report))
+    }
+}
+
 /// What has become of a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
@@ -29,8 +36,16 @@ pub(crate) enum Verdict {
         accepted: usize,
         reason: String,
     },
-    /// The handler may not have run, so this uses up no retry.
+    /// The receiver wants smaller calls. No handler has run.
+    TooLarge,
+    /// A server has answered in the handler's place, so this uses up no retry.
     NotReached(String),
+    /// Nor does this. Another node may be able to connect.
+    NoConnection(String),
+    /// Either the handler has crashed, or a proxy has no receiver behind it.
+    BrokenOff(String),
+    /// A proxy has given up. Either the handler is still at work, or the proxy cannot connect.
+    GatewayTimeout,
 }
 
 impl Verdict {
@@ -41,7 +56,12 @@ impl Verdict {
     pub(crate) fn reason(&self) -> Option<&str> {
         match self {
             Self::Accepted => None,
-            Self::Failed { reason, .. } | Self::NotReached(reason) => Some(reason),
+            Self::Failed { reason, .. }
+            | Self::NotReached(reason)
+            | Self::NoConnection(reason)
+            | Self::BrokenOff(reason) => Some(reason),
+            Self::TooLarge => Some("the receiver answers with status 413, because the call is too large"),
+            Self::GatewayTimeout => Some("the receiver answers with status 504"),
         }
     }
 
@@ -50,16 +70,21 @@ impl Verdict {
         let status = reply.status;
         let fields = Fields::read(&reply.body);
         let error_type = fields.shown_error_type();
+        // AWS's runtime emulator answers errors and timeouts with 200, and without the header.
+        let has_raised = reply.has_function_error || fields.has_error_message;
         match status {
-            300..400 => Self::NotReached(format!("the receiver redirects with status {status}, which is not followed")),
-            401 | 403 | 404 | 405 | 429 | 503 => Self::NotReached(format!("the receiver answers with status {status}")),
-            ..200 | 300.. => Self::failed(format!("the handler has failed with status {status}{error_type}")),
-            // AWS's runtime emulator answers errors and timeouts with 200, and without the header.
-            _ if reply.has_function_error || fields.has_error_message => {
-                Self::failed(format!("the handler has raised an error{error_type}"))
-            }
+            413 => Self::TooLarge,
             _ if reply.body.starts_with(b"Task timed out") => Self::failed("the handler has timed out"),
-            _ => sequence_numbers.map_or(Self::Accepted, |numbers| Self::of_report(&reply.body, numbers)),
+            200..300 if has_raised => Self::failed(format!("the handler has raised an error{error_type}")),
+            200..300 => sequence_numbers.map_or(Self::Accepted, |numbers| Self::of_report(&reply.body, numbers)),
+            300..=399 => {
+                Self::NotReached(format!("the receiver redirects with status {status}, which is not followed"))
+            }
+            401 | 403 | 404 | 405 | 429 | 502 | 503 if !has_raised => {
+                Self::NotReached(format!("the receiver answers with status {status}"))
+            }
+            504 if !has_raised => Self::GatewayTimeout,
+            _ => Self::failed(format!("the handler has failed with status {status}{error_type}")),
         }
     }
 
@@ -67,10 +92,17 @@ impl Verdict {
         if body.trim_ascii().is_empty() {
             return Self::Accepted;
         }
-        let Ok(report @ (Value::Null | Value::Object(_))) = serde_json::from_slice(body) else {
-            return Self::failed("the reply is too long or not a JSON object, although partial_failures is set");
+        let report = match serde_json::from_slice(body) {
+            Ok(report @ (Value::Null | Value::Object(_))) => report,
+            Ok(Value::Array(list)) if list.is_empty() => return Self::Accepted,
+            _ => return Self::failed("the reply is too long or not a JSON object, although partial_failures is set"),
         };
         let failures = match &report["batchItemFailures"] {
+            Value::Null if lists_failures(&report) => {
+                return Self::failed(
+                    "the reply lists failures, but Lambda would ignore them: spell it batchItemFailures",
+                );
+            }
             Value::Null => return Self::Accepted,
             Value::Array(failures) => failures,
             _ => return Self::failed("batchItemFailures is not a list"),
@@ -85,6 +117,12 @@ impl Verdict {
             reason: format!("the handler reports that record {} has failed", sequence_numbers[accepted]),
         })
     }
+}
+
+fn lists_failures(report: &Value) -> bool {
+    let is_the_list = |name: &str| name.replace('_', "").eq_ignore_ascii_case("batchItemFailures");
+    let mut members = report.as_object().into_iter().flatten();
+    members.any(|(name, list)| is_the_list(name) && list.as_array().is_some_and(|list| !list.is_empty()))
 }
 
 /// The members of a reply that tell of an error.
@@ -144,14 +182,32 @@ mod tests {
         match Verdict::of(&reply, has_partial_failures.then_some(&["11", "12", "13"][..])) {
             Verdict::Accepted => Some(3),
             Verdict::Failed { accepted, .. } => Some(accepted),
-            Verdict::NotReached(_) => None,
+            _ => None,
         }
     }
 
     #[test]
     fn only_a_status_that_a_handler_may_have_caused_uses_up_a_retry() {
-        let verdicts = [200, 204, 302, 400, 401, 404, 429, 500, 502, 503].map(|status| accepted(status, "", false));
-        assert_eq!(verdicts, [Some(3), Some(3), None, Some(0), None, None, None, Some(0), Some(0), None]);
+        let verdicts = [200, 204, 400, 500].map(|status| accepted(status, "", false));
+        assert_eq!(verdicts, [Some(3), Some(3), Some(0), Some(0)]);
+        for status in [302, 401, 404, 413, 429, 502, 503, 504] {
+            assert_eq!(accepted(status, "<html>No</html>", false), None, "{status}");
+        }
+    }
+
+    #[test]
+    fn an_error_message_is_the_handlers_whatever_a_proxy_would_mean_by_its_status() {
+        for status in [404, 429, 502, 503, 504] {
+            assert_eq!(accepted(status, r#"{"errorMessage": "exit status 1"}"#, false), Some(0), "{status}");
+        }
+    }
+
+    #[test]
+    fn a_misspelt_list_of_failures_is_no_success() {
+        for name in ["BatchItemFailures", "batch_item_failures"] {
+            assert_eq!(accepted(200, &format!(r#"{{"{name}": [{{"ItemIdentifier": "12"}}]}}"#), true), Some(0));
+            assert_eq!(accepted(200, &format!(r#"{{"{name}": []}}"#), true), Some(3));
+        }
     }
 
     #[test]
@@ -187,6 +243,7 @@ mod tests {
             assert_eq!(accepted(200, &body, true), Some(expected), "{body}");
             assert_eq!(accepted(200, &body, false), Some(3), "{body}");
         }
-        assert_eq!(["", "null", "{}", "OK"].map(|body| accepted(200, body, true)), [3, 3, 3, 0].map(Some));
+        assert_eq!(["", "null", "{}", "[]"].map(|body| accepted(200, body, true)), [Some(3); 4]);
+        assert_eq!(["OK", "[1]"].map(|body| accepted(200, body, true)), [Some(0); 2]);
     }
 }

@@ -7,6 +7,7 @@ use tokio::sync::{RwLock, RwLockReadGuard};
 
 use crate::http::dynamodb::ApiError;
 use crate::http::store::Store;
+use crate::http::triggers::Triggers;
 use crate::item::{Item, SettingChange, TableId, TableSchema};
 use crate::messages::client::{Delete, Scan};
 use crate::messages::metadata::ChangeTables;
@@ -25,13 +26,19 @@ pub struct Database {
     pub bridge: LocalDialler,
     /// Why the last reset has failed. Requests share this lock, and a reset takes it alone.
     failure: Arc<RwLock<Option<String>>>,
+    /// Only the main database has triggers.
+    triggers: Option<Triggers>,
 }
 
 impl Database {
     /// `stores` must not be empty.
     pub fn new(stores: Vec<Store>, bridge: LocalDialler) -> Self {
         assert!(!stores.is_empty(), "a database has a worker");
-        Self { stores: stores.into(), bridge, failure: Arc::default() }
+        Self { stores: stores.into(), bridge, failure: Arc::default(), triggers: None }
+    }
+
+    pub(super) fn with_triggers(self, triggers: Option<Triggers>) -> Self {
+        Self { triggers, ..self }
     }
 
     pub(super) fn store(&self) -> &Store {
@@ -54,12 +61,20 @@ impl Database {
     /// Empties the database and runs `load_seed`. Requests of the DynamoDB API wait meanwhile. If
     /// it fails, they are refused until the next reset.
     pub async fn reset(&self, load_seed: impl Future<Output = Result<(), String>>) {
+        // Pause before the lock is taken, because a handler may still be calling the node.
+        if let Some(triggers) = &self.triggers {
+            triggers.pause().await;
+        }
         let mut failure = self.failure.write().await;
         let cleared = self.clear().await.map_err(|error| format!("the database could not be emptied: {error}"));
         *failure = match cleared {
             Ok(()) => load_seed.await.err(),
             Err(reason) => Some(reason),
         };
+        // Resume under the lock, or a trigger that starts after the seed could miss a write.
+        if let Some(triggers) = &self.triggers {
+            triggers.resume().await;
+        }
     }
 
     /// Removes all tables, items and idempotency tokens.

@@ -83,9 +83,7 @@ impl TestingEndpoint {
             ("POST", "/testing/triggers") => {
                 let DeliveryWait { timeout_ms } = parse(&body.bytes)?;
                 let patience = Duration::from_millis(timeout_ms.unwrap_or(DELIVERY_TIMEOUT_MS).into());
-                if let Some(triggers) = &testing.triggers {
-                    triggers.await_delivery(patience).await.map_err(|reason| (StatusCode::CONFLICT, reason))?;
-                }
+                testing.await_delivery(patience).await.map_err(|reason| (StatusCode::CONFLICT, reason))?;
             }
             _ => return Err((StatusCode::NOT_FOUND, ROUTES.to_owned())),
         }

@@ -17,8 +17,9 @@ mod faults;
 
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tracing::info;
 
 pub use self::database::Database;
@@ -38,6 +39,7 @@ pub struct Testing {
     faults: Arc<Mutex<Faults>>,
     databases: Arc<Databases>,
     triggers: Option<Triggers>,
+    uncalled: Option<watch::Receiver<Option<String>>>,
     metrics: TestingMetrics,
 }
 
@@ -46,7 +48,8 @@ impl Testing {
     pub fn new(separates_databases: bool, metrics: &Metrics) -> (Self, mpsc::UnboundedReceiver<DatabaseOrder>) {
         let (sender, orders) = mpsc::unbounded_channel();
         let databases = Arc::new(Databases::new(separates_databases, sender));
-        (Self { faults: Arc::default(), databases, triggers: None, metrics: metrics.testing.clone() }, orders)
+        let metrics = metrics.testing.clone();
+        (Self { faults: Arc::default(), databases, triggers: None, uncalled: None, metrics }, orders)
     }
 
     /// Lets tests wait for these triggers, and has a reset include them.
@@ -55,9 +58,15 @@ impl Testing {
         Self { triggers, ..self }
     }
 
+    /// Makes a wait for triggers fail while `uncalled` names a handler that nothing calls.
+    #[must_use]
+    pub fn with_uncalled_handler(self, uncalled: watch::Receiver<Option<String>>) -> Self {
+        Self { uncalled: Some(uncalled), ..self }
+    }
+
     /// Registers the node's own database. Call this before any door opens.
     pub fn set_main_database(&self, database: Database) {
-        self.databases.set_main(database);
+        self.databases.set_main(database.with_triggers(self.triggers.clone()));
     }
 
     pub(super) fn separates_databases(&self) -> bool {
@@ -97,11 +106,18 @@ impl Testing {
     async fn reset(&self, access_key: Option<&str>) -> Result<(), String> {
         self.faults().clear(access_key);
         self.databases.reset(access_key).await?;
-        if let Some(triggers) = &self.triggers {
-            triggers.reset().await;
-        }
         self.metrics.resets.inc();
         Ok(())
+    }
+
+    /// Waits until the triggers have delivered all changes so far, or explains why they have not.
+    async fn await_delivery(&self, patience: Duration) -> Result<(), String> {
+        let uncalled = self.uncalled.as_ref().and_then(|uncalled| uncalled.borrow().clone());
+        match (uncalled, &self.triggers) {
+            (Some(sentence), _) => Err(sentence),
+            (None, Some(triggers)) => triggers.await_delivery(patience).await,
+            (None, None) => Ok(()),
+        }
     }
 
     fn faults(&self) -> MutexGuard<'_, Faults> {

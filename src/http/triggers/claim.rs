@@ -7,22 +7,27 @@ use std::time::Duration;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::context::{Context, PagePermit};
+use super::calls::Calls;
+use super::context::Context;
 use super::progress::{Part, Progress};
 use crate::backoff::Backoff;
-use crate::calendar::utc;
-use crate::config::Trigger;
+use crate::calendar::{millis, utc};
+use crate::config::{Start, Trigger};
+use crate::dynamo::node_id::NodeId;
+use crate::dynamo::shared_files::SharedFile;
 use crate::dynamo::triggers::checkpoint::Checkpoint;
 use crate::item::{Action, Item, Modification, Step, TableId};
 use crate::messages::LinkError;
 use crate::messages::modify::{Modified, Modify, ModifyError};
 use crate::messages::streams::StreamStart;
 
-/// How long an owner has to end its call and let go, before the next one goes on without that.
-pub(super) const HANDOVER_MAX: Duration = Duration::from_secs(10);
+/// The pauses between two looks at a checkpoint that is still in use.
+const HANDOVER_POLLS: Backoff = Backoff::between(Duration::from_millis(20), Duration::from_millis(500));
 
-/// The pause between two looks at a checkpoint that is still in use.
-const HANDOVER_POLL: Duration = Duration::from_millis(50);
+/// The pause between two looks at whether the members agree on the trigger.
+const AGREEMENT_POLL: Duration = Duration::from_millis(100);
+
+const DISPUTED: &str = "it discards no record while the members have different definitions of it";
 
 const SHARDS_AT_ONCE: usize = 8;
 
@@ -34,6 +39,7 @@ pub(super) struct Job {
     pub(super) cx: Rc<Context>,
     pub(super) trigger: Rc<Trigger>,
     pub(super) progress: Rc<Progress>,
+    pub(super) calls: Rc<Calls>,
     /// The streams of its table with their numbers of shards, the oldest first. There is at least
     /// one.
     pub(super) streams: Vec<(TableId, u16)>,
@@ -42,6 +48,14 @@ pub(super) struct Job {
 /// Another node has taken the trigger over.
 pub(super) struct Deposed;
 
+/// Since when a node has waited for the owner of a checkpoint.
+#[derive(Clone, Copy)]
+struct Waiting {
+    term: u64,
+    busy_ms: Option<u64>,
+    since: Instant,
+}
+
 impl Job {
     /// Returns the stream whose table has the checkpoint.
     fn home(&self) -> TableId {
@@ -49,8 +63,8 @@ impl Job {
     }
 
     /// Reports a long wait, because the delay knows only of records that have been read.
-    pub(super) async fn reserve_page(&self, part: Part) -> PagePermit {
-        let mut reserving = pin!(self.cx.reserve_page(&self.trigger.name));
+    pub(super) async fn with_memory<T>(&self, part: Part, reserving: impl Future<Output = T>) -> T {
+        let mut reserving = pin!(reserving);
         if let Ok(permit) = timeout(MEMORY_PATIENCE, &mut reserving).await {
             return permit;
         }
@@ -61,13 +75,30 @@ impl Job {
         permit
     }
 
+    /// Whether the trigger may pass a record without delivering it. This node's definition may be
+    /// the outdated one, and a checkpoint never goes back. A trigger that is stopping may have been
+    /// edited, and the members then agree on its successor.
+    pub(super) fn may_discard(&self) -> bool {
+        !self.calls.is_closed() && self.cx.findings().is_agreed(SharedFile::Triggers, &self.trigger.name)
+    }
+
+    pub(super) async fn await_agreement(&self, part: Part) {
+        while !self.may_discard() {
+            if self.cx.findings().is_disputed(SharedFile::Triggers, &self.trigger.name) {
+                self.progress.fails(part, DISPUTED.to_owned());
+            }
+            sleep(AGREEMENT_POLL).await;
+        }
+        self.progress.works(part);
+    }
+
     /// Tries until this node owns the trigger.
     pub(super) async fn claim(&self) -> Checkpoint {
-        let (patient_until, mut backoff) = (Instant::now() + HANDOVER_MAX, Backoff::default());
+        let (mut waiting, mut polls, mut backoff) = (None, HANDOVER_POLLS, Backoff::default());
         loop {
-            match self.try_claim(Instant::now() < patient_until).await {
+            match self.try_claim(&mut waiting).await {
                 Ok(Some(checkpoint)) => return checkpoint,
-                Ok(None) => sleep(HANDOVER_POLL).await,
+                Ok(None) => sleep(self.cx.pause_after(&mut polls)).await,
                 Err(reason) => {
                     self.progress.fails(Part::Checkpoint, format!("its checkpoint is not available: {reason}"));
                     sleep(self.cx.pause_after(&mut backoff)).await;
@@ -77,12 +108,9 @@ impl Job {
     }
 
     /// Returns `None` while another node has the trigger.
-    async fn try_claim(&self, is_patient: bool) -> Result<Option<Checkpoint>, String> {
-        let view = self.cx.view();
+    async fn try_claim(&self, waiting: &mut Option<Waiting>) -> Result<Option<Checkpoint>, String> {
         let (mut checkpoint, replaced) = match self.load().await? {
-            Some((found, _)) if is_patient && found.is_in_use(&view.local, |node| view.reachable.contains(node)) => {
-                return Ok(None);
-            }
+            Some((found, _)) if self.must_wait_for(&found, waiting) => return Ok(None),
             Some((found, stream)) => {
                 let replaced = (stream == self.home()).then_some(found.term);
                 (found, replaced)
@@ -91,18 +119,34 @@ impl Job {
         };
         let was_ahead = self.rewind_to_ends(&mut checkpoint).await?;
         checkpoint.term += 1;
-        checkpoint.owner = Some(view.local.clone());
+        checkpoint.owner = Some(self.cx.view().local.clone());
+        checkpoint.busy_ms = None;
         match self.write(&checkpoint, replaced).await {
             Ok(()) => {}
             Err(ModifyError::ConditionFailed { .. }) => return Ok(None),
             Err(error) => return Err(error.to_string()),
         }
         self.progress.take_over(checkpoint.totals.clone());
+        self.progress.reach(&checkpoint);
         self.progress.saved(&checkpoint);
         if was_ahead {
             self.progress.gap("the stream no longer has records that were delivered".to_owned());
         }
         Ok(Some(checkpoint))
+    }
+
+    /// Whether the owner of a checkpoint may still have a call under way.
+    fn must_wait_for(&self, found: &Checkpoint, waiting: &mut Option<Waiting>) -> bool {
+        let Checkpoint { term, busy_ms, .. } = *found;
+        let earlier = waiting.filter(|earlier| (earlier.term, earlier.busy_ms) == (term, busy_ms));
+        let since = waiting.insert(earlier.unwrap_or(Waiting { term, busy_ms, since: Instant::now() })).since;
+        if busy_ms.is_some() && since.elapsed() > Duration::from_secs(1) {
+            self.progress.wait("a call from before its move or restart may still be under way".to_owned());
+        }
+        let view = self.cx.view();
+        // A member that has lost only its link to this node is not sidelined.
+        let is_in_service = |node: &NodeId| view.is_member(node) && !view.topology.sidelined().contains(node);
+        since.elapsed() < found.patience(&view.local, |node| view.reachable.contains(node) || is_in_service(node))
     }
 
     /// Returns the newest checkpoint, and the stream whose table has it.
@@ -119,23 +163,33 @@ impl Job {
 
     /// Returns the checkpoint of a new trigger, once its start has come.
     async fn begin(&self) -> Result<Checkpoint, String> {
-        while let Some(start_ms) = self.trigger.start_ms.filter(|start_ms| *start_ms > self.cx.now_ms()) {
-            self.progress.wait(format!("its start is {}", utc(start_ms)));
-            sleep(Duration::from_secs(1)).await;
+        let start_ms = self.trigger.start.time_ms();
+        if let Some(start_ms) = start_ms {
+            while start_ms > self.cx.now_ms() {
+                self.progress.wait(format!("its start is {}", utc(start_ms)));
+                sleep(Duration::from_secs(1)).await;
+            }
+            // Another definition may start earlier.
+            self.await_agreement(Part::Checkpoint).await;
         }
         // A stream that has a successor gets no more records.
         let view = self.cx.view();
         let opened_before_start = |(id, _): &&(TableId, u16)| {
-            view.stream(*id).is_some_and(|(_, stream)| Some(stream.settings.created_ms) <= self.trigger.start_ms)
+            view.stream(*id).is_some_and(|(_, stream)| Some(stream.settings.created_ms) <= start_ms)
         };
         let &(stream, shards) = self.streams.iter().rfind(opened_before_start).unwrap_or(&self.streams[0]);
+        if self.trigger.start == Start::AfterSeed
+            && let Some(ends) = self.cx.seed_ends.borrow().get(&stream)
+        {
+            return Ok(Checkpoint::new(stream, ends.clone()));
+        }
         let firsts = stream::iter(0..shards).map(|shard| self.first_record(stream, shard));
         Ok(Checkpoint::new(stream, firsts.buffered(SHARDS_AT_ONCE).try_collect().await?))
     }
 
     async fn first_record(&self, stream: TableId, shard: u16) -> Result<u64, String> {
-        let _permit = self.reserve_page(Part::Checkpoint).await;
-        if let Some(start_ms) = self.trigger.start_ms {
+        let _permit = self.with_memory(Part::Checkpoint, self.cx.reserve_read(&self.trigger.name)).await;
+        if let Some(start_ms) = self.trigger.start.time_ms() {
             let (store, _) = self.cx.worker_of(stream, shard);
             let found = store.first_record_since(stream, shard, start_ms).await.map_err(|error| error.to_string())?;
             if let Some(number) = found {
@@ -167,6 +221,7 @@ impl Job {
         let mut backoff = Backoff::default();
         loop {
             checkpoint.totals = self.progress.totals();
+            self.progress.reach(checkpoint);
             match self.write(checkpoint, Some(checkpoint.term)).await {
                 Ok(()) => break,
                 Err(ModifyError::ConditionFailed { .. }) => return Err(Deposed),
@@ -176,6 +231,19 @@ impl Job {
         }
         self.progress.saved(checkpoint);
         Ok(())
+    }
+
+    /// Tells the next owner how long the calls under way may take, because this process may end
+    /// before they do.
+    pub(super) async fn announce_calls(&self) {
+        let mut backoff = Backoff::default();
+        while let Some((time_left, reached)) = self.calls.time_left().zip(self.progress.reached()) {
+            let checkpoint = Checkpoint { busy_ms: Some(millis(time_left) + 1), ..reached };
+            match self.write(&checkpoint, Some(checkpoint.term)).await {
+                Ok(()) | Err(ModifyError::ConditionFailed { .. }) => return,
+                Err(_) => sleep(self.cx.pause_after(&mut backoff)).await,
+            }
+        }
     }
 
     /// Lets the next owner begin at once.

@@ -1,20 +1,25 @@
 //! What all triggers of a node share.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
+use tokio::sync::Mutex;
 
 use super::courier::Courier;
 use crate::actors::blueprint::Blueprint;
 use crate::backoff::Backoff;
+use crate::config::Trigger;
+use crate::dynamo::bulletins::{Announcement, Findings};
 use crate::dynamo::ring::PartitionId;
 use crate::http::store::Store;
 use crate::item::{TableId, shard_key};
 use crate::memory::{Memory, PAGE_RESERVE, Permit, Tenant};
 use crate::messages::TraceId;
+use crate::messages::bulletins::Announce;
 use crate::messages::client::GetError;
 use crate::messages::cluster::View;
 use crate::messages::streams::{ReadStream, StreamError, StreamPage, StreamStart};
@@ -42,18 +47,19 @@ pub(super) struct Context {
     pub(super) workers: Vec<(Store, TriggerRecipients)>,
     pub(super) metrics: Metrics,
     pub(super) courier: Box<dyn Courier>,
+    /// An exclusive trigger holds this during its call.
+    pub(super) exclusive_turn: Mutex<()>,
+    /// Where the shards of each stream ended when the seed was loaded.
+    pub(super) seed_ends: RefCell<BTreeMap<TableId, Vec<u64>>>,
     memory: Memory,
     rng: RefCell<StdRng>,
 }
 
 /// The memory of a page. It counts as a reply, and toward the part of the replies that triggers may
 /// have.
-pub(super) struct PagePermit([Permit; 2]);
-
-impl PagePermit {
-    pub(super) fn resize(&mut self, bytes: usize) {
-        self.0.iter_mut().for_each(|permit| permit.resize(bytes));
-    }
+pub(super) struct PagePermit {
+    _of_triggers: Option<Permit>,
+    _of_replies: Permit,
 }
 
 impl Context {
@@ -61,7 +67,23 @@ impl Context {
         TriggerParts { workers, memory, metrics, seed }: TriggerParts,
         courier: Box<dyn Courier>,
     ) -> Self {
-        Self { workers, metrics, courier, memory, rng: RefCell::new(StdRng::seed_from_u64(seed)) }
+        let rng = RefCell::new(StdRng::seed_from_u64(seed));
+        Self { workers, metrics, courier, exclusive_turn: Mutex::new(()), seed_ends: RefCell::default(), memory, rng }
+    }
+
+    /// Returns what the members' bulletins say.
+    pub(super) fn findings(&self) -> Arc<Findings> {
+        Arc::clone(&self.workers[0].1.findings.borrow())
+    }
+
+    pub(super) fn announce(&self, announcement: Announcement) {
+        self.workers[0].1.announce.do_send(Announce(announcement));
+    }
+
+    /// Returns once the findings reflect the announcement.
+    pub(super) async fn announce_now(&self, announcement: Announcement) {
+        // This fails only if the process is ending.
+        let _ = self.workers[0].1.announce.send(Announce(announcement)).await;
     }
 
     pub(super) fn view(&self) -> Arc<View> {
@@ -82,10 +104,30 @@ impl Context {
     }
 
     /// Waits for the memory to read a page.
-    pub(super) async fn reserve_page(&self, trigger: &str) -> PagePermit {
-        let of_triggers = self.memory.triggers.wait_for(Tenant::of(trigger, ""), PAGE_RESERVE).await;
-        let of_replies = self.memory.replies.wait_for(Tenant::of("", "(triggers)"), PAGE_RESERVE).await;
-        PagePermit([of_triggers, of_replies])
+    pub(super) async fn reserve_read(&self, trigger: &str) -> PagePermit {
+        let of_triggers = self.memory.trigger_reads.wait_for(Tenant::of(trigger, ""), PAGE_RESERVE).await;
+        let of_replies = self.memory.replies.wait_for(Tenant::of("", "(reads of triggers)"), PAGE_RESERVE).await;
+        PagePermit { _of_triggers: Some(of_triggers), _of_replies: of_replies }
+    }
+
+    /// Takes the memory that a page keeps during its calls, or uses the `room` that was awaited.
+    pub(super) fn try_reserve_calls(
+        &self,
+        trigger: &Trigger,
+        bytes: usize,
+        room: Option<Permit>,
+    ) -> Option<PagePermit> {
+        let of_triggers = room.or_else(|| self.memory.trigger_calls.try_take(receiver_of(trigger), bytes));
+        if of_triggers.is_none() && bytes > 0 {
+            return None;
+        }
+        let of_replies = self.memory.replies.charge(Tenant::of("", "(calls of triggers)"), bytes);
+        Some(PagePermit { _of_triggers: of_triggers, _of_replies: of_replies })
+    }
+
+    /// Waits until the trigger's receiver may have calls of this size.
+    pub(super) async fn await_room(&self, trigger: &Trigger, bytes: usize) -> Permit {
+        self.memory.trigger_calls.wait_for(receiver_of(trigger), bytes).await
     }
 
     pub(super) async fn read(
@@ -102,9 +144,14 @@ impl Context {
 
     /// Returns the number of the next record that a shard will get.
     pub(super) async fn end_of(&self, trigger: &str, shard: (TableId, u16)) -> Result<u64, StreamError> {
-        let _permit = self.reserve_page(trigger).await;
+        let _permit = self.reserve_read(trigger).await;
         Ok(self.read(shard, StreamStart::Latest, 1).await?.next)
     }
+}
+
+/// The triggers of one server hang together, so they share one part of the memory.
+fn receiver_of(trigger: &Trigger) -> Tenant {
+    Tenant::of(&trigger.url.origin().ascii_serialization(), "")
 }
 
 pub(super) fn partition_of(view: &View, stream: TableId, shard: u16) -> PartitionId {

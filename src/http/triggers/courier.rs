@@ -3,12 +3,14 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::os::unix::fs::MetadataExt as _;
+use std::time::{Duration, SystemTime};
 
 use futures_util::future::LocalBoxFuture;
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{Client, Url};
-use tokio::time::timeout;
+use tokio::net::TcpStream;
+use tokio::time::{Instant, timeout};
 
 use crate::backup::innermost_cause;
 use crate::config::Trigger;
@@ -16,6 +18,12 @@ use crate::dynamo::triggers::verdict::{Reply, Verdict};
 use crate::sync::direct_client;
 
 const CONNECT_TIMEOUT_MAX: Duration = Duration::from_secs(5);
+
+/// How long an attempt to connect may take that carries no call.
+const TRIAL_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The files of the trusted authorities are looked at no more often than this.
+const AUTHORITIES_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A longer reply is an error of the handler, as in Lambda.
 const REPLY_BYTES_MAX: usize = 6 << 20;
@@ -35,12 +43,25 @@ pub(crate) struct Post<'a> {
 pub(crate) trait Courier {
     /// Returns the reply, or else the verdict on a call that has got none.
     fn post<'a>(&'a self, post: Post<'a>) -> LocalBoxFuture<'a, Result<Reply, Verdict>>;
+
+    /// Opens a connection to the URL's server, and sends nothing.
+    fn can_connect<'a>(&'a self, url: &'a Url) -> LocalBoxFuture<'a, bool>;
+}
+
+/// Changes whenever a file is written or replaced.
+#[derive(PartialEq, Eq)]
+struct FileStamp {
+    inode: u64,
+    bytes: u64,
+    modified: Option<SystemTime>,
 }
 
 #[derive(Default)]
 pub(super) struct HttpCourier {
     /// By whether they speak TLS, and by their timeout for connecting.
     clients: RefCell<BTreeMap<(bool, Duration), Client>>,
+    /// The authorities that the clients trust, and when they were last looked at.
+    authorities: RefCell<Option<(Vec<FileStamp>, Instant)>>,
 }
 
 impl Courier for HttpCourier {
@@ -49,13 +70,35 @@ impl Courier for HttpCourier {
         let late = move |_| Verdict::failed(format!("the handler has not answered within {} s", patience.as_secs()));
         Box::pin(async move { timeout(patience, self.send(post)).await.map_err(late)? })
     }
+
+    fn can_connect<'a>(&'a self, url: &'a Url) -> LocalBoxFuture<'a, bool> {
+        let server = format!("{}:{}", url.host_str().unwrap_or_default(), url.port_or_known_default().unwrap_or(0));
+        Box::pin(async move { matches!(timeout(TRIAL_TIMEOUT, TcpStream::connect(server)).await, Ok(Ok(_))) })
+    }
 }
 
 impl HttpCourier {
+    /// Drops the clients that speak TLS if the authorities have changed, because a client reads
+    /// those only once.
+    fn follow_authorities(&self) {
+        let mut known = self.authorities.borrow_mut();
+        if known.as_ref().is_some_and(|(_, looked_at)| looked_at.elapsed() < AUTHORITIES_INTERVAL) {
+            return;
+        }
+        let stamps = authority_stamps();
+        if known.as_ref().is_some_and(|(earlier, _)| *earlier != stamps) {
+            self.clients.borrow_mut().retain(|(speaks_tls, _), _| !speaks_tls);
+        }
+        *known = Some((stamps, Instant::now()));
+    }
+
     fn client_for(&self, post: &Post<'_>) -> reqwest::Result<Client> {
         // A host that is away must not pass for a handler that is slow.
         let connect_timeout = CONNECT_TIMEOUT_MAX.min(post.trigger.timeout * 3 / 4);
         let needs_tls = post.url.scheme() == "https";
+        if needs_tls {
+            self.follow_authorities();
+        }
         let mut clients = self.clients.borrow_mut();
         if let Some(client) = clients.get(&(needs_tls, connect_timeout)) {
             return Ok(client.clone());
@@ -66,7 +109,8 @@ impl HttpCourier {
     }
 
     async fn send(&self, post: Post<'_>) -> Result<Reply, Verdict> {
-        let mut request = self.client_for(&post).map_err(not_reached)?.post(post.url.clone());
+        let client = self.client_for(&post).map_err(no_connection)?;
+        let mut request = client.post(post.url.clone());
         request = request.header(CONTENT_TYPE, "application/json").header("x-slipring-trigger", &post.trigger.name);
         if let Some(failure) = post.failure {
             request = request.header("x-slipring-failure", failure);
@@ -74,14 +118,14 @@ impl HttpCourier {
         if let Some(token) = &post.trigger.bearer_token {
             request = request.bearer_auth(token);
         }
-        let mut response = request.body(post.body).send().await.map_err(not_reached)?;
+        let mut response = request.body(post.body).send().await.map_err(without_reply)?;
         let mut reply = Reply {
             status: response.status().as_u16(),
             has_function_error: response.headers().contains_key("x-amz-function-error"),
             body: Vec::new(),
         };
         let mut received = 0;
-        while let Some(chunk) = response.chunk().await.map_err(not_reached)? {
+        while let Some(chunk) = response.chunk().await.map_err(without_reply)? {
             received += chunk.len();
             if received > REPLY_BYTES_MAX {
                 return Err(Verdict::failed(format!("the reply is longer than {} MiB", REPLY_BYTES_MAX >> 20)));
@@ -93,8 +137,20 @@ impl HttpCourier {
     }
 }
 
-/// A connection that breaks may have been closed before the call, so that uses up no retry either.
-fn not_reached(error: reqwest::Error) -> Verdict {
-    let what = if error.is_connect() { "the receiver cannot be reached" } else { "the call has broken off" };
-    Verdict::NotReached(format!("{what}: {}", innermost_cause(&error.without_url())))
+/// Looks at `SSL_CERT_FILE`, `SSL_CERT_DIR`, or else the system's authorities.
+fn authority_stamps() -> Vec<FileStamp> {
+    let found = openssl_probe::probe();
+    let files = found.cert_file.iter().chain(&found.cert_dir).filter_map(|path| path.metadata().ok());
+    files.map(|file| FileStamp { inode: file.ino(), bytes: file.len(), modified: file.modified().ok() }).collect()
+}
+
+fn no_connection(error: reqwest::Error) -> Verdict {
+    Verdict::NoConnection(format!("the receiver cannot be reached: {}", innermost_cause(&error.without_url())))
+}
+
+fn without_reply(error: reqwest::Error) -> Verdict {
+    if error.is_connect() {
+        return no_connection(error);
+    }
+    Verdict::BrokenOff(format!("the call has broken off: {}", innermost_cause(&error.without_url())))
 }

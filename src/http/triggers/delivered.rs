@@ -1,16 +1,17 @@
-//! Waits until the triggers of an in-memory node have delivered all changes so far.
+//! Finds the ends of an in-memory node's streams, and waits until its triggers have reached them.
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use tokio::time::{sleep, timeout};
+use tracing::warn;
 
 use super::context::Context;
 use super::progress::Progress;
-use crate::config::Trigger;
+use crate::config::{Start, Trigger};
 use crate::dynamo::leaders::log::LogId;
 use crate::item::TableId;
 use crate::messages::leaders::SurveyLogs;
@@ -36,6 +37,23 @@ pub(super) async fn await_delivery(cx: &Context, triggers: &[Watched], patience:
         let reason = progress.problem().unwrap_or_else(|| "its receiver is still at work".to_owned());
         Err(format!("the trigger `{}` has not delivered all changes in time: {reason}", trigger.name))
     })
+}
+
+/// Returns the present ends of the streams whose triggers start after the seed. A stream that
+/// cannot be read is left out, so its trigger delivers the seed rather than miss a later change.
+pub(super) async fn seed_ends(cx: &Context, triggers: &[Rc<Trigger>]) -> BTreeMap<TableId, Vec<u64>> {
+    let mut all = BTreeMap::new();
+    for trigger in triggers.iter().filter(|trigger| trigger.start == Start::AfterSeed) {
+        await_feeds(cx).await;
+        let view = cx.view();
+        let newest = view.table(trigger.table.as_str()).and_then(|table| view.streams_of(table.id).pop());
+        let Some((stream, described)) = newest else { continue };
+        match ends_of(cx, trigger, stream, described.settings.shards).await {
+            Ok(ends) => drop(all.insert(stream, ends)),
+            Err(reason) => warn!(trigger = trigger.name, reason, "a trigger starts before the end of the seed"),
+        }
+    }
+    all
 }
 
 /// A write waits only briefly for its record, so the stream of a busy machine may still lack it.

@@ -1,7 +1,7 @@
 //! Follows a table through its streams, for as long as this node should run its trigger.
 //!
 //! Each shard waits and pauses by itself, but they take turns to deliver a page. So a trigger has
-//! no more calls under way than its `parallel`, and a stop falls between two pages.
+//! no more calls under way than its `parallel`, and a stop falls between two calls.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -13,7 +13,7 @@ use tokio::time::sleep;
 use tracing::info;
 
 use super::claim::{Deposed, Job};
-use super::page::Outcome;
+use super::page::{Carry, Outcome};
 use super::progress::Part;
 use crate::backoff::Backoff;
 use crate::dynamo::triggers::checkpoint::Checkpoint;
@@ -51,6 +51,7 @@ impl Job {
             info!(trigger = self.trigger.name, table = %self.trigger.table, "this node runs a trigger");
             let last_turn = async {
                 wanted.closed().await;
+                self.announce_calls().await;
                 checkpoint.lock().await
             };
             tokio::select! {
@@ -88,10 +89,10 @@ impl Job {
     }
 
     async fn follow_shard(&self, turns: &Mutex<Checkpoint>, stream: TableId, shard: u16) -> Result<End, Deposed> {
-        let (mut backlog, mut retries, mut rereads) = (None, RETRIES, Backoff::default());
+        let (mut carry, mut retries, mut rereads) = (Carry::default(), RETRIES, Backoff::default());
         // A read that finds no stream may only have met a replica that is behind.
         while self.streams.iter().any(|(known, _)| *known == stream) {
-            let outcome = self.deliver_page(&mut *turns.lock().await, shard, &mut backlog).await?;
+            let outcome = self.deliver_page(&mut *turns.lock().await, shard, &mut carry).await?;
             if !matches!(outcome, Outcome::Refused { has_moved: false } | Outcome::Unreadable) {
                 (retries, rereads) = (RETRIES, Backoff::default());
             }
@@ -103,12 +104,21 @@ impl Job {
                     tokio::join!(biased; news, sleep(GATHERING));
                 }
                 Outcome::Ended => return Ok(End::Delivered),
-                Outcome::Refused { .. } => sleep(self.cx.pause_after(&mut retries)).await,
+                Outcome::Refused { .. } => sleep(self.retry_pause(&mut retries, &carry)).await,
+                Outcome::HeldBack => self.await_agreement(Part::Shard(shard)).await,
+                Outcome::Closed => return pending().await,
                 Outcome::Unreadable => sleep(self.cx.pause_after(&mut rereads)).await,
             }
         }
         self.progress.works(Part::Shard(shard));
         Ok(End::Deleted)
+    }
+
+    fn retry_pause(&self, retries: &mut Backoff, carry: &Carry) -> Duration {
+        let pause = self.cx.pause_after(retries);
+        let now_ms = self.cx.now_ms();
+        let expiry_ms = carry.backlog.as_ref().and_then(|backlog| backlog.next_expiry_ms(now_ms));
+        expiry_ms.map_or(pause, |expiry_ms| pause.min(Duration::from_millis(expiry_ms - now_ms)))
     }
 
     /// Returns once a read of the shard may find something new.
@@ -118,7 +128,7 @@ impl Job {
         let mut polls = POLLS;
         while !recipients.records.send(awaited).await.unwrap_or(false) {
             sleep(self.cx.pause_after(&mut polls)).await;
-            let _permit = self.cx.reserve_page(&self.trigger.name).await;
+            let _permit = self.cx.reserve_read(&self.trigger.name).await;
             match self.cx.read((stream, shard), StreamStart::At(number), 1).await {
                 Ok(page) if page.next == number && !page.has_ended => {}
                 _ => return,

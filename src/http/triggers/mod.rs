@@ -2,27 +2,36 @@
 //! function. `dynamo::triggers` has the decisions, and the argument that no record is lost.
 //!
 //! ```text
-//!   supervisor ── starts and stops ──▶ follow ── for each shard ──▶ page ──▶ courier ──▶ receiver
+//!   supervisor ── for each: slot ────▶ follow ── for each shard ──▶ page ──▶ lane ──▶ courier
 //!       ▲                                │                           │
 //!   the file, the view                   └──────────▶ claim ◀────────┘  takes over, and saves
 //! ```
 //!
 //! A trigger runs on the leader of the first shard of its table's newest stream. So it moves with
-//! that leader, needs no heartbeats, and is woken when the shard gets a record.
+//! that leader, needs no heartbeats, and is woken when the shard gets a record. What the nodes must
+//! tell each other besides travels in their bulletins (`dynamo::bulletins`).
 //!
 //! | file | contents |
 //! |---|---|
 //! | `context` | what all triggers of a node share, such as their part of its memory |
+//! | `calls` | which calls are under way, so that a stop overlaps none |
+//! | `stand_in` | how another node takes over if the leader cannot reach the receiver |
+//! | `deleted` | what is reported when a stream is deleted |
 //! | `progress` | what a trigger reports to the log, to `status` and to the metrics |
 //! | `delivered` | how a test waits for its changes to arrive |
 
+mod calls;
 mod claim;
 mod context;
 mod courier;
+mod deleted;
 mod delivered;
 mod follow;
+mod lane;
 mod page;
 mod progress;
+mod slot;
+mod stand_in;
 mod supervisor;
 
 use std::time::Duration;
@@ -35,7 +44,7 @@ pub use self::context::TriggerParts;
 use self::courier::HttpCourier;
 pub(crate) use self::courier::{Courier, Post};
 use self::supervisor::{Command, Supervisor};
-use crate::config::Trigger;
+use crate::config::{Start, Trigger};
 
 /// Controls the triggers of a node, from any thread.
 #[derive(Clone)]
@@ -47,10 +56,14 @@ pub struct Triggers(UnboundedSender<Command>);
 pub struct TriggerRunner(UnboundedReceiver<Command>);
 
 impl Triggers {
-    /// Returns the handle and its runner, which begins with these triggers.
+    /// Returns the handle and its runner, which begins with these triggers. If one of them starts
+    /// after the seed, all wait for [`resume`](Self::resume).
     pub fn new(triggers: Vec<Trigger>) -> (Self, TriggerRunner) {
         let (sender, commands) = unbounded_channel();
         let handle = Self(sender);
+        if triggers.iter().any(|trigger| trigger.start == Start::AfterSeed) {
+            let _ = handle.0.send(Command::Pause(oneshot::channel().0));
+        }
         handle.define(triggers);
         (handle, TriggerRunner(commands))
     }
@@ -66,9 +79,16 @@ impl Triggers {
         self.ask(Command::Stop).await;
     }
 
-    /// Has the triggers forget all that they have done, after their tables were dropped.
-    pub(super) async fn reset(&self) {
-        self.ask(Command::Reset).await;
+    /// Cancels the triggers before their tables are dropped, and has them forget all that they
+    /// have done. Each pause needs its own `resume`.
+    pub(super) async fn pause(&self) {
+        self.ask(Command::Pause).await;
+    }
+
+    /// Ends a pause once the seed is loaded. No client may write until this returns, because the
+    /// present ends of the streams count as the end of the seed.
+    pub async fn resume(&self) {
+        self.ask(Command::Resume).await;
     }
 
     /// Waits until all changes so far are done, or explains why they are not.

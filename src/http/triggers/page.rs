@@ -1,24 +1,18 @@
 //! Reads one page of a shard, posts its records, and saves how far that has got.
 
-use std::collections::BTreeMap;
-
 use futures_util::future::join_all;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::claim::{Deposed, Job};
-use super::courier::Post;
+use super::context::PagePermit;
+use super::lane::{Events, Halt, REPLY_BYTES, REPLY_BYTES_PER_RECORD};
 use super::progress::Part;
-use crate::dynamo::triggers::backlog::{Backlog, Lane, Pending, Step};
+use crate::dynamo::bulletins::ShardId;
+use crate::dynamo::triggers::backlog::{Backlog, Pending};
 use crate::dynamo::triggers::checkpoint::Checkpoint;
-use crate::dynamo::triggers::verdict::Verdict;
-use crate::http::dynamodb::LambdaRecord;
-use crate::item::{Key, TableId};
+use crate::item::Key;
 use crate::messages::client::GetError;
 use crate::messages::streams::{ListGaps, StreamError, StreamPage, StreamRecord, StreamStart};
-
-/// This much of a reply is kept, and more for each record that it may report as failed.
-const REPLY_BYTES: usize = 16 << 10;
-const REPLY_BYTES_PER_RECORD: usize = 128;
 
 const UNDONE: &str = "a recovery may have lost changes, or undone some that were delivered";
 
@@ -36,32 +30,59 @@ pub(super) enum Outcome {
     Refused {
         has_moved: bool,
     },
+    /// The filters reject the next record, but the trigger may not discard it.
+    HeldBack,
     Unreadable,
+    /// The trigger is stopping.
+    Closed,
 }
 
-/// The records of a page that have passed the filters, by their numbers.
-type Events = BTreeMap<u64, LambdaRecord>;
+/// What one page of a shard passes on to the next.
+#[derive(Default)]
+pub(super) struct Carry {
+    /// What an attempt has left of its page.
+    pub(super) backlog: Option<Backlog>,
+    /// How many records to read, if the filters have rejected some.
+    limit: Option<u32>,
+}
 
-/// What a read has found in place of the next record.
+/// The part of a shard that is delivered between two checkpoints.
+struct Page {
+    events: Events,
+    pending: Vec<Pending>,
+    /// The number after its last record.
+    end: u64,
+    /// Whether more records are known or likely to follow.
+    is_full: bool,
+    newest_ms: u64,
+}
+
+/// What a read has found in place of a page.
 enum Obstacle {
+    CaughtUp { has_ended: bool },
+    HeldBack,
     Gap { goes_on_at: u64, what: String },
     Unreadable(String),
 }
 
 impl Job {
-    /// `backlog` has what an earlier attempt has left of this page.
     pub(super) async fn deliver_page(
         &self,
         checkpoint: &mut Checkpoint,
         shard: u16,
-        backlog: &mut Option<Backlog>,
+        carry: &mut Carry,
     ) -> Result<Outcome, Deposed> {
         let place = checkpoint.next[usize::from(shard)];
-        let (next, outcome) = match self.post_page((checkpoint.stream, shard), place, backlog).await {
-            Ok(posted) => posted,
+        let (next, outcome) = match self.take_page((checkpoint.stream, shard), place, carry).await {
+            Ok((page, _permit)) => self.post_page(page, shard, place, carry).await,
+            Err(Obstacle::CaughtUp { has_ended }) => {
+                self.progress.works(Part::Shard(shard));
+                (place, if has_ended { Outcome::Ended } else { Outcome::CaughtUp(place) })
+            }
+            Err(Obstacle::HeldBack) => (place, Outcome::HeldBack),
             Err(Obstacle::Gap { goes_on_at, what }) => {
                 self.progress.gap(what);
-                *backlog = None;
+                carry.backlog = None;
                 (goes_on_at, Outcome::Done { is_full: true })
             }
             Err(Obstacle::Unreadable(reason)) => {
@@ -77,50 +98,101 @@ impl Job {
         Ok(outcome)
     }
 
-    /// Also returns the new place.
-    async fn post_page(
-        &self,
-        (stream, shard): (TableId, u16),
-        place: u64,
-        left: &mut Option<Backlog>,
-    ) -> Result<(u64, Outcome), Obstacle> {
+    /// Returns the next page with the memory for its calls. No page is kept during the wait for
+    /// that memory, because it would stand in the way of other triggers' reads.
+    async fn take_page(&self, shard: ShardId, place: u64, carry: &mut Carry) -> Result<(Page, PagePermit), Obstacle> {
         let policy = self.trigger.policy;
-        let limit =
-            left.as_ref().and_then(|left| u32::try_from(left.end - place).ok()).unwrap_or(policy.page_records());
-        let mut permit = self.reserve_page(Part::Shard(shard)).await;
-        let StreamPage { records, next: end, has_ended } = self.read_at((stream, shard), place, limit).await?;
-        self.progress.set_oldest(shard, records.first().map(|record| record.at_ms));
-        let Some(newest_ms) = records.last().map(|record| record.at_ms) else {
-            self.progress.works(Part::Shard(shard));
-            return Ok((place, if has_ended { Outcome::Ended } else { Outcome::CaughtUp(place) }));
-        };
-        let (events, pending) = self.filter((stream, shard), records).await?;
-        // Each record is there once by itself, and once in the body of its call.
-        let bytes: usize = pending.iter().map(|record| 2 * record.bytes + REPLY_BYTES_PER_RECORD).sum();
-        permit.resize(bytes + REPLY_BYTES * policy.parallel as usize);
+        let limit_for = |end: u64| u32::try_from(end - place).unwrap_or(u32::MAX);
+        let left = carry.backlog.as_ref().map(|left| limit_for(left.end));
+        let mut limit = left.or(carry.limit).unwrap_or(policy.page_records());
+        let mut room = None;
+        loop {
+            let reading = self.with_memory(Part::Shard(shard.1), self.cx.reserve_read(&self.trigger.name)).await;
+            let page = self.read_page(shard, place, limit).await?;
+            // Each record is there once by itself, and once in the body of its call.
+            let records: usize = page.pending.iter().map(|record| 2 * record.bytes + REPLY_BYTES_PER_RECORD).sum();
+            let bytes = records + REPLY_BYTES * page.pending.len().min(policy.parallel as usize);
+            if let Some(permit) = self.cx.try_reserve_calls(&self.trigger, bytes, room.take()) {
+                if left.is_none() {
+                    carry.limit = Some(policy.records_to_read(limit_for(page.end) as usize, page.pending.len()));
+                }
+                return Ok((page, permit));
+            }
+            limit = limit_for(page.end);
+            drop((page, reading));
+            room = Some(self.with_memory(Part::Shard(shard.1), self.cx.await_room(&self.trigger, bytes)).await);
+        }
+    }
 
-        let rest = left.take().filter(|left| left.is_rest_of(&pending, end));
-        let mut backlog = rest.unwrap_or_else(|| Backlog::new(pending, end, policy));
-        let drained = join_all(backlog.lanes.iter_mut().map(|lane| self.drain(lane, &events))).await;
+    /// Returns the new place.
+    async fn post_page(&self, page: Page, shard: u16, place: u64, carry: &mut Carry) -> (u64, Outcome) {
+        let Page { events, pending, end, is_full, newest_ms } = page;
+        let rest = carry.backlog.take().filter(|left| left.is_rest_of(&pending, end));
+        let mut backlog = rest.unwrap_or_else(|| Backlog::new(pending, end, self.trigger.policy));
+        let halt = self.drain_all(&mut backlog, &events).await;
         let next = backlog.place();
-        let is_full = end - place == u64::from(limit);
         // The delay of a trigger that is behind must not drop to 0 between two pages.
         self.progress.set_oldest(shard, backlog.oldest().map(|record| record.at_ms).or(is_full.then_some(newest_ms)));
-        match drained.into_iter().find_map(Result::err) {
-            Some(reason) => {
+        match halt {
+            Some(Halt::Refused(reason)) => {
                 self.progress.fails(Part::Shard(shard), reason);
-                *left = Some(backlog);
-                Ok((next, Outcome::Refused { has_moved: next > place }))
+                carry.backlog = Some(backlog);
+                (next, Outcome::Refused { has_moved: next > place })
             }
+            Some(Halt::Closed) => (next, Outcome::Closed),
             None => {
                 self.progress.works(Part::Shard(shard));
-                Ok((next, Outcome::Done { is_full }))
+                (next, Outcome::Done { is_full })
             }
         }
     }
 
+    async fn drain_all(&self, backlog: &mut Backlog, events: &Events) -> Option<Halt> {
+        if !backlog.suspects_crash() {
+            let drained = join_all(backlog.lanes.iter_mut().map(|lane| self.drain(lane, events))).await;
+            return drained.into_iter().find_map(Result::err);
+        }
+        let mut first_halt = None;
+        for lane in &mut backlog.lanes {
+            let halt = self.drain(lane, events).await.err();
+            first_halt = first_halt.or(halt);
+        }
+        first_halt
+    }
+
+    /// Reads up to `limit` records, and ends the page where it has enough that pass the filters.
+    async fn read_page(&self, (stream, shard): ShardId, place: u64, limit: u32) -> Result<Page, Obstacle> {
+        let StreamPage { records, next: end, has_ended } = self.read_at((stream, shard), place, limit).await?;
+        self.progress.set_oldest(shard, records.first().map(|record| record.at_ms));
+        if records.is_empty() {
+            return Err(Obstacle::CaughtUp { has_ended });
+        }
+        let (store, _) = self.cx.worker_of(stream, shard);
+        let encoded = store.lambda_records(stream, shard, &records).await;
+        let encoded = encoded.map_err(|error| Obstacle::Unreadable(error.to_string()))?;
+        let (filters, may_discard) = (&self.trigger.filters, self.may_discard());
+        let is_full = end - place == u64::from(limit);
+        let mut page = Page { events: Events::new(), pending: Vec::new(), end, is_full, newest_ms: 0 };
+        for (StreamRecord { number, at_ms, key, .. }, event) in records.into_iter().zip(encoded) {
+            let passes = filters.is_empty() || filters.iter().any(|filter| filter.matches(&event.json));
+            let has_room = page.pending.len() < self.trigger.policy.page_records() as usize;
+            let may_go_on = if passes { has_room } else { may_discard };
+            if !may_go_on {
+                (page.end, page.is_full) = (number, true);
+                break;
+            }
+            page.newest_ms = at_ms;
+            if passes {
+                let key_hash = Key::from_bytes(&key).map_or(0, |key| xxh3_64(&key.partition_bytes()));
+                page.pending.push(Pending { number, at_ms, bytes: event.json.as_bytes().len() + 1, key_hash });
+                page.events.insert(number, event);
+            }
+        }
+        if page.end == place { Err(Obstacle::HeldBack) } else { Ok(page) }
+    }
+
     /// Returns a page that begins exactly at `place`.
-    async fn read_at(&self, (stream, shard): (TableId, u16), place: u64, limit: u32) -> Result<StreamPage, Obstacle> {
+    async fn read_at(&self, (stream, shard): ShardId, place: u64, limit: u32) -> Result<StreamPage, Obstacle> {
         let undone = |goes_on_at| Obstacle::Gap { goes_on_at, what: UNDONE.to_owned() };
         match self.cx.read((stream, shard), StreamStart::At(place), limit).await {
             Ok(page) => match page.next - page.records.len() as u64 {
@@ -142,82 +214,4 @@ impl Job {
             Err(error) => Err(Obstacle::Unreadable(error.to_string())),
         }
     }
-
-    async fn filter(
-        &self,
-        (stream, shard): (TableId, u16),
-        records: Vec<StreamRecord>,
-    ) -> Result<(Events, Vec<Pending>), Obstacle> {
-        let (store, _) = self.cx.worker_of(stream, shard);
-        let encoded = store.lambda_records(stream, shard, &records).await;
-        let encoded = encoded.map_err(|error| Obstacle::Unreadable(error.to_string()))?;
-        let filters = &self.trigger.filters;
-        let (mut events, mut pending) = (Events::new(), Vec::new());
-        for (StreamRecord { number, at_ms, key, .. }, event) in records.into_iter().zip(encoded) {
-            if filters.is_empty() || filters.iter().any(|filter| filter.matches(&event.json)) {
-                let key_hash = Key::from_bytes(&key).map_or(0, |key| xxh3_64(&key.partition_bytes()));
-                pending.push(Pending { number, at_ms, bytes: event.json.as_bytes().len() + 1, key_hash });
-                events.insert(number, event);
-            }
-        }
-        Ok((events, pending))
-    }
-
-    /// Sends the batches of a lane, until one needs a pause. Returns the reason for that.
-    async fn drain(&self, lane: &mut Lane, events: &Events) -> Result<(), String> {
-        while let Some(step) = lane.next_step(self.cx.now_ms()) {
-            let batch: Vec<&LambdaRecord> = lane.batch().iter().map(|record| &events[&record.number]).collect();
-            match step {
-                Step::Call => {
-                    let verdict = self.call(&batch, None).await;
-                    match verdict {
-                        Verdict::Accepted => self.progress.delivered(batch.len()),
-                        Verdict::Failed { accepted, .. } => self.progress.delivered(accepted),
-                        Verdict::NotReached(_) => {}
-                    }
-                    if !lane.settle(&verdict) {
-                        return Err(verdict.reason().unwrap_or_default().to_owned());
-                    }
-                }
-                Step::GiveUp(failure) => {
-                    if let Some(reason) = self.call(&batch, Some(failure)).await.reason() {
-                        return Err(format!("its failure_url does not take a batch: {reason}"));
-                    }
-                    let (first, last) = (&batch[0].sequence_number, &batch[batch.len() - 1].sequence_number);
-                    let what = format!("{} record(s) from {first} to {last} were given up ({failure})", batch.len());
-                    self.progress.skipped(batch.len(), what);
-                    lane.skip();
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// With a `failure`, the batch goes to the `failure_url`, if there is one.
-    async fn call(&self, batch: &[&LambdaRecord], failure: Option<&'static str>) -> Verdict {
-        let trigger = &*self.trigger;
-        let url = if failure.is_some() { trigger.failure_url.as_ref() } else { Some(&trigger.url) };
-        let Some(url) = url else { return Verdict::Accepted };
-        let kept_bytes = REPLY_BYTES + REPLY_BYTES_PER_RECORD * batch.len();
-        let numbers: Vec<&str> = batch.iter().map(|record| record.sequence_number.as_str()).collect();
-        let reports_failures = trigger.has_partial_failures && failure.is_none();
-        let verdict = match self.cx.courier.post(Post { trigger, url, failure, body: body(batch), kept_bytes }).await {
-            Ok(reply) => Verdict::of(&reply, reports_failures.then_some(&numbers)),
-            Err(verdict) => verdict,
-        };
-        if let Some(reason) = verdict.reason() {
-            self.progress.call_failed(reason);
-        }
-        verdict
-    }
-}
-
-fn body(batch: &[&LambdaRecord]) -> Vec<u8> {
-    let mut parts: Vec<&[u8]> = vec![br#"{"Records":["#];
-    for record in batch {
-        parts.extend([record.json.as_bytes(), b","]);
-    }
-    parts.pop();
-    parts.push(b"]}");
-    parts.concat()
 }

@@ -37,8 +37,12 @@ struct Known {
     failures: BTreeMap<Part, String>,
     /// When the oldest undelivered record of each shard was written.
     oldest_ms: BTreeMap<u16, u64>,
+    /// How far this node has brought the trigger.
+    reached: Option<Checkpoint>,
     /// The stream and the places of the last checkpoint that was saved.
     saved: Option<(TableId, Vec<u64>)>,
+    /// Whether the last call has failed to connect.
+    lacks_connection: bool,
 }
 
 impl Progress {
@@ -83,12 +87,17 @@ impl Progress {
         });
     }
 
-    pub(super) fn forget_loss(&self) {
-        self.update(|known| known.report.totals.last_loss = None);
-    }
-
     pub(super) fn totals(&self) -> Totals {
         self.known.borrow().report.totals.clone()
+    }
+
+    /// Takes a checkpoint before it is saved.
+    pub(super) fn reach(&self, checkpoint: &Checkpoint) {
+        self.known.borrow_mut().reached = Some(checkpoint.clone());
+    }
+
+    pub(super) fn reached(&self) -> Option<Checkpoint> {
+        self.known.borrow().reached.clone()
     }
 
     pub(super) fn saved(&self, checkpoint: &Checkpoint) {
@@ -103,10 +112,12 @@ impl Progress {
         *saved_stream > stream || *saved_stream == stream && next.iter().zip(ends).all(|(next, end)| next >= end)
     }
 
-    /// Whether it has read records that it has failed to deliver.
-    pub(super) fn is_stuck(&self) -> bool {
-        let known = self.known.borrow();
-        known.oldest_ms.keys().any(|shard| known.failures.contains_key(&Part::Shard(*shard)))
+    pub(super) fn set_connected(&self, has_connected: bool) {
+        self.known.borrow_mut().lacks_connection = !has_connected;
+    }
+
+    pub(super) fn lacks_connection(&self) -> bool {
+        self.known.borrow().lacks_connection
     }
 
     pub(super) fn problem(&self) -> Option<String> {
@@ -143,6 +154,16 @@ impl Progress {
     pub(super) fn call_failed(&self, reason: &str) {
         self.counters.failed_calls.inc();
         self.update(|known| known.report.totals.last_error = Some(self.incident(reason.to_owned())));
+    }
+
+    /// Shows a likely mistake as the last error, although the trigger goes on.
+    pub(super) fn remark(&self, what: &str) {
+        self.update(|known| {
+            let earlier = known.report.totals.last_error.replace(self.incident(what.to_owned()));
+            if earlier.is_none_or(|earlier| earlier.what != what) {
+                warn!(trigger = self.name, "{what}");
+            }
+        });
     }
 
     pub(super) fn delivered(&self, records: usize) {

@@ -1,17 +1,20 @@
 //! Turns a `serverless.yml` into the CloudFormation template that Serverless would deploy, as far
-//! as its own resources go.
+//! as its own resources go, and reads its functions.
 
+mod functions;
 mod syntax;
 #[cfg(test)]
 mod tests;
 mod variables;
 
 use std::cell::RefCell;
+use std::convert::Infallible;
 
 use serde_json::{Value, json};
 
 use super::allowance::{Allowance, Unbounded};
 use super::unknown::{MARK, Supplied, reason_of};
+pub(super) use functions::{ServiceFunction, ServiceFunctions};
 use variables::{Included, Variables};
 
 /// Returns the template of a document, with its variables expanded, or `None` if it has none.
@@ -21,21 +24,51 @@ use variables::{Included, Variables};
 pub(super) fn template_of(
     document: &Value,
     supplied: &Supplied,
-    mut read: impl FnMut(&str) -> Result<Option<Value>, String>,
+    read: impl FnMut(&str) -> Result<Option<Value>, String>,
 ) -> Result<Option<Value>, Unbounded> {
-    let is_service = document.get("resources").is_some() || document.get("service").is_some();
-    if !is_service && document.get("Resources").is_none() {
-        return Ok(None);
+    if is_service(document) {
+        with_variables(Some(document), supplied, read, |variables| merged_resources(document, variables)).map(Some)
+    } else if document.get("Resources").is_some() {
+        with_variables(None, supplied, read, |variables| variables.expand(document)).map(Some)
+    } else {
+        Ok(None)
     }
-    let service = is_service.then_some(document);
+}
+
+/// Returns the functions of a document, which has none unless it is a `serverless.yml`.
+pub(super) fn functions_of(
+    document: &Value,
+    supplied: &Supplied,
+    read: impl FnMut(&str) -> Result<Option<Value>, String>,
+) -> ServiceFunctions {
+    if !is_service(document) {
+        return ServiceFunctions::default();
+    }
+    let Ok(functions) = with_variables(Some(document), supplied, read, |variables| {
+        Ok::<_, Infallible>(ServiceFunctions::read(&document["functions"], variables))
+    });
+    functions
+}
+
+fn is_service(document: &Value) -> bool {
+    document.get("resources").is_some() || document.get("service").is_some()
+}
+
+/// Repeats `expand` until all files that it asks for have been read.
+fn with_variables<T, E>(
+    service: Option<&Value>,
+    supplied: &Supplied,
+    mut read: impl FnMut(&str) -> Result<Option<Value>, String>,
+    expand: impl Fn(&Variables<'_>) -> Result<T, E>,
+) -> Result<T, E> {
     let (allowance, wanted, mut included) = (Allowance::default(), RefCell::default(), Included::new());
     // Included files may include others, so each round gets one level further.
     loop {
         let variables = Variables { service, included: &included, wanted: &wanted, supplied, allowance: &allowance };
-        let template = if is_service { merged_resources(document, &variables)? } else { variables.expand(document)? };
+        let expanded = expand(&variables)?;
         let paths = wanted.take();
         if paths.is_empty() {
-            return Ok(Some(template));
+            return Ok(expanded);
         }
         for path in paths {
             let content = read(&path);

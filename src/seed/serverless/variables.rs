@@ -52,6 +52,17 @@ impl<'a> Variables<'a> {
         })
     }
 
+    /// Replaces `value` if it is a variable, and leaves its members as they are.
+    pub(super) fn open<'v>(&self, value: &'v Value) -> Result<Settled<'v>, Unresolved>
+    where
+        'a: 'v,
+    {
+        match value {
+            Value::String(text) => self.settle(text),
+            value => Ok(Cow::Borrowed(value)),
+        }
+    }
+
     /// A text that is one variable takes the type of its value.
     fn settle(&self, text: &str) -> Result<Settled<'a>, Unresolved> {
         self.allowance.spend(text.len())?;

@@ -5,11 +5,12 @@ use std::time::Duration;
 use serde_json::json;
 use tokio::time::sleep;
 
-use super::{assert_holds, plan};
+use super::{assert_holds, plan, seed};
 use crate::http::dynamodb::Operation;
 use crate::messages::triggers::TriggerState;
 use crate::sim::workloads::streams::{StreamWorkload, TABLE};
-use crate::sim::{Plan, Scene, StreamPlan};
+use crate::sim::world::receiver::Outage;
+use crate::sim::{Plan, Scene, StreamPlan, run_triggers};
 use crate::system::boxed_task::spawn_boxed;
 
 fn trigger_plan(shards: u16) -> Plan {
@@ -97,6 +98,34 @@ fn a_trigger_that_moves_between_running_nodes_repeats_nothing() {
         assert!(scene.leave(first).await);
         scene.wait(Duration::from_secs(2)).await;
         assert_ne!(scene.trigger_node(other), first);
+        assert_eq!(scene.expect_deliveries(writer).await, 0);
+    });
+}
+
+#[test]
+fn every_record_is_accounted_for_through_the_faults_of_a_deployment() {
+    for seed in (0..3).map(|at| 3 * seed() + at) {
+        let report = run_triggers(seed).unwrap();
+        assert_eq!(report.violations, [], "{}", report.explain());
+        assert!(report.acknowledged > 100);
+    }
+}
+
+#[test]
+fn another_node_stands_in_while_the_leader_cannot_reach_the_receiver() {
+    assert_holds(&trigger_plan(2), &async |scene: &mut Scene| {
+        scene.begin_trigger().await;
+        let leader = scene.trigger_node(0);
+        let receiver = scene.cluster.receiver().unwrap();
+        let writer = scene.count_up(leader);
+        receiver.received.borrow_mut().outage = Some(Outage::CutOff(leader));
+        scene.wait(Duration::from_secs(20)).await;
+        assert_ne!(scene.trigger_node(leader), leader);
+        assert!(receiver.received.borrow().replay.records() > 10);
+
+        receiver.received.borrow_mut().outage = None;
+        scene.wait(Duration::from_secs(5)).await;
+        assert_eq!(scene.trigger_node(leader), leader);
         assert_eq!(scene.expect_deliveries(writer).await, 0);
     });
 }

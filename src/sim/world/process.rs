@@ -287,7 +287,7 @@ async fn start_actors(
         }
     }
     if let Some(receiver) = &setup.receiver {
-        receiver.serve(TriggerParts::new(workers, blueprint, rng.random()));
+        receiver.serve(setup.at, TriggerParts::new(workers, blueprint, rng.random()));
     }
     Ok(())
 }

@@ -1,5 +1,6 @@
 """Runs handler.py behind AWS's runtime emulator, as the trigger of a node whose file is the argument."""
 
+import fcntl
 import json
 import os
 import platform
@@ -10,6 +11,7 @@ import sys
 import tempfile
 import time
 import zipfile
+from contextlib import contextmanager
 from http.client import HTTPConnection
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -56,13 +58,25 @@ def write_changes():
         post("/", {"TableName": "orders", "Item": {"id": {"S": name}, "total": {"N": "1.5"}}}, "PutItem")
 
 
-def main(folder):
-    address, runtime_api = free_addresses()
-    command = [emulator(), "--runtime-interface-emulator-address", address, "--runtime-api-address", runtime_api]
+@contextmanager
+def running_emulator(folder, address, runtime_api):
+    # Two tests share the download.
+    with Path(sys.prefix, "emulator.lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        program = emulator()
+    command = [program, "--runtime-interface-emulator-address", address, "--runtime-api-address", runtime_api]
     command += [sys.executable, "-m", "awslambdaric", "handler.lambda_handler"]
     environment = {**os.environ, "PYTHONPATH": str(Path(__file__).parent), "AWS_LAMBDA_FUNCTION_TIMEOUT": "8"}
     process = subprocess.Popen(command, cwd=folder, env=environment, start_new_session=True)
     try:
+        yield process
+    finally:
+        os.killpg(process.pid, signal.SIGKILL)
+
+
+def main(folder):
+    address, runtime_api = free_addresses()
+    with running_emulator(folder, address, runtime_api):
         write_changes()
         url = f"http://{address}/2015-03-31/functions/function/invocations"
         keys = "table = 'orders'\nstart = 'oldest'\nbatch_size = 2\npartial_failures = true"
@@ -71,12 +85,11 @@ def main(folder):
         while not (folder / "handled").exists() and time.monotonic() < deadline:
             time.sleep(0.1)
         post("/testing/triggers", {"timeout_ms": 180_000})
-    finally:
-        os.killpg(process.pid, signal.SIGKILL)
     handled = (folder / "handled").read_text().splitlines()
     assert list(dict.fromkeys(handled)) == [f"{name} 1.5" for name in NAMES], handled
     assert (folder / "tried-batch").exists()
 
 
-with tempfile.TemporaryDirectory() as name:
-    main(Path(name))
+if __name__ == "__main__":
+    with tempfile.TemporaryDirectory() as name:
+        main(Path(name))

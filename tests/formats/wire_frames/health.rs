@@ -3,6 +3,7 @@
 use serde_json::{from_value, json};
 use slipring::messages::LinkError;
 use slipring::messages::admin::AdminError;
+use slipring::messages::bulletins::ExchangeBulletins;
 use slipring::messages::detection::ShareVitals;
 use slipring::messages::health::{
     DescribeHealth, DescribePlannedSurvival, DescribeSickness, DescribeSurvival, HealthReport, MemoryUse, WarningCode,
@@ -18,6 +19,7 @@ const RECOVERY_CODES: [WarningCode; 4] =
 const TRIGGER_CODES: [WarningCode; 3] = [WarningCode::TriggerFile, WarningCode::TriggerStuck, WarningCode::TriggerGap];
 const SICKNESS_CODES: [WarningCode; 2] = [WarningCode::NodeSick, WarningCode::LinkSick];
 const ZONE_CODES: [WarningCode; 3] = [WarningCode::ZoneRisk, WarningCode::ZoneChanged, WarningCode::ZoneMissing];
+const FILE_CODES: [WarningCode; 1] = [WarningCode::FilesDiffer];
 
 pub fn operations(records: &mut Records) {
     let mut replies = MemoryUse::default();
@@ -25,7 +27,7 @@ pub fn operations(records: &mut Records) {
     replies.limit_bytes = 64;
     replies.used_bytes = Some(8);
     let mut report = HealthReport::default();
-    let later_codes = [&RECOVERY_CODES[..], &TRIGGER_CODES, &SICKNESS_CODES, &ZONE_CODES].concat();
+    let later_codes = [&RECOVERY_CODES[..], &TRIGGER_CODES, &SICKNESS_CODES, &ZONE_CODES, &FILE_CODES].concat();
     let first_codes = WarningCode::ALL.iter().filter(|code| !later_codes.contains(code));
     report.warnings = first_codes.map(|code| code.says("why")).collect();
     report.memory.budget_bytes = 512;
@@ -37,6 +39,9 @@ pub fn operations(records: &mut Records) {
     records.another_answer(&DescribeHealth, "triggers", &report);
     report.warnings = SICKNESS_CODES.iter().map(|code| code.says("why")).collect();
     records.another_answer(&DescribeHealth, "sickness", &report);
+    report.warnings = FILE_CODES.iter().map(|code| code.says("why")).collect();
+    records.another_answer(&DescribeHealth, "files", &report);
+    bulletins(records);
     sickness(records);
     survival(records);
 
@@ -57,6 +62,18 @@ fn survival(records: &mut Records) {
     let request: DescribeSurvival = from_value(json!({"unfit": ["n2"]})).expect("a request");
     records.operation(&request, &from_value(survival).expect("a reply"), &[AdminError::Stopping]);
     records.operation(&DescribePlannedSurvival, &from_value(planned).expect("a reply"), &[ChangeError::NoLeader]);
+}
+
+fn bulletins(records: &mut Records) {
+    let bulletin = json!({
+        "process": 7,
+        "version": 2,
+        "files": {"streams.triggers_file": {"copy": 9}},
+        "reaches": {"copy": {"Lost": {"stand_in": "n2"}}, "mail": "Offered"},
+        "shard_ends": [{"stream": 4, "shard": 1, "end": 30}],
+    });
+    let exchange: ExchangeBulletins = from_value(json!({"from": "n1", "bulletin": bulletin})).expect("a request");
+    records.operation(&exchange, &exchange.bulletin, &[LinkError::TimedOut]);
 }
 
 fn sickness(records: &mut Records) {

@@ -141,6 +141,7 @@ const NUMBERS: &[(&str, u16)] = &[
     ("DescribeHome", 176),
     ("DescribeSurvival", 180),
     ("DescribePlannedSurvival", 181),
+    ("ExchangeBulletins", 185),
 ];
 
 const FRAME_MAX_BYTES: usize = 1 << 20;

@@ -4,6 +4,7 @@ mod advice;
 mod aws_files;
 mod dynamodb_local;
 mod faults_and_reset;
+mod handlers;
 mod ignored_flags;
 mod keeps_nothing;
 mod like_dynamodb_local;

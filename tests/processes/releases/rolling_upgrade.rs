@@ -1,5 +1,6 @@
 //! A rolling upgrade under transactions on a table with a stream loses and repeats nothing. It
-//! also makes a cluster in three zones survive the loss of any one.
+//! also makes a cluster in three zones survive the loss of any one, and triggers go on from their
+//! checkpoints.
 
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -8,7 +9,9 @@ use crate::streams::{BOTH, TABLE, briefly, call, create, key, records};
 use crate::support::cluster::{Cluster, PRODUCTION_TIMEOUT, ask, wait_until};
 use crate::support::dynamodb::create_table;
 use crate::support::dynamodb::writers::{Client, Outcome, Run, Running};
+use crate::support::receiver::{Receiver, TriggersFile};
 use crate::support::{orders, zones};
+use crate::triggers::faults::{count_up, expect_all_counts, wait_for_deliveries};
 
 const CLIENTS: u64 = 4;
 const PREVIOUS_VERSION: &str = "0.5.0";
@@ -120,7 +123,35 @@ fn upgrade_and_lose_the_first_zone() {
     zones::assert_survives_without(&mut cluster, &[0, 1, 2], "before");
 }
 
+fn upgrade_with_a_trigger() {
+    let receiver = Receiver::start();
+    let file =
+        TriggersFile::new(&receiver.trigger("copy", TABLE, r#"filters = ['{"eventName": ["INSERT", "MODIFY"]}']"#));
+    let mut cluster = Cluster::prepare(3, &[("streams.triggers_file", file.path())]);
+    start_previous_release(&mut cluster);
+    create(&cluster.nodes[0], TABLE, BOTH);
+    let writers = count_up(&cluster);
+    for at in 0..3 {
+        wait_for_deliveries(&receiver);
+        upgrade(&mut cluster, at);
+    }
+    let node = &cluster.nodes[0];
+    node.wait_until("raises the feature level", || node.metric_sum("slipring_feature_level") == FEATURE_LEVEL);
+    call(node, "PutItem", json!({"TableName": TABLE, "Item": {"id": {"S": "gone"}, "n": {"N": "1"}}}));
+    call(node, "DeleteItem", json!({"TableName": TABLE, "Key": key("gone")}));
+    wait_for_deliveries(&receiver);
+    writers.stop();
+    assert_eq!(expect_all_counts(node, &receiver), 0);
+    assert!(!ask(node, &["status"])["problems"].to_string().contains("trigger"));
+}
+
 mod needs_previous_release {
+    #[test]
+    #[ignore = "needs the slipring-node of 0.5.0 (commit d3a1dec) in SLIPRING_PREVIOUS_NODE"]
+    fn a_trigger_goes_on_from_its_checkpoint_through_a_rolling_upgrade() {
+        super::upgrade_with_a_trigger();
+    }
+
     #[test]
     #[ignore = "needs the slipring-node of 0.5.0 (commit d3a1dec) in SLIPRING_PREVIOUS_NODE"]
     fn a_rolling_upgrade_lets_seven_nodes_lose_their_first_zone() {

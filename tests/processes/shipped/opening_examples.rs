@@ -18,7 +18,7 @@ const WITHOUT_EXAMPLE: [(&str, &str); 6] = [
     ("use/client.md", "its example is Rust, and the documentation test of `slipring::client` covers the same calls"),
 ];
 
-/// Pages whose examples need special nodes. `sites_page` and `triggers_page` run them.
+/// Pages whose examples need special nodes. `sites_page` and `in_memory::handlers` run them.
 const WITH_OWN_NODES: [&str; 2] = ["operate/sites.md", "use/triggers.md"];
 
 /// The sections that open with an example of their own, by page and heading.

@@ -1,4 +1,5 @@
-//! The example of `docs/use/triggers.md` works with the file that the page shows.
+//! The example of a triggers file in `docs/use/triggers.md` works as the page shows.
+//! `in_memory::handlers` runs the opening example.
 
 use crate::support::cluster::Cluster;
 use crate::support::pages::{Terminal, read, steps};
@@ -14,7 +15,8 @@ fn the_receiver_gets_the_order_but_not_its_payment() {
     let cluster = Cluster::start_with(1, &[("streams.triggers_file", file.path())]);
     let mut terminal = Terminal::open([(cluster.nodes[0].bridge.clone(), cluster.nodes[0].http.clone())]);
     terminal.redirect(DOCUMENTED, &receiver.url);
-    terminal.follow(&steps(&page)).unwrap_or_else(|failure| panic!("{failure}"));
+    let (_, sections) = page.split_once("\n## ").expect("a section");
+    terminal.follow(&steps(sections)).unwrap_or_else(|failure| panic!("{failure}"));
     let records = receiver.accepted("/2015-03-31/functions/function/invocations");
     assert!(
         matches!(&records[..], [record] if record["dynamodb"]["NewImage"]["state"]["S"] == "placed"),

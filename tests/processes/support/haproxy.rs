@@ -13,11 +13,15 @@ impl Proxy {
         for (at, node) in cluster.nodes.iter().enumerate() {
             config = config.replace(&format!("127.0.0.1:800{at}\n"), &format!("{}\n", node.http));
         }
-        let file = cluster.nodes[0].log.with_file_name("haproxy.cfg");
-        std::fs::write(&file, config).expect("a file");
-        let proxy = Self(Command::new("haproxy").arg("-f").arg(file).stderr(Stdio::null()).spawn().expect("HAProxy"));
+        let proxy = Self::with_config(cluster, &config);
         wait_until("HAProxy serves", || http_get(address, "/health").is_some_and(|(status, _)| status == 200));
         proxy
+    }
+
+    pub fn with_config(cluster: &Cluster, config: &str) -> Self {
+        let file = cluster.nodes[0].log.with_file_name("haproxy.cfg");
+        std::fs::write(&file, config).expect("a file");
+        Self(Command::new("haproxy").arg("-f").arg(file).stderr(Stdio::null()).spawn().expect("HAProxy"))
     }
 }
 

@@ -1,8 +1,8 @@
 //! A receiver for triggers, and their file.
 
 use std::collections::BTreeMap;
-use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
-use std::net::{TcpListener, TcpStream};
+use std::io::{self, BufRead as _, BufReader, Read, Write};
+use std::net::TcpListener;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -56,15 +56,23 @@ pub struct Receiver {
 
 impl Receiver {
     pub fn start() -> Self {
+        Self::listen("http", |receiver, stream| receiver.serve(stream))
+    }
+
+    /// `serve` may wrap a connection before it passes it to [`Receiver::serve`].
+    pub fn listen(
+        scheme: &str,
+        serve: impl Fn(&Self, std::net::TcpStream) -> io::Result<()> + Clone + Send + 'static,
+    ) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let state = State { handler: Arc::new(|_| Response::Accept), calls: Vec::new() };
-        let url = format!("http://{}", listener.local_addr().expect("an address"));
+        let url = format!("{scheme}://{}", listener.local_addr().expect("an address"));
         let receiver = Self { url, state: Arc::new(Mutex::new(state)) };
         let server = receiver.clone();
         std::thread::spawn(move || {
             for stream in listener.incoming().flatten() {
-                let server = server.clone();
-                std::thread::spawn(move || server.serve(stream));
+                let (server, serve) = (server.clone(), serve.clone());
+                std::thread::spawn(move || serve(&server, stream));
             }
         });
         receiver
@@ -99,8 +107,8 @@ impl Receiver {
         format!("[{name}]\ntable = '{table}'\nurl = '{}/{name}'\n{start}\n{more}\n", self.url)
     }
 
-    fn serve(&self, mut stream: TcpStream) -> io::Result<()> {
-        let mut reader = BufReader::new(stream.try_clone()?);
+    pub fn serve(&self, stream: impl Read + Write) -> io::Result<()> {
+        let mut reader = BufReader::new(stream);
         loop {
             let call = read_call(&mut reader)?;
             let handler = Arc::clone(&self.state.lock().expect("a lock").handler);
@@ -113,6 +121,7 @@ impl Receiver {
                 Response::HangUp => return Ok(()),
                 Response::Hang => return io::copy(&mut reader, &mut io::sink()).map(drop),
                 Response::Endless => {
+                    let stream = reader.get_mut();
                     stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n")?;
                     loop {
                         stream.write_all(&[b' '; 1 << 14])?;
@@ -121,12 +130,12 @@ impl Receiver {
                 }
             };
             let head = format!("HTTP/1.1 {status} X\r\nLocation: /elsewhere\r\nContent-Length: {}\r\n", body.len());
-            stream.write_all(format!("{head}\r\n{body}").as_bytes())?;
+            reader.get_mut().write_all(format!("{head}\r\n{body}").as_bytes())?;
         }
     }
 }
 
-fn read_call(reader: &mut BufReader<TcpStream>) -> io::Result<Call> {
+fn read_call(reader: &mut BufReader<impl Read>) -> io::Result<Call> {
     let head: Vec<String> = reader.by_ref().lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
     let path = head.first().and_then(|line| line.split(' ').nth(1)).ok_or(io::ErrorKind::UnexpectedEof)?.to_owned();
     let headers = head.iter().filter_map(|line| line.split_once(": "));

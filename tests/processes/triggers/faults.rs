@@ -16,7 +16,7 @@ use crate::support::receiver::{Receiver, Response, id_of};
 const WRITERS: u64 = 3;
 
 /// Each writer raises its own counter.
-fn count_up(cluster: &Cluster) -> Running<()> {
+pub fn count_up(cluster: &Cluster) -> Running<()> {
     let addresses: Vec<String> = cluster.nodes.iter().map(|node| node.http.clone()).collect();
     Running::start(WRITERS, &addresses, 0, |number, mut client, run| {
         let update = json!({
@@ -34,13 +34,13 @@ fn count_up(cluster: &Cluster) -> Running<()> {
     })
 }
 
-fn wait_for_deliveries(receiver: &Receiver) {
+pub fn wait_for_deliveries(receiver: &Receiver) {
     let before = receiver.accepted(COPY).len();
     wait_until("more records arrive", || receiver.accepted(COPY).len() > before + 30);
 }
 
 /// Checks that each counter has arrived with all its values in order. Returns the repeats.
-fn expect_all_counts(node: &Node, receiver: &Receiver) -> usize {
+pub fn expect_all_counts(node: &Node, receiver: &Receiver) -> usize {
     let count = |item: &Value| item["n"]["N"].as_str().and_then(|count| count.parse::<u64>().ok()).expect("a count");
     let items = call(node, "Scan", json!({"TableName": TABLE, "ConsistentRead": true}))["Items"].take();
     let total: u64 = items.as_array().expect("items").iter().map(count).sum();

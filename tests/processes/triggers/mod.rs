@@ -1,7 +1,10 @@
 //! Triggers on durable nodes. `in_memory::triggers` has those of tests, and Lambda's rules.
 
-mod faults;
+mod accounting;
+pub mod faults;
 mod file;
+mod overlaps;
+mod proxies;
 mod receivers;
 
 use serde_json::Value;

@@ -1,0 +1,148 @@
+//! Exchanges this node's bulletin with its peers, and publishes what follows from all of them.
+//!
+//! A change is sent at once. The exchange is also repeated now and then, so that a peer's restart
+//! needs no other notice. If this actor dies, so does the process.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::{Actor, ActorFutureExt as _, AsyncContext as _, Context, Handler, Recipient, WrapFuture as _};
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use crate::dynamo::bulletins::{Bulletins, Findings};
+use crate::dynamo::feature_level::FeatureLevel;
+use crate::dynamo::node_id::NodeId;
+use crate::messages::bulletins::{Announce, ExchangeBulletins};
+use crate::messages::cluster::{LinksChanged, View, ViewChanged};
+use crate::messages::together::Together;
+
+/// The pace at which failed exchanges are repeated, and at which waits end.
+const TICK: Duration = Duration::from_millis(500);
+
+/// An unchanged bulletin is sent again after this time.
+const REPEAT_AFTER: Duration = Duration::from_secs(5);
+
+type Peer = Recipient<Together<ExchangeBulletins>>;
+
+/// The last exchange that this node has begun with a peer.
+#[derive(Clone, Copy)]
+enum Exchange {
+    UnderWay,
+    Done { version: u64, at: Instant },
+}
+
+pub(crate) struct BulletinBoard {
+    view: Arc<View>,
+    started: Instant,
+    bulletins: Bulletins,
+    peers: BTreeMap<NodeId, Peer>,
+    exchanges: BTreeMap<NodeId, Exchange>,
+    findings: watch::Sender<Arc<Findings>>,
+}
+
+impl BulletinBoard {
+    /// `process` differs from one start of the node to the next.
+    pub(crate) fn new(view: Arc<View>, process: u64, findings: watch::Sender<Arc<Findings>>) -> Self {
+        let bulletins = Bulletins::new(view.local.clone(), process);
+        Self { view, started: Instant::now(), bulletins, peers: BTreeMap::new(), exchanges: BTreeMap::new(), findings }
+    }
+
+    /// Returns the other members, if they know of bulletins.
+    fn partners(&self) -> BTreeSet<NodeId> {
+        if self.view.feature_level < FeatureLevel::BULLETINS {
+            return BTreeSet::new();
+        }
+        let members = self.view.members.iter().map(|known| &known.member.id);
+        members.filter(|member| **member != self.view.local).cloned().collect()
+    }
+
+    fn update(&mut self, ctx: &mut Context<Self>) {
+        let partners = self.partners();
+        let now = self.started.elapsed();
+        self.bulletins.expire(&partners, now);
+        self.exchanges.retain(|node, _| partners.contains(node));
+        for node in partners.iter().filter(|node| self.is_due(node)).cloned().collect::<Vec<_>>() {
+            self.exchange(node, ctx);
+        }
+        let findings = self.bulletins.findings(&partners, &self.view.reachable, now);
+        if **self.findings.borrow() != findings {
+            self.findings.send_replace(Arc::new(findings));
+        }
+    }
+
+    fn is_due(&self, node: &NodeId) -> bool {
+        match self.exchanges.get(node) {
+            Some(Exchange::UnderWay) => false,
+            _ if !self.view.reachable.contains(node) || !self.bulletins.concern(node) => false,
+            Some(Exchange::Done { version, at }) => *version < self.bulletins.version() || at.elapsed() >= REPEAT_AFTER,
+            None => true,
+        }
+    }
+
+    fn exchange(&mut self, node: NodeId, ctx: &mut Context<Self>) {
+        let Some(peer) = self.peers.get(&node) else { return };
+        let version = self.bulletins.version();
+        let request = ExchangeBulletins { from: self.view.local.clone(), bulletin: self.bulletins.own().clone() };
+        let (request, reply) = Together::alone(request);
+        peer.do_send(request);
+        self.exchanges.insert(node.clone(), Exchange::UnderWay);
+        ctx.spawn(reply.into_actor(self).map(move |reply, board, ctx| {
+            let Ok(Ok(bulletin)) = reply else {
+                board.exchanges.remove(&node);
+                return;
+            };
+            board.exchanges.insert(node.clone(), Exchange::Done { version, at: Instant::now() });
+            board.bulletins.hear(node, bulletin, board.started.elapsed());
+            board.update(ctx);
+        }));
+    }
+}
+
+impl Actor for BulletinBoard {
+    type Context = Context<Self>;
+
+    fn started(&mut self, ctx: &mut Self::Context) {
+        ctx.set_mailbox_capacity(0);
+        ctx.run_interval(TICK, Self::update);
+    }
+}
+
+impl Handler<Announce> for BulletinBoard {
+    type Result = ();
+
+    fn handle(&mut self, Announce(announcement): Announce, ctx: &mut Self::Context) {
+        self.bulletins.announce(announcement, self.started.elapsed());
+        self.update(ctx);
+    }
+}
+
+impl Handler<Together<ExchangeBulletins>> for BulletinBoard {
+    type Result = ();
+
+    fn handle(&mut self, Together { requests, answers }: Together<ExchangeBulletins>, ctx: &mut Self::Context) {
+        for (at, ExchangeBulletins { from, bulletin }) in requests.into_iter().enumerate() {
+            self.bulletins.hear(from, bulletin, self.started.elapsed());
+            answers.give(at, Ok(self.bulletins.own().clone()));
+        }
+        self.update(ctx);
+    }
+}
+
+impl Handler<ViewChanged> for BulletinBoard {
+    type Result = ();
+
+    fn handle(&mut self, ViewChanged(view): ViewChanged, ctx: &mut Self::Context) {
+        self.view = view;
+        self.update(ctx);
+    }
+}
+
+impl Handler<LinksChanged<Peer>> for BulletinBoard {
+    type Result = ();
+
+    fn handle(&mut self, LinksChanged(peers): LinksChanged<Peer>, _: &mut Self::Context) {
+        self.peers = peers;
+    }
+}

@@ -1,0 +1,282 @@
+//! What members tell each other that is too short-lived for the metadata log: the digests of their
+//! files, the receivers that they cannot reach, and where deleted streams have ended.
+//!
+//! Each member has one *bulletin*, which only it changes, and which travels whole. A member with
+//! nothing to say starts no exchange.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::node_id::NodeId;
+use super::shared_files::{Differences, Entries, SharedFile};
+use super::triggers::reach::{Reach, Reaches};
+use crate::item::TableId;
+
+/// After its start, a node waits this long for the files of members that have not answered.
+const FIRST_ANSWER_WAIT: Duration = Duration::from_secs(10);
+
+/// The files of a member that is down count for this long, so that a restart settles no dispute.
+const ABSENT_FILES_COUNT: Duration = Duration::from_secs(300);
+
+/// The end of a deleted shard is announced for this long.
+const SHARD_END_SHOWN: Duration = Duration::from_secs(30);
+
+/// A stream, and the number of one of its shards.
+pub(crate) type ShardId = (TableId, u16);
+
+/// Where a shard had ended when its stream was deleted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct ShardEnd {
+    pub(crate) stream: TableId,
+    pub(crate) shard: u16,
+    /// The number after the last record.
+    pub(crate) end: u64,
+}
+
+/// All that one member announces.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Bulletin {
+    /// Tells the processes of a member apart.
+    process: u64,
+    /// Counts the changes in this process.
+    version: u64,
+    /// The files that the member has loaded so far, by their settings.
+    files: BTreeMap<String, Entries>,
+    /// By the name of the trigger.
+    reaches: BTreeMap<String, Reach>,
+    /// The deleted shards that the member has led.
+    shard_ends: BTreeSet<ShardEnd>,
+}
+
+impl Bulletin {
+    fn is_empty(&self) -> bool {
+        self.files.values().all(Entries::is_empty) && self.reaches.is_empty()
+    }
+}
+
+/// A change of a node's own bulletin.
+#[derive(Clone, Debug)]
+pub(crate) enum Announcement {
+    File(SharedFile, Entries),
+    /// What the node says about the receiver of the trigger with this name.
+    Reach(String, Option<Reach>),
+    ShardEnd(ShardEnd),
+}
+
+/// What a node concludes from all bulletins.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Findings {
+    differences: BTreeMap<SharedFile, Differences>,
+    /// The files that the node has compared with all members that it can wait for.
+    compared: BTreeSet<SharedFile>,
+    /// By the name of the trigger. Only reachable members count.
+    pub(crate) reaches: BTreeMap<String, Reaches>,
+    pub(crate) shard_ends: BTreeMap<ShardId, u64>,
+}
+
+impl Findings {
+    /// Whether some member is known to have another version of an entry.
+    pub(crate) fn is_disputed(&self, file: SharedFile, name: &str) -> bool {
+        self.differences.get(&file).is_some_and(|differences| differences.has_rival_versions(name))
+    }
+
+    /// Whether the node has compared an entry, and has found no other version.
+    pub(crate) fn is_agreed(&self, file: SharedFile, name: &str) -> bool {
+        self.compared.contains(&file) && !self.is_disputed(file, name)
+    }
+
+    pub(crate) fn describe_differences(&self) -> impl Iterator<Item = String> {
+        self.differences.iter().flat_map(|(file, differences)| differences.describe(*file))
+    }
+}
+
+/// A peer's latest bulletin.
+struct Heard {
+    bulletin: Bulletin,
+    at: Duration,
+}
+
+/// When a node has loaded one of its files.
+#[derive(Clone, Copy)]
+struct Loaded {
+    first: Duration,
+    last: Duration,
+}
+
+/// The bulletins that one node knows. Times count from its start.
+pub(crate) struct Bulletins {
+    local: NodeId,
+    own: Bulletin,
+    loaded: BTreeMap<SharedFile, Loaded>,
+    ends_expire: BTreeMap<ShardEnd, Duration>,
+    peers: BTreeMap<NodeId, Heard>,
+}
+
+impl Bulletins {
+    pub(crate) fn new(local: NodeId, process: u64) -> Self {
+        let own = Bulletin { process, ..Bulletin::default() };
+        Self { local, own, loaded: BTreeMap::new(), ends_expire: BTreeMap::new(), peers: BTreeMap::new() }
+    }
+
+    pub(crate) fn own(&self) -> &Bulletin {
+        &self.own
+    }
+
+    pub(crate) fn version(&self) -> u64 {
+        self.own.version
+    }
+
+    /// Whether this node or that peer has anything to tell the other.
+    pub(crate) fn concern(&self, peer: &NodeId) -> bool {
+        !self.own.is_empty() || self.peers.get(peer).is_some_and(|heard| !heard.bulletin.is_empty())
+    }
+
+    pub(crate) fn announce(&mut self, announcement: Announcement, now: Duration) {
+        let has_changed = match announcement {
+            Announcement::File(file, entries) => self.load(file, entries, now),
+            Announcement::Reach(trigger, None) => self.own.reaches.remove(&trigger).is_some(),
+            Announcement::Reach(trigger, Some(reach)) => self.own.reaches.insert(trigger, reach.clone()) != Some(reach),
+            // Only triggers care, and all members have the same ones.
+            Announcement::ShardEnd(..) if self.own.is_empty() => false,
+            Announcement::ShardEnd(end) => {
+                self.ends_expire.insert(end, now + SHARD_END_SHOWN);
+                self.own.shard_ends.insert(end)
+            }
+        };
+        self.own.version += u64::from(has_changed);
+    }
+
+    fn load(&mut self, file: SharedFile, entries: Entries, now: Duration) -> bool {
+        if self.own.files.get(file.setting()) == Some(&entries) {
+            return false;
+        }
+        self.own.files.insert(file.setting().to_owned(), entries);
+        self.loaded.entry(file).or_insert(Loaded { first: now, last: now }).last = now;
+        true
+    }
+
+    /// Takes a peer's bulletin, unless a newer one has overtaken it.
+    pub(crate) fn hear(&mut self, peer: NodeId, mut bulletin: Bulletin, now: Duration) {
+        if let Some(Heard { bulletin: earlier, .. }) = self.peers.get_mut(&peer) {
+            if earlier.process == bulletin.process && earlier.version > bulletin.version {
+                return;
+            }
+            // A member that is starting has not loaded its files yet.
+            for (setting, entries) in std::mem::take(&mut earlier.files) {
+                bulletin.files.entry(setting).or_insert(entries);
+            }
+        }
+        self.peers.insert(peer, Heard { bulletin, at: now });
+    }
+
+    /// Forgets former members, and the shards that were deleted a while ago.
+    pub(crate) fn expire(&mut self, members: &BTreeSet<NodeId>, now: Duration) {
+        self.peers.retain(|peer, _| members.contains(peer));
+        for (end, _) in self.ends_expire.extract_if(.., |_, expires| *expires <= now) {
+            self.own.shard_ends.remove(&end);
+            self.own.version += 1;
+        }
+    }
+
+    /// `peers` are the other members that exchange bulletins.
+    pub(crate) fn findings(&self, peers: &BTreeSet<NodeId>, reachable: &BTreeSet<NodeId>, now: Duration) -> Findings {
+        let mut findings = Findings::default();
+        for file in SharedFile::ALL {
+            let Some(&loaded) = self.loaded.get(&file) else { continue };
+            // An operator who edits a file while a member is down cannot have that member agree.
+            let is_recent = |heard: &Heard| heard.at >= loaded.last && now < heard.at + ABSENT_FILES_COUNT;
+            let counted = self.peers.iter().filter(|(peer, heard)| reachable.contains(peer) || is_recent(heard));
+            let bulletins = counted.map(|(peer, heard)| (peer, &heard.bulletin)).chain([(&self.local, &self.own)]);
+            let copies: BTreeMap<&NodeId, &Entries> =
+                bulletins.filter_map(|(node, bulletin)| Some((node, bulletin.files.get(file.setting())?))).collect();
+            if peers.iter().all(|peer| copies.contains_key(peer)) || now >= loaded.first + FIRST_ANSWER_WAIT {
+                findings.compared.insert(file);
+            }
+            findings.differences.insert(file, Differences::among(&copies));
+        }
+        let of_peers = self.peers.iter().map(|(peer, heard)| (peer, &heard.bulletin));
+        for (node, bulletin) in of_peers.filter(|(peer, _)| reachable.contains(peer)).chain([(&self.local, &self.own)])
+        {
+            for (trigger, reach) in &bulletin.reaches {
+                findings.reaches.entry(trigger.clone()).or_default().insert(node.clone(), reach.clone());
+            }
+            for &ShardEnd { stream, shard, end } in &bulletin.shard_ends {
+                // A former leader may not have heard of its successor.
+                let known = findings.shard_ends.entry((stream, shard)).or_default();
+                *known = end.max(*known);
+            }
+        }
+        findings
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::dynamo::shared_files::Digest;
+
+    const FILE: SharedFile = SharedFile::Triggers;
+
+    fn node(name: &str) -> NodeId {
+        NodeId::new(name).unwrap()
+    }
+
+    fn second(count: u64) -> Duration {
+        Duration::from_secs(count)
+    }
+
+    fn edit(bulletins: &mut Bulletins, definition: &str, at_s: u64) {
+        let entries = Entries::from([("copy".to_owned(), Digest::of(definition.as_bytes()))]);
+        bulletins.announce(Announcement::File(FILE, entries), second(at_s));
+    }
+
+    fn started(name: &str, definition: &str) -> Bulletins {
+        let mut bulletins = Bulletins::new(node(name), 1);
+        edit(&mut bulletins, definition, 0);
+        bulletins
+    }
+
+    /// Judges for a, whose only peer is b.
+    fn is_agreed(of_a: &Bulletins, is_b_up: bool, at_s: u64) -> bool {
+        let reachable = BTreeSet::from_iter(is_b_up.then(|| node("b")));
+        of_a.findings(&[node("b")].into(), &reachable, second(at_s)).is_agreed(FILE, "copy")
+    }
+
+    #[test]
+    fn a_starting_node_waits_a_while_for_the_files_of_its_peers() {
+        let mut a = started("a", "old");
+        assert_eq!([is_agreed(&a, true, 9), is_agreed(&a, false, 10)], [false, true]);
+        a.hear(node("b"), started("b", "old").own, second(1));
+        assert!(is_agreed(&a, true, 1));
+    }
+
+    #[test]
+    fn a_dispute_outlasts_a_restart_of_the_other_member() {
+        let mut a = started("a", "old");
+        a.hear(node("b"), started("b", "new").own, second(20));
+        assert_eq!([is_agreed(&a, false, 319), is_agreed(&a, false, 320)], [false, true]);
+        a.hear(node("b"), Bulletins::new(node("b"), 2).own, second(30));
+        assert!(!is_agreed(&a, true, 30));
+    }
+
+    #[test]
+    fn an_edit_needs_no_agreement_of_a_member_that_is_down() {
+        let mut a = started("a", "old");
+        a.hear(node("b"), started("b", "old").own, second(20));
+        edit(&mut a, "new", 25);
+        assert_eq!([is_agreed(&a, true, 25), is_agreed(&a, false, 25)], [false, true]);
+    }
+
+    #[test]
+    fn a_late_bulletin_does_not_replace_a_newer_one() {
+        let (mut a, mut b) = (started("a", "new"), started("b", "old"));
+        let late = b.own.clone();
+        edit(&mut b, "new", 1);
+        a.hear(node("b"), b.own, second(1));
+        a.hear(node("b"), late, second(2));
+        assert!(is_agreed(&a, true, 2));
+    }
+}
