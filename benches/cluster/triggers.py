@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures triggers on three nodes: how soon a change arrives, and what idle triggers cost.
+"""Measures triggers on three nodes: how soon a change arrives, how fast a filter rejects, and the cost of idling.
 
 Build the release first. Everything listens on 127.0.0.1 only, and is stopped at the end.
 """
@@ -28,6 +28,9 @@ IDLE_TRIGGERS = 100
 # The milliseconds from the start of each write until its record has arrived.
 delays_ms: list[float] = []
 
+# When the record of each item has arrived.
+arrivals_s: dict[str, float] = {}
+
 
 class Receiver(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
@@ -36,6 +39,8 @@ class Receiver(BaseHTTPRequestHandler):
         event = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
         sent = [int(record["dynamodb"]["NewImage"]["sent_ns"]["N"]) for record in event["Records"]]
         delays_ms.extend((time.monotonic_ns() - sent_ns) / 1e6 for sent_ns in sent)
+        ids = [record["dynamodb"]["Keys"]["id"]["S"] for record in event["Records"]]
+        arrivals_s.update(dict.fromkeys(ids, time.monotonic()))
         self.wfile.write(b"HTTP/1.1 204 No Content\r\n\r\n")
 
 
@@ -65,6 +70,7 @@ def main() -> None:
             create_with_stream(cluster, "busy")
             define(["busy"])
             print_delays(cluster, options.rate, options.duration)
+            print_rejections(cluster, file, server.server_port)
 
             idle = [f"idle-{number}" for number in range(IDLE_TRIGGERS)]
             for table in idle:
@@ -103,6 +109,24 @@ def print_delays(cluster: Cluster, rate: int, duration_s: int) -> None:
         percentiles = statistics.quantiles(times, n=100)
         print(f"ms from the start of a put to {name}: median {percentiles[49]:.1f}, p99 {percentiles[98]:.1f}")
     print(f"{len(delays_ms) - total} records have arrived twice")
+
+
+def print_rejections(cluster: Cluster, file: Path, port: int) -> None:
+    """Times a new trigger from the first record of the busy table to a last one, which alone pass its filter."""
+    last = "last"
+    item = {"id": {"S": last}, "sent_ns": {"N": "0"}}
+    call(http.client.HTTPConnection(cluster.http(0)), "PutItem", TableName="busy", Item=item)
+    cluster.wait_for("the last record arrives", lambda: last in arrivals_s)
+    records = len(arrivals_s)
+    ids = [next(iter(arrivals_s)), last]
+    for key in ids:
+        del arrivals_s[key]
+    pattern = json.dumps({"dynamodb": {"Keys": {"id": {"S": ids}}}})
+    keys = f"table = 'busy'\nurl = 'http://127.0.0.1:{port}'\nstart = 'oldest'\nbatch_size = 1"
+    file.write_text(f"{file.read_text()}[filtered]\n{keys}\nfilters = ['{pattern}']\n")
+    cluster.wait_for("the filter passes both records", lambda: all(key in arrivals_s for key in ids))
+    first_s, last_s = (arrivals_s[key] for key in ids)
+    print(f"with batch_size = 1, a filter rejects {records / (last_s - first_s):.0f} records per second")
 
 
 def cpu_percent(cluster: Cluster, duration_s: int) -> float:

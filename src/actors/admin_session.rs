@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, AsyncContext, Context, Handler, Recipient, ResponseFuture};
-use tokio::sync::watch;
 use tokio::time::Instant;
 use tracing::warn;
 
@@ -18,11 +17,11 @@ use super::warnings::{Observations, Refusals};
 use crate::actors::backup::blocking::Blocking;
 use crate::actors::bridge::peer_register::PeerRegister;
 use crate::actors::disk_usage::DiskUsage;
-use crate::dynamo::bulletins::Findings;
 use crate::dynamo::replicas::copies::Quorum;
 use crate::dynamo::survival::Survival;
 use crate::memory::Memory;
 use crate::messages::admin::{AdminError, DescribeHints, DescribeStatus, ReadMetrics, Status};
+use crate::messages::bulletins::LatestFindings;
 use crate::messages::cluster::{ReadView, View};
 use crate::messages::health::{DescribeHealth, DescribeSurvival, HealthReport, MemoryReport};
 use crate::messages::hints::CountHints;
@@ -81,7 +80,7 @@ pub struct AdminSession {
     refusals: VecDeque<Refusals>,
     /// `node.zone`.
     zone: Option<String>,
-    findings: watch::Receiver<Arc<Findings>>,
+    findings: LatestFindings,
 }
 
 impl AdminSession {
@@ -93,12 +92,12 @@ impl AdminSession {
             started: Instant::now(),
             refusals: [Refusals::default()].into(),
             zone: None,
-            findings: watch::channel(Arc::default()).1,
+            findings: LatestFindings::default(),
         }
     }
 
     /// Has the warnings include what the members' bulletins say.
-    pub(crate) fn with_findings(self, findings: watch::Receiver<Arc<Findings>>) -> Self {
+    pub(crate) fn with_findings(self, findings: LatestFindings) -> Self {
         Self { findings, ..self }
     }
 
@@ -126,7 +125,7 @@ impl AdminSession {
         let parts = self.parts.clone();
         let usage = self.usage.clone().read();
         let zone = self.zone.clone();
-        let findings = Arc::clone(&self.findings.borrow());
+        let findings = self.findings.get();
         let now = self.total_refusals();
         let before = self.refusals.back().unwrap_or(&now);
         let last_minute =

@@ -8,13 +8,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, ActorFutureExt as _, AsyncContext as _, Context, Handler, Recipient, WrapFuture as _};
-use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::dynamo::bulletins::{Bulletins, Findings};
+use crate::dynamo::bulletins::Bulletins;
 use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
-use crate::messages::bulletins::{Announce, ExchangeBulletins};
+use crate::messages::bulletins::{Announce, ExchangeBulletins, LatestFindings};
 use crate::messages::cluster::{LinksChanged, View, ViewChanged};
 use crate::messages::together::Together;
 
@@ -39,12 +38,12 @@ pub(crate) struct BulletinBoard {
     bulletins: Bulletins,
     peers: BTreeMap<NodeId, Peer>,
     exchanges: BTreeMap<NodeId, Exchange>,
-    findings: watch::Sender<Arc<Findings>>,
+    findings: LatestFindings,
 }
 
 impl BulletinBoard {
     /// `process` differs from one start of the node to the next.
-    pub(crate) fn new(view: Arc<View>, process: u64, findings: watch::Sender<Arc<Findings>>) -> Self {
+    pub(crate) fn new(view: Arc<View>, process: u64, findings: LatestFindings) -> Self {
         let bulletins = Bulletins::new(view.local.clone(), process);
         Self { view, started: Instant::now(), bulletins, peers: BTreeMap::new(), exchanges: BTreeMap::new(), findings }
     }
@@ -67,8 +66,8 @@ impl BulletinBoard {
             self.exchange(node, ctx);
         }
         let findings = self.bulletins.findings(&partners, &self.view.reachable, now);
-        if **self.findings.borrow() != findings {
-            self.findings.send_replace(Arc::new(findings));
+        if *self.findings.get() != findings {
+            self.findings.set(findings);
         }
     }
 

@@ -1,5 +1,6 @@
 //! What members tell each other that is too short-lived for the metadata log: the digests of their
-//! files, the receivers that they cannot reach, and where deleted streams have ended.
+//! files, the triggers that they run, the receivers that they cannot reach, and where deleted
+//! streams have ended.
 //!
 //! Each member has one *bulletin*, which only it changes, and which travels whole. A member with
 //! nothing to say starts no exchange.
@@ -49,11 +50,13 @@ pub struct Bulletin {
     reaches: BTreeMap<String, Reach>,
     /// The deleted shards that the member has led.
     shard_ends: BTreeSet<ShardEnd>,
+    /// The triggers whose calls it makes, each with the newest stream of its table.
+    running: BTreeMap<String, TableId>,
 }
 
 impl Bulletin {
     fn is_empty(&self) -> bool {
-        self.files.values().all(Entries::is_empty) && self.reaches.is_empty()
+        self.files.values().all(Entries::is_empty) && self.reaches.is_empty() && self.running.is_empty()
     }
 }
 
@@ -64,6 +67,8 @@ pub(crate) enum Announcement {
     /// What the node says about the receiver of the trigger with this name.
     Reach(String, Option<Reach>),
     ShardEnd(ShardEnd),
+    /// The stream for which the node runs the trigger with this name, if it does.
+    Running(String, Option<TableId>),
 }
 
 /// What a node concludes from all bulletins.
@@ -75,6 +80,8 @@ pub(crate) struct Findings {
     /// By the name of the trigger. Only reachable members count.
     pub(crate) reaches: BTreeMap<String, Reaches>,
     pub(crate) shard_ends: BTreeMap<ShardId, u64>,
+    /// For each trigger, the oldest stream for which a reachable member runs it.
+    pub(crate) running: BTreeMap<String, TableId>,
 }
 
 impl Findings {
@@ -139,6 +146,8 @@ impl Bulletins {
             Announcement::File(file, entries) => self.load(file, entries, now),
             Announcement::Reach(trigger, None) => self.own.reaches.remove(&trigger).is_some(),
             Announcement::Reach(trigger, Some(reach)) => self.own.reaches.insert(trigger, reach.clone()) != Some(reach),
+            Announcement::Running(trigger, None) => self.own.running.remove(&trigger).is_some(),
+            Announcement::Running(trigger, Some(stream)) => self.own.running.insert(trigger, stream) != Some(stream),
             // Only triggers care, and all members have the same ones.
             Announcement::ShardEnd(..) if self.own.is_empty() => false,
             Announcement::ShardEnd(end) => {
@@ -202,6 +211,10 @@ impl Bulletins {
         {
             for (trigger, reach) in &bulletin.reaches {
                 findings.reaches.entry(trigger.clone()).or_default().insert(node.clone(), reach.clone());
+            }
+            for (trigger, &stream) in &bulletin.running {
+                let oldest = findings.running.entry(trigger.clone()).or_insert(stream);
+                *oldest = stream.min(*oldest);
             }
             for &ShardEnd { stream, shard, end } in &bulletin.shard_ends {
                 // A former leader may not have heard of its successor.

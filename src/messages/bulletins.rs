@@ -1,10 +1,12 @@
 //! The members' bulletins, which `dynamo::bulletins` explains.
 
+use std::sync::{Arc, Mutex, PoisonError};
+
 use actix::Message;
 use serde::{Deserialize, Serialize};
 
 use super::LinkError;
-use crate::dynamo::bulletins::{Announcement, Bulletin};
+use crate::dynamo::bulletins::{Announcement, Bulletin, Findings};
 use crate::dynamo::node_id::NodeId;
 
 /// Gives a peer the sender's bulletin. The reply is the peer's own.
@@ -20,3 +22,17 @@ pub struct ExchangeBulletins {
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
 pub(crate) struct Announce(pub(crate) Announcement);
+
+/// What a node concludes from the bulletins now, for all its threads. Clones share it.
+#[derive(Clone, Default)]
+pub(crate) struct LatestFindings(Arc<Mutex<Arc<Findings>>>);
+
+impl LatestFindings {
+    pub(crate) fn get(&self) -> Arc<Findings> {
+        Arc::clone(&self.0.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    pub(crate) fn set(&self, findings: Findings) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(findings);
+    }
+}

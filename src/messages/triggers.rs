@@ -1,15 +1,11 @@
 //! Triggers, which post the records of streams to the operator's URLs.
 
-use std::sync::Arc;
-
 use actix::{Message, Recipient};
 use serde::{Deserialize, Serialize};
-use tokio::sync::watch;
 
 use super::admin::AdminError;
-use super::bulletins::Announce;
+use super::bulletins::{Announce, LatestFindings};
 use super::leaders::SurveyLogs;
-use crate::dynamo::bulletins::Findings;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::triggers::checkpoint::Totals;
 use crate::item::TableId;
@@ -67,5 +63,5 @@ pub struct TriggerRecipients {
     pub(crate) records: Recipient<AwaitRecord>,
     pub(crate) logs: Recipient<SurveyLogs>,
     pub(crate) announce: Recipient<Announce>,
-    pub(crate) findings: watch::Receiver<Arc<Findings>>,
+    pub(crate) findings: LatestFindings,
 }

@@ -8,7 +8,6 @@ use std::time::Duration;
 use actix::{Actor, Addr, AsyncContext as _, Context, Recipient};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
-use tokio::sync::watch;
 
 use super::{Shard, link, start_links};
 use crate::actors::admin_session::{AdminParts, AdminSession};
@@ -49,13 +48,13 @@ use crate::actors::sequencer::sideliner::Sideliner;
 use crate::actors::shared_progress::SharedProgress;
 use crate::actors::tombstones::garbage_collector::{GarbageCollector, GarbageParts, GarbageRecipients};
 use crate::config::Durability;
-use crate::dynamo::bulletins::{Announcement, Findings};
+use crate::dynamo::bulletins::Announcement;
 use crate::dynamo::failure_detection::swim::Life;
 use crate::dynamo::hints::handoff_rate::RateBounds;
 use crate::dynamo::load::work::LoadWeights;
 use crate::dynamo::shared_files::{Entries, SharedFile};
 use crate::dynamo::tombstones::collection::settling_time;
-use crate::messages::bulletins::{Announce, ExchangeBulletins};
+use crate::messages::bulletins::{Announce, ExchangeBulletins, LatestFindings};
 use crate::messages::cluster::{Subscribe, View};
 use crate::messages::console::AttachConsole;
 use crate::messages::detection::{FollowSilence, ShareVitals};
@@ -74,7 +73,7 @@ pub struct Control {
     pub(super) detector: Addr<FailureDetector>,
     pub(super) monitor: Addr<HealthMonitor>,
     pub(super) board: Addr<BulletinBoard>,
-    pub(super) findings: watch::Receiver<Arc<Findings>>,
+    pub(super) findings: LatestFindings,
     pub(super) admin: Addr<AdminSession>,
     pub(super) repair: Addr<AntiEntropy>,
     pub(super) garbage: Addr<GarbageCollector>,
@@ -256,9 +255,9 @@ fn start_bulletin_board(
     view: &Arc<View>,
     ring: &Addr<RingManager>,
     links: &Addr<Links>,
-) -> (Addr<BulletinBoard>, watch::Receiver<Arc<Findings>>) {
-    let (publisher, findings) = watch::channel(Arc::default());
-    let board = BulletinBoard::new(Arc::clone(view), blueprint.replica.epoch, publisher).start();
+) -> (Addr<BulletinBoard>, LatestFindings) {
+    let findings = LatestFindings::default();
+    let board = BulletinBoard::new(Arc::clone(view), blueprint.replica.epoch, findings.clone()).start();
     links.do_send(FollowLinks::new(board.clone().recipient(), link::<ExchangeBulletins>));
     ring.do_send(Subscribe(board.clone().recipient()));
     if blueprint.config.streams.triggers_file.is_none() {

@@ -15,7 +15,7 @@ use crate::calendar::{millis, utc};
 use crate::config::{Start, Trigger};
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::shared_files::SharedFile;
-use crate::dynamo::triggers::checkpoint::Checkpoint;
+use crate::dynamo::triggers::checkpoint::{Checkpoint, HANDOVER_MAX};
 use crate::item::{Action, Item, Modification, Step, TableId};
 use crate::messages::LinkError;
 use crate::messages::modify::{Modified, Modify, ModifyError};
@@ -24,8 +24,8 @@ use crate::messages::streams::StreamStart;
 /// The pauses between two looks at a checkpoint that is still in use.
 const HANDOVER_POLLS: Backoff = Backoff::between(Duration::from_millis(20), Duration::from_millis(500));
 
-/// The pause between two looks at whether the members agree on the trigger.
-const AGREEMENT_POLL: Duration = Duration::from_millis(100);
+/// The pause between two looks at what the members' bulletins say.
+const FINDINGS_POLL: Duration = Duration::from_millis(100);
 
 const DISPUTED: &str = "it discards no record while the members have different definitions of it";
 
@@ -87,7 +87,7 @@ impl Job {
             if self.cx.findings().is_disputed(SharedFile::Triggers, &self.trigger.name) {
                 self.progress.fails(part, DISPUTED.to_owned());
             }
-            sleep(AGREEMENT_POLL).await;
+            sleep(FINDINGS_POLL).await;
         }
         self.progress.works(part);
     }
@@ -163,6 +163,7 @@ impl Job {
 
     /// Returns the checkpoint of a new trigger, once its start has come.
     async fn begin(&self) -> Result<Checkpoint, String> {
+        self.await_former_table().await;
         let start_ms = self.trigger.start.time_ms();
         if let Some(start_ms) = start_ms {
             while start_ms > self.cx.now_ms() {
@@ -185,6 +186,16 @@ impl Job {
         }
         let firsts = stream::iter(0..shards).map(|shard| self.first_record(stream, shard));
         Ok(Checkpoint::new(stream, firsts.buffered(SHARDS_AT_ONCE).try_collect().await?))
+    }
+
+    /// Waits for the last calls about a dropped table of the same name. Its checkpoint is gone, so
+    /// only the bulletin of its node tells of them.
+    async fn await_former_table(&self) {
+        let deadline = Instant::now() + self.trigger.timeout + HANDOVER_MAX;
+        let is_former = |stream: &TableId| *stream < self.streams[0].0;
+        while self.cx.findings().running.get(&self.trigger.name).is_some_and(is_former) && Instant::now() < deadline {
+            sleep(FINDINGS_POLL).await;
+        }
     }
 
     async fn first_record(&self, stream: TableId, shard: u16) -> Result<u64, String> {

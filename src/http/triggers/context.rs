@@ -73,7 +73,7 @@ impl Context {
 
     /// Returns what the members' bulletins say.
     pub(super) fn findings(&self) -> Arc<Findings> {
-        Arc::clone(&self.workers[0].1.findings.borrow())
+        self.workers[0].1.findings.get()
     }
 
     pub(super) fn announce(&self, announcement: Announcement) {

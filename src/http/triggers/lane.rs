@@ -65,7 +65,7 @@ impl Job {
     async fn probe(&self, lane: &mut Lane) -> Result<(), Halt> {
         let Ended { verdict, reply } = self.call(&[], None).await?;
         if reply.is_none() || !matches!(verdict, Verdict::Accepted | Verdict::Failed { .. }) {
-            return Err(Halt::Refused(self.explain(&verdict)));
+            return Err(Halt::Refused(format!("a probe without records fails too: {}", self.explain(&verdict))));
         }
         lane.probed();
         Ok(())

@@ -13,6 +13,7 @@ use super::deleted::report_remainder;
 use super::progress::Progress;
 use super::stand_in::watch_receiver;
 use crate::config::Trigger;
+use crate::dynamo::bulletins::Announcement;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::triggers::checkpoint::HANDOVER_MAX;
 use crate::dynamo::triggers::reach::Reach;
@@ -32,6 +33,7 @@ pub(super) struct Assignment {
 
 /// One trigger of the file, or one that has just left it.
 pub(super) struct Slot {
+    name: String,
     cx: Rc<Context>,
     pub(super) progress: Rc<Progress>,
     /// The node that runs the trigger, unless another one stands in for it.
@@ -68,6 +70,7 @@ struct Delivery {
 impl Slot {
     pub(super) fn new(name: &str, cx: &Rc<Context>) -> Self {
         Self {
+            name: name.to_owned(),
             cx: Rc::clone(cx),
             progress: Rc::new(Progress::new(name, cx)),
             leader: None,
@@ -113,6 +116,7 @@ impl Slot {
             task.0.abort();
             let _ = (&mut task.0).await;
         }
+        self.cx.announce(Announcement::Running(self.name, None));
     }
 
     /// A delivery ends before the next one begins, so that their calls do not overlap.
@@ -140,12 +144,17 @@ impl Slot {
         self.report_deleted_streams(&view);
         self.present = self.wanted.clone();
         self.delivery = self.wanted.clone().and_then(|assignment| self.start(assignment, &view.local));
+        let stream = self.newest_stream().filter(|_| self.delivery.is_some());
+        self.cx.announce(Announcement::Running(self.name.clone(), stream.map(|(stream, _)| stream)));
+    }
+
+    fn newest_stream(&self) -> Option<(TableId, u16)> {
+        self.present.as_ref()?.streams.last().copied()
     }
 
     /// Returns the stream that had the checkpoint, if it is gone.
     fn deleted_stream(&self, view: &View) -> Option<(TableId, u16)> {
-        let newest = self.present.as_ref()?.streams.last().copied();
-        newest.filter(|(stream, _)| view.stream(*stream).is_none())
+        self.newest_stream().filter(|(stream, _)| view.stream(*stream).is_none())
     }
 
     fn report_deleted_streams(&mut self, view: &View) {

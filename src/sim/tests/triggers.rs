@@ -1,5 +1,6 @@
 //! A trigger while its node changes. The random runs with a stream add all other faults.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde_json::json;
@@ -7,7 +8,11 @@ use tokio::time::sleep;
 
 use super::{assert_holds, plan, seed};
 use crate::http::dynamodb::Operation;
+use crate::item::TableName;
+use crate::messages::metadata::ChangeTables;
 use crate::messages::triggers::TriggerState;
+use crate::metadata::TableChange;
+use crate::sim::checkers::replay::Replay;
 use crate::sim::workloads::streams::{StreamWorkload, TABLE};
 use crate::sim::world::receiver::Outage;
 use crate::sim::{Plan, Scene, StreamPlan, run_triggers};
@@ -127,6 +132,34 @@ fn another_node_stands_in_while_the_leader_cannot_reach_the_receiver() {
         scene.wait(Duration::from_secs(5)).await;
         assert_eq!(scene.trigger_node(leader), leader);
         assert_eq!(scene.expect_deliveries(writer).await, 0);
+    });
+}
+
+#[test]
+fn the_calls_for_a_new_table_wait_for_those_of_its_dropped_namesake() {
+    assert_holds(&trigger_plan(1), &async |scene: &mut Scene| {
+        scene.begin_trigger().await;
+        let receiver = scene.cluster.receiver().unwrap();
+        receiver.received.borrow_mut().overlaps.compares_processes = true;
+        receiver.received.borrow_mut().work = Duration::from_secs(12);
+        let put = json!({"TableName": TABLE, "Item": {"id": {"S": "a"}}}).to_string();
+        let mut nodes = BTreeSet::new();
+        for _ in 0..5 {
+            let port = scene.cluster.api_ports().connect(0, 0).unwrap();
+            port.call(Operation::PutItem, put.clone()).await.unwrap().unwrap();
+            while receiver.received.borrow().replay.records() == 0 {
+                scene.wait(Duration::from_millis(200)).await;
+            }
+            nodes.insert(scene.trigger_node(0));
+            receiver.received.borrow_mut().replay = Replay::default();
+            let change = TableChange::Drop { table: TableName::new(TABLE).unwrap() };
+            scene.ask(&ChangeTables { change }).await.unwrap();
+            let workload = StreamWorkload::new(scene.stage.clone(), scene.cluster.api_ports(), &scene.plan, 0).unwrap();
+            assert!(workload.create().await);
+            scene.wait(Duration::from_secs(1)).await;
+        }
+        assert!(nodes.len() > 1, "the trigger has never moved");
+        assert_eq!(receiver.received.borrow().disorder, None);
     });
 }
 

@@ -71,6 +71,7 @@ fn bulletins(records: &mut Records) {
         "files": {"streams.triggers_file": {"copy": 9}},
         "reaches": {"copy": {"Lost": {"stand_in": "n2"}}, "mail": "Offered"},
         "shard_ends": [{"stream": 4, "shard": 1, "end": 30}],
+        "running": {"copy": 4},
     });
     let exchange: ExchangeBulletins = from_value(json!({"from": "n1", "bulletin": bulletin})).expect("a request");
     records.operation(&exchange, &exchange.bulletin, &[LinkError::TimedOut]);
