@@ -31,6 +31,8 @@ fn applied_around(nodes: usize, disturb: impl FnOnce(&mut Cluster, &Receiver, &T
     begins.recv_timeout(Duration::from_secs(60)).expect("a call");
     put(&cluster.nodes[0], "item", 2);
     disturb(&mut cluster, &receiver, &file);
+    // The receiver lists a call once it has ended.
+    wait_until("the slow call ends", || receiver.calls().iter().any(|call| call.records.len() == 1));
 
     let value_of =
         |record: &serde_json::Value| record["dynamodb"]["NewImage"]["count"]["N"].to_string().replace('"', "");
