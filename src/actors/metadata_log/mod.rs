@@ -409,7 +409,6 @@ impl MetadataLog {
         } else if self.group.role() == LogRole::Leader {
             self.care_for_voters();
             self.care_for_leavers();
-            self.resign_before_leaving();
             self.go_on(ctx);
         }
     }
@@ -436,18 +435,6 @@ impl MetadataLog {
             if dismissed.is_ok() {
                 warn!(%node, "removing an unreachable member that has no partitions left: the hints that it kept are lost");
             }
-        }
-    }
-
-    /// Gives up the leadership before leaving. A member that leaves as a leader or voter would
-    /// leave the others with fewer votes than they count on.
-    fn resign_before_leaving(&mut self) {
-        let is_another = |voter: &&u64| **voter != self.group.id();
-        if self.metadata.is_leaving(&self.view.local)
-            && self.group.electorate().voters.iter().any(|voter| is_another(&voter))
-        {
-            info!("handing over the leadership of the metadata log because this node is leaving");
-            self.group.resign();
         }
     }
 

@@ -1,5 +1,5 @@
-//! Moves the leadership of the log away from a node that is down, sick, or at the end of a sick
-//! link. The leader steps down and stands aside, and its followers skip the election timeout.
+//! Moves the leadership of the log away from a node that is down, leaving, sick, or at the end of a
+//! sick link. The leader steps down and stands aside, and its followers skip the election timeout.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ const ISOLATION_MAX: Duration = Duration::from_secs(4);
 
 impl MetadataLog {
     pub(super) fn tend_succession(&mut self) {
-        let is_barred = self.view.diagnosis.bars_from_metadata_lead(&self.view.local);
+        let is_barred = self.is_barred(&self.view.local);
         // If no other member gets elected, this one may have entries that they lack.
         self.group.stand_aside(is_barred && self.led.elapsed() < LEADERLESS_MAX);
 
@@ -26,7 +26,12 @@ impl MetadataLog {
         match leader {
             Leader::Peer(leader) if !self.could_lead(&leader) => self.group.suspect_leader(),
             Leader::ThisNode if is_barred && self.has_better_successor() => {
-                self.step_down("this node or one of its links is sick")
+                let is_leaving = self.metadata.is_leaving(&self.view.local);
+                self.step_down(if is_leaving {
+                    "this node is leaving"
+                } else {
+                    "this node or one of its links is sick"
+                })
             }
             // The connections of the log may outlast those of the workers.
             Leader::ThisNode if self.isolated_since.is_some_and(|since| since.elapsed() >= ISOLATION_MAX) => {
@@ -51,7 +56,12 @@ impl MetadataLog {
     }
 
     fn could_lead(&self, node: &NodeId) -> bool {
-        self.is_answering(node) && !self.view.diagnosis.bars_from_metadata_lead(node)
+        self.is_answering(node) && !self.is_barred(node)
+    }
+
+    /// A leaving member must lose its vote before it goes, and a leader cannot demote itself.
+    fn is_barred(&self, node: &NodeId) -> bool {
+        self.view.diagnosis.bars_from_metadata_lead(node) || self.metadata.is_leaving(node)
     }
 
     /// Whether a better voter can be elected without the vote of a sick one.

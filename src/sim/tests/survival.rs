@@ -7,7 +7,7 @@ use crate::dynamo::feature_level::FeatureLevel;
 use crate::item::{Mode, TableName};
 use crate::messages::health::{DescribeHealth, DescribePlannedSurvival, DescribeSurvival, WarningCode};
 use crate::messages::metadata::DescribeMetadata;
-use crate::messages::ring::ChangeRing;
+use crate::messages::ring::{ChangeRing, CommitPlan, DescribePlan};
 use crate::metadata::{RingChange, StagedChange};
 use crate::sim::scene::play_at_level;
 use crate::sim::workloads::table_client::TableClient;
@@ -112,6 +112,31 @@ fn the_votes_follow_a_join_and_the_leave_of_their_leader() {
         assert!(scene.leave(leader).await);
         scene.wait(LONG_ABSENCE).await;
         assert_eq!(survives(scene, 5).await, ANY_ZONE);
+    });
+}
+
+/// A leader that resigns has the best chance in the next election, and only another can demote it.
+#[test]
+fn a_leaving_leader_hands_over_at_once_and_is_not_elected_again() {
+    assert_holds(&Plan { compared_every_s: Some(30), ..plan_in("aabbcc") }, &async |scene| {
+        let leader = scene.metadata_leader().await;
+        let term = scene.ask(&DescribeMetadata).await.unwrap().term;
+        let leave = StagedChange::Leave { node: scene.stage.roster.name(leader) };
+        scene.ask(&ChangeRing { change: RingChange::Stage(leave) }).await.unwrap();
+        let planned_at = scene.ask(&DescribePlan).await.unwrap().planned_at;
+        scene.ask(&CommitPlan { planned_at }).await.unwrap();
+        while !scene.stage.roster.newest().is_leaving(&scene.stage.roster.name(leader)) {
+            scene.wait(Duration::from_millis(10)).await;
+        }
+        scene.wait(Duration::from_millis(1_800)).await;
+        let other = (leader + 1) % 6;
+        let status = scene.client("operator", other).ask(&DescribeMetadata).await.unwrap().unwrap();
+        assert!(status.leader.is_some_and(|successor| successor != scene.stage.roster.name(leader)));
+        assert_eq!(status.term, term + 1);
+        scene.wait(Duration::from_secs(10)).await;
+        assert!(!scene.stage.roster.is_member(leader));
+        scene.stage.roster.retire(leader, false);
+        scene.cluster.obey().await;
     });
 }
 
