@@ -54,6 +54,10 @@ pub enum FrameKind {
     Pong = 4,
 }
 
+/// The operation of a [`FrameKind::Pong`] that only takes up bandwidth. The accepting side sends it
+/// back. Its id is that of no ping, so versions before 0.6.0 ignore it.
+pub(crate) const PADDING: u16 = 1;
+
 /// The operation of a [`FrameKind::Ping`] that the accepting side sends when its process is about
 /// to exit. Pending requests are still answered, but no new ones should be sent. It gets no reply.
 /// A build that does not know it ignores it, like every ping in this direction.

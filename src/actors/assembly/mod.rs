@@ -143,6 +143,7 @@ fn start_links(
         cluster: blueprint.founded.identity.clone(),
         secret: blueprint.secret.clone(),
         worker,
+        is_of_control: worker == blueprint.workers,
         frame_max_bytes: blueprint.config.bridge.frame_max_bytes.max(PEER_FRAME_MIN_BYTES),
         inflight_max: blueprint.config.limits.peer_inflight,
         shares: blueprint.memory.shares,

@@ -23,7 +23,7 @@ use crate::actors::cluster_time::ClusterTime;
 use crate::memory::{Grant, Memory, Shortage};
 use crate::system::boxed_task::spawn_boxed;
 use crate::wire::bundle::{Part, PartId};
-use crate::wire::frame::{Frame, FrameKind, UNSENT_REPLY};
+use crate::wire::frame::{Frame, FrameKind, PADDING, UNSENT_REPLY};
 use crate::wire::handshake::Role;
 use crate::wire::operation::Operation;
 use crate::wire::outbox::Outbox;
@@ -90,6 +90,10 @@ impl BridgeSession {
                 }
                 FrameKind::Ping => {
                     self.outbox.push(FrameKind::Pong, 0, frame.id, &self.surroundings.time.own_ms())?;
+                }
+                FrameKind::Pong if frame.operation == PADDING && matches!(self.role, Role::Peer { .. }) => {
+                    // The link's next ping shows a full outbox.
+                    let _ = self.outbox.push(FrameKind::Pong, PADDING, 0, &frame.payload);
                 }
                 FrameKind::Reply | FrameKind::Pong => {}
             }

@@ -17,6 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Message, Recipient};
+use bytes::Bytes;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use tokio::time::{Instant, sleep, timeout};
@@ -27,12 +28,13 @@ use super::large_frames::SMALL_FRAME_BYTES;
 use super::peer_register::{Dialled, Entry, PeerRegister};
 use crate::actors::cluster_time::ClusterTime;
 use crate::backoff::Backoff;
+use crate::dynamo::failure_detection::bandwidth_probe::BandwidthProbe;
 use crate::dynamo::failure_detection::link_meter::{LinkMeter, LinkQuality};
 use crate::dynamo::failure_detection::lives::{Claim, Knock};
 use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::messages::cluster::{ClusterIdentity, MemberAddress};
-use crate::wire::frame::{Frame, FrameKind};
+use crate::wire::frame::{Frame, FrameKind, PADDING};
 use crate::wire::handshake::{HandshakeError, Hello, Refusal, Role, Secret, dial_as};
 use crate::wire::outbox::{Outbox, ReadStopped, read_frames};
 use crate::wire::tls::TlsError;
@@ -93,6 +95,8 @@ pub(crate) struct Link {
     pub(crate) rng: StdRng,
     /// Which of the links to the peer this is: the number of its thread.
     pub(crate) number: usize,
+    /// One link to each peer does, because all share a network path.
+    pub(crate) probes_bandwidth: bool,
     /// How long this process had been accepted as its node at the last dial, in ms.
     pub(crate) held_ms: u64,
     /// The register of connected peer processes.
@@ -215,7 +219,7 @@ impl Link {
 
     async fn pump(&mut self, stream: Box<dyn ByteStream>, outbox: Outbox, claimed: Option<&Entry>) -> String {
         let (reader, writer) = tokio::io::split(stream);
-        let pings = Pings::begin(self.peer.member.id.clone(), Arc::clone(&self.time));
+        let pings = Pings::begin(self.peer.member.id.clone(), self.probes_bandwidth, Arc::clone(&self.time));
         let frames = self.frames.clone();
         // This side never pauses its reads, or large requests and large replies would deadlock.
         let before_read = |announced: usize| {
@@ -274,13 +278,21 @@ struct Pings {
     meter: RefCell<LinkMeter>,
     /// The bytes that were received since the last measurement.
     received_bytes: Cell<usize>,
+    probes_bandwidth: bool,
     peer: NodeId,
     time: Arc<ClusterTime>,
 }
 
 impl Pings {
-    fn begin(peer: NodeId, time: Arc<ClusterTime>) -> Self {
-        Self { began: Instant::now(), meter: RefCell::default(), received_bytes: Cell::new(0), peer, time }
+    fn begin(peer: NodeId, probes_bandwidth: bool, time: Arc<ClusterTime>) -> Self {
+        Self {
+            began: Instant::now(),
+            meter: RefCell::default(),
+            received_bytes: Cell::new(0),
+            probes_bandwidth,
+            peer,
+            time,
+        }
     }
 
     fn hear(&self, frames: &[Frame]) {
@@ -304,6 +316,7 @@ impl Pings {
 
     /// Pings and measures; ends when the other side has been silent for too long.
     async fn watch(&self, outbox: &Outbox, register: &PeerRegister, pinged: &Recipient<LinkPinged>, rng: &mut StdRng) {
+        let mut probe = self.probes_bandwidth.then(BandwidthProbe::default);
         while self.meter.borrow().unheard() < SILENT_PINGS_MAX {
             let number = self.meter.borrow_mut().sent(self.began.elapsed());
             // A full outbox does not end the link. Only silence does.
@@ -313,6 +326,9 @@ impl Pings {
             let longest_wait = self.meter.borrow().longest_wait(self.began.elapsed());
             let bytes = outbox.take_written_bytes() + self.received_bytes.take() as u64;
             pinged.do_send(LinkPinged(LinkQuality { longest_wait, bytes, ..self.meter.borrow().quality() }));
+            if let Some(bytes) = probe.as_mut().and_then(|probe| probe.next(longest_wait, self.time.now_ms())) {
+                let _ = outbox.push(FrameKind::Pong, PADDING, 0, &Bytes::from(vec![0; bytes]));
+            }
         }
     }
 }

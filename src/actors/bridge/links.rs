@@ -42,6 +42,8 @@ pub struct LinksParts {
     pub secret: Option<Secret>,
     /// The thread whose links these are.
     pub worker: usize,
+    /// Whether that is the control thread.
+    pub is_of_control: bool,
     /// The maximum size of a frame, in bytes.
     pub frame_max_bytes: usize,
     /// The most requests in flight on each link.
@@ -137,6 +139,7 @@ impl Links {
             cluster: parts.cluster.clone(),
             secret: parts.secret.clone(),
             worker: parts.worker,
+            is_of_control: parts.is_of_control,
             frame_max_bytes: parts.frame_max_bytes,
             inflight_max: parts.inflight_max,
             shares: parts.shares,
@@ -527,6 +530,7 @@ mod tests {
                 cluster: founded().identity,
                 secret: None,
                 worker: 0,
+                is_of_control: false,
                 frame_max_bytes: 1 << 20,
                 inflight_max: 100,
                 request_timeout: Duration::from_secs(10),

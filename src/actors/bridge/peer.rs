@@ -50,6 +50,8 @@ pub struct PeerParts {
     pub secret: Option<Secret>,
     /// The worker whose link this is.
     pub worker: usize,
+    /// Whether it is the control thread's link, whose pings measure the network.
+    pub is_of_control: bool,
     /// The maximum size of a frame, in bytes.
     pub frame_max_bytes: usize,
     /// The most requests in flight.
@@ -266,6 +268,7 @@ impl Actor for Peer {
             frame_max_bytes: parts.frame_max_bytes,
             rng: StdRng::seed_from_u64(parts.seed),
             number: parts.worker,
+            probes_bandwidth: parts.is_of_control,
             held_ms: 0,
             register: Arc::clone(&parts.register),
             up: ctx.address().recipient(),

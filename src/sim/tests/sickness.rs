@@ -128,6 +128,15 @@ fn a_node_with_little_bandwidth_is_shed() {
 }
 
 #[test]
+fn a_node_with_little_bandwidth_is_shed_before_any_request_needs_it() {
+    holds(async |ward| {
+        ward.strike(Sickness { ailment: Ailment::Bandwidth { bytes_per_s: 20_000 }, node: 2, peer: None });
+        sleep(seconds(25)).await;
+        assert!(ward.is_sidelined(2), "{}", ward.timeline());
+    });
+}
+
+#[test]
 fn a_node_with_slow_syncs_is_shed() {
     sheds_a_node(Ailment::SlowSyncs { added_ms: 1_500 });
 }

@@ -4,11 +4,12 @@ use std::fmt;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use bytes::BytesMut;
 use tokio::time::Instant;
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::calendar::millis;
-use crate::wire::frame::count_frames;
+use crate::wire::frame::{Frame, FrameKind, PADDING, count_frames};
 
 /// Marks a node's report of its memory. It has the size of the real process, so it is not hashed.
 const MEMORY_REPORT: &[u8] = b"write_buffers";
@@ -30,6 +31,13 @@ impl fmt::Display for Line {
     }
 }
 
+fn padding_in(bytes: &[u8]) -> usize {
+    let mut rest = BytesMut::from(bytes);
+    let frames = std::iter::from_fn(|| Frame::take(&mut rest, bytes.len()).ok().flatten());
+    let paddings = frames.filter(|frame| frame.kind == FrameKind::Pong && frame.operation == PADDING);
+    paddings.map(|frame| frame.payload.len()).sum()
+}
+
 /// The record of one run. Clones share it.
 #[derive(Clone)]
 pub struct Trace(Arc<Mutex<Record>>);
@@ -38,6 +46,7 @@ struct Record {
     began: Instant,
     hasher: Xxh3,
     events: u64,
+    /// Without the padding that measures bandwidth, because no work causes that.
     bytes_sent: u64,
     frames_sent: u64,
     lines: Vec<Line>,
@@ -79,7 +88,7 @@ impl Trace {
     /// Records that bytes are sent. They are hashed here, because they may arrive in pieces.
     pub(crate) fn sent(&self, bytes: &[u8]) {
         let mut record = self.lock();
-        record.bytes_sent += bytes.len() as u64;
+        record.bytes_sent += (bytes.len() - padding_in(bytes)) as u64;
         record.frames_sent += count_frames(bytes).unwrap_or(1);
         let is_in_bytes = |text: &[u8]| bytes.windows(text.len()).any(|at| at[0] == text[0] && at == text);
         let is_ignored = record.ignored.as_deref().map(str::as_bytes).is_some_and(is_in_bytes);
