@@ -12,6 +12,7 @@
 pub mod client;
 pub mod item;
 
+mod access;
 #[doc(hidden)]
 pub mod actors;
 #[doc(hidden)]

@@ -184,8 +184,8 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "the members have different triggers, so those triggers discard no record and may fall behind"
-          action: "slipring-admin status names the odd member (docs/use/triggers.md#changing-the-file)"
+          summary: "the members have different access keys or triggers: a revoked key may still work, or a trigger fall behind"
+          action: "slipring-admin status names the file and the odd member (docs/operate/monitoring.md#alerts)"
       - alert: SlipringTriggerGap
         expr: slipring_warnings{code="trigger_gap"} > 0
         labels: {severity: ticket}

@@ -11,6 +11,7 @@ use actix::{Actor, AsyncContext, Context, Handler, Recipient, ResponseFuture};
 use tokio::time::Instant;
 use tracing::warn;
 
+use super::access::AccessCheck;
 use super::cluster_time::ClusterTime;
 use super::survival::changed_zone;
 use super::warnings::{Observations, Refusals};
@@ -64,6 +65,7 @@ pub struct AdminParts {
     pub cluster_uuid: uuid::Uuid,
     /// `storage.durability`.
     pub durability: String,
+    pub access: AccessCheck,
     pub memory: Memory,
     pub metrics: Metrics,
 }
@@ -145,6 +147,7 @@ impl AdminSession {
                 last_minute,
                 zone,
                 findings,
+                keys_without_role: parts.access.keys_without_role(),
                 is_durable: parts.storage.is_durable(),
                 rolled_back: parts.register.rolled_back_peers(),
                 now_ms: parts.time.wall()(),

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use actix::Recipient;
 
+use super::access::AccessCheck;
 use super::cluster_time::ClusterTime;
 use super::health::disk_health::DiskHealth;
 use crate::actors::archive_backlog::ArchiveBacklog;
@@ -18,6 +19,7 @@ use crate::actors::load::load_monitor::CpuClock;
 use crate::actors::membership::founding::LocalIdentity;
 use crate::actors::metadata_log::log_on_disk::stored_metadata;
 use crate::actors::unfilled::Unfilled;
+use crate::backup::BackupKeys;
 use crate::config::Config;
 use crate::dynamo::failure_detection::swim::DetectionSpeed;
 use crate::dynamo::hints::hint::HintBounds;
@@ -45,6 +47,8 @@ pub struct Blueprint {
     /// The cluster that this node founded or joined.
     pub founded: FoundedCluster,
     pub secret: Option<Secret>,
+    pub access: AccessCheck,
+    pub backup_keys: BackupKeys,
     /// For reads.
     pub storage: Arc<dyn Storage>,
     /// Runs the reads that may wait for a disk. `None` if the storage never waits.

@@ -1,5 +1,6 @@
 //! The actors. They know each other only as recipients, and `assembly` wires them together.
 
+pub mod access;
 pub mod admin_session;
 pub mod anti_entropy;
 pub mod archive_backlog;

@@ -44,6 +44,7 @@ pub(super) struct Observations {
     /// `node.zone`.
     pub(super) zone: Option<String>,
     pub(super) findings: Arc<Findings>,
+    pub(super) keys_without_role: Vec<String>,
     pub(super) is_durable: bool,
 }
 
@@ -99,6 +100,7 @@ impl Observations {
         all.extend(metrics.reads.warning());
         all.extend(metrics.process.coded_warnings());
         all.extend(metrics.security.warnings(&view.local));
+        all.extend(coded(WarningCode::KeyWithoutRole, warning_of_keys(&self.keys_without_role)));
         all.extend(warnings_of_refusals(&view.local, self.last_minute));
         all
     }
@@ -145,6 +147,15 @@ fn warnings_of_stand_ins(local: &NodeId, findings: &Findings) -> impl Iterator<I
         let warning = || format!("the trigger `{trigger}` runs on {runner}, because {local} cannot reach its receiver");
         (runner != local).then(warning)
     })
+}
+
+fn warning_of_keys(without_role: &[String]) -> Option<String> {
+    let (first, others) = without_role.split_first()?;
+    let subject = match others.len() {
+        0 => format!("the access key `{first}` has no role, so it is an admin"),
+        more => format!("the access key `{first}` and {more} more have no role, so they are admins"),
+    };
+    Some(format!("{subject} of all tables: add `admin` if that is meant, or join a line that an editor has wrapped"))
 }
 
 fn warning_of_rollback(node: &NodeId) -> String {
@@ -208,8 +219,10 @@ fn warnings_of_refusals(node: &NodeId, Refusals { requests, connections }: Refus
         warnings.push(WarningCode::Throttling.says(message));
     }
     if connections > 0 {
-        let message =
-            format!("{node} has refused {connections} connection(s) in the last minute: raise limits.connections");
+        let message = format!(
+            "{node} has refused {connections} connection(s) in the last minute: raise limits.connections, or see \
+                 in `top access-keys` who holds them"
+        );
         warnings.push(WarningCode::ConnectionLimit.says(message));
     }
     warnings

@@ -43,6 +43,12 @@ pub enum Failure {
     /// The console has too little memory for a command's result.
     #[error("these items take more memory than the console has: ask for fewer, or use `slipring-admin`")]
     TooManyItems,
+    /// A job of the console has lost its rights while it ran. What it had done stays.
+    #[error("the command was stopped: {reason}")]
+    Revoked { reason: String },
+    /// The node has no access key of that id.
+    #[error("this node has no access key with that id; `top access-keys` lists them")]
+    NoSuchAccessKey,
     /// The secret file cannot be used; nothing was sent.
     #[error("the secret file {path} {source}")]
     Secret { path: String, source: SecretError },
@@ -163,7 +169,8 @@ impl Failure {
             }
             Self::Connect { .. } => Exit::Unavailable,
             Self::TooManyItems => Exit::Failed,
-            Self::Secret { .. } | Self::CaFile { .. } => Exit::Auth,
+            Self::Secret { .. } | Self::CaFile { .. } | Self::Revoked { .. } => Exit::Auth,
+            Self::NoSuchAccessKey => Exit::NotFound,
             Self::Write(error) => write_exit(error),
             Self::Read(error) => read_exit(error),
             Self::Describe(CallError::BadAnswer { .. } | CallError::NotSent { .. }) => Exit::Failed,

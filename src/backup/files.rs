@@ -55,4 +55,9 @@ pub(super) trait Files: fmt::Debug + Send + Sync {
     fn put(&self, name: &str, bytes: &[u8]) -> Result<(), FileError>;
 
     fn delete(&self, name: &str) -> Result<(), FileError>;
+
+    /// Returns the ids of the keys that reads of this folder have needed so far.
+    fn used_keys(&self) -> Vec<String> {
+        Vec::new()
+    }
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use super::backup_name::BackupName;
 use super::bucket::Bucket;
 use super::disk::{Disk, UNFINISHED};
+use super::encrypted::{self, Encrypted, Encryption};
 use super::files::{FileError, Files, is_outage};
 use super::in_memory::MemoryFolder;
 use super::manifest::{MAX_MANIFEST_BYTES, Manifest, ManifestError};
@@ -74,6 +75,16 @@ pub enum FolderError {
         /// The missing marker file.
         marker: PathBuf,
     },
+    /// The location is encrypted, and the node has no key.
+    #[error("{} is encrypted: set backup.encryption_key_file on this node", .path.display())]
+    NeedsKey { path: PathBuf },
+    /// The node has a key, and the location has plain files.
+    #[error(
+        "{} has backups or archives that are not encrypted: give backup.encryption_key_file a new backup.directory, \
+         or unset it to use these",
+        .path.display()
+    )]
+    NotEncrypted { path: PathBuf },
     /// Storing the manifest failed, but the write may have taken effect.
     #[error("{error}; the backup {name} may have been stored all the same: see `backup list`")]
     Unconfirmed {
@@ -118,6 +129,8 @@ impl FolderError {
             Self::Io { .. }
             | Self::NameTaken { .. }
             | Self::Exchanged { .. }
+            | Self::NeedsKey { .. }
+            | Self::NotEncrypted { .. }
             | Self::Unconfirmed { .. }
             | Self::BaseDeleted { .. } => Finding::Unknown,
         }
@@ -169,6 +182,49 @@ impl Folder {
         Ok(Self { path, files: Box::new(bucket), cache: Some(Mutex::default()) })
     }
 
+    /// Makes a location encrypt and decrypt its files if the node has keys. A location is wholly
+    /// encrypted or wholly plain, so the other kind is refused.
+    pub(crate) fn with_encryption(self, encryption: &Encryption) -> Result<Self, FolderError> {
+        let is_encrypted = self.has(encrypted::MARKER)?;
+        if encryption.keys.is_empty() {
+            return if is_encrypted { Err(FolderError::NeedsKey { path: self.path }) } else { Ok(self) };
+        }
+        // Another node may have begun to write meanwhile, but it stores the marker first.
+        if !is_encrypted && self.has_records()? && !self.has(encrypted::MARKER)? {
+            return Err(FolderError::NotEncrypted { path: self.path });
+        }
+        Ok(Self { files: Box::new(Encrypted::new(self.files, encryption, is_encrypted)), ..self })
+    }
+
+    /// Whether the location has a file that a node would read.
+    fn has_records(&self) -> Result<bool, FolderError> {
+        for name in [ARCHIVES, TRANSFERS, PENDING] {
+            let folder = match self.within(name) {
+                Err(error) if error.finding() == Finding::Absent => continue,
+                folder => folder?,
+            };
+            if folder.has_any_file()? {
+                return Ok(true);
+            }
+        }
+        Ok(!self.contents()?.backups.is_empty())
+    }
+
+    fn has_any_file(&self) -> Result<bool, FolderError> {
+        let folders = self.folders()?;
+        for name in &folders {
+            if self.within(name)?.has_any_file()? {
+                return Ok(true);
+            }
+        }
+        Ok(self.names()?.iter().any(|name| !folders.contains(name) && !name.starts_with(UNFINISHED)))
+    }
+
+    /// Returns the ids of the keys that reads of this folder have needed so far.
+    pub(crate) fn used_keys(&self) -> Vec<String> {
+        self.files.used_keys()
+    }
+
     pub(super) const fn is_bucket(&self) -> bool {
         self.cache.is_some()
     }
@@ -185,7 +241,9 @@ impl Folder {
                 contents.unfinished.push(name);
             } else if name == MARKER {
                 contents.is_marked = true;
-            } else if ![ARCHIVES, CHECKPOINTS, DAMAGED, TRANSFERS, PENDING, BUCKETS].contains(&name.as_str()) {
+            } else if ![encrypted::MARKER, ARCHIVES, CHECKPOINTS, DAMAGED, TRANSFERS, PENDING, BUCKETS]
+                .contains(&name.as_str())
+            {
                 contents.strange.push(name);
             }
         }
@@ -225,7 +283,11 @@ impl Folder {
     }
 
     fn is_marked(&self) -> Result<bool, FolderError> {
-        match self.file_bytes(MARKER) {
+        self.has(MARKER)
+    }
+
+    fn has(&self, name: &str) -> Result<bool, FolderError> {
+        match self.file_bytes(name) {
             Err(error) if error.finding() == Finding::Absent => Ok(false),
             found => found.map(|_| true),
         }

@@ -56,6 +56,9 @@ pub struct TableBackup {
     parts: Compressed,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     vector_indexes: Vec<VectorIndex>,
+    /// The size of its pieces. Versions before 0.6.0 have not recorded it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) bytes: Option<u64>,
 }
 
 /// Why a file is not a usable manifest.
@@ -171,8 +174,20 @@ impl TableBackup {
         parts: &[Vec<Layer>],
         packs: &mut PackWriter,
     ) -> Result<Self, rmp_serde::encode::Error> {
-        let parts = Compressed::add(&rmp_serde::to_vec(parts)?, packs);
-        Ok(Self { schema, keys, digest, parts, vector_indexes })
+        let index = Compressed::add(&rmp_serde::to_vec(parts)?, packs);
+        let mut table = Self { schema, keys, digest, parts: index, vector_indexes, bytes: None };
+        table.bytes = Some(table.size_with(parts));
+        Ok(table)
+    }
+
+    /// Returns the size of the table's pieces. `parts` has the layers of each partition.
+    pub(crate) fn size_with(&self, parts: &[Vec<Layer>]) -> u64 {
+        let mut bytes = u64::from(self.parts.piece.bytes);
+        for section in parts.iter().flatten().flat_map(|layer| &layer.sections) {
+            bytes += u64::from(section.listing.bytes);
+            bytes += section.entries.as_ref().map_or(0, |entries| u64::from(entries.piece.bytes));
+        }
+        bytes
     }
 
     /// The table as it was defined at the time of the snapshot.

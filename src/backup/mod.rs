@@ -25,6 +25,7 @@
 //! | `disk` | files in a folder of this machine |
 //! | `in_memory` | files of a node that leaves nothing behind |
 //! | `bucket` | files on an S3-compatible server |
+//! | `encrypted` | encrypts the files of any of these |
 //! | `s3_client` | signs requests to that server, and repeats them |
 //! | `pack_cache` | reads packs from it with few requests |
 //! | `folder` | the files of all backups, by kind |
@@ -54,6 +55,7 @@ pub(crate) mod coverage;
 mod damage;
 mod deleting;
 mod disk;
+mod encrypted;
 mod entries;
 mod entry;
 mod files;
@@ -81,6 +83,8 @@ pub(crate) use catalog::Catalog;
 pub use compressed::Compressed;
 pub(crate) use deleting::delete_own_left_over;
 pub use deleting::{delete_backup, delete_left_over};
+pub use encrypted::BackupKeys;
+pub(crate) use encrypted::Encryption;
 pub use entries::Entries;
 pub use entry::{ContentDigest, Entry, KeyDigest, SavedValue, StateDigest};
 pub(crate) use folder::Finding;

@@ -17,7 +17,7 @@ use super::{CallError, ConnectError};
 use crate::calendar::millis;
 use crate::wire::bundle::PartId;
 use crate::wire::frame::{Frame, FrameKind, Payload};
-use crate::wire::handshake::{Hello, Role, Secret, Welcome, dial};
+use crate::wire::handshake::{Hello, Role, Secret, Welcome, greet};
 use crate::wire::operation::{BridgeRequest, Operation};
 use crate::wire::outbox::{Outbox, read_replies};
 use crate::wire::tls::Trust;
@@ -125,7 +125,7 @@ impl Client {
     ) -> Result<Self, ConnectError> {
         let ConnectOptions { role, cluster_name, cluster_uuid, .. } = options;
         let hello = Hello { cluster_name, cluster_uuid, role, nonce };
-        let welcome = dial(&mut stream, &hello, options.secret.as_ref())
+        let (welcome, _) = greet(&mut stream, &hello, None, options.secret.as_ref())
             .await
             .map_err(|source| ConnectError::Handshake { address: address.to_owned(), source })?;
         let outbox = Outbox::new(options.frame_max_bytes);

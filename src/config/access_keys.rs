@@ -3,17 +3,22 @@
 //! ```text
 //!   # a comment
 //!   AKIDEXAMPLE wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY
-//!   AKIDSHOP    je7MtGbClwBF/2Zp9Utk/h3yCo8nvbEXAMPLEKEY  write orders shop-*
+//!   AKIDSHOP    je7MtGbClwBF/2Zp9Utk/h3yCo8nvbEXAMPLEKEY  write orders shop-*  rate=500
+//!   AKIDBILLING 2YbPq7LwXe0/Tn4Kd8Rs+vA6hJzU1mCgEXAMPLEKEY  policy=billing.json
 //! ```
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::fs::File;
+use std::io::Read as _;
+use std::num::NonZeroU32;
 use std::path::Path;
 
 use thiserror::Error;
 
-use super::rights::Rights;
+use super::file_text::decode;
 use super::secret::{SecretError, read_private};
+use crate::access::{POLICY_BYTES_MAX, Policies, Policy, Rights};
 
 /// A larger file is assumed not to be a key file.
 const FILE_MAX_BYTES: usize = 1 << 20;
@@ -55,7 +60,7 @@ pub enum AccessKeysError {
     /// The words after a secret are not a role and tables.
     #[error(
         "line {line} may have only a role (read, write or admin) and then tables (`orders`, `shop-*`) after its secret, \
-         and no comment"
+         or else `policy=FILE`, and also `rate=N`, but no comment"
     )]
     Rights {
         /// The number of the line, from 1.
@@ -76,11 +81,43 @@ pub enum AccessKeysError {
     /// The file has no key.
     #[error("holds no key: nobody could send a request")]
     Empty,
+    /// A key's rate or policies cannot be used.
+    #[error("line {line}: {reason}")]
+    Option {
+        /// The number of the line, from 1.
+        line: usize,
+        reason: String,
+    },
+    /// A line is not a key for backups.
+    #[error("line {line} must be 64 hexadecimal digits, as `openssl rand -hex 32` prints them")]
+    BackupKeyLine {
+        /// The number of the line, from 1.
+        line: usize,
+    },
+    /// The file has no key for backups.
+    #[error("holds no key: make one with `openssl rand -hex 32`")]
+    NoBackupKey,
 }
 
-/// Reads the access keys in a file.
+/// Reads the access keys in a file, and the policies that lie beside it.
 pub fn read_access_keys(path: &Path) -> Result<Vec<AccessKeyPair>, AccessKeysError> {
-    keys_of(&read_key_file(path)?)
+    let folder = path.parent().unwrap_or(Path::new(""));
+    keys_of(&read_key_file(path)?, |name| read_policy_text(&folder.join(name)))
+}
+
+fn read_policy_text(path: &Path) -> Result<String, String> {
+    let unreadable = |error: std::io::Error| format!("cannot be read: {error}");
+    // Opening a pipe would wait for its writer.
+    if !path.metadata().map_err(unreadable)?.is_file() {
+        return Err("is not a regular file".to_owned());
+    }
+    let mut bytes = Vec::new();
+    let file = File::open(path).map_err(unreadable)?;
+    file.take(POLICY_BYTES_MAX as u64 + 1).read_to_end(&mut bytes).map_err(unreadable)?;
+    if bytes.len() > POLICY_BYTES_MAX {
+        return Err(format!("is larger than {} KiB", POLICY_BYTES_MAX >> 10));
+    }
+    decode(&bytes).map_err(|reason| format!("cannot be read: {reason}"))
 }
 
 pub(super) fn read_key_file(path: &Path) -> Result<String, AccessKeysError> {
@@ -95,29 +132,138 @@ pub(super) fn key_lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
     (1..).zip(lines).filter(|(_, line)| !line.is_empty() && !line.starts_with('#'))
 }
 
-fn keys_of(text: &str) -> Result<Vec<AccessKeyPair>, AccessKeysError> {
+/// `read` returns the text of a policy file, or what is wrong with that file.
+fn keys_of(text: &str, read: impl Fn(&str) -> Result<String, String>) -> Result<Vec<AccessKeyPair>, AccessKeysError> {
+    let mut policy_files = PolicyFiles { read: &read, parsed: BTreeMap::new() };
     let mut keys = Vec::new();
     let mut ids = BTreeSet::new();
-    for (line_number, line) in key_lines(text) {
-        let mut words = line.split_whitespace();
+    let mut first_without_role = None;
+    for (line, words) in key_lines(text) {
+        let mut words = words.split_whitespace();
         let (Some(id), Some(secret)) = (words.next(), words.next()) else {
-            return Err(AccessKeysError::Line { line: line_number });
+            return Err(AccessKeysError::Line { line });
         };
-        if secret.len() < SECRET_MIN_BYTES {
-            return Err(AccessKeysError::Line { line: line_number });
+        // The second case is a line without its secret, or the rest of a wrapped one.
+        if secret.len() < SECRET_MIN_BYTES || secret.starts_with("policy=") {
+            return Err(AccessKeysError::Line { line });
         }
         if !ids.insert(id) {
-            return Err(AccessKeysError::Twice { line: line_number });
+            return Err(AccessKeysError::Twice { line });
         }
-        let rights = Rights::parse(&words.collect::<Vec<_>>()).ok_or(AccessKeysError::Rights { line: line_number })?;
+        let rights = rights_of(line, words, &mut policy_files)?;
+        if rights.is_unstated() {
+            first_without_role.get_or_insert(line);
+        }
         keys.push(AccessKeyPair { id: id.to_owned(), secret: secret.to_owned(), rights });
+    }
+    // Earlier versions know neither word, so no file that they accept is refused here.
+    let has_options = keys.iter().any(|key| key.rights.has_policies() || key.rights.rate().is_some());
+    if let Some(line) = first_without_role.filter(|_| has_options) {
+        let reason = "the key has neither a role nor a policy, as if the line before it were wrapped: join the lines, \
+                      or add `admin`";
+        return Err(AccessKeysError::Option { line, reason: reason.to_owned() });
     }
     if keys.is_empty() { Err(AccessKeysError::Empty) } else { Ok(keys) }
 }
 
+/// Parses the words after a secret.
+fn rights_of<'a>(
+    line: usize,
+    words: impl Iterator<Item = &'a str>,
+    policy_files: &mut PolicyFiles<'a>,
+) -> Result<Rights, AccessKeysError> {
+    let refused = |reason: String| AccessKeysError::Option { line, reason };
+    let (mut role_and_tables, mut policies, mut rate) = (Vec::new(), Vec::new(), None);
+    for word in words {
+        match word.split_once('=') {
+            Some(("policy", name)) if !name.is_empty() => policies.push(policy_files.get(name).map_err(refused)?),
+            Some(("rate", number)) if rate.is_none() => {
+                let invalid = |_| refused("`rate=` takes a whole number of requests per second, from 1 up".to_owned());
+                rate = Some(number.parse::<NonZeroU32>().map_err(invalid)?);
+            }
+            _ => role_and_tables.push(word),
+        }
+    }
+    let of_role = Rights::parse_role(&role_and_tables).ok_or(AccessKeysError::Rights { line })?;
+    let rights = match (policies.is_empty(), role_and_tables.is_empty()) {
+        (true, _) => of_role,
+        (false, true) => Rights::of_policies(Policies::new(policies).map_err(refused)?),
+        (false, false) => return Err(refused("a key has a role or policies, never both".to_owned())),
+    };
+    Ok(rights.with_rate(rate))
+}
+
+/// Reads each file once, however many keys name it.
+struct PolicyFiles<'a> {
+    read: &'a dyn Fn(&str) -> Result<String, String>,
+    parsed: BTreeMap<&'a str, Policy>,
+}
+
+impl<'a> PolicyFiles<'a> {
+    fn get(&mut self, name: &'a str) -> Result<Policy, String> {
+        if let Some(policy) = self.parsed.get(name) {
+            return Ok(policy.clone());
+        }
+        let text = (self.read)(name).map_err(|reason| format!("{name} {reason}"))?;
+        let policy = Policy::parse(name, &text)?;
+        self.parsed.insert(name, policy.clone());
+        Ok(policy)
+    }
+}
+
 #[cfg(test)]
 mod tests {
-    use super::{AccessKeysError, keys_of};
+    use super::{AccessKeyPair, AccessKeysError, POLICY_BYTES_MAX, read_policy_text};
+    use crate::access::Action;
+
+    const READ_ONLY: &str = r#"{"Statement": {"Effect": "Allow", "Action": "dynamodb:GetItem", "Resource": "*"}}"#;
+
+    fn keys_of(text: &str) -> Result<Vec<AccessKeyPair>, AccessKeysError> {
+        super::keys_of(text, |name| (name == "read.json").then(|| READ_ONLY.to_owned()).ok_or("is missing".to_owned()))
+    }
+
+    #[test]
+    fn a_key_has_a_role_or_policies_and_may_have_a_rate() {
+        let keys = keys_of("a 0123456789abcdef write shop-* rate=500\nb 0123456789abcdef policy=read.json").unwrap();
+        let may_put = |key: &AccessKeyPair| key.rights.allows(&Action::PUT_ITEM.on_table("shop-carts"));
+        assert_eq!((keys[0].rights.rate().map(u32::from), may_put(&keys[0])), (Some(500), true));
+        assert_eq!((keys[1].rights.kind(), may_put(&keys[1])), ("policy", false));
+    }
+
+    #[test]
+    fn a_mistake_in_an_option_is_explained() {
+        let cases = [
+            ("read rate=0", "line 1: `rate=` takes a whole number"),
+            ("read rate=1 rate=2", "line 1 may have only a role"),
+            ("read policy=read.json", "line 1: a key has a role or policies"),
+            ("policy=other.json", "line 1: other.json is missing"),
+            ("rate=5", "line 1: the key has neither a role nor a policy"),
+            (
+                "read rate=5 orders\nbilling-refunds billing-customers",
+                "line 2: the key has neither a role nor a policy",
+            ),
+            ("read\nbilling policy=read-everything.json", "line 2 must be an id and a secret"),
+        ];
+        for (rest, beginning) in cases {
+            let error = keys_of(&format!("a 0123456789abcdef {rest}")).unwrap_err().to_string();
+            assert!(error.starts_with(beginning), "{rest}: {error}");
+        }
+    }
+
+    #[test]
+    fn a_policy_loads_as_editors_save_it_unless_it_is_too_large() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let saved_as = |bytes: Vec<u8>| {
+            std::fs::write(file.path(), bytes).unwrap();
+            super::keys_of("a 0123456789abcdef policy=read.json", |_| read_policy_text(file.path()))
+        };
+        let marked = format!("\u{feff}{}\r\n", READ_ONLY.replace(", ", ",\r\n"));
+        let expected = keys_of("a 0123456789abcdef policy=read.json");
+        assert_eq!(saved_as(marked.clone().into_bytes()), expected);
+        assert_eq!(saved_as(marked.encode_utf16().flat_map(u16::to_le_bytes).collect()), expected);
+        let error = saved_as(vec![b' '; POLICY_BYTES_MAX + 1]).unwrap_err();
+        assert_eq!(error.to_string(), "line 1: read.json is larger than 64 KiB");
+    }
 
     #[test]
     fn a_line_is_a_key() {

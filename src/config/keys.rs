@@ -127,6 +127,11 @@ declare_config! {
             unit "bytes", within Rule::Integer { min: MIB, max: 64 * MIB },
             choose "Use the same value on every node. It limits the memory of one connection, and must fit the \
                 largest item with all its siblings.";
+        /// Whether a node with a secret accepts `slipring-admin` and Rust clients before version
+        /// 0.6.0, which must be told the cluster's name and id before they prove the secret.
+        accept_old_clients: bool = true,
+            unit "", within Rule::Switch,
+            choose "Turn it off once all those programs are upgraded.";
     }
 
     /// The HTTP port serves the DynamoDB API, the KV API, the console, `/health` and `/metrics`.
@@ -140,9 +145,15 @@ declare_config! {
         /// signature is required.
         access_keys_file: Option<PathBuf> = None,
             unit "", within Rule::Path { optional: true },
-            choose "Set it if other machines can reach HTTP. Write one line `ID SECRET [ROLE [TABLE ...]]` per \
-                key, the same on every node, readable only by the owner. Clients use them as `aws_access_key_id` and \
-                `aws_secret_access_key`. The node rereads the file while it runs.";
+            choose "Set it if other machines can reach HTTP. Write one line `ID SECRET ROLE [TABLE ...]` or \
+                `ID SECRET policy=FILE ...` per key, optionally with `rate=N`. Give every node the same file, readable \
+                only by the owner. Clients use them as `aws_access_key_id` and `aws_secret_access_key`. The node \
+                rereads the file and its policies while it runs.";
+        /// Whether `/metrics` has figures for each access key.
+        key_metrics: bool = false,
+            unit "", within Rule::Switch,
+            choose "`/metrics` needs no key, so turn this on only if its readers may know the ids of the keys. \
+                `slipring-admin top access-keys` shows the same figures in any case.";
         /// The origins of web pages that may use both APIs from a browser. `*` after a host means
         /// any port, and `["*"]` means any page.
         cors_origins: Vec<String> = LOOPBACK_ORIGINS.map(str::to_owned).to_vec(),
@@ -325,7 +336,8 @@ declare_config! {
         connections: usize = 1024,
             unit "connections", within Rule::Integer { min: 1, max: 1_000_000 },
             choose "Use more than all clients open together. If the open-file limit is too low, the node serves \
-                fewer, and `slipring-admin status` says so. Other nodes can always connect.";
+                fewer, and `slipring-admin status` says so. Other nodes can always connect. One of several access \
+                keys gets at most three quarters.";
         /// How long a stopping node keeps serving while `/health` already answers 503.
         stop_notice_ms: u64 = 1000,
             unit "ms", within Rule::Integer { min: 0, max: 600_000 },
@@ -352,7 +364,8 @@ declare_config! {
         /// `overloaded`.
         long_polls: usize = 1024,
             unit "requests per worker", within Rule::Integer { min: 0, max: 1_000_000 },
-            choose "Each holds a connection and costs about one quorum read per second. 0 disables long polling.";
+            choose "Each holds a connection and costs about one quorum read per second. 0 disables long polling. One \
+                of several access keys gets at most three quarters.";
         /// The node logs a warning if an item has more siblings than this.
         siblings_warn: usize = 25,
             unit "siblings per item", within Rule::Integer { min: 1, max: 10_000 },
@@ -526,6 +539,13 @@ declare_config! {
             unit "", within Rule::Path { optional: true },
             choose "Make it readable only by the owner. The key needs permission to list, read, write and delete \
                 under the prefix.";
+        /// A file with the keys that encrypt backups and archives, one on each line. The first
+        /// encrypts, and all decrypt. Empty means no encryption.
+        encryption_key_file: Option<PathBuf> = None,
+            unit "", within Rule::Path { optional: true },
+            choose "Make it with `umask 077; openssl rand -hex 32 > FILE`, and keep a copy outside the cluster: \
+                without it, the backups are lost. It needs a `directory` without plain backups. The node rereads the \
+                file while it runs.";
         /// The timeout for one request to the bucket. After a transient error, the node retries for
         /// three times as long, and for at least 15 seconds.
         s3_timeout_ms: u64 = 60_000,

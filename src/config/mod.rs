@@ -13,6 +13,7 @@
 //! reported at once, each with the line or the environment variable it comes from.
 
 mod access_keys;
+mod backup_keys;
 mod bucket_key;
 pub mod declare;
 mod dialect;
@@ -26,7 +27,6 @@ mod nearest;
 mod problem;
 pub mod reference;
 mod relations;
-mod rights;
 mod rule;
 mod secret;
 mod setting;
@@ -40,6 +40,7 @@ use std::fmt::Write;
 use std::path::Path;
 
 pub use access_keys::{AccessKeyPair, AccessKeysError, read_access_keys};
+pub use backup_keys::BackupKeyBytes;
 pub use bucket_key::BucketKey;
 pub use dialect::Dialect;
 pub(crate) use file_text::read_text;
@@ -55,14 +56,14 @@ pub use load::Document;
 #[doc(hidden)]
 pub use nearest::nearest;
 pub use problem::{ConfigError, Fault, Origin, Problem, Suggestion};
-pub(crate) use rights::{Denial, Scope};
-pub use rights::{Rights, Role};
 pub use rule::Rule;
 pub use secret::{SECRET_MAX_BYTES, SECRET_MIN_BYTES, Secret, SecretError};
 pub use setting::{Durability, LogFormat, LoggedRequests, Placement, ReadOrder, Setting, TlsMode};
 pub use tls_files::{TlsFileError, TlsFiles};
 pub(crate) use triggers::{Start, TRIGGER_NAME_BYTES_MAX};
 pub use triggers::{Trigger, TriggersError, parse_triggers, read_triggers};
+
+pub use crate::access::{Rights, Role};
 
 /// The declaration of one configuration key.
 pub type Key = declare::Key<Config>;
@@ -174,6 +175,11 @@ impl Config {
     /// not set.
     pub fn access_keys(&self) -> Result<Vec<AccessKeyPair>, AccessKeysError> {
         self.http.access_keys_file.as_deref().map_or(Ok(Vec::new()), read_access_keys)
+    }
+
+    /// Reads the keys of backups. The list is empty if `backup.encryption_key_file` is not set.
+    pub fn backup_keys(&self) -> Result<Vec<BackupKeyBytes>, AccessKeysError> {
+        self.backup.encryption_key_file.as_deref().map_or(Ok(Vec::new()), backup_keys::read)
     }
 
     /// Reads the triggers. There are none if `streams.triggers_file` is not set.

@@ -72,6 +72,7 @@ fn nearest_path(section: Option<&str>, name: &str) -> Option<&'static str> {
 pub fn nearest<'a>(wanted: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let wanted = wanted.to_lowercase();
     let edits = |name: &str| {
+        let name = &name.to_lowercase();
         let part = wanted.len().min(name.len()) >= PART_MIN_CHARS;
         if part && (name.contains(&wanted) || wanted.contains(name)) {
             return 1;

@@ -232,6 +232,9 @@ pub enum Fault {
     /// The file with the access key of the bucket cannot be used.
     #[error("backup.s3_key_file = {value} {source}")]
     BucketKey { value: String, source: AccessKeysError },
+    /// The file with the keys of backups cannot be used.
+    #[error("backup.encryption_key_file = {value} {source}")]
+    BackupKeys { value: String, source: AccessKeysError },
     /// The file of access keys cannot be used.
     #[error("http.access_keys_file = {value} {source}")]
     AccessKeys { value: String, source: AccessKeysError },

@@ -65,6 +65,7 @@ pub(super) const RELATIONS: &[Relation] = &[
     Relation { keys: &["streams.triggers_file"], check: triggers },
     Relation { keys: &["backup.interval_s", "backup.directory"], check: backups_go_somewhere },
     Relation { keys: &["backup.directory", "backup.s3_key_file"], check: buckets_have_keys },
+    Relation { keys: &["backup.encryption_key_file"], check: backup_keys },
 ];
 
 /// Returns the violated relations of `config`. Skips relations that involve a key in `broken`.
@@ -247,6 +248,12 @@ fn buckets_have_keys(view: &View) -> Option<Fault> {
     BucketKey::read(path)
         .err()
         .map(|source| Fault::BucketKey { value: view.shown("backup.s3_key_file", &backup.s3_key_file), source })
+}
+
+fn backup_keys(view: &View) -> Option<Fault> {
+    let source = view.config.backup_keys().err()?;
+    let value = view.shown("backup.encryption_key_file", &view.config.backup.encryption_key_file);
+    Some(Fault::BackupKeys { value, source })
 }
 
 /// `S3://x`, `http://x` or `host:/x` is a valid relative path, but backups in such a folder would

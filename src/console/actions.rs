@@ -30,17 +30,18 @@ pub(super) async fn run(visit: &Visit) -> Result<Reply, Problem> {
         Request::Help(text) => return Ok(Outcome::of_blocks(&[Block::Preformatted(text)]).reply()),
         _ => return Err(Problem::Refused("this is not a command: `help` lists them".to_owned())),
     };
-    let (role, scope) = needs(&command)?;
-    visit.check(role, &scope)?;
+    let needs = needs(&command)?;
+    // The lines of other commands have the keys and the values of items.
+    let is_administrative = needs.iter().any(|need| need.action.role == Role::Admin);
+    let action = if is_administrative { line.to_string() } else { line.without_arguments().to_string() };
+    let _ = visit.authorize(&action, &needs)?;
     visit.check_binding(&form).await?;
-    if role == Role::Admin {
-        visit.audit(&line.to_string());
-    }
+    let revocation = visit.revocation(&action, needs);
     let (job, state) = (add_job(visit, line)?, Rc::clone(&visit.state));
     for note in typed_line(&form).into_iter().flat_map(doubts::about_line) {
         job.report.say(&note);
     }
-    let running = job.run(visit.session(), async move |session| {
+    let running = job.run(visit.session(), revocation, async move |session| {
         let mut answer = commands::run::run(session, &command, Format { json, ..Format::default() }).await?;
         if json {
             answer.blocks = vec![Block::Preformatted(answer.output.clone())];
@@ -62,7 +63,8 @@ pub(super) async fn preview(visit: &Visit) -> Result<Reply, Problem> {
 
 pub(super) fn add_job(visit: &Visit, line: CommandLine) -> Result<Rc<Job>, Problem> {
     let node = visit.state.parts.config.node.name.as_str();
-    visit.state.jobs.add(node, visit.key_id(), line).map_err(|busy| Problem::Refused(busy.to_string()))
+    let is_shared = visit.key_count() > 1;
+    visit.state.jobs.add(node, visit.key_id(), is_shared, line).map_err(|busy| Problem::Refused(busy.to_string()))
 }
 
 pub(super) fn reply_about(visit: &Visit, job: &Job, detail: Detail) -> Reply {

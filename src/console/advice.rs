@@ -69,6 +69,7 @@ pub(super) fn remedies(code: WarningCode) -> Vec<Remedy> {
         | Code::LogFailing
         | Code::TriggerFile
         | Code::FilesDiffer
+        | Code::KeyWithoutRole
         | Code::Other => return Vec::new(),
     };
     vec![remedy]

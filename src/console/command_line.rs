@@ -67,6 +67,10 @@ impl CommandLine {
         Ok(Self::new(&all("command").join(" "), &arguments, &options))
     }
 
+    pub(crate) fn without_arguments(&self) -> Self {
+        Self(self.0.iter().take(1).cloned().collect())
+    }
+
     pub(crate) fn request(&self) -> Result<Request, UsageError> {
         parse_words(self.0.clone())
     }

@@ -5,13 +5,16 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use tokio::time::timeout;
 
 use super::command_line::CommandLine;
+use crate::access::Denial;
 use crate::admin::answer::Answer;
 use crate::admin::connection::report::Report;
 use crate::admin::connection::session::Session;
 use crate::admin::failure::Failure;
+use crate::dynamo::fair_share::is_within_share;
 use crate::http::relay::Chunks;
 use crate::system::boxed_task::spawn_boxed;
 
@@ -44,16 +47,19 @@ pub(crate) struct Job {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[error("{RUNNING_MAX} commands of the console are running on this node: try again when one has ended")]
-pub(crate) struct Busy;
+#[error("{0} commands of the console are running on this node: try again when one has ended")]
+pub(crate) struct Busy(usize);
 
 impl Jobs {
-    /// Registers a job, which must then be [run](Job::run).
-    pub(crate) fn add(&self, node: &str, owner: &str, line: CommandLine) -> Result<Rc<Job>, Busy> {
+    /// Registers a job, which must then be [run](Job::run). If the node `is_shared` by several
+    /// keys, each of them leaves room for the others' jobs.
+    pub(crate) fn add(&self, node: &str, owner: &str, is_shared: bool, line: CommandLine) -> Result<Rc<Job>, Busy> {
         let mut jobs = self.jobs.borrow_mut();
         let is_running = |job: &Rc<Job>| job.result.borrow().is_none();
-        if jobs.iter().filter(|job| is_running(job)).count() >= RUNNING_MAX {
-            return Err(Busy);
+        let running = jobs.iter().filter(|job| is_running(job)).count();
+        let held = jobs.iter().filter(|job| is_shared && is_running(job) && job.owner == owner).count();
+        if !is_within_share(held, 1, RUNNING_MAX - running) {
+            return Err(Busy(running));
         }
         if let Some(oldest) = jobs.iter().position(|job| !is_running(job)).filter(|_| jobs.len() >= KEPT_MAX) {
             jobs.remove(oldest);
@@ -94,15 +100,25 @@ impl Job {
         self.result.borrow().as_ref().is_some_and(|result| result.is_err() || self.download.borrow().is_none())
     }
 
-    /// Starts the work, which reports to this job. The returned future waits briefly for its end.
-    pub(crate) fn run<W>(self: &Rc<Self>, mut session: Session, work: W) -> impl Future<Output = ()> + use<W>
+    /// Starts the work, which reports to this job, and is stopped by a `revocation` of its key's
+    /// rights. The returned future waits briefly for its end.
+    pub(crate) fn run<W>(
+        self: &Rc<Self>,
+        mut session: Session,
+        revocation: LocalBoxFuture<'static, Box<Denial>>,
+        work: W,
+    ) -> impl Future<Output = ()> + use<W>
     where
         W: AsyncFnOnce(&Session) -> Result<Answer, Failure> + 'static,
     {
         session.report = Some(self.report.clone());
         let job = Rc::clone(self);
         let running = spawn_boxed(async move {
-            let result = Box::pin(work(&session)).await;
+            let result = tokio::select! {
+                biased;
+                denial = revocation => Err(Failure::Revoked { reason: denial.to_string() }),
+                result = Box::pin(work(&session)) => result,
+            };
             job.result.replace(Some(result));
         });
         async { drop(timeout(QUICK, running).await) }

@@ -1,12 +1,12 @@
-//! The role and the tables that each command needs in the console.
+//! What each command needs in the console: the actions of DynamoDB that do the same.
 
 use thiserror::Error;
 
+use crate::access::{Action, Need, Part, Resource, Role};
 use crate::admin::archive_command::ArchiveCommand;
 use crate::admin::command::{
-    BackupCommand, ClusterCommand, Command, IndexCommand, RepairCommand, TableAs, TaskCommand,
+    AlterArguments, BackupCommand, ClusterCommand, Command, IndexCommand, RepairCommand, TableAs, TaskCommand,
 };
-use crate::config::{Role, Scope};
 
 /// The node holds a command's whole output in memory, so a command lists at most this many items.
 const ITEMS_MAX: u32 = 100;
@@ -26,9 +26,21 @@ pub(crate) enum NotOffered {
     TooManyRecords,
 }
 
+/// Every command looks its tables up, so it also needs to describe them.
+pub(crate) fn needs(command: &Command) -> Result<Vec<Need<'_>>, NotOffered> {
+    let mut needs = own_needs(command)?;
+    let looked_up = needs.iter().filter_map(|need| match &need.resource {
+        Resource::Table(name, _) => Some(Action::DESCRIBE_TABLE.on(Resource::Table(name.clone(), Part::Whole))),
+        _ => None,
+    });
+    needs.extend(looked_up.collect::<Vec<_>>());
+    needs.dedup();
+    Ok(needs)
+}
+
 /// No arm is a wildcard, so that a new command does not compile without a rule.
-pub(crate) fn needs(command: &Command) -> Result<(Role, Scope<'_>), NotOffered> {
-    Ok(match command {
+fn own_needs(command: &Command) -> Result<Vec<Need<'_>>, NotOffered> {
+    let need = match command {
         Command::Import(_) | Command::Export(_) => return Err(NotOffered::Files),
         Command::Sync(_) => return Err(NotOffered::Sync),
         Command::Watch(_) => return Err(NotOffered::Watch),
@@ -37,50 +49,59 @@ pub(crate) fn needs(command: &Command) -> Result<(Role, Scope<'_>), NotOffered> 
             return Err(NotOffered::TooManyItems);
         }
         Command::Sql(sql) if sql.limit > ITEMS_MAX => return Err(NotOffered::TooManyItems),
-        Command::Sql(sql) => {
-            let statement = &sql.statement.parsed;
-            (if statement.is_read() { Role::Read } else { Role::Write }, only(&statement.table))
-        }
+        Command::Sql(sql) => Need::from(&*sql.statement.parsed),
         Command::Stream(stream) if stream.is_unbounded() || stream.last > ITEMS_MAX => {
             return Err(NotOffered::TooManyRecords);
         }
-        // The session hides the tables that the key does not have.
-        Command::Tables => (Role::Read, Scope::Tables(Vec::new())),
-        Command::Streams { table } | Command::Triggers { table } => {
-            (Role::Read, Scope::Tables(Vec::from_iter(table.as_deref())))
+        // The session hides the tables that the key may not describe.
+        Command::Tables => return Ok(Vec::new()),
+        Command::Streams { table } | Command::Triggers { table } | Command::Index(IndexCommand::List { table }) => {
+            return Ok(Vec::from_iter(table.as_deref().map(|table| Action::DESCRIBE_TABLE.on_table(table))));
         }
-        Command::Stream(stream) => (Role::Read, only(&stream.table)),
-        Command::Describe { table } => (Role::Read, only(table)),
-        Command::Scan(scan) => (Role::Read, only(&scan.table)),
-        Command::Query(query) | Command::Explain(query) => (Role::Read, only(&query.table)),
-        Command::Count(count) => (Role::Read, only(&count.table)),
-        Command::Get(get) => (Role::Read, only(&get.key.table)),
-        Command::Where(key) => (Role::Read, only(&key.table)),
-        Command::Put(put) => (Role::Write, only(&put.key.table)),
-        Command::Delete(delete) => (Role::Write, only(&delete.key.table)),
-        Command::Create(create) => (Role::Admin, only(&create.table)),
-        Command::Alter(alter) => (Role::Admin, only(&alter.table)),
-        Command::Drop(drop) | Command::Truncate(drop) => (Role::Admin, only(&drop.table)),
-        Command::Restore(restore) => (Role::Admin, Scope::Tables(vec![&restore.table, &restore.target])),
-        Command::Index(IndexCommand::List { table }) => (Role::Read, Scope::Tables(Vec::from_iter(table.as_deref()))),
-        Command::Index(IndexCommand::Create(create)) => (Role::Admin, only(&create.name.table)),
-        Command::Index(IndexCommand::CreateVector(create)) => (Role::Admin, only(&create.name.table)),
-        Command::Index(IndexCommand::Search(search)) => (Role::Read, only(&search.name.table)),
+        Command::Stream(stream) => to_read_streams(&stream.table),
+        Command::Describe { table } => Action::DESCRIBE_TABLE.on_table(table),
+        Command::Scan(scan) if scan.key.is_some() => Action::QUERY.on_table(&scan.table),
+        Command::Scan(scan) => Action::SCAN.on_table(&scan.table),
+        // A search may read the whole table, whichever index it uses.
+        Command::Query(query) | Command::Explain(query) => Action::SCAN.on_table(&query.table),
+        Command::Count(count) => Action::SCAN.on_table(&count.table),
+        Command::Get(get) => Action::GET_ITEM.on_table(&get.key.table),
+        Command::Where(key) => Action::GET_ITEM.on_table(&key.table),
+        Command::Put(put) => Action::PUT_ITEM.on_table(&put.key.table),
+        Command::Delete(delete) => Action::DELETE_ITEM.on_table(&delete.key.table),
+        Command::Create(create) => Action::CREATE_TABLE.on_table(&create.table),
+        Command::Alter(alter) => return Ok(to_alter(alter)),
+        Command::Drop(drop) => Action::DELETE_TABLE.on_table(&drop.table),
+        Command::Truncate(truncate) => {
+            let delete_all = Action { role: Role::Admin, ..Action::DELETE_ITEM };
+            return Ok(vec![delete_all.on_table(&truncate.table), Action::SCAN.on_table(&truncate.table)]);
+        }
+        Command::Restore(restore) => {
+            return Ok(Action::RESTORE_TO_POINT_IN_TIME.restoring(Resource::table(&restore.table), &restore.target));
+        }
+        Command::Index(IndexCommand::Create(create)) => Action::UPDATE_TABLE.on_table(&create.name.table),
+        Command::Index(IndexCommand::CreateVector(create)) => Action::UPDATE_TABLE.on_table(&create.name.table),
+        Command::Index(IndexCommand::Search(search)) => {
+            Action::SEARCH_VECTORS.on(Resource::table_or_index(&search.name.table, Some(&search.name.index)))
+        }
         Command::Index(IndexCommand::Drop(name) | IndexCommand::Verify(name) | IndexCommand::Repair(name)) => {
-            (Role::Admin, only(&name.table))
+            Action::UPDATE_TABLE.on_table(&name.table)
         }
         Command::Archive(
             ArchiveCommand::On { table, .. } | ArchiveCommand::Off { table } | ArchiveCommand::Verify { table },
-        ) => (Role::Admin, only(table)),
-        Command::Backup(BackupCommand::Create { table, .. }) => (Role::Admin, named_or_all(table.iter())),
-        Command::Backup(BackupCommand::Restore { table, .. }) => {
-            (Role::Admin, named_or_all(table.iter().flat_map(|TableAs(names)| names)))
+        ) => Action::UPDATE_CONTINUOUS_BACKUPS.on_table(table),
+        Command::Backup(BackupCommand::Create { table, .. }) if !table.is_empty() => {
+            return Ok(table.iter().map(|table| Action::CREATE_BACKUP.on_table(table)).collect());
         }
-        Command::Cluster(ClusterCommand::Home(home)) if home.changes_home() => (Role::Admin, Scope::AllTables),
+        Command::Backup(BackupCommand::Restore { name, table }) if !table.is_empty() => {
+            return Ok(table.iter().flat_map(|table| to_restore(name, table)).collect());
+        }
+        Command::Cluster(ClusterCommand::Home(home)) if home.changes_home() => MANAGE_CLUSTER,
         Command::Status
         | Command::Nodes
         | Command::Links
         | Command::Security
+        | Command::Access(_)
         | Command::Ring { .. }
         | Command::Leaders { .. }
         | Command::Metadata
@@ -95,10 +116,15 @@ pub(crate) fn needs(command: &Command) -> Result<(Role, Scope<'_>), NotOffered> 
         | Command::Cluster(ClusterCommand::Plan | ClusterCommand::Home(_))
         | Command::Repair(RepairCommand::Status)
         | Command::Archive(ArchiveCommand::List)
-        | Command::Backup(BackupCommand::List | BackupCommand::Show { .. }) => (Role::Read, Scope::AllTables),
+        | Command::Backup(BackupCommand::List | BackupCommand::Show { .. }) => DESCRIBE_CLUSTER,
         Command::Task(TaskCommand::Cancel { .. } | TaskCommand::Retry { .. })
         | Command::Repair(RepairCommand::Run { .. } | RepairCommand::Pause | RepairCommand::Resume)
-        | Command::Backup(BackupCommand::Verify { .. } | BackupCommand::Delete { .. })
+        | Command::Backup(
+            BackupCommand::Create { .. }
+            | BackupCommand::Restore { .. }
+            | BackupCommand::Verify { .. }
+            | BackupCommand::Delete { .. },
+        )
         | Command::Cluster(
             ClusterCommand::Join { .. }
             | ClusterCommand::Leave { .. }
@@ -110,15 +136,26 @@ pub(crate) fn needs(command: &Command) -> Result<(Role, Scope<'_>), NotOffered> 
             | ClusterCommand::Commit
             | ClusterCommand::Abort
             | ClusterCommand::Recover(_),
-        ) => (Role::Admin, Scope::AllTables),
-    })
+        ) => MANAGE_CLUSTER,
+    };
+    Ok(vec![need])
 }
 
-fn only(table: &str) -> Scope<'_> {
-    Scope::Tables(vec![table])
+pub(crate) const DESCRIBE_CLUSTER: Need<'static> = Action::DESCRIBE_CLUSTER.on(Resource::Cluster);
+pub(crate) const MANAGE_CLUSTER: Need<'static> = Action::MANAGE_CLUSTER.on(Resource::Cluster);
+
+pub(crate) fn to_read_streams(table: &str) -> Need<'_> {
+    Action::GET_RECORDS.on(Resource::Table(table.into(), Part::AllStreams))
 }
 
-fn named_or_all<'a>(tables: impl Iterator<Item = &'a String>) -> Scope<'a> {
-    let tables: Vec<&str> = tables.map(String::as_str).collect();
-    if tables.is_empty() { Scope::AllTables } else { Scope::Tables(tables) }
+fn to_alter(alter: &AlterArguments) -> Vec<Need<'_>> {
+    let mut needs = vec![Action::UPDATE_TABLE.on_table(&alter.table)];
+    if alter.ttl_attribute.is_some() || alter.no_ttl_attribute || alter.expired.is_some() {
+        needs.push(Action::UPDATE_TIME_TO_LIVE.on_table(&alter.table));
+    }
+    needs
+}
+
+fn to_restore<'a>(backup: &'a str, TableAs([source, target]): &'a TableAs) -> Vec<Need<'a>> {
+    Action::RESTORE_FROM_BACKUP.restoring(Resource::Table(source.into(), Part::Backup(backup.into())), target)
 }

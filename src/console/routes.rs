@@ -1,4 +1,4 @@
-//! Every address of the console, with the role that it needs.
+//! Every address of the console, with what it needs of the visitor's key.
 //!
 //! A command that fails is answered with status 200, because its message is the content that the
 //! page asked for. Only a request that may not be made has another status.
@@ -11,10 +11,11 @@ use futures_util::future::LocalBoxFuture;
 use super::html::layout::{self, Page};
 use super::html::outcome::Outcome;
 use super::pages::frame;
+use super::permissions::{DESCRIBE_CLUSTER, MANAGE_CLUSTER, to_read_streams};
 use super::state::State;
 use super::visit::{Problem, Visit};
 use super::{actions, assets, gate, items, job_requests, pages, transfers};
-use crate::config::{Role, Scope};
+use crate::access::{Action, Need, Resource};
 use crate::http::relay::{Chunks, Reply, Request};
 
 type Handler<T> = for<'a> fn(&'a Visit) -> LocalBoxFuture<'a, Result<T, Problem>>;
@@ -32,54 +33,68 @@ enum Needs {
     Nothing,
     /// Any key. The handler shows or does only what that key allows.
     Key,
-    /// This role on the table that the query string names.
-    Table(Role),
-    /// This role on all tables.
-    Cluster(Role),
+    /// These actions on the table that the query string names, and its description.
+    Table(&'static [Action]),
+    /// The records of that table's streams.
+    Streams,
+    Cluster,
+    /// The right to change the cluster.
+    Operator,
+}
+
+/// The editor shows the stored item if another client has changed it.
+const TO_SAVE: &[Action] = &[Action::PUT_ITEM, Action::GET_ITEM];
+const TO_DELETE: &[Action] = &[Action::DELETE_ITEM, Action::GET_ITEM];
+
+impl Needs {
+    fn on<'a>(&self, table: Option<&'a str>) -> Vec<Need<'a>> {
+        let resource = || table.map_or(Resource::Unnamed, Resource::table);
+        let mut needs = match self {
+            Self::Nothing | Self::Key => return Vec::new(),
+            Self::Cluster => return vec![DESCRIBE_CLUSTER],
+            Self::Operator => return vec![MANAGE_CLUSTER],
+            Self::Table(actions) => actions.iter().map(|action| action.on(resource())).collect(),
+            Self::Streams => Vec::from_iter(table.map(to_read_streams)),
+        };
+        needs.extend(table.map(|table| Action::DESCRIBE_TABLE.on_table(table)));
+        needs
+    }
 }
 
 static ROUTES: [(&str, Needs, Serves); 35] = [
-    ("", Needs::Cluster(Role::Read), Serves::Page(|it| Box::pin(pages::overview::show(it)))),
-    ("history", Needs::Cluster(Role::Read), Serves::Page(|it| Box::pin(pages::history::show(it)))),
-    ("items", Needs::Table(Role::Read), Serves::Page(|it| Box::pin(pages::items::show(it)))),
-    ("item", Needs::Table(Role::Read), Serves::Page(|it| Box::pin(pages::item::show(it)))),
+    ("", Needs::Cluster, Serves::Page(|it| Box::pin(pages::overview::show(it)))),
+    ("history", Needs::Cluster, Serves::Page(|it| Box::pin(pages::history::show(it)))),
+    ("items", Needs::Table(&[]), Serves::Page(|it| Box::pin(pages::items::show(it)))),
+    ("item", Needs::Table(&[Action::GET_ITEM]), Serves::Page(|it| Box::pin(pages::item::show(it)))),
     ("tables", Needs::Key, Serves::Page(|it| Box::pin(pages::tables::list(it)))),
-    ("table", Needs::Table(Role::Read), Serves::Page(|it| Box::pin(pages::tables::show(it)))),
-    ("stream", Needs::Table(Role::Read), Serves::Page(|it| Box::pin(pages::stream::show(it)))),
-    ("ring", Needs::Cluster(Role::Read), Serves::Page(|it| Box::pin(pages::ring::show(it)))),
-    ("nodes", Needs::Cluster(Role::Read), Serves::Page(|it| Box::pin(pages::nodes::show(it)))),
-    ("load", Needs::Cluster(Role::Read), Serves::Page(|it| Box::pin(pages::load::show(it)))),
-    ("repair", Needs::Cluster(Role::Read), Serves::Page(|it| Box::pin(pages::repair::show(it)))),
-    ("backups", Needs::Cluster(Role::Read), Serves::Page(|it| Box::pin(pages::backups::show(it)))),
+    ("table", Needs::Table(&[]), Serves::Page(|it| Box::pin(pages::tables::show(it)))),
+    ("stream", Needs::Streams, Serves::Page(|it| Box::pin(pages::stream::show(it)))),
+    ("ring", Needs::Cluster, Serves::Page(|it| Box::pin(pages::ring::show(it)))),
+    ("nodes", Needs::Cluster, Serves::Page(|it| Box::pin(pages::nodes::show(it)))),
+    ("load", Needs::Cluster, Serves::Page(|it| Box::pin(pages::load::show(it)))),
+    ("repair", Needs::Cluster, Serves::Page(|it| Box::pin(pages::repair::show(it)))),
+    ("backups", Needs::Cluster, Serves::Page(|it| Box::pin(pages::backups::show(it)))),
     ("command", Needs::Key, Serves::Page(|_| Box::pin(async { Ok(pages::command::show()) }))),
-    (
-        "simulator",
-        Needs::Cluster(Role::Read),
-        Serves::Page(|it| Box::pin(async { Ok(it.state.simulator.page(&it.query)) })),
-    ),
-    ("simulate", Needs::Cluster(Role::Read), Serves::Post(|it| Box::pin(actions::simulate(it)))),
-    (
-        "simulation",
-        Needs::Cluster(Role::Read),
-        Serves::Get(|it| Box::pin(async { Ok(it.state.simulator.download(&it.query)) })),
-    ),
+    ("simulator", Needs::Cluster, Serves::Page(|it| Box::pin(async { Ok(it.state.simulator.page(&it.query)) }))),
+    ("simulate", Needs::Cluster, Serves::Post(|it| Box::pin(actions::simulate(it)))),
+    ("simulation", Needs::Cluster, Serves::Get(|it| Box::pin(async { Ok(it.state.simulator.download(&it.query)) }))),
     ("pulse", Needs::Key, Serves::Get(|it| Box::pin(async { Ok(Reply::html(frame::peers(it).await)) }))),
-    ("size", Needs::Table(Role::Read), Serves::Get(|it| Box::pin(pages::sizes::show(it)))),
-    ("replicas", Needs::Table(Role::Read), Serves::Get(|it| Box::pin(pages::item::show_replicas(it)))),
-    ("record", Needs::Table(Role::Read), Serves::Get(|it| Box::pin(pages::stream::show_record(it)))),
-    ("restorable", Needs::Cluster(Role::Read), Serves::Get(|it| Box::pin(pages::backups::show_restorable(it)))),
+    ("size", Needs::Table(&[]), Serves::Get(|it| Box::pin(pages::sizes::show(it)))),
+    ("replicas", Needs::Table(&[Action::GET_ITEM]), Serves::Get(|it| Box::pin(pages::item::show_replicas(it)))),
+    ("record", Needs::Streams, Serves::Get(|it| Box::pin(pages::stream::show_record(it)))),
+    ("restorable", Needs::Cluster, Serves::Get(|it| Box::pin(pages::backups::show_restorable(it)))),
     ("job", Needs::Key, Serves::Get(|it| Box::pin(job_requests::show(it)))),
     ("download", Needs::Key, Serves::Get(|it| Box::pin(job_requests::download(it)))),
     ("run", Needs::Key, Serves::Post(|it| Box::pin(actions::run(it)))),
     ("preview", Needs::Key, Serves::Post(|it| Box::pin(actions::preview(it)))),
-    ("check", Needs::Table(Role::Read), Serves::Post(|it| Box::pin(items::editing::check(it)))),
-    ("convert", Needs::Table(Role::Read), Serves::Post(|it| Box::pin(items::editing::convert(it)))),
-    ("export", Needs::Table(Role::Read), Serves::Post(|it| Box::pin(transfers::export(it)))),
-    ("save", Needs::Table(Role::Write), Serves::Post(|it| Box::pin(items::editing::save(it)))),
-    ("delete", Needs::Table(Role::Write), Serves::Post(|it| Box::pin(items::editing::delete(it)))),
-    ("delete-items", Needs::Table(Role::Write), Serves::Post(|it| Box::pin(items::editing::delete_selected(it)))),
-    ("import", Needs::Table(Role::Write), Serves::Post(|it| Box::pin(transfers::import(it)))),
-    ("playground", Needs::Cluster(Role::Admin), Serves::Post(|it| Box::pin(actions::order(it)))),
+    ("check", Needs::Table(&[]), Serves::Post(|it| Box::pin(items::editing::check(it)))),
+    ("convert", Needs::Table(&[]), Serves::Post(|it| Box::pin(items::editing::convert(it)))),
+    ("export", Needs::Table(&[Action::SCAN]), Serves::Post(|it| Box::pin(transfers::export(it)))),
+    ("save", Needs::Table(TO_SAVE), Serves::Post(|it| Box::pin(items::editing::save(it)))),
+    ("delete", Needs::Table(TO_DELETE), Serves::Post(|it| Box::pin(items::editing::delete(it)))),
+    ("delete-items", Needs::Table(TO_DELETE), Serves::Post(|it| Box::pin(items::editing::delete_selected(it)))),
+    ("import", Needs::Table(&[Action::PUT_ITEM]), Serves::Post(|it| Box::pin(transfers::import(it)))),
+    ("playground", Needs::Operator, Serves::Post(|it| Box::pin(actions::order(it)))),
     ("sign-in", Needs::Nothing, Serves::Post(|it| Box::pin(pages::sign_in::enter(it)))),
     ("sign-out", Needs::Nothing, Serves::Post(|it| Box::pin(async { Ok(pages::sign_in::leave(it)) }))),
 ];
@@ -116,8 +131,11 @@ async fn serve(visit: &Visit, needs: &Needs, serves: &Serves) -> Reply {
     if visit.must_sign_in() && !matches!(serves, Serves::Post(_)) {
         return Reply::html(pages::sign_in::show(visit));
     }
+    if let Some(key) = &visit.key {
+        visit.state.parts.access.account(&key.id).count_request(0);
+    }
     // A key that is limited to some tables has no overview.
-    if visit.request.path.is_empty() && !visit.is(Role::Read) {
+    if visit.request.path.is_empty() && !visit.sees_cluster() {
         return Reply::empty(StatusCode::SEE_OTHER).with_header(header::LOCATION, "items");
     }
     match serves {
@@ -134,23 +152,23 @@ async fn serve(visit: &Visit, needs: &Needs, serves: &Serves) -> Reply {
 }
 
 async fn admitted<T>(visit: &Visit, needs: &Needs, handler: Handler<T>) -> Result<T, Problem> {
-    match needs {
-        // These take no permit, or a slow stranger could keep all visitors waiting.
-        Needs::Nothing => return handler(visit).await,
-        Needs::Key => visit.check(Role::Read, &Scope::Tables(Vec::new()))?,
-        Needs::Table(role) => visit.check(*role, &Scope::Tables(Vec::from_iter(visit.query.get("table"))))?,
-        Needs::Cluster(role) => visit.check(*role, &Scope::AllTables)?,
+    // These take no permit, or a slow stranger could keep all visitors waiting.
+    if matches!(needs, Needs::Nothing) {
+        return handler(visit).await;
     }
-    let reads_items = matches!(needs, Needs::Table(_)) || visit.request.path == "run";
+    let action = format!("{} /console/{}", visit.request.method, visit.request.path);
+    let _ = visit.authorize(&action, &needs.on(visit.query.get("table")))?;
+    let reads_items = matches!(needs, Needs::Table(_) | Needs::Streams) || visit.request.path == "run";
     let _permit = visit.reserve_memory(reads_items).await?;
     handler(visit).await
 }
 
-/// Also counts the denials.
 fn status_of(visit: &Visit, problem: &Problem) -> StatusCode {
-    let is_denied = matches!(problem, Problem::Denied { .. } | Problem::SignedOut);
-    visit.state.parts.metrics.security.denied_requests.inc_by(is_denied.into());
-    if is_denied { StatusCode::FORBIDDEN } else { StatusCode::OK }
+    // The check counts the denials of keys.
+    if matches!(problem, Problem::SignedOut) {
+        visit.state.parts.metrics.security.denied_requests.inc();
+    }
+    if matches!(problem, Problem::Denied(_) | Problem::SignedOut) { StatusCode::FORBIDDEN } else { StatusCode::OK }
 }
 
 fn notice(is_post: bool, status: StatusCode, title: &str, text: &str) -> Reply {

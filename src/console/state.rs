@@ -12,6 +12,7 @@ use super::playground::Playground;
 use super::recent::Recent;
 use super::simulator::Simulator;
 use super::survey::Survey;
+use crate::actors::access::AccessCheck;
 use crate::admin::connection::link::Link;
 use crate::admin::connection::session::{Session, now_ms};
 use crate::config::{AccessKeyPair, Config};
@@ -39,6 +40,7 @@ pub struct ConsoleParts {
     pub config: Arc<Config>,
     /// Visitors sign in with one of these, unless there are none.
     pub keys: watch::Receiver<Vec<AccessKeyPair>>,
+    pub access: AccessCheck,
     pub memory: Memory,
     pub secret: Option<Secret>,
     /// Set if the node dials other members with TLS.

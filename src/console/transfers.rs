@@ -13,10 +13,12 @@ use super::actions::{add_job, reply_about};
 use super::command_line::CommandLine;
 use super::html::outcome::Detail;
 use super::visit::{Problem, Visit};
+use crate::access::Action;
 use crate::admin::answer::{Format, output_failure};
 use crate::admin::command::Command;
 use crate::admin::commands::export::stream;
 use crate::admin::commands::import::{Upload, load};
+use crate::admin::connection::session::Session;
 use crate::admin::view::units::bytes;
 use crate::http::relay::{Chunks, Reply};
 use crate::messages::admin::DescribeStatus;
@@ -42,8 +44,9 @@ pub(super) async fn import(visit: &Visit) -> Result<Reply, Problem> {
     let upload = Upload { file: receive(visit).await?, records_max: RECORDS_MAX };
     visit.check_binding(&visit.query).await?;
     let job = add_job(visit, line)?;
-    job.run(visit.session(), async move |session| load(session, &arguments, Some(upload), Format::default()).await)
-        .await;
+    let revocation = visit.revocation(&"import", vec![Action::PUT_ITEM.on_table(visit.table())]);
+    let importing = async move |session: &Session| load(session, &arguments, Some(upload), Format::default()).await;
+    job.run(visit.session(), revocation, importing).await;
     Ok(reply_about(visit, &job, Detail::Sentences))
 }
 
@@ -81,7 +84,8 @@ pub(super) async fn export(visit: &Visit) -> Result<Reply, Problem> {
     let name = asked.replace(|c: char| !c.is_ascii_alphanumeric() && !"._-".contains(c), "_");
     let (job, (sender, chunks)) = (add_job(visit, line)?, Chunks::channel());
     job.download.replace(Some((name, chunks)));
-    let running = job.run(visit.session(), async move |session| {
+    let revocation = visit.revocation(&"export", vec![Action::SCAN.on_table(visit.table())]);
+    let running = job.run(visit.session(), revocation, async move |session| {
         let written = Written::default();
         let answer = stream(session, &arguments, written.clone(), async || written.send(&sender).await).await?;
         written.send(&sender).await.map_err(output_failure)?;

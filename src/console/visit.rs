@@ -1,33 +1,34 @@
 //! One request of a visitor, and the ways in which it can fail.
 
 use std::cell::RefCell;
+use std::fmt::Display;
 use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use thiserror::Error;
-use tracing::info;
 
 use super::code::Endpoint;
 use super::command_line::CommandLine;
 use super::fields::Fields;
-use super::permissions::{NotOffered, needs};
+use super::permissions::{DESCRIBE_CLUSTER, MANAGE_CLUSTER, NotOffered, needs};
 use super::state::State;
 use super::survey::Survey;
 use super::ticket::Tickets;
+use crate::access::{Action, Denial, Need};
+use crate::actors::access::{Attempt, Authorized, Details, Holder, Refusal};
 use crate::admin::answer::{Answer, Format};
 use crate::admin::commands::run::run;
 use crate::admin::connection::item_room::ItemRoom;
 use crate::admin::connection::session::Session;
 use crate::admin::failure::Failure;
 use crate::admin::usage::UsageError;
-use crate::admin::view::units::shortened;
-use crate::config::{AccessKeyPair, Denial, Rights, Role, Scope};
+use crate::config::{AccessKeyPair, Rights};
 use crate::http::relay::{Chunks, Request};
 use crate::item::TableBinding;
 use crate::item::footprint::{Footprint, NODE_BYTES};
 use crate::memory::{Permit, Tenant};
-use crate::system::AUDIT;
 
 /// The largest item fits several times, even as indented and percent-encoded JSON.
 const FORM_BYTES_MAX: usize = 16 << 20;
@@ -41,13 +42,11 @@ const PAGE_BYTES: usize = 1 << 20;
 /// The limit for a visitor who has not signed in.
 const SIGN_IN_BYTES_MAX: usize = 16 << 10;
 
-const AUDITED_CHARS_MAX: usize = 2_000;
-
 /// Why a request was not carried out, or not completely.
 #[derive(Debug, Error)]
 pub(crate) enum Problem {
-    #[error("AccessDeniedException: the key `{key}` may not do this, because {denial}")]
-    Denied { key: String, denial: Denial },
+    #[error("AccessDeniedException: {0}")]
+    Denied(Box<Denial>),
     #[error("AccessDeniedException: you are not signed in; sign in again in another tab, and this input is kept")]
     SignedOut,
     #[error("the key id or the secret is wrong")]
@@ -112,24 +111,59 @@ impl Visit {
         self.key.as_ref().map_or("", |key| &key.id)
     }
 
-    pub(crate) fn check(&self, role: Role, scope: &Scope<'_>) -> Result<(), Problem> {
-        match &self.key {
-            Some(key) => {
-                key.rights.check(role, scope).map_err(|denial| Problem::Denied { key: key.id.clone(), denial })
-            }
-            None if self.must_sign_in() => Err(Problem::SignedOut),
-            None => Ok(()),
+    pub(crate) fn key_count(&self) -> usize {
+        self.keys.len()
+    }
+
+    /// Passes the check. `action` is what an audit record shows. The console takes nothing of a
+    /// key's rate, so that a team can still look at its tables while its application is throttled.
+    pub(crate) fn authorize(&self, action: &dyn Display, needs: &[Need<'_>]) -> Result<Authorized, Problem> {
+        if self.must_sign_in() {
+            return Err(Problem::SignedOut);
         }
+        let details = || self.details(action);
+        let attempt = Attempt { key: self.key.as_ref().map(Holder::from), needs, items: 0, details: &details };
+        self.state.parts.access.authorize(attempt).map_err(|refusal| match refusal {
+            Refusal::Denied(denial) => Problem::Denied(denial),
+            Refusal::OverRate(limit) => Problem::Refused(limit.to_string()),
+        })
     }
 
-    /// Whether the visitor has this role on all tables.
-    pub(crate) fn is(&self, role: Role) -> bool {
-        self.check(role, &Scope::AllTables).is_ok()
+    /// Returns a future that ends once the visitor's key no longer meets these needs.
+    pub(crate) fn revocation(
+        &self,
+        action: &dyn Display,
+        needs: Vec<Need<'_>>,
+    ) -> LocalBoxFuture<'static, Box<Denial>> {
+        let (check, key, details) = (self.state.parts.access.clone(), self.key.clone(), self.details(action));
+        let needs: Vec<Need<'static>> = needs.into_iter().map(Need::into_owned).collect();
+        Box::pin(async move {
+            let details = || details.clone();
+            check
+                .revocation(Attempt { key: key.as_ref().map(Holder::from), needs: &needs, items: 0, details: &details })
+                .await
+        })
     }
 
-    /// Whether the visitor has this role on these tables.
-    pub(crate) fn is_on(&self, role: Role, tables: &[&str]) -> bool {
-        self.check(role, &Scope::Tables(tables.to_vec())).is_ok()
+    fn details(&self, action: &dyn Display) -> Details {
+        Details { action: action.to_string(), address: self.request.address.clone(), ..Details::default() }
+    }
+
+    /// Whether a page should offer what has this need. That is no check, and leaves no record.
+    pub(crate) fn is_offered(&self, need: &Need<'_>) -> bool {
+        self.key.as_ref().map_or(!self.must_sign_in(), |key| key.rights.allows(need))
+    }
+
+    pub(crate) fn may(&self, action: Action, table: &str) -> bool {
+        self.is_offered(&action.on_table(table))
+    }
+
+    pub(crate) fn sees_cluster(&self) -> bool {
+        self.is_offered(&DESCRIBE_CLUSTER)
+    }
+
+    pub(crate) fn manages_cluster(&self) -> bool {
+        self.is_offered(&MANAGE_CLUSTER)
     }
 
     /// Returns the table that the address names. The router has checked the rights on it.
@@ -154,13 +188,6 @@ impl Visit {
         Endpoint { url, needs_key: !self.keys.is_empty() }
     }
 
-    /// Logs an administrative action.
-    pub(crate) fn audit(&self, action: &str) {
-        let key = self.key.as_ref().map(|key| key.id.as_str());
-        let action = shortened(action, AUDITED_CHARS_MAX);
-        info!(target: AUDIT, action, key, address = self.request.address, "an administrative action was requested");
-    }
-
     /// Waits for the memory that the request's form, its items and its page may take.
     pub(crate) async fn reserve_memory(&self, reads_items: bool) -> Result<Permit, Problem> {
         let mut bytes = PAGE_BYTES;
@@ -171,15 +198,15 @@ impl Visit {
             bytes += declared.unwrap_or(unknown).min(FORM_BYTES_MAX) * FORM_COPIES;
             bytes += if reads_items { self.state.items_max_bytes() } else { 0 };
         }
-        let permit = self.state.parts.memory.console.take(Tenant::of(self.key_id(), &self.request.path), bytes).await;
+        let tenant = Tenant::of_key(self.key_id(), self.keys.len(), &self.request.path);
+        let permit = self.state.parts.memory.console.take(tenant, bytes).await;
         permit.map_err(|limit| Problem::Refused(limit.to_string()))
     }
 
     /// Runs a quick command, if the visitor may.
     pub(crate) async fn run(&self, line: &CommandLine) -> Result<Answer, Problem> {
         let command = line.command()?;
-        let (role, scope) = needs(&command)?;
-        self.check(role, &scope)?;
+        let _ = self.authorize(line, &needs(&command)?)?;
         Ok(Box::pin(run(&self.session(), &command, Format::default())).await?)
     }
 

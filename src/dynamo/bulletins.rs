@@ -56,7 +56,12 @@ pub struct Bulletin {
 
 impl Bulletin {
     fn is_empty(&self) -> bool {
-        self.files.values().all(Entries::is_empty) && self.reaches.is_empty() && self.running.is_empty()
+        self.files.values().all(Entries::is_empty) && !self.concerns_triggers()
+    }
+
+    fn concerns_triggers(&self) -> bool {
+        let has_triggers = self.files.get(SharedFile::Triggers.setting()).is_some_and(|entries| !entries.is_empty());
+        has_triggers || !self.reaches.is_empty() || !self.running.is_empty()
     }
 }
 
@@ -149,7 +154,7 @@ impl Bulletins {
             Announcement::Running(trigger, None) => self.own.running.remove(&trigger).is_some(),
             Announcement::Running(trigger, Some(stream)) => self.own.running.insert(trigger, stream) != Some(stream),
             // Only triggers care, and all members have the same ones.
-            Announcement::ShardEnd(..) if self.own.is_empty() => false,
+            Announcement::ShardEnd(..) if !self.own.concerns_triggers() => false,
             Announcement::ShardEnd(end) => {
                 self.ends_expire.insert(end, now + SHARD_END_SHOWN);
                 self.own.shard_ends.insert(end)

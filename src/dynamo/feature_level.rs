@@ -44,6 +44,10 @@ impl FeatureLevel {
     pub(crate) const ZONES: Self = Self::TABLE_FENCES;
     /// Members exchange bulletins.
     pub(crate) const BULLETINS: Self = Self::TABLE_FENCES;
+    /// Members prove the secret before they are told about the cluster.
+    pub(crate) const PROOF_FIRST: Self = Self::TABLE_FENCES;
+    /// No member writes plain files into an encrypted backup location.
+    pub(crate) const ENCRYPTED_BACKUPS: Self = Self::TABLE_FENCES;
 
     /// The level of this version.
     pub(crate) const CURRENT: Self = Self::TABLE_FENCES;

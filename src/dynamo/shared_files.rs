@@ -17,15 +17,18 @@ const NAMED_MAX: usize = 3;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum SharedFile {
     Triggers,
+    /// With their policies.
+    AccessKeys,
 }
 
 impl SharedFile {
-    pub(crate) const ALL: [Self; 1] = [Self::Triggers];
+    pub(crate) const ALL: [Self; 2] = [Self::Triggers, Self::AccessKeys];
 
     /// Returns the setting that names the file. It also identifies the file between nodes.
     pub(crate) const fn setting(self) -> &'static str {
         match self {
             Self::Triggers => "streams.triggers_file",
+            Self::AccessKeys => "http.access_keys_file",
         }
     }
 
@@ -33,6 +36,7 @@ impl SharedFile {
     const fn noun(self) -> &'static str {
         match self {
             Self::Triggers => "trigger",
+            Self::AccessKeys => "access key",
         }
     }
 }

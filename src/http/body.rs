@@ -19,7 +19,7 @@ use tokio::time::timeout;
 
 use super::entrance::{Entrance, claimed_key};
 use super::request_scope::waiting_for_memory;
-use crate::memory::{Permit, Pool, SMALL_BYTES, STALL_MAX, Tenant};
+use crate::memory::{Permit, Pool, SMALL_BYTES, STALL_MAX};
 use crate::messages::Overloaded;
 
 /// The size limit of a body, both as sent and after decompression.
@@ -97,7 +97,7 @@ async fn collect_large(
         return Ok(Body::default());
     }
     // The table is not known yet. Bodies of another order of magnitude get a queue of their own.
-    let tenant = Tenant::of(&claimed_key(request), &length_max.max(1).ilog10().to_string());
+    let tenant = entrance.tenant(&claimed_key(request), &length_max.max(1).ilog10().to_string());
     let pool = &entrance.memory.bodies;
     let permit = match waiting_for_memory(pool.take(tenant, length_max)).await {
         Ok(permit) => permit,

@@ -14,6 +14,7 @@ use super::Admission;
 use super::dynamodb::ApiError;
 use super::dynamodb::signature::{AccessKey, Identity, SignedRequest, verify};
 use super::request_log::{LinePace, RequestLog};
+use crate::actors::access::AccessCheck;
 use crate::config::AccessKeyPair;
 use crate::dynamo::history::counts::{Ending, RequestKind};
 use crate::memory::{Memory, Permit, Tenant};
@@ -34,8 +35,9 @@ const COUNTERS_MAX: usize = 10_000;
 pub(super) struct Entrance {
     keys: RefCell<Rc<[AccessKey]>>,
     key_changes: RefCell<Option<watch::Receiver<Vec<AccessKeyPair>>>>,
+    pub(super) access: AccessCheck,
     pub(super) memory: Memory,
-    pub(super) security: SecurityMetrics,
+    security: SecurityMetrics,
     pub(super) tables: TableMetrics,
     meter: RequestMeter,
     /// By the table and the operation, and by the outcome.
@@ -56,6 +58,7 @@ impl Entrance {
         Self {
             keys: RefCell::new(admission.keys.clone().into()),
             key_changes: RefCell::new(key_changes),
+            access: admission.access.clone(),
             memory: admission.memory.clone(),
             security: metrics.security.clone(),
             tables: metrics.tables.clone(),
@@ -81,6 +84,15 @@ impl Entrance {
             self.set_keys(changes.borrow_and_update().iter().map(key).collect());
         }
         Rc::clone(&self.keys.borrow())
+    }
+
+    /// Returns whose share a request of this key takes. `what` is usually its table.
+    pub(super) fn tenant(&self, key: &str, what: &str) -> Tenant {
+        Tenant::of_key(key, self.key_count(), what)
+    }
+
+    pub(super) fn key_count(&self) -> usize {
+        self.keys.borrow().len()
     }
 
     /// Whether the request will be refused whatever its body is, because it names no known key.
@@ -135,9 +147,6 @@ impl Entrance {
             Some(400..500) => "refused",
             Some(500..) => "failed",
         };
-        if is_throttled {
-            self.tables.throttled.inc();
-        }
         let mut counters = self.counters.borrow_mut();
         let removals = self.tables.removals();
         if self.known_removals.replace(removals) != removals || counters.len() >= COUNTERS_MAX {

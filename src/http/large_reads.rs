@@ -1,15 +1,14 @@
 //! Limits how many queries, scans, batch gets and vector searches a worker runs at once.
 //!
 //! Each of them can take megabytes until its reply is written, whereas one that waits for its turn
-//! takes almost nothing.
+//! takes almost nothing. Access keys take turns, and so do the tables of one key.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{Semaphore, SemaphorePermit};
-use tokio::time::timeout;
-
+use super::request_scope;
 use crate::config::Config;
+use crate::memory::{Permit, Pool};
 use crate::messages::Overloaded;
 use crate::messages::client::GetError;
 use crate::metrics::Metrics;
@@ -26,9 +25,7 @@ pub(super) enum LargeRead {
 /// The queues of one worker.
 #[derive(Clone)]
 pub struct LargeReads {
-    queues: Arc<[Semaphore; 4]>,
-    running_max: usize,
-    wait_max: Duration,
+    queues: Arc<[Pool; 4]>,
     metrics: Metrics,
 }
 
@@ -37,19 +34,21 @@ impl LargeReads {
     pub fn new(config: &Config, metrics: Metrics) -> Self {
         let (running_max, wait_max) =
             (config.limits.large_reads, Duration::from_millis(config.limits.request_timeout_ms));
-        Self { queues: Arc::new(std::array::from_fn(|_| Semaphore::new(running_max))), running_max, wait_max, metrics }
+        let refusal = Overloaded { limit: "limits.large_reads".to_owned(), max: running_max as u64 };
+        let queues = std::array::from_fn(|_| Pool::of_turns(running_max, wait_max, refusal.clone()));
+        Self { queues: Arc::new(queues), metrics }
     }
 
-    /// Waits for a turn, which lasts until the permit is dropped.
-    pub(super) async fn admit(&self, kind: LargeRead) -> Result<SemaphorePermit<'_>, GetError> {
-        let queue = &self.queues[kind as usize];
-        if let Ok(permit) = queue.try_acquire() {
+    /// Waits for a turn of the current request, which lasts until the permit is dropped.
+    pub(super) async fn admit(&self, kind: LargeRead) -> Result<Permit, GetError> {
+        let (queue, tenant) = (&self.queues[kind as usize], request_scope::tenant());
+        if let Some(permit) = queue.try_take(tenant, 1) {
             return Ok(permit);
         }
         self.metrics.reads.large_queued.inc();
-        timeout(self.wait_max, queue.acquire()).await.ok().and_then(Result::ok).ok_or_else(|| {
+        queue.take(tenant, 1).await.map_err(|limit| {
             self.metrics.shed.inc();
-            Overloaded { limit: "limits.large_reads".to_owned(), max: self.running_max as u64 }.into()
+            limit.into()
         })
     }
 }

@@ -53,6 +53,7 @@ use tokio::time::{Instant, sleep};
 
 use self::entrance::Entrance;
 use self::health::{show_liveness, show_readiness};
+use crate::actors::access::AccessCheck;
 use crate::actors::statement_relay::AttachEvaluator;
 use crate::config::{AccessKeyPair, Dialect};
 use crate::dynamo::census::RecordSizes;
@@ -108,7 +109,7 @@ pub struct Worker {
 #[derive(Clone, Default)]
 pub struct Door {
     store: Arc<OnceLock<Store>>,
-    /// If set, every request is refused for this reason.
+    /// If set, requests are refused for this reason.
     shut: Option<Closed>,
     statements: StatementMetrics,
     /// Set once the server stops accepting connections, so that long polls end early.
@@ -180,9 +181,11 @@ impl Door {
 
     fn enter(&self) -> Result<&Store, Closed> {
         match &self.shut {
-            Some(reason) => Err(reason.clone()),
-            None => self.store.get().ok_or(Closed::NotServing),
+            Some(Closed::Full(_)) if connection_slots::is_served_though_spare() => {}
+            Some(reason) => return Err(reason.clone()),
+            None => {}
         }
+        self.store.get().ok_or(Closed::NotServing)
     }
 
     async fn wait_until_open(&self, patience: Duration) {
@@ -209,6 +212,7 @@ pub struct Admission {
     pub keys: Vec<AccessKey>,
     /// Replaces `keys` whenever it changes.
     pub key_changes: Option<watch::Receiver<Vec<AccessKeyPair>>>,
+    pub access: AccessCheck,
     pub memory: Memory,
     /// Web pages of these origins may use both APIs.
     pub origins: Origins,
@@ -234,6 +238,7 @@ impl Default for Admission {
         Self {
             keys: Vec::new(),
             key_changes: None,
+            access: AccessCheck::default(),
             memory: Memory::default(),
             origins: Origins::None,
             hosts: Hosts::default(),

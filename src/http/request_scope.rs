@@ -5,6 +5,7 @@
 use std::cell::{Cell, RefCell};
 use std::time::{Duration, Instant};
 
+use crate::memory::Tenant;
 use crate::messages::TraceId;
 
 tokio::task_local! {
@@ -13,6 +14,7 @@ tokio::task_local! {
 
 struct Scope {
     trace: TraceId,
+    tenant: Cell<Tenant>,
     notes: Cell<Notes>,
     index: RefCell<Option<String>>,
     unprocessed_reason: RefCell<Option<String>>,
@@ -33,12 +35,21 @@ pub(super) struct Notes {
 
 /// Runs `work` as the request with this trace id.
 pub(super) fn within<F: Future>(trace: TraceId, work: F) -> impl Future<Output = F::Output> {
-    let (index, unprocessed_reason) = Default::default();
-    SCOPE.scope(Scope { trace, notes: Cell::default(), index, unprocessed_reason }, work)
+    let (tenant, notes, index, unprocessed_reason) = Default::default();
+    SCOPE.scope(Scope { trace, tenant, notes, index, unprocessed_reason }, work)
 }
 
 pub(super) fn trace() -> Option<TraceId> {
     SCOPE.try_with(|scope| scope.trace).ok()
+}
+
+/// Returns whose share the request takes.
+pub(super) fn tenant() -> Tenant {
+    SCOPE.try_with(|scope| scope.tenant.get()).unwrap_or_default()
+}
+
+pub(super) fn note_tenant(tenant: Tenant) {
+    let _ = SCOPE.try_with(|scope| scope.tenant.set(tenant));
 }
 
 pub(super) fn notes() -> Notes {

@@ -37,7 +37,7 @@ use tracing::{error, warn};
 
 use super::client_deadline::{serve_with_deadline, suspend_deadline};
 use super::closing_listener::ignore_attempts;
-use super::connection_slots::{OCCUPANT, Occupant, Slots};
+use super::connection_slots::{CURRENT, Current, Occupant, Slots};
 use super::held_reply::hold;
 use super::{Closed, Door, Site, Worker};
 use crate::messages::Overloaded;
@@ -77,7 +77,7 @@ struct Traffic {
     phase: watch::Sender<Phase>,
     closing: Arc<AtomicBool>,
     open: AtomicUsize,
-    slots: Mutex<Slots>,
+    slots: Arc<Mutex<Slots>>,
     max: usize,
     emptied: Notify,
     /// Whether the listener's backlog may still hold connections.
@@ -149,7 +149,7 @@ impl Traffic {
         self.open.fetch_add(1, Ordering::Relaxed);
         worker.open.fetch_add(1, Ordering::Relaxed);
         let mut slots = self.slots();
-        let occupant = slots.enter(self.max, std::time::Instant::now());
+        let occupant = slots.enter(std::time::Instant::now());
         self.metrics.http_connections.set(slots.len() as i64);
         if occupant.is_spare {
             self.metrics.http_refused_connections.inc();
@@ -210,7 +210,7 @@ pub(super) fn start(
         phase: watch::Sender::new(Phase::Open),
         closing: Arc::default(),
         open: AtomicUsize::new(0),
-        slots: Mutex::default(),
+        slots: Arc::new(Mutex::new(Slots::new(max))),
         max,
         emptied: Notify::new(),
         accepting: watch::Sender::new(true),
@@ -305,8 +305,9 @@ fn is_client_abort(error: &io::Error) -> bool {
 /// Serves the connections of one worker.
 async fn receive(mut arriving: UnboundedReceiver<Arrival>, (site, door, traffic): (Site, Door, Arc<Traffic>)) {
     let limit = Overloaded { limit: "limits.connections".to_owned(), max: traffic.max as u64 };
+    let spare_door = Door { shut: Some(Closed::Full(limit)), ..door.clone() };
     let served = dispatcher(&site, door, KeepAlive::Timeout(IDLE_MAX), &traffic).await;
-    let full = dispatcher(&site, Door::shut(Closed::Full(limit)), KeepAlive::Disabled, &traffic).await;
+    let full = dispatcher(&site, spare_door, KeepAlive::Disabled, &traffic).await;
     let plain = dispatcher(&site, Door::shut(Closed::LacksTls), KeepAlive::Disabled, &traffic).await;
     let (Ok(served), Ok(full), Ok(plain)) = (served, full, plain) else {
         return error!("an HTTP worker did not start");
@@ -316,7 +317,8 @@ async fn receive(mut arriving: UnboundedReceiver<Arrival>, (site, door, traffic)
         let shared = Rc::clone(&shared);
         actix_rt::spawn(async move {
             let (site, services) = &*shared;
-            let serving = OCCUPANT.scope(Arc::clone(&slot.occupant), serve(stream, &slot, site, services));
+            let current = Current { occupant: Arc::clone(&slot.occupant), slots: Arc::clone(&slot.traffic.slots) };
+            let serving = CURRENT.scope(current, serve(stream, &slot, site, services));
             tokio::select! {
                 biased;
                 () = serving => {}
@@ -346,17 +348,18 @@ async fn serve(
     }
 }
 
-/// Keeps the connection from being displaced while `handler` runs, and for good once it has made a
-/// request that only a client of the APIs can make.
+/// Keeps the connection from being displaced while `handler` runs, and notes whether its request is
+/// one that only a client of the APIs can make.
 async fn occupy(handler: impl Future<Output = Result<ServiceResponse, Error>>) -> Result<ServiceResponse, Error> {
-    let was_in_use = OCCUPANT.with(|occupant| occupant.is_in_use.swap(true, Ordering::Relaxed));
-    let response = handler.await?;
-    if !was_in_use {
-        let path = response.request().path();
-        let is_probe =
-            path.starts_with("/health") || path == "/metrics" || (path == "/" && response.request().method().is_safe());
-        let is_valid = !is_probe && !response.status().is_client_error();
-        OCCUPANT.with(|occupant| occupant.is_in_use.store(is_valid, Ordering::Relaxed));
+    let occupant = CURRENT.with(|current| Arc::clone(&current.occupant));
+    occupant.begin_request();
+    let mut response = handler.await?;
+    let path = response.request().path();
+    let is_probe =
+        path.starts_with("/health") || path == "/metrics" || (path == "/" && response.request().method().is_safe());
+    occupant.end_request(!is_probe && !response.status().is_client_error(), std::time::Instant::now());
+    if occupant.is_unwanted() {
+        response.response_mut().head_mut().set_connection_type(ConnectionType::Close);
     }
     Ok(response)
 }

@@ -7,6 +7,7 @@
 //! `tracing` as a string, which both log formats quote and escape.
 
 use std::fmt::Display;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use actix_web::HttpRequest;
@@ -15,7 +16,9 @@ use tracing::{Level, event};
 use super::body::{self, Body};
 use super::entrance::{Answered, Entrance, LOGGED_BYTES_MAX, claimed_key, client_address};
 use super::request_log::{Problem, RequestLog, amazon_trace, application_trace};
-use super::request_scope;
+use super::{connection_slots, request_scope};
+use crate::actors::access::Account;
+use crate::messages::Overloaded;
 
 /// A verbose line has this much of a body, a path or a message.
 const VERBOSE_BYTES_MAX: usize = 2_048;
@@ -53,6 +56,10 @@ pub(super) struct Tracked<'a> {
     pub(super) table: String,
     /// Whether the request can be refused even after it has run.
     pub(super) is_read: bool,
+    /// Whether its key's own rate has refused it, which says nothing about the node's capacity.
+    pub(super) is_over_rate: bool,
+    /// The account of its verified key.
+    account: Option<Arc<Account>>,
     request_bytes: Option<usize>,
     /// The beginning of the body, if the log is verbose.
     body: Option<String>,
@@ -66,6 +73,8 @@ impl<'a> Tracked<'a> {
             arrived_at: Instant::now(),
             table: String::new(),
             is_read,
+            is_over_rate: false,
+            account: None,
             request_bytes: None,
             body: None,
             is_reported: false,
@@ -81,6 +90,15 @@ impl<'a> Tracked<'a> {
             let beginning = &unpacked[..unpacked.len().min(VERBOSE_BYTES_MAX)];
             self.body = Some(String::from_utf8_lossy(beginning).into_owned());
         }
+    }
+
+    /// Counts the request and its connection for its verified key. Fails if that key already has
+    /// its share of the connections.
+    pub(super) fn charge_to(&mut self, key: &str) -> Result<(), Overloaded> {
+        let entrance = self.arrival.entrance;
+        let account = self.account.insert(entrance.access.account(key));
+        account.count_request(self.request_bytes.unwrap_or(0));
+        connection_slots::claim(account, entrance.key_count())
     }
 
     /// Forgets a request that is not a call of the API, such as a browser's preflight.
@@ -116,6 +134,12 @@ impl<'a> Tracked<'a> {
             Some(_) => is_slow.then_some(Problem::Slow),
         };
         entrance.count(answered, has_table);
+        if answered.is_throttled && !self.is_over_rate {
+            entrance.tables.throttled.inc();
+        }
+        if let (Some(account), Some(ending)) = (&self.account, ending) {
+            account.count_reply(ending.reply_bytes, ending.is_throttled);
+        }
         if is_slow {
             entrance.tables.slow.inc();
         }

@@ -1,12 +1,12 @@
-//! Decides who may take bytes from a pool. Each tenant has its own queue, and the one that holds
-//! least goes first.
+//! Decides who may take bytes from a pool. Access keys share it first, and each key's tenants share
+//! that key's part. Each tenant has its own queue, and the one that holds least goes first.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use crate::dynamo::fair_share::is_within_share;
+use crate::dynamo::fair_share::{is_within_share, room};
 
 /// While a tenant that holds nothing waits, each other one may hold only this part of the pool.
 /// Otherwise a stream of small requests would keep a large one out.
@@ -14,28 +14,61 @@ const CONTENDED_PART: usize = 8;
 
 /// One of those who share a pool, such as an access key on one table.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Tenant(u64);
+pub(crate) struct Tenant {
+    /// Stands for the access key, if the node has several.
+    key: Option<u64>,
+    id: u64,
+}
 
 impl Tenant {
     pub(crate) fn of(who: &str, what: &str) -> Self {
-        Self(xxh3_64_with_seed(what.as_bytes(), xxh3_64(who.as_bytes())))
+        Self { key: None, id: xxh3_64_with_seed(what.as_bytes(), xxh3_64(who.as_bytes())) }
     }
+
+    /// A node's only key has the whole pool for its tenants.
+    pub(crate) fn of_key(key: &str, keys: usize, what: &str) -> Self {
+        Self { key: (keys > 1).then(|| xxh3_64(key.as_bytes())), ..Self::of(key, what) }
+    }
+
+    pub(crate) fn key(self) -> Option<u64> {
+        self.key
+    }
+}
+
+/// How much of a pool busy tenants get.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Sharing {
+    /// They leave room for the next one, because they may keep what they hold for long.
+    LeavingRoom,
+    /// They get all of it, and take turns.
+    InTurns,
+}
+
+/// The waiting requests of one tenant, by their tickets.
+#[derive(Debug)]
+struct Queue<W> {
+    requests: BTreeMap<u64, (usize, W)>,
+    /// The last ticket that was drawn when the tenant began to wait, or was last served.
+    since: u64,
 }
 
 /// `W` is what a waiting request leaves here, and gets back with its bytes.
 #[derive(Debug)]
 pub(super) struct Ledger<W> {
     capacity: usize,
+    sharing: Sharing,
     used: usize,
     held: BTreeMap<Tenant, usize>,
-    /// The waiting requests by their tickets. No queue is empty.
-    queues: BTreeMap<Tenant, BTreeMap<u64, (usize, W)>>,
+    held_by_keys: BTreeMap<u64, usize>,
+    /// No queue is empty.
+    queues: BTreeMap<Tenant, Queue<W>>,
     last_ticket: u64,
 }
 
 impl<W> Ledger<W> {
-    pub(super) fn new(capacity: usize) -> Self {
-        Self { capacity, used: 0, held: BTreeMap::new(), queues: BTreeMap::new(), last_ticket: 0 }
+    pub(super) fn new(capacity: usize, sharing: Sharing) -> Self {
+        let (held, held_by_keys, queues) = Default::default();
+        Self { capacity, sharing, used: 0, held, held_by_keys, queues, last_ticket: 0 }
     }
 
     pub(super) fn used(&self) -> usize {
@@ -50,18 +83,31 @@ impl<W> Ledger<W> {
         self.held.get(&tenant).copied().unwrap_or(0)
     }
 
-    fn fits(&self, tenant: Tenant, bytes: usize, is_contended: bool) -> bool {
-        let held = self.held_by(tenant);
-        if is_contended && held + bytes > self.capacity / CONTENDED_PART {
+    /// A tenant without a key stands alone.
+    fn held_by_key_of(&self, tenant: Tenant) -> usize {
+        let Some(key) = tenant.key else { return self.held_by(tenant) };
+        self.held_by_keys.get(&key).copied().unwrap_or(0)
+    }
+
+    /// `starved` is a waiting tenant that holds nothing.
+    fn fits(&self, tenant: Tenant, bytes: usize, starved: Option<Tenant>) -> bool {
+        let free = self.capacity.saturating_sub(self.used);
+        if self.sharing == Sharing::InTurns {
+            return bytes <= free;
+        }
+        let (held, held_by_key) = (self.held_by(tenant), self.held_by_key_of(tenant));
+        let contended = starved.map(|other| if other.key == tenant.key { held } else { held_by_key });
+        if contended.is_some_and(|held| held + bytes > self.capacity / CONTENDED_PART) {
             return false;
         }
-        is_within_share(held, bytes, self.capacity.saturating_sub(self.used))
+        is_within_share(held, bytes, if tenant.key.is_some() { room(held_by_key, free) } else { free })
     }
 
     /// Takes the bytes if they fit, and if no earlier request of the tenant waits.
     pub(super) fn try_take(&mut self, tenant: Tenant, bytes: usize) -> bool {
-        let is_contended = self.queues.keys().any(|other| self.held_by(*other) == 0);
-        let fits = !self.queues.contains_key(&tenant) && self.fits(tenant, bytes, is_contended);
+        let starved = self.queues.keys().copied().filter(|other| self.held_by(*other) == 0);
+        let starved = starved.min_by_key(|other| self.held_by_key_of(*other));
+        let fits = !self.queues.contains_key(&tenant) && self.fits(tenant, bytes, starved);
         if fits {
             self.charge(tenant, bytes);
         }
@@ -72,30 +118,32 @@ impl<W> Ledger<W> {
     pub(super) fn charge(&mut self, tenant: Tenant, bytes: usize) {
         self.used += bytes;
         *self.held.entry(tenant).or_default() += bytes;
+        if let Some(key) = tenant.key {
+            *self.held_by_keys.entry(key).or_default() += bytes;
+        }
     }
 
     pub(super) fn release(&mut self, tenant: Tenant, bytes: usize) {
         self.used -= bytes;
-        if let Entry::Occupied(mut held) = self.held.entry(tenant) {
-            *held.get_mut() -= bytes;
-            if *held.get() == 0 {
-                held.remove();
-            }
+        subtract(self.held.entry(tenant), bytes);
+        if let Some(key) = tenant.key {
+            subtract(self.held_by_keys.entry(key), bytes);
         }
     }
 
     /// Queues a request, and returns its ticket.
     pub(super) fn enqueue(&mut self, tenant: Tenant, bytes: usize, waiter: W) -> u64 {
         self.last_ticket += 1;
-        self.queues.entry(tenant).or_default().insert(self.last_ticket, (bytes, waiter));
+        let queue = self.queues.entry(tenant).or_insert(Queue { requests: BTreeMap::new(), since: self.last_ticket });
+        queue.requests.insert(self.last_ticket, (bytes, waiter));
         self.last_ticket
     }
 
     /// Removes a request from its queue. Returns `None` if it has already got its bytes.
     pub(super) fn withdraw(&mut self, tenant: Tenant, ticket: u64) -> Option<W> {
         let queue = self.queues.get_mut(&tenant)?;
-        let (_, waiter) = queue.remove(&ticket)?;
-        if queue.is_empty() {
+        let (_, waiter) = queue.requests.remove(&ticket)?;
+        if queue.requests.is_empty() {
             self.queues.remove(&tenant);
         }
         Some(waiter)
@@ -104,20 +152,34 @@ impl<W> Ledger<W> {
     /// Gives the next waiting request its bytes, if any fits.
     pub(super) fn serve_next(&mut self) -> Option<W> {
         let mut heads = Vec::new();
-        for (tenant, queue) in &self.queues {
-            let (ticket, (bytes, _)) = queue.first_key_value().expect("no queue is empty");
-            heads.push((self.held_by(*tenant), *ticket, *tenant, *bytes));
+        for (&tenant, queue) in &self.queues {
+            let (&ticket, &(bytes, _)) = queue.requests.first_key_value().expect("no queue is empty");
+            let rank = (self.held_by_key_of(tenant), self.held_by(tenant), queue.since);
+            heads.push((rank, tenant, ticket, bytes));
         }
         heads.sort_unstable();
-        let mut is_contended = false;
-        for (held, ticket, tenant, bytes) in heads {
-            if self.fits(tenant, bytes, is_contended) {
+        let mut starved = None;
+        for (_, tenant, ticket, bytes) in heads {
+            if self.fits(tenant, bytes, starved) {
                 self.charge(tenant, bytes);
+                self.last_ticket += 1;
+                self.queues.get_mut(&tenant)?.since = self.last_ticket;
                 return self.withdraw(tenant, ticket);
             }
-            is_contended |= held == 0;
+            if self.held_by(tenant) == 0 {
+                starved.get_or_insert(tenant);
+            }
         }
         None
+    }
+}
+
+fn subtract<K: Ord>(held: Entry<'_, K, usize>, bytes: usize) {
+    if let Entry::Occupied(mut held) = held {
+        *held.get_mut() -= bytes;
+        if *held.get() == 0 {
+            held.remove();
+        }
     }
 }
 
@@ -129,21 +191,23 @@ mod tests {
 
     use super::*;
 
-    const BUSY: Tenant = Tenant(1);
-    const QUIET: Tenant = Tenant(2);
+    const BUSY: Tenant = Tenant { key: None, id: 1 };
+    const QUIET: Tenant = Tenant { key: None, id: 2 };
 
     proptest! {
         #[test]
         fn every_request_is_served_in_order_and_within_the_capacity(
             requests in prop::collection::vec((0..4_u64, 1..=750_usize), 1..60),
+            keys in 1..4_usize,
         ) {
-            let mut ledger = Ledger::new(1_000);
+            let of = |tenant: u64| Tenant::of_key(&(tenant % 2).to_string(), keys, &tenant.to_string());
+            let mut ledger = Ledger::new(1_000, Sharing::LeavingRoom);
             let mut running = VecDeque::new();
             for (number, &(tenant, bytes)) in requests.iter().enumerate() {
-                if ledger.try_take(Tenant(tenant), bytes) {
+                if ledger.try_take(of(tenant), bytes) {
                     running.push_back(number);
                 } else {
-                    ledger.enqueue(Tenant(tenant), bytes, number);
+                    ledger.enqueue(of(tenant), bytes, number);
                 }
             }
             let mut last_served = BTreeMap::new();
@@ -151,25 +215,56 @@ mod tests {
                 let (tenant, bytes) = requests[number];
                 prop_assert!(ledger.used() <= 1_000);
                 prop_assert!(last_served.insert(tenant, number) < Some(number));
-                ledger.release(Tenant(tenant), bytes);
+                ledger.release(of(tenant), bytes);
                 running.extend(std::iter::from_fn(|| ledger.serve_next()));
             }
-            prop_assert!(!ledger.has_waiters() && ledger.held.is_empty());
+            prop_assert!(!ledger.has_waiters() && ledger.held.is_empty() && ledger.held_by_keys.is_empty());
         }
     }
 
     #[test]
     fn a_busy_tenant_leaves_room_for_a_quiet_one() {
-        let mut ledger = Ledger::new(1_000);
+        let mut ledger = Ledger::new(1_000, Sharing::LeavingRoom);
         while ledger.try_take(BUSY, 10) {}
         ledger.enqueue(BUSY, 10, ());
         assert_eq!(ledger.used(), 750);
         assert!(ledger.try_take(QUIET, 200));
     }
 
+    /// Returns how much one key gets by using many tables, on a node with this many keys.
+    fn filled_by_many_tables(keys: usize) -> Ledger<()> {
+        let mut ledger = Ledger::new(1_000, Sharing::LeavingRoom);
+        for table in 0..20 {
+            while ledger.try_take(Tenant::of_key("busy", keys, &table.to_string()), 10) {}
+        }
+        ledger
+    }
+
+    #[test]
+    fn many_tables_give_a_key_no_larger_share_unless_it_is_the_only_one() {
+        let mut shared = filled_by_many_tables(2);
+        assert_eq!((shared.used(), filled_by_many_tables(1).used()), (750, 1_000));
+        assert!(shared.try_take(Tenant::of_key("quiet", 2, "orders"), 200));
+    }
+
+    #[test]
+    fn a_quiet_key_gets_the_next_turn_however_many_requests_wait() {
+        let mut ledger = Ledger::new(1, Sharing::InTurns);
+        let [busy, quiet] = ["busy", "quiet"].map(|key| Tenant::of_key(key, 2, "orders"));
+        assert!(ledger.try_take(busy, 1));
+        for tenant in [busy; 9].into_iter().chain([quiet]) {
+            ledger.enqueue(tenant, 1, tenant);
+        }
+        let next = |_| {
+            ledger.release(busy, 1);
+            ledger.serve_next()
+        };
+        assert_eq!([(); 2].map(next), [Some(busy), Some(quiet)]);
+    }
+
     #[test]
     fn small_requests_do_not_starve_a_large_one() {
-        let mut ledger = Ledger::new(1_000);
+        let mut ledger = Ledger::new(1_000, Sharing::LeavingRoom);
         while ledger.try_take(BUSY, 10) {}
         ledger.enqueue(QUIET, 750, QUIET);
         let mut served = Vec::new();

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
-use super::ledger::{Ledger, Tenant};
+use super::ledger::{Ledger, Sharing, Tenant};
 use crate::dynamo::fair_share::largest_share;
 use crate::messages::Overloaded;
 use crate::messages::health::MemoryUse;
@@ -54,7 +54,16 @@ pub(crate) struct Permit {
 
 impl Pool {
     pub(super) fn new(capacity: usize, wait_max: Duration, refusal: Overloaded) -> Self {
-        let state = Mutex::new(State { ledger: Ledger::new(capacity), throttled: 0, last_throttled: None });
+        Self::with(capacity, Sharing::LeavingRoom, wait_max, refusal)
+    }
+
+    /// Creates a pool of turns rather than bytes. One tenant may have all of them.
+    pub(crate) fn of_turns(turns: usize, wait_max: Duration, refusal: Overloaded) -> Self {
+        Self::with(turns, Sharing::InTurns, wait_max, refusal)
+    }
+
+    fn with(capacity: usize, sharing: Sharing, wait_max: Duration, refusal: Overloaded) -> Self {
+        let state = Mutex::new(State { ledger: Ledger::new(capacity, sharing), throttled: 0, last_throttled: None });
         Self(Arc::new(Shared { capacity, wait_max, refusal, state }))
     }
 
@@ -64,7 +73,7 @@ impl Pool {
 
     /// A demand beyond the largest share counts as that share, so that it can run at all.
     fn counted(&self, bytes: usize) -> usize {
-        bytes.min(largest_share(self.0.capacity))
+        bytes.min(largest_share(self.0.capacity).max(1))
     }
 
     pub(crate) fn try_take(&self, tenant: Tenant, bytes: usize) -> Option<Permit> {

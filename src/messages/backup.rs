@@ -319,6 +319,32 @@ pub struct BackupSummary {
     /// Tables that the backup omits because they were being restored.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<String>,
+    /// The part of `bytes` that each of `tables` takes. It does not travel over the bridge.
+    #[serde(skip)]
+    pub table_bytes: Vec<u64>,
+    /// The ids of the keys that a verification has decrypted with. Over the bridge, they are the
+    /// reply to [`ListUsedKeys`].
+    #[serde(skip)]
+    pub used_keys: Vec<String>,
+}
+
+impl BackupSummary {
+    /// Returns the size of one table's part, which tells nothing about the other tables.
+    pub(crate) fn bytes_of(&self, table: &str) -> u64 {
+        if self.tables.len() <= 1 {
+            return self.bytes;
+        }
+        let mut sizes = self.tables.iter().zip(&self.table_bytes);
+        sizes.find(|((name, _), _)| name == table).map_or(0, |(_, bytes)| *bytes)
+    }
+}
+
+/// Requests the ids of the keys that a finished task has decrypted with.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<Vec<String>, AdminError>")]
+#[non_exhaustive]
+pub struct ListUsedKeys {
+    pub number: u64,
 }
 
 /// Requests the contents of a backup in this node's backup location.

@@ -156,6 +156,7 @@ codes! {
     ZoneChanged = "zone_changed",
     ZoneMissing = "zone_missing",
     FilesDiffer = "files_differ",
+    KeyWithoutRole = "key_without_role",
     #[serde(other)]
     Other = "other",
 }
@@ -184,6 +185,7 @@ impl WarningCode {
                 | Self::TriggerGap
                 | Self::ZoneChanged
                 | Self::FilesDiffer
+                | Self::KeyWithoutRole
         )
     }
 
@@ -193,7 +195,7 @@ impl WarningCode {
             Self::DiskStalled | Self::DiskErrors => Some("the disk needs attention"),
             Self::Backups => Some("backups need attention"),
             Self::Certificate => Some("certificates need attention"),
-            Self::KeyFile => Some("keys need attention"),
+            Self::KeyFile | Self::KeyWithoutRole => Some("keys need attention"),
             Self::AwaitingRecovery | Self::RolledBack => Some("a recovery needs attention"),
             Self::WritesLost => Some("writes may be lost"),
             Self::StreamGap => Some("a stream has lost records"),

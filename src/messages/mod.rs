@@ -4,6 +4,7 @@
 //! in the past tense. A message does not depend on where its receiver runs, so a local `Node` and a
 //! remote `Peer` accept the same ones.
 
+pub mod access;
 pub mod admin;
 pub mod archive;
 pub mod backup;

@@ -1,5 +1,5 @@
-//! The node's metrics, in the form that Prometheus scrapes. Names begin with `slipring_`. Keys are
-//! never labels.
+//! The node's metrics, in the form that Prometheus scrapes. Names begin with `slipring_`. The keys
+//! of items are never labels.
 //!
 //! Each node has its own registry and there are no globals, so that many nodes can run in one
 //! process.
@@ -14,6 +14,7 @@ mod garbage;
 mod health;
 mod history;
 mod indexes;
+mod keys;
 mod kv;
 mod leaders;
 mod load;
@@ -66,6 +67,7 @@ use disk::DiskMetrics;
 pub use garbage::GarbageMetrics;
 pub(crate) use history::RequestMeter;
 pub use indexes::{IndexLabels, IndexMetrics};
+pub(crate) use keys::{KeyCounters, KeyMetrics};
 pub use kv::KvMetrics;
 pub(crate) use leaders::LeaderMetrics;
 pub use load::LoadMetrics;

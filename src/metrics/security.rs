@@ -6,6 +6,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 
+use super::keys::KeyMetrics;
 use super::registry::Registry;
 use crate::dynamo::node_id::NodeId;
 use crate::messages::admin::TLS_WARNING;
@@ -27,11 +28,13 @@ pub struct SecurityMetrics {
     problems: Arc<Mutex<Vec<String>>>,
     key_file_problems: Arc<Mutex<Vec<String>>>,
     cluster_secrets: Gauge,
+    backup_keys: Family<[(&'static str, String); 2], Gauge>,
+    pub(crate) by_key: KeyMetrics,
 }
 
 impl SecurityMetrics {
     pub(super) fn new(registry: &mut Registry) -> Self {
-        let own = Self::default();
+        let own = Self { by_key: KeyMetrics::new(registry), ..Self::default() };
         registry.register("access_denied", "Requests that their access key may not make", own.denied_requests.clone());
         registry.register(
             "authentication_failures",
@@ -43,7 +46,12 @@ impl SecurityMetrics {
             "The cluster secrets that the node accepts: 2 during a rotation",
             own.cluster_secrets.clone(),
         );
-        registry.register("access_keys", "Access keys, by role", own.access_keys.clone());
+        registry.register("access_keys", "Access keys, by role, or `policy`", own.access_keys.clone());
+        registry.register(
+            "backup_keys",
+            "1 for the id of each key of backups, with its use: `encrypt` or `decrypt`",
+            own.backup_keys.clone(),
+        );
         registry.register("tls_mode", "1 for the TLS mode of each port", own.tls_mode.clone());
         registry.register(
             "tls_plain_connections",
@@ -84,7 +92,16 @@ impl SecurityMetrics {
         self.cluster_secrets.set(count as i64);
     }
 
-    /// Says why changes to the secret or to the access keys are not in use.
+    /// The first key encrypts.
+    pub fn set_backup_keys(&self, ids: &[String]) {
+        self.backup_keys.clear();
+        for (at, id) in ids.iter().enumerate() {
+            let purpose = if at == 0 { "encrypt" } else { "decrypt" };
+            self.backup_keys.get_or_create(&[("id", id.clone()), ("use", purpose.to_owned())]).set(1);
+        }
+    }
+
+    /// Says why changes to the secret or to the keys are not in use.
     pub fn set_key_file_problems(&self, problems: &[String]) {
         *self.key_file_problems.lock().unwrap_or_else(PoisonError::into_inner) = problems.to_vec();
     }

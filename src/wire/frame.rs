@@ -27,7 +27,7 @@ pub(crate) const FRAME_LIMIT: &str = "bridge.frame_max_bytes";
 pub(crate) const PEER_FRAME_MIN_BYTES: usize = 8 << 20;
 
 /// A payload whose arrays and maps are nested this deep is refused.
-const DEPTH_MAX: usize = 64;
+pub(super) const DEPTH_MAX: usize = 64;
 
 /// What a frame carries: any message or reply.
 pub(crate) trait Payload {

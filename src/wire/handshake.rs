@@ -6,8 +6,11 @@
 //!    "SLIP" version Hello   ────────▶      admit(Hello): name, UUID, role, identity
 //!                           ◀────────   "SLIP" version Result<Welcome, Refusal>
 //!    Proof                  ────────▶      (secret known? does the node run twice?)
-//!                           ◀────────   Result<Ready, Refusal>
+//!                           ◀────────   Result<Ready, Refusal>, and the Welcome's cluster
 //! ```
+//!
+//! A listener with a secret describes its cluster only after the proof. A dialler says after its
+//! `Hello` that it can wait for that. Those before version 0.6.0 cannot: see [`Dialler`].
 //!
 //! Between members, a [`Claim`] follows the `Hello` and the `Welcome` in the same message, and
 //! identifies each side's process. It is encoded as a map with field names, and a build that does
@@ -133,6 +136,15 @@ pub struct Welcome {
     pub nonce: [u8; 16],
     /// Its proof that it knows the secret, where there is one.
     pub proof: Option<[u8; 32]>,
+}
+
+/// When a dialler learns what the listener's [`Welcome`] says about the cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Dialler {
+    /// It gets that after its proof, or no proof is needed.
+    Trusted,
+    /// It expects that before its proof, so any stranger can read what it gets.
+    Unproved,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -262,7 +274,8 @@ pub enum HandshakeError {
     WrongSecret,
 }
 
-/// Performs the dialler's side of the handshake. The future is `Send` if the stream is.
+/// Performs the dialler's side of the handshake as versions before 0.6.0 do. A node with a secret
+/// may tell such a dialler little, or refuse it, so use [`greet`].
 pub async fn dial(
     stream: &mut (impl ByteStream + ?Sized),
     hello: &Hello,
@@ -280,7 +293,30 @@ pub async fn dial_as(
 ) -> Result<(Welcome, Option<Claim>), HandshakeError> {
     let mut opening = preamble().to_vec();
     append_with(&mut opening, hello, claim);
-    send(stream, &opening).await?;
+    open(stream, &opening, hello, secret).await
+}
+
+/// Performs the dialler's side of the handshake. A member sends its own [`Claim`], and gets the
+/// listener's. The future is `Send` if the stream is.
+pub async fn greet(
+    stream: &mut (impl ByteStream + ?Sized),
+    hello: &Hello,
+    claim: Option<&Claim>,
+    secret: Option<&Secret>,
+) -> Result<(Welcome, Option<Claim>), HandshakeError> {
+    let can_wait = true;
+    let mut opening = preamble().to_vec();
+    append_parts(&mut opening, hello, claim, Some(&can_wait));
+    open(stream, &opening, hello, secret).await
+}
+
+async fn open(
+    stream: &mut (impl ByteStream + ?Sized),
+    opening: &[u8],
+    hello: &Hello,
+    secret: Option<&Secret>,
+) -> Result<(Welcome, Option<Claim>), HandshakeError> {
+    send(stream, opening).await?;
     let theirs = read_preamble(stream).await?;
     if theirs != PROTOCOL_VERSION {
         return Err(HandshakeError::OtherVersion { theirs });
@@ -288,10 +324,10 @@ pub async fn dial_as(
     let max_bytes = if hello.is_looking() { METADATA_MAX_BYTES } else { MESSAGE_MAX_BYTES };
     let answer = read_message(stream, max_bytes).await?;
     let (welcome, theirs) = decode::<Result<Welcome, Refusal>>(&answer)?;
-    let welcome = welcome?;
+    let mut welcome = welcome?;
     let mut proof = None;
     if let Some(secret) = secret {
-        let offered = [welcome.proof, second_proof(&answer)];
+        let offered = [welcome.proof, third_part(&answer)?];
         let is_shared =
             |own: &Vec<u8>| offered.iter().any(|proof| proves(own, "listener", hello, &welcome.nonce, *proof));
         let shared = secret.accepted().into_iter().find(is_shared).ok_or(HandshakeError::WrongSecret)?;
@@ -300,7 +336,11 @@ pub async fn dial_as(
     let mut message = Vec::new();
     append(&mut message, &Proof { proof });
     send(stream, &message).await?;
-    read::<Result<(), Refusal>>(stream).await??;
+    let ready = read_message(stream, max_bytes).await?;
+    decode::<Result<(), Refusal>>(&ready)?.0?;
+    if let Some(founded) = third_part(&ready)? {
+        welcome.founded = Some(founded);
+    }
     Ok((welcome, theirs))
 }
 
@@ -323,37 +363,59 @@ pub async fn accept_as<T>(
     admit: impl FnOnce(&Hello) -> Result<Welcome, Refusal>,
     enter: impl FnOnce(&Hello, Option<Claim>) -> Result<T, Refusal>,
 ) -> Result<(Hello, T), HandshakeError> {
+    accept_warily(stream, secret, claim, |hello, _| admit(hello), enter).await
+}
+
+/// Like [`accept_as`], but `admit` also learns who can read its welcome.
+pub(crate) async fn accept_warily<T>(
+    stream: &mut dyn ByteStream,
+    secret: Option<&Secret>,
+    claim: Option<&Claim>,
+    admit: impl FnOnce(&Hello, Dialler) -> Result<Welcome, Refusal>,
+    enter: impl FnOnce(&Hello, Option<Claim>) -> Result<T, Refusal>,
+) -> Result<(Hello, T), HandshakeError> {
     let theirs = read_preamble(stream).await?;
     send(stream, &preamble()).await?;
     if theirs != PROTOCOL_VERSION {
         return refuse(stream, Refusal::OtherVersion { theirs }).await;
     }
-    let (hello, dialler): (Hello, Option<Claim>) = match read_with(stream).await {
+    let (hello, their_claim, can_wait) = match read_hello(stream).await {
         Ok(read) => read,
         Err(HandshakeError::NotUnderstood) => return refuse(stream, Refusal::NotUnderstood).await,
         Err(error) => return Err(error),
     };
-    let mut welcome = match admit(&hello) {
+    let dialler = if can_wait || secret.is_none() { Dialler::Trusted } else { Dialler::Unproved };
+    let mut welcome = match admit(&hello, dialler) {
         Ok(welcome) => welcome,
         Err(refusal) => return refuse(stream, refusal).await,
     };
+    let withheld = if can_wait && secret.is_some() { welcome.founded.take() } else { None };
     let secrets = secret.map(Secret::accepted).unwrap_or_default();
     let nonce = welcome.nonce;
     let mut proofs = secrets.iter().map(|secret| prove(secret, "listener", &hello, &nonce));
     welcome.proof = proofs.next();
     let mut message = Vec::new();
-    append_parts::<Result<Welcome, Refusal>>(&mut message, &Ok(welcome), claim, proofs.next());
+    append_parts(&mut message, &Ok::<_, Refusal>(welcome), claim, proofs.next().as_ref());
     send(stream, &message).await?;
     let Proof { proof } = read(stream).await?;
     if secret.is_some() && !secrets.iter().any(|secret| proves(secret, "dialler", &hello, &nonce, proof)) {
         return refuse(stream, Refusal::WrongSecret).await;
     }
-    let entered = match enter(&hello, dialler) {
+    let entered = match enter(&hello, their_claim) {
         Ok(entered) => entered,
         Err(refusal) => return refuse(stream, refusal).await,
     };
-    answer::<Result<(), Refusal>>(stream, &Ok(())).await?;
+    let mut ready = Vec::new();
+    append_parts(&mut ready, &Ok::<_, Refusal>(()), None, withheld.as_ref());
+    send(stream, &ready).await?;
     Ok((hello, entered))
+}
+
+/// Also returns whether the dialler can wait for the cluster's description.
+async fn read_hello(stream: &mut dyn ByteStream) -> Result<(Hello, Option<Claim>, bool), HandshakeError> {
+    let message = read_message(stream, MESSAGE_MAX_BYTES).await?;
+    let (hello, claim) = decode(&message)?;
+    Ok((hello, claim, third_part(&message)?.unwrap_or(false)))
 }
 
 async fn refuse<T>(stream: &mut dyn ByteStream, refusal: Refusal) -> Result<T, HandshakeError> {
@@ -382,18 +444,19 @@ fn append<T: Serialize>(bytes: &mut Vec<u8>, message: &T) {
 }
 
 fn append_with<T: Serialize>(bytes: &mut Vec<u8>, message: &T, claim: Option<&Claim>) {
-    append_parts(bytes, message, claim, None);
+    append_parts(bytes, message, claim, None::<&()>);
 }
 
-fn append_parts<T: Serialize>(bytes: &mut Vec<u8>, message: &T, claim: Option<&Claim>, second_proof: Option<[u8; 32]>) {
+/// A message has up to three parts. A version skips those that it does not know.
+fn append_parts(bytes: &mut Vec<u8>, message: &impl Serialize, claim: Option<&Claim>, third: Option<&impl Serialize>) {
     let start = bytes.len();
     bytes.extend([0; 4]);
     bytes.extend(rmp_serde::to_vec(message).expect("a handshake is plain data"));
-    if claim.is_some() || second_proof.is_some() {
+    if claim.is_some() || third.is_some() {
         rmp_serde::encode::write_named(bytes, &claim).expect("a claim is plain data");
     }
-    if let Some(proof) = second_proof {
-        rmp_serde::encode::write(bytes, &proof).expect("a proof is plain data");
+    if let Some(third) = third {
+        rmp_serde::encode::write(bytes, third).expect("a handshake is plain data");
     }
     let length = u32::try_from(bytes.len() - start - 4).unwrap_or(u32::MAX);
     bytes[start..start + 4].copy_from_slice(&length.to_le_bytes());
@@ -406,13 +469,7 @@ async fn answer<T: Serialize>(stream: &mut dyn ByteStream, message: &T) -> io::R
 }
 
 async fn read<T: DeserializeOwned>(stream: &mut (impl ByteStream + ?Sized)) -> Result<T, HandshakeError> {
-    read_with(stream).await.map(|(message, _)| message)
-}
-
-async fn read_with<T: DeserializeOwned>(
-    stream: &mut (impl ByteStream + ?Sized),
-) -> Result<(T, Option<Claim>), HandshakeError> {
-    decode(&read_message(stream, MESSAGE_MAX_BYTES).await?)
+    decode(&read_message(stream, MESSAGE_MAX_BYTES).await?).map(|(message, _)| message)
 }
 
 async fn read_message(stream: &mut (impl ByteStream + ?Sized), max_bytes: u32) -> Result<Vec<u8>, HandshakeError> {
@@ -429,12 +486,18 @@ fn decode<T: DeserializeOwned>(message: &[u8]) -> Result<(T, Option<Claim>), Han
     super::frame::decode_with(0, message).map_err(|_| HandshakeError::NotUnderstood)
 }
 
-/// Returns the proof that follows the welcome and the claim, if there is one.
-fn second_proof(message: &[u8]) -> Option<[u8; 32]> {
-    let mut values = super::frame::deserializer(message);
-    IgnoredAny::deserialize(&mut values).ok()?;
-    IgnoredAny::deserialize(&mut values).ok()?;
-    Deserialize::deserialize(&mut values).ok()
+/// Returns what follows the claim, if anything does. A part that is not understood is an error,
+/// because a node that took a cluster for absent could found a second one.
+fn third_part<T: DeserializeOwned>(message: &[u8]) -> Result<Option<T>, HandshakeError> {
+    let mut rest = message;
+    for _ in 0..2 {
+        if !rest.is_empty() {
+            let mut skipping = rmp_serde::Deserializer::new(&mut rest);
+            skipping.set_max_depth(super::frame::DEPTH_MAX);
+            IgnoredAny::deserialize(&mut skipping).map_err(|_| HandshakeError::NotUnderstood)?;
+        }
+    }
+    if rest.is_empty() { Ok(None) } else { decode(rest).map(|(third, _)| Some(third)) }
 }
 
 fn mac(secret: &[u8], side: &str, hello: &Hello, listener_nonce: &[u8; 16]) -> Option<Hmac<Sha256>> {
@@ -457,10 +520,10 @@ fn proves(secret: &[u8], side: &str, hello: &Hello, nonce: &[u8; 16], proof: Opt
 
 #[cfg(test)]
 mod tests {
-    use super::{HandshakeError, Hello, MAGIC, PROTOCOL_VERSION, Refusal, Role, Secret, Welcome, accept, dial};
+    use super::{HandshakeError, Hello, MAGIC, PROTOCOL_VERSION, Refusal, Role, Secret, Welcome, accept, dial, greet};
     use crate::dynamo::node_id::NodeId;
     use crate::dynamo::ring::Member;
-    use crate::messages::cluster::MemberAddress;
+    use crate::messages::cluster::{ClusterIdentity, FoundedCluster, MemberAddress};
     use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 
     fn hello() -> Hello {
@@ -505,6 +568,51 @@ mod tests {
         let (dialled, accepted) = meet(None, secret("right"), Ok(welcome())).await;
         assert!(matches!(dialled, Err(HandshakeError::Refused(Refusal::WrongSecret))));
         assert!(matches!(accepted, Err(HandshakeError::Refused(Refusal::WrongSecret))));
+    }
+
+    /// Returns the dialler's result, and all that the listener has sent.
+    async fn overheard(dialler: Option<Secret>, admitted: Welcome) -> (Result<Welcome, HandshakeError>, Vec<u8>) {
+        let ((mut near, mut near_tap), (mut far, mut far_tap)) = (duplex(1 << 16), duplex(1 << 16));
+        let dialling = async move { greet(&mut near, &hello(), None, dialler.as_ref()).await };
+        let accepting = async move { accept(&mut far, secret("right").as_ref(), |_| Ok(admitted)).await };
+        let tapping = async move {
+            let (mut heard, mut up, mut down) = (Vec::new(), [0; 4096], [0; 4096]);
+            loop {
+                tokio::select! {
+                    biased;
+                    read = far_tap.read(&mut down) => {
+                        let Ok(count @ 1..) = read else { return heard };
+                        heard.extend_from_slice(&down[..count]);
+                        let _ = near_tap.write_all(&down[..count]).await;
+                    }
+                    read = near_tap.read(&mut up) => {
+                        let Ok(count @ 1..) = read else { return heard };
+                        let _ = far_tap.write_all(&up[..count]).await;
+                    }
+                }
+            }
+        };
+        let (dialled, _, heard) = tokio::join!(dialling, accepting, tapping);
+        (dialled.map(|(welcome, _)| welcome), heard)
+    }
+
+    #[tokio::test]
+    async fn the_cluster_is_described_only_after_the_proof() {
+        let founded = FoundedCluster {
+            identity: ClusterIdentity { uuid: uuid::Uuid::nil(), name: "slipring".to_owned() },
+            members: vec![MemberAddress { address: "hidden-host:7400".to_owned(), ..welcome().member }],
+            partitions: 1,
+            owners: vec![0],
+            log_ids: [].into(),
+            joined: None,
+            replaces_lost_disk: false,
+        };
+        let admitted = Welcome { founded: Some(founded), ..welcome() };
+        for (dialler, is_told) in [(secret("right"), true), (secret("wrong"), false), (None, false)] {
+            let (dialled, heard) = overheard(dialler, admitted.clone()).await;
+            assert_eq!(String::from_utf8_lossy(&heard).contains("hidden-host"), is_told);
+            assert_eq!(dialled.ok().map(|welcome| welcome.founded), is_told.then(|| admitted.founded.clone()));
+        }
     }
 
     #[tokio::test]

@@ -16,8 +16,8 @@ use serde::de::DeserializeOwned;
 use super::handshake::Role;
 use crate::dynamo::feature_level::FeatureLevel;
 use crate::messages::{
-    admin, archive, backup, balancing, client, console, counts, detection, garbage, health, hints, history, index,
-    leaders, lives, load, metadata, modify, repair, replica, ring, statement, streams, transaction, vectors,
+    access, admin, archive, backup, balancing, client, console, counts, detection, garbage, health, hints, history,
+    index, leaders, lives, load, metadata, modify, repair, replica, ring, statement, streams, transaction, vectors,
 };
 
 /// A message that travels over the bridge.
@@ -319,4 +319,12 @@ operations! {
     DescribePlannedSurvival = 181 for Admin, health::DescribePlannedSurvival => health::PlannedSurvival, metadata::ChangeError;
     /// Exchange the digests of files, and news for triggers.
     ExchangeBulletins = 185 for Peer(BULLETINS), crate::messages::bulletins::ExchangeBulletins => crate::dynamo::bulletins::Bulletin, crate::messages::LinkError;
+    /// Read the figures of the node's access keys.
+    DescribeAccessKeys = 190 for Admin, access::DescribeAccessKeys => Vec<access::KeyUsage>, admin::AdminError;
+    /// Ask which role or statement decides on an action.
+    ExplainAccess = 191 for Admin, access::ExplainAccess => Option<access::AccessVerdict>, admin::AdminError;
+    /// Leave an audit record of a `truncate`.
+    AnnounceTruncate = 192 for Admin, access::AnnounceTruncate => (), admin::AdminError;
+    /// List the keys that a backup task has decrypted with.
+    ListUsedKeys = 193 for Admin, backup::ListUsedKeys => Vec<String>, admin::AdminError;
 }

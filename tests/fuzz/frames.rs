@@ -5,8 +5,8 @@ use std::path::Path;
 
 use bytes::BytesMut;
 use slipring::messages::{
-    admin, archive, backup, balancing, client, counts, detection, garbage, health, hints, home, index, leaders, lives,
-    load, metadata, modify, repair, replica, ring, transaction, vectors,
+    access, admin, archive, backup, balancing, client, counts, detection, garbage, health, hints, home, index, leaders,
+    lives, load, metadata, modify, repair, replica, ring, transaction, vectors,
 };
 use slipring::wire::frame::{Frame, FrameKind, count_frames, decode};
 use slipring::wire::operation::BridgeRequest;
@@ -63,6 +63,10 @@ const DECODERS: &[(u16, Decode)] = decoders![
     metadata::ProbeMetadata,
     detection::ShareVitals,
     slipring::messages::bulletins::ExchangeBulletins,
+    access::DescribeAccessKeys,
+    access::ExplainAccess,
+    access::AnnounceTruncate,
+    backup::ListUsedKeys,
     ring::TendMove,
     admin::DescribeStatus,
     admin::DescribeNodes,

@@ -10,6 +10,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
 use super::{Shard, link, start_links};
+use crate::actors::access::key_monitor::KeyMonitor;
 use crate::actors::admin_session::{AdminParts, AdminSession};
 use crate::actors::anti_entropy::repair_marks::MarksWritten;
 use crate::actors::anti_entropy::repair_recipients::{RepairPeer, RepairRecipients};
@@ -74,6 +75,7 @@ pub struct Control {
     pub(super) monitor: Addr<HealthMonitor>,
     pub(super) board: Addr<BulletinBoard>,
     pub(super) findings: LatestFindings,
+    pub(super) keys: Addr<KeyMonitor>,
     pub(super) admin: Addr<AdminSession>,
     pub(super) repair: Addr<AntiEntropy>,
     pub(super) garbage: Addr<GarbageCollector>,
@@ -191,6 +193,7 @@ pub fn start_control(
     let (poller, progress) = start_poller(blueprint, view, shards, &ring, &links);
     let (board, findings) = start_bulletin_board(blueprint, view, &ring, &links);
     let admin = admin_session(blueprint, (&ring, &log), (&handoff, &repair), &load).with_findings(findings.clone());
+    let keys = KeyMonitor::new(blueprint.access.clone(), blueprint.founded.identity.uuid, board.clone().recipient());
     Ok(Control {
         history: start_history(blueprint, view, &ring),
         jobs: JobRelay::default().start(),
@@ -199,6 +202,7 @@ pub fn start_control(
         detector,
         handoff,
         admin: admin.in_zone(blueprint.local.member.member.zone.as_deref(), view).start(),
+        keys: keys.start(),
         board,
         findings,
         repair,
@@ -226,6 +230,7 @@ fn admin_session(
     load: &Addr<LoadMonitor>,
 ) -> AdminSession {
     AdminSession::new(AdminParts {
+        access: blueprint.access.clone(),
         memory: blueprint.memory.clone(),
         view: ring.clone().recipient(),
         hints: handoff.clone().recipient(),

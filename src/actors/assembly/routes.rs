@@ -13,11 +13,12 @@ use crate::actors::coordinator::replication_coordinator::ReplicationCoordinator;
 use crate::actors::item_counter::ItemCounter;
 use crate::actors::statement_relay::StatementRelay;
 use crate::actors::transactions::transaction_settler::TransactionSettler;
+use crate::messages::access::{AnnounceTruncate, DescribeAccessKeys, ExplainAccess};
 use crate::messages::admin::{DescribeHints, DescribeNodes, DescribeRing, DescribeStatus, ReadMetrics};
 use crate::messages::archive::{FindArchive, ForgetChanges, ListArchives, ListForeignArchives, ReadChanges};
 use crate::messages::backup::{
-    DescribeBackupTask, HoldInstant, ListBackups, ListForeignBackups, PauseWrites, ReadBackupWork, ReadBase, ReadHeld,
-    ReleaseHeld, ResumeWrites, ShareBackupFolder, StartBackupTask,
+    DescribeBackupTask, HoldInstant, ListBackups, ListForeignBackups, ListUsedKeys, PauseWrites, ReadBackupWork,
+    ReadBase, ReadHeld, ReleaseHeld, ResumeWrites, ShareBackupFolder, StartBackupTask,
 };
 use crate::messages::balancing::Rebalance;
 use crate::messages::bulletins::ExchangeBulletins;
@@ -109,6 +110,7 @@ pub(super) fn routes(
         .each::<StartBackupTask>(backups.clone())
         .each::<DescribeBackupTask>(backups.clone())
         .each::<ListBackups>(backups.clone())
+        .each::<ListUsedKeys>(backups.clone())
         .each::<ListForeignArchives>(backups.clone())
         .each::<ListForeignBackups>(backups.clone())
         .together::<ShareBackupFolder>(backups.clone())
@@ -119,6 +121,9 @@ pub(super) fn routes(
         .each::<DescribeHealth>(admin.clone())
         .each::<DescribeSurvival>(admin.clone())
         .each::<DescribeTriggers>(admin.clone())
+        .each::<DescribeAccessKeys>(control.keys.clone())
+        .each::<ExplainAccess>(control.keys.clone())
+        .each::<AnnounceTruncate>(control.keys.clone())
         .each::<ReadHistory>(control.history.clone())
         .each::<ReadJob>(control.jobs.clone())
         .each::<ReadMetrics>(admin.clone())

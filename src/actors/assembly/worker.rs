@@ -156,6 +156,7 @@ fn start_listener(
     let surroundings = Surroundings {
         time: Arc::clone(&control.time),
         routes,
+        access: blueprint.access.clone(),
         memory: blueprint.memory.clone(),
         throttled: blueprint.metrics.tables.throttled.clone(),
         refused: blueprint.metrics.refused_connections.clone(),
@@ -166,6 +167,7 @@ fn start_listener(
         founded: blueprint.founded.clone(),
         view: Arc::clone(view),
         secret: blueprint.secret.clone(),
+        accepts_old_clients: blueprint.config.bridge.accept_old_clients,
         surroundings: Rc::new(surroundings),
         frame_max_bytes: blueprint.config.bridge.frame_max_bytes,
         connections_max: blueprint.config.limits.connections,

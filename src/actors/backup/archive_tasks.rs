@@ -83,10 +83,14 @@ pub(super) async fn verify_archive(backups: &Backups, name: &str) -> Result<Back
     let mut summary = BackupSummary { name: name.to_owned(), ..BackupSummary::default() };
     for archive in archives_of(backups, name, None).await? {
         summary.taken_at_ms = archive.head.heading.timeline.written_ms;
+        let chain = Arc::clone(&archive.chain);
         let Inspection { bytes, problems, .. } = inspect(backups, archive).await?;
         summary.bytes += bytes;
         summary.problems.extend(problems);
+        summary.used_keys.extend(chain.used_keys());
     }
+    summary.used_keys.sort_unstable();
+    summary.used_keys.dedup();
     Ok(summary)
 }
 

@@ -39,8 +39,8 @@ use crate::messages::archive::{
 };
 use crate::messages::backup::{
     BackupProgress, BackupSummary, BackupTask, DescribeBackupTask, HoldInstant, ListBackups, ListForeignBackups,
-    PauseWrites, ReadBackupWork, ReadBase, ReadHeld, ReleaseHeld, ResumeWrites, ShareBackupFolder, ShowBackup,
-    ShownBackup, StartBackupTask,
+    ListUsedKeys, PauseWrites, ReadBackupWork, ReadBase, ReadHeld, ReleaseHeld, ResumeWrites, ShareBackupFolder,
+    ShowBackup, ShownBackup, StartBackupTask,
 };
 use crate::messages::cluster::{LinksChanged, ReadView, View, ViewChanged};
 use crate::messages::together::Together;
@@ -306,6 +306,15 @@ impl Handler<DescribeBackupTask> for BackupManager {
             resume_pending(&backups).await;
             Ok(backups.tasks.borrow().get(&number).map(|(_, progress)| progress.now()))
         })
+    }
+}
+
+impl Handler<ListUsedKeys> for BackupManager {
+    type Result = Result<Vec<String>, AdminError>;
+
+    fn handle(&mut self, ListUsedKeys { number }: ListUsedKeys, _: &mut Self::Context) -> Self::Result {
+        let ended = self.0.tasks.borrow().get(&number).and_then(|(_, progress)| progress.now().ended);
+        Ok(ended.and_then(Result::ok).map(|summary| summary.used_keys).unwrap_or_default())
     }
 }
 

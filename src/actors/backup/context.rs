@@ -29,8 +29,9 @@ use crate::actors::client_load::ClientLoad;
 use crate::actors::coordinator::write_gate::WriteGate;
 use crate::actors::unfilled::Unfilled;
 use crate::backoff::Backoff;
-use crate::backup::Schedule;
 use crate::backup::archive::Head;
+use crate::backup::{BackupKeys, Encryption, Schedule};
+use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::item::TableName;
 use crate::messages::archive::ConfirmLogging;
@@ -54,6 +55,8 @@ pub struct BackupParts {
     pub cluster: String,
     /// Where the backups are.
     pub place: Option<BackupLocation>,
+    /// What encrypts them.
+    pub(crate) keys: BackupKeys,
     /// The schedule of automatic backups.
     pub schedule: Option<Schedule>,
     /// This node's shards.
@@ -119,6 +122,7 @@ impl BackupParts {
             view: Arc::clone(view),
             cluster: blueprint.founded.identity.uuid.to_string(),
             place: BackupLocation::configured(&blueprint.config),
+            keys: blueprint.backup_keys.clone(),
             schedule: (settings.interval_s > 0).then_some(schedule),
             shards: shards.iter().map(|shard| shard.clone().recipient()).collect(),
             logging: shards.iter().map(|shard| shard.clone().recipient()).collect(),
@@ -392,7 +396,11 @@ impl Backups {
 
     pub(super) fn location(&self) -> Result<GuardedLocation, BackupError> {
         let location = self.parts.place.clone().ok_or(BackupError::NoLocation)?;
-        Ok(GuardedLocation { location, storage: Arc::clone(&self.parts.storage) })
+        let encryption = Encryption {
+            keys: self.parts.keys.clone(),
+            may_begin: self.view().feature_level >= FeatureLevel::ENCRYPTED_BACKUPS,
+        };
+        Ok(GuardedLocation { location, encryption, storage: Arc::clone(&self.parts.storage) })
     }
 
     pub(super) async fn blocking<T: Send + 'static>(

@@ -8,7 +8,7 @@ use std::time::Duration;
 use object_store::aws::AwsCredential;
 
 use super::error::BackupError;
-use crate::backup::{BucketAccess, BucketSettings, Folder, FolderError, MemoryFolder};
+use crate::backup::{BucketAccess, BucketSettings, Encryption, Folder, FolderError, MemoryFolder};
 use crate::config::{BACKUPS_IN_MEMORY, BucketKey, Config};
 use crate::dynamo::meta_keys;
 use crate::storage::{Batch, Persist, Space, Storage};
@@ -109,6 +109,7 @@ fn credential_in(key_file: &Path) -> Result<Box<dyn Fn() -> AwsCredential + Send
 #[derive(Clone)]
 pub(super) struct GuardedLocation {
     pub(super) location: BackupLocation,
+    pub(super) encryption: Encryption,
     pub(super) storage: Arc<dyn Storage>,
 }
 
@@ -127,7 +128,7 @@ impl GuardedLocation {
         if self.is_used() {
             folder.refuse_if_exchanged()?;
         }
-        Ok(folder)
+        folder.with_encryption(&self.encryption)
     }
 
     /// Opens the location for writing. A folder without a marker gets one, unless it `is_used`.
@@ -137,7 +138,7 @@ impl GuardedLocation {
             folder.mark(is_used)?;
             self.remember_used()?;
         }
-        Ok(folder)
+        Ok(folder.with_encryption(&self.encryption)?)
     }
 
     /// The path by which members recognise the same folder. A bucket needs no guard, and has none.

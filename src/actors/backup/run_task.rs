@@ -14,7 +14,8 @@ use super::take_backup::{BackupRequest, Origin, take_backup};
 use super::tasks::{Progress, summary};
 use super::transfers::run_transfer;
 use crate::backup::{
-    BackupName, Catalog, Folder, FolderError, TableBackup, check, delete_backup, delete_own_left_over,
+    BackupName, Catalog, Folder, FolderError, Manifest, TableBackup, check, delete_backup, delete_own_left_over,
+    layers_of,
 };
 use crate::dynamo::history::events::{Event, EventKind};
 use crate::item::{RestoreSource, TableSchema};
@@ -81,7 +82,8 @@ async fn work_on(
         BackupTask::Verify { name } => {
             in_folder(backups, name, |folder, name| {
                 let checked = check(folder, name)?;
-                Ok(BackupSummary { problems: checked.problems, ..summary(&folder.manifest(name)?) })
+                let summary = summary(&folder.manifest(name)?);
+                Ok(BackupSummary { problems: checked.problems, used_keys: folder.used_keys(), ..summary })
             })
             .await
         }
@@ -155,12 +157,26 @@ async fn delete_leftover_packs(backups: &Backups) {
 /// A backup with its tables; `None` only if it is certain that there is none of that name.
 pub(super) async fn show(backups: &Backups, name: &str) -> Result<Option<ShownBackup>, AdminError> {
     let (Ok(name), Ok(location)) = (name.parse::<BackupName>(), backups.location()) else { return Ok(None) };
-    let manifest = match backups.blocking(move || location.open_briefly()?.manifest(&name)).await.map_err(unreadable)? {
+    let read = move || {
+        let folder = location.open_briefly()?;
+        folder.manifest(&name).map(|manifest| with_table_sizes(&folder, manifest))
+    };
+    let manifest = match backups.blocking(read).await.map_err(unreadable)? {
         Err(FolderError::NoSuchBackup { .. }) => return Ok(None),
         manifest => manifest.map_err(unreadable)?,
     };
     let tables = manifest.tables.iter().map(TableBackup::definition);
     Ok(Some(ShownBackup::new(summary(&manifest), tables, manifest.cluster != backups.parts.cluster)))
+}
+
+/// Works out the sizes that an earlier version has not recorded. A damaged table keeps none.
+fn with_table_sizes(folder: &Folder, mut manifest: Manifest) -> Manifest {
+    if manifest.tables.len() > 1 {
+        for table in manifest.tables.iter_mut().filter(|table| table.bytes.is_none()) {
+            table.bytes = layers_of(folder, table).ok().map(|parts| table.size_with(&parts));
+        }
+    }
+    manifest
 }
 
 /// Lists all backups, oldest first.

@@ -141,6 +141,7 @@ pub(super) mod tests {
             cluster: "c".to_owned(),
             confirm: None,
             place: Some(BackupLocation::Folder(directory.to_owned())),
+            keys: Default::default(),
             schedule: None,
             shards: Vec::new(),
             logging: Vec::new(),

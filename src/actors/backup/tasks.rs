@@ -65,6 +65,7 @@ pub(super) fn summary(manifest: &Manifest) -> BackupSummary {
         tables: manifest.tables.iter().map(|table| (table.schema.name.to_string(), table.keys)).collect(),
         left_out: manifest.left_out.clone(),
         bytes: manifest.packs.values().sum(),
+        table_bytes: manifest.tables.iter().map(|table| table.bytes.unwrap_or(0)).collect(),
         ..BackupSummary::default()
     }
 }

@@ -1,9 +1,13 @@
-//! Logs the administrative actions that arrive over the bridge.
+//! Gives the administrative actions that arrive over the bridge to the check, which logs them.
+//!
+//! Their senders have proved the cluster's secret, which allows everything.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tracing::info;
 
+use crate::access::{Action, Resource};
+use crate::actors::access::{AccessCheck, Attempt, Details};
+use crate::messages::access::AnnounceTruncate;
 use crate::messages::backup::StartBackupTask;
 use crate::messages::balancing::Rebalance;
 use crate::messages::home::ChangeHome;
@@ -11,15 +15,11 @@ use crate::messages::index::CheckIndex;
 use crate::messages::metadata::{ChangeTables, RecoverMetadata};
 use crate::messages::repair::ControlRepair;
 use crate::messages::ring::{ChangeRing, CommitPlan, StageNode};
-use crate::system::AUDIT;
 use crate::wire::frame::Frame;
 use crate::wire::operation::Operation;
 
-/// The parameters of an action are cut off after this many characters.
-const PARAMETERS_CHARS_MAX: usize = 300;
-
 /// Does nothing for other requests. The bridge has no access keys, so only the address is known.
-pub(super) fn log_action(operation: Operation, frame: &Frame, address: &str) {
+pub(super) fn log_action(check: &AccessCheck, operation: Operation, frame: &Frame, address: &str) {
     let parameters = match operation {
         Operation::ChangeTables => parameters::<ChangeTables>(frame),
         Operation::ChangeRing => parameters::<ChangeRing>(frame),
@@ -31,12 +31,21 @@ pub(super) fn log_action(operation: Operation, frame: &Frame, address: &str) {
         Operation::ControlRepair => parameters::<ControlRepair>(frame),
         Operation::CheckIndex => parameters::<CheckIndex>(frame),
         Operation::StartBackupTask => parameters::<StartBackupTask>(frame),
+        Operation::AnnounceTruncate => parameters::<AnnounceTruncate>(frame),
         _ => return,
     };
-    info!(target: AUDIT, action = ?operation, parameters = parameters.map(display), address, "an administrative action was requested");
+    let details = || Details {
+        action: format!("{operation:?}"),
+        address: address.to_owned(),
+        parameters: parameters.clone(),
+        ..Details::default()
+    };
+    let needs = [Action::MANAGE_CLUSTER.on(Resource::Cluster)];
+    let verdict = check.authorize(Attempt { key: None, needs: &needs, items: 0, details: &details });
+    assert!(verdict.is_ok(), "only an access key is ever refused");
 }
 
 fn parameters<M: DeserializeOwned + Serialize>(frame: &Frame) -> Option<String> {
     let request: M = frame.decode().ok()?;
-    Some(serde_json::to_string(&request).ok()?.chars().take(PARAMETERS_CHARS_MAX).collect())
+    serde_json::to_string(&request).ok()
 }

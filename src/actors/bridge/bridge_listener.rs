@@ -26,6 +26,7 @@ use super::bridge_session::{BridgeSession, ConnectionEnded, Surroundings};
 use super::farewell::{ReceivedRequests, take_leave};
 use super::large_frames::Receipts;
 use super::link::FramesArrived;
+use super::old_diallers;
 use super::peer_register::{Dialled, Entry, PeerRegister};
 use crate::actors::membership::founding::{LocalIdentity, Membership, admit, knows};
 use crate::dynamo::failure_detection::lives::{Claim, Knock};
@@ -36,7 +37,7 @@ use crate::messages::metadata::MetadataChanged;
 use crate::metadata::Metadata;
 use crate::metrics::Metrics;
 use crate::system::boxed_task::spawn_boxed;
-use crate::wire::handshake::{HandshakeError, Hello, Refusal, Role, Secret, accept_as};
+use crate::wire::handshake::{Dialler, HandshakeError, Hello, Refusal, Role, Secret, accept_as, accept_warily};
 use crate::wire::outbox::{Outbox, ReadStopped, read_frames};
 use crate::wire::transport::{Acceptor, ByteStream};
 
@@ -86,6 +87,8 @@ pub struct ListenerParts {
     /// The initial view of the cluster.
     pub view: Arc<View>,
     pub secret: Option<Secret>,
+    /// `bridge.accept_old_clients`.
+    pub accepts_old_clients: bool,
     /// The state that the worker's connections share.
     pub surroundings: Rc<Surroundings>,
     /// The maximum size of a frame, in bytes.
@@ -222,12 +225,17 @@ impl ListenerState {
         let register = &self.parts.connected;
         let (outbox, claim) = (Outbox::new(self.parts.frame_max_bytes), register.claim(0));
         let greeted_at = Cell::new(register.now());
-        let admit = |hello: &Hello| {
+        let admit = |hello: &Hello, dialler| {
             greeted_at.set(register.now());
-            self.admit(hello, counted.number)
+            let welcome = self.admit(hello, counted.number)?;
+            let level = self.view.borrow().feature_level;
+            match dialler {
+                Dialler::Trusted => Ok(welcome),
+                Dialler::Unproved => old_diallers::restrict(welcome, hello, level, self.parts.accepts_old_clients),
+            }
         };
         let enter = |hello: &Hello, claim| self.enter(hello, claim, greeted_at.get(), &from, &outbox);
-        let shaken = accept_as(stream.as_mut(), self.parts.secret.as_ref(), claim.as_ref(), admit, enter);
+        let shaken = accept_warily(stream.as_mut(), self.parts.secret.as_ref(), claim.as_ref(), admit, enter);
         match timeout(HANDSHAKE_TIMEOUT, shaken).await {
             Ok(Ok((hello, entered))) => self.serve(stream, from, hello, outbox, entered).await,
             Ok(Err(HandshakeError::Io(error))) => debug!(from, %error, "a connection was not completed"),

@@ -19,6 +19,7 @@ use super::routes::{Misbehaviour, Requests, Routes, operation_of};
 #[doc(hidden)]
 #[expect(deprecated, reason = "it was released")]
 pub use super::session_recipients::SessionRecipients;
+use crate::actors::access::AccessCheck;
 use crate::actors::cluster_time::ClusterTime;
 use crate::memory::{Grant, Memory, Shortage};
 use crate::system::boxed_task::spawn_boxed;
@@ -34,6 +35,7 @@ pub struct Surroundings {
     pub time: Arc<ClusterTime>,
     /// Where operations go.
     pub routes: Routes,
+    pub access: AccessCheck,
     pub memory: Memory,
     /// Counts the requests that were refused for lack of memory.
     pub throttled: Counter,
@@ -78,7 +80,7 @@ impl BridgeSession {
             match frame.kind {
                 FrameKind::Request => {
                     let operation = operation_of(frame, &self.role)?;
-                    log_action(operation, frame, &self.who);
+                    log_action(&self.surroundings.access, operation, frame, &self.who);
                     for part in frame.parts() {
                         let part = part?;
                         let need = Need::of(operation, part.payload, self.intake.connection);

@@ -35,7 +35,7 @@ use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::messages::cluster::{ClusterIdentity, MemberAddress};
 use crate::wire::frame::{Frame, FrameKind, PADDING};
-use crate::wire::handshake::{HandshakeError, Hello, Refusal, Role, Secret, dial_as};
+use crate::wire::handshake::{HandshakeError, Hello, Refusal, Role, Secret, greet};
 use crate::wire::outbox::{Outbox, ReadStopped, read_frames};
 use crate::wire::tls::TlsError;
 use crate::wire::transport::{ByteStream, Connector};
@@ -172,7 +172,7 @@ impl Link {
         let mut stream = connector.connect(&self.peer.address).await?;
         let (asked_at, claim) = (self.register.now(), self.register.claim(self.number));
         self.held_ms = claim.as_ref().map_or(0, |claim| claim.held_ms);
-        let handshake = dial_as(stream.as_mut(), &hello, claim.as_ref(), self.secret.as_ref());
+        let handshake = greet(stream.as_mut(), &hello, claim.as_ref(), self.secret.as_ref());
         let (welcome, theirs) = timeout(DIAL_TIMEOUT, handshake).await.map_err(io::Error::from)??;
         self.check(&welcome.member.member.id, welcome.founded.map(|founded| founded.identity.uuid))?;
         let outbox = Outbox::new(self.frame_max_bytes);

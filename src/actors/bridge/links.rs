@@ -373,6 +373,7 @@ mod tests {
             .from_sender::<Gossip>(fake_node.clone(), |gossip| &gossip.0.from)
             .together::<ReadRoot>(fake_node.clone());
         Rc::new(Surroundings {
+            access: Default::default(),
             throttled: Default::default(),
             memory: Default::default(),
             time: right_clock(),
@@ -406,6 +407,7 @@ mod tests {
                 founded: founded(),
                 view: view(name, members),
                 secret: None,
+                accepts_old_clients: true,
                 surroundings: surroundings(&fake_node, &metrics),
                 frame_max_bytes: 1 << 20,
                 connections_max: 100,

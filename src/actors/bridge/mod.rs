@@ -10,6 +10,7 @@ mod intake;
 mod large_frames;
 pub(super) mod link;
 pub mod links;
+mod old_diallers;
 pub mod peer;
 pub mod peer_register;
 mod refusals;

@@ -28,7 +28,7 @@ use crate::messages::cluster::{ClusterIdentity, LeftCluster, MemberAddress, View
 use crate::messages::metadata::{DescribeMetadata, MetadataChanged};
 use crate::messages::ring::ChangeRing;
 use crate::metadata::RingChange;
-use crate::wire::handshake::{Hello, Role, Secret, Welcome, dial};
+use crate::wire::handshake::{Hello, Role, Secret, Welcome, greet};
 use crate::wire::question;
 use crate::wire::transport::{ByteStream, Connector};
 
@@ -175,7 +175,7 @@ impl MemberQuery {
         let ClusterIdentity { name, uuid } = self.cluster.clone();
         let hello = Hello { cluster_name: Some(name), cluster_uuid: Some(uuid), role: Role::Admin, nonce };
         let mut stream = self.connector.connect(&self.address).await.ok()?;
-        let welcome = dial(stream.as_mut(), &hello, self.secret.as_ref()).await.ok()?;
+        let (welcome, _) = greet(stream.as_mut(), &hello, None, self.secret.as_ref()).await.ok()?;
         Some((stream, welcome))
     }
 }

@@ -36,7 +36,7 @@ use crate::dynamo::ring::claim::{ClaimError, claim};
 use crate::messages::admin::DescribeStatus;
 use crate::messages::cluster::{ClusterIdentity, FoundedCluster, MemberAddress};
 use crate::metadata::{Metadata, is_log_id_of};
-use crate::wire::handshake::{HandshakeError, Hello, Refusal, Role, Secret, Welcome, dial, dial_as};
+use crate::wire::handshake::{HandshakeError, Hello, Refusal, Role, Secret, Welcome, greet};
 use crate::wire::question;
 use crate::wire::transport::Connector;
 
@@ -234,7 +234,7 @@ async fn check_shape(
 ) -> Result<(), FoundingError> {
     let hello = Hello { cluster_name: Some(local.cluster_name.clone()), cluster_uuid: None, role: Role::Admin, nonce };
     let Ok(mut stream) = connector.connect(seed).await else { return Ok(()) };
-    let Ok(Welcome { founded: Some(founded), .. }) = dial(stream.as_mut(), &hello, secret).await else {
+    let Ok((Welcome { founded: Some(founded), .. }, _)) = greet(stream.as_mut(), &hello, None, secret).await else {
         return Ok(());
     };
     if founded.partitions != local.partitions {
@@ -309,7 +309,7 @@ pub async fn ask_node(
     let role = Role::Peer { member: local.member.clone(), directory: local.directory };
     let hello = Hello { cluster_name: Some(local.cluster_name.clone()), cluster_uuid: None, role, nonce };
     let mut stream = connector.connect(address).await?;
-    let (welcome, claim) = dial_as(stream.as_mut(), &hello, None, secret).await?;
+    let (welcome, claim) = greet(stream.as_mut(), &hello, None, secret).await?;
     Ok((welcome, claim.unwrap_or_default().feature_level()))
 }
 

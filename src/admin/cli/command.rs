@@ -8,9 +8,9 @@ use clap::{ArgGroup, Args, Parser, Subcommand, ValueEnum};
 use super::archive_command::{ArchiveCommand, RestoreArguments};
 pub use super::file_command::{ExportArguments, ExportForm, ImportArguments};
 use super::help_texts::{
-    ALTER_HELP, ARCHIVE_HELP, BACKUP_HELP, CLUSTER_HELP, CREATE_HELP, EXPORT_HELP, HOME_HELP, IMPORT_HELP, INDEX_HELP,
-    LEADERS_HELP, LINE_HELP, PROGRAM_HELP, PUT_HELP, QUERY_HELP, RECOVER_HELP, SCAN_HELP, SQL_HELP, STREAM_HELP,
-    SYNC_HELP, TASK_HELP, TOP_HELP,
+    ACCESS_HELP, ALTER_HELP, ARCHIVE_HELP, BACKUP_HELP, CLUSTER_HELP, CREATE_HELP, EXPORT_HELP, HOME_HELP, IMPORT_HELP,
+    INDEX_HELP, LEADERS_HELP, LINE_HELP, PROGRAM_HELP, PUT_HELP, QUERY_HELP, RECOVER_HELP, SCAN_HELP, SQL_HELP,
+    STREAM_HELP, SYNC_HELP, TASK_HELP, TOP_HELP,
 };
 use super::history_command::{EventsArguments, HistoryArguments};
 pub use super::index_arguments::{IndexName, KeyAttributeArgument};
@@ -87,6 +87,9 @@ pub enum Command {
     /// Show the TLS modes, the certificate and the access keys of each member
     #[command(after_help = "Example:\n  security")]
     Security,
+    /// Say whether an access key may do something, and which role or statement decides
+    #[command(after_help = ACCESS_HELP)]
+    Access(AccessArguments),
     /// Show how the partitions are spread over the nodes
     #[command(after_help = "Examples:\n  ring\n  ring --all")]
     Ring {
@@ -200,7 +203,7 @@ pub enum Command {
     /// Show the tombstones of deleted and expired items, and why they are kept
     #[command(after_help = "Example:\n  tombstones")]
     Tombstones,
-    /// Show the busiest keys, partitions or nodes
+    /// Show the busiest keys, partitions, nodes or access keys
     #[command(after_help = TOP_HELP)]
     Top(TopArguments),
     /// Show the cluster's requests and errors of up to a day, by table and operation
@@ -229,6 +232,18 @@ pub enum Command {
     Watch(WatchArguments),
 }
 
+/// The arguments of `access`.
+#[derive(Clone, Debug, PartialEq, Args)]
+#[non_exhaustive]
+pub struct AccessArguments {
+    /// The id of the access key
+    pub key: String,
+    /// An action, such as `GetItem` or `dynamodb:PartiQLSelect`
+    pub action: String,
+    /// A table, a path such as `table/orders/index/by-day`, or an ARN
+    pub resource: Option<String>,
+}
+
 /// The arguments of `top`.
 #[derive(Clone, Debug, PartialEq, Args)]
 pub struct TopArguments {
@@ -250,6 +265,8 @@ pub enum TopSubject {
     Partitions,
     /// Nodes, by replica requests, and whether each is within 15 % of the mean
     Nodes,
+    /// Access keys, by their requests since each node's start
+    AccessKeys,
 }
 
 /// What to do with the members. Everything is staged first; nothing moves before `commit`.

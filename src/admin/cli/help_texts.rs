@@ -205,7 +205,18 @@ Examples:
   top keys
   top partitions --limit 20
   top nodes
+  top access-keys
   watch 2 top keys";
+
+/// What follows the help of `access`.
+pub(crate) const ACCESS_HELP: &str = "\
+The node that you are connected to answers, by the keys and policies that it has loaded. A denied request names \
+its action and its resource. The exit code is 0 whatever the answer is.
+
+Examples:
+  access billing PutItem invoices
+  access billing Query table/invoices/index/by-day
+  access billing ListTables";
 
 /// What follows the help of `import`.
 pub(crate) const IMPORT_HELP: &str = "\

@@ -20,9 +20,9 @@ pub(crate) async fn run(session: &Session, command: &ArchiveCommand, format: For
         ArchiveCommand::Off { table } => Some(BackupTask::Archive { table, days: None }),
         ArchiveCommand::Verify { table } => Some(BackupTask::VerifyArchive { table }),
     };
-    let (table, damage) = match task {
-        Some(task) => watch_task(session, task, format).await.map(|done| (Some(done.name), done.problems))?,
-        None => (None, Vec::new()),
+    let (table, damage, used_keys) = match task {
+        Some(task) => watch_task(session, task, format).await.map(|it| (Some(it.name), it.problems, it.used_keys))?,
+        None => (None, Vec::new(), Vec::new()),
     };
     let listed = session.link.ask(&ListArchives { table, up_to_ms: None }).await?;
     let listed = listed.map_err(|reason| Failure::Backup { reason })?;
@@ -33,8 +33,11 @@ pub(crate) async fn run(session: &Session, command: &ArchiveCommand, format: For
     };
     let mut views: Vec<ArchiveView> = listed.into_iter().map(view).collect();
     let exit = if damage.is_empty() { Exit::Ok } else { Exit::VerificationFailed };
-    if let Some(view) = views.last_mut().filter(|_| !damage.is_empty()) {
-        view.problems = damage;
+    if let Some(view) = views.last_mut() {
+        view.needed_keys = used_keys;
+        if !damage.is_empty() {
+            view.problems = damage;
+        }
     }
     Ok(Answer::of(&ArchivesView(views), format).exit(exit))
 }

@@ -16,7 +16,7 @@ use crate::admin::view::units;
 use crate::client::CallError;
 use crate::messages::backup::{
     BackupProgress, BackupSummary, BackupTask, DescribeBackupTask, FailureKind, ListBackups, ListForeignBackups,
-    StartBackupTask,
+    ListUsedKeys, StartBackupTask,
 };
 
 /// How often the task's progress is polled.
@@ -101,6 +101,7 @@ pub(crate) fn unless_unknown<T: Default>(answer: Result<T, Failure>) -> Result<T
 /// Starts a task on the node, and waits for it to finish.
 pub(crate) async fn watch_task(session: &Session, task: BackupTask, format: Format) -> Result<BackupSummary, Failure> {
     let number = session.trace().0;
+    let is_verification = matches!(task, BackupTask::Verify { .. } | BackupTask::VerifyArchive { .. });
     session.link.ask(&StartBackupTask { number, task }).await?;
     let progress_line =
         ProgressLine { shows: std::io::stderr().is_terminal() && !format.json, report: session.report.clone() };
@@ -115,7 +116,11 @@ pub(crate) async fn watch_task(session: &Session, task: BackupTask, format: Form
             continue;
         };
         let kind = progress.failure.unwrap_or(FailureKind::Internal);
-        return outcome.map_err(|reason| Failure::BackupTask { kind, reason });
+        let mut summary = outcome.map_err(|reason| Failure::BackupTask { kind, reason })?;
+        if is_verification {
+            summary.used_keys = session.link.ask_if_known(&ListUsedKeys { number }).await?.unwrap_or_default();
+        }
+        return Ok(summary);
     }
 }
 

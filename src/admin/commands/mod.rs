@@ -1,6 +1,7 @@
 //! Runs the commands. `run` dispatches, and each other module has the commands of one topic.
 
 mod absence;
+mod access;
 pub(super) mod archives;
 pub(crate) mod backups;
 pub(crate) mod count;

@@ -6,8 +6,8 @@ use std::time::Duration;
 use futures_util::future::{LocalBoxFuture, join_all};
 
 use super::{
-    absence, archives, backups, count, export, history, import, indexes, keys, leaders, members, query, repair, scan,
-    security, sql, status, streams, sync, tables, tasks, top, triggers, truncate,
+    absence, access, archives, backups, count, export, history, import, indexes, keys, leaders, members, query, repair,
+    scan, security, sql, status, streams, sync, tables, tasks, top, triggers, truncate,
 };
 use crate::admin::answer::{Answer, Format};
 use crate::admin::cli::command::{Command, DeleteArguments, GetArguments, KeyArguments, PutArguments, WatchArguments};
@@ -91,6 +91,7 @@ async fn dispatch(session: &Session, command: &Command, format: Format) -> Resul
         Command::Nodes => Ok(Answer::of(&nodes(session).await?, format)),
         Command::Links => Ok(Answer::of(&links(session).await?, format)),
         Command::Security => security::run(session, format).await,
+        Command::Access(arguments) => access::explain(session, arguments, format).await,
         Command::Ring { all } => {
             let ring = session.link.ask(&DescribeRing).await?;
             Ok(Answer::of(&RingView::new(&ring, *all), format))

@@ -19,7 +19,8 @@ pub(crate) async fn run(session: &Session, format: Format) -> Result<Answer, Fai
     let encrypted: Vec<_> = tables.iter().filter(|table| table.settings.echoed.encrypted_with.is_some()).collect();
     if !encrypted.is_empty() {
         let names = TableSchema::list_briefly(&encrypted);
-        notes.push(format!("DescribeTable reports KMS encryption for {names}, but Slipring encrypts no data on disk"));
+        notes
+            .push(format!("DescribeTable reports KMS encryption for {names}, but Slipring encrypts no data directory"));
     }
     Ok(notes.into_iter().fold(Answer::of(&view, format), Answer::note))
 }

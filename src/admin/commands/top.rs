@@ -1,5 +1,6 @@
-//! `top`: the keys, partitions and nodes with the most requests.
+//! `top`: the keys, partitions, nodes and access keys with the most requests.
 
+use super::access;
 use crate::admin::answer::{Answer, Format};
 use crate::admin::cli::command::{TopArguments, TopSubject};
 use crate::admin::connection::session::Session;
@@ -10,23 +11,19 @@ use crate::messages::load::DescribeLoad;
 
 pub async fn run(session: &Session, arguments: &TopArguments, format: Format) -> Result<Answer, Failure> {
     let limit = u32::from(arguments.limit);
-    let asked = match arguments.what {
-        TopSubject::Keys => DescribeLoad { keys: limit, partitions: 0 },
-        TopSubject::Partitions => DescribeLoad { keys: 0, partitions: limit },
-        TopSubject::Nodes => DescribeLoad { keys: 0, partitions: 0 },
-    };
-    let load = session.link.ask(&asked).await?;
+    let load = async |keys, partitions| session.link.ask(&DescribeLoad { keys, partitions }).await;
     let (answer, silent) = match arguments.what {
+        TopSubject::AccessKeys => return access::top(session, arguments.limit.into(), format).await,
         TopSubject::Keys => {
-            let view = TopKeysView::from(load);
+            let view = TopKeysView::from(load(limit, 0).await?);
             (Answer::of(&view, format), view.silent)
         }
         TopSubject::Partitions => {
-            let view = TopPartitionsView::from(load);
+            let view = TopPartitionsView::from(load(0, limit).await?);
             (Answer::of(&view, format), view.silent)
         }
         TopSubject::Nodes => {
-            let view = TopNodesView::from(load);
+            let view = TopNodesView::from(load(0, 0).await?);
             let answer = Answer::of(&view, format);
             (if view.is_balanced() { answer } else { advised(session, answer).await }, view.silent())
         }

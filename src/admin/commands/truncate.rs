@@ -15,6 +15,7 @@ use crate::admin::connection::session::Session;
 use crate::admin::failure::Failure;
 use crate::admin::view::units::count;
 use crate::item::Item;
+use crate::messages::access::AnnounceTruncate;
 use crate::messages::client::Delete;
 
 const CONCURRENCY: usize = 32;
@@ -41,6 +42,8 @@ pub(super) async fn run(session: &Session, arguments: &DropArguments, format: Fo
     if table.settings.deletion_protected {
         return Err(refused(format!("`{name}` has deletion protection")));
     }
+    // The audit log has no records of deletes.
+    session.link.ask_if_known(&AnnounceTruncate { table: name.clone() }).await?;
     let binding = session.bind(&table).await?;
     let delete = async |key| {
         let (trace, timeout_ms) = (session.trace(), session.timeout_ms);

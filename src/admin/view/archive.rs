@@ -26,6 +26,9 @@ pub struct ArchiveView {
     /// The UUID of the cluster that wrote the archive, if that is not the connected cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub other_cluster: Option<String>,
+    /// The ids of the keys that a verification has decrypted with.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub needed_keys: Vec<String>,
 }
 
 /// A range of times that can be restored, including both ends.
@@ -58,6 +61,7 @@ impl From<ArchiveSummary> for ArchiveView {
             spans: summary.spans.into_iter().map(span).collect(),
             problems: summary.problem.into_iter().collect(),
             other_cluster: None,
+            needed_keys: Vec::new(),
         }
     }
 }
@@ -84,6 +88,9 @@ impl View for ArchivesView {
             ]);
             problems
                 .extend(archive.problems.iter().map(|problem| Block::Line(format!("{}: {problem}", archive.table))));
+            problems.extend(
+                archive.needed_keys.iter().map(|key| Block::Line(format!("{} needs the key {key}", archive.table))),
+            );
         }
         [vec![grid.into()], problems].concat()
     }

@@ -30,6 +30,9 @@ pub struct BackupView {
     /// The UUID of the cluster that took the backup, if that is not the connected cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub other_cluster: Option<String>,
+    /// The ids of the keys that a verification has decrypted with.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub needed_keys: Vec<String>,
     /// The last line of the text, which says what the command has found or done.
     #[serde(skip)]
     pub verdict: Option<&'static str>,
@@ -53,6 +56,7 @@ impl From<BackupSummary> for BackupView {
             problems: summary.problems,
             left_out: summary.left_out,
             other_cluster: None,
+            needed_keys: summary.used_keys,
             verdict: None,
         }
     }
@@ -104,6 +108,7 @@ impl View for BackupView {
         text.extend(self.left_out.iter().map(|table| format!("  {table}: left out, because it was being restored\n")));
         text.extend(self.problems.iter().map(|problem| format!("damaged: {problem}\n")));
         text.extend(self.other_cluster.iter().map(|cluster| format!("taken by another cluster: {cluster}\n")));
+        text.extend(self.needed_keys.iter().map(|key| format!("needs the key {key}\n")));
         text.extend(self.verdict.map(|verdict| format!("{verdict}\n")));
         text
     }

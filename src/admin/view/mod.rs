@@ -1,6 +1,7 @@
 //! The output of commands: plain values that are printed as text or serialized as JSON.
 //! `docs/reference/admin.md` describes the JSON.
 
+pub(crate) mod access;
 pub mod archive;
 pub mod backup;
 pub mod cluster;

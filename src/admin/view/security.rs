@@ -1,6 +1,6 @@
 //! `security`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
@@ -33,6 +33,8 @@ pub(crate) struct Security {
     failed_authentications: u64,
     /// `null` for an earlier version.
     cluster_secrets: Option<u64>,
+    /// The ids of the keys of backups. The first encrypts.
+    backup_keys: Vec<String>,
 }
 
 #[derive(Serialize)]
@@ -56,6 +58,10 @@ impl Security {
         };
         let expiry_s = value("tls_certificate_expiry_seconds", None)?;
         let keys = all("access_keys").filter_map(|it| Some((it.labels.get("role")?.clone(), it.value.parse().ok()?)));
+        let backup_keys = |purpose: &str| {
+            let used_so = all("backup_keys").filter(|it| it.labels.get("use").is_some_and(|own| own == purpose));
+            used_so.filter_map(|it| it.labels.get("id").cloned()).collect::<BTreeSet<String>>()
+        };
         Some(Self {
             bridge: port("bridge")?,
             http: port("http")?,
@@ -66,6 +72,7 @@ impl Security {
                 .filter_map(|it| it.value.parse::<u64>().ok())
                 .sum(),
             cluster_secrets: value("cluster_secrets", None),
+            backup_keys: backup_keys("encrypt").into_iter().chain(backup_keys("decrypt")).collect(),
         })
     }
 
@@ -108,6 +115,17 @@ impl View for SecurityView {
             let cells = security.as_ref().map_or_else(|| vec![alarming("unknown", true)], Security::cells);
             grid.row([Cell::new(node)].into_iter().chain(cells));
         }
-        vec![grid.into()]
+        let mut blocks = vec![grid.into()];
+        for MemberSecurity { node, security } in &self.0 {
+            match security.as_ref().map(|security| security.backup_keys.as_slice()).unwrap_or_default() {
+                [] => {}
+                [only] => blocks.push(Block::Line(format!("{node} encrypts backups with the key {only}"))),
+                [first, others @ ..] => blocks.push(Block::Line(format!(
+                    "{node} encrypts backups with the key {first}, and also decrypts with {}",
+                    others.join(", ")
+                ))),
+            }
+        }
+        blocks
     }
 }

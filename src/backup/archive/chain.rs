@@ -56,6 +56,11 @@ impl Chain {
         Ok(names.iter().filter_map(id).collect())
     }
 
+    /// Returns the ids of the keys that its segments have needed since it was opened.
+    pub(crate) fn used_keys(&self) -> Vec<String> {
+        self.folder.used_keys()
+    }
+
     /// Opens an existing archive.
     pub fn open(place: &Folder, id: u64) -> Result<Self, FolderError> {
         Ok(Self { id, folder: place.within(&format!("{ARCHIVES}/{id:016x}"))? })

@@ -8,7 +8,7 @@ use std::time::Duration;
 use slipring::client::{Client, ConnectOptions, RouteMap, learn};
 use slipring::item::{KeyKind, TableSchema};
 use slipring::messages::client::ListTables;
-use slipring::wire::handshake::{Hello, Role, Secret, dial};
+use slipring::wire::handshake::{Hello, Role, Secret, greet};
 use tokio::runtime::{Builder, Runtime};
 
 use super::failure::Failure;
@@ -41,7 +41,7 @@ impl Target {
         let mut stream = tokio::net::TcpStream::connect(&self.address).await.map_err(|error| error.to_string())?;
         let nonce = uuid::Uuid::new_v4().into_bytes();
         let hello = Hello { cluster_name: None, cluster_uuid: None, role: Role::Client, nonce };
-        dial(&mut stream, &hello, self.secret.as_ref()).await.map_err(|error| error.to_string())?;
+        greet(&mut stream, &hello, None, self.secret.as_ref()).await.map_err(|error| error.to_string())?;
         blocking(stream).map_err(|error| error.to_string())
     }
 

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
+use slipring::actors::access::AccessCheck;
 use slipring::actors::archive_backlog::ArchiveBacklog;
 use slipring::actors::assembly::{Foundation, start_control, start_sequencer, start_shard, start_worker};
 use slipring::actors::blueprint::{Blueprint, nobody_connected};
@@ -107,6 +108,8 @@ impl DatabaseFactory {
             founded,
             commit: Arc::new(GroupCommit::start(Arc::clone(&storage), Durability::Always)?),
             storage,
+            // The main database follows the keys.
+            access: AccessCheck::default(),
             gate: Arc::default(),
             indexes: Arc::default(),
             disk_health: Arc::default(),

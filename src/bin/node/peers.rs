@@ -9,7 +9,7 @@ use futures_util::future::join_all;
 use slipring::actors::membership::founding::{LocalIdentity, ask_node};
 use slipring::messages::admin::DescribeNodes;
 use slipring::messages::cluster::{MemberAddress, View};
-use slipring::wire::handshake::{Hello, Role, Secret, dial};
+use slipring::wire::handshake::{Hello, Role, Secret, greet};
 use slipring::wire::question;
 use slipring::wire::transport::Connector;
 use tokio::sync::watch;
@@ -62,7 +62,7 @@ impl Peers {
         let cluster_name = Some(self.local.cluster_name.clone());
         let hello = Hello { cluster_name, cluster_uuid: None, role: Role::Admin, nonce: nonce() };
         let mut stream = self.connector.connect(&other.address).await.ok()?;
-        dial(stream.as_mut(), &hello, self.secret.as_ref()).await.ok()?;
+        greet(stream.as_mut(), &hello, None, self.secret.as_ref()).await.ok()?;
         let nodes = question::ask(stream.as_mut(), &DescribeNodes).await?;
         Some(nodes.iter().any(|node| node.name == self.local.member.member.id && node.reachable))
     }

@@ -464,6 +464,7 @@ impl Opened {
         let parts = ConsoleParts {
             config: Arc::clone(&self.config),
             keys: self.keys.access_keys.clone(),
+            access: self.keys.access.clone(),
             memory: self.memory.clone(),
             secret: self.keys.secret.clone(),
             credentials: self.transport.dialling.clone(),
@@ -486,6 +487,7 @@ impl Opened {
         Admission {
             keys: Vec::new(),
             key_changes: Some(self.keys.access_keys.clone()),
+            access: self.keys.access.clone(),
             memory: self.memory.clone(),
             origins: Origins::of(&self.config.http.cors_origins),
             hosts: Hosts::known_to(&self.config),
@@ -544,6 +546,8 @@ impl Opened {
             replica,
             founded,
             secret,
+            access: self.keys.access.clone(),
+            backup_keys: self.keys.backup_keys.clone(),
             storage: Arc::clone(&self.storage),
             readers: self.readers.clone(),
             commit: Arc::clone(&self.commit) as Arc<dyn CommitterSource>,

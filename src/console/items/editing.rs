@@ -16,6 +16,7 @@ use maud::{Markup, html};
 use super::dialect::Dialect;
 use super::item_address;
 use super::stored::{Stored, Written, bound};
+use crate::access::Action;
 use crate::admin::blocks::Block;
 use crate::admin::command::{KeyArguments, MAX_TTL_S};
 use crate::admin::connection::session::Session;
@@ -83,7 +84,7 @@ pub(crate) async fn check(visit: &Visit) -> Result<Reply, Problem> {
 pub(crate) async fn convert(visit: &Visit) -> Result<Reply, Problem> {
     let (form, table) = (visit.form().await?, visit.session().table(visit.table()).await?);
     let item = Dialect::named(form.text("dialect")).read(form.text("json"))?;
-    let is_writable = visit.is_on(crate::config::Role::Write, &[visit.table()]);
+    let is_writable = visit.may(Action::PUT_ITEM, visit.table());
     Ok(Reply::html(editor(&table, &item, Dialect::named(form.text("to")), is_writable)))
 }
 

@@ -6,7 +6,6 @@ use maud::{Markup, html};
 
 use crate::admin::blocks::{Block, Cell};
 use crate::admin::view::units::{count, duration, utc};
-use crate::config::Role;
 use crate::console::html::blocks::{Rows, blocks};
 use crate::console::html::forms::{Dialog, button, field, flag, hidden, opener, select, subject};
 use crate::console::html::layout::Page;
@@ -22,7 +21,7 @@ use crate::messages::backup::ListBackups;
 const REFRESH_S: u32 = 10;
 
 pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
-    let (session, is_admin) = (visit.session(), visit.is(Role::Admin));
+    let (session, is_admin) = (visit.session(), visit.manages_cluster());
     let (tables, survey) = tokio::join!(session.tables(), visit.survey(Duration::from_secs(REFRESH_S.into())));
     let (tables, schedule) = (tables?, schedule(visit, survey.as_deref()));
     if visit.state.parts.config.backup.directory.is_none() {

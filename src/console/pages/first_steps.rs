@@ -4,7 +4,6 @@ use maud::{Markup, html};
 
 use crate::admin::view::cluster::NodesView;
 use crate::admin::view::units::{count, grouped};
-use crate::config::Role;
 use crate::console::code::ApiRequest;
 use crate::console::fields::address;
 use crate::console::html::code::programs;
@@ -23,7 +22,7 @@ pub(super) struct FirstSteps {
 impl FirstSteps {
     /// Returns `None` unless the visitor may give orders to a playground.
     pub(super) async fn of(visit: &Visit) -> Option<Self> {
-        let playground = visit.state.parts.playground.as_ref().filter(|_| visit.is(Role::Admin))?;
+        let playground = visit.state.parts.playground.as_ref().filter(|_| visit.manages_cluster())?;
         let tables = visit.session().tables().await.ok()?;
         Some(Self {
             nodes: playground.ask(Order::List).await.ok()?,

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use maud::{Markup, html};
 
-use crate::config::Role;
 use crate::console::html::layout::{Page, document, logo};
 use crate::console::html::parts::error;
 use crate::console::visit::{Problem, Visit};
@@ -47,13 +46,13 @@ pub(crate) fn page(visit: &Visit, page: &Page, peers: &Markup) -> Markup {
                     button #pause type="button" { "Pause" }
                 }
                 @if let Some(key) = &visit.key {
-                    span.visitor { bdi { (key.id) } " (" (key.rights.role()) ")" }
+                    span.visitor { bdi { (key.id) } " (" (key.rights.kind()) ")" }
                     form action="sign-out" method="post" { button { "Sign out" } }
                 }
             }
         }
         nav aria-label="Sections" {
-            @for (label, address, _) in SECTIONS.iter().filter(|(.., needs_all)| !needs_all || visit.is(Role::Read)) {
+            @for (label, address, _) in SECTIONS.iter().filter(|(.., needs_all)| !needs_all || visit.sees_cluster()) {
                 a href=(address) aria-current=[(*label == page.section).then_some("page")] { (label) }
             }
         }

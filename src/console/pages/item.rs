@@ -3,9 +3,9 @@
 use maud::{Markup, html};
 
 use super::frame;
+use crate::access::Action;
 use crate::admin::usage::UsageError;
 use crate::admin::view::units::{duration, shortened, utc};
-use crate::config::Role;
 use crate::console::code::ApiRequest;
 use crate::console::command_line::CommandLine;
 use crate::console::fields::address;
@@ -81,7 +81,7 @@ pub(crate) async fn show_replicas(visit: &Visit) -> Result<Reply, Problem> {
 
 async fn replicas(visit: &Visit, table: &TableSchema, key: &Key) -> Markup {
     let ring = html! { a.button href=(item_address("ring", table, key)) { "Show on the ring" } };
-    let panel = Panel::of("Replicas", key_line("where", table, key, &[], &[])).tools(visit.is(Role::Read), ring);
+    let panel = Panel::of("Replicas", key_line("where", table, key, &[], &[])).tools(visit.sees_cluster(), ring);
     html! { div.live #live-replicas { (panel.run(visit).await) } }
 }
 
@@ -139,7 +139,7 @@ fn first_draft(table: &TableSchema, stored: &Stored<'_>) -> Item {
 }
 
 fn form(visit: &Visit, table: &TableSchema, stored: Option<&Stored<'_>>, draft: &Item) -> Markup {
-    let (name, may_write) = (table.name.as_str(), visit.is_on(Role::Write, &[visit.table()]));
+    let (name, may_write) = (table.name.as_str(), visit.may(Action::PUT_ITEM, visit.table()));
     let [save, check] = ["save", "check"].map(|action| address(action, &[("table", name)]));
     let versions = stored.map(|stored| stored.siblings.as_slice());
     let by_attribute_ms = attribute_expiry_ms(draft, &table.settings, visit.state.now_ms());

@@ -1,4 +1,4 @@
-//! The load of each node, the hot keys and partitions, and balancing.
+//! The load of each node, the access keys, the hot keys and partitions, and balancing.
 
 use maud::{Markup, html};
 
@@ -6,7 +6,6 @@ use super::moves;
 use crate::admin::answer::View as _;
 use crate::admin::view::top::{TopKeysView, TopNodesView, TopPartitionsView};
 use crate::admin::view::units::shortened;
-use crate::config::Role;
 use crate::console::fields::address;
 use crate::console::html::blocks::{Rows, blocks};
 use crate::console::html::forms::button;
@@ -23,20 +22,32 @@ const KEY_CHARS_MAX: usize = 40;
 
 pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
     let session = visit.session();
-    let (load, moves) =
-        tokio::join!(session.link.ask(&DescribeLoad { keys: LISTED, partitions: LISTED }), moves::panels(visit));
+    let (load, moves, access_keys) = tokio::join!(
+        session.link.ask(&DescribeLoad { keys: LISTED, partitions: LISTED }),
+        moves::panels(visit),
+        access_keys(visit),
+    );
     let load = load?;
     let (nodes, keys, partitions) =
         (TopNodesView::from(load.clone()), TopKeysView::from(load.clone()), TopPartitionsView::from(load));
     let by_node = html! { (bars(&nodes)) (blocks(&nodes.blocks(), Rows::default())) };
     let content = html! {
         (Panel::of("Load by node", "top nodes")
-            .tools(visit.is(Role::Admin), button("Balance", "cluster rebalance", &[])).around(&by_node))
+            .tools(visit.manages_cluster(), button("Balance", "cluster rebalance", &[])).around(&by_node))
         (moves)
+        (access_keys)
         (Panel::of("Hot keys", "top keys").around(&hot_keys(&keys)))
         (Panel::of("Hot partitions", "top partitions").around(&blocks(&partitions.blocks(), Rows::default())))
     };
     Ok(Page::live("Load", content))
+}
+
+async fn access_keys(visit: &Visit) -> Markup {
+    if visit.key.is_some() {
+        Panel::of("Access keys", "top access-keys").run(visit).await
+    } else {
+        html! {}
+    }
 }
 
 fn hot_keys(keys: &TopKeysView) -> Markup {

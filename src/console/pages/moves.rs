@@ -5,7 +5,6 @@ use maud::{Markup, html};
 use crate::admin::blocks::Cell;
 use crate::admin::failure::Failure;
 use crate::client::CallError;
-use crate::config::Role;
 use crate::console::html::blocks::{Rows, blocks};
 use crate::console::html::forms::{Dialog, button, opener, subject};
 use crate::console::html::panel::Panel;
@@ -25,7 +24,7 @@ pub(super) async fn panels(visit: &Visit) -> Markup {
 }
 
 async fn plan(visit: &Visit) -> Markup {
-    let (panel, is_admin) = (Panel::of("Plan", "cluster plan"), visit.is(Role::Admin));
+    let (panel, is_admin) = (Panel::of("Plan", "cluster plan"), visit.manages_cluster());
     let (commit, discard) = (button("Commit", "cluster commit", &[]), button("Discard", "cluster abort", &[]));
     match visit.run(&"cluster plan".into()).await {
         Ok(answer) => panel.tools(is_admin, html! { div.urgent { (commit) } (discard) }).around(&html! {
@@ -57,6 +56,6 @@ async fn tasks(visit: &Visit) -> Markup {
         }
     };
     Panel::of("Tasks", "tasks")
-        .run_with(visit, Rows { link: None, actions: visit.is(Role::Admin).then_some(&actions) })
+        .run_with(visit, Rows { link: None, actions: visit.manages_cluster().then_some(&actions) })
         .await
 }

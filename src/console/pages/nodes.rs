@@ -7,7 +7,6 @@ use crate::admin::answer::View as _;
 use crate::admin::blocks::Cell;
 use crate::admin::commands::run::nodes;
 use crate::admin::view::cluster::NodesView;
-use crate::config::Role;
 use crate::console::html::blocks::{Rows, blocks};
 use crate::console::html::forms::{Dialog, button, field, flag, opener, order, subject};
 use crate::console::html::layout::Page;
@@ -18,7 +17,7 @@ use crate::console::playground::zones::Zone;
 use crate::console::visit::{Problem, Visit};
 
 pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
-    let (session, is_admin) = (visit.session(), visit.is(Role::Admin));
+    let (session, is_admin) = (visit.session(), visit.manages_cluster());
     let (members, moves, links, metadata, security) = tokio::join!(
         nodes(&session),
         moves::panels(visit),
@@ -52,7 +51,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
 }
 
 async fn home(visit: &Visit) -> Markup {
-    let is_admin = visit.is(Role::Admin);
+    let is_admin = visit.manages_cluster();
     let tools = html! { (opener("Set the home", "home", "")) (button("Clear the home", "cluster home --none", &[])) };
     let zones = field("Zones, the best first", "argument...").required().placeholder("eu-west-1 eu-central-1");
     html! {

@@ -13,7 +13,6 @@ use crate::admin::commands::status;
 use crate::admin::view::cluster::NodesView;
 use crate::admin::view::status::StatusView;
 use crate::admin::view::top::TopNodesView;
-use crate::config::Role;
 use crate::console::advice::{Backups, Figures, Remedy, advice, remedies};
 use crate::console::html::blocks::{Rows, blocks};
 use crate::console::html::forms::{button, order};
@@ -81,7 +80,7 @@ fn health(visit: &Visit, status: &StatusView, stopped: &[&str], advice: &[(Strin
     };
     let remedy = |remedy: &Remedy| match remedy {
         Remedy::Open { label, address } => html! { a.button href=(address) { (label) } },
-        Remedy::Run { label, command } => html! { @if visit.is(Role::Admin) { (button(label, command, &[])) } },
+        Remedy::Run { label, command } => html! { @if visit.manages_cluster() { (button(label, command, &[])) } },
     };
     html! {
         section.panel.health.(tone) #health {

@@ -6,7 +6,6 @@ use maud::html;
 use crate::admin::answer::View as _;
 use crate::admin::view::hints::HintsView;
 use crate::admin::view::repair::RepairView;
-use crate::config::Role;
 use crate::console::html::blocks::{Rows, blocks};
 use crate::console::html::forms::button;
 use crate::console::html::layout::Page;
@@ -50,7 +49,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
     };
     let content = html! {
         (Panel::of("Hints", "hints").around(&hints))
-        (Panel::of("Comparisons", "repair status").tools(visit.is(Role::Admin), tools).around(&comparisons))
+        (Panel::of("Comparisons", "repair status").tools(visit.manages_cluster(), tools).around(&comparisons))
         (Panel::of("Tombstones", "tombstones").run(visit).await)
     };
     Ok(Page::live("Repair", content))

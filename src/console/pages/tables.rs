@@ -3,8 +3,8 @@
 use maud::{Markup, html};
 
 use super::{sizes, stream};
+use crate::access::{Action, Resource};
 use crate::admin::blocks::Cell;
-use crate::config::Role;
 use crate::console::command_line::CommandLine;
 use crate::console::fields::address;
 use crate::console::html::blocks::Rows;
@@ -17,7 +17,7 @@ use crate::item::{Mode, TableSchema};
 use crate::messages::triggers::DescribeTriggers;
 
 pub(crate) async fn list(visit: &Visit) -> Result<Page, Problem> {
-    let is_admin = visit.is_on(Role::Admin, &[]);
+    let is_admin = visit.is_offered(&Action::CREATE_TABLE.on(Resource::Unnamed));
     let link = |table: &str| address("table", &[("table", table)]);
     let actions = |table: &str, _: &[Cell]| {
         let items = address("items", &[("table", table)]);
@@ -61,11 +61,11 @@ fn quorum_fields(default: &str) -> Markup {
 
 pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
     let table = visit.session().table(visit.table()).await?;
-    let (name, is_admin) = (visit.table(), visit.is_on(Role::Admin, &[visit.table()]));
+    let (name, is_admin) = (visit.table(), visit.may(Action::UPDATE_TABLE, visit.table()));
     let tools = html! {
         (sizes::placeholder(name))
         a.button href=(address("items", &[("table", name)])) { "Items" }
-        @if visit.is(Role::Read) { a.button href=(address("history", &[("table", name)])) { "History" } }
+        @if visit.sees_cluster() { a.button href=(address("history", &[("table", name)])) { "History" } }
         @if is_admin {
             (opener("Change replication", "alter", name))
             @if table.mode() == Mode::Lww { (opener("Convert to leader", "convert", name)) }

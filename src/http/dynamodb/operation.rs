@@ -29,7 +29,7 @@ macro_rules! operations {
                 }
             }
 
-            pub(in crate::http) fn from_name(name: &str) -> Option<Self> {
+            pub(crate) fn from_name(name: &str) -> Option<Self> {
                 match name {
                     $(stringify!($name) => Some(Self::$name),)+
                     _ => AbsentOperation::from_name(name).map(Self::Absent),

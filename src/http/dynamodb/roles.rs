@@ -1,8 +1,7 @@
-//! The role that each operation needs.
+//! The action and the role that each operation needs.
 
-use super::signature::AccessKey;
-use super::{ApiError, Operation};
-use crate::config::{Role, Scope};
+use super::Operation;
+use crate::access::{Action, Role};
 
 impl Operation {
     /// A statement that writes needs more, which is checked once it is parsed.
@@ -54,12 +53,14 @@ impl Operation {
         }
     }
 
-    pub(super) fn check_rights(self, key: &AccessKey, role: Role, scope: &Scope<'_>) -> Result<(), ApiError> {
-        key.rights().check(role, scope).map_err(|denial| {
-            let message =
-                format!("User: {} is not authorized to perform: dynamodb:{} because {denial}", key.id(), self.name());
-            ApiError::AccessDenied { message: message.into() }
-        })
+    /// Returns the action of the same name.
+    pub(crate) fn action(self) -> Action {
+        Action::new(self.name(), self.role())
+    }
+
+    /// Whether it needs the actions of its elements, and none of its own name.
+    pub(crate) fn needs_other_actions(self) -> bool {
+        self.runs_statements() || matches!(self, Self::TransactGetItems | Self::TransactWriteItems)
     }
 
     pub(in crate::http) fn runs_statements(self) -> bool {

@@ -25,8 +25,8 @@ use super::allowance::Allowance;
 use super::failure::KvError;
 use super::long_poll::Waiters;
 use super::operations::{KvReply, KvRequest};
+use super::permit::Permit;
 use super::precondition::Precondition;
-use crate::config::{Role, Scope};
 use crate::dynamo::versions::context::{Context, ContextError};
 use crate::http::body::{self, BODY_DEADLINE, Body, Unread};
 use crate::http::dynamodb::Api as _;
@@ -34,10 +34,10 @@ use crate::http::dynamodb::signature::AccessKey;
 use crate::http::entrance::Entrance;
 use crate::http::origins::{Origins, grant_preflight};
 use crate::http::pages::Pages;
+use crate::http::store::Store;
 use crate::http::surface::{self, Surface};
 use crate::http::tracked::{Arrival, Ending, Tracked};
 use crate::http::{Closed, Door, assumptions, held_reply, request_scope};
-use crate::memory::Tenant;
 use crate::messages::TraceId;
 use crate::metrics::KvMetrics;
 
@@ -110,9 +110,15 @@ impl KvEndpoint {
         surface::register(self, web::service(["/kv", "/kv/{path:.*}"]), config);
     }
 
-    async fn run(&self, request: &HttpRequest, body: Body, table: &str, trace: TraceId) -> Result<KvReply, KvError> {
+    async fn run(
+        &self,
+        request: &HttpRequest,
+        body: Body,
+        tracked: &mut Tracked<'_>,
+        trace: TraceId,
+    ) -> Result<KvReply, KvError> {
         assumptions::noting(async {
-            let outcome = self.run_unchecked(request, body, table, trace).await;
+            let outcome = self.run_unchecked(request, body, tracked, trace).await;
             if outcome.as_ref().is_err_and(KvError::may_follow_from_table) {
                 Box::pin(self.door.enter()?.check_refusal()).await?;
             }
@@ -125,16 +131,26 @@ impl KvEndpoint {
         &self,
         request: &HttpRequest,
         body: Body,
-        table: &str,
+        tracked: &mut Tracked<'_>,
         trace: TraceId,
     ) -> Result<KvReply, KvError> {
         if let Some(limit) = body.throttled {
             return Err(KvError::Overloaded(limit));
         }
-        let allowance = Allowance::new(&self.entrance.memory, self.admit(request, &body.bytes, table)?);
+        let keys = self.entrance.keys();
+        let key = self.identify(request, &body.bytes, &keys)?;
+        if let Some(key) = key {
+            tracked.charge_to(key.id()).map_err(KvError::Overloaded)?;
+        }
+        let table = tracked.table.as_str();
+        let permit = Permit::obtain(&self.entrance.access, key, request, table, || self.has_sort_key(table))?;
+        let tenant = self.entrance.tenant(key.map_or("", AccessKey::id), table);
+        request_scope::note_tenant(tenant);
+        let allowance = Allowance::new(&self.entrance.memory, tenant);
         let store = self.door.enter()?;
         let asked = KvRequest {
             store,
+            permit: &permit,
             allowance: &allowance,
             closing: &self.door.closing,
             waiters: &self.waiters,
@@ -170,25 +186,24 @@ impl KvEndpoint {
         }
     }
 
-    fn admit(&self, request: &HttpRequest, body: &Bytes, table: &str) -> Result<Tenant, KvError> {
-        let keys = self.entrance.keys();
+    fn identify<'a>(
+        &self,
+        request: &HttpRequest,
+        body: &Bytes,
+        keys: &'a [AccessKey],
+    ) -> Result<Option<&'a AccessKey>, KvError> {
         if keys.is_empty() {
             self.pages.check(request).map_err(KvError::ForeignPage)?;
-            return Ok(Tenant::of("", table));
+            return Ok(None);
         }
         let now = self.clock.map_or_else(|| self.door.time(), |clock| clock());
-        let (key, _) = self.entrance.identify(request, body, &keys, now).map_err(KvError::Signature)?;
-        self.authorize(key, request)?;
-        Ok(Tenant::of(key.id(), table))
+        let (key, _) = self.entrance.identify(request, body, keys, now).map_err(KvError::Signature)?;
+        Ok(Some(key))
     }
 
-    fn authorize(&self, key: &AccessKey, request: &HttpRequest) -> Result<(), KvError> {
-        let role = if request.method().is_safe() { Role::Read } else { Role::Write };
-        let table = address::table_in(request.uri().path())?;
-        key.rights().check(role, &Scope::Tables(vec![&table])).map_err(|denial| {
-            self.entrance.security.denied_requests.inc();
-            KvError::AccessDenied(denial)
-        })
+    fn has_sort_key(&self, table: &str) -> bool {
+        let view = self.door.store().map(Store::view);
+        view.is_some_and(|view| view.table(table).is_some_and(|table| table.sort_key.is_some()))
     }
 
     fn preflight(&self, request: &HttpRequest) -> HttpResponse {
@@ -252,7 +267,7 @@ impl KvEndpoint {
             }
             Ok(body) => {
                 tracked.note_body(&body);
-                (self.run(request, body, &tracked.table, trace).await, None)
+                (self.run(request, body, &mut tracked, trace).await, None)
             }
             Err(error) => (Err(error.into()), Some(payload)),
         };
@@ -262,6 +277,7 @@ impl KvEndpoint {
             Err(absent @ KvError::NoSuchItem { .. }) => (HttpReply::error(&absent, is_write), None),
             Err(error) => (HttpReply::error(&error, is_write), Some(error)),
         };
+        tracked.is_over_rate = matches!(error, Some(KvError::OverRate(_)));
         self.waiters.metrics.answered(operation, answer.status);
         let ending = Ending {
             status: answer.status,

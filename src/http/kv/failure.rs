@@ -11,7 +11,7 @@
 
 use serde_json::{Map, Value, json};
 
-use crate::config::Denial;
+use crate::access::Denial;
 use crate::dynamo::versions::context::{Context, ContextError};
 use crate::http::TLS_REQUIRED;
 use crate::http::body::BodyError;
@@ -44,7 +44,9 @@ pub(super) enum KvError {
     /// The signature is missing or wrong.
     Signature(ApiError),
     /// The access key may not make this request.
-    AccessDenied(Denial),
+    AccessDenied(Box<Denial>),
+    /// The access key has sent more than its rate allows.
+    OverRate(Overloaded),
     /// The request came over plain HTTP.
     TlsRequired,
     /// The request comes, or may come, from a web page that is not allowed (`http.cors_origins`,
@@ -168,7 +170,7 @@ impl KvError {
             Self::PreconditionFailed => (412, "precondition_failed"),
             Self::Body(BodyError::TooLarge) => (413, "body_too_large"),
             Self::ItemTooLarge { .. } => (413, "item_too_large"),
-            Self::Overloaded(_) => (429, "overloaded"),
+            Self::Overloaded(_) | Self::OverRate(_) => (429, "overloaded"),
             Self::Damaged => (500, "damaged_item"),
             Self::TableRestoring { .. } => (503, "table_restoring"),
             Self::NotServing => (503, "not_serving"),
@@ -212,7 +214,7 @@ impl KvError {
             Self::InvalidParameter { name, reason } => format!("{name}: {reason}"),
             Self::InvalidCursor => "the cursor is not valid for this range: start again without a cursor".to_owned(),
             Self::Signature(error) => error.message().map(Into::into).unwrap_or_default(),
-            Self::AccessDenied(denial) => format!("the access key is not authorized, because {denial}"),
+            Self::AccessDenied(denial) => denial.to_string(),
             Self::TlsRequired => TLS_REQUIRED.to_owned(),
             Self::ForeignPage(page) => page.message().to_owned(),
             Self::NoSuchResource => {
@@ -225,7 +227,7 @@ impl KvError {
             }
             Self::MethodNotAllowed => "the methods are GET, HEAD, PUT and DELETE".to_owned(),
             Self::Body(error) => body_message(*error).to_owned(),
-            Self::Overloaded(overloaded) => overloaded.to_string(),
+            Self::Overloaded(overloaded) | Self::OverRate(overloaded) => overloaded.to_string(),
             Self::NotServing => "the node is not ready yet, or is stopping: see /health".to_owned(),
             Self::Damaged => "the stored item is damaged on all replicas that answered".to_owned(),
         }
@@ -248,7 +250,7 @@ impl KvError {
                     error.insert("failures".to_owned(), failures.iter().map(failed).collect());
                 }
             }
-            Self::Overloaded(Overloaded { limit, max }) => {
+            Self::Overloaded(Overloaded { limit, max }) | Self::OverRate(Overloaded { limit, max }) => {
                 error.insert("limit".to_owned(), limit.as_str().into());
                 error.insert("max".to_owned(), (*max).into());
             }

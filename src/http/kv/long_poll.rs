@@ -5,11 +5,14 @@
 //! pauses double from 50 ms to one second. So a change to a busy key is seen quickly, and an idle
 //! key costs one read per second for each waiter.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
 use super::failure::KvError;
+use crate::dynamo::fair_share::is_within_share;
+use crate::memory::Tenant;
 use crate::messages::Overloaded;
 use crate::metrics::KvMetrics;
 
@@ -37,43 +40,58 @@ impl Iterator for Pauses {
     }
 }
 
-/// Counts and limits the long polls of one worker.
+/// Counts and limits the long polls of one worker. Each of several access keys gets a share.
 pub(super) struct Waiters {
     waiting: Cell<usize>,
+    by_key: RefCell<BTreeMap<u64, usize>>,
     max: usize,
     pub(super) metrics: KvMetrics,
 }
 
 /// The slot of one long poll. It is released on drop, when the poll ends or the client disconnects.
-pub(super) struct Waiter(Rc<Waiters>);
+pub(super) struct Waiter {
+    all: Rc<Waiters>,
+    key: Option<u64>,
+}
 
 impl Waiters {
     pub(super) fn new(max: usize, metrics: KvMetrics) -> Rc<Self> {
-        Rc::new(Self { waiting: Cell::new(0), max, metrics })
+        Rc::new(Self { waiting: Cell::new(0), by_key: RefCell::default(), max, metrics })
     }
 
-    /// Takes a slot, or fails with [`KvError::Overloaded`] if none is free.
-    pub(super) fn enter(self: &Rc<Self>) -> Result<Waiter, KvError> {
-        if self.waiting.get() >= self.max {
-            let limit = "limits.long_polls".to_owned();
-            return Err(KvError::Overloaded(Overloaded { limit, max: self.max as u64 }));
+    /// Takes a slot, or fails with [`KvError::Overloaded`] if none is free for this tenant.
+    pub(super) fn enter(self: &Rc<Self>, tenant: Tenant) -> Result<Waiter, KvError> {
+        let key = tenant.key();
+        let mut by_key = self.by_key.borrow_mut();
+        let held = key.and_then(|key| by_key.get(&key)).copied().unwrap_or(0);
+        let free = self.max - self.waiting.get();
+        if !is_within_share(held, 1, free) {
+            let limit = if free == 0 { "limits.long_polls" } else { "this access key's share of limits.long_polls" };
+            return Err(KvError::Overloaded(Overloaded { limit: limit.to_owned(), max: self.max as u64 }));
         }
+        by_key.extend(key.map(|key| (key, held + 1)));
         self.waiting.set(self.waiting.get() + 1);
         self.metrics.waiters.inc();
-        Ok(Waiter(Rc::clone(self)))
+        Ok(Waiter { all: Rc::clone(self), key })
     }
 }
 
 impl Drop for Waiter {
     fn drop(&mut self) {
-        self.0.waiting.set(self.0.waiting.get().saturating_sub(1));
-        self.0.metrics.waiters.dec();
+        let mut by_key = self.all.by_key.borrow_mut();
+        if let Some(key) = self.key
+            && let Some(held @ 2..) = by_key.remove(&key)
+        {
+            by_key.insert(key, held - 1);
+        }
+        self.all.waiting.set(self.all.waiting.get() - 1);
+        self.all.metrics.waiters.dec();
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Pauses, Waiters};
+    use super::{Pauses, Tenant, Waiters};
     use crate::metrics::Metrics;
 
     #[test]
@@ -85,12 +103,23 @@ mod tests {
     #[test]
     fn long_polls_are_limited_and_a_dropped_one_frees_its_slot() {
         let waiters = Waiters::new(2, Metrics::new().kv.clone());
-        let (first, _second) = (waiters.enter().unwrap(), waiters.enter().unwrap());
-        let refused = waiters.enter().map(|_| ()).unwrap_err();
+        let (first, _second) = (waiters.enter(Tenant::default()).unwrap(), waiters.enter(Tenant::default()).unwrap());
+        let refused = waiters.enter(Tenant::default()).map(|_| ()).unwrap_err();
         assert_eq!((refused.status(), refused.message().contains("limits.long_polls = 2")), (429, true));
         assert_eq!(waiters.metrics.waiters.get(), 2);
         drop(first);
         assert_eq!(waiters.metrics.waiters.get(), 1);
-        assert!(waiters.enter().is_ok());
+        assert!(waiters.enter(Tenant::default()).is_ok());
+    }
+
+    #[test]
+    fn one_of_several_keys_leaves_slots_for_the_others() {
+        let waiters = Waiters::new(100, Metrics::new().kv.clone());
+        let poll = |key: &str, keys| waiters.enter(Tenant::of_key(key, keys, "orders")).ok();
+        assert_eq!(Vec::from_iter(std::iter::from_fn(|| poll("only", 1))).len(), 100);
+        let flood = Vec::from_iter(std::iter::from_fn(|| poll("busy", 2)));
+        assert_eq!((flood.len(), poll("quiet", 2).is_some()), (75, true));
+        drop(flood);
+        assert!(waiters.by_key.borrow().is_empty());
     }
 }

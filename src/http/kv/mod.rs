@@ -29,6 +29,7 @@ mod fake_store;
 mod long_poll;
 mod operations;
 mod parameters;
+mod permit;
 mod precondition;
 mod range;
 mod search;

@@ -25,11 +25,14 @@ use super::long_poll::{Pauses, Waiters};
 use super::parameters::{
     DeleteParameters, PutParameters, RangeParameters, ReadParameters, SearchParameters, SharedParameters,
 };
+use super::permit::Permit;
 use super::precondition::{Precondition, entity_tag};
 use super::range::Range;
 use super::{cursor, failure, search};
+use crate::access;
 use crate::dynamo::versions::context::Context;
 use crate::http::large_reads::LargeRead;
+use crate::http::request_scope;
 use crate::http::store::Store;
 use crate::item::{Action, Conflict, Item, Key, KeyError, KeyValue, Mode, Modification, Step, TableSchema};
 use crate::memory::{ITEM_RESERVE, PAGE_RESERVE};
@@ -50,6 +53,7 @@ pub(super) enum KvReply {
 /// A request that has been admitted.
 pub(super) struct KvRequest<'a> {
     pub(super) store: &'a Store,
+    pub(super) permit: &'a Permit<'a>,
     pub(super) allowance: &'a Allowance<'a>,
     pub(super) waiters: &'a Rc<Waiters>,
     /// Set when the server is shutting down, which ends long polls.
@@ -195,7 +199,7 @@ impl KvRequest<'_> {
         form: Form,
         conflict: Conflict,
     ) -> Result<KvReply, KvError> {
-        let _waiter = self.waiters.enter()?;
+        let _waiter = self.waiters.enter(request_scope::tenant())?;
         let deadline = Instant::now() + wait;
         let mut pauses = Pauses::begin();
         let mut last: Result<GetReply, KvError> = Ok(self.look(get).await?);
@@ -224,6 +228,7 @@ impl KvRequest<'_> {
 
     async fn look(&self, get: &Get) -> Result<GetReply, KvError> {
         self.allowance.reserve(ITEM_RESERVE).await?;
+        self.permit.confirm(access::Action::GET_ITEM)?;
         let answer = self.store.get.ask(get.clone());
         Ok(answer.await.map_err(|_| KvError::NotServing)??)
     }
@@ -234,6 +239,7 @@ impl KvRequest<'_> {
         partition: KeyValue,
         asked: &RangeParameters,
     ) -> Result<KvReply, KvError> {
+        self.permit.confirm(access::Action::QUERY)?;
         let range = Range::of(table, partition, asked)?;
         let query = Query {
             trace: self.trace,

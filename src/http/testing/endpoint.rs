@@ -10,11 +10,12 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use super::Testing;
-use crate::config::{Role, Scope};
+use crate::access::{Action, Resource};
+use crate::actors::access::{Attempt, Details};
 use crate::http::Door;
 use crate::http::body::{self, BODY_DEADLINE};
 use crate::http::dynamodb::ApiError;
-use crate::http::entrance::Entrance;
+use crate::http::entrance::{Entrance, client_address};
 use crate::http::pages::Pages;
 use crate::http::surface::{self, Surface};
 
@@ -98,8 +99,15 @@ impl TestingEndpoint {
         }
         let identified = self.entrance.identify(request, body, &keys, self.door.time());
         let (key, _) = identified.map_err(|error| error.to_string())?;
-        let allowed = key.rights().check(Role::Admin, &Scope::AllTables);
-        allowed.map_err(|denial| format!("{} is not authorized because {denial}", key.id()))
+        let access = &self.entrance.access;
+        access.account(key.id()).count_request(body.len());
+        let details = || {
+            let action = format!("{} {}", request.method(), request.path());
+            Details { action, address: client_address(request), ..Details::default() }
+        };
+        let needs = [Action::MANAGE_CLUSTER.on(Resource::Cluster)];
+        let attempt = Attempt { key: Some(key.holder()), needs: &needs, items: 0, details: &details };
+        access.authorize(attempt).map(drop).map_err(|refusal| refusal.to_string())
     }
 }
 

@@ -1,6 +1,7 @@
 //! Tests the simulator. A script provokes each planted defect. The checkers of the random runs
 //! must report it, and must pass the same script without the defect.
 
+mod access_keys;
 mod actors;
 mod backups;
 mod behind;

@@ -16,6 +16,7 @@ use source::{Source, listed_modules, read_all, word};
 const LAYERS: &[(&str, u8)] = &[
     ("dynamo", 0),
     ("item", 0),
+    ("access", 0),
     ("consensus", 0),
     ("metadata", 0),
     ("chart", 0),
@@ -47,7 +48,7 @@ const CORE: &[&str] =
     &["message_pack", "actors", "memory", "messages", "wire", "dynamo", "item", "consensus", "metadata", "sim"];
 
 /// Modules that are nothing but values.
-const PURE: &[&str] = &["message_pack", "dynamo", "item", "consensus", "metadata"];
+const PURE: &[&str] = &["access", "message_pack", "dynamo", "item", "consensus", "metadata"];
 
 /// The only file that names all actors.
 const ASSEMBLY: &str = "src/actors/assembly/";

@@ -54,6 +54,8 @@ pub fn backup_operations(records: &mut Records) {
         problems: vec!["a pack is missing".to_owned()],
         title: "Every_night".to_owned(),
         left_out: Vec::new(),
+        table_bytes: Vec::new(),
+        used_keys: Vec::new(),
     };
     let progress = BackupProgress { items: 12, percent: Some(99), ended: Some(Ok(summary.clone())), failure: None };
     records.operation(&DescribeBackupTask { number }, &Some(progress), &[AdminError::Stopping]);

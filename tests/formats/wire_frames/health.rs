@@ -19,7 +19,7 @@ const RECOVERY_CODES: [WarningCode; 4] =
 const TRIGGER_CODES: [WarningCode; 3] = [WarningCode::TriggerFile, WarningCode::TriggerStuck, WarningCode::TriggerGap];
 const SICKNESS_CODES: [WarningCode; 2] = [WarningCode::NodeSick, WarningCode::LinkSick];
 const ZONE_CODES: [WarningCode; 3] = [WarningCode::ZoneRisk, WarningCode::ZoneChanged, WarningCode::ZoneMissing];
-const FILE_CODES: [WarningCode; 1] = [WarningCode::FilesDiffer];
+const FILE_CODES: [WarningCode; 2] = [WarningCode::FilesDiffer, WarningCode::KeyWithoutRole];
 
 pub fn operations(records: &mut Records) {
     let mut replies = MemoryUse::default();

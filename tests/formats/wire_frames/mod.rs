@@ -5,6 +5,7 @@
 //! other. When the change is wanted, raise `PROTOCOL_VERSION`. `SLIPRING_BLESS=1` records what has
 //! no record yet; `SLIPRING_BLESS=overwrite` replaces records.
 
+mod access;
 mod backups;
 mod batched_reads;
 mod console;
@@ -142,6 +143,10 @@ const NUMBERS: &[(&str, u16)] = &[
     ("DescribeSurvival", 180),
     ("DescribePlannedSurvival", 181),
     ("ExchangeBulletins", 185),
+    ("DescribeAccessKeys", 190),
+    ("ExplainAccess", 191),
+    ("AnnounceTruncate", 192),
+    ("ListUsedKeys", 193),
 ];
 
 const FRAME_MAX_BYTES: usize = 1 << 20;
@@ -299,6 +304,7 @@ fn record_operations() -> Records {
     leaders::metadata_changes(&mut records);
     statements::operations(&mut records);
     health::operations(&mut records);
+    access::operations(&mut records);
     console::operations(&mut records);
     streams::feeds(&mut records);
     streams::reads(&mut records);

@@ -4,6 +4,7 @@ pub mod archives;
 mod at_once;
 pub mod buckets;
 mod create_and_restore;
+mod encrypted;
 mod folders;
 mod restores;
 mod under_faults;

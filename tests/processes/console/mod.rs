@@ -3,7 +3,7 @@
 mod browser;
 mod commands;
 mod guards;
-mod roles;
+pub mod roles;
 mod simulator;
 
 use crate::support::cluster::Node;

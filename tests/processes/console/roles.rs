@@ -10,12 +10,12 @@ use crate::support::cluster::{Node, ask};
 use crate::support::http_client::Answer;
 
 /// Returns the header with the cookie of a key.
-fn sign_in(node: &Node, key: &str) -> String {
+pub fn sign_in(node: &Node, key: &str) -> String {
     let answer = visit(node, ("POST", "sign-in"), "", &[("id", key), ("secret", SECRET)]);
     format!("Cookie: {}\r\n", answer.headers["set-cookie"].split(';').next().expect("a cookie"))
 }
 
-fn is_denied(answer: &Answer) -> bool {
+pub fn is_denied(answer: &Answer) -> bool {
     answer.status == 403 && answer.body.contains("AccessDeniedException")
 }
 
@@ -111,6 +111,7 @@ fn arguments(command: &str) -> &'static str {
         "cluster replace" => "any --with no-port",
         "cluster weight" => "any 2",
         "top" => "keys",
+        "access" => "read ListTables",
         _ => "",
     }
 }

@@ -230,7 +230,7 @@ fn a_quiet_cluster_says_so_and_mistakes_are_answered() {
 
     let mistakes: [(&[&str], &str); 6] = [
         (&["top"], "<WHAT>"),
-        (&["top", "kyes"], "[possible values: keys, partitions, nodes]"),
+        (&["top", "kyes"], "[possible values: keys, partitions, nodes, access-keys]"),
         (&["top", "keys", "--limit", "0"], "0 is not in 1..=256"),
         (&["top", "partitions", "--limit", "257"], "257 is not in 1..=256"),
         (&["top", "nodes", "--limit", "few"], "invalid value 'few'"),

@@ -6,14 +6,13 @@ use std::time::{Duration, SystemTime};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, date_time_ymd};
 use serde_json::json;
 
+use crate::console::roles::sign_in;
+use crate::console::visit;
 use crate::security::authority::Authority;
-use crate::security::roles::{self, SECRET, call};
+use crate::security::roles::{self, SECRET, call, key_file, write_beside};
 use crate::security::write_private;
-use crate::support::cluster::{Cluster, Node, admin, ask};
-
-fn write(node: &Node, name: &str, text: &str) -> String {
-    write_private(node.log.parent().expect("the cluster's folder"), name, text)
-}
+use crate::support::cluster::{Cluster, admin, ask};
+use crate::support::http_client::Connection;
 
 #[test]
 fn a_key_is_revoked_without_a_restart_and_a_broken_file_changes_nothing() {
@@ -21,24 +20,79 @@ fn a_key_is_revoked_without_a_restart_and_a_broken_file_changes_nothing() {
     let node = &cluster.nodes[0];
     let works = |key| call(node, key, "ListTables", &json!({})).status == 200;
     assert!(works("read") && !works("new"));
-    write(node, "keys", &format!("\u{feff}new {SECRET}\r\n"));
+    write_beside(node, "keys", &format!("\u{feff}new {SECRET}\r\n"));
     node.wait_until("has the new keys", || works("new") && !works("read"));
-    write(node, "keys", "");
+    write_beside(node, "keys", "");
     node.wait_until("warns", || ask(node, &["status"])["problems"].to_string().contains("key_file"));
     assert!(works("new") && !works("read"));
+}
+
+#[test]
+fn status_names_the_member_whose_key_differs_and_the_one_without_a_key_file() {
+    let mut cluster = Cluster::prepare(3, &[("ring.partitions", "8")]);
+    let keys = key_file(&[("ops", "admin"), ("shop", "write")]);
+    for (at, node) in cluster.nodes.iter_mut().enumerate() {
+        let file = write_beside(node, &format!("keys{at}"), &keys);
+        node.set("http.access_keys_file", &file);
+    }
+    cluster.start_all();
+    let problems = |cluster: &Cluster| ask(&cluster.nodes[0], &["status"])["problems"].to_string();
+    let expect = |cluster: &Cluster, words: &str| {
+        cluster.nodes[0].wait_until(words, || problems(cluster).contains(words));
+    };
+    write_beside(&cluster.nodes[2], "keys2", &format!("ops {SECRET} admin\nshop another-{SECRET} write\n"));
+    expect(&cluster, "the access key `shop` is different on n2");
+    assert!(!problems(&cluster).contains(SECRET));
+    write_beside(&cluster.nodes[2], "keys2", &format!("# reordered\nshop {SECRET} write\nops {SECRET} admin\n"));
+    cluster.nodes[0].wait_until("ends the warning", || !problems(&cluster).contains("files_differ"));
+    cluster.nodes[1].unset("http.access_keys_file");
+    cluster.nodes[1].restart();
+    expect(&cluster, "the access keys `ops`, `shop` are missing on n1");
+}
+
+#[test]
+fn the_rest_of_a_wrapped_line_gets_a_warning() {
+    let cluster = roles::started_with(&key_file(&[("ops", "")]), &[], &[]);
+    let node = &cluster.nodes[0];
+    let problems = || ask(node, &["status"])["problems"].to_string();
+    assert!(!problems().contains("key_without_role"));
+    write_beside(node, "keys", &format!("shop {SECRET} write billing-plans\nbilling-refunds billing-customers\n"));
+    node.wait_until("warns", || problems().contains("the access key `billing-refunds` has no role"));
+}
+
+#[test]
+fn a_long_poll_and_an_export_end_with_their_key() {
+    let cluster = roles::started_with(&key_file(&[("ops", "admin"), ("shop", "read")]), &[], &[]);
+    let node = &cluster.nodes[0];
+    let mut poll = Connection::open(&node.http).unwrap();
+    poll.send(&roles::signed_request("shop", ("GET", "/kv/mine/a?wait_ms=20000"), "", "", "")).unwrap();
+    // An export waits once it has filled the buffers of its download.
+    for id in 0..16 {
+        let item = json!({"id": {"S": id.to_string()}, "text": {"S": "x".repeat(390_000)}});
+        assert_eq!(call(node, "ops", "PutItem", &json!({"TableName": "other", "Item": item})).status, 200);
+    }
+    let form = [("command", "export"), ("argument", "other")];
+    assert!(visit(node, ("POST", "export?table=other"), &sign_in(node, "shop"), &form).body.contains("download?"));
+    node.wait_until("polls", || node.metric_sum("slipring_kv_waiters") == 1.0);
+
+    write_beside(node, "keys", &format!("ops {SECRET} admin\nshop another-{SECRET} read\n"));
+    let answer = poll.read().unwrap();
+    assert!(answer.status == 403 && answer.body.contains("its secret has changed"), "{answer:?}");
+    roles::audit_record(node, &json!({"action": "export", "key": "shop", "message": "a request was denied"}));
+    roles::audit_record(node, &json!({"changed": "shop", "message": "the access keys have changed"}));
 }
 
 #[test]
 fn both_secrets_work_during_a_rotation_and_only_the_new_one_afterwards() {
     let mut cluster = Cluster::prepare(1, &[]);
     let [old, new] = ["the-old-cluster-secret", "the-new-cluster-secret"];
-    let file = write(&cluster.nodes[0], "secret", old);
+    let file = write_beside(&cluster.nodes[0], "secret", old);
     cluster.nodes[0].set("cluster.secret_file", &file);
     cluster.start_all();
     let node = &cluster.nodes[0];
-    let works = |secret| admin(node, &["--secret-file", &write(node, "own", secret), "nodes"]).status.success();
+    let works = |secret| admin(node, &["--secret-file", &write_beside(node, "own", secret), "nodes"]).status.success();
     assert!(works(old) && !works(new));
-    let next = write(node, "secret.next", new);
+    let next = write_beside(node, "secret.next", new);
     node.wait_until("accepts both secrets", || works(new));
     assert!(works(old) && !works("yet-another-cluster-secret"));
     std::fs::rename(next, &file).unwrap();

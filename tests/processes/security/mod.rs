@@ -1,8 +1,11 @@
-//! Roles, keys, TLS and foreign web pages on real nodes.
+//! Roles, policies, shares, keys, TLS and foreign web pages on real nodes.
 
+mod audit;
 pub mod authority;
 mod keys;
+mod policies;
 pub mod roles;
+mod shares;
 mod tls;
 mod web_pages;
 mod wiretap;

@@ -27,6 +27,44 @@ pub fn with_keys(count: usize) -> Cluster {
     cluster
 }
 
+/// Writes a file beside a node's log, which only its owner can read. Returns its path.
+pub fn write_beside(node: &Node, name: &str, text: &str) -> String {
+    write_private(node.log.parent().expect("the cluster's folder"), name, text)
+}
+
+/// Returns a key file. Each entry has an id, and the words after the secret.
+pub fn key_file(keys: &[(&str, &str)]) -> String {
+    keys.iter().map(|(id, rights)| format!("{id} {SECRET} {rights}\n")).collect()
+}
+
+/// Starts one node with these keys and settings, and with the tables `mine` and `other`. `files`
+/// lie beside the key file.
+pub fn started_with(keys: &str, files: &[(String, String)], settings: &[(&str, &str)]) -> Cluster {
+    let mut cluster = Cluster::prepare(1, &[&[("ring.partitions", "8"), ("log.format", "json")], settings].concat());
+    for (name, text) in files {
+        write_beside(&cluster.nodes[0], name, text);
+    }
+    let file = write_beside(&cluster.nodes[0], "keys", keys);
+    cluster.nodes[0].set("http.access_keys_file", &file);
+    cluster.start_all();
+    for table in ["mine", "other"] {
+        ask(&cluster.nodes[0], &["create", table, "--key", "id", "--mode", "leader"]);
+    }
+    cluster
+}
+
+/// Waits for a record of the audit log that has these fields, and returns it. The log must be JSON.
+pub fn audit_record(node: &Node, fields: &Value) -> Value {
+    let find = || {
+        let lines: Vec<Value> = node.log_text().lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
+        let audited = lines.into_iter().filter(|line| line["target"] == "slipring::audit");
+        let mut records = audited.map(|line| line.get("fields").cloned().unwrap_or(line));
+        records.find(|record| fields.as_object().expect("fields").iter().all(|(name, value)| record[name] == *value))
+    };
+    node.wait_until(&format!("logs {fields}"), || find().is_some());
+    find().expect("it is logged")
+}
+
 /// Starts one such node, with the tables `mine` and `other`.
 pub fn started() -> Cluster {
     let mut cluster = with_keys(1);
@@ -38,33 +76,45 @@ pub fn started() -> Cluster {
 }
 
 /// Sends a request with a signature of version 4.
-pub fn signed(address: &str, key: &str, (method, path): (&str, &str), operation: &str, body: &str) -> Answer {
+pub fn signed(address: &str, key: &str, what: (&str, &str), operation: &str, body: &str) -> Answer {
+    let request = signed_request(key, what, operation, "connection:close\n", body);
+    Connection::open(address).expect("a connection").finish_with(request.as_bytes()).expect("an answer")
+}
+
+/// The parameters of a query must be sorted. Each line of `unsigned` ends with a line feed.
+pub fn signed_request(
+    key: &str,
+    (method, target): (&str, &str),
+    operation: &str,
+    unsigned: &str,
+    body: &str,
+) -> String {
+    let (path, query) = target.split_once('?').unwrap_or((target, ""));
     let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).expect("a date").as_secs() * 1000;
     let date = slipring::calendar::utc(now_ms).replace(['-', ':'], "").replace(".000", "");
     let (scope, names) = (format!("{}/here/dynamodb/aws4_request", &date[..8]), "host;x-amz-date;x-amz-target");
     let headers =
         format!("host:localhost\nx-amz-date:{date}\nx-amz-target:{}\n", crate::support::dynamodb::target(operation));
     let hash = |text: &str| hex::encode(Sha256::digest(text));
-    let canonical = format!("{method}\n{path}\n\n{headers}\n{names}\n{}", hash(body));
+    let canonical = format!("{method}\n{path}\n{query}\n{headers}\n{names}\n{}", hash(body));
     let text = format!("AWS4-HMAC-SHA256\n{date}\n{scope}\n{}", hash(&canonical));
     let sign = |key: Vec<u8>, part: &str| {
         Hmac::<Sha256>::new_from_slice(&key).expect("a key").chain_update(part).finalize().into_bytes().to_vec()
     };
     let signature = hex::encode(scope.split('/').chain([&*text]).fold(format!("AWS4{SECRET}").into_bytes(), sign));
     let head = format!(
-        "{method} {path} HTTP/1.1\n{headers}content-type:application/json\ncontent-length:{}\nconnection:close\n\
+        "{method} {target} HTTP/1.1\n{headers}content-type:application/json\ncontent-length:{}\n{unsigned}\
          authorization:AWS4-HMAC-SHA256 Credential={key}/{scope}, SignedHeaders={names}, Signature={signature}\n\n",
         body.len()
     );
-    let connection = Connection::open(address).expect("a connection");
-    connection.finish_with((head.replace('\n', "\r\n") + body).as_bytes()).expect("an answer")
+    head.replace('\n', "\r\n") + body
 }
 
 pub fn call(node: &Node, key: &str, operation: &str, parameters: &Value) -> Answer {
     signed(&node.http, key, ("POST", "/"), operation, &parameters.to_string())
 }
 
-fn is_denied(answer: &Answer) -> bool {
+pub fn is_denied(answer: &Answer) -> bool {
     answer.status == 400 && answer.body.contains("#AccessDeniedException")
 }
 
@@ -80,7 +130,7 @@ pub fn manual_allows(role: &str, operation: &str) -> bool {
     ROLES[needed..].contains(&role)
 }
 
-fn arn(table: &str) -> String {
+pub fn arn(table: &str) -> String {
     format!("arn:aws:dynamodb:here:000000000000:table/{table}")
 }
 
@@ -120,7 +170,7 @@ pub fn parameters(operation: Operation, table: &str) -> Value {
 }
 
 /// Returns parameters for each of PartiQL's operations. `ExecuteStatement` runs the last statement.
-fn statements(texts: &[&str]) -> Value {
+pub fn statements(texts: &[&str]) -> Value {
     let all: Vec<Value> = texts.iter().map(|text| json!({"Statement": text})).collect();
     json!({"Statement": texts.last(), "Statements": all, "TransactStatements": all})
 }

@@ -2,8 +2,8 @@
 
 use maud::{Markup, html};
 
+use crate::access::Action;
 use crate::admin::command::QueryArguments;
-use crate::config::Role;
 use crate::console::command_line::CommandLine;
 use crate::console::fields::address;
 use crate::console::html::forms::{Dialog, field, hidden, select, subject};
@@ -13,11 +13,11 @@ use crate::console::visit::Visit;
 use crate::item::TableSchema;
 
 pub(super) fn all(visit: &Visit, table: &TableSchema) -> Markup {
-    let has_role = |role| visit.is_on(role, &[table.name.as_str()]);
+    let may = |action| visit.may(action, table.name.as_str());
     html! {
         (export(table, Dialog::new("export", "Export the whole table", "export"), &[]))
-        @if has_role(Role::Write) { (import(table)) (delete_selected(table)) }
-        @if has_role(Role::Admin) { (truncate(table)) }
+        @if may(Action::PUT_ITEM) { (import(table)) (delete_selected(table)) }
+        @if may(Action::UPDATE_TABLE) { (truncate(table)) }
     }
 }
 

@@ -10,10 +10,10 @@ use maud::{Markup, html};
 
 use self::grid::Columns;
 use self::statement::{allowed_statement, confirmation, is_statement, sql_line};
+use crate::access::Action;
 use crate::admin::command::{Command, QueryArguments};
 use crate::admin::doubts;
 use crate::admin::statement_text::{SqlArguments, StatementText};
-use crate::config::Role;
 use crate::console::code::ApiRequest;
 use crate::console::command_line::CommandLine;
 use crate::console::fields::address;
@@ -94,6 +94,7 @@ async fn find(visit: &Visit, query: &ItemQuery<'_>, statement: Option<StatementT
         Some(write) => Shown::Write(write),
         None => {
             let arguments = query.arguments()?;
+            let _ = visit.authorize(&"query", &[Action::SCAN.on_table(query.table.name.as_str())])?;
             Shown::Matches(browse(&session, query.table, &arguments, after).await?, arguments)
         }
     })
@@ -103,12 +104,12 @@ fn table_tools(visit: &Visit, table: &TableSchema) -> Markup {
     let name = table.name.as_str();
     html! {
         (super::sizes::placeholder(name))
-        @if visit.is_on(Role::Write, &[name]) {
+        @if visit.may(Action::PUT_ITEM, name) {
             a.button href=(address("item", &[("table", name)])) { "New item" }
             (opener("Import", "import", ""))
         }
         (opener("Export", "export", ""))
-        @if visit.is_on(Role::Admin, &[name]) { (opener("Empty", "empty", name)) }
+        @if visit.may(Action::UPDATE_TABLE, name) { (opener("Empty", "empty", name)) }
     }
 }
 
@@ -133,7 +134,7 @@ fn matches(
     page: &ItemPage,
     arguments: &QueryArguments,
 ) -> Markup {
-    let may_write = visit.is_on(Role::Write, &[&arguments.table]);
+    let may_write = visit.may(Action::PUT_ITEM, &arguments.table);
     let positional: Vec<&str> = [arguments.table.as_str()].into_iter().chain(arguments.condition.as_deref()).collect();
     let index = ("--index", arguments.index.as_deref().unwrap_or_default());
     let verb = if arguments.descending { "query --descending" } else { "query" };

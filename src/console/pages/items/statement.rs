@@ -24,8 +24,8 @@ pub(super) fn allowed_statement(
     let parsed = text.parse::<StatementText>();
     if let Ok(statement) = &parsed {
         let command = Command::Sql(SqlArguments { statement: statement.clone(), limit: 1 });
-        let (role, scope) = needs(&command)?;
-        visit.check(role, &scope)?;
+        // The text is left out of a record, because it has the values of items.
+        let _ = visit.authorize(&"sql", &needs(&command)?)?;
     }
     Ok(parsed)
 }

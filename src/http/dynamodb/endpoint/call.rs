@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use actix_web::HttpRequest;
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
-use tracing::info;
 
 use super::{Api, Caller, Reply};
-use crate::config::{Role, Scope};
+use crate::access::Role;
+use crate::actors::access::{Attempt, Authorized, Details, Refusal};
 use crate::dynamo::census::RecordSizes;
 use crate::http::body::{self, Body};
 use crate::http::dynamodb::demand::{self, first_table};
@@ -18,12 +18,11 @@ use crate::http::dynamodb::signature::AccessKey;
 use crate::http::dynamodb::{ApiError, Operation, Request};
 use crate::http::entrance::{Entrance, client_address};
 use crate::http::held_reply;
-use crate::http::request_scope::waiting_for_memory;
+use crate::http::request_scope::{self, waiting_for_memory};
 use crate::http::tracked::Tracked;
 use crate::item::footprint::{Footprint, SLOT_BYTES};
 use crate::item::partiql::without_leading_comments;
-use crate::memory::{Demand, Grant, Memory, Shortage, Tenant};
-use crate::system::AUDIT;
+use crate::memory::{Demand, Grant, Memory, Shortage};
 
 /// The longest name of a table.
 const TABLE_BYTES_MAX: usize = 255;
@@ -35,9 +34,6 @@ pub(super) struct Call<'a, 't> {
     operation: Operation,
     /// It learns the request's table once the body is parsed.
     tracked: &'a mut Tracked<'t>,
-    /// The backup and the new table that an administrative action names, for the audit log.
-    backup: Option<String>,
-    new_table: Option<String>,
 }
 
 impl<'a, 't> Call<'a, 't> {
@@ -53,19 +49,16 @@ impl<'a, 't> Call<'a, 't> {
         if operation.is_err() && !body.bytes.is_empty() {
             parse(&body::unpacked(http, &body.bytes)?, &entrance.memory)?;
         }
-        Ok(Self { http, entrance, key, operation: operation?, tracked, backup: None, new_table: None })
+        Ok(Self { http, entrance, key, operation: operation?, tracked })
     }
 
     pub(super) async fn run(&mut self, api: &impl Api, body: Body, caller: &Caller<'_>) -> Result<Reply, ApiError> {
         let (request, grant) = self.admit(api, body).await?;
-        if self.operation.role() == Role::Admin {
-            // The action goes on if the client disconnects, so it is logged before it runs.
-            self.audit("an administrative action was requested", None);
-        }
+        let authorized = self.authorize(&request)?;
         let running = self.entrance.begin(grant.values);
         let reply = api.run(request, caller).await;
         running.end();
-        let reply = reply?;
+        let reply = reply.inspect_err(|error| authorized.report_failure(error.name()))?;
         held_reply::reserve(self.http, grant.reply, reply.as_bytes().len(), self.tracked.is_read)
             .map_err(Shortage::Busy)?;
         Ok(reply)
@@ -77,8 +70,9 @@ impl<'a, 't> Call<'a, 't> {
         let (tenant, values, extent, tables) = {
             let text = body::unpacked(self.http, &body.bytes)?;
             let json = parse(&text, memory)?;
-            self.look_over(&json)?;
-            let tenant = Tenant::of(self.key.map_or("", AccessKey::id), &self.tracked.table);
+            self.look_over(&json);
+            let tenant = self.entrance.tenant(self.key.map_or("", AccessKey::id), &self.tracked.table);
+            request_scope::note_tenant(tenant);
             let values = demand::value_bytes(&json);
             let extent = demand::extent(self.operation, &json);
             let tables = if memory.needs_sizes(extent) { demand::tables(&json) } else { BTreeSet::new() };
@@ -96,49 +90,39 @@ impl<'a, 't> Call<'a, 't> {
         Ok((Request::read(self.operation, &text)?, grant))
     }
 
-    /// Checks the key's role, and its right to a plainly named table, before any value is built.
-    fn look_over(&mut self, json: &Json<'_>) -> Result<(), ApiError> {
-        let operation = self.operation;
+    /// Notes what the metrics and the shares go by, before any value is built.
+    fn look_over(&mut self, json: &Json<'_>) {
         let table = first_table(json).filter(|name| name.len() <= TABLE_BYTES_MAX);
         self.tracked.table = table.unwrap_or_default().to_owned();
-        if operation.runs_statements() {
+        if self.operation.runs_statements() {
             self.tracked.is_read = only_selects(json);
         }
-        if operation.role() == Role::Admin {
-            self.backup = short_text(json, "BackupArn").or_else(|| short_text(json, "BackupName"));
-            self.new_table = short_text(json, "TargetTableName");
-        }
-        let Some(key) = self.key else { return Ok(()) };
-        let ignores_table =
-            matches!(operation, Operation::ListTables | Operation::DescribeLimits | Operation::DescribeEndpoints);
-        let tables = match json.get("TableName") {
-            Some(Json::Text(name)) if !ignores_table && !name.starts_with("arn:") => vec![name.as_ref()],
-            _ => Vec::new(),
+    }
+
+    fn authorize(&mut self, request: &Request) -> Result<Authorized, ApiError> {
+        // Without a key, the needs matter only to the audit record of an administrative action.
+        let needs_matter = self.key.is_some() || self.operation.role() == Role::Admin;
+        let needs = if needs_matter { request.needs() } else { Vec::new() };
+        let details = || {
+            let (backup, new_table) = request.backup_and_new_table();
+            Details {
+                action: request.operation().name().to_owned(),
+                address: client_address(self.http),
+                backup: backup.map(str::to_owned),
+                new_table: new_table.map(str::to_owned),
+                parameters: None,
+            }
         };
-        operation.check_rights(key, operation.role(), &Scope::Tables(tables))
-    }
-
-    pub(super) fn report_failure(&self, error: &ApiError) {
-        if self.key.is_some() && matches!(error, ApiError::AccessDenied { .. }) {
-            self.entrance.security.denied_requests.inc();
+        let key = self.key.map(AccessKey::holder);
+        let attempt = Attempt { key, needs: &needs, items: request.item_count(), details: &details };
+        match self.entrance.access.authorize(attempt) {
+            Ok(authorized) => Ok(authorized),
+            Err(Refusal::Denied(denial)) => Err(ApiError::AccessDenied { message: denial.to_string().into() }),
+            Err(Refusal::OverRate(limit)) => {
+                self.tracked.is_over_rate = true;
+                Err(Shortage::Busy(limit).into())
+            }
         }
-        if self.operation.role() == Role::Admin {
-            self.audit("an administrative action has failed", Some(error));
-        }
-    }
-
-    fn audit(&self, message: &str, error: Option<&ApiError>) {
-        info!(
-            target: AUDIT,
-            action = self.operation.name(),
-            table = self.tracked.table,
-            key = self.key.map(AccessKey::id),
-            address = client_address(self.http),
-            backup = self.backup,
-            new_table = self.new_table,
-            error = error.map(ApiError::name),
-            "{message}"
-        );
     }
 }
 
@@ -149,11 +133,6 @@ async fn record_sizes(api: &impl Api, tables: &BTreeSet<String>) -> Option<Recor
         *sum.get_or_insert_default() += &sizes?;
     }
     sum
-}
-
-fn short_text(json: &Json<'_>, field: &str) -> Option<String> {
-    let Json::Text(text) = json.get(field)? else { return None };
-    Some(text.chars().take(2 * TABLE_BYTES_MAX).collect())
 }
 
 /// Refuses a body whose tree alone would be too large. Only a long one can be.

@@ -12,7 +12,7 @@
 //! error. If the body is too large or too slow, the connection is closed. The checks run in
 //! DynamoDB's order, with one exception: a required signature is verified before the body is
 //! decompressed and parsed. So an unauthenticated request costs no more than a hash. A request gets
-//! its memory between the JSON and the `Request`.
+//! its memory between the JSON and the `Request`, and its rights are checked on the `Request`.
 
 mod call;
 mod reply;
@@ -299,10 +299,12 @@ impl<A: Api + 'static> Endpoint<A> {
             operation.clone()?;
         }
         let caller = self.identify(request, &body, &keys)?;
+        if let Some(key) = caller.key {
+            tracked.charge_to(key.id()).map_err(Shortage::Busy)?;
+        }
         let mut call = Call::new(request, &self.entrance, caller.key, operation, &body, tracked)?;
         let reply = call.run(&self.api, body, &caller).await;
-        let reply = reply.map_err(|error| error.in_dialect(self.dialect));
-        reply.inspect_err(|error| call.report_failure(error))
+        reply.map_err(|error| error.in_dialect(self.dialect))
     }
 
     fn identify<'a>(

@@ -1,115 +1,151 @@
-//! The tables on which each operation needs its role.
+//! What each request needs of its access key. The pairs of action and resource are those of AWS's
+//! Service Authorization Reference.
 //!
 //! A rule must read a table's name exactly as its operation does. Otherwise one ARN could name an
 //! allowed table here and another one there.
 
 use super::describe::table_of_arn;
 use super::stream_names::ShardIterator;
-use crate::config::Role::{Read, Write};
-use crate::config::Scope;
-use crate::http::dynamodb::error::ApiError;
-use crate::http::dynamodb::operation::Operation;
-use crate::http::dynamodb::requests::{Request, TransactWriteItem};
-use crate::http::dynamodb::shapes::table_of;
-use crate::http::dynamodb::signature::AccessKey;
+use crate::access::{Action, Need, Resource, table_of};
+use crate::http::dynamodb::requests::{ParameterizedStatement, Request, TransactWriteItem};
+use crate::item::AttributeValue;
 use crate::item::partiql::Statement;
 
-/// Refuses the whole request unless the key may do all of it.
-pub(super) fn authorize(key: &AccessKey, request: &Request) -> Result<(), ApiError> {
-    let operation = request.operation();
-    operation.check_rights(key, operation.role(), &scope(request))
-}
+impl Request {
+    /// No arm is a wildcard, so that a new operation does not compile without a rule. A transaction
+    /// has one need for each of its elements.
+    pub(in crate::http) fn needs(&self) -> Vec<Need<'_>> {
+        let action = self.operation().action();
+        let resource = match self {
+            Self::GetItem(it) => table(&it.table_name),
+            Self::PutItem(it) => table(&it.table_name),
+            Self::UpdateItem(it) => table(&it.table_name),
+            Self::DeleteItem(it) => table(&it.table_name),
+            Self::Query(it) => Resource::table_or_index(table_of(&it.table_name), it.index_name.as_deref()),
+            Self::Scan(it) => Resource::table_or_index(table_of(&it.table_name), it.index_name.as_deref()),
+            Self::SearchVectors(it) => Resource::table_or_index(table_of(&it.table_name), Some(&it.index_name)),
 
-/// Refuses the whole request unless the key may run all of its statements.
-pub(super) fn authorize_statements<'a>(
-    key: Option<&AccessKey>,
-    operation: Operation,
-    statements: impl IntoIterator<Item = &'a Statement>,
-) -> Result<(), ApiError> {
-    let Some(key) = key else { return Ok(()) };
-    let role = |statement: &Statement| if statement.is_read() { Read } else { Write };
-    statements
-        .into_iter()
-        .try_for_each(|statement| operation.check_rights(key, role(statement), &one(&statement.table)))
-}
+            Self::BatchGetItem(it) => return it.request_items.keys().map(|name| action.on(table(name))).collect(),
+            Self::BatchWriteItem(it) => return it.request_items.keys().map(|name| action.on(table(name))).collect(),
+            Self::TransactGetItems(it) => {
+                return it.transact_items.iter().map(|item| Action::GET_ITEM.on(table(&item.get.table_name))).collect();
+            }
+            Self::TransactWriteItems(it) => return it.transact_items.iter().flat_map(needs_of_element).collect(),
+            Self::ExecuteStatement(it) => {
+                return Vec::from_iter(need_of_statement(&it.statement, it.parameters.as_deref()));
+            }
+            Self::BatchExecuteStatement(it) => return needs_of_statements(&it.statements),
+            Self::ExecuteTransaction(it) => return needs_of_statements(&it.transact_statements),
 
-pub(super) fn scope(request: &Request) -> Scope<'_> {
-    match request {
-        Request::GetItem(it) => one(&it.table_name),
-        Request::Query(it) => one(&it.table_name),
-        Request::Scan(it) => one(&it.table_name),
-        Request::SearchVectors(it) => one(&it.table_name),
-        Request::BatchGetItem(it) => each(it.request_items.keys().map(String::as_str)),
-        Request::TransactGetItems(it) => each(it.transact_items.iter().map(|item| &*item.get.table_name)),
-        Request::DescribeTable(it) => one(&it.table_name),
-        Request::DescribeTimeToLive(it) => one(&it.table_name),
-        Request::DescribeContinuousBackups(it) => one(&it.table_name),
-        Request::DescribeBackup(it) => one(&it.backup_arn),
-        Request::DescribeExport(it) => one(&it.arn),
-        Request::DescribeImport(it) => one(&it.arn),
-        Request::ListTagsOfResource(it) => one_or_all(table_of_arn(&it.resource_arn)),
-        Request::DescribeStream(it) => one(&it.stream_arn),
-        Request::GetShardIterator(it) => one(&it.stream_arn),
-        Request::GetRecords(it) => one_or_all(ShardIterator::parse(&it.shard_iterator).map(|it| it.arn)),
-        // Without a table, it leaves out the streams of other keys.
-        Request::ListStreams(it) => each(it.table_name.as_deref()),
-        Request::ListBackups(it) => one_or_all(it.table_name.as_deref()),
-        Request::ListExports(it) => one_or_all(it.table.as_deref()),
-        Request::ListImports(it) => one_or_all(it.table.as_deref()),
-        // `ListTables` leaves out the tables of other keys.
-        Request::ListTables(_) | Request::DescribeLimits(_) | Request::DescribeEndpoints(_) => each([]),
-        // These call `authorize_statements` once they have parsed their statements.
-        Request::ExecuteStatement(_) | Request::BatchExecuteStatement(_) | Request::ExecuteTransaction(_) => each([]),
+            Self::CreateTable(it) => table(&it.table_name),
+            Self::DescribeTable(it) => table(&it.table_name),
+            Self::UpdateTable(it) => table(&it.table_name),
+            Self::DeleteTable(it) => table(&it.table_name),
+            Self::DescribeTimeToLive(it) => table(&it.table_name),
+            Self::UpdateTimeToLive(it) => table(&it.table_name),
+            Self::ListTagsOfResource(it) => one_or_all(table_of_arn(&it.resource_arn)),
+            Self::TagResource(it) => one_or_all(table_of_arn(&it.resource_arn)),
+            Self::UntagResource(it) => one_or_all(table_of_arn(&it.resource_arn)),
+            // `ListTables` leaves out the tables that a role does not cover.
+            Self::ListTables(_) | Self::DescribeLimits(_) | Self::DescribeEndpoints(_) => Resource::Unnamed,
 
-        Request::PutItem(it) => one(&it.table_name),
-        Request::UpdateItem(it) => one(&it.table_name),
-        Request::DeleteItem(it) => one(&it.table_name),
-        Request::BatchWriteItem(it) => each(it.request_items.keys().map(String::as_str)),
-        Request::TransactWriteItems(it) => each(it.transact_items.iter().flat_map(tables_of)),
+            // Without a table, it leaves out the streams that a role does not cover.
+            Self::ListStreams(it) => it.table_name.as_deref().map_or(Resource::Unnamed, table),
+            Self::DescribeStream(it) => part(&it.stream_arn),
+            Self::GetShardIterator(it) => part(&it.stream_arn),
+            Self::GetRecords(it) => {
+                ShardIterator::parse(&it.shard_iterator).map_or(Resource::AllTables, |it| part(it.arn))
+            }
 
-        Request::CreateTable(it) => one(&it.table_name),
-        Request::UpdateTable(it) => one(&it.table_name),
-        Request::DeleteTable(it) => one(&it.table_name),
-        Request::UpdateTimeToLive(it) => one(&it.table_name),
-        Request::UpdateContinuousBackups(it) => one(&it.table_name),
-        Request::TagResource(it) => one_or_all(table_of_arn(&it.resource_arn)),
-        Request::UntagResource(it) => one_or_all(table_of_arn(&it.resource_arn)),
-        Request::CreateBackup(it) => one(&it.table_name),
-        Request::DeleteBackup(it) => one(&it.backup_arn),
-        Request::RestoreTableFromBackup(it) => each([&*it.backup_arn, &it.target_table_name]),
-        Request::RestoreTableToPointInTime(it) => {
-            let sources = it.source_table_name.iter().chain(&it.source_table_arn).map(String::as_str);
-            each(sources.chain([&*it.target_table_name]))
+            Self::CreateBackup(it) => table(&it.table_name),
+            Self::DescribeBackup(it) => part(&it.backup_arn),
+            Self::DeleteBackup(it) => part(&it.backup_arn),
+            Self::ListBackups(it) => one_or_all(it.table_name.as_deref()),
+            Self::DescribeContinuousBackups(it) => table(&it.table_name),
+            Self::UpdateContinuousBackups(it) => table(&it.table_name),
+            Self::RestoreTableFromBackup(it) => {
+                return action.restoring(part(&it.backup_arn), table_of(&it.target_table_name));
+            }
+            Self::RestoreTableToPointInTime(it) => {
+                let mut sources = it.source_table_name.iter().chain(&it.source_table_arn).map(|name| table(name));
+                let first = sources.next().unwrap_or(Resource::Unnamed);
+                let mut needs = action.restoring(first, table_of(&it.target_table_name));
+                needs.extend(sources.map(|source| action.on(source)));
+                return needs;
+            }
+
+            // These use the node's key for the bucket, where the exports of all tables may lie.
+            Self::ExportTableToPointInTime(it) => {
+                return vec![action.on(Resource::Cluster), action.on(table(&it.table))];
+            }
+            Self::ImportTable(it) => return vec![action.on(Resource::Cluster), action.on(table(&it.table.table_name))],
+            Self::DescribeExport(it) => part(&it.arn),
+            Self::DescribeImport(it) => part(&it.arn),
+            Self::ListExports(it) => one_or_all(it.table.as_deref()),
+            Self::ListImports(it) => one_or_all(it.table.as_deref()),
+
+            // Without a subject, the answer is an empty list or a refusal.
+            Self::Absent(it) => it.subject.as_deref().map_or(Resource::Unnamed, table),
+        };
+        vec![action.on(resource)]
+    }
+
+    /// Returns what the request takes of its key's rate.
+    pub(in crate::http) fn item_count(&self) -> u32 {
+        let items = match self {
+            Self::BatchGetItem(it) => it.request_items.values().map(|asked| asked.keys.len()).sum(),
+            Self::BatchWriteItem(it) => it.request_items.values().map(Vec::len).sum(),
+            Self::TransactGetItems(it) => it.transact_items.len(),
+            Self::TransactWriteItems(it) => it.transact_items.len(),
+            Self::BatchExecuteStatement(it) => it.statements.len(),
+            Self::ExecuteTransaction(it) => it.transact_statements.len(),
+            _ => 1,
+        };
+        u32::try_from(items).unwrap_or(u32::MAX)
+    }
+
+    /// Returns the backup and the new table that an audit record names.
+    pub(in crate::http) fn backup_and_new_table(&self) -> (Option<&str>, Option<&str>) {
+        match self {
+            Self::CreateBackup(it) => (Some(&it.backup_name), None),
+            Self::DeleteBackup(it) => (Some(&it.backup_arn), None),
+            Self::RestoreTableFromBackup(it) => (Some(&it.backup_arn), Some(&it.target_table_name)),
+            Self::RestoreTableToPointInTime(it) => (None, Some(&it.target_table_name)),
+            _ => (None, None),
         }
-        // These use the node's key for the bucket, where the exports of all tables may lie.
-        Request::ExportTableToPointInTime(_) | Request::ImportTable(_) => Scope::AllTables,
-
-        // Without a subject, the answer is an empty list or a refusal.
-        Request::Absent(it) => each(it.subject.as_deref()),
     }
 }
 
-fn one(table: &str) -> Scope<'_> {
-    each([table])
+fn table(name_or_arn: &str) -> Resource<'_> {
+    Resource::table(table_of(name_or_arn))
 }
 
-/// Each is the name of a table, or an ARN that begins with that of a table.
-fn each<'a>(tables: impl IntoIterator<Item = &'a str>) -> Scope<'a> {
-    Scope::Tables(tables.into_iter().map(table_of).collect())
+/// Returns the stream, the backup or the transfer that an ARN names.
+fn part(arn: &str) -> Resource<'_> {
+    if arn.starts_with("arn:") { Resource::named_by(arn) } else { Resource::table(arn) }
 }
 
-fn one_or_all(table: Option<&str>) -> Scope<'_> {
-    table.map_or(Scope::AllTables, one)
+fn one_or_all(name_or_arn: Option<&str>) -> Resource<'_> {
+    name_or_arn.map_or(Resource::AllTables, table)
 }
 
-fn tables_of(
-    TransactWriteItem { condition_check, put, delete, update }: &TransactWriteItem,
-) -> impl Iterator<Item = &str> {
-    let named = [
-        condition_check.as_ref().map(|check| &*check.table_name),
-        put.as_ref().map(|put| &*put.table_name),
-        delete.as_ref().map(|delete| &*delete.table_name),
-        update.as_ref().map(|update| &*update.table_name),
+fn needs_of_element(element: &TransactWriteItem) -> impl Iterator<Item = Need<'_>> {
+    let TransactWriteItem { condition_check, put, delete, update } = element;
+    let needs = [
+        condition_check.as_ref().map(|check| Action::CONDITION_CHECK_ITEM.on(table(&check.table_name))),
+        put.as_ref().map(|put| Action::PUT_ITEM.on(table(&put.table_name))),
+        delete.as_ref().map(|delete| Action::DELETE_ITEM.on(table(&delete.table_name))),
+        update.as_ref().map(|update| Action::UPDATE_ITEM.on(table(&update.table_name))),
     ];
-    named.into_iter().flatten()
+    needs.into_iter().flatten()
+}
+
+fn needs_of_statements(statements: &[ParameterizedStatement]) -> Vec<Need<'static>> {
+    statements.iter().filter_map(|asked| need_of_statement(&asked.statement, asked.parameters.as_deref())).collect()
+}
+
+/// A malformed statement needs nothing, because its operation fails to parse it in the same way.
+fn need_of_statement(text: &str, parameters: Option<&[AttributeValue]>) -> Option<Need<'static>> {
+    let statement = Statement::parse(text, parameters.unwrap_or_default()).ok()?;
+    Some(Need::from(&statement).into_owned())
 }

@@ -121,7 +121,7 @@ fn task_of(name: &str) -> u64 {
 fn write_details(out: &mut JsonWriter, table: &str, summary: &BackupSummary, status: &str, caller: &Caller<'_>) {
     out.name("BackupArn").text(&backup_arn(table, &summary.name, caller));
     out.name("BackupName").text(if summary.title.is_empty() { &summary.name } else { &summary.title });
-    out.name("BackupSizeBytes").integer(summary.bytes);
+    out.name("BackupSizeBytes").integer(summary.bytes_of(table));
     out.name("BackupStatus").text(status);
     out.name("BackupType").text("USER");
     out.name("BackupCreationDateTime").float(summary.taken_at_ms as f64 / 1000.0);
@@ -134,7 +134,7 @@ fn write_source(out: &mut JsonWriter, table: &TableSchema, summary: &BackupSumma
         out.name("TableName").text(name);
         out.name("TableId").text(&uuid::Uuid::from_u128(table.settings.uuid).to_string());
         out.name("TableArn").text(&describe::arn(name, caller));
-        out.name("TableSizeBytes").integer(summary.bytes);
+        out.name("TableSizeBytes").integer(summary.bytes_of(name));
         out.name("KeySchema");
         let sort = table.sort_key.as_ref().map(|sort| sort.name.as_str());
         describe::write_keys(out, &[vec![&table.partition_key.name], sort.into_iter().collect()]);

@@ -8,7 +8,7 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `access`, `reach` | the role and the tables that each operation needs |
+//! | `access`, `reach` | the actions and the resources that each request needs |
 //! | `table` | a table's schema, and key validation with DynamoDB's messages |
 //! | `expressions`, `legacy` | conditions, projections and updates of a request |
 //! | `items`, `queries`, `batches`, `transactions` | item operations |
@@ -25,6 +25,8 @@
 //! | `capacity`, `collections` | consumed capacity; item collection metrics |
 //! | `quotas` | DynamoDB's limits that span several parameters |
 //! | `failures` | converts the actors' errors to API errors |
+//!
+//! A request has passed the check of its access key before it gets here.
 //!
 //! Nothing here knows how items are replicated. Every write goes to the sequencer of its key, which
 //! serializes the writes of that key.
@@ -78,9 +80,6 @@ use table::Table;
 
 impl Api for Store {
     async fn run(&self, request: Request, caller: &Caller<'_>) -> Result<Reply, ApiError> {
-        if let Some(key) = caller.key {
-            access::authorize(key, &request)?;
-        }
         assumptions::noting(async {
             let outcome = match request {
                 Request::PutItem(put) => self.put_item(*put).await,
@@ -102,9 +101,6 @@ impl Store {
         quota: Quota,
         caller: &Caller<'_>,
     ) -> Result<Reply, ApiError> {
-        if let Some(key) = caller.key {
-            access::authorize(key, &request)?;
-        }
         match request {
             Request::BatchGetItem(batch) => Box::pin(self.batch_get(*batch, quota)).await,
             Request::BatchWriteItem(batch) => Box::pin(self.batch_write(*batch, quota)).await,
@@ -134,9 +130,9 @@ impl Store {
             Request::SearchVectors(search) => self.run_search(*search).await,
             Request::BatchGetItem(batch) => self.batch_get(*batch, Quota::UNLIMITED).await,
             Request::BatchWriteItem(batch) => self.batch_write(*batch, Quota::UNLIMITED).await,
-            Request::ExecuteStatement(execute) => self.execute_statement(*execute, caller).await,
-            Request::BatchExecuteStatement(batch) => self.execute_batch(*batch, caller).await,
-            Request::ExecuteTransaction(execute) => self.execute_transaction(*execute, caller).await,
+            Request::ExecuteStatement(execute) => self.execute_statement(*execute).await,
+            Request::BatchExecuteStatement(batch) => self.execute_batch(*batch).await,
+            Request::ExecuteTransaction(execute) => self.execute_transaction(*execute).await,
             Request::CreateTable(create) => self.create_table(*create, caller).await,
             Request::UpdateTable(update) => self.update_table(*update, caller).await,
             Request::DeleteTable(delete) => self.delete_table(*delete, caller).await,

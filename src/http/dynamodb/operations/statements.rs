@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
 
-use super::access::authorize_statements;
 use super::batches::{JSON_MAX_BYTES, check_progress, note_failures};
 use super::capacity::{self, Cost, Kind};
 use super::items::{Returned, Wanted, shows_item};
@@ -14,10 +13,9 @@ use super::table::Table;
 use super::transactions::{KeySource, ParsedAction, Written, cost_of_read};
 use super::{Store, failures};
 use crate::config::Dialect;
-use crate::http::dynamodb::endpoint::{Caller, Reply};
+use crate::http::dynamodb::endpoint::Reply;
 use crate::http::dynamodb::error::{ApiError, CancellationCode, CancellationReason};
 use crate::http::dynamodb::json_out::JsonWriter;
-use crate::http::dynamodb::operation::Operation;
 use crate::http::dynamodb::requests::{
     BatchExecuteStatement, ExecuteStatement, ExecuteTransaction, ParameterizedStatement, ReturnConsumedCapacity,
 };
@@ -36,13 +34,8 @@ struct Single<'a> {
 }
 
 impl Store {
-    pub(super) async fn execute_statement(
-        &self,
-        request: ExecuteStatement,
-        caller: &Caller<'_>,
-    ) -> Result<Reply, ApiError> {
+    pub(super) async fn execute_statement(&self, request: ExecuteStatement) -> Result<Reply, ApiError> {
         let statement = Statement::parse(&request.statement, request.parameters.as_deref().unwrap_or_default())?;
-        authorize_statements(caller.key, Operation::ExecuteStatement, [&statement])?;
         let rows = self.rows_of(&statement, &request).await?;
         Ok(Reply::object(|out| {
             out.name("Items").array(|out| rows.items.iter().for_each(|item| item.write(out, None)));
@@ -65,13 +58,8 @@ impl Store {
 
     /// Each statement succeeds or fails by itself, once the batch as a whole is accepted. The batch
     /// fails if all statements are throttled or lack their replicas.
-    pub(super) async fn execute_batch(
-        &self,
-        batch: BatchExecuteStatement,
-        caller: &Caller<'_>,
-    ) -> Result<Reply, ApiError> {
+    pub(super) async fn execute_batch(&self, batch: BatchExecuteStatement) -> Result<Reply, ApiError> {
         let parsed: Vec<Result<Statement, ApiError>> = batch.statements.iter().map(parse).collect();
-        authorize_statements(caller.key, Operation::BatchExecuteStatement, parsed.iter().flatten())?;
         let only_reads = are_reads(parsed.iter().flatten())?;
         let singles =
             join_all(parsed.iter().map(async |it| self.single(it.as_ref().map_err(Clone::clone)?).await)).await;
@@ -111,13 +99,8 @@ impl Store {
         }))
     }
 
-    pub(super) async fn execute_transaction(
-        &self,
-        request: ExecuteTransaction,
-        caller: &Caller<'_>,
-    ) -> Result<Reply, ApiError> {
+    pub(super) async fn execute_transaction(&self, request: ExecuteTransaction) -> Result<Reply, ApiError> {
         let statements: Vec<Statement> = request.transact_statements.iter().map(parse).collect::<Result<_, _>>()?;
-        authorize_statements(caller.key, Operation::ExecuteTransaction, &statements)?;
         let (only_reads, mut singles) = (are_reads(&statements)?, Vec::new());
         for statement in &statements {
             singles.push(self.single(statement).await?);

@@ -106,7 +106,7 @@ impl Store {
         let mut streams: Vec<_> = TableSchema::streams_among(&view.tables)
             .filter(|(_, stream)| only.is_none_or(|table| table == stream.table))
             .filter_map(|(_, stream)| Some((view.table_with_id(TableId(stream.table))?.name.as_str(), stream.settings)))
-            .filter(|(table, _)| caller.key.is_none_or(|key| key.rights().covers(table)))
+            .filter(|(table, _)| caller.key.is_none_or(|key| key.rights().lists(table)))
             .map(|(table, settings)| ((table, Reverse(names::label(&settings))), settings))
             .filter(|(place, _)| after.as_ref().is_none_or(|after| place > after))
             .collect();

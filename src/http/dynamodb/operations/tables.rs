@@ -168,7 +168,7 @@ impl Store {
         let shown = view.listed_tables().filter(|table| table.mode() != Mode::Siblings);
         // Other interfaces can create shorter names, but no operation of this API accepts them.
         let shown = shown.map(|table| table.name.as_str()).filter(|name| name.len() >= NAME_CHARS_MIN);
-        let mut names = shown.filter(|name| *name > start && caller.key.is_none_or(|key| key.rights().covers(name)));
+        let mut names = shown.filter(|name| *name > start && caller.key.is_none_or(|key| key.rights().lists(name)));
         let page: Vec<&str> = names.by_ref().take(limit).collect();
         let more = names.next().is_some();
         Reply::object(|out| {

@@ -179,14 +179,7 @@ pub(super) fn is_name(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'.' | b'-'))
 }
 
-/// The name of the table that a client means by a name or an ARN
-/// (`arn:aws:dynamodb:REGION:ACCOUNT:table/NAME`).
-pub(crate) fn table_of(name_or_arn: &str) -> &str {
-    match name_or_arn.strip_prefix("arn:").and_then(|rest| rest.split_once(":table/")) {
-        Some((_, table)) => table.split('/').next().unwrap_or(table),
-        None => name_or_arn,
-    }
-}
+pub(crate) use crate::access::table_of;
 
 /// Like [`table_of`], but leaves any other ARN whole, so that it fails as a name. Otherwise
 /// `DeleteTable` with the ARN of an index or a backup would delete their table.

@@ -6,6 +6,7 @@ use hmac::{Hmac, KeyInit, Mac};
 use sha2::{Digest, Sha256};
 
 use super::{ALGORITHM, Scope};
+use crate::actors::access::Holder;
 use crate::config::Rights;
 
 /// An access key: its public id, and the secret that requests are signed with. `Debug` does not
@@ -30,6 +31,10 @@ impl AccessKey {
 
     pub(crate) fn rights(&self) -> &Rights {
         &self.rights
+    }
+
+    pub(in crate::http) fn holder(&self) -> Holder<'_> {
+        Holder { id: &self.id, secret: &self.secret, rights: &self.rights }
     }
 
     #[must_use]

@@ -13,6 +13,7 @@ use beside::Beside;
 use damage::DiskCopy;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
+use tokio::sync::watch;
 
 use super::api_port::ApiPorts;
 use super::clock::NodeClock;
@@ -27,6 +28,7 @@ use super::roster::Roster;
 use super::swarm::Plan;
 use super::trace::Trace;
 use super::trees::mismatched_trees;
+use crate::actors::access::AccessCheck;
 use crate::actors::archive_backlog::ArchiveBacklog;
 use crate::actors::backup::blocking::Blocking;
 use crate::actors::blueprint::{Blueprint, memory_of};
@@ -34,7 +36,7 @@ use crate::actors::bridge::peer_register::PeerRegister;
 use crate::actors::client_load::ClientLoad;
 use crate::actors::cluster_time::ClusterTime;
 use crate::actors::membership::founding::LocalIdentity;
-use crate::config::Config;
+use crate::config::{AccessKeyPair, Config};
 use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
@@ -85,6 +87,8 @@ struct SimNode {
     process: Option<Process>,
     /// The node's CLUSTER file, which is lost with the disk.
     cluster_file: ClusterFile,
+    /// The node's file of access keys, which its process follows.
+    key_file: watch::Sender<Vec<AccessKeyPair>>,
     /// Whether the node enters the cluster by joining, rather than as a founder.
     is_spare: bool,
     /// How often the node has lost acknowledged writes.
@@ -176,6 +180,7 @@ impl Cluster {
             metrics: Metrics::new(),
             process: None,
             cluster_file: ClusterFile::default(),
+            key_file: watch::Sender::default(),
             is_spare: false,
             forgettings: 0,
             damaged: BTreeSet::new(),
@@ -229,6 +234,11 @@ impl Cluster {
         guard.set_level(&self.nodes[at].member.address, level);
         self.nodes[at].level = level;
         self.trace.tell(None, format!("n{at} has feature level {level}"));
+    }
+
+    #[cfg(test)]
+    pub(crate) fn write_key_file(&self, at: usize, keys: &[AccessKeyPair]) {
+        self.nodes[at].key_file.send_replace(keys.to_vec());
     }
 
     /// Changes the configuration of the nodes that are started from now on.
@@ -341,6 +351,7 @@ impl Cluster {
         let notes_lost_disk = self.plan.defect != Some(Defect::EmptyReplicaVotes);
         let readers = self.plan.read_latency.map(|latency| node.disk.slow_readers(&storage, latency, replica.epoch));
         let level = node.level;
+        let access = AccessCheck::new(node.key_file.subscribe(), &config, &metrics);
         move |founded, EndRecipients { storage_failed, left, twice }| Blueprint {
             memory: memory_of(&config, workers),
             config,
@@ -349,6 +360,8 @@ impl Cluster {
             replica,
             founded: FoundedCluster { replaces_lost_disk: founded.replaces_lost_disk && notes_lost_disk, ..founded },
             secret: None,
+            access,
+            backup_keys: Default::default(),
             storage,
             readers,
             commit,

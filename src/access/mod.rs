@@ -1,0 +1,21 @@
+//! Decides what an access key may do.
+//!
+//! ```text
+//!   a parsed request ──▶ Need, Need, … ──▶ Rights::decide ──▶ Grounds or Reason
+//!                        action, resource    a role and its tables, or IAM policies
+//! ```
+//!
+//! Every surface turns its request into needs, and gives them to `actors::access_check`, which
+//! also counts and audits.
+
+mod need;
+mod policy;
+mod rights;
+mod token_bucket;
+
+pub use need::Role;
+pub(crate) use need::{Action, Need, Part, Resource, table_of};
+pub(crate) use policy::{POLICY_BYTES_MAX, Policies, Policy};
+pub use rights::Rights;
+pub(crate) use rights::{Denial, Reason};
+pub(crate) use token_bucket::TokenBucket;

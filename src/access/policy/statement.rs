@@ -1,0 +1,87 @@
+//! One statement of a policy, and what it applies to.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use super::pattern::Pattern;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Effect {
+    Allow,
+    Deny,
+}
+
+/// The actions or the resources of a statement. Those of other services are left out.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Selection {
+    /// Set for `NotAction` and `NotResource`.
+    pub(super) is_inverted: bool,
+    pub(super) patterns: Vec<Pattern>,
+}
+
+impl Selection {
+    fn selects(&self, matches: impl Fn(&Pattern) -> bool) -> bool {
+        self.patterns.iter().any(matches) != self.is_inverted
+    }
+}
+
+impl fmt::Display for Selection {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let patterns: BTreeSet<&str> = self.patterns.iter().map(Pattern::as_str).collect();
+        let patterns = Vec::from_iter(patterns).join(" ");
+        write!(f, "{}[{patterns}]", if self.is_inverted { "not " } else { "" })
+    }
+}
+
+/// The resource of a request, as the end of its ARN.
+#[derive(Clone, Copy)]
+pub(super) enum Target<'a> {
+    One(&'a str),
+    /// All resources that begin with this text.
+    AllAfter(&'a str),
+}
+
+/// Says where a statement stands, such as "statement 2 (`NoDrops`) of billing.json".
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct StatementName {
+    pub(crate) file: String,
+    /// Counted from 1.
+    pub(crate) number: usize,
+    pub(crate) sid: Option<String>,
+}
+
+impl fmt::Display for StatementName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { file, number, sid } = self;
+        match sid {
+            Some(sid) => write!(f, "statement {number} (`{sid}`) of {file}"),
+            None => write!(f, "statement {number} of {file}"),
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Statement {
+    pub(super) name: StatementName,
+    pub(super) effect: Effect,
+    /// In lower case, and without `dynamodb:`.
+    pub(super) actions: Selection,
+    pub(super) resources: Selection,
+    /// What its ARNs name, apart from `*`.
+    pub(super) regions: BTreeSet<String>,
+    pub(super) accounts: BTreeSet<String>,
+}
+
+impl Statement {
+    /// `action` must be in lower case. Of many resources, an `Allow` must select all, whereas a
+    /// `Deny` applies if it selects any.
+    pub(super) fn applies_to(&self, action: &str, target: Target<'_>) -> bool {
+        let needs_all = (self.effect == Effect::Allow) != self.resources.is_inverted;
+        let is_target = |pattern: &Pattern| match target {
+            Target::One(resource) => pattern.matches(resource),
+            Target::AllAfter(prefix) if needs_all => pattern.matches_all_after(prefix),
+            Target::AllAfter(prefix) => pattern.matches_some_after(prefix),
+        };
+        self.resources.selects(is_target) && self.actions.selects(|pattern| pattern.matches(action))
+    }
+}

@@ -1,0 +1,150 @@
+use proptest::prelude::*;
+use serde_json::{Value, json};
+
+use super::{Policies, Policy, Verdict};
+use crate::access::{Part, Resource};
+
+const ORDERS: &str = "arn:aws:dynamodb:eu-west-1:123456789012:table/orders";
+
+fn policies(statements: &Value) -> Result<Policies, String> {
+    let text = json!({"Version": "2012-10-17", "Statement": statements}).to_string();
+    Policies::new(vec![Policy::parse("p.json", &text)?])
+}
+
+fn allows(statements: &Value, action: &str, resource: &str) -> bool {
+    let resource = if resource == "*" { Resource::Unnamed } else { Resource::named_by(resource) };
+    matches!(policies(statements).unwrap().decide(action, &resource), Verdict::Allowed(_))
+}
+
+#[test]
+fn the_statement_of_the_cdk_grants_items_and_nothing_else() {
+    let actions = "BatchGetItem GetRecords GetShardIterator Query GetItem Scan ConditionCheckItem BatchWriteItem \
+                   PutItem UpdateItem DeleteItem DescribeTable";
+    let actions: Vec<String> = actions.split(' ').map(|action| format!("dynamodb:{action}")).collect();
+    let statement = json!([{"Action": actions, "Effect": "Allow", "Resource": [ORDERS, {"Ref": "AWS::NoValue"}]}]);
+    assert!(allows(&statement, "PutItem", "orders"));
+    assert!(!allows(&statement, "PutItem", "orders-old"));
+    assert!(!allows(&statement, "DeleteTable", "orders"));
+    assert!(!allows(&statement, "Query", "table/orders/index/by-day"));
+}
+
+#[test]
+fn the_statement_of_sam_grants_the_indexes_too() {
+    let actions = "GetItem DeleteItem PutItem Scan Query UpdateItem BatchWriteItem BatchGetItem DescribeTable \
+                   ConditionCheckItem";
+    let actions: Vec<String> = actions.split(' ').map(|action| format!("dynamodb:{action}")).collect();
+    let statement = json!([{"Effect": "Allow", "Action": actions, "Resource": [ORDERS, format!("{ORDERS}/index/*")]}]);
+    assert!(allows(&statement, "Query", "table/orders/index/by-day"));
+    assert!(!allows(&statement, "ListTables", "*"));
+}
+
+#[test]
+fn actions_ignore_case_and_resources_do_not() {
+    let statement = json!({"Effect": "Allow", "Action": "DynamoDB:get?tem", "Resource": ORDERS});
+    assert!(allows(&statement, "GetItem", "orders"));
+    assert!(!allows(&statement, "GetItem", "Orders"));
+}
+
+#[test]
+fn a_deny_wins_in_any_region_and_under_any_spelling() {
+    let statements = json!([
+        {"Effect": "Allow", "Action": "*", "Resource": "*"},
+        {"Sid": "Keep", "Effect": "Deny", "Action": "dynamodb:Delete*", "Resource": ORDERS},
+    ]);
+    let all = policies(&statements).unwrap();
+    let Verdict::Denied(name) = all.decide("DeleteTable", &Resource::table("orders")) else { panic!("it is allowed") };
+    assert_eq!(name.to_string(), "statement 2 (`Keep`) of p.json");
+    assert!(!allows(&statements, "DeleteItem", "arn:aws:dynamodb:us-east-1:000000000000:table/orders"));
+    assert!(!allows(&statements, "DeleteItem", "orders#7"));
+    assert!(allows(&statements, "DeleteItem", "carts"));
+}
+
+#[test]
+fn other_services_never_match() {
+    let of_s3 = json!({"Effect": "Allow", "Action": "s3:*", "Resource": "*"});
+    let on_s3 = json!({"Effect": "Allow", "Action": "*", "Resource": "arn:aws:s3:::my bucket/*"});
+    let all_but = json!({"Effect": "Allow", "NotAction": "s3:*", "NotResource": "arn:aws:s3:::*"});
+    assert_eq!([of_s3, on_s3, all_but].map(|it| allows(&it, "GetItem", "orders")), [false, false, true]);
+}
+
+#[test]
+fn all_streams_need_an_allow_of_each_and_a_deny_of_none() {
+    let reads_all = |statements: Value| {
+        let streams = Resource::Table("orders".into(), Part::AllStreams);
+        matches!(policies(&statements).unwrap().decide("GetRecords", &streams), Verdict::Allowed(_))
+    };
+    let on = |effect: &str, label: &str| json!({"Effect": effect, "Action": "*", "Resource": format!("{ORDERS}/stream/{label}")});
+    assert!(reads_all(json!([on("Allow", "*")])));
+    assert!(!reads_all(json!([on("Allow", "2026-*")])));
+    assert!(!reads_all(json!([on("Allow", "*"), on("Deny", "2026-12-24T13:00:00.000")])));
+}
+
+#[test]
+fn what_is_not_understood_is_refused_with_its_statement_and_its_reason() {
+    let cases = [
+        (json!({"Condition": {"Bool": {"aws:SecureTransport": true}}}), "has a `Condition`"),
+        (json!({"Principal": "*"}), "only identity policies"),
+        (json!({"Conditon": {}}), "has the member `Conditon`"),
+        (json!({"Effect": "allow"}), "needs the `Effect`"),
+        (json!({"NotAction": "dynamodb:Scan"}), "needs either `Action` or `NotAction`"),
+        (json!({"Action": []}), "has an empty `Action`"),
+        (json!({"Action": "GetItem"}), "has the action `GetItem`"),
+        (json!({"Action": "dynamo*:GetItem"}), "has the action"),
+        (json!({"Action": "dynamodb:GetItem "}), "has a blank"),
+        (json!({"Action": 7}), "that is not a string"),
+        (json!({"Resource": "orders"}), "has the resource `orders`"),
+        (json!({"Resource": "arn:aws:dynamodb:*:*:orders"}), "has the resource"),
+        (json!({"Resource": "arn:aws:DynamoDB:*:*:table/orders"}), "has the resource"),
+        (json!({"Resource": "arn:aws:dynamodb:*:*:table/${aws:username}"}), "has a variable"),
+        (json!({"Resource": [{"Fn::GetAtt": ["Orders", "Arn"]}]}), "that is not a string"),
+        (json!({"Resource": [{"Ref": "AWS::NoValue"}]}), "has an empty `Resource`"),
+    ];
+    let sound = json!({"Effect": "Allow", "Action": "*", "Resource": "*"});
+    for (change, reason) in cases {
+        let mut second = sound.clone();
+        second.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
+        let error = policies(&json!([sound, second])).unwrap_err();
+        assert!(error.starts_with("statement 2 of p.json ") && error.contains(reason), "{error}");
+    }
+}
+
+#[test]
+fn a_repeated_member_is_refused() {
+    let text = r#"{"Statement": {"Effect": "Deny", "Effect": "Allow", "Action": "*", "Resource": "*"}}"#;
+    assert_eq!(Policy::parse("p.json", text).unwrap_err(), "statement 1 of p.json has `Effect` twice");
+}
+
+#[test]
+fn two_regions_are_refused() {
+    let resources = [ORDERS.to_owned(), ORDERS.replace("eu-west-1", "us-east-1")];
+    let error = policies(&json!({"Effect": "Allow", "Action": "*", "Resource": resources})).unwrap_err();
+    assert!(error.contains("the regions eu-west-1 and us-east-1"), "{error}");
+}
+
+fn statement(effect: &'static str) -> impl Strategy<Value = Value> {
+    let members = ("(Not)?Action", "dynamodb:[ab*?]{1,2}", "(Not)?Resource", "arn:aws:dynamodb:::table/[ab*?]{1,2}");
+    members
+        .prop_map(move |(actions, action, resources, arn)| json!({"Effect": effect, actions: action, resources: arn}))
+}
+
+proptest! {
+    #[test]
+    fn a_need_takes_one_allow_and_no_deny_in_any_order(
+        allowing in prop::collection::vec(statement("Allow"), 1..4),
+        denying in prop::collection::vec(statement("Deny"), 0..3),
+        turn in 0..7_usize,
+        action in "[ab]{1,2}",
+        table in "[ab]{1,2}",
+    ) {
+        let applies = |statement: &Value| {
+            let mut alone = statement.clone();
+            alone["Effect"] = json!("Allow");
+            allows(&alone, &action, &table)
+        };
+        let expected = allowing.iter().any(applies) && !denying.iter().any(applies);
+        let mut all = [allowing, denying].concat();
+        let turn = turn % all.len();
+        all.rotate_left(turn);
+        prop_assert_eq!(allows(&json!(all), &action, &table), expected);
+    }
+}

@@ -1,0 +1,245 @@
+//! What an access key may do: a role on some tables, or IAM policies.
+
+use std::fmt;
+use std::num::NonZeroU32;
+
+use thiserror::Error;
+
+use super::need::{Action, Need, Resource, Role};
+use super::policy::{Policies, StatementName, Verdict};
+use crate::item::TableName;
+
+/// The rights of an access key. The default allows everything.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Rights {
+    grant: Grant,
+    /// The requests that each node accepts in a second.
+    rate: Option<NonZeroU32>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+enum Grant {
+    /// The key's line names no role.
+    #[default]
+    Everything,
+    /// The tables are names, and prefixes that end with `*`. An empty list means all tables.
+    Role(Role, Vec<String>),
+    Policies(Policies),
+}
+
+/// Why a need is met.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Grounds<'a> {
+    Role(Role),
+    Statement(&'a StatementName),
+}
+
+impl fmt::Display for Grounds<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Role(role) => write!(f, "it has the role `{role}`"),
+            Self::Statement(name) => write!(f, "{name} allows it"),
+        }
+    }
+}
+
+/// Why a need is not met.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+pub(crate) enum Reason {
+    #[error("it has the role `{held}`, and this needs `{needed}`")]
+    Role { held: Role, needed: Role },
+    #[error("`{table}` is not among its tables")]
+    Table { table: String },
+    #[error("it is limited to some tables, and this needs all of them")]
+    SomeTables,
+    #[error("no statement of its policies allows it")]
+    NoStatement,
+    #[error("{0} denies it")]
+    Statement(Box<StatementName>),
+    #[error("this needs a role on all tables, which no policy can grant")]
+    NoRole,
+    #[error("the key has been removed, or its secret has changed")]
+    Revoked,
+}
+
+/// The first need of a request that its key does not meet. It prints in DynamoDB's words.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[error("User: {key} is not authorized to perform: dynamodb:{action} on resource: {resource} because {reason}")]
+pub(crate) struct Denial {
+    pub(crate) key: String,
+    pub(crate) action: &'static str,
+    pub(crate) resource: String,
+    pub(crate) reason: Reason,
+}
+
+impl Denial {
+    pub(crate) fn new(key: &str, need: &Need<'_>, reason: Reason) -> Self {
+        Self { key: key.to_owned(), action: need.action.name, resource: need.resource.to_string(), reason }
+    }
+}
+
+impl Rights {
+    /// Parses `[ROLE [TABLE ...]]`. Commas may separate the tables too.
+    pub(crate) fn parse_role(words: &[&str]) -> Option<Self> {
+        let Some((role, listed)) = words.split_first() else { return Some(Self::default()) };
+        let role = Role::named(role)?;
+        let tables: Vec<&str> = listed.iter().flat_map(|word| word.split_terminator(',')).collect();
+        let is_valid = |table: &&str| *table == "*" || TableName::new(table.strip_suffix('*').unwrap_or(table)).is_ok();
+        if !tables.iter().all(is_valid) {
+            return None;
+        }
+        Some(Self { grant: Grant::Role(role, tables.into_iter().map(str::to_owned).collect()), rate: None })
+    }
+
+    pub(crate) fn of_policies(policies: Policies) -> Self {
+        Self { grant: Grant::Policies(policies), rate: None }
+    }
+
+    pub(crate) fn with_rate(self, rate: Option<NonZeroU32>) -> Self {
+        Self { rate, ..self }
+    }
+
+    /// Returns the key's role. A key with policies counts as having the weakest.
+    pub fn role(&self) -> Role {
+        match &self.grant {
+            Grant::Everything => Role::Admin,
+            Grant::Role(role, _) => *role,
+            Grant::Policies(_) => Role::Read,
+        }
+    }
+
+    /// Returns the name of the key's role, or `policy`.
+    pub fn kind(&self) -> &'static str {
+        if self.has_policies() { "policy" } else { self.role().name() }
+    }
+
+    pub(crate) fn rate(&self) -> Option<NonZeroU32> {
+        self.rate
+    }
+
+    pub(crate) fn has_policies(&self) -> bool {
+        matches!(self.grant, Grant::Policies(_))
+    }
+
+    /// Whether the key may do everything only because its line says nothing else.
+    pub(crate) fn is_unstated(&self) -> bool {
+        self.grant == Grant::Everything
+    }
+
+    /// Whether the key may describe this table.
+    pub(crate) fn covers(&self, table: &str) -> bool {
+        self.allows(&Action::DESCRIBE_TABLE.on_table(table))
+    }
+
+    /// Whether a list that the key may read shows this table. As in IAM, policies filter no list.
+    pub(crate) fn lists(&self, table: &str) -> bool {
+        self.has_policies() || self.covers(table)
+    }
+
+    pub(crate) fn allows(&self, need: &Need<'_>) -> bool {
+        self.decide(need.action.name, need.action.role, &need.resource).is_ok()
+    }
+
+    /// Decides on an action, for which a key without policies needs the role `needed`.
+    pub(crate) fn decide(&self, action: &str, needed: Role, resource: &Resource<'_>) -> Result<Grounds<'_>, Reason> {
+        match &self.grant {
+            Grant::Everything => Ok(Grounds::Role(Role::Admin)),
+            Grant::Role(held, _) if *held < needed => Err(Reason::Role { held: *held, needed }),
+            Grant::Role(held, tables) => check_tables(tables, resource).map(|()| Grounds::Role(*held)),
+            Grant::Policies(_) if *resource == Resource::Cluster => Err(Reason::NoRole),
+            Grant::Policies(policies) => match policies.decide(action, resource) {
+                Verdict::Allowed(name) => Ok(Grounds::Statement(name)),
+                Verdict::Denied(name) => Err(Reason::Statement(Box::new(name.clone()))),
+                Verdict::Silent => Err(Reason::NoStatement),
+            },
+        }
+    }
+
+    /// Describes the rights so that members can compare them. Order and layout do not count.
+    pub(crate) fn meaning(&self) -> String {
+        let grant = match &self.grant {
+            Grant::Everything => Role::Admin.to_string(),
+            Grant::Role(role, tables) if tables.is_empty() => role.to_string(),
+            Grant::Role(role, tables) => {
+                let mut tables = tables.clone();
+                tables.sort_unstable();
+                format!("{role} {}", tables.join(" "))
+            }
+            Grant::Policies(policies) => policies.meaning(),
+        };
+        format!("{grant} rate={}", self.rate.map_or(0, NonZeroU32::get))
+    }
+}
+
+fn check_tables(tables: &[String], resource: &Resource<'_>) -> Result<(), Reason> {
+    match resource {
+        _ if tables.is_empty() => Ok(()),
+        Resource::Unnamed => Ok(()),
+        Resource::AllTables | Resource::Cluster if tables.iter().any(|own| own == "*") => Ok(()),
+        Resource::AllTables | Resource::Cluster => Err(Reason::SomeTables),
+        Resource::Table(table, _) => {
+            let matches = |own: &String| own.strip_suffix('*').map_or(own == table, |prefix| table.starts_with(prefix));
+            if tables.iter().any(matches) { Ok(()) } else { Err(Reason::Table { table: table.to_string() }) }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
+    use super::{Action, Policies, Resource, Rights, Role};
+    use crate::access::Policy;
+
+    fn parse(text: &str) -> Option<Rights> {
+        Rights::parse_role(&text.split_whitespace().collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn only_a_star_makes_a_name_a_prefix() {
+        let rights = parse("read orders, shop-*").unwrap();
+        let covered = ["orders", "orders-old", "Orders", "shop-carts", "shop"].map(|table| rights.covers(table));
+        assert_eq!(covered, [true, false, false, true, false]);
+    }
+
+    #[test]
+    fn a_key_without_tables_has_all_of_them() {
+        let has_all = |text| parse(text).unwrap().allows(&Action::MANAGE_CLUSTER.on(Resource::Cluster));
+        assert_eq!(["", "admin", "admin *", "admin a*"].map(has_all), [true, true, true, false]);
+    }
+
+    #[test]
+    fn no_policy_reaches_the_cluster() {
+        let all = Policy::parse("all.json", r#"{"Statement": {"Effect": "Allow", "Action": "*", "Resource": "*"}}"#);
+        let rights = Rights::of_policies(Policies::new(vec![all.unwrap()]).unwrap());
+        assert!(rights.allows(&Action::DELETE_TABLE.on_table("orders")));
+        assert!(!rights.allows(&Action::DESCRIBE_CLUSTER.on(Resource::Cluster)));
+    }
+
+    #[test]
+    fn a_mistake_never_grants_anything() {
+        for text in ["reader", "orders", "READ", "read ,", "read a,,b", "read *-old", "read a**", "read \"orders\""] {
+            assert_eq!(parse(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn the_order_of_tables_has_no_meaning() {
+        let [one, same, other] = ["read a b", "read b, a", "read a"].map(|text| parse(text).unwrap().meaning());
+        assert!(one == same && one != other);
+    }
+
+    proptest! {
+        #[test]
+        fn a_need_takes_the_role_and_the_table(
+            (held, needed) in (0..3_usize, 0..3_usize),
+            own in vec("[ab]{1,2}", 1..5),
+            table in "[ab]{1,2}",
+        ) {
+            let rights = parse(&format!("{} {}", Role::ALL[held], own.join(","))).unwrap();
+            let is_allowed = rights.allows(&Action::new("Any", Role::ALL[needed]).on_table(&table));
+            prop_assert_eq!(is_allowed, held >= needed && own.contains(&table));
+        }
+    }
+}

@@ -1,0 +1,79 @@
+//! What a node keeps for one access key: its figures, and how much of its rate is used.
+
+use std::num::NonZeroU32;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use tokio::time::Instant;
+
+use crate::access::TokenBucket;
+use crate::metrics::KeyCounters;
+
+/// The audit log takes this many denials of a key in a second, and as many of its administrative
+/// actions, so that a flood of the former hides none of the latter.
+const DENIALS_PER_SECOND: NonZeroU32 = NonZeroU32::new(10).expect("it is not zero");
+
+#[derive(Debug)]
+pub(crate) struct Account {
+    pub(crate) counters: KeyCounters,
+    opened: Instant,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    last_used: Option<Instant>,
+    rate: TokenBucket,
+    logged_denials: TokenBucket,
+    logged_administrative_denials: TokenBucket,
+    /// The denials since the last one that was logged.
+    unlogged_denials: u64,
+}
+
+impl Account {
+    pub(crate) fn new(counters: KeyCounters) -> Self {
+        Self { counters, opened: Instant::now(), state: Mutex::default() }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Counts a request as soon as its key is verified.
+    pub(crate) fn count_request(&self, body_bytes: usize) {
+        self.counters.requests.inc();
+        self.counters.received_bytes.inc_by(body_bytes as u64);
+        self.state().last_used = Some(Instant::now());
+    }
+
+    pub(crate) fn count_reply(&self, body_bytes: usize, is_throttled: bool) {
+        self.counters.sent_bytes.inc_by(body_bytes as u64);
+        if is_throttled {
+            self.counters.throttled.inc();
+        }
+    }
+
+    /// Counts a denial. If it is to be logged, returns how many were left out before it.
+    pub(super) fn count_denial(&self, is_administrative: bool) -> Option<u64> {
+        self.counters.denied.inc();
+        let state = &mut *self.state();
+        let pace = if is_administrative { &mut state.logged_administrative_denials } else { &mut state.logged_denials };
+        if pace.take(1, DENIALS_PER_SECOND, self.opened.elapsed()) {
+            return Some(std::mem::take(&mut state.unlogged_denials));
+        }
+        state.unlogged_denials += 1;
+        None
+    }
+
+    /// Returns the denials that no later record has mentioned yet.
+    pub(super) fn take_unlogged_denials(&self) -> u64 {
+        std::mem::take(&mut self.state().unlogged_denials)
+    }
+
+    pub(super) fn take_from_rate(&self, items: u32, rate: NonZeroU32) -> bool {
+        self.state().rate.take(items, rate, self.opened.elapsed())
+    }
+
+    pub(super) fn idle_s(&self) -> Option<u64> {
+        self.state().last_used.map(|at| at.elapsed().as_secs())
+    }
+}

@@ -1,0 +1,105 @@
+//! Writes the audit log's records of requests, from the needs that were checked.
+//!
+//! Every text from a client is cut, and is given to `tracing` as a string, which both log formats
+//! quote and escape.
+
+use tracing::info;
+
+use crate::access::{Denial, Need};
+use crate::system::AUDIT;
+
+/// A command line, or the list of a request's resources, is cut off after this many characters.
+const LONG_CHARS_MAX: usize = 2_000;
+
+const SHORT_CHARS_MAX: usize = 512;
+
+/// What a record says about a request beyond its needs.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Details {
+    /// The operation, or the command line.
+    pub(crate) action: String,
+    pub(crate) address: String,
+    pub(crate) backup: Option<String>,
+    pub(crate) new_table: Option<String>,
+    pub(crate) parameters: Option<String>,
+}
+
+/// One request, as the audit log shows it.
+#[derive(Debug)]
+pub(super) struct Record {
+    key: Option<String>,
+    /// The first table that was checked.
+    table: Option<String>,
+    resources: Option<String>,
+    details: Details,
+}
+
+impl Record {
+    pub(super) fn new(key: Option<&str>, needs: &[Need<'_>], details: Details) -> Self {
+        let mut resources: Vec<String> = Vec::new();
+        for need in needs.iter().filter(|need| need.resource.table_name().is_some()) {
+            let resource = need.resource.to_string();
+            if !resources.contains(&resource) {
+                resources.push(resource);
+            }
+        }
+        Self {
+            key: key.map(str::to_owned),
+            table: needs.iter().find_map(|need| need.resource.table_name()).map(str::to_owned),
+            resources: (!resources.is_empty()).then(|| resources.join(" ")),
+            details,
+        }
+    }
+
+    pub(super) fn requested(&self) {
+        self.write("an administrative action was requested", None, None, 0);
+    }
+
+    pub(super) fn failed(&self, error: &str) {
+        self.write("an administrative action has failed", Some(error), None, 0);
+    }
+
+    pub(super) fn denied(&self, denial: &Denial, left_out: u64) {
+        self.write("a request was denied", Some("AccessDeniedException"), Some(denial), left_out);
+    }
+
+    fn write(&self, message: &str, error: Option<&str>, denial: Option<&Denial>, left_out: u64) {
+        let Details { action, address, backup, new_table, parameters } = &self.details;
+        let needed = denial.map(|denial| format!("dynamodb:{} on {}", denial.action, denial.resource));
+        let reason = denial.map(|denial| denial.reason.to_string());
+        info!(
+            target: AUDIT,
+            action = cut(action, LONG_CHARS_MAX),
+            table = short(&self.table),
+            key = self.key,
+            address,
+            backup = short(backup),
+            new_table = short(new_table),
+            resources = self.resources.as_deref().map(|resources| cut(resources, LONG_CHARS_MAX)),
+            parameters = short(parameters),
+            error,
+            needed = short(&needed),
+            reason = short(&reason),
+            left_out = (left_out > 0).then_some(left_out),
+            "{message}"
+        );
+    }
+}
+
+/// Accounts for the last denials of a flood, which no record follows.
+pub(super) fn denials_left_out(key: &str, left_out: u64) {
+    info!(target: AUDIT, key, left_out, "further requests were denied");
+}
+
+pub(super) fn keys_changed(added: &[&str], removed: &[&str], changed: &[&str]) {
+    let [added, removed, changed] = [added, removed, changed].map(|ids| (!ids.is_empty()).then(|| ids.join(" ")));
+    info!(target: AUDIT, added, removed, changed, "the access keys have changed");
+}
+
+fn short(text: &Option<String>) -> Option<&str> {
+    text.as_deref().map(|text| cut(text, SHORT_CHARS_MAX))
+}
+
+fn cut(text: &str, chars_max: usize) -> &str {
+    text.char_indices().nth(chars_max).map_or(text, |(end, _)| &text[..end])
+}

@@ -1,0 +1,256 @@
+//! The one check that every surface passes: both APIs, the console, the routes for tests and the
+//! bridge. It decides, applies the key's rate, counts, and writes the audit record.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, PoisonError, RwLock};
+
+use prometheus_client::metrics::counter::Counter;
+use tokio::sync::watch;
+
+use super::account::Account;
+use super::audit::{Details, Record};
+use crate::access::{Denial, Need, Reason, Rights, Role};
+use crate::config::{AccessKeyPair, Config};
+use crate::messages::Overloaded;
+use crate::metrics::{KeyMetrics, Metrics};
+
+/// A verified access key.
+#[derive(Clone, Copy)]
+pub(crate) struct Holder<'a> {
+    pub(crate) id: &'a str,
+    pub(crate) secret: &'a str,
+    pub(crate) rights: &'a Rights,
+}
+
+impl<'a> From<&'a AccessKeyPair> for Holder<'a> {
+    fn from(key: &'a AccessKeyPair) -> Self {
+        Self { id: &key.id, secret: &key.secret, rights: &key.rights }
+    }
+}
+
+/// A request that is to be checked.
+#[derive(Clone, Copy)]
+pub(crate) struct Attempt<'a> {
+    /// `None` may do everything: it has proved the cluster's secret, or the node has no keys.
+    pub(crate) key: Option<Holder<'a>>,
+    pub(crate) needs: &'a [Need<'a>],
+    /// What it takes of the key's rate.
+    pub(crate) items: u32,
+    /// Called only if the request gets a record.
+    pub(crate) details: &'a dyn Fn() -> Details,
+}
+
+impl Attempt<'_> {
+    fn is_administrative(&self) -> bool {
+        self.needs.iter().any(|need| need.action.role == Role::Admin)
+    }
+
+    fn record(&self) -> Record {
+        Record::new(self.key.map(|key| key.id), self.needs, (self.details)())
+    }
+}
+
+/// Why a request may not run. It has had no effect.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Refusal {
+    #[error(transparent)]
+    Denied(Box<Denial>),
+    #[error(transparent)]
+    OverRate(Overloaded),
+}
+
+/// Shows that a request has passed the check.
+#[derive(Debug)]
+#[must_use]
+pub(crate) struct Authorized {
+    /// Only an administrative action has one.
+    record: Option<Box<Record>>,
+}
+
+impl Authorized {
+    pub(crate) fn report_failure(&self, error: &str) {
+        if let Some(record) = &self.record {
+            record.failed(error);
+        }
+    }
+}
+
+/// The check of one node. Clones share their state. The default one follows no key file.
+#[derive(Clone, Debug, Default)]
+pub struct AccessCheck(Arc<Shared>);
+
+#[derive(Debug, Default)]
+struct Shared {
+    keys: Option<watch::Receiver<Vec<AccessKeyPair>>>,
+    accounts: RwLock<BTreeMap<String, Arc<Account>>>,
+    denied: Counter,
+    /// Set by `http.key_metrics`.
+    published: Option<KeyMetrics>,
+}
+
+impl AccessCheck {
+    /// `keys` always has the node's current keys.
+    pub fn new(keys: watch::Receiver<Vec<AccessKeyPair>>, config: &Config, metrics: &Metrics) -> Self {
+        Self(Arc::new(Shared {
+            keys: Some(keys),
+            accounts: RwLock::default(),
+            denied: metrics.security.denied_requests.clone(),
+            published: config.http.key_metrics.then(|| metrics.security.by_key.clone()),
+        }))
+    }
+
+    /// An administrative action is logged first, because it goes on if its client hangs up.
+    pub(crate) fn authorize(&self, attempt: Attempt<'_>) -> Result<Authorized, Refusal> {
+        if let Some(key) = attempt.key {
+            self.decide(key, Ok(key.rights), &attempt).map_err(Refusal::Denied)?;
+            if let Some(rate) = key.rights.rate()
+                && attempt.items > 0
+                && !self.account(key.id).take_from_rate(attempt.items, rate)
+            {
+                let limit = format!("the rate of the access key {}", key.id);
+                return Err(Refusal::OverRate(Overloaded { limit, max: rate.get().into() }));
+            }
+        }
+        let record = attempt.is_administrative().then(|| Box::new(attempt.record()));
+        if let Some(record) = &record {
+            record.requested();
+        }
+        Ok(Authorized { record })
+    }
+
+    /// Checks work that goes on against the keys as they are now, including its key's secret.
+    pub(crate) fn confirm(&self, attempt: Attempt<'_>) -> Result<(), Box<Denial>> {
+        let Some(key) = attempt.key else { return Ok(()) };
+        let Some(keys) = &self.0.keys else { return self.decide(key, Ok(key.rights), &attempt) };
+        let keys = keys.borrow();
+        let current = keys.iter().find(|current| current.id == key.id && current.secret == key.secret);
+        self.decide(key, current.map(|current| &current.rights).ok_or(Reason::Revoked), &attempt)
+    }
+
+    /// Returns once a change of the keys forbids the attempt.
+    pub(crate) async fn revocation(&self, attempt: Attempt<'_>) -> Box<Denial> {
+        if let Some(mut keys) = self.keys() {
+            keys.mark_changed();
+            while keys.changed().await.is_ok() {
+                if let Err(denial) = self.confirm(attempt) {
+                    return denial;
+                }
+            }
+        }
+        std::future::pending().await
+    }
+
+    fn decide(
+        &self,
+        key: Holder<'_>,
+        rights: Result<&Rights, Reason>,
+        attempt: &Attempt<'_>,
+    ) -> Result<(), Box<Denial>> {
+        for need in attempt.needs {
+            let verdict = rights.clone().and_then(|it| it.decide(need.action.name, need.action.role, &need.resource));
+            let Err(reason) = verdict else { continue };
+            let denial = Denial::new(key.id, need, reason);
+            self.0.denied.inc();
+            if let Some(left_out) = self.account(key.id).count_denial(attempt.is_administrative()) {
+                attempt.record().denied(&denial, left_out);
+            }
+            return Err(Box::new(denial));
+        }
+        Ok(())
+    }
+
+    /// The key must be verified, or strangers could fill the memory.
+    pub(crate) fn account(&self, key: &str) -> Arc<Account> {
+        if let Some(account) = self.0.accounts.read().unwrap_or_else(PoisonError::into_inner).get(key) {
+            return Arc::clone(account);
+        }
+        let counters = self.0.published.as_ref().map(|metrics| metrics.publish(key)).unwrap_or_default();
+        let mut accounts = self.0.accounts.write().unwrap_or_else(PoisonError::into_inner);
+        Arc::clone(accounts.entry(key.to_owned()).or_insert_with(|| Arc::new(Account::new(counters))))
+    }
+
+    pub(super) fn accounts(&self) -> BTreeMap<String, Arc<Account>> {
+        self.0.accounts.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub(super) fn close_account(&self, key: &str) {
+        self.0.accounts.write().unwrap_or_else(PoisonError::into_inner).remove(key);
+        if let Some(metrics) = &self.0.published {
+            metrics.remove(key);
+        }
+    }
+
+    pub(super) fn keys(&self) -> Option<watch::Receiver<Vec<AccessKeyPair>>> {
+        self.0.keys.clone()
+    }
+
+    /// Returns the ids of the keys without a role among keys with rights. Each may be the rest of a
+    /// line that an editor has wrapped.
+    pub(crate) fn keys_without_role(&self) -> Vec<String> {
+        let Some(keys) = &self.0.keys else { return Vec::new() };
+        let keys = keys.borrow();
+        let unstated: Vec<&AccessKeyPair> = keys.iter().filter(|key| key.rights.is_unstated()).collect();
+        if unstated.len() == keys.len() { Vec::new() } else { unstated.iter().map(|key| key.id.clone()).collect() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::num::NonZeroU32;
+    use std::time::Duration;
+
+    use futures_util::FutureExt as _;
+
+    use super::*;
+    use crate::access::Action;
+
+    fn key(secret: &str, words: &[&str]) -> AccessKeyPair {
+        let rights = Rights::parse_role(words).unwrap().with_rate(NonZeroU32::new(10));
+        AccessKeyPair { id: "shop".to_owned(), secret: secret.to_owned(), rights }
+    }
+
+    fn attempt<'a>(key: &'a AccessKeyPair, needs: &'a [Need<'a>], items: u32) -> Attempt<'a> {
+        Attempt { key: Some(key.into()), needs, items, details: &Details::default }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_denied_request_is_counted_and_takes_nothing_of_the_rate() {
+        let (check, key) = (AccessCheck::default(), key("secret", &["read", "orders"]));
+        let needs = ["orders", "payroll"].map(|table| Action::GET_ITEM.on_table(table));
+        let Err(Refusal::Denied(denial)) = check.authorize(attempt(&key, &needs, 10)) else { panic!("it is allowed") };
+        assert_eq!((denial.action, &*denial.resource), ("GetItem", "table/payroll"));
+        assert_eq!(check.account("shop").counters.denied.get(), 1);
+
+        assert!(check.authorize(attempt(&key, &needs[..1], 10)).is_ok());
+        assert!(matches!(check.authorize(attempt(&key, &needs[..1], 1)), Err(Refusal::OverRate(_))));
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        assert!(check.authorize(attempt(&key, &needs[..1], 1)).is_ok());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_flood_of_denials_is_logged_in_part_and_hides_no_administrative_one() {
+        let account = AccessCheck::default().account("shop");
+        assert_eq!((0..25).filter_map(|_| account.count_denial(false)).count(), 10);
+        assert_eq!(account.count_denial(true), Some(15));
+        assert_eq!(account.take_unlogged_denials(), 0);
+    }
+
+    #[tokio::test]
+    async fn running_work_ends_with_its_secret_or_its_right_but_not_with_other_changes() {
+        let (old, needs) = (key("old", &["read", "orders"]), [Action::SCAN.on_table("orders")]);
+        let cases = [
+            (vec![key("old", &["write"])], None),
+            (vec![key("new", &["read", "orders"])], Some(Reason::Revoked)),
+            (vec![key("old", &["read", "carts"])], Some(Reason::Table { table: "orders".to_owned() })),
+            (Vec::new(), Some(Reason::Revoked)),
+        ];
+        for (changed, expected) in cases {
+            let keys = watch::Sender::new(vec![old.clone()]);
+            let check = AccessCheck::new(keys.subscribe(), &Config::default(), &Metrics::new());
+            let mut revocation = Box::pin(check.revocation(attempt(&old, &needs, 0)));
+            assert!((&mut revocation).now_or_never().is_none());
+            keys.send_replace(changed);
+            assert_eq!(revocation.now_or_never().map(|denial| denial.reason), expected);
+        }
+    }
+}

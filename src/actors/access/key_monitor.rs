@@ -1,0 +1,155 @@
+//! Follows this node's access keys. It logs their changes, announces their digests to the other
+//! members, and answers operators' questions. If this actor dies, so does the process.
+
+use std::collections::BTreeSet;
+use std::num::NonZeroU32;
+use std::time::Duration;
+
+use actix::{Actor, AsyncContext as _, Context, Handler, Recipient};
+use hmac::{Hmac, KeyInit as _, Mac as _};
+use sha2::Sha256;
+use tokio::sync::watch;
+use uuid::Uuid;
+
+use super::audit;
+use super::check::AccessCheck;
+use crate::access::{Resource, Role};
+use crate::config::AccessKeyPair;
+use crate::dynamo::bulletins::Announcement;
+use crate::dynamo::shared_files::{Digest, Entries, SharedFile};
+use crate::messages::access::{AccessVerdict, AnnounceTruncate, DescribeAccessKeys, ExplainAccess, KeyUsage, Reach};
+use crate::messages::admin::AdminError;
+use crate::messages::bulletins::Announce;
+
+const TICK: Duration = Duration::from_millis(500);
+
+pub(crate) struct KeyMonitor {
+    check: AccessCheck,
+    keys: Option<watch::Receiver<Vec<AccessKeyPair>>>,
+    cluster: Uuid,
+    board: Recipient<Announce>,
+    announced: Entries,
+}
+
+impl KeyMonitor {
+    pub(crate) fn new(check: AccessCheck, cluster: Uuid, board: Recipient<Announce>) -> Self {
+        Self { keys: check.keys(), check, cluster, board, announced: Entries::new() }
+    }
+
+    /// Announces the current keys, and returns those that were announced before.
+    fn announce(&mut self) -> Entries {
+        let mut entries = Entries::new();
+        if let Some(keys) = &mut self.keys {
+            entries.extend(keys.borrow_and_update().iter().map(|key| (key.id.clone(), digest(key, self.cluster))));
+        }
+        self.board.do_send(Announce(Announcement::File(SharedFile::AccessKeys, entries.clone())));
+        std::mem::replace(&mut self.announced, entries)
+    }
+
+    fn tick(&mut self, _: &mut Context<Self>) {
+        if self.keys.as_ref().is_some_and(|keys| keys.has_changed().unwrap_or(false)) {
+            let before = self.announce();
+            log_changes(&before, &self.announced);
+        }
+        for (key, account) in self.check.accounts() {
+            let left_out = account.take_unlogged_denials();
+            if left_out > 0 {
+                audit::denials_left_out(&key, left_out);
+            }
+            if !self.announced.contains_key(&key) {
+                self.check.close_account(&key);
+            }
+        }
+    }
+
+    fn current_keys(&self) -> Vec<AccessKeyPair> {
+        self.keys.as_ref().map(|keys| keys.borrow().clone()).unwrap_or_default()
+    }
+}
+
+/// The digest is keyed with the key's secret, and differs from cluster to cluster.
+fn digest(key: &AccessKeyPair, cluster: Uuid) -> Digest {
+    let mut mac = Hmac::<Sha256>::new_from_slice(key.secret.as_bytes()).expect("HMAC takes keys of any length");
+    mac.update(cluster.as_bytes());
+    mac.update(key.rights.meaning().as_bytes());
+    Digest::of(&mac.finalize().into_bytes())
+}
+
+fn log_changes(before: &Entries, after: &Entries) {
+    let (mut added, mut removed, mut changed) = (Vec::new(), Vec::new(), Vec::new());
+    for id in before.keys().chain(after.keys()).map(String::as_str).collect::<BTreeSet<&str>>() {
+        match (before.get(id), after.get(id)) {
+            (None, _) => added.push(id),
+            (_, None) => removed.push(id),
+            (old, new) if old != new => changed.push(id),
+            _ => {}
+        }
+    }
+    if before != after {
+        audit::keys_changed(&added, &removed, &changed);
+    }
+}
+
+impl Actor for KeyMonitor {
+    type Context = Context<Self>;
+
+    fn started(&mut self, ctx: &mut Self::Context) {
+        ctx.set_mailbox_capacity(0);
+        self.announce();
+        // A node that starts without keys never gets any.
+        if !self.announced.is_empty() {
+            ctx.run_interval(TICK, Self::tick);
+        }
+    }
+}
+
+impl Handler<DescribeAccessKeys> for KeyMonitor {
+    type Result = Result<Vec<KeyUsage>, AdminError>;
+
+    fn handle(&mut self, _: DescribeAccessKeys, _: &mut Self::Context) -> Self::Result {
+        let usage = |key: AccessKeyPair| {
+            let account = self.check.account(&key.id);
+            let counters = &account.counters;
+            KeyUsage {
+                role: key.rights.kind().to_owned(),
+                rate: key.rights.rate().map(NonZeroU32::get),
+                requests: counters.requests.get(),
+                denied: counters.denied.get(),
+                throttled: counters.throttled.get(),
+                received_bytes: counters.received_bytes.get(),
+                sent_bytes: counters.sent_bytes.get(),
+                connections: counters.connections.get().cast_unsigned(),
+                idle_s: account.idle_s(),
+                key: key.id,
+            }
+        };
+        Ok(self.current_keys().into_iter().map(usage).collect())
+    }
+}
+
+impl Handler<ExplainAccess> for KeyMonitor {
+    type Result = Result<Option<AccessVerdict>, AdminError>;
+
+    fn handle(&mut self, asked: ExplainAccess, _: &mut Self::Context) -> Self::Result {
+        let Some(key) = self.current_keys().into_iter().find(|key| key.id == asked.key) else { return Ok(None) };
+        let resource = match asked.reach {
+            Reach::Resource => asked.resource.as_deref().map_or(Resource::Unnamed, Resource::named_by),
+            Reach::AllTables => Resource::AllTables,
+            Reach::Cluster => Resource::Cluster,
+        };
+        let needed = Role::named(&asked.role).unwrap_or(Role::Admin);
+        Ok(Some(match key.rights.decide(&asked.action, needed, &resource) {
+            Ok(grounds) => AccessVerdict { is_allowed: true, reason: grounds.to_string() },
+            Err(reason) => AccessVerdict { is_allowed: false, reason: reason.to_string() },
+        }))
+    }
+}
+
+/// The bridge has written the record when this arrives.
+impl Handler<AnnounceTruncate> for KeyMonitor {
+    type Result = Result<(), AdminError>;
+
+    fn handle(&mut self, _: AnnounceTruncate, _: &mut Self::Context) -> Self::Result {
+        Ok(())
+    }
+}

@@ -1,0 +1,107 @@
+//! `access` and `top access-keys`: what an access key may do, and what it has done.
+
+use futures_util::future::join_all;
+
+use crate::access::{Action, Resource};
+use crate::admin::answer::{Answer, Format};
+use crate::admin::cli::command::AccessArguments;
+use crate::admin::cli::usage::UsageError;
+use crate::admin::connection::session::{Session, now_ms};
+use crate::admin::failure::Failure;
+use crate::admin::view::access::{AccessKeysView, VerdictView};
+use crate::config::nearest;
+use crate::http::dynamodb::Operation;
+use crate::messages::access::{DescribeAccessKeys, ExplainAccess, Reach};
+use crate::messages::admin::DescribeNodes;
+
+pub(super) async fn top(session: &Session, limit: usize, format: Format) -> Result<Answer, Failure> {
+    let members = session.link.ask(&DescribeNodes).await?;
+    let answers = join_all(members.iter().map(|member| session.ask_member(member, &DescribeAccessKeys))).await;
+    let silent = members.iter().zip(&answers).filter(|(_, answer)| answer.is_none());
+    let silent = silent.map(|(member, _)| member.name.to_string()).collect();
+    let mut view = AccessKeysView::sum(answers.into_iter().flatten().flatten(), silent, now_ms());
+    let left_out = view.keys.split_off(limit.min(view.keys.len())).len();
+    let mut answer = Answer::of(&view, format);
+    if left_out > 0 {
+        answer = answer.note(format!("{left_out} more with fewer requests: raise `--limit`"));
+    }
+    if !view.silent.is_empty() {
+        answer = answer.note(format!("no answer from: {}", view.silent.join(", ")));
+    }
+    Ok(answer)
+}
+
+pub(super) async fn explain(session: &Session, arguments: &AccessArguments, format: Format) -> Result<Answer, Failure> {
+    let action = action_named(&arguments.action).map_err(|text| UsageError::Arguments { text })?;
+    let resource = arguments.resource.clone().filter(|resource| resource != "*");
+    let reach = match (Operation::from_name(action.name), &resource) {
+        (Some(Operation::ExportTableToPointInTime | Operation::ImportTable), _) => Reach::Cluster,
+        (Some(Operation::ListBackups | Operation::ListExports | Operation::ListImports), None) => Reach::AllTables,
+        (_, Some(_)) => Reach::Resource,
+        (
+            Some(
+                Operation::ListTables
+                | Operation::ListStreams
+                | Operation::DescribeLimits
+                | Operation::DescribeEndpoints
+                | Operation::Absent(_),
+            ),
+            None,
+        ) => Reach::Resource,
+        (_, None) => {
+            let text = format!("{0} concerns a table: `access {1} {0} TABLE`", action.name, arguments.key);
+            return Err(UsageError::Arguments { text }.into());
+        }
+    };
+    let shown = resource.as_deref().map_or(Resource::Unnamed, Resource::named_by).to_string();
+    let (key, role) = (arguments.key.clone(), action.role.to_string());
+    let asked = ExplainAccess { key, action: action.name.to_owned(), role, resource, reach };
+    let Some(verdict) = session.link.ask_if_known(&asked).await? else {
+        let text = "this node runs a version without the command `access`".to_owned();
+        return Err(UsageError::Arguments { text }.into());
+    };
+    let verdict = verdict.ok_or(Failure::NoSuchAccessKey)?;
+    let view = VerdictView {
+        key: asked.key,
+        action: format!("dynamodb:{}", action.name),
+        resource: shown,
+        allowed: verdict.is_allowed,
+        reason: verdict.reason,
+    };
+    Ok(Answer::of(&view, format))
+}
+
+/// Like a policy, this ignores case. The error is advice for the user.
+fn action_named(typed: &str) -> Result<Action, String> {
+    let name = typed.split_once(':').filter(|(service, _)| service.eq_ignore_ascii_case("dynamodb"));
+    let name = name.map_or(typed, |(_, name)| name);
+    let operation = Operation::ALL.iter().copied().find(|operation| operation.name().eq_ignore_ascii_case(name));
+    match operation.or_else(|| Operation::from_name(name)) {
+        Some(operation) if operation.needs_other_actions() => {
+            let example = if operation.name().starts_with("Transact") { "GetItem or PutItem" } else { "PartiQLSelect" };
+            Err(format!("{} needs the action of each of its elements, such as {example}", operation.name()))
+        }
+        Some(operation) => Ok(operation.action()),
+        None => {
+            let others = Action::WITHOUT_OPERATION;
+            others.into_iter().find(|action| action.name.eq_ignore_ascii_case(name)).ok_or_else(|| {
+                let known = Operation::ALL.iter().map(|operation| operation.name()).chain(others.map(|it| it.name));
+                let hint = nearest(name, known).map(|near| format!("; did you mean {near}?")).unwrap_or_default();
+                format!("`{typed}` is not an action of DynamoDB{hint}")
+            })
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Action, action_named};
+
+    #[test]
+    fn an_action_is_found_as_a_policy_spells_it_and_a_mistake_gets_advice() {
+        assert_eq!(action_named("DynamoDB:putitem"), Ok(Action::PUT_ITEM));
+        assert_eq!(action_named("partiqlselect"), Ok(Action::PARTIQL_SELECT));
+        assert!(action_named("GetItme").unwrap_err().ends_with("did you mean GetItem?"));
+        assert!(action_named("TransactWriteItems").unwrap_err().contains("each of its elements"));
+    }
+}

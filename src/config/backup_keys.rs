@@ -1,0 +1,49 @@
+//! The file with the keys that encrypt backups. Each line has one key in hexadecimal.
+
+use std::fmt;
+use std::path::Path;
+
+use super::access_keys::{AccessKeysError, key_lines, read_key_file};
+
+/// A key of 256 bits. `Debug` does not show it.
+#[derive(Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct BackupKeyBytes(pub [u8; 32]);
+
+impl fmt::Debug for BackupKeyBytes {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("BackupKeyBytes(..)")
+    }
+}
+
+pub(super) fn read(path: &Path) -> Result<Vec<BackupKeyBytes>, AccessKeysError> {
+    keys_of(&read_key_file(path)?)
+}
+
+fn keys_of(text: &str) -> Result<Vec<BackupKeyBytes>, AccessKeysError> {
+    let mut keys = Vec::new();
+    for (line, digits) in key_lines(text) {
+        let mut key = [0; 32];
+        hex::decode_to_slice(digits, &mut key).map_err(|_| AccessKeysError::BackupKeyLine { line })?;
+        keys.push(BackupKeyBytes(key));
+    }
+    if keys.is_empty() { Err(AccessKeysError::NoBackupKey) } else { Ok(keys) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{AccessKeysError, keys_of};
+
+    #[test]
+    fn keys_keep_their_order_and_are_never_shown() {
+        let keys = keys_of(&format!("\u{feff}# new\r\n{}\r\n\r\n {}", "AB".repeat(32), "cd".repeat(32))).unwrap();
+        assert_eq!(Vec::from_iter(keys.iter().map(|key| key.0)), [[0xAB; 32], [0xCD; 32]]);
+        assert!(!format!("{keys:?}").contains("171"));
+    }
+
+    #[test]
+    fn a_short_key_and_an_empty_file_are_refused() {
+        assert_eq!(keys_of(&format!("\n{}", "ab".repeat(31))), Err(AccessKeysError::BackupKeyLine { line: 2 }));
+        assert_eq!(keys_of("# none\n"), Err(AccessKeysError::NoBackupKey));
+    }
+}

@@ -1,0 +1,70 @@
+//! What a request of the KV API needs of its access key: the action of DynamoDB that does the same.
+
+use actix_web::HttpRequest;
+
+use super::address::{self, Address};
+use super::failure::KvError;
+use crate::access::{Action, Need};
+use crate::actors::access::{AccessCheck, Attempt, Details, Refusal};
+use crate::http::dynamodb::signature::AccessKey;
+use crate::http::entrance::client_address;
+
+/// Shows that a request has passed the check, and repeats that check.
+pub(super) struct Permit<'a> {
+    check: &'a AccessCheck,
+    key: Option<&'a AccessKey>,
+    request: &'a HttpRequest,
+    table: &'a str,
+}
+
+impl<'a> Permit<'a> {
+    /// `has_sort_key` says whether a path with only a partition key reads a range of `table`.
+    pub(super) fn obtain(
+        check: &'a AccessCheck,
+        key: Option<&'a AccessKey>,
+        request: &'a HttpRequest,
+        table: &'a str,
+        has_sort_key: impl FnOnce() -> bool,
+    ) -> Result<Self, KvError> {
+        let permit = Self { check, key, request, table };
+        if key.is_none() {
+            return Ok(permit);
+        }
+        let needs = [action_of(request, has_sort_key)?.on_table(table)];
+        match check.authorize(permit.attempt(&needs, 1, &|| permit.details())) {
+            Ok(_) => Ok(permit),
+            Err(Refusal::Denied(denial)) => Err(KvError::AccessDenied(denial)),
+            Err(Refusal::OverRate(limit)) => Err(KvError::OverRate(limit)),
+        }
+    }
+
+    /// Checks a read that is about to be made. The keys may have changed since the request began,
+    /// and so may the table's definition.
+    pub(super) fn confirm(&self, action: Action) -> Result<(), KvError> {
+        let needs = [action.on_table(self.table)];
+        self.check.confirm(self.attempt(&needs, 0, &|| self.details())).map_err(KvError::AccessDenied)
+    }
+
+    fn attempt<'b>(&'b self, needs: &'b [Need<'b>], items: u32, details: &'b dyn Fn() -> Details) -> Attempt<'b> {
+        Attempt { key: self.key.map(AccessKey::holder), needs, items, details }
+    }
+
+    /// The path is left out, because it has the key of an item.
+    fn details(&self) -> Details {
+        let action = format!("{} /kv", self.request.method());
+        Details { action, address: client_address(self.request), ..Details::default() }
+    }
+}
+
+/// A search may read the whole table, whichever index it uses.
+fn action_of(request: &HttpRequest, has_sort_key: impl FnOnce() -> bool) -> Result<Action, KvError> {
+    let (method, path) = (request.method(), request.uri().path());
+    let item = if address::of_table(path)?.is_some() { None } else { Some(Address::parse(path)?) };
+    Ok(match item {
+        _ if method == "DELETE" => Action::DELETE_ITEM,
+        _ if !method.is_safe() => Action::PUT_ITEM,
+        None => Action::SCAN,
+        Some(Address { sort: None, .. }) if has_sort_key() => Action::QUERY,
+        Some(_) => Action::GET_ITEM,
+    })
+}

@@ -1,0 +1,74 @@
+"""Gives a node random IAM policies, and compares its decisions with those of ministack.
+
+The arguments are the admin program, the node's bridge, and the node's key file.
+"""
+
+import json
+import random
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+from ministack.core.iam_evaluator import EvalContext, evaluate, parse_policy_document
+
+admin, bridge, key_file = sys.argv[1], sys.argv[2], Path(sys.argv[3])
+rng = random.Random(0)
+
+KEYS = 150
+ACCOUNT = "123456789012"
+PREFIX = f"arn:aws:dynamodb:eu-west-1:{ACCOUNT}:"
+ACTIONS = ["GetItem", "PutItem", "BatchGetItem", "DeleteItem", "DeleteTable", "Query"]
+TABLES = ["orders", "Orders", "orders.old", "orders-old", "carts"]
+PATHS = [f"table/{table}{rest}" for table in TABLES for rest in ["", "/index/by-day"]]
+
+
+def blurred(text):
+    """Replaces some part of the text by a wildcard, or leaves it alone."""
+    start, end = sorted(rng.randrange(len(text) + 1) for _ in range(2))
+    return rng.choice([text, text[:start] + "*" + text[end:], text[:start] + "*", text[:-1] + "?"])
+
+
+def action():
+    name = "dynamodb:" + blurred(rng.choice(ACTIONS))
+    return rng.choices([name, name.lower(), name.upper(), "*", "s3:*"], [6, 1, 1, 1, 1])[0]
+
+
+def resource():
+    return rng.choices([PREFIX + blurred(rng.choice(PATHS)), "*", "arn:aws:s3:::*"], [8, 1, 1])[0]
+
+
+def statement():
+    return {
+        "Effect": rng.choices(["Allow", "Deny"], [3, 1])[0],
+        rng.choices(["Action", "NotAction"], [3, 1])[0]: [action() for _ in range(rng.randint(1, 3))],
+        rng.choices(["Resource", "NotResource"], [3, 1])[0]: [resource() for _ in range(rng.randint(1, 3))],
+    }
+
+
+def ask(lines):
+    command = [admin, "--connect", bridge, "--json"]
+    return subprocess.run(command, input="\n".join(lines), capture_output=True, text=True, check=False)
+
+
+policies = [{"Version": "2012-10-17", "Statement": [statement() for _ in range(4)]} for _ in range(KEYS)]
+for number, policy in enumerate(policies):
+    key_file.with_name(f"random{number}.json").write_text(json.dumps(policy))
+key_file.write_text("".join(f"random{at} a-secret-of-sixteen policy=random{at}.json\n" for at in range(KEYS)))
+deadline = time.monotonic() + 30
+while ask([f"access random{KEYS - 1} ListTables"]).returncode != 0:
+    assert time.monotonic() < deadline, ask(["status"]).stdout
+    time.sleep(0.2)
+
+cases = [(number, rng.choice(ACTIONS), rng.choice(PATHS)) for number in range(KEYS) for _ in range(20)]
+replies = ask(f"access random{number} {name} {path}" for number, name, path in cases).stdout
+decoder, seen = json.JSONDecoder(), set()
+for number, name, path in cases:
+    verdict, end = decoder.raw_decode(replies)
+    replies = replies[end:].lstrip()
+    context = EvalContext("arn:aws:iam::0:user/a", "User", ACCOUNT, f"dynamodb:{name}", PREFIX + path, "eu-west-1")
+    expected = evaluate(context, [parse_policy_document(policies[number])]).decision
+    denial = "Deny" if verdict["reason"].endswith("denies it") else "ImplicitDeny"
+    assert ("Allow" if verdict["allowed"] else denial) == expected, (policies[number], verdict)
+    seen.add(expected)
+assert len(seen) == 3, seen

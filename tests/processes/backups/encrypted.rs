@@ -1,0 +1,198 @@
+//! Backups and archives are encrypted, survive a rotation of the key, and come to no harm from a
+//! wrong one.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
+
+use crate::security::roles::write_beside;
+use crate::support::cluster::{Cluster, Node, ask, refusal};
+
+fn key(digit: char) -> String {
+    digit.to_string().repeat(64)
+}
+
+fn key_file(digits: &str) -> String {
+    digits.chars().map(|digit| key(digit) + "\n").collect()
+}
+
+/// Starts a new cluster. Each of `digits` stands for a key, and without any it has no key file.
+fn started(settings: &[(&str, &str)], digits: &str) -> Cluster {
+    let mut cluster =
+        Cluster::prepare(1, &[&[("ring.partitions", "8"), ("backup.archive_interval_s", "1")], settings].concat());
+    if !digits.is_empty() {
+        let file = write_beside(&cluster.nodes[0], "backup-keys", &key_file(digits));
+        cluster.nodes[0].set("backup.encryption_key_file", &file);
+    }
+    cluster.start_all();
+    cluster.wait_for_feature_level();
+    cluster
+}
+
+fn started_in(folder: &Path, digits: &str) -> Cluster {
+    started(&[("backup.directory", &format!("{folder:?}"))], digits)
+}
+
+fn key_ids(node: &Node) -> Vec<Value> {
+    ask(node, &["security"])[0]["security"]["backup_keys"].as_array().expect("a list").clone()
+}
+
+/// Makes the backup `first` of an archived table. Its item does not compress to a single segment.
+fn fill(node: &Node) {
+    let noise: String = (0..1_000_u32).map(|at| hex::encode(Sha256::digest(at.to_le_bytes()))).collect();
+    ask(node, &["create", "orders", "--key", "id", "--mode", "leader"]);
+    ask(node, &["put", "orders", "a", &json!({"noise": noise}).to_string()]);
+    ask(node, &["archive", "on", "orders"]);
+    ask(node, &["backup", "create", "first"]);
+}
+
+fn files(folder: &Path) -> BTreeSet<PathBuf> {
+    let entries = std::fs::read_dir(folder).expect("a folder").map(|entry| entry.expect("an entry").path());
+    entries.flat_map(|path| if path.is_dir() { files(&path) } else { [path].into() }).collect()
+}
+
+/// Backs up, rotates the key, backs up again, and restores into a new cluster.
+fn rotate_and_restore(settings: &[(&str, &str)]) {
+    let cluster = started(settings, "a");
+    let node = &cluster.nodes[0];
+    fill(node);
+    write_beside(node, "backup-keys", &key_file("ba"));
+    node.wait_until("has both keys", || key_ids(node).len() == 2);
+    ask(node, &["put", "orders", "b", "{}"]);
+    ask(node, &["backup", "create", "second"]);
+    ask(node, &["backup", "create", "third", "--full"]);
+    // A restore to the latest time waits for the archive.
+    assert_eq!(ask(node, &["restore", "orders", "--as", "latest"])["items"], 2);
+    let mut ids = key_ids(node);
+    assert_eq!(ask(node, &["backup", "verify", "third"])["needed_keys"], json!(ids[..1]));
+    ids.sort_by_key(Value::to_string);
+    assert_eq!(ask(node, &["backup", "verify", "second"])["needed_keys"], json!(ids));
+    assert_eq!(ask(node, &["archive", "verify", "orders"])[0]["needed_keys"], json!(ids));
+    assert!(!node.log_text().contains(&key('a')));
+    drop(cluster);
+
+    let successor = started(settings, "ba");
+    let node = &successor.nodes[0];
+    ask(node, &["backup", "restore", "second", "--table", "orders=restored"]);
+    assert_eq!(ask(node, &["count", "restored"])["items"], 2);
+    let archive = format!("orders@{}", ask(node, &["archive", "list"])[0]["other_cluster"].as_str().expect("an id"));
+    assert_eq!(ask(node, &["restore", &archive, "--as", "from-archive"])["items"], 2);
+}
+
+#[test]
+fn a_new_cluster_restores_a_folder_after_a_rotation() {
+    let folder = tempfile::tempdir().unwrap();
+    rotate_and_restore(&[("backup.directory", &format!("{:?}", folder.path()))]);
+    let is_marker = |path: &PathBuf| path.file_name().unwrap().to_string_lossy().starts_with("slipring-");
+    for path in files(folder.path()).iter().filter(|path| !is_marker(path) && path.extension().is_some()) {
+        assert!(std::fs::read(path).unwrap().starts_with(b"slipring-encrypted 1\n"), "{path:?}");
+    }
+}
+
+#[test]
+fn a_wrong_key_deletes_nothing_and_notes_no_damage() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut cluster = started_in(folder.path(), "a");
+    fill(&cluster.nodes[0]);
+    let id = key_ids(&cluster.nodes[0])[0].as_str().unwrap().to_owned();
+    cluster.nodes[0].kill();
+    let before: BTreeSet<_> =
+        files(folder.path()).into_iter().filter(|path| !path.to_string_lossy().contains("/.")).collect();
+
+    write_beside(&cluster.nodes[0], "backup-keys", &key_file("b"));
+    cluster.nodes[0].set("backup.interval_s", "1");
+    cluster.nodes[0].set("backup.keep_last", "1");
+    cluster.nodes[0].start();
+    let node = &cluster.nodes[0];
+    node.wait_until_ready();
+    let delete = ["backup", "delete", "first", "--confirm", "first"];
+    for command in [&["backup", "verify", "first"][..], &delete, &["archive", "verify", "orders"]] {
+        let (exit, said) = refusal(node, command);
+        assert!(exit != 9 && said.contains(&format!("needs the key {id}")), "{command:?}: {exit} {said}");
+    }
+    node.wait_until("runs its schedule", || node.log_text().matches("create backup").count() >= 3);
+    assert!(files(folder.path()).is_superset(&before) && !folder.path().join("damaged").exists());
+}
+
+#[test]
+fn plain_and_encrypted_locations_are_never_mixed_and_an_archive_moves_to_the_new_one() {
+    let [plain, encrypted] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let mut cluster = started_in(plain.path(), "");
+    fill(&cluster.nodes[0]);
+    let file = write_beside(&cluster.nodes[0], "backup-keys", &key_file("a"));
+    cluster.nodes[0].set("backup.encryption_key_file", &file);
+    cluster.nodes[0].restart();
+    cluster.nodes[0].wait_until_ready();
+    assert!(refusal(&cluster.nodes[0], &["backup", "create", "second"]).1.contains("that are not encrypted"));
+
+    cluster.nodes[0].set("backup.directory", &format!("{:?}", encrypted.path()));
+    cluster.nodes[0].restart();
+    cluster.nodes[0].wait_until_ready();
+    let node = &cluster.nodes[0];
+    ask(node, &["put", "orders", "b", "{}"]);
+    ask(node, &["backup", "create", "second"]);
+    ask(node, &["archive", "off", "orders"]);
+    ask(node, &["archive", "on", "orders"]);
+    assert_eq!(ask(node, &["restore", "orders", "--as", "latest"])["items"], 2);
+
+    let without_key = started_in(encrypted.path(), "");
+    assert!(refusal(&without_key.nodes[0], &["backup", "list"]).1.contains("set backup.encryption_key_file"));
+    let of_old_location = started_in(plain.path(), "");
+    ask(&of_old_location.nodes[0], &["backup", "restore", "first", "--table", "orders"]);
+    assert_eq!(ask(&of_old_location.nodes[0], &["count", "orders"])["items"], 1);
+}
+
+#[test]
+fn a_node_with_an_invalid_key_file_does_not_start() {
+    let mut cluster = Cluster::prepare(1, &[]);
+    let node = &mut cluster.nodes[0];
+    let file = write_beside(node, "backup-keys", "my-passphrase\n");
+    node.set("backup.encryption_key_file", &file);
+    let ended = node.command().output().unwrap();
+    let said = String::from_utf8_lossy(&ended.stderr);
+    assert_eq!(ended.status.code(), Some(2));
+    assert!(said.contains("line 1 must be 64 hexadecimal digits") && !said.contains("my-passphrase"), "{said}");
+}
+
+mod needs_python {
+    use super::{fill, key, key_file, rotate_and_restore, started_in};
+    use crate::backups::buckets::Server;
+    use crate::security::roles::write_beside;
+    use crate::support::cluster::{Cluster, ask};
+    use crate::support::http_client;
+    use crate::support::python::run_client_with;
+
+    #[test]
+    #[ignore = "needs Python and packages from PyPI"]
+    fn tink_decrypts_every_file_and_the_node_restores_what_tink_has_encrypted() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut cluster = started_in(folder.path(), "a");
+        fill(&cluster.nodes[0]);
+        cluster.nodes[0].kill();
+        let arguments = [&folder.path().display().to_string(), &key('a'), &key('b')].map(String::clone);
+        run_client_with("judges/encrypted_files.py", "unused", &arguments.each_ref().map(String::as_str));
+        write_beside(&cluster.nodes[0], "backup-keys", &key_file("b"));
+        cluster.start_all();
+        let node = &cluster.nodes[0];
+        ask(node, &["backup", "restore", "first", "--table", "orders=restored"]);
+        assert_eq!(ask(node, &["count", "restored"])["items"], 1);
+        assert_eq!(ask(node, &["restore", "orders", "--as", "latest"])["items"], 1);
+    }
+
+    #[test]
+    #[ignore = "needs Python and packages from PyPI"]
+    fn a_new_cluster_restores_a_bucket_after_a_rotation() {
+        let mut spare = Cluster::prepare(1, &[]);
+        let address = spare.lease_addresses(1).remove(0);
+        let _server = Server::start(&address);
+        assert_eq!(http_client::ask(&address, "PUT /nightly", "", "").status, 200);
+        let key_file = write_beside(&spare.nodes[0], "bucket-key", "AKIDBACKUPS a-secret-for-the-bucket\n");
+        rotate_and_restore(&[
+            ("backup.directory", "\"s3://nightly/db\""),
+            ("backup.s3_endpoint", &format!("\"http://{address}\"")),
+            ("backup.s3_key_file", &key_file),
+        ]);
+    }
+}
