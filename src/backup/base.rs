@@ -11,6 +11,7 @@ use tracing::warn;
 
 use super::backup_name::BackupName;
 use super::catalog::Catalog;
+use super::files::KeyStanding;
 use super::folder::{Finding, Folder, FolderError};
 use super::layers::{Known, Layer};
 use super::manifest::Manifest;
@@ -46,8 +47,9 @@ impl Base {
         let Some((manifest, is_checkpoint)) = latest else { return Ok(None) };
         let mut damaged = damage::noted(folder)?;
         for (pack, bytes) in &manifest.packs {
+            let lacks_key = || matches!(folder.key_standing(&pack.to_string()), KeyStanding::Missing(_));
             match folder.pack_bytes(*pack) {
-                Ok(found) if found == *bytes => {}
+                Ok(found) if found == *bytes && !lacks_key() => {}
                 Err(error) if error.is_outage() => return Err(error),
                 Ok(_) | Err(_) => damaged.extend([*pack]),
             }

@@ -21,6 +21,18 @@ impl From<rustix::io::Errno> for FileError {
     }
 }
 
+/// What the key of a file is to this node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) enum KeyStanding {
+    /// New files get the same key, or the location is plain.
+    #[default]
+    Current,
+    /// The key only decrypts.
+    Retired,
+    /// The node lacks the key with this id.
+    Missing(String),
+}
+
 /// Whether the whole disk or server is busy or unreachable, so the file itself may be sound.
 pub(super) fn is_outage(error: &io::Error) -> bool {
     use io::ErrorKind::{HostUnreachable, NetworkDown, NetworkUnreachable, NotConnected, ResourceBusy, TimedOut};
@@ -55,6 +67,10 @@ pub(super) trait Files: fmt::Debug + Send + Sync {
     fn put(&self, name: &str, bytes: &[u8]) -> Result<(), FileError>;
 
     fn delete(&self, name: &str) -> Result<(), FileError>;
+
+    fn key_standing(&self, _name: &str) -> Result<KeyStanding, FileError> {
+        Ok(KeyStanding::Current)
+    }
 
     /// Returns the ids of the keys that reads of this folder have needed so far.
     fn used_keys(&self) -> Vec<String> {

@@ -10,7 +10,7 @@ use super::backup_name::BackupName;
 use super::bucket::Bucket;
 use super::disk::{Disk, UNFINISHED};
 use super::encrypted::{self, Encrypted, Encryption};
-use super::files::{FileError, Files, is_outage};
+use super::files::{FileError, Files, KeyStanding, is_outage};
 use super::in_memory::MemoryFolder;
 use super::manifest::{MAX_MANIFEST_BYTES, Manifest, ManifestError};
 use super::pack_cache::PackCache;
@@ -409,6 +409,11 @@ impl Folder {
 
     pub(super) fn part(&self, name: &str, offset: u64, bytes: usize) -> Result<Vec<u8>, FolderError> {
         self.files.part(name, offset, bytes).map_err(|error| self.failed(name, error))
+    }
+
+    /// A file that cannot be read counts as current, because its readers report what is wrong.
+    pub(super) fn key_standing(&self, name: &str) -> KeyStanding {
+        self.files.key_standing(name).unwrap_or_default()
     }
 
     pub(super) fn file_bytes(&self, name: &str) -> Result<u64, FolderError> {

@@ -87,6 +87,7 @@ pub use encrypted::BackupKeys;
 pub(crate) use encrypted::Encryption;
 pub use entries::Entries;
 pub use entry::{ContentDigest, Entry, KeyDigest, SavedValue, StateDigest};
+pub(crate) use files::KeyStanding;
 pub(crate) use folder::Finding;
 pub use folder::{Contents, Folder, FolderError};
 pub use in_memory::MemoryFolder;

@@ -19,16 +19,18 @@ pub(crate) enum SharedFile {
     Triggers,
     /// With their policies.
     AccessKeys,
+    BackupKeys,
 }
 
 impl SharedFile {
-    pub(crate) const ALL: [Self; 2] = [Self::Triggers, Self::AccessKeys];
+    pub(crate) const ALL: [Self; 3] = [Self::Triggers, Self::AccessKeys, Self::BackupKeys];
 
     /// Returns the setting that names the file. It also identifies the file between nodes.
     pub(crate) const fn setting(self) -> &'static str {
         match self {
             Self::Triggers => "streams.triggers_file",
             Self::AccessKeys => "http.access_keys_file",
+            Self::BackupKeys => "backup.encryption_key_file",
         }
     }
 
@@ -37,6 +39,7 @@ impl SharedFile {
         match self {
             Self::Triggers => "trigger",
             Self::AccessKeys => "access key",
+            Self::BackupKeys => "backup key",
         }
     }
 }

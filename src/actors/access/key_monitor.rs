@@ -1,5 +1,6 @@
 //! Follows this node's access keys. It logs their changes, announces their digests to the other
-//! members, and answers operators' questions. If this actor dies, so does the process.
+//! members, and answers operators' questions. It also announces the ids of the keys of backups. If
+//! this actor dies, so does the process.
 
 use std::collections::BTreeSet;
 use std::num::NonZeroU32;
@@ -14,6 +15,7 @@ use uuid::Uuid;
 use super::audit;
 use super::check::AccessCheck;
 use crate::access::{Resource, Role};
+use crate::backup::BackupKeys;
 use crate::config::AccessKeyPair;
 use crate::dynamo::bulletins::Announcement;
 use crate::dynamo::shared_files::{Digest, Entries, SharedFile};
@@ -29,11 +31,24 @@ pub(crate) struct KeyMonitor {
     cluster: Uuid,
     board: Recipient<Announce>,
     announced: Entries,
+    backup_keys: BackupKeys,
+    announced_backup_keys: Vec<String>,
 }
 
 impl KeyMonitor {
-    pub(crate) fn new(check: AccessCheck, cluster: Uuid, board: Recipient<Announce>) -> Self {
-        Self { keys: check.keys(), check, cluster, board, announced: Entries::new() }
+    pub(crate) fn new(check: AccessCheck, backup_keys: BackupKeys, cluster: Uuid, board: Recipient<Announce>) -> Self {
+        let (announced, announced_backup_keys) = Default::default();
+        Self { keys: check.keys(), check, cluster, board, announced, backup_keys, announced_backup_keys }
+    }
+
+    /// A node without any announces nothing, because it may have no backup location.
+    fn announce_backup_keys(&mut self) {
+        let ids = self.backup_keys.ids();
+        if ids != self.announced_backup_keys {
+            let entries = ids.iter().map(|id| (id.clone(), Digest::of(id.as_bytes()))).collect();
+            self.board.do_send(Announce(Announcement::File(SharedFile::BackupKeys, entries)));
+            self.announced_backup_keys = ids;
+        }
     }
 
     /// Announces the current keys, and returns those that were announced before.
@@ -47,6 +62,7 @@ impl KeyMonitor {
     }
 
     fn tick(&mut self, _: &mut Context<Self>) {
+        self.announce_backup_keys();
         if self.keys.as_ref().is_some_and(|keys| keys.has_changed().unwrap_or(false)) {
             let before = self.announce();
             log_changes(&before, &self.announced);
@@ -97,7 +113,7 @@ impl Actor for KeyMonitor {
         ctx.set_mailbox_capacity(0);
         self.announce();
         // A node that starts without keys never gets any.
-        if !self.announced.is_empty() {
+        if !self.announced.is_empty() || !self.backup_keys.is_empty() {
             ctx.run_interval(TICK, Self::tick);
         }
     }

@@ -193,7 +193,8 @@ pub fn start_control(
     let (poller, progress) = start_poller(blueprint, view, shards, &ring, &links);
     let (board, findings) = start_bulletin_board(blueprint, view, &ring, &links);
     let admin = admin_session(blueprint, (&ring, &log), (&handoff, &repair), &load).with_findings(findings.clone());
-    let keys = KeyMonitor::new(blueprint.access.clone(), blueprint.founded.identity.uuid, board.clone().recipient());
+    let (access, backup_keys) = (blueprint.access.clone(), blueprint.backup_keys.clone());
+    let keys = KeyMonitor::new(access, backup_keys, blueprint.founded.identity.uuid, board.clone().recipient());
     Ok(Control {
         history: start_history(blueprint, view, &ring),
         jobs: JobRelay::default().start(),

@@ -17,7 +17,7 @@ use super::own_log::{self, PAGE};
 use super::read_ahead::ReadAhead;
 use crate::actors::coordinator::coordination::ask;
 use crate::backup::archive::{BaseCursor, BaseStep, Chain, Head, Heading, Round, log_entry};
-use crate::backup::{FolderError, decided};
+use crate::backup::{FolderError, KeyStanding, decided};
 use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
@@ -95,6 +95,7 @@ pub(super) async fn run_round(
     if let Some(segment) = found_damaged.max(backups.archive(id).damaged_segment.get()) {
         round.has_gap |= heading.timeline.note_damage(segment);
     }
+    round.has_outdated_base = backups.archive(id).keys.borrow().of_newest_base != KeyStanding::Current;
     // The table was dropped after the archive had ended, so no change is missing from it.
     let was_turned_off = pages.iter().any(|(_, page)| page.entries.last() == Some(&log_entry::end_key(id)));
     heading.dropped_ms = heading.dropped_ms.filter(|_| !was_turned_off);

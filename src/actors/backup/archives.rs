@@ -190,6 +190,9 @@ async fn maintain_locked(
     let Some(heading) = next_heading(backups, &head.heading) else {
         return delete_if_outlived(backups, place, (id, known), &head.heading).await.map(|()| false);
     };
+    let (looked_at, last) = (Arc::clone(&chain), head.clone());
+    let keys = backups.blocking(move || looked_at.keys_in_use(&last)).await?;
+    known.keys.replace(keys);
     let stands_still = known.moved.get().elapsed() >= backups.parts.archive_interval * TAKEOVER_INTERVALS;
     if !(is_waiting || stands_still || head.heading.writer == heading.writer) {
         return Ok(false);
@@ -388,7 +391,9 @@ pub(super) async fn list(backups: &Backups, asked: &ListArchives) -> Result<Vec<
     });
     let here = found.iter().map(|OpenArchive { id, head, .. }| {
         let present = view.tables.iter().find(|table| table.archive_id() == Some(*id));
-        let problem = backups.archive(*id).obstacle().filter(|_| is_open(backups, &head.heading));
+        let known = backups.archive(*id);
+        let problem = known.obstacle().or_else(|| known.describe_missing_key());
+        let problem = problem.filter(|_| is_open(backups, &head.heading));
         let problem = head.damage.clone().or(problem).or_else(|| flaw(&head.heading));
         let table = present.map_or_else(|| head.heading.definition(), |table| view.definition(table));
         ArchiveSummary::new(table, present.is_some(), head.heading.spans(), problem)

@@ -29,8 +29,8 @@ use crate::actors::client_load::ClientLoad;
 use crate::actors::coordinator::write_gate::WriteGate;
 use crate::actors::unfilled::Unfilled;
 use crate::backoff::Backoff;
-use crate::backup::archive::Head;
-use crate::backup::{BackupKeys, Encryption, Schedule};
+use crate::backup::archive::{Head, KeysInUse};
+use crate::backup::{BackupKeys, Encryption, KeyStanding, Schedule};
 use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::item::TableName;
@@ -219,6 +219,8 @@ pub(super) struct KnownArchive {
     pub(super) failure: RefCell<Option<String>>,
     /// The last segment that this node has found damaged.
     pub(super) damaged_segment: Cell<Option<u64>>,
+    /// As of this node's last look, while the archive was open.
+    pub(super) keys: RefCell<KeysInUse>,
     /// Serializes the rounds.
     pub(super) turn: Mutex<()>,
 }
@@ -233,6 +235,11 @@ impl KnownArchive {
     /// Returns the most serious reason why the archive does not advance.
     pub(super) fn obstacle(&self) -> Option<String> {
         self.failure.borrow().clone().or_else(|| self.problem.borrow().clone())
+    }
+
+    pub(super) fn describe_missing_key(&self) -> Option<String> {
+        let KeyStanding::Missing(id) = &self.keys.borrow().oldest else { return None };
+        Some(format!("its older times need the key {id}, which backup.encryption_key_file lacks"))
     }
 
     pub(super) fn learn(&self, head: Option<Head>) {
@@ -302,6 +309,7 @@ impl Backups {
             problem: RefCell::default(),
             failure: RefCell::default(),
             damaged_segment: Cell::default(),
+            keys: RefCell::default(),
             turn: Mutex::default(),
         };
         Rc::clone(self.archives.borrow_mut().entry(id).or_insert_with(|| Rc::new(unknown())))

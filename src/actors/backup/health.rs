@@ -84,6 +84,9 @@ fn failing_archive(backups: &Backups, table: &TableSchema) -> Option<String> {
     if let Some(time) = unattended {
         return Some(format!("no node has archived `{name}` for {} s: see `nodes` and `archive list`", time.as_secs()));
     }
+    if let Some(problem) = known.as_ref().and_then(|known| known.describe_missing_key()) {
+        return Some(format!("the archive of `{name}` cannot be restored in full: {problem}"));
+    }
     let lag = lag(backups, id).filter(|lag| *lag > backups.parts.archive_interval * 3 + LAG_ALLOWANCE)?;
     let problem = known.and_then(|known| known.problem.borrow().clone());
     let cause = problem.unwrap_or_else(|| "see `archive list`".to_owned());

@@ -4,6 +4,7 @@ use std::io::ErrorKind;
 
 use super::segment::{Hash, Heading, MAX_SEGMENT_BYTES, Segment};
 use crate::backup::deleting::LEFT_OVER_AGE;
+use crate::backup::files::KeyStanding;
 use crate::backup::folder::{ARCHIVES, Finding, Folder, FolderError};
 use crate::messages::archive::LoggedChange;
 
@@ -22,6 +23,15 @@ pub struct Head {
     /// Why the last segment cannot be read.
     pub damage: Option<String>,
     hash: Hash,
+}
+
+/// What the keys of an archive's segments are to this node.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct KeysInUse {
+    /// That of the oldest segment that a restore may need.
+    pub(crate) oldest: KeyStanding,
+    /// That of the first segment that a restore of the latest time needs.
+    pub(crate) of_newest_base: KeyStanding,
 }
 
 /// The result of reading all segments.
@@ -59,6 +69,15 @@ impl Chain {
     /// Returns the ids of the keys that its segments have needed since it was opened.
     pub(crate) fn used_keys(&self) -> Vec<String> {
         self.folder.used_keys()
+    }
+
+    pub(crate) fn keys_in_use(&self, head: &Head) -> KeysInUse {
+        let timeline = &head.heading.timeline;
+        let standing = |segment| self.folder.key_standing(&file_name(segment));
+        KeysInUse {
+            oldest: standing(timeline.first_needed()),
+            of_newest_base: timeline.newest_base_segment().map(standing).unwrap_or_default(),
+        }
     }
 
     /// Opens an existing archive.

@@ -36,7 +36,7 @@ mod tests;
 mod timeline;
 
 pub use chain::{Chain, Head};
-pub(crate) use chain::{Inspection, is_damage};
+pub(crate) use chain::{Inspection, KeysInUse, is_damage};
 pub use replay::Replay;
 pub use segment::Heading;
 pub use timeline::{BaseCursor, BaseStep, Round, Timeline};

@@ -135,6 +135,8 @@ pub struct Round {
     pub w: usize,
     /// Whether changes were lost.
     pub has_gap: bool,
+    /// Whether the newest base has a former key, which later times should not need.
+    pub has_outdated_base: bool,
     /// The changes from the logs, and the records copied for a base.
     pub changes: Vec<LoggedChange>,
     /// The progress of the base; `None` if nothing was copied.
@@ -191,6 +193,10 @@ impl Timeline {
         begin.map_or(self.segment, |begin| begin.segment)
     }
 
+    pub(super) fn newest_base_segment(&self) -> Option<u64> {
+        self.bases.last().map(|base| base.begin.segment)
+    }
+
     /// Returns the cursor from which this round should copy a base, if one is due. Up to W - 1
     /// members may be absent. The logs of the others must have been read to their ends, because an
     /// old entry could bring back an item that the base lacks.
@@ -203,7 +209,7 @@ impl Timeline {
         if let Some((_, cursor)) = &self.copying {
             return Some(cursor.clone());
         }
-        self.lacks_base(days).then(BaseCursor::default)
+        (round.has_outdated_base || self.lacks_base(days)).then(BaseCursor::default)
     }
 
     /// Whether a base has to be copied, or the last segment was more than `interval` behind.

@@ -25,7 +25,7 @@ pub use keys::BackupKeys;
 use keys::KeyId;
 use stream::{Cipher, HEADER_BYTES};
 
-use super::files::{FileError, Files};
+use super::files::{FileError, Files, KeyStanding};
 
 /// This plain file marks an encrypted location. It is stored before any other.
 pub(super) const MARKER: &str = "slipring-encrypted";
@@ -201,6 +201,18 @@ impl Files for Encrypted {
     fn delete(&self, name: &str) -> Result<(), FileError> {
         lock(&self.ciphers).retain(|(own, _)| own != name);
         self.files.delete(name)
+    }
+
+    fn key_standing(&self, name: &str) -> Result<KeyStanding, FileError> {
+        let preamble = self.files.part(name, 0, PREAMBLE_BYTES)?;
+        let id = preamble.strip_prefix(MAGIC).and_then(<[u8]>::first_chunk);
+        let id = KeyId(*id.ok_or_else(|| io::Error::from(ErrorKind::InvalidData))?);
+        let keys = &self.location.encryption.keys;
+        Ok(match keys.find(id) {
+            None => KeyStanding::Missing(id.to_string()),
+            Some(_) if keys.first().is_some_and(|first| first.id == id) => KeyStanding::Current,
+            Some(_) => KeyStanding::Retired,
+        })
     }
 
     fn used_keys(&self) -> Vec<String> {

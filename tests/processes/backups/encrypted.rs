@@ -117,6 +117,40 @@ fn a_wrong_key_deletes_nothing_and_notes_no_damage() {
 }
 
 #[test]
+fn after_the_loss_of_a_key_status_names_it_and_new_times_and_backups_can_be_restored() {
+    let folder = tempfile::tempdir().unwrap();
+    let cluster = started_in(folder.path(), "a");
+    let node = &cluster.nodes[0];
+    fill(node);
+    let lost = format!("need the key {}", key_ids(node)[0].as_str().unwrap());
+    write_beside(node, "backup-keys", &key_file("ba"));
+    node.wait_until("has both keys", || key_ids(node).len() == 2);
+    ask(node, &["backup", "create", "second"]);
+    write_beside(node, "backup-keys", &key_file("b"));
+    node.wait_until("warns", || ask(node, &["status"])["warnings"].to_string().contains(&lost));
+    assert!(ask(node, &["archive", "list"])[0]["problems"].to_string().contains(&lost));
+
+    ask(node, &["put", "orders", "b", "{}"]);
+    assert_eq!(ask(node, &["restore", "orders", "--as", "latest"])["items"], 2);
+    ask(node, &["backup", "create", "third"]);
+    assert_eq!(ask(node, &["backup", "verify", "third"])["needed_keys"], json!(key_ids(node)));
+}
+
+#[test]
+fn status_names_a_member_that_lacks_a_key() {
+    let mut cluster = Cluster::prepare(3, &[("ring.partitions", "8")]);
+    for (node, digits) in cluster.nodes.iter_mut().zip(["ab", "ba", "a"]) {
+        let file = write_beside(node, &format!("keys-of-{}", node.name), &key_file(digits));
+        node.set("backup.encryption_key_file", &file);
+    }
+    cluster.start_all();
+    let warnings = || ask(&cluster.nodes[0], &["status"])["warnings"].to_string();
+    cluster.nodes[0].wait_until("warns", || warnings().contains("is missing on n2, compared with n0, n1"));
+    write_beside(&cluster.nodes[2], "keys-of-n2", &key_file("ab"));
+    cluster.nodes[0].wait_until("stops warning", || !warnings().contains("backup key"));
+}
+
+#[test]
 fn plain_and_encrypted_locations_are_never_mixed_and_an_archive_moves_to_the_new_one() {
     let [plain, encrypted] = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let mut cluster = started_in(plain.path(), "");
@@ -133,7 +167,6 @@ fn plain_and_encrypted_locations_are_never_mixed_and_an_archive_moves_to_the_new
     let node = &cluster.nodes[0];
     ask(node, &["put", "orders", "b", "{}"]);
     ask(node, &["backup", "create", "second"]);
-    ask(node, &["archive", "off", "orders"]);
     ask(node, &["archive", "on", "orders"]);
     assert_eq!(ask(node, &["restore", "orders", "--as", "latest"])["items"], 2);
 
