@@ -59,6 +59,11 @@ class Report:
     def lines(self) -> list[str]:
         return list(self.rounds[0])
 
+    @property
+    def peer_version(self) -> str:
+        """The last word of what the peer prints for `--version`."""
+        return (self.peer or "").rpartition(" ")[2]
+
     def values(self, line: str, figure: str) -> list[float]:
         return [lines[line][figure] for lines in self.rounds]
 
@@ -68,19 +73,22 @@ class Report:
     def spread(self, values: list[float]) -> Spread:
         return quartiles(values) if self.in_turns else extremes(values)
 
-    def with_range(self, line: str, figure: str, digits: int = 0) -> str:
-        return self.spread(self.values(line, figure)).text(digits)
+    def text(self, line: str, figure: str, digits: int = 0) -> str:
+        return f"{self.median(line, figure):,.{digits}f}"
 
     def ratio(self, line: str, base: str, figure: str) -> Spread:
         """Divides within each round, where both lines have met nearly the same machine."""
         return self.spread([lines[line][figure] / lines[base][figure] for lines in self.rounds])
 
-    def times(self, line: str, base: str, figure: str) -> str:
+    def is_tie(self, line: str, base: str, figure: str) -> bool:
+        ratio = self.ratio(line, base, figure)
+        return ratio.low < 1 < ratio.high
+
+    def times(self, line: str, base: str, figure: str, digits: int | None = None) -> str:
         """Compares two lines, and claims no more than their ranges show."""
         if self.in_turns:
             ratio = self.ratio(line, base, figure)
-            median, low, high = ratio.numbers(ratio.digits)
-            return f"{median} times (quartiles {low} to {high})"
+            return f"{ratio.median:.{digits or ratio.digits}f} times"
         ours = extremes(self.values(line, figure))
         theirs = extremes(self.values(base, figure))
         lowest = ours.low / theirs.high
@@ -91,9 +99,11 @@ class Report:
 
 
 def three_nodes(report: Report) -> Iterator[str]:
-    puts = report.times("Slipring put", "etcd put", "rate")
+    puts = report.times("Slipring put", "etcd put", "rate", digits=1)
     gets = report.times("Slipring get", "etcd get", "rate")
-    yield paragraph(f"Three nodes serve {puts} as many puts as etcd, and {gets} as many gets.")
+    yield paragraph(
+        f"Three nodes serve about {puts} as many puts as etcd {report.peer_version}, and {gets} as many gets."
+    )
     yield from beside(report, "etcd", BESIDE_ETCD)
 
 
@@ -101,8 +111,15 @@ def latency(report: Report) -> Iterator[str]:
     highest = max(LATENCY_RATES)
     puts = report.times(f"Slipring put at {highest}", f"etcd put at {highest}", "put_p50_ms")
     gets = report.times(f"Slipring get at {highest}", f"etcd get at {highest}", "get_p50_ms")
+    ties = [
+        f" At {rate:,} a second, the median {request} is a tie."
+        for request in BESIDE_ETCD.values()
+        for rate in LATENCY_RATES
+        if report.is_tie(f"Slipring {request} at {rate}", f"etcd {request} at {rate}", f"{request}_p50_ms")
+    ]
     yield paragraph(
-        f"At {highest:,} requests a second, the median put takes {puts} as long as in etcd, and the median get {gets}."
+        f"At {highest:,} requests a second, the median put takes {puts} as long as in etcd {report.peer_version}, "
+        f"and the median get {gets}.{''.join(ties)}"
     )
     yield "| request | per second | server | p50, in ms | p99, in ms |"
     yield "|---|--:|---|--:|--:|"
@@ -121,13 +138,13 @@ def failover(report: Report) -> Iterator[str]:
     yield "| fault | seconds until writes resume |"
     yield "|---|--:|"
     for fault in report.lines:
-        yield row([fault, report.with_range(fault, "pause_s", digits=2)])
+        yield row([fault, report.text(fault, "pause_s", digits=2)])
 
 
 def one_node(report: Report) -> Iterator[str]:
     gets = report.times("Slipring get", "Dynoxide get", "rate")
     puts = report.times("Slipring put", "Dynoxide put", "rate")
-    yield paragraph(f"One node serves {gets} as many gets as Dynoxide, and {puts} as many puts.")
+    yield paragraph(f"One node serves {gets} as many gets as Dynoxide {report.peer_version}, and {puts} as many puts.")
     yield from beside(report, "Dynoxide", BESIDE_DYNOXIDE)
 
 
@@ -143,7 +160,7 @@ def costs(report: Report) -> Iterator[str]:
     yield "|---|--:|--:|"
     for title, line in COSTS.items():
         gets = report.ratio(line, "get", "cpu_us")
-        yield row([title, report.with_range(line, "cpu_us"), gets.text(digits=1)])
+        yield row([title, report.text(line, "cpu_us"), f"{gets.median:.1f}"])
 
 
 def index_queries(report: Report) -> Iterator[str]:
@@ -155,22 +172,21 @@ def index_queries(report: Report) -> Iterator[str]:
     yield "| cluster | CPU time of all nodes, in µs |"
     yield "|---|--:|"
     for cluster in report.lines:
-        yield row([cluster, report.with_range(cluster, "cpu_us")])
+        yield row([cluster, report.text(cluster, "cpu_us")])
 
 
 def aged(report: Report) -> Iterator[str]:
     requests = sum(report.median(line, "requests") for line in report.lines)
-    gets = report.times("join", "new", "get_p99_ms")
-    puts = report.times("join", "new", "put_p99_ms")
+    join, leave, start = (report.times(phase, "new", "get_p99_ms") for phase in ["join", "leave", "aged"])
     yield paragraph(
-        f"All {requests:,.0f} requests succeeded. During the join, the p99 of gets was {gets} that of a new cluster, "
-        f"and the p99 of puts {puts}."
+        f"All {requests:,.0f} requests succeeded. The p99 of gets was {join} that of a new cluster during the join, "
+        f"{leave} during the leave, and {start} just after a start of all nodes."
     )
     yield "| phase | seconds | p99 of gets, in ms | p99 of puts, in ms | running nodes suspected |"
     yield "|---|--:|--:|--:|--:|"
     for title, line in PHASES.items():
-        latencies = [report.with_range(line, figure, digits=1) for figure in ["get_p99_ms", "put_p99_ms"]]
-        yield row([title, report.with_range(line, "seconds"), *latencies, report.with_range(line, "suspicions")])
+        latencies = [report.text(line, figure, digits=1) for figure in ["get_p99_ms", "put_p99_ms"]]
+        yield row([title, report.text(line, "seconds"), *latencies, report.text(line, "suspicions")])
 
 
 def beside(report: Report, peer: str, requests: dict[str, str]) -> Iterator[str]:
@@ -184,7 +200,7 @@ def beside(report: Report, peer: str, requests: dict[str, str]) -> Iterator[str]
 def compared(report: Report, peer: str, request: str, figures: dict[str, int]) -> Iterator[list[str]]:
     """Yields the cells of Slipring, of its peer, and of their ratio. `figures` has the decimals of each figure."""
     for server in ["Slipring", peer]:
-        cells = [report.with_range(f"{server} {request}", figure, digits) for figure, digits in figures.items()]
+        cells = [report.text(f"{server} {request}", figure, digits) for figure, digits in figures.items()]
         yield [server, *cells]
     ratios = [report.ratio(f"Slipring {request}", f"{peer} {request}", figure) for figure in figures]
     yield ["ratio", *(ratio.text(ratio.digits) for ratio in ratios)]
@@ -194,7 +210,8 @@ def conditions(reports: dict[str, Report]) -> Iterator[str]:
     """Yields one list item for each run."""
     runs: dict[str, list[str]] = {}
     for question, report in reports.items():
-        run = f"commit {report.commit} on {report.date}, {schedule(report)}. The machine had {report.machine}."
+        machine, _, _ = report.machine.partition(", load average")
+        run = f"{schedule(report)}, on {machine}."
         link = f"[{question}](../../benches/reports/{question}.json)"
         runs.setdefault(run, []).append(link)
     for run, links in runs.items():
@@ -215,10 +232,10 @@ def headlines(reports: dict[str, Report]) -> Iterator[str]:
         if report := reports.get(question):
             ours = report.median(f"Slipring {request}", "rate")
             theirs = report.median(f"{peer} {request}", "rate")
-            times = report.times(f"Slipring {request}", f"{peer} {request}", "rate")
-            rows.append(row([title, f"{ours:,.0f}", f"{peer}: {theirs:,.0f}", times]))
+            times = report.times(f"Slipring {request}", f"{peer} {request}", "rate", digits=1)
+            rows.append(row([title, f"{ours:,.0f}", f"{peer} {report.peer_version}: {theirs:,.0f}", f"about {times}"]))
     if rows:
-        yield "| requests per second | Slipring | peer, in the same run | ratio |"
+        yield "| requests per second | Slipring | peer | ratio |"
         yield "|---|--:|---|---|"
         yield from rows
 
