@@ -5,7 +5,7 @@
 //! cargo run --example shop -- --endpoint http://127.0.0.1:8000 --endpoint http://127.0.0.1:8001
 //! ```
 //!
-//! `docs/use/dynamodb.md` tells what happens; `shop.rs` is the shop, `ledger.rs` follows its orders, and
+//! `README.md` tells what happens; `shop.rs` is the shop, `ledger.rs` follows its orders, and
 //! `checks.rs` tests both.
 
 mod checks;
