@@ -184,7 +184,7 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "the members have different access keys or triggers: a revoked key may still work, or a trigger fall behind"
+          summary: "the members have different keys or triggers: a revoked key may still work, a restore fail, or a trigger fall behind"
           action: "slipring-admin status names the file and the odd member (docs/operate/monitoring.md#alerts)"
       - alert: SlipringTriggerGap
         expr: slipring_warnings{code="trigger_gap"} > 0
