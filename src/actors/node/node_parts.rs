@@ -133,7 +133,7 @@ impl Pending {
     /// Sends the acknowledgement once the disk has reported the write with this ticket.
     pub(crate) fn acknowledge(&mut self, ticket: u64, acknowledgement: Acknowledgement) {
         let first = self.in_order.front().map_or(0, |(first, ..)| *first);
-        debug_assert!(ticket <= self.last_ticket, "an unknown ticket would be acknowledged at once");
+        assert!(ticket <= self.last_ticket, "an unknown ticket would be acknowledged at once");
         let place = usize::try_from(ticket.saturating_sub(first)).unwrap_or(usize::MAX);
         match self.in_order.get_mut(place) {
             Some((.., waiting)) => waiting.push(acknowledgement),
@@ -143,7 +143,7 @@ impl Pending {
 
     /// Takes out the next write whose ticket is at most `last`.
     pub(crate) fn next_up_to(&mut self, last: u64) -> Option<Written> {
-        debug_assert!(last <= self.last_ticket, "the disk reports only what was submitted");
+        assert!(last <= self.last_ticket, "the disk reports only what was submitted");
         if self.in_order.front()?.0 > last {
             return None;
         }

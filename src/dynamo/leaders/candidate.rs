@@ -35,7 +35,7 @@ impl Candidate {
     /// promise counts once it is on disk.
     pub(crate) fn begin(log: &mut PartitionLog, fence: u64, voters: Voters, local: usize) -> Self {
         let seen = log.promised();
-        debug_assert!(seen.fence <= fence, "no takeover begins under an outdated fence");
+        assert!(seen.fence <= fence, "no takeover begins under an outdated fence");
         let ballot = Ballot { fence, attempt: if seen.fence == fence { seen.attempt.saturating_add(1) } else { 1 } };
         log.observe(ballot);
         let vote = |voter| if voter == local { Vote::Asked } else { Vote::Unasked };

@@ -79,7 +79,7 @@ impl Feed {
     /// Returns the next entries for one stream, unless others are under way. `decided` is the last
     /// index whose entry can never be undone.
     pub(crate) fn due(&mut self, log: &PartitionLog, decided: u64) -> Option<(TableId, Vec<FedEntry>)> {
-        debug_assert!(decided <= log.committed(), "a stream shows only committed writes");
+        assert!(decided <= log.committed(), "a stream shows only committed writes");
         if self.state != State::Idle {
             return None;
         }

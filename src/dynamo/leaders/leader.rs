@@ -85,7 +85,7 @@ pub(crate) struct Receipt {
 impl Leader {
     /// Ends a successful takeover, and appends the empty entry that will commit the adopted ones.
     pub(crate) fn elected(candidate: Candidate, log: &mut PartitionLog) -> Self {
-        debug_assert!(candidate.has_won(), "a leader has the promises of a majority");
+        assert!(candidate.has_won(), "a leader has the promises of a majority");
         let (ballot, (voters, local)) = (candidate.ballot(), candidate.into_voters());
         let awaited = log.push(Entry::empty(ballot)).index;
         let replicas = vec![Progress::default(); voters.nodes().len()];
@@ -102,7 +102,7 @@ impl Leader {
     }
 
     pub(crate) fn propose(&self, log: &mut PartitionLog, entry: Entry) -> Position {
-        debug_assert_eq!(log.last().ballot, self.ballot, "nobody else writes a leader's log");
+        assert_eq!(log.last().ballot, self.ballot, "nobody else writes a leader's log");
         log.push(Entry { ballot: self.ballot, ..entry })
     }
 

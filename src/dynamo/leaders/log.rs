@@ -399,8 +399,10 @@ impl PartitionLog {
     /// Checks the order of the indexes that the diagram in `dynamo::leaders` shows.
     fn assert_order(&self) {
         let Head { base, applied, .. } = self.head;
-        debug_assert!([base.index, applied, self.committed, self.last().index].is_sorted(), "{self:?}");
-        debug_assert!([base.index, self.released, self.committed].is_sorted(), "{self:?}");
+        let applying = [base.index, applied, self.committed, self.last().index];
+        assert!(applying.is_sorted(), "the base, applied, committed and last entries are in order: {applying:?}");
+        let trimming = [base.index, self.released, self.committed];
+        assert!(trimming.is_sorted(), "the base, released and committed entries are in order: {trimming:?}");
     }
 
     fn skip_to(&mut self, base: Position) -> Vec<RecordKey> {
@@ -497,8 +499,8 @@ impl PartitionLog {
     /// again.
     pub(crate) fn take_changes(&mut self) -> Changes {
         self.assert_order();
-        debug_assert!(self.promised >= self.saved.promised, "a promise is never taken back");
-        debug_assert_eq!(self.bytes == 0, self.entries.is_empty());
+        assert!(self.promised >= self.saved.promised, "a promise is never taken back");
+        assert_eq!(self.bytes == 0, self.entries.is_empty(), "the size follows the entries");
         let (promised, head, last) = (self.promised, self.head, self.last().index);
         let changes = Changes {
             promised: Some(promised).filter(|promised| *promised != self.saved.promised),

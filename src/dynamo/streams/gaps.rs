@@ -25,7 +25,7 @@ impl Gaps {
     }
 
     pub(super) fn add_leap(&mut self, leap: Range<u64>) {
-        debug_assert!(self.timeline() <= leap.start && leap.start < leap.end, "numbers only grow");
+        assert!(self.timeline() <= leap.start && leap.start < leap.end, "numbers only grow");
         self.leaps.push(leap);
     }
 

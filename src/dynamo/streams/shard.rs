@@ -65,7 +65,7 @@ impl Shard {
         let (first, offset) = (self.head.next, self.head.next_offset);
         let block = (!records.is_empty()).then_some(Block { first, offset, at_ms: now_ms, taken, records })?;
         self.follow(&block);
-        debug_assert_eq!(self.head.next, block.end(), "no number is skipped or used twice");
+        assert_eq!(self.head.next, block.end(), "no number is skipped or used twice");
         Some(block)
     }
 
@@ -139,8 +139,8 @@ impl Shard {
 
     /// Records that the blocks which [`trim`](Self::trim) has counted are deleted.
     pub(crate) fn swept(&mut self, deleted: &[Block]) {
-        self.head.swept = deleted.last().map_or(self.head.first, Block::end);
-        debug_assert!(self.head.swept <= self.head.first, "only trimmed blocks are deleted");
+        // A block from a disk that was rolled back can overlap the first one that is kept.
+        self.head.swept = deleted.last().map_or(self.head.first, |last| last.end().min(self.head.first));
     }
 
     /// Closes the open period if it is due. The head must then be stored before any further block.

@@ -291,3 +291,19 @@ fn where_periods_close_a_new_timeline_begins_with_a_new_one() {
     let periods = shard.head().periods.list(0, None);
     assert_eq!(Vec::from_iter(periods.iter().map(|period| (period.number, period.end))), [(0, Some(7)), (5, None)]);
 }
+
+/// A disk that was rolled back unnoticed can bring back a block whose numbers were used again.
+#[test]
+fn trimming_a_block_that_overlaps_a_kept_one_sweeps_no_further_than_that() {
+    let block = |numbers: std::ops::Range<u64>, at_ms| {
+        let change = ItemChange { kind: ChangeKind::Remove, old: None, new: None };
+        let records = numbers.clone().map(|_| (Bytes::new(), change.clone())).collect();
+        Block { first: numbers.start, offset: 0, at_ms, taken: BTreeMap::new(), records }
+    };
+    let (first, stale, kept) = (block(1..5, 0), block(1..10, 0), block(5..15, 100));
+    let mut shard = Shard::load(Head::default(), [&first, &kept]);
+    let oldest = [first, stale, kept];
+    let due = shard.trim(&oldest, Retention { max_age_ms: 50, max_bytes: u64::MAX }, 100);
+    shard.swept(&oldest[..due]);
+    assert_eq!((due, shard.head().swept, shard.head().first), (2, 5, 5));
+}
