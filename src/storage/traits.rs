@@ -101,6 +101,10 @@ pub trait Storage: Send + Sync + 'static {
         true
     }
 
+    /// Says whether the node serves clients, so that the collection of garbage can yield to them.
+    /// It never waits.
+    fn yield_to_clients(&self, _serves_clients: bool) {}
+
     /// Counts how often the engine has announced that it will flush the write buffer of
     /// [`Space::Meta`] after a few more commits. What they delete never reaches its tables.
     fn announced_flushes(&self) -> u64 {

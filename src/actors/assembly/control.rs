@@ -460,6 +460,7 @@ fn start_load_monitor(
         weights: LoadWeights { requests: config.requests_weight, bytes: config.bytes_weight, cpu: config.cpu_weight },
         patience: Duration::from_secs(config.patience_s),
         client_load: blueprint.client_load.clone(),
+        storage: Arc::clone(&blueprint.storage),
         metrics: blueprint.metrics.clone(),
     };
     let load = LoadMonitor::new(parts).start();

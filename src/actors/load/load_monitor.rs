@@ -37,6 +37,7 @@ use crate::messages::load::{
 };
 use crate::messages::together::Together;
 use crate::metrics::Metrics;
+use crate::storage::Storage;
 use crate::system::boxed_task::spawn_boxed;
 
 /// The half-life of load measurements: short enough to see a hot spot within seconds, and long
@@ -88,6 +89,8 @@ pub struct LoadParts {
     pub patience: Duration,
     /// Whether background work must yield to requests.
     pub client_load: ClientLoad,
+    /// Its collection of garbage yields too.
+    pub storage: Arc<dyn Storage>,
     pub metrics: Metrics,
 }
 
@@ -106,6 +109,7 @@ struct MonitorState {
     /// The nodes that have been outside the tolerated band around the mean for too long.
     imbalance: RefCell<Vec<(NodeId, Balance)>>,
     client_load: ClientLoad,
+    storage: Arc<dyn Storage>,
     metrics: Metrics,
     started: Instant,
     meter: RefCell<LoadMeter>,
@@ -127,6 +131,7 @@ impl LoadMonitor {
             patience: RefCell::new(Patience::new(patience_ms, SETTLING_HALF_LIVES * LOAD_DECAY.half_life_ms())),
             imbalance: RefCell::default(),
             client_load: parts.client_load,
+            storage: parts.storage,
             metrics: parts.metrics,
             started: Instant::now(),
             meter: RefCell::new(LoadMeter::new(LOAD_DECAY, 0)),
@@ -144,7 +149,9 @@ impl MonitorState {
         let mut clients = ClientPresence::default();
         loop {
             sleep(TAKE_INTERVAL).await;
-            self.client_load.set_serves_clients(clients.observe(self.metrics.client_operations()));
+            let serves_clients = clients.observe(self.metrics.client_operations());
+            self.client_load.set_serves_clients(serves_clients);
+            self.storage.yield_to_clients(serves_clients);
             let mut counted = Vec::new();
             for shard in &self.shards {
                 let Ok(counts) = shard.send(TakeCounts).await else { return };
@@ -372,6 +379,7 @@ mod tests {
             weights: LoadWeights::REQUESTS,
             patience: Duration::from_secs(60),
             client_load: ClientLoad::default(),
+            storage: Arc::new(crate::storage::MemoryStorage::new()),
             metrics: Metrics::new(),
         });
         let describe = async {

@@ -12,11 +12,13 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use fjall::{AbstractTree, Database, Keyspace, PersistMode};
+use lsm_tree::compaction::filter::Factory;
 
 use super::errors::{EngineOpenError, open_error};
 use super::journal_tail::{self, Rot};
 use super::options::keyspace_options;
 use super::reclaimer::Reclaimer;
+use super::rests::{RestingFilters, Rests};
 use super::scan_cache::ScanCache;
 use super::snapshot::Snapshot;
 use super::{half_created, stored_options};
@@ -41,19 +43,30 @@ pub(crate) struct Engine {
 
 impl Engine {
     /// Opens the engine in the folder `path`, or creates it.
-    pub(crate) fn open(path: &Path, options: &EngineOptions, probe: &Arc<SpaceProbe>) -> Result<Self, EngineOpenError> {
-        let (database, keyspaces) = match open_keyspaces(path, options)? {
+    pub(crate) fn open(
+        path: &Path,
+        options: &EngineOptions,
+        probe: &Arc<SpaceProbe>,
+        rests: &Arc<Rests>,
+    ) -> Result<Self, EngineOpenError> {
+        let (database, keyspaces) = match open_keyspaces(path, options, rests)? {
             (database, keyspaces) if stored_options::are_current(&keyspaces) => (database, keyspaces),
             outdated => {
                 // fjall keeps using the options that it read, so close it before they are changed.
                 drop(outdated);
                 stored_options::renew(path);
-                open_keyspaces(path, options)?
+                open_keyspaces(path, options, rests)?
             }
         };
-        let reclaimer =
-            Reclaimer::new(database.clone(), keyspaces.clone(), Arc::clone(probe), path, options.journal_bytes)
-                .map_err(|error| open_error(path, error.into()))?;
+        let reclaimer = Reclaimer::new(
+            database.clone(),
+            keyspaces.clone(),
+            Arc::clone(probe),
+            Arc::clone(rests),
+            path,
+            options.journal_bytes,
+        )
+        .map_err(|error| open_error(path, error.into()))?;
         let [records, hints, meta, indexes] = keyspaces;
         Ok(Self {
             reclaimer,
@@ -135,7 +148,11 @@ impl Engine {
     }
 }
 
-fn open_keyspaces(path: &Path, options: &EngineOptions) -> Result<(Database, [Keyspace; 4]), EngineOpenError> {
+fn open_keyspaces(
+    path: &Path,
+    options: &EngineOptions,
+    rests: &Arc<Rests>,
+) -> Result<(Database, [Keyspace; 4]), EngineOpenError> {
     half_created::remove(path)?;
     match journal_tail::repair(path, options.cut_rotten_tail) {
         Ok(None) => {}
@@ -145,7 +162,10 @@ fn open_keyspaces(path: &Path, options: &EngineOptions) -> Result<(Database, [Ke
         Err(error) => return Err(open_error(path, error.into())),
     }
     let failed = |error| open_error(path, error);
-    let database = options.database(path).open().map_err(failed)?;
+    let filters: Arc<dyn Factory> = Arc::new(RestingFilters(Arc::clone(rests)));
+    let builder =
+        options.database(path).with_compaction_filter_factories(Arc::new(move |_| Some(Arc::clone(&filters))));
+    let database = builder.open().map_err(failed)?;
     let keyspace = |space: Space| database.keyspace(space.name(), || keyspace_options(space)).map_err(failed);
     let keyspaces =
         [keyspace(Space::Records)?, keyspace(Space::Hints)?, keyspace(Space::Meta)?, keyspace(Space::Indexes)?];

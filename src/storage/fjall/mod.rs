@@ -11,6 +11,7 @@ pub(super) mod merge_down;
 pub(super) mod options;
 pub(super) mod reclaim;
 pub(super) mod reclaimer;
+pub(super) mod rests;
 pub(super) mod scan_cache;
 pub(super) mod snapshot;
 pub(super) mod storage;

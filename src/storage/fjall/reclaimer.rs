@@ -28,6 +28,7 @@ use super::journal_tail::journal_bytes;
 use super::merge_down::merge_down;
 use super::options::MAX_SEALED_BUFFERS;
 use super::reclaim::{ReclaimSchedule, Situation, ValueFile, has_room, room_needed};
+use super::rests::Rests;
 use crate::calendar::millis;
 use crate::storage::space_gate::{SpaceProbe, SpaceReading};
 
@@ -87,6 +88,7 @@ struct Collector {
     meta: Keyspace,
     indexes: Keyspace,
     probe: Arc<SpaceProbe>,
+    rests: Arc<Rests>,
     created_at: Instant,
     schedule: Mutex<ReclaimSchedule>,
     /// Room that the running compaction may take, with what it has already taken.
@@ -105,6 +107,7 @@ impl Reclaimer {
         database: Database,
         [records, hints, meta, indexes]: [Keyspace; 4],
         probe: Arc<SpaceProbe>,
+        rests: Arc<Rests>,
         path: &Path,
         journal_limit: u64,
     ) -> io::Result<Self> {
@@ -115,6 +118,7 @@ impl Reclaimer {
             meta,
             indexes,
             probe,
+            rests,
             created_at: Instant::now(),
             schedule: Mutex::default(),
             claimed_bytes: AtomicU64::new(0),
@@ -183,6 +187,15 @@ impl Collector {
         let _guard = self.stopped.0.lock().unwrap_or_else(PoisonError::into_inner);
         self.is_stopping.store(true, Ordering::Relaxed);
         self.stopped.1.notify_all();
+        self.rests.hurry();
+    }
+
+    /// Merges a keyspace beside writes, and rests meanwhile. Returns whether it has finished.
+    fn merge_gently(&self, keyspace: &Keyspace) -> fjall::Result<bool> {
+        if self.is_stopping.load(Ordering::Relaxed) {
+            return Ok(false);
+        }
+        self.rests.during(|| merge_down(&self.database, keyspace, &self.is_stopping))
     }
 
     /// Runs maintenance rounds until the engine is closed or poisoned. A poisoned engine is
@@ -304,7 +317,8 @@ impl Collector {
                 continue;
             }
             self.claimed_bytes.store(needed_bytes, Ordering::Relaxed);
-            let merged = merge_down(&self.database, keyspace, &self.is_stopping);
+            let rests_before = self.rests.taken();
+            let merged = self.merge_gently(keyspace);
             let merged = merged
                 .and_then(|is_merged| if is_merged { self.drop_old_versions().map(|()| true) } else { Ok(false) });
             self.claimed_bytes.store(0, Ordering::Relaxed);
@@ -321,6 +335,7 @@ impl Collector {
                 bytes,
                 left_bytes = left.bytes,
                 stale_bytes = left.stale_bytes,
+                rests = self.rests.taken() - rests_before,
                 "collected garbage"
             );
         }
@@ -401,7 +416,7 @@ impl Collector {
         } else if !self.is_stopping.load(Ordering::Relaxed) {
             match compaction {
                 Compaction::Major => keyspace.major_compact()?,
-                Compaction::LevelByLevel => drop(merge_down(&self.database, keyspace, &self.is_stopping)?),
+                Compaction::LevelByLevel => drop(self.merge_gently(keyspace)?),
             }
             self.drop_old_versions()?;
         }

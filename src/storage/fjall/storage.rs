@@ -25,6 +25,7 @@ use super::flush_notice::FlushNotice;
 use super::journal_tail::{self, journal_bytes};
 use super::options::MAX_SEALED_BUFFERS;
 use super::reclaimer::Compaction;
+use super::rests::Rests;
 use super::snapshot::Snapshot;
 use super::write_buffer_size::WriteBufferSize;
 use crate::calendar::millis;
@@ -66,6 +67,7 @@ pub struct FjallStorage {
     reopen_state: Mutex<ReopenState>,
     buffer_size: WriteBufferSize,
     flush_notice: FlushNotice,
+    pub(super) rests: Arc<Rests>,
 }
 
 /// The state that survives a reopening of the engine.
@@ -89,13 +91,15 @@ impl FjallStorage {
     /// Like [`open`](Self::open), with a custom probe for free disk space.
     pub fn open_with_probe(path: &Path, options: EngineOptions, probe: SpaceProbe) -> Result<Self, EngineOpenError> {
         let probe = Arc::new(probe);
-        let engine = Engine::open(path, &options, &probe)?;
+        let rests = Arc::default();
+        let engine = Engine::open(path, &options, &probe, &rests)?;
         Ok(Self {
             engine: RwLock::new(Some(engine)),
             path: path.to_path_buf(),
             gate: Mutex::new(SpaceGate::new(options.reserve_bytes)),
             buffer_size: WriteBufferSize::new(options.write_buffer_bytes),
             flush_notice: FlushNotice::default(),
+            rests,
             options,
             probe,
             opened_at: Instant::now(),
@@ -162,6 +166,7 @@ impl FjallStorage {
         while keyspace.tree.sealed_memtable_count() >= MAX_SEALED_BUFFERS
             || keyspace.tree.l0_run_count() >= MAX_LEVEL_ZERO_RUNS
         {
+            self.rests.hurry();
             // This fails if fjall's workers have failed, and so will never flush.
             engine.database.persist(PersistMode::Buffer)?;
             let waited = waiting_since.elapsed();
@@ -181,6 +186,7 @@ impl FjallStorage {
         let engine = self.engine();
         let engine = engine.as_ref().ok_or(CommitError::ReadOnly)?;
         if let Err(refused) = self.admit(engine, batch) {
+            self.rests.hurry();
             return match self.free_disk_space(engine, Compaction::Major) {
                 // A poisoned engine is not reopened yet, because there is no space for that.
                 Ok(_) | Err(fjall::Error::Poisoned) => Err(refused.into()),
@@ -188,6 +194,7 @@ impl FjallStorage {
             };
         }
         self.make_room(engine)?;
+        self.rests.count_written(batch.len());
         let number = engine.database.seqno();
         engine
             .write(batch, mode)
@@ -225,7 +232,7 @@ impl FjallStorage {
         if let Some(refused) = reopen_state.refused.take() {
             journal_tail::take_back(&self.path, refused).map_err(CommitError::io)?;
         }
-        let opened = Engine::open(&self.path, &self.options, &self.probe);
+        let opened = Engine::open(&self.path, &self.options, &self.probe, &self.rests);
         *engine = Some(opened.map_err(|error| CommitError::io(io::Error::other(error)))?);
         reopen_state.replaced = [reopen_state.replaced[1], Some(Instant::now())];
         reopen_state.count += 1;
@@ -357,6 +364,10 @@ impl Storage for FjallStorage {
                 false
             })
         })
+    }
+
+    fn yield_to_clients(&self, serves_clients: bool) {
+        self.rests.set_serves_clients(serves_clients);
     }
 
     fn announced_flushes(&self) -> u64 {

@@ -372,6 +372,32 @@ fn garbage_is_collected_at_a_lower_priority_than_requests() {
     assert_eq!(getpriority_process(None), Ok(own));
 }
 
+#[test]
+fn only_a_collection_beside_clients_rests_unless_something_waits_for_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let engine = open(folder.path());
+    engine.commit(&batch_of(0..50_000, 10), Persist::Buffer).unwrap();
+    flush(&engine);
+    let records = engine.keyspace(Space::Records);
+    let has_rested = |is_collection: bool| {
+        let before = engine.rests.taken();
+        let merge = || records.major_compact().unwrap();
+        if is_collection {
+            engine.rests.during(merge)
+        } else {
+            merge()
+        }
+        engine.rests.taken() > before
+    };
+    assert!(!has_rested(true), "without clients");
+    engine.yield_to_clients(true);
+    assert!(!has_rested(false), "a compaction that commits may wait for");
+    engine.rests.hurry();
+    assert!(!has_rested(true), "an urgent collection");
+    assert!(has_rested(true));
+    assert_eq!(records.len().unwrap(), 50_000);
+}
+
 /// A scan steps over every version that the engine still has, so this bounds its cost.
 #[test]
 fn the_old_versions_of_overwritten_keys_are_bounded_by_the_write_buffers() {
