@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use slipring::client::Client;
-use slipring::item::{Action, AttributeValue, Item, Key, KeyValue, Modification, Step, TableName, TableSchema};
+use slipring::item::{Action, AttributeValue, Item, Key, KeyValue, Modification, Step, TableName, TableSchema, Token};
 use slipring::messages::TraceId;
 use slipring::messages::client::Get;
 use slipring::messages::metadata::ChangeTables;
@@ -57,12 +57,17 @@ fn plan() -> Plan {
     plan
 }
 
+/// Both runs of requests use the same items.
+fn name(number: usize) -> String {
+    (number % REQUESTS).to_string()
+}
+
 fn key(number: usize) -> bytes::Bytes {
-    Key { partition: KeyValue::S(number.to_string()), sort: None }.to_bytes()
+    Key { partition: KeyValue::S(name(number)), sort: None }.to_bytes()
 }
 
 fn replacement(number: usize) -> Modification {
-    let item = Item::from_iter([("key", AttributeValue::S(number.to_string()))]);
+    let item = Item::from_iter([("key", AttributeValue::S(name(number)))]);
     Modification { condition: None, action: Action::Put(item) }
 }
 
@@ -80,10 +85,15 @@ fn transaction(number: usize) -> TransactWrite {
         |number| TransactedWrite { table: TABLE.to_owned(), key: key(number), modification: replacement(number) };
     TransactWrite {
         trace: TraceId(1),
-        writes: vec![write(number), write(number + REQUESTS)],
+        writes: vec![write(number), write(number + REQUESTS / 2)],
         token: None,
         timeout_ms: None,
     }
+}
+
+fn transaction_with_token(number: usize) -> TransactWrite {
+    let token = Some(Token { name: number.to_string(), fingerprint: "same".into() });
+    TransactWrite { token, ..transaction(number) }
 }
 
 async fn allocations_during(work: impl Future) -> usize {
@@ -95,8 +105,9 @@ async fn allocations_during(work: impl Future) -> usize {
 
 /// Returns the allocations for each request, beyond those of an idle cluster.
 async fn allocations_of_each<M: BridgeRequest>(client: &Client, request: fn(usize) -> M) -> usize {
-    let requests: Vec<M> = (0..REQUESTS).map(request).collect();
-    let send_all = async || {
+    let requests: Vec<M> = (0..2 * REQUESTS).map(request).collect();
+    let (first_run, second_run) = requests.split_at(REQUESTS);
+    let send_all = async |requests: &[M]| {
         for burst in requests.chunks(BURST) {
             for reply in join_all(burst.iter().map(|request| client.request(request))).await {
                 reply.unwrap();
@@ -104,9 +115,9 @@ async fn allocations_of_each<M: BridgeRequest>(client: &Client, request: fn(usiz
         }
     };
     // The first run takes the logs over, and fills the caches.
-    allocations_during(send_all()).await;
+    allocations_during(send_all(first_run)).await;
     let idle = allocations_during(async {}).await;
-    let busy = allocations_during(send_all()).await;
+    let busy = allocations_during(send_all(second_run)).await;
     (busy - idle) / REQUESTS
 }
 
@@ -121,9 +132,12 @@ fn gets_puts_and_transactions_stay_below_their_ceilings() {
         let puts = allocations_of_each(client, put).await;
         let gets = allocations_of_each(client, get).await;
         let transactions = allocations_of_each(client, transaction).await;
+        let with_tokens = allocations_of_each(client, transaction_with_token).await;
+        println!("a get: {gets}, a put: {puts}, a transaction: {transactions}, with a token: {with_tokens}");
         assert!(gets <= 19, "a get makes {gets} allocations");
         assert!(puts <= 108, "a put makes {puts} allocations");
-        assert!(transactions <= 1_220, "a transaction makes {transactions} allocations");
+        assert!(transactions <= 945, "a transaction makes {transactions} allocations");
+        assert!(with_tokens <= 1_215, "a transaction with a token makes {with_tokens} allocations");
     });
     assert_eq!(ending.unwrap().violations, []);
 }

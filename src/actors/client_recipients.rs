@@ -18,7 +18,7 @@ use crate::messages::metadata::ChangeTables;
 use crate::messages::modify::{ChangeItem, Modify, ReadSurely};
 use crate::messages::streams::StreamRecipients;
 use crate::messages::together::Together;
-use crate::messages::transaction::{TransactGet, TransactWrite};
+use crate::messages::transaction::{PassTransaction, TransactGet, TransactWrite, WriteItems};
 use crate::messages::triggers::TriggerRecipients;
 use crate::messages::vectors::SearchVectors;
 
@@ -47,6 +47,8 @@ pub struct ClientRecipients {
     pub transact_get: Recipient<TransactGet>,
     /// Changes the tables.
     pub change_tables: Recipient<ChangeTables>,
+    /// Takes the transactions of other nodes' clients.
+    pub(crate) passed_transactions: Recipient<Together<PassTransaction>>,
     pub(crate) tables: CurrentTables,
 }
 
@@ -59,6 +61,8 @@ pub struct WorkerDoors {
     pub get_from_primaries: Recipient<Together<GetFromPrimaries>>,
     /// Changes of items whose keys the API has checked.
     pub change: Recipient<Together<ChangeItem>>,
+    /// Write transactions whose replies may leave out the items.
+    pub write_items: Recipient<WriteItems>,
     /// Queries that need not see the latest writes.
     pub eventual_query: Recipient<EventualQuery>,
     /// Scans that need not see the latest writes.

@@ -49,6 +49,11 @@ where
         Self(Arc::new(Waiting { to, requests: Mutex::default() }))
     }
 
+    /// Returns the actor that gets the batches.
+    pub(crate) fn receiver(&self) -> &Recipient<Together<M>> {
+        &self.0.to
+    }
+
     /// Sends a request in the batch of this turn, and waits for its reply.
     ///
     /// # Errors

@@ -48,6 +48,8 @@ impl FeatureLevel {
     pub(crate) const PROOF_FIRST: Self = Self::TABLE_FENCES;
     /// No member writes plain files into an encrypted backup location.
     pub(crate) const ENCRYPTED_BACKUPS: Self = Self::TABLE_FENCES;
+    /// The leader of a transaction's record may be asked to coordinate it.
+    pub(crate) const PASSED_TRANSACTIONS: Self = Self::TABLE_FENCES;
 
     /// The level of this version.
     pub(crate) const CURRENT: Self = Self::TABLE_FENCES;

@@ -31,7 +31,7 @@ use crate::messages::index::{DescribeIndexes, EventualIndexQuery, QueryIndex};
 use crate::messages::metadata::{ChangeTables, ConfirmMetadata};
 use crate::messages::modify::{ChangeItem, Modify, ReadSurely};
 use crate::messages::streams::StreamRecipients;
-use crate::messages::transaction::{TransactGet, TransactWrite};
+use crate::messages::transaction::{TransactGet, WriteItems};
 use crate::messages::vectors::SearchVectors;
 
 /// How long a worker waits to see a metadata change that its own node has just made. The update
@@ -80,7 +80,7 @@ pub struct Store {
     /// Like `modify`, for a key that has been checked against its table.
     pub change: Gathering<ChangeItem>,
     /// Write transactions.
-    pub transact_write: Recipient<TransactWrite>,
+    pub transact_write: Recipient<WriteItems>,
     /// Read transactions.
     pub transact_get: Recipient<TransactGet>,
     /// Creates, changes and drops tables.
@@ -147,7 +147,7 @@ impl Store {
             modify: clients.modify,
             change: Gathering::new(doors.change),
             surely,
-            transact_write: clients.transact_write,
+            transact_write: doors.write_items,
             transact_get: clients.transact_get,
             change_tables: clients.change_tables,
             confirm: clients.tables.confirm,

@@ -71,7 +71,7 @@ impl Modification {
 
     fn decide_in_place(&self, present: Option<Item>, key: &Item) -> Result<Option<Item>, Refused> {
         if let Some(condition) = &self.condition
-            && !condition.holds(&present.clone().unwrap_or_default())
+            && !condition.holds(present.as_ref().unwrap_or(&Item::new()))
         {
             return Err(Refused::ConditionFailed);
         }

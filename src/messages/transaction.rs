@@ -2,6 +2,9 @@
 //!
 //! ```text
 //!   client ── TransactWrite ──▶ TransactionCoordinator of any node
+//!                                 │ PassTransaction, if another node leads its token's record
+//!                                 ▼
+//!                               TransactionCoordinator of the record's leader
 //!                                 ├─ Modify(Prepare) ──▶ the sequencer of each item
 //!                                 ├─ Modify(commit) ───▶ the sequencer of the transaction's record
 //!                                 ├─ the answer
@@ -14,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::client::{GetError, Scan, ScanReply};
-use super::{Overloaded, TraceId};
+use super::{LinkError, Overloaded, TraceId};
 use crate::item::{Modification, Token};
 
 /// Atomically changes several items of `lww` tables, if each meets its condition.
@@ -29,6 +32,30 @@ pub struct TransactWrite {
     pub token: Option<Token>,
     /// Give up after this many milliseconds, if that is sooner than `limits.request_timeout_ms`.
     pub timeout_ms: Option<u32>,
+}
+
+/// A [`TransactWrite`] from within this node, with what its sender wants.
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "Result<Transacted, TransactError>")]
+#[non_exhaustive]
+pub struct WriteItems {
+    pub(crate) request: TransactWrite,
+    /// Whether the reply may have `None` in place of the old and the new items.
+    pub(crate) omits_items: bool,
+}
+
+/// Asks the leader of a transaction's record to coordinate it. The reply is `None` if that node
+/// declines, in which case it has done nothing. A success has `None` in place of the items.
+#[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<Option<Result<Transacted, TransactError>>, LinkError>")]
+#[non_exhaustive]
+pub struct PassTransaction {
+    /// The epoch of the ring that the sender knows.
+    pub(crate) epoch: u64,
+    /// No item is prepared from this time on, in ms since the Unix epoch, however late this
+    /// message arrives.
+    pub(crate) deadline_ms: u64,
+    pub(crate) request: TransactWrite,
 }
 
 /// One change in a [`TransactWrite`].

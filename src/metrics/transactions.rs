@@ -19,6 +19,8 @@ pub struct TransactionMetrics {
     pub recovered: Counter,
     /// Reading transactions that had to hold their items.
     pub(crate) held_reads: Counter,
+    /// Write transactions that another node has coordinated for this one.
+    pub(crate) passed: Counter,
     committed: Counter,
     cancelled: Counter,
     aborted: Counter,
@@ -36,9 +38,12 @@ impl TransactionMetrics {
         let held_reads = Counter::default();
         let help = "Read transactions that delayed the writes of their items, because the items kept changing";
         registry.register("transactions_held_reads", help, held_reads.clone());
+        let passed = Counter::default();
+        let help = "Write transactions of this node's clients that the leader of their record has coordinated";
+        registry.register("transactions_passed", help, passed.clone());
         let of = |outcome| outcomes.get_or_create(&OutcomeLabel { outcome }).clone();
         let (committed, cancelled, aborted, unknown) = (of("committed"), of("cancelled"), of("aborted"), of("unknown"));
-        Self { recovered, held_reads, committed, cancelled, aborted, unknown }
+        Self { recovered, held_reads, passed, committed, cancelled, aborted, unknown }
     }
 
     /// Counts a transaction by the reply that its client got.

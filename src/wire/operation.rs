@@ -327,4 +327,6 @@ operations! {
     AnnounceTruncate = 192 for Admin, access::AnnounceTruncate => (), admin::AdminError;
     /// List the keys that a backup task has decrypted with.
     ListUsedKeys = 193 for Admin, backup::ListUsedKeys => Vec<String>, admin::AdminError;
+    /// Coordinate a transaction on the leader of its record.
+    PassTransaction = 195 for Peer(PASSED_TRANSACTIONS), transaction::PassTransaction => Option<Result<transaction::Transacted, transaction::TransactError>>, crate::messages::LinkError;
 }

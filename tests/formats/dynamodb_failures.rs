@@ -47,7 +47,7 @@ use slipring::messages::streams::{
     StreamError, StreamPage, StreamRecipients,
 };
 use slipring::messages::together::Together;
-use slipring::messages::transaction::{TransactError, TransactGet, TransactGetError, TransactWrite, Transacted};
+use slipring::messages::transaction::{TransactError, TransactGet, TransactGetError, Transacted, WriteItems};
 use slipring::messages::transfer::{AskTransfers, Transfer};
 use slipring::messages::vectors::{Neighbours, SearchError, SearchVectors};
 use slipring::metadata::CommandError;
@@ -439,10 +439,10 @@ impl Handler<ReadSurely> for Behind {
     }
 }
 
-impl Handler<TransactWrite> for Behind {
+impl Handler<WriteItems> for Behind {
     type Result = Result<Transacted, TransactError>;
 
-    fn handle(&mut self, _: TransactWrite, _: &mut Context<Self>) -> Self::Result {
+    fn handle(&mut self, _: WriteItems, _: &mut Context<Self>) -> Self::Result {
         match self.0 {
             Failure::Overloaded => Err(TransactError::Overloaded(Self::overloaded())),
             Failure::InProgress => Err(TransactError::InProgress),

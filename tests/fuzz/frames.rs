@@ -1,8 +1,5 @@
 //! Frames of the bridge, and the MessagePack in them. The samples are the recorded frames.
 
-use std::collections::BTreeMap;
-use std::path::Path;
-
 use bytes::BytesMut;
 use slipring::messages::{
     access, admin, archive, backup, balancing, client, counts, detection, garbage, health, hints, home, index, leaders,
@@ -36,6 +33,7 @@ const DECODERS: &[(u16, Decode)] = decoders![
     modify::Modify,
     transaction::TransactWrite,
     transaction::TransactGet,
+    transaction::PassTransaction,
     index::QueryIndex,
     replica::CoordinateWrite,
     replica::ConfirmWrite,
@@ -136,10 +134,9 @@ pub fn binary_words() -> Vec<Vec<u8>> {
 
 /// The recorded frames, in the order of their names.
 fn recorded_frames() -> Vec<Vec<u8>> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/frames");
-    let paths = std::fs::read_dir(folder).expect("the recorded frames").map(|entry| entry.expect("an entry").path());
-    let files: BTreeMap<_, _> = paths.map(|path| (path.clone(), std::fs::read(path).expect("a file"))).collect();
-    files.into_values().filter(|bytes| count_frames(bytes) == Some(1)).collect()
+    let digits = include_str!("../frames.txt").lines().map(|line| line.split_once(' ').expect("a name and bytes").1);
+    let records = digits.map(|digits| hex::decode(digits).expect("hex digits"));
+    records.filter(|bytes| count_frames(bytes) == Some(1)).collect()
 }
 
 fn decoder_of(operation: u16) -> Option<Decode> {

@@ -50,7 +50,7 @@ use crate::messages::ring::{ChangeRing, CommitPlan, DescribePlan, DescribeTasks,
 use crate::messages::statement::RunStatement;
 use crate::messages::streams::{DescribeStreams, DrainFeed, FeedShard, ReadStream, StreamRecipients};
 use crate::messages::together::Together;
-use crate::messages::transaction::{TransactGet, TransactWrite};
+use crate::messages::transaction::{PassTransaction, TransactGet, TransactWrite};
 use crate::messages::triggers::DescribeTriggers;
 use crate::messages::vectors::{DescribeVectorIndexes, RankEntries, SearchVectors};
 use crate::metrics::{Outcome, RequestMeter};
@@ -193,6 +193,7 @@ fn of_clients(clients: &ClientRecipients, meter: RequestMeter) -> Routes {
         .each_counted::<Modify>(tables, &clients.modify, |modify| &modify.table, Outcome::of_modify)
         .each_counted::<TransactWrite>(tables, &clients.transact_write, |_| "", of_transact_write)
         .each_counted::<TransactGet>(tables, &clients.transact_get, |_| "", of_transact_get)
+        .together::<PassTransaction>(clients.passed_transactions.clone())
 }
 
 /// The actors as receivers of one message.

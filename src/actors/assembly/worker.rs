@@ -44,6 +44,7 @@ use crate::messages::load::Enlist;
 use crate::messages::metadata::{AwaitViewOf, FollowMetadata};
 use crate::messages::replica::ScanRanges;
 use crate::messages::streams::StreamRecipients;
+use crate::messages::transaction::PassTransaction;
 use crate::messages::triggers::TriggerRecipients;
 use crate::wire::transport::{Acceptor, Connector};
 
@@ -95,9 +96,10 @@ pub fn start_worker(
     links.do_send(FollowLinks::new(sequencer.clone().recipient(), |peer| peer.clone().recipient()));
     let triggers = attach_logs(foundation, worker, &coordinator, &links);
     control.ring.do_send(Subscribe(sequencer.clone().recipient()));
-    control.ring.do_send(Subscribe(links.recipient()));
+    control.ring.do_send(Subscribe(links.clone().recipient()));
     control.load.do_send(Enlist(coordinator.clone().recipient()));
     let transactions = start_transactions(foundation, &coordinator, sequencer, &views, rng.random());
+    links.do_send(FollowLinks::new(transactions.clone().recipient(), link::<PassTransaction>));
     let clients = ClientRecipients {
         put: coordinator.clone().recipient(),
         get: coordinator.clone().recipient(),
@@ -108,7 +110,8 @@ pub fn start_worker(
         search_vectors: coordinator.clone().recipient(),
         modify: sequencer.clone().recipient(),
         transact_write: transactions.clone().recipient(),
-        transact_get: transactions.recipient(),
+        transact_get: transactions.clone().recipient(),
+        passed_transactions: transactions.clone().recipient(),
         change_tables: control.log.clone().recipient(),
         tables: CurrentTables { views: views.clone(), confirm: control.log.clone().recipient() },
     };
@@ -131,6 +134,7 @@ pub fn start_worker(
         clients,
         get_from_primaries,
         change: sequencer.clone().recipient(),
+        write_items: transactions.recipient(),
         eventual_query: coordinator.clone().recipient(),
         eventual_scan: coordinator.clone().recipient(),
         eventual_index_query: coordinator.clone().recipient(),

@@ -17,6 +17,8 @@
 //!   transactions cannot deadlock.
 //! - A client's idempotency token determines the record's key, so one attempt runs at a time. The
 //!   record of a committed one ends as the bare token, which expires without another write.
+//! - The record's leader coordinates where it can. `pass_on` takes a request with a token there,
+//!   and one without a token gets a record that its own node leads.
 //! - `transact_get` reads all items and the records of their intents until two reads match. If the
 //!   items keep changing, their sequencers delay further changes meanwhile (`item::hold`).
 //!
@@ -26,6 +28,7 @@
 
 mod former_tables;
 mod held_items;
+mod pass_on;
 mod record;
 #[cfg(test)]
 mod tests;

@@ -12,13 +12,14 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
 
+use crate::actors::gathering::Gathering;
 use crate::actors::sequencer::modify_in_turn::decision_after_abort;
 use crate::calendar::millis_u32;
 use crate::item::{Decision, Item, Part, Step, TableName, Token, TransactionId, TransactionRecord};
 use crate::messages::client::{PutError, WriteOutcome};
 use crate::messages::cluster::{View, WallClock};
 use crate::messages::metadata::ChangeTables;
-use crate::messages::modify::{Modified, Modify, ModifyError, ReadSurely};
+use crate::messages::modify::{ChangeItem, Modified, Modify, ModifyError, ReadSurely};
 use crate::messages::{LinkError, TraceId};
 use crate::metadata::TableChange;
 use crate::metrics::Metrics;
@@ -48,7 +49,7 @@ pub(super) fn is_interrupted(error: &ModifyError) -> bool {
 /// How a transaction reaches its record and its items.
 #[derive(Clone)]
 pub(super) struct TransactionContext {
-    pub(super) modify: Recipient<Modify>,
+    pub(super) change: Gathering<ChangeItem>,
     pub(super) change_tables: Recipient<ChangeTables>,
     pub(super) views: watch::Receiver<Arc<View>>,
     pub(super) wall: WallClock,
@@ -62,10 +63,15 @@ impl TransactionContext {
         Arc::clone(&self.views.borrow())
     }
 
-    /// Sends a step for an item to its sequencer.
+    /// Sends a step for an item to its sequencer. The reply has the item only if a condition fails.
     pub(super) async fn ask(&self, trace: TraceId, item: Part, step: Step, timeout_ms: u32) -> StepReply {
         let modify = Modify { trace, table: item.table, key: item.key, step, timeout_ms: Some(timeout_ms) };
-        self.modify.send(modify).await.unwrap_or(Err(LinkError::Stopped.into()))
+        self.send(modify, true).await
+    }
+
+    pub(super) async fn send(&self, modify: Modify, omits_items: bool) -> StepReply {
+        let change = ChangeItem { modify, record_key: None, omits_items };
+        self.change.ask(change).await.unwrap_or(Err(LinkError::Stopped.into()))
     }
 
     /// Like [`ask`](Self::ask), but repeats an interrupted step. Do not use it to prepare: a late

@@ -6,25 +6,35 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use actix::actors::mocker::Mocker;
 use actix::{Actor, Context, Handler};
 use bytes::Bytes;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
+use super::pass_on::{better_coordinator, pass_on};
 use super::record::{Record, StepReply, TransactionContext};
-use super::transact_write::WriteTransaction;
+use super::transact_write::{Outcome, WriteTransaction};
+use super::transaction_coordinator::{TransactionCoordinator, TransactionParts};
+use crate::actors::coordinator::coordination::ask;
+use crate::actors::gathering::Gathering;
+use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::health::{Diagnosis, Symptom};
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
+use crate::item::expression::Condition;
 use crate::item::{
     Action, Decision, Key, Modification, Part, Step, StepOutcome, StreamSettings, StreamView, TableId, TableName,
     TableSchema, Token, TransactionId, TransactionRecord, Turn,
 };
-use crate::messages::TraceId;
 use crate::messages::cluster::View;
 use crate::messages::metadata::{ChangeError, ChangeTables};
-use crate::messages::modify::{Modified, Modify, ModifyError};
-use crate::messages::transaction::{TransactError, TransactWrite, Transacted, TransactedWrite};
+use crate::messages::modify::{ChangeItem, Modified, Modify, ModifyError};
+use crate::messages::together::Together;
+use crate::messages::transaction::{
+    PassTransaction, TransactError, TransactWrite, Transacted, TransactedWrite, WriteItems,
+};
+use crate::messages::{LinkError, TraceId};
 use crate::metrics::Metrics;
 
 const NOW_MS: u64 = 1_700_000_000_000;
@@ -44,10 +54,18 @@ impl Actor for Sequencers {
     type Context = Context<Self>;
 }
 
-impl Handler<Modify> for Sequencers {
-    type Result = StepReply;
+impl Handler<Together<ChangeItem>> for Sequencers {
+    type Result = ();
 
-    fn handle(&mut self, Modify { table, key, step, .. }: Modify, _: &mut Self::Context) -> StepReply {
+    fn handle(&mut self, Together { requests, answers }: Together<ChangeItem>, _: &mut Self::Context) {
+        for (at, change) in requests.into_iter().enumerate() {
+            answers.give(at, self.apply(change.modify));
+        }
+    }
+}
+
+impl Sequencers {
+    fn apply(&mut self, Modify { table, key, step, .. }: Modify) -> StepReply {
         let view = self.views.borrow();
         let schema = view.served_table(&table).map_err(|_| ModifyError::NoSuchTable { table })?;
         let attributes = schema.key_attributes(&Key::from_bytes(&key).unwrap());
@@ -95,7 +113,7 @@ fn started(known: &[TableSchema], latest: &[TableSchema]) -> (TransactionContext
     let sequencers =
         Sequencers { items: BTreeMap::new(), events: Rc::clone(&events), views: sender, latest: view(latest) }.start();
     let cx = TransactionContext {
-        modify: sequencers.clone().recipient(),
+        change: Gathering::new(sequencers.clone().recipient()),
         change_tables: sequencers.recipient(),
         views,
         wall: Arc::new(|| NOW_MS),
@@ -113,22 +131,23 @@ fn part(key: &str) -> Part {
     Part { table: "accounts".to_owned(), key: accounts().key_from_text(key, None).unwrap().to_bytes() }
 }
 
-async fn delete_two_items(cx: &TransactionContext, events: &Events) -> Result<Transacted, TransactError> {
-    let delete = |Part { table, key }| TransactedWrite {
-        table,
-        key,
-        modification: Modification { condition: None, action: Action::Delete },
-    };
+/// Returns a transaction with a token that deletes two items under this condition.
+fn deletion(cx: &TransactionContext, condition: Option<Condition>) -> WriteTransaction<'_> {
+    let modification = Modification { condition, action: Action::Delete };
+    let delete = |Part { table, key }| TransactedWrite { table, key, modification: modification.clone() };
     let writes = ["a", "b"].map(part).map(delete).into();
     let request = TransactWrite { trace: TraceId(1), writes, token: Some(token()), timeout_ms: None };
-    let transaction = WriteTransaction { cx, request, drawn: 0, overdue_at: Instant::now() + Duration::from_secs(60) };
+    WriteTransaction::new(cx, WriteItems { request, omits_items: false }, 0, Instant::now() + Duration::from_secs(60))
+}
+
+async fn delete_two_items(cx: &TransactionContext, events: &Events) -> Outcome {
     let (answer, answered) = oneshot::channel();
     let client = async {
         let outcome = answered.await.unwrap();
         events.borrow_mut().push("answer");
         outcome
     };
-    futures_util::future::join(transaction.run(answer), client).await.1
+    futures_util::future::join(deletion(cx, None).run(|outcome| answer.send(outcome).unwrap()), client).await.1
 }
 
 fn earlier_attempt(cx: &TransactionContext) -> Record<'_> {
@@ -184,19 +203,136 @@ async fn late_steps_of_one_attempt_leave_the_record_of_the_next_alone() {
     assert_eq!(events.take(), ["record"]);
 }
 
+fn mark_sick(view: &mut View, node: &NodeId) {
+    view.diagnosis = Diagnosis { nodes: [(node.clone(), Symptom::SlowNetwork)].into(), ..Diagnosis::default() }.into();
+}
+
 #[actix::test]
-async fn records_without_a_token_avoid_a_sick_sequencer() {
+async fn a_record_without_a_token_is_led_by_its_coordinator_unless_that_is_sick() {
     let (cx, _) = started(&[], &[]);
-    let sick = NodeId::new("b").unwrap();
-    let request = TransactWrite { trace: TraceId(1), writes: Vec::new(), token: None, timeout_ms: None };
-    let mut transaction = WriteTransaction { cx: &cx, request, drawn: 0, overdue_at: Instant::now() };
-    let mut uses_the_node = |view: &View| {
+    let mut transaction = deletion(&cx, None);
+    transaction.request.token = None;
+    let mut is_local = |view: &View| {
         let records = view.transaction_tables().current;
         let key = RecordKey::of_item(view.ring(), records, &TransactionRecord::key(transaction.draw_id(view)));
-        view.sequencer(key.partition(), Some(records)) == Some(&sick)
+        view.sequencer(key.partition(), Some(records)) == Some(&view.local)
     };
     let mut view = View::of_members(&["a", "b", "c"], 3);
-    assert!((0..50).any(|_| uses_the_node(&view)));
-    view.diagnosis = Diagnosis { nodes: [(sick.clone(), Symptom::SlowNetwork)].into(), ..Diagnosis::default() }.into();
-    assert!(!(0..50).any(|_| uses_the_node(&view)));
+    assert!((0..50).filter(|_| is_local(&view)).count() >= 48);
+    let local = view.local.clone();
+    mark_sick(&mut view, &local);
+    assert!(!(0..50).any(|_| is_local(&view)));
+}
+
+#[actix::test]
+async fn only_small_requests_with_a_token_go_to_a_healthy_leader_of_this_version() {
+    let (cx, _) = started(&[accounts()], &[]);
+    let tables = Arc::clone(&cx.view().tables);
+    let mut view = View { tables, feature_level: FeatureLevel::CURRENT, ..View::of_members(&["a", "b", "c"], 3) };
+    let write = |request| WriteItems { request, omits_items: true };
+    let with_token = |number: u32| {
+        let token = Some(Token { name: number.to_string(), ..token() });
+        write(TransactWrite { token, ..deletion(&cx, None).request })
+    };
+    let passed = (0..50).map(with_token).find(|write| better_coordinator(&view, write).is_some()).unwrap();
+    let leader = better_coordinator(&view, &passed).unwrap().clone();
+
+    let writes = vec![passed.request.writes[0].clone(); 1_000];
+    for staying in [
+        write(TransactWrite { token: None, ..passed.request.clone() }),
+        write(TransactWrite { writes, ..passed.request.clone() }),
+        WriteItems { omits_items: false, ..passed.clone() },
+    ] {
+        assert_eq!(better_coordinator(&view, &staying), None);
+    }
+    assert_eq!(better_coordinator(&View { local: leader.clone(), ..view.clone() }, &passed), None);
+    assert_eq!(better_coordinator(&View { feature_level: FeatureLevel::TIMELINES, ..view.clone() }, &passed), None);
+    mark_sick(&mut view, &leader);
+    assert_eq!(better_coordinator(&view, &passed), None);
+}
+
+#[actix::test]
+async fn a_leader_declines_unless_it_knows_the_senders_epoch_and_tables() {
+    for (known, newer_epochs, is_taken) in
+        [(vec![accounts()], 0, true), (vec![accounts()], 1, false), (vec![], 0, false)]
+    {
+        let (cx, _) = started(&known, &[]);
+        let parts = TransactionParts {
+            modify: cx.change.receiver().clone(),
+            read: Mocker::<()>::mock(Box::new(|_, _| panic!("a write reads nothing"))).start().recipient(),
+            change_tables: cx.change_tables.clone(),
+            views: cx.views.clone(),
+            wall: Arc::clone(&cx.wall),
+            request_timeout: Duration::from_secs(60),
+            inflight_max: 10,
+            seed: 0,
+            metrics: Metrics::new(),
+        };
+        let leader = TransactionCoordinator::new(parts).start().recipient();
+        let epoch = cx.view().topology.epoch() + newer_epochs;
+        let passed = PassTransaction { epoch, deadline_ms: u64::MAX, request: deletion(&cx, None).request };
+        let reply = ask(Some(&leader), passed).await.unwrap();
+        assert_eq!(reply.map(|outcome| outcome.is_ok()), is_taken.then_some(true));
+    }
+}
+
+/// The link to a record's leader, which gives this reply to every transaction.
+struct Leader(Result<Option<Outcome>, LinkError>);
+
+impl Actor for Leader {
+    type Context = Context<Self>;
+}
+
+impl Handler<Together<PassTransaction>> for Leader {
+    type Result = ();
+
+    fn handle(&mut self, Together { answers, .. }: Together<PassTransaction>, _: &mut Self::Context) {
+        answers.give(0, self.0.clone());
+    }
+}
+
+async fn passed_on(transaction: WriteTransaction<'_>, leader: Leader) -> Outcome {
+    let (answer, answered) = oneshot::channel();
+    pass_on(transaction, &leader.start().recipient(), 0, |outcome| answer.send(outcome).unwrap()).await;
+    answered.await.unwrap()
+}
+
+#[actix::test]
+async fn a_failure_is_certain_only_if_the_leader_cannot_be_running_the_transaction() {
+    let (cx, _) = started(&[accounts()], &[]);
+    let failing = || deletion(&cx, Some(Condition::Any(Vec::new())));
+    for reply in [Ok(None), Err(LinkError::Unreachable), Err(LinkError::BadAnswer)] {
+        let outcome = passed_on(failing(), Leader(reply)).await;
+        assert!(matches!(outcome, Err(TransactError::Cancelled { .. })), "{outcome:?}");
+    }
+    for lost in [LinkError::ConnectionLost, LinkError::Stopped, LinkError::TimedOut] {
+        let outcome = passed_on(failing(), Leader(Err(lost))).await;
+        assert!(matches!(outcome, Err(TransactError::Unknown { .. })), "{outcome:?}");
+    }
+}
+
+#[actix::test]
+async fn after_a_lost_reply_the_leaders_attempt_is_finished_or_replaced() {
+    for is_committed in [false, true] {
+        let (cx, events) = started(&[accounts()], &[]);
+        let earlier = earlier_attempt(&cx);
+        let (id, deadline_ms) = (earlier.id, NOW_MS + 60_000);
+        let begin = TransactionRecord::begin_with_token(id, deadline_ms, &earlier.parts, earlier.fingerprint.clone());
+        earlier.change(Step::Change(begin), 1_000).await.unwrap();
+        let modification = Modification { condition: None, action: Action::Delete };
+        let prepare = Step::Prepare { transaction: id, deadline_ms, modification };
+        cx.ask(TraceId(2), part("a"), prepare, 1_000).await.unwrap();
+        if is_committed {
+            earlier.try_commit(1_000).await.unwrap();
+        }
+        events.take();
+
+        let Transacted { items } =
+            passed_on(deletion(&cx, None), Leader(Err(LinkError::ConnectionLost))).await.unwrap();
+        if is_committed {
+            assert_eq!((items.len(), events.take()), (0, vec!["settle", "record"]));
+        } else {
+            assert_eq!(items.len(), 2);
+        }
+    }
 }

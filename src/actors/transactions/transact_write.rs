@@ -9,34 +9,40 @@
 use std::pin::pin;
 
 use futures_util::future::join_all;
-use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::record::{RETRIES_MAX, RETRY_PAUSE, Record, StepReply, TOKEN_LIFE_MS, TransactionContext, is_interrupted};
 use crate::calendar::millis_u32;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
-use crate::item::{Decision, Item, Part, Standing, Step, TableSchema, Token, TransactionId, TransactionRecord};
+use crate::item::{Decision, Item, Key, Part, Standing, Step, TableSchema, Token, TransactionId, TransactionRecord};
 use crate::messages::cluster::View;
-use crate::messages::modify::{Modified, ModifyError};
-use crate::messages::transaction::{CancelReason, TransactError, TransactWrite, Transacted};
+use crate::messages::modify::{Modified, Modify, ModifyError};
+use crate::messages::transaction::{CancelReason, TransactError, TransactWrite, Transacted, WriteItems};
 
 /// Adding this to the random part of an id changes both its slot and its number of the attempt.
 const NEXT_DRAW: u128 = (1 << 64) + 1;
 
-/// How many ids are tried to find a record with a healthy sequencer.
+/// How many ids are tried to find a record with a near and healthy sequencer.
 const DRAWS_MAX: usize = 16;
 
 /// The client's answer.
-type Outcome = Result<Transacted, TransactError>;
+pub(super) type Outcome = Result<Transacted, TransactError>;
 
 /// One request of a client.
 pub(super) struct WriteTransaction<'a> {
     pub(super) cx: &'a TransactionContext,
     pub(super) request: TransactWrite,
+    /// Whether the reply may leave out the old and the new items.
+    omits_items: bool,
     /// The random part of the transaction's id.
-    pub(super) drawn: u128,
+    drawn: u128,
     pub(super) overdue_at: Instant,
+    /// The same deadline by the wall clock, in ms since the Unix epoch.
+    pub(super) deadline_ms: u64,
+    /// Whether another node has been asked to run this request, and its reply is lost. Whatever
+    /// attempt holds the token then counts as abandoned.
+    pub(super) has_lost_reply: bool,
 }
 
 /// Why an attempt has ended before its commit. It has changed no item, and never will.
@@ -50,23 +56,18 @@ enum Stopped {
 }
 
 impl<'a> WriteTransaction<'a> {
-    pub(super) async fn run(mut self, client: oneshot::Sender<Outcome>) {
-        let WriteTransaction { cx, overdue_at, .. } = self;
-        let timeout_ms = self.request.timeout_ms.map_or(cx.timeout_ms, |asked| asked.min(cx.timeout_ms));
-        let answer = move |mut outcome: Outcome| {
-            if let Err(TransactError::Aborted { reason } | TransactError::Unknown { reason }) = &mut outcome
-                && Instant::now() + RETRY_PAUSE >= overdue_at
-            {
-                *reason = format!("its deadline of {timeout_ms} ms has passed: {reason}");
-            }
-            cx.metrics.transactions.count(&outcome);
-            // The client may be gone. The decision stands regardless.
-            let _ = client.send(outcome);
-        };
-        let deadline_ms = (cx.wall)().saturating_add(self.time_left_ms().into());
+    pub(super) fn new(cx: &'a TransactionContext, write: WriteItems, drawn: u128, overdue_at: Instant) -> Self {
+        let WriteItems { request, omits_items } = write;
+        let time_left_ms = millis_u32(overdue_at.saturating_duration_since(Instant::now()));
+        let deadline_ms = (cx.wall)().saturating_add(time_left_ms.into());
+        Self { cx, request, omits_items, drawn, overdue_at, deadline_ms, has_lost_reply: false }
+    }
+
+    /// Calls `answer` as soon as the outcome is known, and then goes on to settle the items.
+    pub(super) async fn run(mut self, answer: impl FnOnce(Outcome)) {
         let mut interrupted = Vec::new();
         loop {
-            let stopped = match self.attempt(deadline_ms, &interrupted).await {
+            let stopped = match self.attempt(&interrupted).await {
                 Ok((record, transacted)) => return self.commit(&record, transacted, answer).await,
                 Err(stopped) => stopped,
             };
@@ -78,7 +79,7 @@ impl<'a> WriteTransaction<'a> {
                     outcome
                 }
             };
-            if interrupted.len() > RETRIES_MAX || Instant::now() + RETRY_PAUSE >= overdue_at {
+            if interrupted.len() > RETRIES_MAX || Instant::now() + RETRY_PAUSE >= self.overdue_at {
                 return answer(outcome);
             }
             sleep(RETRY_PAUSE).await;
@@ -87,13 +88,9 @@ impl<'a> WriteTransaction<'a> {
 
     /// Begins a record and prepares every item. Each attempt has its own id, so that the late steps
     /// of the `interrupted` ones are never committed.
-    async fn attempt(
-        &mut self,
-        deadline_ms: u64,
-        interrupted: &[TransactionId],
-    ) -> Result<(Record<'a>, Transacted), Stopped> {
-        let record = self.begin(deadline_ms, interrupted).await?;
-        match self.prepare(&record, deadline_ms).await {
+    async fn attempt(&mut self, interrupted: &[TransactionId]) -> Result<(Record<'a>, Transacted), Stopped> {
+        let record = self.begin(interrupted).await?;
+        match self.prepare(&record).await {
             Ok(transacted) => Ok((record, transacted)),
             Err(stopped) => {
                 // Release the items and the token first, so that a retry finds them free.
@@ -103,7 +100,7 @@ impl<'a> WriteTransaction<'a> {
         }
     }
 
-    fn time_left_ms(&self) -> u32 {
+    pub(super) fn time_left_ms(&self) -> u32 {
         millis_u32(self.overdue_at.saturating_duration_since(Instant::now()))
     }
 
@@ -111,14 +108,14 @@ impl<'a> WriteTransaction<'a> {
         self.request.writes.iter().filter_map(|write| view.served_table(&write.table).ok())
     }
 
-    async fn begin(&mut self, deadline_ms: u64, interrupted: &[TransactionId]) -> Result<Record<'a>, Stopped> {
+    async fn begin(&mut self, interrupted: &[TransactionId]) -> Result<Record<'a>, Stopped> {
         let view = self.cx.view();
         if let Some(token) = &self.request.token {
             self.check_former_tables(&view, token).await?;
         }
         let record = self.new_record(&view);
         let begin =
-            TransactionRecord::begin_with_token(record.id, deadline_ms, &record.parts, record.fingerprint.clone());
+            TransactionRecord::begin_with_token(record.id, self.deadline_ms, &record.parts, record.fingerprint.clone());
         match record.change(Step::Change(begin), self.time_left_ms()).await {
             Ok(_) => Ok(record),
             Err(error) if is_interrupted(&error) => Err(Stopped::Interrupted(record.id, self.without_token(error))),
@@ -126,22 +123,30 @@ impl<'a> WriteTransaction<'a> {
         }
     }
 
-    /// Prefers an id whose record has a healthy sequencer. A token that is the record's key leaves
-    /// no choice.
+    /// Prefers an id whose record this node leads, because its steps then need no other node but
+    /// the replicas. Any healthy sequencer comes next. A token that is the record's key leaves no
+    /// choice.
     pub(super) fn draw_id(&mut self, view: &View) -> TransactionId {
         let tables = view.transaction_tables();
         let generation = tables.current_generation();
         let token = self.request.token.as_ref();
-        let has_choice = token.is_none() || generation == 0;
-        let mut draws = 0;
-        loop {
-            draws += 1;
+        let mut draw = || {
             self.drawn = self.drawn.wrapping_add(NEXT_DRAW);
-            let id = TransactionId::in_generation(generation, (self.cx.wall)(), self.drawn, token);
-            if !has_choice || draws == DRAWS_MAX || has_healthy_sequencer(view, tables.current, id) {
-                return id;
+            TransactionId::in_generation(generation, (self.cx.wall)(), self.drawn, token)
+        };
+        if token.is_some() && generation > 0 {
+            return draw();
+        }
+        let mut elsewhere = None;
+        for _ in 0..DRAWS_MAX {
+            let id = draw();
+            match healthy_sequencer(view, tables.current, &TransactionRecord::key(id)) {
+                Some(node) if *node == view.local => return id,
+                Some(_) => elsewhere = elsewhere.or(Some(id)),
+                None => {}
             }
         }
+        elsewhere.unwrap_or_else(draw)
     }
 
     fn new_record(&mut self, view: &View) -> Record<'a> {
@@ -189,15 +194,19 @@ impl<'a> WriteTransaction<'a> {
         }
         if let Some(item) = present_item(&error)
             && let Some(other) = TransactionRecord::of_item(&item)
-            && other.standing != Standing::Decided(Decision::Committed)
+            && (other.standing != Standing::Decided(Decision::Committed) || self.has_lost_reply)
         {
-            let is_abandoned =
-                interrupted.contains(&other.id) || other.id.is_overdue(other.deadline_ms, (self.cx.wall)());
+            let is_abandoned = self.has_lost_reply
+                || interrupted.contains(&other.id)
+                || other.id.is_overdue(other.deadline_ms, (self.cx.wall)());
             if other.standing == Standing::Pending && !is_abandoned {
                 return Stopped::Answered(Err(TransactError::InProgress));
             }
+            let is_committed = other.standing == Standing::Decided(Decision::Committed);
             let _ = timeout_at(self.overdue_at, Record::found(self.cx, other, &item).recover()).await;
-            return Stopped::Retry(TransactError::InProgress);
+            if !is_committed {
+                return Stopped::Retry(TransactError::InProgress);
+            }
         }
         Stopped::Answered(self.without_token(error))
     }
@@ -215,7 +224,7 @@ impl<'a> WriteTransaction<'a> {
         }
     }
 
-    async fn prepare(&self, record: &Record<'_>, deadline_ms: u64) -> Result<Transacted, Stopped> {
+    async fn prepare(&self, record: &Record<'_>) -> Result<Transacted, Stopped> {
         let TransactWrite { trace, writes, token, .. } = &self.request;
         let mut modifications: Vec<_> = writes.iter().map(|write| write.modification.clone()).collect();
         if let Some(token) = token.as_ref().filter(|_| record.id.generation() == 0) {
@@ -224,8 +233,10 @@ impl<'a> WriteTransaction<'a> {
         }
         assert_eq!(record.parts.len(), modifications.len(), "the record names every item that gets an intent");
         let prepare = |(part, modification): (&Part, _)| {
-            let step = Step::Prepare { transaction: record.id, deadline_ms, modification };
-            self.cx.ask(*trace, part.clone(), step, self.time_left_ms())
+            let step = Step::Prepare { transaction: record.id, deadline_ms: self.deadline_ms, modification };
+            let Part { table, key } = part.clone();
+            let modify = Modify { trace: *trace, table, key, step, timeout_ms: Some(self.time_left_ms()) };
+            self.cx.send(modify, self.omits_items)
         };
         let mut prepared = join_all(record.parts.iter().zip(modifications).map(prepare)).await;
         let met_failover = prepared.iter().any(|reply| reply.as_ref().is_err_and(is_interrupted));
@@ -238,7 +249,7 @@ impl<'a> WriteTransaction<'a> {
     }
 
     async fn commit(&self, record: &Record<'_>, transacted: Transacted, answer: impl FnOnce(Outcome)) {
-        debug_assert_eq!(transacted.items.len(), self.request.writes.len(), "all items are prepared before a commit");
+        assert_eq!(transacted.items.len(), self.request.writes.len(), "all items are prepared before a commit");
         let (decision, outcome) = match record.try_commit(self.time_left_ms()).await {
             Ok(_) => (Decision::Committed, Ok(transacted)),
             // The commit may have been written despite the error.
@@ -251,7 +262,9 @@ impl<'a> WriteTransaction<'a> {
         let mut settling = pin!(record.settle(decision));
         let mut settled_in_time = None;
         if self.feeds_a_stream() {
-            // A change enters the stream when it is settled, and the client may read that next.
+            // A change enters the stream when it is settled, and the client may read that next. The
+            // feed cannot overlap the settling, because a shard recognizes a repeated change only
+            // by its position in a committed log.
             settled_in_time = timeout_at(self.overdue_at, &mut settling).await.ok();
         }
         answer(outcome);
@@ -271,13 +284,11 @@ impl<'a> WriteTransaction<'a> {
     }
 }
 
-fn has_healthy_sequencer(view: &View, records: &TableSchema, id: TransactionId) -> bool {
-    let is_healthy = |node: &NodeId| view.reachable.contains(node) && !view.avoids(node);
-    if view.members.iter().all(|known| is_healthy(&known.member.id)) {
-        return true;
-    }
-    let key = RecordKey::of_item(view.ring(), records, &TransactionRecord::key(id));
-    view.sequencer(key.partition(), Some(records)).is_some_and(is_healthy)
+/// Returns the sequencer of a key in a transaction table, unless it is down or sick.
+pub(super) fn healthy_sequencer<'v>(view: &'v View, records: &TableSchema, key: &Key) -> Option<&'v NodeId> {
+    let partition = RecordKey::of_item(view.ring(), records, key).partition();
+    let sequencer = view.sequencer(partition, Some(records))?;
+    (view.reachable.contains(sequencer) && !view.avoids(sequencer)).then_some(sequencer)
 }
 
 /// Returns where a transaction table keeps a token.

@@ -1,11 +1,11 @@
-//! Runs the transactions of its worker's clients: atomic writes and reads of several items.
+//! Runs atomic writes and reads of several items, for its worker's clients and for other nodes.
 //!
 //! It sets up each transaction and limits how many run at once. It decides nothing about items
 //! (`Turn` does) or about a transaction's outcome (its record does). If it dies, its transactions
 //! are finished by the next request that meets them, or by `TransactionRecovery`.
 
 use std::cell::Cell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,23 +17,30 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
 use super::held_items::HeldItems;
-use super::record::TransactionContext;
+use super::pass_on::{better_coordinator, pass_on};
+use super::record::{RETRY_PAUSE, TransactionContext};
 use super::transact_get::transact_get;
-use super::transact_write::WriteTransaction;
+use super::transact_write::{Outcome, WriteTransaction};
 use crate::actors::coordinator::coordination::Permit;
+use crate::actors::gathering::Gathering;
 use crate::calendar::millis_u32;
+use crate::dynamo::node_id::NodeId;
 use crate::item::TransactionId;
 use crate::messages::Overloaded;
-use crate::messages::cluster::{View, WallClock};
+use crate::messages::cluster::{LinksChanged, View, WallClock};
 use crate::messages::metadata::ChangeTables;
-use crate::messages::modify::{Modify, ReadSurely};
-use crate::messages::transaction::{TransactError, TransactGet, TransactGetError, TransactWrite, Transacted};
+use crate::messages::modify::{ChangeItem, ReadSurely};
+use crate::messages::together::Together;
+use crate::messages::transaction::{
+    PassTransaction, TransactError, TransactGet, TransactGetError, TransactWrite, WriteItems,
+};
 use crate::metrics::Metrics;
+use crate::system::boxed_task::spawn_boxed;
 
 /// The dependencies and settings of a [`TransactionCoordinator`].
 pub struct TransactionParts {
     /// Sends steps to their items' sequencers.
-    pub modify: Recipient<Modify>,
+    pub modify: Recipient<Together<ChangeItem>>,
     pub read: Recipient<ReadSurely>,
     /// Confirms that a table has been dropped.
     pub change_tables: Recipient<ChangeTables>,
@@ -53,6 +60,7 @@ pub struct TransactionParts {
 pub struct TransactionCoordinator {
     cx: Rc<TransactionContext>,
     read: Rc<Recipient<ReadSurely>>,
+    peers: BTreeMap<NodeId, Recipient<Together<PassTransaction>>>,
     request_timeout: Duration,
     inflight: Rc<Cell<usize>>,
     inflight_max: usize,
@@ -64,7 +72,7 @@ impl TransactionCoordinator {
     pub fn new(parts: TransactionParts) -> Self {
         let timeout_ms = millis_u32(parts.request_timeout);
         let cx = TransactionContext {
-            modify: parts.modify,
+            change: Gathering::new(parts.modify),
             change_tables: parts.change_tables,
             views: parts.views,
             wall: parts.wall,
@@ -74,6 +82,7 @@ impl TransactionCoordinator {
         Self {
             cx: Rc::new(cx),
             read: Rc::new(parts.read),
+            peers: BTreeMap::new(),
             request_timeout: parts.request_timeout,
             inflight: Rc::default(),
             inflight_max: parts.inflight_max,
@@ -82,9 +91,55 @@ impl TransactionCoordinator {
         }
     }
 
-    fn overdue_at(&self, timeout_ms: Option<u32>) -> Instant {
+    fn timeout(&self, timeout_ms: Option<u32>) -> Duration {
         let asked = timeout_ms.map(|ms| Duration::from_millis(ms.into()));
-        Instant::now() + asked.map_or(self.request_timeout, |asked| asked.min(self.request_timeout))
+        asked.map_or(self.request_timeout, |asked| asked.min(self.request_timeout))
+    }
+
+    fn overdue_at(&self, timeout_ms: Option<u32>) -> Instant {
+        Instant::now() + self.timeout(timeout_ms)
+    }
+
+    /// Starts a client's transaction as a task, because it goes on after the answer.
+    fn start_write(&mut self, write: WriteItems) -> Result<oneshot::Receiver<Outcome>, TransactError> {
+        check(&write.request)?;
+        let permit = self.admit(write.request.writes.len())?;
+        let view = self.cx.view();
+        let epoch = view.topology.epoch();
+        let leader = better_coordinator(&view, &write).and_then(|node| self.peers.get(node)).cloned();
+        let timeout = self.timeout(write.request.timeout_ms);
+        let overdue_at = Instant::now() + timeout;
+        let (cx, drawn) = (Rc::clone(&self.cx), self.rng.random());
+        let (client, answered) = oneshot::channel();
+        spawn_boxed(async move {
+            let answer = |mut outcome: Outcome| {
+                if Instant::now() + RETRY_PAUSE >= overdue_at {
+                    name_deadline(&mut outcome, timeout);
+                }
+                cx.metrics.transactions.count(&outcome);
+                // The client may be gone. The decision stands regardless.
+                let _ = client.send(outcome);
+            };
+            let transaction = WriteTransaction::new(&cx, write, drawn, overdue_at);
+            match leader {
+                Some(leader) => pass_on(transaction, &leader, epoch, answer).await,
+                None => transaction.run(answer).await,
+            }
+            drop(permit);
+        });
+        Ok(answered)
+    }
+
+    /// Returns `None` if this node has no room for the transaction, or may know other tables than
+    /// the node that has checked it. A new table does not raise the epoch.
+    fn admit_passed(&self, passed: &PassTransaction) -> Option<Permit> {
+        let PassTransaction { epoch, request, .. } = passed;
+        let view = self.cx.view();
+        let knows_tables = request.writes.iter().all(|write| view.served_table(&write.table).is_ok());
+        if *epoch != view.topology.epoch() || !knows_tables || check(request).is_err() {
+            return None;
+        }
+        Permit::take(&self.inflight, request.writes.len(), self.inflight_max)
     }
 
     fn admit(&self, items: usize) -> Result<Permit, Overloaded> {
@@ -106,6 +161,12 @@ fn check(request: &TransactWrite) -> Result<(), TransactError> {
     Err(TransactError::Invalid { reason: reason.to_owned() })
 }
 
+fn name_deadline(outcome: &mut Outcome, timeout: Duration) {
+    if let Err(TransactError::Aborted { reason } | TransactError::Unknown { reason }) = outcome {
+        *reason = format!("its deadline of {} ms has passed: {reason}", timeout.as_millis());
+    }
+}
+
 impl Actor for TransactionCoordinator {
     type Context = Context<Self>;
 
@@ -114,23 +175,52 @@ impl Actor for TransactionCoordinator {
     }
 }
 
-impl Handler<TransactWrite> for TransactionCoordinator {
-    type Result = ResponseFuture<Result<Transacted, TransactError>>;
+impl Handler<WriteItems> for TransactionCoordinator {
+    type Result = ResponseFuture<Outcome>;
 
-    fn handle(&mut self, request: TransactWrite, _: &mut Self::Context) -> Self::Result {
-        let admitted = check(&request).and_then(|()| Ok(self.admit(request.writes.len())?));
-        let (cx, overdue_at) = (Rc::clone(&self.cx), self.overdue_at(request.timeout_ms));
-        let drawn = self.rng.random();
-        Box::pin(async move {
-            let permit = admitted?;
-            let (answer, answered) = oneshot::channel();
-            // The transaction goes on after the answer.
-            actix::spawn(async move {
-                WriteTransaction { cx: &cx, request, drawn, overdue_at }.run(answer).await;
+    fn handle(&mut self, write: WriteItems, _: &mut Self::Context) -> Self::Result {
+        let started = self.start_write(write);
+        let stopping = |_| Err(TransactError::Unknown { reason: "the node is stopping".to_owned() });
+        Box::pin(async move { started?.await.unwrap_or_else(stopping) })
+    }
+}
+
+impl Handler<TransactWrite> for TransactionCoordinator {
+    type Result = ResponseFuture<Outcome>;
+
+    fn handle(&mut self, request: TransactWrite, ctx: &mut Self::Context) -> Self::Result {
+        self.handle(WriteItems { request, omits_items: false }, ctx)
+    }
+}
+
+impl Handler<Together<PassTransaction>> for TransactionCoordinator {
+    type Result = ();
+
+    fn handle(&mut self, Together { requests, answers }: Together<PassTransaction>, _: &mut Self::Context) {
+        for (at, passed) in requests.into_iter().enumerate() {
+            let reply = answers.to(at);
+            let Some(permit) = self.admit_passed(&passed) else {
+                reply.give(Ok(None));
+                continue;
+            };
+            let overdue_at = self.overdue_at(passed.request.timeout_ms);
+            let (cx, drawn) = (Rc::clone(&self.cx), self.rng.random());
+            spawn_boxed(async move {
+                let write = WriteItems { request: passed.request, omits_items: true };
+                let mut transaction = WriteTransaction::new(&cx, write, drawn, overdue_at);
+                transaction.deadline_ms = transaction.deadline_ms.min(passed.deadline_ms);
+                transaction.run(|outcome| reply.give(Ok(Some(outcome)))).await;
                 drop(permit);
             });
-            answered.await.unwrap_or(Err(TransactError::Unknown { reason: "the node is stopping".to_owned() }))
-        })
+        }
+    }
+}
+
+impl Handler<LinksChanged<Recipient<Together<PassTransaction>>>> for TransactionCoordinator {
+    type Result = ();
+
+    fn handle(&mut self, changed: LinksChanged<Recipient<Together<PassTransaction>>>, _: &mut Self::Context) {
+        self.peers = changed.0;
     }
 }
 

@@ -16,6 +16,7 @@ use tokio::time::sleep;
 
 use super::former_tables::retire_former_tables;
 use super::record::{Record, TransactionContext};
+use crate::actors::gathering::Gathering;
 use crate::actors::sequencer::modify_in_turn::newest;
 use crate::calendar::millis_u32;
 use crate::dynamo::ring::PartitionId;
@@ -25,7 +26,8 @@ use crate::messages::TraceId;
 use crate::messages::cluster::{View, WallClock};
 use crate::messages::index::ListDue;
 use crate::messages::metadata::ChangeTables;
-use crate::messages::modify::{Modify, ReadSurely};
+use crate::messages::modify::{ChangeItem, ReadSurely};
+use crate::messages::together::Together;
 use crate::messages::transaction::ReadRecords;
 use crate::metrics::Metrics;
 
@@ -44,7 +46,7 @@ const AT_ONCE: usize = 16;
 /// The dependencies and settings of a [`TransactionRecovery`].
 pub struct RecoveryParts {
     /// Sends steps to their items' sequencers.
-    pub modify: Recipient<Modify>,
+    pub modify: Recipient<Together<ChangeItem>>,
     /// Drops former transaction tables.
     pub change_tables: Recipient<ChangeTables>,
     /// Scans the transaction tables.
@@ -75,7 +77,8 @@ impl TransactionRecovery {
     pub fn new(parts: RecoveryParts) -> Self {
         let RecoveryParts { modify, change_tables, records, read, due, views, wall, request_timeout, metrics } = parts;
         let timeout_ms = millis_u32(request_timeout);
-        Self { cx: TransactionContext { modify, change_tables, views, wall, timeout_ms, metrics }, records, read, due }
+        let change = Gathering::new(modify);
+        Self { cx: TransactionContext { change, change_tables, views, wall, timeout_ms, metrics }, records, read, due }
     }
 
     async fn keep_recovering(self) {

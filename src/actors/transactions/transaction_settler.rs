@@ -15,6 +15,7 @@ use tracing::warn;
 
 use super::record::{Record, TransactionContext};
 use super::transaction_recovery::RecoveryParts;
+use crate::actors::gathering::Gathering;
 use crate::actors::sequencer::modify_in_turn::{newest, standing_in};
 use crate::calendar::millis_u32;
 use crate::dynamo::ring::PartitionId;
@@ -47,7 +48,8 @@ impl TransactionSettler {
     pub(crate) fn new(parts: RecoveryParts) -> Self {
         let RecoveryParts { modify, change_tables, records, read, views, wall, request_timeout, metrics, .. } = parts;
         let timeout_ms = millis_u32(request_timeout);
-        Self { cx: TransactionContext { modify, change_tables, views, wall, timeout_ms, metrics }, records, read }
+        let change = Gathering::new(modify);
+        Self { cx: TransactionContext { change, change_tables, views, wall, timeout_ms, metrics }, records, read }
     }
 
     /// It gives up after a while, because turning a stream off is also the way to unblock a table

@@ -47,7 +47,7 @@ use crate::messages::streams::{
     StreamError, StreamPage, StreamRecipients,
 };
 use crate::messages::together::Together;
-use crate::messages::transaction::{TransactError, TransactGet, TransactGetError, TransactWrite};
+use crate::messages::transaction::{TransactError, TransactGet, TransactGetError, WriteItems};
 use crate::messages::transfer::{AskTransfers, Transfer};
 use crate::messages::vectors::{Neighbours, SearchError, SearchVectors};
 use crate::metrics::Metrics;
@@ -399,10 +399,10 @@ impl Handler<ReadSurely> for Replica {
     }
 }
 
-impl Handler<TransactWrite> for Replica {
-    type Result = <TransactWrite as actix::Message>::Result;
+impl Handler<WriteItems> for Replica {
+    type Result = <WriteItems as actix::Message>::Result;
 
-    fn handle(&mut self, _: TransactWrite, _: &mut Self::Context) -> Self::Result {
+    fn handle(&mut self, _: WriteItems, _: &mut Self::Context) -> Self::Result {
         Err(TransactError::InProgress)
     }
 }

@@ -188,7 +188,7 @@ fn at_home_a_put_takes_one_round_trip_and_a_transaction_three() {
     assert_holds(&sites("aabbcc"), &async |scene| {
         create_table(scene).await;
         change_home(scene, "a").await.unwrap();
-        let transaction = |id: &str| json!({"TransactItems": [{"Put": put(id)}, {"Put": put(&format!("{id}'"))}]});
+        let transaction = |id: &str| json!({"TransactItems": [{"Put": put(id)}, {"Put": put(&format!("{id}'"))}], "ClientRequestToken": id});
         let round_trips = async |node: usize, operation: Operation, body: Json| {
             let began = Instant::now();
             assert!(succeeds(scene, node, operation, body).await);
@@ -201,6 +201,7 @@ fn at_home_a_put_takes_one_round_trip_and_a_transaction_three() {
             assert_eq!(round_trips(0, Operation::PutItem, put(&id)).await, 1);
             assert_eq!(round_trips(2, Operation::PutItem, put(&id)).await, 2);
             assert_eq!(round_trips(0, Operation::TransactWriteItems, transaction(&id)).await, 3);
+            assert_eq!(round_trips(2, Operation::TransactWriteItems, transaction(&format!("far{id}"))).await, 4);
         }
     });
 }

@@ -139,7 +139,8 @@ impl TableClient<'_> {
     /// Turns two items blue.
     async fn transact(&self) {
         let puts = [0, 1].map(|number| json!({"Put": {"TableName": self.table, "Item": item(number, "blue")}}));
-        self.call(Operation::TransactWriteItems, json!({"TransactItems": puts})).await;
+        self.call(Operation::TransactWriteItems, json!({"TransactItems": puts, "ClientRequestToken": self.table}))
+            .await;
         // A transaction releases its items after its reply.
         sleep(Duration::from_secs(1)).await;
         let gets = [0, 1].map(|number| json!({"Get": {"TableName": self.table, "Key": key(number)}}));

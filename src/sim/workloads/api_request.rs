@@ -96,7 +96,13 @@ impl ItemRequest {
             add_condition(&mut body, state);
         }
         match self.operation() {
-            Operation::TransactWriteItems => return json!({ "TransactItems": [{ self.action(): body }] }),
+            Operation::TransactWriteItems => {
+                body = json!({ "TransactItems": [{ self.action(): body }] });
+                // A token sends the transaction to the leader of its record.
+                if number.is_multiple_of(2) {
+                    body["ClientRequestToken"] = json!(format!("{id}/{number}"));
+                }
+            }
             Operation::GetItem => body["ConsistentRead"] = json!(true),
             Operation::UpdateItem => body["ReturnValues"] = json!("ALL_OLD"),
             // Puts and deletes request no return values, because that might change their code path.

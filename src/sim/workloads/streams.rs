@@ -454,7 +454,7 @@ fn draw_write(rng: &mut StdRng, item: usize, tag: &str) -> Option<(Operation, Js
         6 => (Operation::DeleteItem, delete),
         7 | 8 => {
             let actions = json!([{ "Update": update }, { "Put": put((item + 1) % ITEMS, tag) }]);
-            (Operation::TransactWriteItems, json!({ "TransactItems": actions }))
+            (Operation::TransactWriteItems, json!({ "TransactItems": actions, "ClientRequestToken": tag }))
         }
         _ => return None,
     })

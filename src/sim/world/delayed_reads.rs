@@ -31,7 +31,7 @@ pub(super) fn delayed_transact_get(
     let seed = blueprint.replica.epoch;
     let reads = DelayedReads { coordinator: store.surely.clone(), defect, rng: StdRng::seed_from_u64(seed) };
     let parts = TransactionParts {
-        modify: store.modify.clone(),
+        modify: store.change.receiver().clone(),
         read: reads.start().recipient(),
         change_tables: store.change_tables.clone(),
         views: store.views.clone(),

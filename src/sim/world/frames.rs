@@ -285,7 +285,7 @@ impl Payload for Encoded<'_> {
 }
 
 fn may_be_doubled(frame: &[u8]) -> bool {
-    let sent_once = [Operation::CoordinateWrite, Operation::SequenceModify];
+    let sent_once = [Operation::CoordinateWrite, Operation::SequenceModify, Operation::PassTransaction];
     !sent_once.iter().any(|once| operation(frame) == (FrameKind::Request as u8, once.number()))
 }
 
@@ -431,7 +431,7 @@ mod tests {
             assert_eq!(arriving(&reads, FrameFaults { doubled: 1000, ..always }, cut), [0, 0, 1, 1, 2, 2, 3, 3]);
             assert_eq!(arriving(&reads, FrameFaults { late: 1000, ..always }, cut), [0_u64; 0], "time stands still");
         }
-        let sent_once = [Operation::CoordinateWrite, Operation::SequenceModify];
-        assert_eq!(arriving(&sent_once, FrameFaults { doubled: 1000, ..always }, 5), [0, 1]);
+        let sent_once = [Operation::CoordinateWrite, Operation::SequenceModify, Operation::PassTransaction];
+        assert_eq!(arriving(&sent_once, FrameFaults { doubled: 1000, ..always }, 5), [0, 1, 2]);
     }
 }

@@ -1,5 +1,5 @@
 //! The wire does not change by accident: fixed values of every message must have the bytes that are
-//! recorded in `tests/frames`, and the recorded bytes must mean those values.
+//! recorded in `tests/frames.txt`, and the recorded bytes must mean those values.
 //!
 //! A failure here means that nodes and clients of different versions no longer understand each
 //! other. When the change is wanted, raise `PROTOCOL_VERSION`. `SLIPRING_BLESS=1` records what has
@@ -15,15 +15,16 @@ mod home;
 mod indexes;
 mod leaders;
 mod modify;
+mod recorded;
 mod samples;
 mod statements;
 mod streams;
 mod timelines;
 mod vectors;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
-use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 
 use bytes::BytesMut;
 use serde::de::DeserializeOwned;
@@ -147,12 +148,16 @@ const NUMBERS: &[(&str, u16)] = &[
     ("ExplainAccess", 191),
     ("AnnounceTruncate", 192),
     ("ListUsedKeys", 193),
+    ("PassTransaction", 195),
 ];
 
 const FRAME_MAX_BYTES: usize = 1 << 20;
 
 /// The number of every recorded frame.
 const FRAME_ID: u64 = 0x0102_0304_0506_0708;
+
+/// The records as they were before any test has added one.
+static RECORDED: LazyLock<BTreeMap<String, Vec<u8>>> = LazyLock::new(recorded::all);
 
 /// What is recorded under one name.
 struct Record {
@@ -241,7 +246,7 @@ impl Records {
         let changed: Vec<&str> = self.0.iter().filter_map(Record::complaint).collect();
         assert!(
             changed.is_empty(),
-            "these bytes differ from what is recorded in tests/frames: {changed:?}. Older nodes and clients would not understand \
+            "these bytes differ from what is recorded in tests/frames.txt: {changed:?}. Older nodes and clients would not understand \
              this version. If that is wanted: raise PROTOCOL_VERSION, then SLIPRING_BLESS=overwrite cargo test --test formats wire_frames"
         );
     }
@@ -250,15 +255,14 @@ impl Records {
 impl Record {
     /// Its name, if it is not what is recorded.
     fn complaint(&self) -> Option<&str> {
-        let path = path_of(&self.name);
         let bless = std::env::var("SLIPRING_BLESS").unwrap_or_default();
-        let recorded = std::fs::read(&path).ok();
-        if recorded.as_deref() == Some(&self.bytes[..]) {
+        let recorded = RECORDED.get(&self.name);
+        if recorded == Some(&self.bytes) {
             return None;
         }
         match (recorded.is_some(), bless.as_str()) {
             (false, "1") | (_, "overwrite") => {
-                std::fs::write(&path, &self.bytes).expect("the record can be written");
+                recorded::store(&self.name, &self.bytes);
                 None
             }
             (false, _) => {
@@ -269,14 +273,10 @@ impl Record {
     }
 }
 
-fn path_of(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/frames").join(format!("{name}.bin"))
-}
-
 fn read_record(name: &str) -> Option<Vec<u8>> {
     match std::env::var("SLIPRING_BLESS").as_deref() {
         Ok("overwrite") => None,
-        _ => std::fs::read(path_of(name)).ok(),
+        _ => RECORDED.get(name).cloned(),
     }
 }
 
@@ -343,12 +343,8 @@ fn every_operation_has_a_record_and_every_record_an_operation() {
         let name = format!("{:02}_{operation:?}.request", operation.number());
         assert!(known.contains(&name), "{operation:?} has no record: add it to tests/formats/wire_frames/samples.rs");
     }
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/frames");
-    for entry in std::fs::read_dir(folder).expect("tests/frames") {
-        let path = entry.expect("an entry").path();
-        let name = path.file_stem().expect("a name").to_string_lossy().into_owned();
-        let is_frame = path.extension().is_some_and(|end| end == "bin") && !name.starts_with("handshake");
-        assert!(!is_frame || known.contains(&name), "{}: recorded, and no longer spoken", path.display());
+    for name in RECORDED.keys().filter(|name| !name.starts_with("handshake")) {
+        assert!(known.contains(name), "{name}: recorded, and no longer spoken");
     }
 }
 

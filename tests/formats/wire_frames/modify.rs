@@ -13,7 +13,8 @@ use slipring::messages::metadata::{ChangeError, ChangeTables};
 use slipring::messages::modify::{Modified, Modify, ModifyError, SequenceModify};
 use slipring::messages::replica::StaleEpoch;
 use slipring::messages::transaction::{
-    CancelReason, TransactError, TransactGet, TransactGetError, TransactWrite, Transacted, TransactedWrite,
+    CancelReason, PassTransaction, TransactError, TransactGet, TransactGetError, TransactWrite, Transacted,
+    TransactedWrite,
 };
 use slipring::messages::{LinkError, Overloaded, TraceId};
 use slipring::metadata::{CommandError, TableChange};
@@ -119,6 +120,11 @@ pub fn transaction_operations(records: &mut Records) {
         TransactError::Unknown { reason: "no".to_owned() },
     ];
     records.operation(&write, &Transacted { items: vec![(item.clone(), None)] }, &errors);
+    let passed = rmp_serde::to_vec(&(7, 1_700_000_000_000_u64, &write)).expect("plain data");
+    let passed: PassTransaction = rmp_serde::from_slice(&passed).expect("a request");
+    records.operation(&passed, &Some(Ok(Transacted { items: vec![(None, None)] })), &[LinkError::ConnectionLost]);
+    records.another_answer(&passed, "declined", &None);
+    records.another_answer(&passed, "failed", &Some(Err(TransactError::InProgress)));
     let get = TransactGet { trace, keys: vec![("orders".to_owned(), key)], timeout_ms: Some(900) };
     let errors = [
         TransactGetError::Conflict { changing: vec![true, false] },

@@ -122,7 +122,8 @@ impl Store {
         });
         let pairs = statements.iter().zip(&request.transact_statements);
         let sizes = pairs.map(|(statement, asked)| payload_bytes(statement, asked));
-        let written = self.write_together(actions, sizes.sum(), request.client_request_token.clone()).await;
+        let token = request.client_request_token.clone();
+        let written = self.write_together(actions, sizes.sum(), token, request.return_consumed_capacity).await;
         let Written { costs, kind, .. } = written.map_err(|error| with_duplicates(error, &statements))?;
         Ok(Reply::object(|out| {
             out.name("Responses").array(|_| {});

@@ -15,14 +15,16 @@ use super::{Store, capacity, expressions, failures};
 use crate::http::dynamodb::endpoint::Reply;
 use crate::http::dynamodb::error::{ApiError, CancellationCode, CancellationReason};
 use crate::http::dynamodb::requests::{
-    ConditionCheck, ReturnValuesOnConditionCheckFailure, TransactDelete, TransactGetItems, TransactPut, TransactUpdate,
-    TransactWriteItem, TransactWriteItems,
+    ConditionCheck, ReturnConsumedCapacity, ReturnValuesOnConditionCheckFailure, TransactDelete, TransactGetItems,
+    TransactPut, TransactUpdate, TransactWriteItem, TransactWriteItems,
 };
 use crate::http::dynamodb::stored_item::StoredItem;
 use crate::http::large_reads::LargeRead;
 use crate::item::expression::{Condition, ExpressionKind, Projection, Update, UpdateError};
 use crate::item::{Action, IndexKeyError, Item, Key, Modification, Token};
-use crate::messages::transaction::{CancelReason, TransactError, TransactGet, TransactWrite, TransactedWrite};
+use crate::messages::transaction::{
+    CancelReason, TransactError, TransactGet, TransactWrite, TransactedWrite, WriteItems,
+};
 
 /// A transactional read or write consumes twice the usual capacity.
 const CAPACITY_FACTOR: f64 = 2.0;
@@ -61,8 +63,9 @@ impl Store {
     pub(super) async fn transact_write(&self, request: TransactWriteItems) -> Result<Reply, ApiError> {
         let payload_bytes = request.transact_items.iter().map(quotas::payload_bytes).sum();
         let actions = request.transact_items.into_iter().map(asked);
-        let Written { costs, kind, collections } =
-            self.write_together(actions, payload_bytes, request.client_request_token).await?;
+        let Written { costs, kind, collections } = self
+            .write_together(actions, payload_bytes, request.client_request_token, request.return_consumed_capacity)
+            .await?;
         Ok(Reply::object(|out| {
             let costs = costs.iter().map(|(table, cost)| (table.as_str(), cost));
             capacity::write_all(out, request.return_consumed_capacity, costs, kind);
@@ -70,12 +73,14 @@ impl Store {
         }))
     }
 
-    /// The first error among the actions fails the request.
+    /// The first error among the actions fails the request. The costs are right only if the client
+    /// has asked for them.
     pub(super) async fn write_together(
         &self,
         actions: impl Iterator<Item = Result<ParsedAction, ApiError>>,
         payload_bytes: usize,
         token: Option<String>,
+        asked_capacity: Option<ReturnConsumedCapacity>,
     ) -> Result<Written, ApiError> {
         let (mut asked, mut writes, mut reasons) = (Vec::new(), Vec::new(), Vec::new());
         let mut places = Vec::new();
@@ -98,7 +103,8 @@ impl Store {
         check_distinct(&writes)?;
         quotas::check_payload(payload_bytes)?;
         let token = token.map(|name| Token { name, fingerprint: fingerprint(&writes) });
-        let write = TransactWrite { trace: self.traces.current(), writes, token, timeout_ms: None };
+        let request = TransactWrite { trace: self.traces.current(), writes, token, timeout_ms: None };
+        let write = WriteItems { request, omits_items: !capacity::is_asked(asked_capacity) };
         let transacted = self.transact_write.send(write).await?.map_err(|error| of_write(error, &asked))?;
         let (mut costs, mut collections) = (BTreeMap::<String, Cost>::new(), Collections::default());
         for (at, (one, (table, key))) in asked.iter().zip(&places).enumerate() {

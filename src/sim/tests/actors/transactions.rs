@@ -12,7 +12,7 @@ use crate::item::{Action, AttributeValue, Conflict, Item, Modification, TableNam
 use crate::messages::TraceId;
 use crate::messages::client::{Get, Put};
 use crate::messages::modify::Modify;
-use crate::messages::transaction::{TransactError, TransactGet, TransactWrite, TransactedWrite};
+use crate::messages::transaction::{TransactError, TransactGet, TransactWrite, TransactedWrite, WriteItems};
 use crate::metadata::TableChange;
 use crate::sim::{Delay, Plan, Scene};
 
@@ -111,10 +111,10 @@ async fn start_transfers(scene: &Scene, node: usize) -> Vec<tokio::task::JoinHan
     for number in 0..TRANSFERS {
         let token = number.is_multiple_of(2).then(|| Token { name: number.to_string(), fingerprint: "same".into() });
         let request = TransactWrite { token, ..transfer(2 * number, 2 * number + 1) };
-        let coordinator = scene.cluster.actors(node).doors.clients.transact_write;
+        let coordinator = scene.cluster.actors(node).doors.write_items;
         running.push(actix::spawn(async move {
             let began = Instant::now();
-            let outcome = coordinator.send(request).await.unwrap();
+            let outcome = coordinator.send(WriteItems { request, omits_items: true }).await.unwrap();
             assert!(began.elapsed() < REQUEST_TIMEOUT + Duration::from_millis(50), "{:?}", began.elapsed());
             outcome.map(drop)
         }));

@@ -9,7 +9,7 @@ use futures_util::future::join_all;
 use serde_json::{Value as Json, json};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::{Cost, TABLE, key, measure, plan, rest, spread};
+use super::{Cost, TABLE, key, measure, plan, rest, spread, with};
 use crate::http::dynamodb::Operation;
 use crate::sim::{Delay, Plan, Scene};
 
@@ -57,6 +57,12 @@ fn transaction(number: u32) -> (Operation, Json) {
     (Operation::TransactWriteItems, json!({"TransactItems": puts}))
 }
 
+/// All three nodes coordinate these, so fewer of their steps share a frame.
+fn with_token(number: u32) -> (Operation, Json) {
+    let (operation, body) = transaction(number);
+    (operation, with(body, &json!({"ClientRequestToken": number.to_string()})))
+}
+
 async fn cost_of_each(scene: &Scene, request: fn(u32) -> (Operation, Json), pace: Pace) -> Each {
     let idle = scene.cost_of(sleep(WINDOW)).await;
     let began = Instant::now();
@@ -75,7 +81,7 @@ fn gets_puts_and_transactions_stay_below_their_ceilings() {
     measure(&Plan { delay: Delay { min_ms: 1, max_ms: 1 }, ..plan(64) }, async |scene| {
         // This takes all logs over.
         scene.fill(TABLE, spread(0..2 * REQUESTS)).await;
-        cost_of_each(scene, transaction, Pace::Bursts).await;
+        cost_of_each(scene, |number| with_token(number + 2 * REQUESTS), Pace::Bursts).await;
         rest().await;
         let ceilings: [(_, fn(_) -> _, _, _); _] = [
             ("gets in bursts", get, Pace::Bursts, Each { frames: 0.1, syncs: 0.0, writes: 0.0 }),
@@ -83,6 +89,7 @@ fn gets_puts_and_transactions_stay_below_their_ceilings() {
             ("puts in bursts", put, Pace::Bursts, Each { frames: 0.45, syncs: 0.2, writes: 4.2 }),
             ("steady puts", put, Pace::Steady, Each { frames: 5.7, syncs: 3.2, writes: 15.5 }),
             ("transactions in bursts", transaction, Pace::Bursts, Each { frames: 2.6, syncs: 1.1, writes: 37.0 }),
+            ("transactions with tokens", with_token, Pace::Bursts, Each { frames: 5.1, syncs: 1.2, writes: 37.0 }),
         ];
         let mut excesses = Vec::new();
         for (name, request, pace, ceiling) in ceilings {

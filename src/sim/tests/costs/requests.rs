@@ -1,5 +1,6 @@
 //! The costs of requests. `docs/operate/sizing.md` states these round trips.
 
+use futures_util::future::join_all;
 use serde_json::{Value as Json, json};
 
 use super::{TABLE, key, measure, new_index, plan, rest, spread, vector_index, with};
@@ -46,7 +47,7 @@ pub(super) fn sample(operation: Operation) -> Option<(Json, u64)> {
         }
         // One more if the log of its record has to be taken over.
         Operation::TransactWriteItems => {
-            (json!({"TransactItems": each_key(|item| json!({"Put": {"TableName": TABLE, "Item": item}}))}), 7)
+            (json!({"TransactItems": each_key(|item| json!({"Put": {"TableName": TABLE, "Item": item}}))}), 5)
         }
         // Two of them confirm the metadata: one to its leader, and one from there to a majority.
         Operation::DescribeTable => (json!({"TableName": TABLE}), 3),
@@ -88,6 +89,40 @@ fn requests_keep_their_bounds_beside_more_partitions_tables_items_and_history() 
             assert_within_bounds(scene).await;
         });
     }
+}
+
+/// Returns the most round trips of these writes, each through the next node and to other items.
+async fn most_round_trips(scene: &Scene, operation: Operation, request: impl Fn(u32) -> Json) -> u64 {
+    // The first write of each log pays for its takeover.
+    let first_writes = (100..300).map(async |number| scene.call(operation, request(number)).await);
+    join_all(first_writes).await;
+    let mut most = 0;
+    for number in 0..45 {
+        rest().await;
+        let cost = scene.cost_of(scene.call_at(number as usize % 3, operation, &request(number))).await;
+        most = most.max(cost.round_trips);
+    }
+    most
+}
+
+#[test]
+fn puts_and_transactions_with_tokens_keep_their_bounds_with_and_without_a_stream() {
+    measure(&plan(16), async |scene| {
+        let stream = json!({"StreamSpecification": {"StreamEnabled": true, "StreamViewType": "KEYS_ONLY"}});
+        scene.create_table("streamed", stream).await;
+        let mut found = Vec::new();
+        for table in [TABLE, "streamed"] {
+            let put = |number: u32, sort| json!({"TableName": table, "Item": key(format!("{number}/{sort}"), sort)});
+            let transaction = |number| {
+                let puts = [1, 2].map(|sort| json!({"Put": put(number, sort)}));
+                json!({"TransactItems": puts, "ClientRequestToken": format!("{table}{number}")})
+            };
+            found.push(most_round_trips(scene, Operation::PutItem, |number| put(number, 0)).await);
+            found.push(most_round_trips(scene, Operation::TransactWriteItems, transaction).await);
+        }
+        assert_eq!(found, [2, 5, 4, 9]);
+        assert!(scene.total(|metrics| metrics.transactions.passed.get()) > 0);
+    });
 }
 
 /// Returns the items of all pages, and the number of pages.

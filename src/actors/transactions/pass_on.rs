@@ -1,0 +1,83 @@
+//! Passes a transaction to the leader of its record, so that the record's three changes take no
+//! trip to that node. A token determines the record, and the SDKs always send one.
+//!
+//! The token also makes it safe to run the transaction here after all, if the reply is lost. Then
+//! only a success is certain, because the other node may still be running it.
+
+use actix::Recipient;
+use tokio::time::timeout_at;
+
+use super::transact_write::{Outcome, WriteTransaction, healthy_sequencer};
+use crate::actors::coordinator::coordination::ask;
+use crate::dynamo::feature_level::FeatureLevel;
+use crate::dynamo::node_id::NodeId;
+use crate::messages::LinkError;
+use crate::messages::cluster::View;
+use crate::messages::together::Together;
+use crate::messages::transaction::{PassTransaction, TransactError, TransactWrite, WriteItems};
+
+/// A larger request stays here. Its items would cross the network twice, and the leader takes no
+/// permit for their memory.
+const PASSED_BYTES_MAX: usize = 16 << 10;
+
+/// The leader gets all but this fraction of the time, so that its last word arrives in time.
+const REPLY_TIME_DIVISOR: u32 = 10;
+
+/// Returns the other node that should coordinate this request, if there is one. A request whose
+/// reply has the items stays with the permit for their memory.
+pub(super) fn better_coordinator<'v>(view: &'v View, write: &WriteItems) -> Option<&'v NodeId> {
+    let WriteItems { request, omits_items } = write;
+    let token = request.token.as_ref().filter(|_| *omits_items)?;
+    let tables = view.transaction_tables();
+    if view.feature_level < FeatureLevel::PASSED_TRANSACTIONS || !tables.current.has_leader() {
+        return None;
+    }
+    let key = token.key_in(tables.current_generation());
+    let leader = healthy_sequencer(view, tables.current, &key)?;
+    (*leader != view.local && is_small(request)).then_some(leader)
+}
+
+fn is_small(request: &TransactWrite) -> bool {
+    let mut room = [0; PASSED_BYTES_MAX];
+    rmp_serde::encode::write(&mut room.as_mut_slice(), request).is_ok()
+}
+
+/// Asks `leader` to run the transaction, and runs it here if that node cannot.
+pub(super) async fn pass_on(
+    mut transaction: WriteTransaction<'_>,
+    leader: &Recipient<Together<PassTransaction>>,
+    epoch: u64,
+    answer: impl FnOnce(Outcome),
+) {
+    let time_left_ms = transaction.time_left_ms();
+    let timeout_ms = Some(time_left_ms - time_left_ms / REPLY_TIME_DIVISOR);
+    let request = TransactWrite { timeout_ms, ..transaction.request.clone() };
+    let passed = PassTransaction { epoch, deadline_ms: transaction.deadline_ms, request };
+    let reply = timeout_at(transaction.overdue_at, ask(Some(leader), passed)).await;
+    match reply.unwrap_or(Err(LinkError::TimedOut)) {
+        Ok(Some(outcome)) => {
+            transaction.cx.metrics.transactions.passed.inc();
+            answer(outcome);
+        }
+        // The leader has not begun, or has cancelled with reasons that are too large for a frame.
+        Ok(None) | Err(LinkError::Unreachable | LinkError::Overloaded(_) | LinkError::BadAnswer) => {
+            transaction.run(answer).await;
+        }
+        Err(LinkError::ConnectionLost | LinkError::Stopped) => {
+            transaction.has_lost_reply = true;
+            transaction.run(|outcome| answer(outcome.map_err(in_doubt))).await;
+        }
+        Err(LinkError::TimedOut) => {
+            let reason = "the node that coordinates it has not answered".to_owned();
+            answer(Err(TransactError::Unknown { reason }));
+        }
+    }
+}
+
+/// Takes back an error's promise that nothing is written.
+fn in_doubt(error: TransactError) -> TransactError {
+    match error {
+        TransactError::InProgress | TransactError::Unknown { .. } => error,
+        _ => TransactError::Unknown { reason: format!("its coordinator was lost, and a second try failed: {error}") },
+    }
+}
