@@ -50,14 +50,18 @@ pub enum Command {
     /// The same load on etcd over gRPC, for the comparison. Its gets are linearizable.
     #[command(hide = true)]
     Etcd(Etcd),
+    /// The same load on a MongoDB replica set whose primary is the first address, for the
+    /// comparison.
+    #[command(hide = true)]
+    Mongodb(MongoDb),
     /// Writes or reads of the DynamoDB API, on a node or any other server of that API. The table
     /// must be there, with the text `id` as its partition key.
     Dynamodb(DynamoDb),
     /// One of YCSB's workloads A to F, or one operation, on any server of the DynamoDB API.
     ///
-    /// The table must be there, with the text `id` as its partition key, the number `slot` as its
-    /// sort key, and a global index `by-tag` on the text `tag` that projects all attributes. Fill
-    /// it with `--load` first. Operations that only read are reported as `get`, and the others as
+    /// Create and fill the table with `--load` first. It has the text `id` as its partition key,
+    /// the number `slot` as its sort key, and a global index `by-tag` on the text `tag` that
+    /// projects all attributes. Operations that only read are reported as `get`, and the others as
     /// `put`. A reply that lacks the expected items counts as a failure.
     Workload(Workload),
     /// Measure random reads of 4 KiB that bypass the page cache (Linux only).
@@ -245,6 +249,20 @@ pub struct Etcd {
     pub rate: Option<f64>,
 }
 
+/// Load on MongoDB.
+#[derive(Clone, Debug, Args)]
+pub struct MongoDb {
+    /// As for other stores.
+    #[command(flatten)]
+    pub peer: Peer,
+    /// Do not write the keys before they are read.
+    #[arg(long, requires = "gets")]
+    pub no_preload: bool,
+    /// Found the replica set `bench` of all addresses, and nothing else.
+    #[arg(long, conflicts_with = "gets")]
+    pub initiate: bool,
+}
+
 /// The requests that write items.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum WriteKind {
@@ -256,7 +274,7 @@ pub enum WriteKind {
     ConditionalPut,
     /// UpdateItem that adds 1 to a number.
     Update,
-    /// TransactWriteItems with two puts, counted as one request.
+    /// TransactWriteItems with two puts and a token, counted as one request.
     Transaction,
 }
 
@@ -319,7 +337,7 @@ pub enum WorkloadName {
     Scan,
     /// BatchWriteItem with 25 puts.
     BatchWrite,
-    /// TransactWriteItems with two puts.
+    /// TransactWriteItems with two puts and a token.
     TransactWrite,
 }
 
@@ -331,7 +349,7 @@ pub struct Workload {
     /// The workload to run.
     #[arg(value_enum, required_unless_present = "load")]
     pub name: Option<WorkloadName>,
-    /// Write all items by BatchWriteItem, instead of running a workload.
+    /// Create the table if it is missing, and write all items, instead of running a workload.
     #[arg(long, conflicts_with_all = ["name", "rate"])]
     pub load: bool,
     /// As for other stores.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::args::{DiskReads, DynamoDb, Etcd, Limits, Load, Mode, Peer, Shape, Workload};
+use super::args::{DiskReads, DynamoDb, Etcd, Limits, Load, Mode, MongoDb, Peer, Shape, Workload};
 use super::failure::Failure;
 use super::workload::BLOCK_ITEMS;
 
@@ -65,6 +65,14 @@ impl Etcd {
     pub fn check(&self) -> Result<(), Failure> {
         demand(self.peer.shape == Shape::Connections, "--shape does not apply to etcd")?;
         demand(self.rate.is_none_or(is_positive), "--rate must be positive")?;
+        self.peer.check()
+    }
+}
+
+impl MongoDb {
+    /// Checks that the arguments are in range.
+    pub fn check(&self) -> Result<(), Failure> {
+        demand(self.peer.shape == Shape::Connections, "--shape does not apply to MongoDB")?;
         self.peer.check()
     }
 }

@@ -24,6 +24,9 @@ pub enum Failure {
         /// The name of one of the errors.
         first: String,
     },
+    /// The table of a workload is missing, or cannot be used.
+    #[error("the table `{table}` {reason}")]
+    Table { table: String, reason: String },
     /// The operating system reports an error.
     #[error("{doing}: {source}")]
     Io {
@@ -48,7 +51,7 @@ impl Failure {
         match self {
             Self::Usage { .. } => ExitCode::from(2),
             Self::NoConnection { .. } => ExitCode::from(5),
-            Self::NotPrepared { .. } => ExitCode::from(10),
+            Self::NotPrepared { .. } | Self::Table { .. } => ExitCode::from(10),
             Self::Io { .. } | Self::Disk { .. } => ExitCode::FAILURE,
         }
     }

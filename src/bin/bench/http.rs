@@ -37,6 +37,18 @@ impl<'a> Response<'a> {
         let is_last = header("connection").is_some_and(|value| value.eq_ignore_ascii_case("close"));
         Some(Self { bytes: head_end + length, status: head.code?, body: rest.get(..length)?, is_last })
     }
+
+    /// Parses the body, after joining its chunks if it has any. Returns null unless it is JSON.
+    pub fn json(&self) -> serde_json::Value {
+        let mut joined = Vec::new();
+        let mut rest = self.body;
+        while let Ok(httparse::Status::Complete((start, bytes @ 1..))) = httparse::parse_chunk_size(rest) {
+            let Some((chunk, after)) = rest[start..].split_at_checked(bytes as usize) else { break };
+            joined.extend_from_slice(chunk);
+            rest = after.strip_prefix(b"\r\n").unwrap_or(after);
+        }
+        serde_json::from_slice(if joined.is_empty() { self.body } else { &joined }).unwrap_or_default()
+    }
 }
 
 /// Returns the offset of the first occurrence of `wanted`.
@@ -61,6 +73,13 @@ mod tests {
         let expected = Response { bytes: chunked.len(), status: 503, body: b"2\r\n{}\r\n0\r\n\r\n", is_last: true };
         assert_eq!(Response::front_of(chunked), Some(expected));
         assert_eq!(Response::front_of(&chunked[..chunked.len() - 1]), None);
+    }
+
+    #[test]
+    fn json_is_read_with_and_without_chunks() {
+        for body in [&b"{\"a\":[]}"[..], b"3\r\n{\"a\r\n5\r\n\":[]}\r\n0\r\n\r\n"] {
+            assert_eq!(Response { bytes: 0, status: 200, body, is_last: false }.json(), serde_json::json!({"a": []}));
+        }
     }
 
     #[test]

@@ -20,6 +20,9 @@ const DIGITS: usize = 12;
 /// What precedes the digits that count the requests of a changing put.
 const SERIAL: &str = r#""serial":{"S":""#;
 
+/// What precedes the digits that count transactions, as the start of their tokens.
+const TOKEN: &str = r#""ClientRequestToken":""#;
+
 /// The step between consecutive keys. It is prime, so that all keys are visited.
 const STRIDE: usize = 7919;
 
@@ -76,7 +79,7 @@ impl Requests {
     fn of(options: &DynamoDb, kind: Kind, operation: &str, body: &str) -> Self {
         let request = format!("{}{body}", head(&options.peer, operation, body.len()));
         let digits_at = request.match_indices(&name(0)).map(|(at, name)| at + name.len() - DIGITS).collect();
-        let serial = request.find(SERIAL).map(|at| (at + SERIAL.len(), 0));
+        let serial = [SERIAL, TOKEN].into_iter().find_map(|before| Some((request.find(before)? + before.len(), 0)));
         let (request, keys) = (request.into_bytes(), options.peer.keys);
         Self {
             kind,
@@ -113,7 +116,10 @@ fn write(options: &DynamoDb) -> (&'static str, String) {
         WriteKind::ConditionalPut => ("PutItem", format!("{{{put},{CONDITION}}}")),
         WriteKind::Update => ("UpdateItem", format!(r#"{{{table},"Key":{},{INCREMENT}}}"#, key())),
         WriteKind::Transaction => {
-            ("TransactWriteItems", format!(r#"{{"TransactItems":[{{"Put":{{{put}}}}},{{"Put":{{{put}}}}}]}}"#))
+            // The end of the token tells this generator from all others.
+            let (_, random) = uuid::Uuid::new_v4().as_u64_pair();
+            let token = format!(r#"{TOKEN}{:0DIGITS$}-{random:x}""#, 0);
+            ("TransactWriteItems", format!(r#"{{{token},"TransactItems":[{{"Put":{{{put}}}}},{{"Put":{{{put}}}}}]}}"#))
         }
     }
 }
@@ -328,5 +334,19 @@ mod tests {
         assert!(body("--write conditional-put", Kind::Put)["ConditionExpression"].is_string());
         let puts = &body("--write transaction", Kind::Put)["TransactItems"];
         assert_ne!(puts[0]["Put"]["Item"]["id"], puts[1]["Put"]["Item"]["id"]);
+    }
+
+    #[test]
+    fn no_two_transactions_have_the_same_token() {
+        let mut tokens = BTreeSet::new();
+        for _ in 0..2 {
+            let mut transactions = Requests::new(&options_of("--write transaction"), Kind::Put);
+            for _ in 0..2 {
+                let mut request = Vec::new();
+                transactions.ask(&mut request);
+                tokens.insert(body_of(&request)["ClientRequestToken"].as_str().unwrap().to_owned());
+            }
+        }
+        assert_eq!(tokens.len(), 4);
     }
 }

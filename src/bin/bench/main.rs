@@ -22,7 +22,7 @@
 //! | `target`, `route`, `run`, `report` | connecting, routing keys, running, and reporting |
 //! | `plot` | the results as an SVG figure |
 //! | `echo`, `ceiling`, `limits`, `disk_reads` | the limits of the loopback and the disk |
-//! | `redis`, `etcd`, `peers` | the same load on other stores, for comparison |
+//! | `redis`, `etcd`, `mongodb`, `peers` | the same load on other stores, for comparison |
 //! | `dynamodb`, `http` | load on the DynamoDB API of a node or another server |
 //! | `steady` | DynamoDB load at a fixed rate, for long runs with node restarts |
 //! | `workload` | YCSB's workloads, queries, scans and batches over the DynamoDB API |
@@ -51,6 +51,7 @@ mod ignored;
 mod item_requests;
 mod keys;
 mod limits;
+mod mongodb;
 mod pacer;
 mod peers;
 mod plot;
@@ -98,6 +99,7 @@ fn run(arguments: Arguments) -> Result<u64, Failure> {
         Some(Command::EchoServer { listen, until_input_ends }) => echo::serve(listen, until_input_ends).map(|()| 0),
         Some(Command::Redis(target)) => redis::run(&target),
         Some(Command::Etcd(options)) => etcd::run(&options),
+        Some(Command::Mongodb(options)) => mongodb::run(&options),
         Some(Command::Dynamodb(options)) => dynamodb::run(&options),
         Some(Command::Workload(options)) => workload::run(&options),
         Some(Command::DiskReads(options)) => disk_reads::run(&options).map(|()| 0),

@@ -8,6 +8,7 @@
 
 mod clients;
 mod mix;
+mod setup;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -34,7 +35,11 @@ use super::tally::{Kind, Tally};
 /// Loads the table or runs a workload, and prints. Returns how many operations failed.
 pub fn run(options: &Workload) -> Result<u64, Failure> {
     options.check()?;
-    let Some(name) = options.name else { return load(options) };
+    let Some(name) = options.name else {
+        setup::create_if_missing(options)?;
+        return load(options);
+    };
+    setup::check_exists(options)?;
     measure(name, options)
 }
 

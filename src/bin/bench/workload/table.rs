@@ -140,7 +140,8 @@ impl<'a> Table<'a> {
                 self.body.write_str("]}}")
             }
             Operation::Transaction(items) => {
-                self.body.write_str(r#"{"TransactItems":["#)?;
+                let token: u128 = self.rng.random();
+                write!(self.body, r#"{{"ClientRequestToken":"{token:x}","TransactItems":["#)?;
                 self.write_items(&format!(r#"{{"Put":{{"TableName":"{table}","#), items, "}}")?;
                 self.body.write_str("]}")
             }

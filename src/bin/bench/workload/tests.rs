@@ -209,13 +209,42 @@ fn at_a_fixed_rate_latency_counts_from_when_an_operation_was_due() {
     assert!(puts.latency_ns.max() >= 800_000_000);
 }
 
+fn active_table() -> Value {
+    json!({"Table": {"TableStatus": "ACTIVE", "GlobalSecondaryIndexes": [{"IndexStatus": "ACTIVE"}]}})
+}
+
+fn missing_table() -> Value {
+    json!({"__type": "com.amazonaws.dynamodb.v20120810#ResourceNotFoundException"})
+}
+
+#[test]
+fn loading_creates_a_missing_table_and_waits_for_its_index() {
+    let building = json!({"Table": {"TableStatus": "ACTIVE", "GlobalSecondaryIndexes": [{"IndexStatus": "CREATING"}]}});
+    let replies = vec![missing_table(), json!({}), building, active_table()];
+    let (options, received) = serve("--load --keys 2000 --value-bytes 10", replies);
+    assert_eq!(run(&options).unwrap(), 0);
+    let bodies: Vec<Value> = received.try_iter().collect();
+    assert_eq!(bodies[1]["GlobalSecondaryIndexes"][0]["IndexName"], "by-tag");
+    assert_eq!(bodies.iter().position(|body| body["RequestItems"].is_object()), Some(4));
+}
+
+#[test]
+fn a_run_ends_at_once_if_its_table_is_missing_or_cannot_be_created() {
+    let denied = json!({"__type": "com.amazon.coral.service#AccessDeniedException", "message": "not for you"});
+    for (line, said) in [("get", "workload --load"), ("--load", "could not be created: not for you")] {
+        let (options, _received) = serve(line, vec![missing_table(), denied.clone()]);
+        let error = run(&options).unwrap_err().to_string();
+        assert!(error.contains(said), "{error}");
+    }
+}
+
 #[test]
 fn loading_writes_every_item_and_repeats_an_unprocessed_batch() {
     let unprocessed = json!({"UnprocessedItems": {"workloads": [{"PutRequest": {"Item": items([1999])[0]}}]}});
-    let (options, received) = serve("--load --keys 2000 --value-bytes 10", vec![unprocessed]);
+    let (options, received) = serve("--load --keys 2000 --value-bytes 10", vec![active_table(), unprocessed]);
     assert_eq!(run(&options).unwrap(), 0);
     let puts =
-        received.try_iter().skip(1).flat_map(|body| body["RequestItems"]["workloads"].as_array().unwrap().clone());
+        received.try_iter().skip(2).flat_map(|body| body["RequestItems"]["workloads"].as_array().unwrap().clone());
     let key = |item: &Value| format!("{} {}", item["id"], item["slot"]);
     assert_eq!(puts.map(|put| key(&put["PutRequest"]["Item"])).collect::<BTreeSet<_>>().len(), 2000);
 }
