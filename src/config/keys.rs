@@ -60,7 +60,7 @@ declare_config! {
                 The default also leaves each thread 256 MiB of `memory_bytes`.";
         /// The memory that this node stays within. Requests that do not fit wait, and are then
         /// throttled. 0 means the limit of its container or service, or else the machine's memory.
-        /// On macOS it means 4 GiB.
+        /// On macOS it means 4 GiB. Any other value must be at least 128 MiB.
         memory_bytes: u64 = 0,
             unit "bytes", within Rule::Integer { min: 0, max: 64 * TIB },
             choose "Leave it at 0 unless the node shares its machine without such a limit. Use at least 512 MiB. \

@@ -18,7 +18,8 @@ use super::stream::{Iterators, Stream};
 /// The pause after a gap, so that a stream which keeps failing does not make the job spin.
 const GAP_PAUSE: Duration = Duration::from_secs(1);
 
-/// Scans what is left, and follows the stream to its end. After a gap it follows anew, and repairs.
+/// Scans what is left, and follows the stream to its end. If unread records were trimmed, it
+/// reopens the stream and compares all items.
 pub(super) async fn catch_up(mirror: &Mirror<'_>) -> Result<(), SyncError> {
     let stream = mirror.state.borrow().stream.clone();
     let Some(arn) = stream else { return scan(mirror).await };

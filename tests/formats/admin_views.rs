@@ -536,7 +536,7 @@ fn cluster_load() -> ClusterLoad {
 }
 
 #[test]
-fn top_keys_as_they_are_typed() {
+fn top_keys_are_quoted_as_command_arguments() {
     let view = TopKeysView::from(cluster_load());
     insta::assert_snapshot!(text(&view), @r#"
     TABLE  KEY                                                           PARTITION  REQUESTS/S  AT MOST   SHARE

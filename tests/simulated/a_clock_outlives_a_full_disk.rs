@@ -12,7 +12,7 @@ fn calm(w: u8) -> Plan {
 
 /// The node starts again before the simulator has looked at its disk.
 #[test]
-fn a_dot_that_is_stored_just_before_a_crash_binds_the_next_life() {
+fn version_clock_stays_monotonic_across_a_crash() {
     let violations = |defect| {
         let ending = play(&Plan { defect, ..calm(3) }, async |scene: &mut Scene| {
             (0..3).for_each(|node| scene.set_clock(node, 600_000));

@@ -125,7 +125,7 @@ mod tests {
         }
 
         #[test]
-        fn it_slows_down_while_either_kind_takes_longer_and_recovers(slow in 0.02..0.5_f64) {
+        fn repair_backs_off_while_client_latency_is_high(slow in 0.02..0.5_f64) {
             let mut pace = Pace::new([100], 0);
             (0..50).for_each(|_| pace.observe([Some(0.001), Some(0.01)]));
             prop_assert_eq!(pace.share(), SERVED_SHARE);

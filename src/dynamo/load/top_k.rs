@@ -310,7 +310,7 @@ mod tests {
 
         /// Reading the ranking, at any time and however often, does not affect it.
         #[test]
-        fn looking_changes_nothing(events in events(40, 200), capacity in 1_usize..20) {
+        fn reading_the_ranking_does_not_change_it(events in events(40, 200), capacity in 1_usize..20) {
             let (mut unseen, _, now_ms) = count(&events, capacity);
             let mut seen = TopK::new(capacity, decay(), 0);
             let mut at_ms = 0;

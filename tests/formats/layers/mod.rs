@@ -139,14 +139,28 @@ impl Report<'_> {
     }
 }
 
+/// The rules that say how files look.
+const STYLE_RULES: [Rule; 2] = [Rule::FileLength, Rule::CommentWidth];
+
 #[test]
 fn the_architecture_is_as_documented() {
+    assert_rules_hold(|rule| !STYLE_RULES.contains(&rule));
+}
+
+#[test]
+#[ignore = "a lint, which scripts/test runs"]
+fn files_are_short_and_comments_are_narrow() {
+    assert_rules_hold(|rule| STYLE_RULES.contains(&rule));
+}
+
+fn assert_rules_hold(is_checked: impl Fn(Rule) -> bool) {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let sources = read_all(root, "src");
     assert!(sources.len() > 50, "src/ is not where it is looked for");
     let mut violations = violations(&sources);
+    violations.retain(|violation| is_checked(violation.rule));
     let mut stale = Vec::new();
-    for exception in EXCEPTIONS {
+    for exception in EXCEPTIONS.iter().filter(|exception| is_checked(exception.rule)) {
         let covered = |violation: &Violation| {
             violation.path == exception.path
                 && violation.rule == exception.rule

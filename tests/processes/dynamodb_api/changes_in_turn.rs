@@ -133,7 +133,7 @@ fn change_on(number: u64, mut client: Client, run: &Run) -> Account {
 
 #[test]
 #[ignore = "slow"]
-fn what_was_acknowledged_is_counted_while_nodes_are_killed() {
+fn acknowledged_increments_survive_node_kills() {
     counts_while_nodes_are_killed(started(PRODUCTION_TIMEOUT));
 }
 

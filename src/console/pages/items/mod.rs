@@ -29,7 +29,7 @@ use crate::console::visit::{Problem, Visit};
 use crate::item::expression::Access;
 use crate::item::{Projected, TableSchema};
 
-/// What stands under the query.
+/// The result that is shown below the query form.
 enum Shown {
     Matches(ItemPage, QueryArguments),
     Selected(ItemPage, StatementText),

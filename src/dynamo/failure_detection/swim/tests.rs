@@ -320,7 +320,7 @@ fn a_member_that_has_forgotten_its_generation_is_believed_again() {
 
 #[test]
 #[ignore = "slow"]
-fn one_message_in_three_lost_ejects_nobody() {
+fn heavy_packet_loss_marks_at_most_one_node_down() {
     for seed in 0..6 {
         let mut world = World::new(5, seed);
         world.run(Duration::from_secs(3));
