@@ -30,11 +30,11 @@ PHASES = {
     "a node joins": "join",
     "a node leaves": "leave",
 }
-# The README's rows, each with its question, peer and request.
+REPLICATED_PEERS = ["etcd", "MongoDB"]
+# The README's rows, each with its request.
 HEADLINES = {
-    "durable, linearizable `PutItem` on three nodes": ("three-nodes", "etcd", "put"),
-    "`GetItem` with `ConsistentRead` on three nodes": ("three-nodes", "etcd", "get"),
-    "`GetItem` on one node": ("one-node", "Dynoxide", "get"),
+    "durable `PutItem`": "put",
+    "`GetItem` with `ConsistentRead`": "get",
 }
 
 Round = dict[str, Figures]
@@ -48,7 +48,10 @@ class Report:
     commit: str
     machine: str
     busy_share: float
-    peer: str | None
+    # Whether Slipring's build was "plain" or "profile-guided".
+    build: str
+    # The version of each peer.
+    peers: dict[str, str]
     duration_s: float
     connections: int
     rounds: list[Round]
@@ -59,10 +62,11 @@ class Report:
     def lines(self) -> list[str]:
         return list(self.rounds[0])
 
-    @property
-    def peer_version(self) -> str:
-        """The last word of what the peer prints for `--version`."""
-        return (self.peer or "").rpartition(" ")[2]
+    def title(self, server: str) -> str:
+        """Names a server with its version, or with the kind of its build."""
+        if server in self.peers:
+            return f"{server} {self.peers[server]}"
+        return f"Slipring, {'plain' if server == 'plain' else self.build} build"
 
     def values(self, line: str, figure: str) -> list[float]:
         return [lines[line][figure] for lines in self.rounds]
@@ -99,12 +103,20 @@ class Report:
 
 
 def three_nodes(report: Report) -> Iterator[str]:
-    puts = report.times("Slipring put", "etcd put", "rate", digits=1)
-    gets = report.times("Slipring get", "etcd get", "rate")
+    others = [server for server in ["plain", *REPLICATED_PEERS] if f"{server} put" in report.lines]
+    etcd, mongodb = (report.times("Slipring put", f"{peer} put", "rate", digits=1) for peer in REPLICATED_PEERS)
     yield paragraph(
-        f"Three nodes serve about {puts} as many puts as etcd {report.peer_version}, and {gets} as many gets."
+        f"Three nodes take about {etcd} as many durable puts as {report.title('etcd')}, "
+        f"and {mongodb} as many as {report.title('MongoDB')}."
     )
-    yield from beside(report, "etcd", BESIDE_ETCD)
+    yield "| request | server | per second | p99, in ms | the first row's rate, as a multiple of this one |"
+    yield "|---|---|--:|--:|--:|"
+    for request in ["put", "get"]:
+        for server in ["Slipring", *others]:
+            line = f"{server} {request}"
+            ratio = report.ratio(f"Slipring {request}", line, "rate")
+            figures = [report.text(line, "rate"), report.text(line, "p99_ms", digits=1)]
+            yield row([request, report.title(server), *figures, ratio.text(ratio.digits) if server in others else ""])
 
 
 def latency(report: Report) -> Iterator[str]:
@@ -118,7 +130,7 @@ def latency(report: Report) -> Iterator[str]:
         if report.is_tie(f"Slipring {request} at {rate}", f"etcd {request} at {rate}", f"{request}_p50_ms")
     ]
     yield paragraph(
-        f"At {highest:,} requests a second, the median put takes {puts} as long as in etcd {report.peer_version}, "
+        f"At {highest:,} requests a second, the median put takes {puts} as long as in {report.title('etcd')}, "
         f"and the median get {gets}.{''.join(ties)}"
     )
     yield "| request | per second | server | p50, in ms | p99, in ms |"
@@ -144,7 +156,7 @@ def failover(report: Report) -> Iterator[str]:
 def one_node(report: Report) -> Iterator[str]:
     gets = report.times("Slipring get", "Dynoxide get", "rate")
     puts = report.times("Slipring put", "Dynoxide put", "rate")
-    yield paragraph(f"One node serves {gets} as many gets as Dynoxide {report.peer_version}, and {puts} as many puts.")
+    yield paragraph(f"One node serves {gets} as many gets as {report.title('Dynoxide')}, and {puts} as many puts.")
     yield from beside(report, "Dynoxide", BESIDE_DYNOXIDE)
 
 
@@ -211,7 +223,7 @@ def conditions(reports: dict[str, Report]) -> Iterator[str]:
     runs: dict[str, list[str]] = {}
     for question, report in reports.items():
         machine, _, _ = report.machine.partition(", load average")
-        run = f"{schedule(report)}, on {machine}."
+        run = f"a {report.build} build, {schedule(report)}, on {machine}."
         link = f"[{question}](../../benches/reports/{question}.json)"
         runs.setdefault(run, []).append(link)
     for run, links in runs.items():
@@ -227,17 +239,14 @@ def schedule(report: Report) -> str:
 
 
 def headlines(reports: dict[str, Report]) -> Iterator[str]:
-    rows = []
-    for title, (question, peer, request) in HEADLINES.items():
-        if report := reports.get(question):
-            ours = report.median(f"Slipring {request}", "rate")
-            theirs = report.median(f"{peer} {request}", "rate")
-            times = report.times(f"Slipring {request}", f"{peer} {request}", "rate", digits=1)
-            rows.append(row([title, f"{ours:,.0f}", f"{peer} {report.peer_version}: {theirs:,.0f}", f"about {times}"]))
-    if rows:
-        yield "| requests per second | Slipring | peer | ratio |"
-        yield "|---|--:|---|---|"
-        yield from rows
+    report = reports.get("three-nodes")
+    if not report:
+        return
+    yield row(["requests per second", *map(report.title, ["Slipring", *REPLICATED_PEERS])])
+    yield "|---|--:|--:|--:|"
+    for title, request in HEADLINES.items():
+        rates = [report.text(f"{server} {request}", "rate") for server in ["Slipring", *REPLICATED_PEERS]]
+        yield row([title, *rates])
 
 
 def paragraph(text: str) -> str:

@@ -190,9 +190,9 @@ def cpu_clock(pid: int) -> int:
 
 
 @contextlib.contextmanager
-def slipring(folder: Path, programs: Path = BENCH.parent) -> Iterator[Cluster]:
+def slipring(folder: Path, programs: Path = BENCH.parent, base_port: int = BASE_PORT) -> Iterator[Cluster]:
     """Runs three nodes that all lead partitions of the table `bench`."""
-    with tempfile.TemporaryDirectory(dir=folder) as work, Cluster(Path(work), programs, BASE_PORT) as cluster:
+    with tempfile.TemporaryDirectory(dir=folder) as work, Cluster(Path(work), programs, base_port) as cluster:
         cluster.start_all()
         cluster.wait_for("the nodes reach each other", lambda: cluster.sum("peer_up") == len(NODES) ** 2)
         create_table(cluster.http(0), "bench")

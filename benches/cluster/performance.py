@@ -73,6 +73,7 @@ class Conditions(NamedTuple):
     commit: str
     machine: str
     busy_share: float
+    build: str
 
 
 def main() -> None:
@@ -103,6 +104,11 @@ def arguments() -> Options:
     action = parser.add_mutually_exclusive_group(required=True)
     action.add_argument("programs", nargs="?", type=programs_folder, help="a folder with a build of this commit")
     action.add_argument("--render", action="store_true", help="only generate the figures from the stored reports")
+    parser.add_argument(
+        "--plain",
+        type=programs_folder,
+        help="a plain build of this commit, which says that the other one is profile-guided",
+    )
     short = [name for name, question in QUESTIONS.items() if not question.is_long]
     parser.add_argument("--only", nargs="+", choices=QUESTIONS, default=short, help="measure only these")
     parser.add_argument("--rounds", type=int, help=f"how often to measure (default {ROUNDS}, and more in turns)")
@@ -142,7 +148,7 @@ def check_conditions(options: Options) -> Conditions:
         sys.exit(f"the CPUs are {busy:.0%} busy; wait, or pass --allow-busy")
     today = datetime.datetime.now(datetime.UTC).date()
     host = machine(options.dir, os.getloadavg()[0])
-    return Conditions(str(today), commit, host, round(busy, 3))
+    return Conditions(str(today), commit, host, round(busy, 3), "profile-guided" if options.plain else "plain")
 
 
 def local_changes() -> list[str]:
@@ -184,7 +190,7 @@ def cpu_ticks() -> tuple[int, int]:
 
 def measure(name: str, options: Options, conditions: Conditions) -> Report:
     question = QUESTIONS[name]
-    peer = questions.peer_version(name, options)
+    peers = questions.peer_versions(name, options)
     options = settings(question, options)
     begun = time.monotonic()
     try:
@@ -192,7 +198,7 @@ def measure(name: str, options: Options, conditions: Conditions) -> Report:
     finally:
         signal.alarm(0)
     say(f"{name} took {time.monotonic() - begun:.0f} s")
-    return Report(*conditions, peer, options.duration, question.connections, rounds, in_turns=bool(question.turns))
+    return Report(*conditions, peers, options.duration, question.connections, rounds, in_turns=bool(question.turns))
 
 
 def settings(question: Question, options: Options) -> Options:

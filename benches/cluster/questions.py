@@ -5,16 +5,18 @@ yields one round, for which it starts its servers afresh.
 """
 
 import contextlib
+import re
 import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
 from dataclasses import replace
-from functools import partial
+from pathlib import Path
 
+import mongodb
 from cluster import Cluster
 from index_fanout import SHAPES, loaded_nodes
-from leader_tables import ETCD_PORTS, FAULTS, NODES, etcd, outage_s, slipring
+from leader_tables import BASE_PORT, ETCD_PORTS, FAULTS, NODES, etcd, outage_s, slipring
 from streams import STREAM
 from turns import Load, in_turns, value_bytes
 from workloads import (
@@ -31,55 +33,73 @@ from workloads import (
     server,
 )
 
+PLAIN_BASE_PORT = 17630
 LATENCY_RATES = [300, 1000]
+# The commands of slipring-bench for the servers that do not speak the DynamoDB API.
+PEER_COMMANDS = {"etcd": ["etcd"], "MongoDB": ["mongodb"]}
 ONE_NODE_WORKLOADS = ["get", "query", "put"]
 
 
 def three_nodes(options: Options) -> Lines:
-    with beside_etcd(options) as (nodes, members):
+    with contextlib.ExitStack() as stack:
+        targets = {"Slipring": stack.enter_context(filled_nodes(options, options.programs, BASE_PORT))}
+        if options.plain:
+            targets["plain"] = stack.enter_context(filled_nodes(options, options.plain, PLAIN_BASE_PORT))
+        targets["etcd"] = stack.enter_context(filled_etcd(options))
+        targets["MongoDB"] = stack.enter_context(filled_mongodb(options))
         # The gets come first, because writes leave compactions behind.
-        yield from in_turns(gets(nodes, members), options.rounds)
-        yield from in_turns(puts(nodes, members), options.rounds)
+        for requests in [gets, puts]:
+            loads = [requests(server, target) for server, target in targets.items()]
+            yield from in_turns(loads, options.rounds)
 
 
 def latency(options: Options) -> Lines:
-    with beside_etcd(options) as (nodes, members):
+    with filled_nodes(options, options.programs, BASE_PORT) as nodes, filled_etcd(options) as members:
         for requests in [gets, puts]:
             for rate in LATENCY_RATES:
-                loads = requests(nodes, members, "--rate", rate)
+                loads = [requests("Slipring", nodes, "--rate", rate), requests("etcd", members, "--rate", rate)]
                 for line, figures in in_turns(loads, options.rounds):
                     yield f"{line} at {rate}", figures
 
 
 @contextlib.contextmanager
-def beside_etcd(options: Options) -> Iterator[tuple[Target, Target]]:
-    """Runs three nodes and three members of etcd, which hold all items."""
-    with slipring(options.dir, options.programs) as cluster, etcd(options.dir, options.programs) as processes:
+def filled_nodes(options: Options, programs: Path, base_port: int) -> Iterator[Target]:
+    with slipring(options.dir, programs, base_port) as cluster:
         ports = [cluster.http_port(n) for n in NODES]
-        nodes = Target(options, cluster, ports, options.items)
-        members = Target(options, processes, ETCD_PORTS, options.items)
-        for target, command in [(nodes, "dynamodb"), (members, "etcd")]:
-            target.run(command, "--gets", duration_s=0.1)  # This writes every key once.
-            target.settle()
-        yield nodes, members
+        yield filled(Target(options, cluster, ports, options.items), "dynamodb")
 
 
-def gets(nodes: Target, members: Target, *flags: object) -> list[Load]:
-    return [
-        Load("Slipring get", nodes, lambda _: nodes.run("dynamodb", "--gets", "--consistent", "--no-preload", *flags)),
-        Load("etcd get", members, lambda _: members.run("etcd", "--gets", "--no-preload", *flags)),
-    ]
+@contextlib.contextmanager
+def filled_etcd(options: Options) -> Iterator[Target]:
+    with etcd(options.dir, options.programs) as members:
+        yield filled(Target(options, members, ETCD_PORTS, options.items), "etcd")
 
 
-def puts(nodes: Target, members: Target, *flags: object) -> list[Load]:
-    def put(target: Target, command: list[str], turn: int) -> Figures:
+@contextlib.contextmanager
+def filled_mongodb(options: Options) -> Iterator[Target]:
+    with mongodb.replica_set(options.dir, options.programs) as members:
+        yield filled(Target(options, members, mongodb.PORTS, options.items), "mongodb")
+
+
+def filled(target: Target, command: str) -> Target:
+    target.run(command, "--gets", duration_s=0.1)  # This writes every key once.
+    target.settle()
+    return target
+
+
+def gets(server: str, target: Target, *flags: object) -> Load:
+    command = PEER_COMMANDS.get(server, ["dynamodb", "--consistent"])
+    return Load(f"{server} get", target, lambda _: target.run(*command, "--gets", "--no-preload", *flags))
+
+
+def puts(server: str, target: Target, *flags: object) -> Load:
+    command = PEER_COMMANDS.get(server, ["dynamodb", "--write", "changing-put"])
+
+    def put(turn: int) -> Figures:
         resized = replace(target, value_bytes=value_bytes(turn))
         return resized.run(*command, *flags)
 
-    return [
-        Load("Slipring put", nodes, partial(put, nodes, ["dynamodb", "--write", "changing-put"])),
-        Load("etcd put", members, partial(put, members, ["etcd"])),
-    ]
+    return Load(f"{server} put", target, put)
 
 
 def failover(options: Options) -> Lines:
@@ -144,15 +164,24 @@ def index_queries(options: Options) -> Lines:
             yield name, nodes.workload("index-query")
 
 
-def peer_version(question: str, options: Options) -> str | None:
-    """Returns the version of the server that the question compares with, if there is one."""
-    program = {"three-nodes": "etcd", "latency": "etcd", "one-node": options.dynoxide}.get(question)
-    if program is None:
-        return None
+def peer_versions(question: str, options: Options) -> dict[str, str]:
+    """Returns the version of each server that the question compares with."""
+    programs = {
+        "three-nodes": {"etcd": "etcd", "MongoDB": "mongod"},
+        "latency": {"etcd": "etcd"},
+        "one-node": {"Dynoxide": options.dynoxide},
+    }
+    return {peer: version_of(program) for peer, program in programs.get(question, {}).items()}
+
+
+def version_of(program: str | Path) -> str:
     if not shutil.which(program):
         sys.exit(f"{program} is not installed; see benches/cluster/README.md")
     ran = subprocess.run([program, "--version"], capture_output=True, text=True, check=False)
-    return ran.stdout.partition("\n")[0]
+    version = re.search(r"\d+\.\d+\.\d+", ran.stdout)
+    if not version:
+        sys.exit(f"{program} --version names no version")
+    return version[0]
 
 
 def changed(options: Options, **changes: object) -> Options:
