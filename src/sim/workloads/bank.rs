@@ -18,11 +18,13 @@ use tokio::time::{Instant, sleep};
 
 use super::stage::Stage;
 use crate::client::CallError;
+use crate::dynamo::versions::siblings::Version;
 use crate::item::expression::{
     Comparator, Condition, DocumentPath, Operand, SetOperand, SetValue, Source, Test, Update, UpdateStyle,
 };
 use crate::item::{
-    Action, AttributeValue, Conflict, Item, Key, KeyValue, Modification, TableName, TableSchema, TransactionTables,
+    Action, AttributeValue, Conflict, Item, Key, KeyValue, Modification, TableName, TableSchema, Token,
+    TransactionRecord, TransactionTables,
 };
 use crate::messages::TraceId;
 use crate::messages::client::{Put, Scan};
@@ -224,7 +226,7 @@ impl BankWorkload {
         }
     }
 
-    /// Counts the unfinished transactions.
+    /// Counts the unfinished transactions. The tokens of committed ones stay for ten minutes.
     async fn left_over(&mut self, node: usize) -> Option<usize> {
         let known = self.stage.roster.newest();
         let mut left = 0;
@@ -246,7 +248,7 @@ impl BankWorkload {
                     return None;
                 }
             };
-            left += reply.items.len();
+            left += reply.items.iter().filter(|versions| !versions.iter().all(is_token)).count();
             cursor = reply.next;
             if cursor.is_none() {
                 return Some(left);
@@ -261,6 +263,11 @@ impl BankWorkload {
         let nonce = self.rng.random();
         self.stage.ask("teller", node, nonce, request).await
     }
+}
+
+fn is_token(version: &Version) -> bool {
+    let Some(Ok(item)) = version.value.as_deref().map(Item::from_bytes) else { return false };
+    Token::fingerprint_in(&item).is_some() && TransactionRecord::of_item(&item).is_none()
 }
 
 fn key(number: usize) -> Key {
