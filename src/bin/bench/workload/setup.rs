@@ -1,4 +1,4 @@
-//! Creates the table of the workloads, or checks that it exists.
+//! Creates the table of the workloads, or checks that it exists and fits.
 
 use std::io::{self, Write as _};
 use std::thread;
@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value as Json, json};
 
-use crate::args::Workload;
+use crate::args::{Workload, WorkloadName};
 use crate::failure::Failure;
 use crate::http::Response;
 use crate::item_requests::head;
@@ -23,7 +23,7 @@ pub fn create_if_missing(options: &Workload) -> Result<(), Failure> {
     }
     let created = call(options, "CreateTable", &definition(&options.table))?;
     if let Some(error) = error_of(&created).filter(|error| *error != "ResourceInUseException") {
-        let message = created["message"].as_str().or(created["Message"].as_str()).unwrap_or(error);
+        let message = message_of(&created).unwrap_or(error);
         return Err(unusable(options, &format!("could not be created: {message}")));
     }
     let began = Instant::now();
@@ -44,9 +44,30 @@ pub fn check_exists(options: &Workload) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Other errors are left to the requests, which report them.
+/// Fails if the table's name or definition would make every request fail. Other errors are left to
+/// the requests, which report them.
 fn is_missing(options: &Workload) -> Result<bool, Failure> {
-    Ok(error_of(&describe(options)?) == Some("ResourceNotFoundException"))
+    let described = describe(options)?;
+    match error_of(&described) {
+        Some("ResourceNotFoundException") => Ok(true),
+        Some(error @ "ValidationException") => {
+            let message = message_of(&described).unwrap_or(error);
+            Err(unusable(options, &format!("cannot be used: {message}")))
+        }
+        _ => check_definition(options, &described["Table"]).map(|()| false),
+    }
+}
+
+fn check_definition(options: &Workload, table: &Json) -> Result<(), Failure> {
+    let Some(keys) = table["KeySchema"].as_array() else { return Ok(()) };
+    if !keys.iter().map(|key| &key["AttributeName"]).eq(["id", "slot"]) {
+        return Err(unusable(options, "must have the partition key `id` and the sort key `slot`"));
+    }
+    let mut indexes = table["GlobalSecondaryIndexes"].as_array().into_iter().flatten();
+    if options.name == Some(WorkloadName::IndexQuery) && !indexes.any(|index| index["IndexName"] == "by-tag") {
+        return Err(unusable(options, "lacks the global index `by-tag`"));
+    }
+    Ok(())
 }
 
 fn describe(options: &Workload) -> Result<Json, Failure> {
@@ -79,6 +100,10 @@ fn definition(table: &str) -> Json {
 /// Returns the name of the error in a reply, without its namespace.
 fn error_of(reply: &Json) -> Option<&str> {
     reply["__type"].as_str()?.rsplit('#').next()
+}
+
+fn message_of(reply: &Json) -> Option<&str> {
+    reply["message"].as_str().or(reply["Message"].as_str())
 }
 
 fn unusable(options: &Workload, reason: &str) -> Failure {

@@ -239,6 +239,25 @@ fn a_run_ends_at_once_if_its_table_is_missing_or_cannot_be_created() {
 }
 
 #[test]
+fn a_run_ends_at_once_if_its_table_has_an_invalid_name_or_another_definition() {
+    let keyed_by = |names: &[&str]| {
+        let keys: Vec<Value> = names.iter().map(|name| json!({"AttributeName": name})).collect();
+        json!({"Table": {"KeySchema": keys}})
+    };
+    let invalid = json!({"__type": "com.amazon.coral.validate#ValidationException", "message": "too short"});
+    let cases = [
+        ("--load", invalid, "cannot be used: too short"),
+        ("--load", keyed_by(&["id"]), "the sort key `slot`"),
+        ("index-query", keyed_by(&["id", "slot"]), "the global index `by-tag`"),
+    ];
+    for (line, described, said) in cases {
+        let (options, _received) = serve(line, vec![described]);
+        let error = run(&options).unwrap_err().to_string();
+        assert!(error.contains(said), "{error}");
+    }
+}
+
+#[test]
 fn loading_writes_every_item_and_repeats_an_unprocessed_batch() {
     let unprocessed = json!({"UnprocessedItems": {"workloads": [{"PutRequest": {"Item": items([1999])[0]}}]}});
     let (options, received) = serve("--load --keys 2000 --value-bytes 10", vec![active_table(), unprocessed]);
