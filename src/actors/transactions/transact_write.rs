@@ -218,8 +218,10 @@ impl<'a> WriteTransaction<'a> {
             (Some(_), _) => Err(TransactError::TokenOfAnother),
             (None, ModifyError::InTransaction) => Err(TransactError::InProgress),
             (None, ModifyError::Overloaded(overloaded)) => Err(overloaded.into()),
-            // An earlier attempt with this token may have been committed.
-            (None, error) if self.request.token.is_some() => Err(TransactError::Unknown { reason: error.to_string() }),
+            (None, error) if self.request.token.is_some() => {
+                let reason = format!("an earlier request with its token may have succeeded; this one failed: {error}");
+                Err(TransactError::Unknown { reason })
+            }
             (None, error) => Err(aborted(&error)),
         }
     }
