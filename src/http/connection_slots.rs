@@ -77,10 +77,6 @@ impl State {
     }
 }
 
-fn connections_of(account: &Account) -> usize {
-    usize::try_from(account.counters.connections.get()).unwrap_or(0)
-}
-
 /// The open connections, in the order of their arrival.
 pub(super) struct Slots {
     max: usize,
@@ -137,7 +133,7 @@ impl Slots {
     fn idle_of_largest_holder(&self, held_min: usize, now: Instant) -> Option<Arc<Occupant>> {
         let rank = |other: &Arc<Occupant>| {
             let state = other.state();
-            let held = state.holder.as_deref().map_or(self.served.len() - self.held, connections_of);
+            let held = state.holder.as_deref().map_or(self.served.len() - self.held, Account::connections);
             (held >= held_min && state.is_idle(now)).then_some((held, std::cmp::Reverse(state.idle_since)))
         };
         let ranked = self.served.values().filter_map(|other| Some((rank(other)?, other)));
@@ -148,7 +144,7 @@ impl Slots {
     fn claim(&mut self, occupant: &Occupant, account: &Arc<Account>, is_shared: bool, now: Instant) -> bool {
         self.is_shared = is_shared;
         self.release(occupant);
-        let held = connections_of(account);
+        let held = account.connections();
         let fits = |slots: &Self| is_within_share(held, 1, slots.max.saturating_sub(slots.held));
         if !self.served.contains_key(&occupant.number) {
             let is_within_share = is_shared && (held == 0 || fits(self));
@@ -159,7 +155,7 @@ impl Slots {
             let Some(other) = self.idle_of_largest_holder(held, now) else { return false };
             self.displace(&other);
         }
-        account.counters.connections.inc();
+        account.add_connection();
         self.held += 1;
         occupant.state().holder = Some(Arc::clone(account));
         true
@@ -167,7 +163,7 @@ impl Slots {
 
     fn release(&mut self, occupant: &Occupant) {
         if let Some(account) = occupant.state().holder.take() {
-            account.counters.connections.dec();
+            account.remove_connection();
             self.held -= 1;
         }
     }
@@ -275,7 +271,7 @@ mod tests {
             leaked.end_request(true, start);
         }
         while request(&mut slots, &busy, true, start + GRACE).is_some() {}
-        assert_eq!([connections_of(&leaking), connections_of(&busy)], [46, 47]);
+        assert_eq!([leaking.connections(), busy.connections()], [46, 47]);
     }
 
     #[test]
@@ -307,7 +303,7 @@ mod tests {
                     }
                 }
                 prop_assert!(slots.served.len() <= 12 && slots.spare.len() <= SPARES);
-                prop_assert_eq!(slots.held, connections_of(&flooding));
+                prop_assert_eq!(slots.held, flooding.connections());
             }
         }
     }

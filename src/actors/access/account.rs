@@ -22,6 +22,8 @@ pub(crate) struct Account {
 #[derive(Debug, Default)]
 struct State {
     last_used: Option<Instant>,
+    /// The HTTP connections that count for the key.
+    connections: usize,
     rate: TokenBucket,
     logged_denials: TokenBucket,
     logged_administrative_denials: TokenBucket,
@@ -36,6 +38,20 @@ impl Account {
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn connections(&self) -> usize {
+        self.state().connections
+    }
+
+    pub(crate) fn add_connection(&self) {
+        self.state().connections += 1;
+        self.counters.connections.inc();
+    }
+
+    pub(crate) fn remove_connection(&self) {
+        self.state().connections -= 1;
+        self.counters.connections.dec();
     }
 
     /// Counts a request as soon as its key is verified.

@@ -134,7 +134,7 @@ impl Handler<DescribeAccessKeys> for KeyMonitor {
                 throttled: counters.throttled.get(),
                 received_bytes: counters.received_bytes.get(),
                 sent_bytes: counters.sent_bytes.get(),
-                connections: counters.connections.get().cast_unsigned(),
+                connections: account.connections() as u64,
                 idle_s: account.idle_s(),
                 key: key.id,
             }

@@ -331,7 +331,7 @@ impl ComparisonState {
         let lately = seen.borrow().front().map(|earlier| served.since(earlier)).unwrap_or_default();
         let latencies_s = lately.quantiles_s(WATCHED_QUANTILE, REQUESTS_MIN);
         self.pace.borrow_mut().adapt(latencies_s, self.client_load.serves_clients());
-        self.metrics.repair.speed_percent.set((100.0 * self.pace.borrow().share()).ceil() as i64);
+        self.client_load.set_repair_speed(self.pace.borrow().share());
         let mut seen = seen.borrow_mut();
         seen.push_back(served);
         if seen.len() > WINDOW_TICKS {

@@ -137,6 +137,7 @@ pub struct Node {
     /// While set, no record and no hint is deleted.
     paused_for_snapshot: bool,
     limits: NodeLimits,
+    client_load: ClientLoad,
     metrics: Metrics,
     storage_failed: Recipient<StorageFailed>,
 }
@@ -180,7 +181,7 @@ impl Node {
 
     /// With `unfilled`, the shard tracks lost data, which `AntiEntropy` must refill.
     pub(crate) fn open_with(parts: NodeParts, unfilled: Option<Arc<Unfilled>>) -> Result<Self, ReadError> {
-        let NodeParts { local, limits, metrics, storage_failed, .. } = parts;
+        let NodeParts { local, limits, client_load, metrics, storage_failed, .. } = parts;
         let records = RecordStore::open(StoreParts {
             shard: parts.shard,
             shards: parts.shards,
@@ -195,7 +196,7 @@ impl Node {
             metrics: metrics.clone(),
         })?;
         Ok(Self {
-            logs: Logs::load(local.clone(), &records, limits, parts.client_load, metrics.clone())?,
+            logs: Logs::load(local.clone(), &records, limits, client_load.clone(), metrics.clone())?,
             log_driver: LogDriver::default(),
             hints: Hints::load(&records, limits.hints, metrics.clone())?,
             ring: KnownRing::load(local, records.storage())?,
@@ -208,6 +209,7 @@ impl Node {
             paused_for_snapshot: false,
             records,
             limits,
+            client_load,
             metrics,
             storage_failed,
         })

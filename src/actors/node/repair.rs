@@ -33,14 +33,6 @@ impl Node {
         });
     }
 
-    /// Returns the speed that anti-entropy last published, or 100 if there is none.
-    fn repair_speed_percent(&self) -> u8 {
-        u8::try_from(self.metrics.repair.speed_percent.get())
-            .ok()
-            .filter(|percent| (1..100).contains(percent))
-            .unwrap_or(100)
-    }
-
     fn table_digests(&self, ReadTableDigests { partition, tables }: ReadTableDigests) -> TableDigests {
         let census = self.records.census();
         if !tables.is_empty() {
@@ -127,7 +119,7 @@ impl Handler<Together<ListBuckets>> for Node {
             self.read_disk(Priority::Background, read, move |node, listed| {
                 reply.give(listed.map(|(Listed { records, covers_up_to }, damaged)| {
                     node.records.note_damaged(partition, damaged);
-                    BucketSlice { records, covers_up_to, speed_percent: node.repair_speed_percent() }
+                    BucketSlice { records, covers_up_to, speed_percent: node.client_load.repair_speed_percent() }
                 }));
             });
         }

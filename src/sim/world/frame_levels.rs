@@ -2,6 +2,7 @@
 //!
 //! Each operation states its own level. This file lists the fields and variants that are newer than
 //! their operation. The list serves nodes from `FAILURE_RECOVERY` on, and omits some older fields.
+//! It also omits a topology's home and table fences: `Metadata` sets them only at their levels.
 
 use crate::consensus::Content;
 use crate::dynamo::feature_level::FeatureLevel;
