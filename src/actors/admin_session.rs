@@ -163,6 +163,7 @@ impl AdminSession {
             let usage = usage.await;
             metrics.disk(usage.used_bytes, usage.free_bytes, usage.refuses_puts);
             metrics.engine(usage.journal_bytes, usage.reopenings);
+            metrics.merge_rests(usage.merge_rests);
             metrics.reads.vector_cache_bytes.set(usage.scan_cache_bytes.cast_signed());
         }
     }

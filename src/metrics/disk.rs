@@ -1,5 +1,8 @@
 //! Metrics of disk space and of the storage engine's share of it.
 
+use std::sync::atomic::Ordering;
+
+use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 
 use super::registry::Registry;
@@ -11,10 +14,14 @@ pub struct DiskMetrics {
     read_only: Gauge,
     journal_bytes: Gauge,
     engine_reopenings: Gauge,
+    merge_rests: Counter,
 }
 
 impl DiskMetrics {
     pub(super) fn new(registry: &mut Registry) -> Self {
+        let merge_rests: Counter = Counter::default();
+        let help = "Times that a merge which reclaims disk space has paused to let client requests run";
+        registry.register("merge_rests", help, merge_rests.clone());
         let mut gauge = |name: &str, help: &str| {
             let gauge: Gauge = Gauge::default();
             registry.register(name, help, gauge.clone());
@@ -32,6 +39,7 @@ impl DiskMetrics {
                 "engine_reopenings",
                 "Times that the storage engine was reopened since startup, for example after another program filled the disk",
             ),
+            merge_rests,
         }
     }
 
@@ -44,6 +52,10 @@ impl DiskMetrics {
     pub(super) fn engine(&self, journal_bytes: u64, reopenings: u64) {
         self.journal_bytes.set(to_gauge_value(journal_bytes));
         self.engine_reopenings.set(to_gauge_value(reopenings));
+    }
+
+    pub(super) fn merge_rests(&self, rests: u64) {
+        self.merge_rests.inner().fetch_max(rests, Ordering::Relaxed);
     }
 }
 

@@ -583,6 +583,11 @@ impl Metrics {
         self.disk.engine(journal_bytes, reopenings);
     }
 
+    /// Records how often merges have rested since the process started.
+    pub(crate) fn merge_rests(&self, rests: u64) {
+        self.disk.merge_rests(rests);
+    }
+
     /// Returns the descriptions of all metrics, sorted by name.
     pub fn described(&self) -> Vec<Described> {
         let mut described = self.registry.lock().unwrap_or_else(PoisonError::into_inner).described().to_vec();

@@ -363,6 +363,8 @@ pub struct Usage {
     pub reopenings: u64,
     /// Bytes of index entries that are kept in memory for repeated scans.
     pub scan_cache_bytes: u64,
+    /// How often a collection of garbage has rested for the sake of clients.
+    pub merge_rests: u64,
 }
 
 #[cfg(test)]

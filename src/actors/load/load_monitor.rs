@@ -367,21 +367,46 @@ mod tests {
     use tokio::task::LocalSet;
 
     use super::*;
+    use crate::storage::{EngineOptions, FjallStorage, MemoryStorage};
+
+    fn parts() -> LoadParts {
+        LoadParts {
+            view: Arc::new(View::of_members(&["a"], 1)),
+            shards: Vec::new(),
+            peers: BTreeMap::new(),
+            cpu: Arc::new(|| None),
+            weights: LoadWeights::REQUESTS,
+            patience: Duration::from_secs(60),
+            client_load: ClientLoad::default(),
+            storage: Arc::new(MemoryStorage::new()),
+            metrics: Metrics::new(),
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_engine_and_other_background_work_yield_only_while_clients_are_served() {
+        let folder = tempfile::tempdir().unwrap();
+        let engine = Arc::new(FjallStorage::open(folder.path(), EngineOptions::default()).unwrap());
+        let parts = LoadParts { storage: engine.clone(), ..parts() };
+        let (client_load, metrics) = (parts.client_load.clone(), parts.metrics.clone());
+        let yielding = || [engine.yields_to_clients(), client_load.serves_clients()];
+        let watch = async {
+            let _monitor = LoadMonitor::new(parts).start();
+            sleep(TAKE_INTERVAL * 3 / 2).await;
+            assert_eq!(yielding(), [false; 2], "before any request");
+            metrics.leaders.applied_writes.inc_by(100);
+            sleep(TAKE_INTERVAL).await;
+            assert_eq!(yielding(), [true; 2], "just after requests");
+            sleep(TAKE_INTERVAL * 3).await;
+            assert_eq!(yielding(), [false; 2], "after a quiet time");
+        };
+        LocalSet::new().run_until(watch).await;
+    }
 
     #[tokio::test(start_paused = true)]
     async fn processor_time_is_what_the_process_reports() {
         let began = Instant::now();
-        let monitor = LoadMonitor::new(LoadParts {
-            view: Arc::new(View::of_members(&["a"], 1)),
-            shards: Vec::new(),
-            peers: BTreeMap::new(),
-            cpu: Arc::new(move || Some(began.elapsed() * 3 / 4)),
-            weights: LoadWeights::REQUESTS,
-            patience: Duration::from_secs(60),
-            client_load: ClientLoad::default(),
-            storage: Arc::new(crate::storage::MemoryStorage::new()),
-            metrics: Metrics::new(),
-        });
+        let monitor = LoadMonitor::new(LoadParts { cpu: Arc::new(move || Some(began.elapsed() * 3 / 4)), ..parts() });
         let describe = async {
             let monitor = monitor.start();
             sleep(Duration::from_secs(30)).await;

@@ -158,6 +158,7 @@ mod tests {
             journal_bytes: 0,
             reopenings: 0,
             scan_cache_bytes: 0,
+            merge_rests: 0,
         };
         assert!(!is_worth_a_reclaim(100 << 20, &usage));
         assert!(is_worth_a_reclaim(2 << 30, &usage));

@@ -72,7 +72,7 @@ impl Rests {
         self.collector.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn are_wanted(&self) -> bool {
+    pub(super) fn are_wanted(&self) -> bool {
         self.serves_clients.load(Ordering::Relaxed) && !self.is_urgent.load(Ordering::Relaxed)
     }
 }

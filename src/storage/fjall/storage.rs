@@ -113,6 +113,12 @@ impl FjallStorage {
         self.engine().as_ref().unwrap().keyspace(space).clone()
     }
 
+    /// Whether a collection of garbage would rest now.
+    #[cfg(test)]
+    pub(crate) fn yields_to_clients(&self) -> bool {
+        self.rests.are_wanted()
+    }
+
     fn engine(&self) -> RwLockReadGuard<'_, Option<Engine>> {
         self.engine.read().unwrap_or_else(PoisonError::into_inner)
     }
@@ -388,6 +394,7 @@ impl Storage for FjallStorage {
             refuses_puts: reading.is_some_and(|reading| gate.refuses_puts(reading, write_buffer_bytes)),
             journal_bytes,
             scan_cache_bytes,
+            merge_rests: self.rests.taken(),
             reopenings: self.reopen_state.lock().unwrap_or_else(PoisonError::into_inner).count,
         }
     }

@@ -380,14 +380,14 @@ fn only_a_collection_beside_clients_rests_unless_something_waits_for_it() {
     flush(&engine);
     let records = engine.keyspace(Space::Records);
     let has_rested = |is_collection: bool| {
-        let before = engine.rests.taken();
+        let before = engine.usage().merge_rests;
         let merge = || records.major_compact().unwrap();
         if is_collection {
             engine.rests.during(merge)
         } else {
             merge()
         }
-        engine.rests.taken() > before
+        engine.usage().merge_rests > before
     };
     assert!(!has_rested(true), "without clients");
     engine.yield_to_clients(true);
