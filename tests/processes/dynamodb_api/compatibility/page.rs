@@ -1,4 +1,4 @@
-//! The page: its generated parts, and whether they are what the file has.
+//! The page and the list of errors: their generated parts, and whether the files have those.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -6,7 +6,8 @@ use std::path::Path;
 use super::files::{self, Errors};
 use super::probes::Verdict;
 
-const FILE: &str = "docs/reference/dynamodb-compatibility.md";
+const PAGE_FILE: &str = "docs/reference/dynamodb-compatibility.md";
+const ERRORS_FILE: &str = "tests/compatibility/errors.md";
 const BLESS: &str = "SLIPRING_BLESS=1 cargo test --test processes compatibility -- --ignored";
 const BEGIN: &str =
     "<!-- generated: SLIPRING_BLESS=1 cargo test --test processes compatibility -- --ignored rewrites it -->\n";
@@ -72,26 +73,31 @@ pub struct Page<'a> {
     pub errors: &'a Errors,
 }
 
-/// Compares the file with what it should be, or makes it so.
+/// Compares the files with what they should be, or makes them so.
 pub fn agree(page: &Page<'_>) {
-    let written = files::read(FILE);
+    agree_in(PAGE_FILE, &page.text());
+    agree_in(ERRORS_FILE, &page.error_table());
+}
+
+fn agree_in(file: &str, text: &str) {
+    let written = files::read(file);
     let (before, rest) = written.split_once(BEGIN).expect("the begin mark");
     let (_, after) = rest.split_once(END).expect("the end mark");
-    let generated = format!("{before}{BEGIN}\n{}\n{END}{after}", page.text());
+    let generated = format!("{before}{BEGIN}\n{text}\n{END}{after}");
     if std::env::var_os("SLIPRING_BLESS").is_some() {
-        std::fs::write(Path::new(env!("CARGO_MANIFEST_DIR")).join(FILE), generated).expect(FILE);
+        std::fs::write(Path::new(env!("CARGO_MANIFEST_DIR")).join(file), generated).expect(file);
         return;
     }
     let differs = written.lines().zip(generated.lines()).find(|(written, generated)| written != generated);
     assert!(
         written == generated,
-        "{FILE} is not what the server does, first here: {differs:#?}\nrefresh it with\n\n    {BLESS}\n"
+        "{file} is not what the server does, first here: {differs:#?}\nrefresh it with\n\n    {BLESS}\n"
     );
 }
 
 impl Page<'_> {
     fn text(&self) -> String {
-        [self.operations(), self.parameter_summary(), self.parameter_table(), self.error_table()].join("\n")
+        [self.operations(), self.parameter_summary(), self.parameter_table()].join("\n")
     }
 
     /// Each parameter of the implemented operations: its operation, its path and its verdict.
@@ -178,8 +184,7 @@ impl Page<'_> {
             let row = (elsewhere.error.as_str(), elsewhere.status, elsewhere.when.clone());
             rows.entry(row).or_default().insert(operation);
         }
-        let mut text =
-            "## Errors\n\n| error | status | message or cause | operations |\n|---|---|---|---|\n".to_owned();
+        let mut text = "| error | status | message or cause | operations |\n|---|---|---|---|\n".to_owned();
         for ((error, status, cause), operations) in rows {
             let operations = Vec::from_iter(operations).join(", ");
             text.push_str(&format!("| {error} | {status} | {cause} | {operations} |\n"));
