@@ -45,6 +45,7 @@ use crate::actors::metadata_log::log_lines::{log_command, log_leader};
 use crate::actors::metadata_log::log_on_disk::{LoadedLog, LogOnDisk, LogWritten, by_number};
 use crate::actors::metadata_log::log_recipients::LogRecipients;
 use crate::actors::metadata_log::roll_call::RollCall;
+use crate::actors::sequencer::sideliner::shed_for;
 use crate::consensus::{Effect, Kind, LogGroup, LogRole, Message as LogMessage, ProposeRefusal, Rank, StepRefusal};
 use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
@@ -443,6 +444,20 @@ impl MetadataLog {
         id.is_some_and(|id| self.group.electorate().rank(id) == Rank::Voter)
     }
 
+    /// Whether the leader puts this command off.
+    fn must_wait(&self, command: &Command) -> bool {
+        match command {
+            // Another member must take over its vote first.
+            Command::ChangeRing(RingChange::Dismiss { node }) => self.is_voter(node),
+            // A node may take itself for well before the leader does. It would be shed again at
+            // once, and each change of sequencer can fail the writes in flight.
+            Command::ChangeRing(RingChange::SidelineAt { node, sidelined: false, .. }) => {
+                shed_for(&self.view, node).is_some()
+            }
+            _ => false,
+        }
+    }
+
     /// Makes the checks that the log cannot repeat on every node.
     fn check_ring_change(&self, change: &RingChange) -> Result<(), CommandError> {
         let given_up = change.gives_up(self.told.staged());
@@ -624,10 +639,8 @@ impl Handler<Together<Propose>> for MetadataLog {
 
     fn handle(&mut self, Together { requests, answers }: Together<Propose>, ctx: &mut Self::Context) {
         for (at, Propose { number, command }) in requests.into_iter().enumerate() {
-            if let Command::ChangeRing(RingChange::Dismiss { node }) = &command
-                && self.is_voter(node)
-            {
-                // Another member must take over its vote first. The proposer retries.
+            if self.must_wait(&command) {
+                // The proposer retries.
                 answers.give(at, Err(ProposeError::NotLeader));
                 continue;
             }

@@ -233,7 +233,7 @@ impl Sideliner {
 }
 
 /// Returns the symptom for which a node must not lead, unless some partition needs it.
-fn shed_for(view: &View, node: &NodeId) -> Option<Symptom> {
+pub(crate) fn shed_for(view: &View, node: &NodeId) -> Option<Symptom> {
     let symptom = view.diagnosis.reason_to_shed(node)?;
     // A slow node is better as a follower even if each write needs it. A flapping one is not.
     if symptom == Symptom::Flapping && !view.has_healthy_majority() {

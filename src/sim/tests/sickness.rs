@@ -310,6 +310,24 @@ fn a_healed_node_leads_again() {
 }
 
 #[test]
+fn a_node_that_takes_itself_for_well_stays_shed_until_the_leader_agrees() {
+    holds(async |ward| {
+        ward.kill(SLOW_NODE.node).await;
+        ward.cluster.configure(|config| config.failure_detection.shed_sick_nodes = false);
+        sleep(seconds(5)).await;
+        ward.cluster.start(SLOW_NODE.node);
+        ward.clients.work(&[0, 1], seconds(15)).await;
+        ward.shed(SLOW_NODE).await;
+        let epoch = ward.view(0).unwrap().topology.epoch();
+        ward.clients.work(&[0, 1], seconds(35)).await;
+        assert_eq!(ward.view(0).unwrap().topology.epoch(), epoch, "{}", ward.timeline());
+        ward.cure();
+        ward.expect_service(&[0, 1], seconds(30)).await;
+        assert!(!ward.is_sidelined(SLOW_NODE.node), "{}", ward.timeline());
+    });
+}
+
+#[test]
 fn with_shedding_turned_off_a_sick_node_is_only_named() {
     let turn_off = |config: &mut Config| config.failure_detection.shed_sick_nodes = false;
     holds_with(turn_off, async |ward| {
