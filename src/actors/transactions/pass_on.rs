@@ -77,7 +77,7 @@ pub(super) async fn pass_on(
 /// Takes back an error's promise that nothing is written.
 fn in_doubt(error: TransactError) -> TransactError {
     match error {
-        TransactError::InProgress | TransactError::Unknown { .. } => error,
+        TransactError::Unknown { .. } => error,
         _ => TransactError::Unknown { reason: format!("its coordinator was lost, and a second try failed: {error}") },
     }
 }

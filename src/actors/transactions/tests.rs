@@ -48,6 +48,8 @@ struct Sequencers {
     views: watch::Sender<Arc<View>>,
     /// The view that a change of the metadata brings.
     latest: Arc<View>,
+    /// Whether a failover is under way, in which only new items are written and no write is confirmed.
+    is_failing: bool,
 }
 
 impl Actor for Sequencers {
@@ -65,6 +67,11 @@ impl Handler<Together<ChangeItem>> for Sequencers {
 }
 
 impl Sequencers {
+    fn new(known: &[TableSchema], latest: &[TableSchema]) -> Self {
+        let views = watch::Sender::new(view(known));
+        Self { items: BTreeMap::new(), events: Events::default(), views, latest: view(latest), is_failing: false }
+    }
+
     fn apply(&mut self, Modify { table, key, step, .. }: Modify) -> StepReply {
         let view = self.views.borrow();
         let schema = view.served_table(&table).map_err(|_| ModifyError::NoSuchTable { table })?;
@@ -73,6 +80,10 @@ impl Sequencers {
         let mut turn = Turn::new(stored.clone(), attributes, NOW_MS).unwrap();
         let outcome = turn.take(&step).unwrap();
         if let Some(written) = turn.to_write() {
+            if self.is_failing {
+                *stored = stored.take().or(written);
+                return Err(ModifyError::Link(LinkError::ConnectionLost));
+            }
             *stored = written;
             self.events.borrow_mut().push(match step {
                 Step::Prepare { .. } => "prepare",
@@ -108,10 +119,13 @@ fn view(tables: &[TableSchema]) -> Arc<View> {
 
 /// Starts a node that has heard of the `known` tables, in a cluster that has the `latest` ones.
 fn started(known: &[TableSchema], latest: &[TableSchema]) -> (TransactionContext, Events) {
-    let (sender, views) = watch::channel(view(known));
-    let events = Events::default();
-    let sequencers =
-        Sequencers { items: BTreeMap::new(), events: Rc::clone(&events), views: sender, latest: view(latest) }.start();
+    started_with(Sequencers::new(known, latest))
+}
+
+fn started_with(sequencers: Sequencers) -> (TransactionContext, Events) {
+    let views = sequencers.views.subscribe();
+    let events = Rc::clone(&sequencers.events);
+    let sequencers = sequencers.start();
     let cx = TransactionContext {
         change: Gathering::new(sequencers.clone().recipient()),
         change_tables: sequencers.recipient(),
@@ -335,4 +349,19 @@ async fn after_a_lost_reply_the_leaders_attempt_is_finished_or_replaced() {
             assert_eq!(items.len(), 2);
         }
     }
+}
+
+#[actix::test]
+async fn a_request_that_its_own_attempt_blocks_has_an_unknown_outcome() {
+    tokio::time::pause();
+    let (cx, events) = started_with(Sequencers { is_failing: true, ..Sequencers::new(&[accounts()], &[]) });
+    let interrupted = delete_two_items(&cx, &events).await;
+    assert!(matches!(interrupted, Err(TransactError::Unknown { .. })), "{interrupted:?}");
+
+    // The record that has stayed behind now stands for the attempt of a leader.
+    let after_lost_reply = passed_on(deletion(&cx, None), Leader(Err(LinkError::ConnectionLost))).await;
+    assert!(matches!(after_lost_reply, Err(TransactError::Unknown { .. })), "{after_lost_reply:?}");
+
+    let repeated = delete_two_items(&cx, &events).await;
+    assert_eq!(repeated, Err(TransactError::InProgress));
 }

@@ -66,13 +66,13 @@ impl<'a> WriteTransaction<'a> {
     /// Calls `answer` as soon as the outcome is known, and then goes on to settle the items.
     pub(super) async fn run(mut self, answer: impl FnOnce(Outcome)) {
         let mut interrupted = Vec::new();
-        loop {
+        let outcome = loop {
             let stopped = match self.attempt(&interrupted).await {
                 Ok((record, transacted)) => return self.commit(&record, transacted, answer).await,
                 Err(stopped) => stopped,
             };
             let outcome = match stopped {
-                Stopped::Answered(outcome) => return answer(outcome),
+                Stopped::Answered(outcome) => break outcome,
                 Stopped::Retry(error) => Err(error),
                 Stopped::Interrupted(id, outcome) => {
                     interrupted.push(id);
@@ -80,9 +80,17 @@ impl<'a> WriteTransaction<'a> {
                 }
             };
             if interrupted.len() > RETRIES_MAX || Instant::now() + RETRY_PAUSE >= self.overdue_at {
-                return answer(outcome);
+                break outcome;
             }
             sleep(RETRY_PAUSE).await;
+        };
+        match outcome {
+            // The token's holder is probably this request's own attempt, of which the client knows nothing.
+            Err(TransactError::InProgress) if self.has_lost_reply || !interrupted.is_empty() => {
+                let reason = "a failover has interrupted it, and its token is not free yet".to_owned();
+                answer(Err(TransactError::Unknown { reason }));
+            }
+            outcome => answer(outcome),
         }
     }
 
