@@ -105,7 +105,9 @@ impl Outcome {
             _ => "Failed",
         };
         html! {
-            div.outcome.(self.state) "data-then"=[self.then] "data-poll"=[self.poll] "data-download"=[self.download] {
+            // A long toast scrolls, so the keyboard must reach it.
+            div.outcome.(self.state) tabindex="0"
+                "data-then"=[self.then] "data-poll"=[self.poll] "data-download"=[self.download] {
                 strong { (title) }
                 (self.body)
                 @if let Some(line) = &self.line { (command(line)) }
