@@ -18,7 +18,8 @@ impl MetadataLog {
     pub(super) fn tend_succession(&mut self) {
         let is_barred = self.is_barred(&self.view.local);
         // If no other member gets elected, this one may have entries that they lack.
-        self.group.stand_aside(is_barred && self.led.elapsed() < LEADERLESS_MAX);
+        let is_overdue = self.led.elapsed() >= LEADERLESS_MAX;
+        self.group.stand_aside(is_barred && !is_overdue && self.has_fit_voter());
 
         let leader = self.leader.borrow().clone();
         let is_isolated = matches!(leader, Leader::ThisNode) && !self.reaches_most_voters();
@@ -57,6 +58,11 @@ impl MetadataLog {
 
     fn could_lead(&self, node: &NodeId) -> bool {
         self.is_answering(node) && !self.is_barred(node)
+    }
+
+    /// A few sick links can bar all voters, and then any leader is better than none.
+    fn has_fit_voter(&self) -> bool {
+        self.metadata.members().keys().any(|node| self.is_voter(node) && self.could_lead(node))
     }
 
     /// A leaving member must lose its vote before it goes, and a leader cannot demote itself.
