@@ -27,9 +27,10 @@ use crate::dynamo::versions::siblings::Siblings;
 use crate::item::TableSchema;
 use crate::messages::detection::{Gossip, Rumours};
 use crate::messages::leaders::{LogError, LogReply, LogStep, StepPartitionLog};
-use crate::messages::metadata::DescribeDisk;
+use crate::messages::metadata::{DescribeDisk, Propose};
 use crate::messages::replica::{CoordinateWrite, ReadReplica, WriteReplica};
 use crate::messages::streams::FeedShard;
+use crate::metadata::{Command, RingChange};
 use crate::sim::workloads::api_request;
 use crate::wire::bundle::{BUNDLE, Part};
 use crate::wire::frame::{Frame, FrameKind, Payload, encode, encode_payload};
@@ -75,7 +76,7 @@ pub(crate) enum Forger {
     Refusal,
     /// The entries of a feed get the ballot of the leader that sends them.
     Feed,
-    /// Gossip says that all links of other nodes work.
+    /// Gossip says that all links of other nodes work, and those nodes cannot resign.
     Links,
     /// No answer to a roll call reports a loss.
     Losses,
@@ -186,7 +187,7 @@ impl Framer {
                 self.forged_acknowledgement(&frame).unwrap_or(frame)
             }
             Forger::Feed => self.forged_feed(&frame).unwrap_or(frame),
-            Forger::Links => with_working_links(frame),
+            Forger::Links => with_stale_resignation(with_working_links(frame)),
             Forger::Losses => forged_reply::<DescribeDisk>(&frame, |report| report.loss = None).unwrap_or(frame),
             Forger::Inquiries if is_inquiry(&frame) => return None,
             Forger::Future(_) | Forger::Inquiries => frame,
@@ -303,6 +304,15 @@ fn raise_links(rumours: &mut Rumours) -> bool {
         link.up = true;
     }
     true
+}
+
+/// Injects a defect: a resignation names a past ring, so the log ignores it.
+fn with_stale_resignation(frame: BytesMut) -> BytesMut {
+    forged(frame, Operation::Propose, |proposal: &mut Propose| {
+        let Command::ChangeRing(RingChange::Resign { epoch, .. }) = &mut proposal.command else { return false };
+        *epoch = 0;
+        true
+    })
 }
 
 /// Injects a defect: a read repair carries only the newest value and none of its siblings.
