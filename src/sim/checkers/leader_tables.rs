@@ -19,6 +19,7 @@ use crate::dynamo::versions::siblings::Version;
 use crate::item::TableSchema;
 use crate::messages::replica::StoredRecord;
 use crate::sim::workloads::stage::Stage;
+use crate::sim::world::clock::BEGINNING_MS;
 use crate::sim::world::cluster::Cluster;
 use crate::sim::world::fault::Fault;
 use crate::sim::world::log_keys;
@@ -38,7 +39,8 @@ pub(crate) async fn check(plan: &Plan, cluster: &Cluster, stage: &Stage) {
     let look = || {
         let mut wrong = left_entries(cluster);
         if !plan.forgets_unawares() {
-            wrong.extend(differences(plan, cluster));
+            let now_ms = BEGINNING_MS.unsigned_abs() + stage.trace.now_ms();
+            wrong.extend(differences(plan, cluster, now_ms));
         }
         wrong
     };
@@ -68,9 +70,9 @@ fn left_entries(cluster: &Cluster) -> BTreeSet<String> {
     left
 }
 
-/// Describes the items on which the replicas disagree. A tombstone equals a missing record, because
-/// replicas drop it one after another.
-fn differences(plan: &Plan, cluster: &Cluster) -> Vec<String> {
+/// Describes the items on which the replicas disagree. A tombstone or an expired value equals a
+/// missing record, because replicas drop those one after another.
+fn differences(plan: &Plan, cluster: &Cluster, now_ms: u64) -> Vec<String> {
     let (roster, known) = (cluster.roster(), cluster.roster().newest());
     let stored: BTreeSet<Bytes> = roster
         .serving()
@@ -84,15 +86,16 @@ fn differences(plan: &Plan, cluster: &Cluster) -> Vec<String> {
         let (partition, n) = (key.partition(), table.n.unwrap_or(plan.n));
         let primaries = known.topology().rings(partition).reading.primaries(partition, n.into());
         let serving = primaries.filter_map(|node| roster.place(node)).filter(|at| roster.serves(*at));
-        let copies: Vec<(usize, Option<Bytes>)> = serving.map(|at| (at, item(cluster, at, &key))).collect();
+        let copies: Vec<(usize, Option<Bytes>)> = serving.map(|at| (at, item(cluster, at, &key, now_ms))).collect();
         let differ = copies.windows(2).any(|pair| pair[0].1 != pair[1].1);
         differ.then(|| format!("the replicas of {key:?} differ: {copies:?}"))
     };
     stored.into_iter().filter_map(|key| RecordKey::try_from(key).ok()).filter_map(difference).collect()
 }
 
-fn item(cluster: &Cluster, at: usize, key: &RecordKey) -> Option<Bytes> {
+fn item(cluster: &Cluster, at: usize, key: &RecordKey, now_ms: u64) -> Option<Bytes> {
     let bytes = cluster.disk(at).storage.get(Space::Records, key.as_bytes()).ok().flatten()?;
     let record = StoredRecord::from_bytes(&bytes)?;
-    record.siblings.versions().iter().cloned().max_by_key(Version::rank)?.value
+    let latest = record.siblings.versions().iter().cloned().max_by_key(Version::rank);
+    latest.filter(|version| version.is_visible(now_ms))?.value
 }
