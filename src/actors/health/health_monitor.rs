@@ -124,7 +124,8 @@ impl HealthMonitor {
         let members: BTreeSet<NodeId> = self.parts.view.members.iter().map(|known| known.member.id.clone()).collect();
         self.heard.retain(|node, at| members.contains(node) && at.elapsed() < REPORT_VALID);
         self.reports.retain(|node, _| self.heard.contains_key(node));
-        let diagnosis = judge(&self.diagnosis, &self.history, &members, &self.reports);
+        let sidelined = self.parts.view.topology.sidelined();
+        let diagnosis = judge(&self.diagnosis, &self.history, &members, sidelined, &self.reports);
         self.history.add(&self.diagnosis, &diagnosis);
         if diagnosis != self.diagnosis {
             sickness::log_changes(&self.diagnosis, &diagnosis);

@@ -67,6 +67,7 @@ pub(crate) fn judge(
     before: &Diagnosis,
     history: &LinkHistory,
     members: &BTreeSet<NodeId>,
+    sidelined: &BTreeSet<NodeId>,
     reports: &BTreeMap<NodeId, Vitals>,
 ) -> Diagnosis {
     let mut diagnosis = Diagnosis { is_shedding_off: before.is_shedding_off, ..Diagnosis::default() };
@@ -99,7 +100,9 @@ pub(crate) fn judge(
         let symptom = lasting.clone().map(|(_, symptom)| *symptom).min();
         let mut peers: BTreeSet<&NodeId> = history.slow_peers(node).filter(|peer| !diagnosis.is_sick(peer)).collect();
         peers.extend(lasting.map(|((first, second), _)| if first == node { second } else { first }));
-        let is_proven = before.is_sick(node) || peers.len() >= SICK_LINKS_MIN.min(members.len() - 1);
+        // Others may have found a sidelined peer sick, so its link proves nothing about this end.
+        let trusted = peers.iter().filter(|peer| !sidelined.contains(**peer));
+        let is_proven = before.is_sick(node) || trusted.count() >= SICK_LINKS_MIN.min(members.len() - 1);
         let has_mostly_sick_links = is_proven && peers.len() > minority;
         if diagnosis.nodes.len() < minority
             && has_mostly_sick_links

@@ -26,6 +26,7 @@ fn steady(ms: u32) -> Reading {
 
 struct Cluster {
     members: BTreeSet<NodeId>,
+    sidelined: BTreeSet<NodeId>,
     reports: BTreeMap<NodeId, Vitals>,
     diagnosis: Diagnosis,
     history: LinkHistory,
@@ -38,6 +39,7 @@ impl Cluster {
             (node(at), Vitals { links: links.collect(), ..Vitals::default() })
         };
         Self {
+            sidelined: BTreeSet::new(),
             members: (0..size).map(node).collect(),
             reports: (0..size).map(report).collect(),
             diagnosis: Diagnosis::default(),
@@ -70,7 +72,7 @@ impl Cluster {
     }
 
     fn judged(&mut self) -> &Diagnosis {
-        let diagnosis = judge(&self.diagnosis, &self.history, &self.members, &self.reports);
+        let diagnosis = judge(&self.diagnosis, &self.history, &self.members, &self.sidelined, &self.reports);
         self.history.add(&self.diagnosis, &diagnosis);
         self.diagnosis = diagnosis;
         &self.diagnosis
@@ -202,6 +204,16 @@ fn a_slow_link_to_a_sick_node_is_not_held_against_its_other_end() {
     cluster.burst(1, 0);
     assert_eq!(cluster.burst(1, 2), [node(1)]);
     assert!(cluster.burst(0, 2).is_empty());
+}
+
+#[test]
+fn a_slow_link_to_a_sidelined_node_is_not_held_against_its_other_end() {
+    for (sidelined, sick) in [(BTreeSet::new(), vec![node(1)]), (BTreeSet::from([node(3)]), vec![])] {
+        let mut cluster = Cluster { sidelined, ..Cluster::of(5) };
+        cluster.burst(1, 0);
+        cluster.burst(1, 3);
+        assert_eq!(cluster.burst(1, 2), sick);
+    }
 }
 
 #[test]
