@@ -48,7 +48,8 @@ struct Sequencers {
     views: watch::Sender<Arc<View>>,
     /// The view that a change of the metadata brings.
     latest: Arc<View>,
-    /// Whether a failover is under way, in which only new items are written and no write is confirmed.
+    /// Whether a failover is under way, in which only new items are written and no write is
+    /// confirmed.
     is_failing: bool,
 }
 

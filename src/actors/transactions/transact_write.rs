@@ -85,7 +85,8 @@ impl<'a> WriteTransaction<'a> {
             sleep(RETRY_PAUSE).await;
         };
         match outcome {
-            // The token's holder is probably this request's own attempt, of which the client knows nothing.
+            // The token's holder is probably this request's own attempt, of which the client knows
+            // nothing.
             Err(TransactError::InProgress) if self.has_lost_reply || !interrupted.is_empty() => {
                 let reason = "a failover has interrupted it, and its token is not free yet".to_owned();
                 answer(Err(TransactError::Unknown { reason }));
