@@ -10,7 +10,7 @@
 //! ```
 //!
 //! A listener with a secret describes its cluster only after the proof. A dialler says after its
-//! `Hello` that it can wait for that. Those before version 0.6.0 cannot: see [`Dialler`].
+//! `Hello` that it can wait for that. Those before version 0.6.0 cannot: see `Dialler`.
 //!
 //! Between members, a [`Claim`] follows the `Hello` and the `Welcome` in the same message, and
 //! identifies each side's process. It is encoded as a map with field names, and a build that does

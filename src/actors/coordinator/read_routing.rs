@@ -1,8 +1,8 @@
 //! Chooses the replicas that a coordinator's reads ask, and tracks their latency.
 //!
 //! This is not an actor: the coordinator shares it with its read tasks. Replicas are sorted by
-//! their [`Preference`], and then by [`ReplicaRanking`], or at random if so configured. Each
-//! [`ReadKind`] has its own measurements and hedge budget, which are kept in memory only.
+//! their `Preference`, and then by [`ReplicaRanking`], or at random if so configured. Each
+//! `ReadKind` has its own measurements and hedge budget, which are kept in memory only.
 
 use std::cell::{RefCell, RefMut};
 use std::collections::{BTreeMap, BTreeSet};
