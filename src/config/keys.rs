@@ -419,7 +419,7 @@ declare_config! {
         suspect_probe_interval_ms: u64 = 0,
             unit "ms", within Rule::Integer { min: 0, max: 60_000 },
             choose "Leave it at 0. The experiment `gossip.toml` shows that a shorter interval costs messages and \
-                hardly speeds up detection.";
+                detects a failure no sooner.";
         /// The time after which the node asks other members to probe a member that has not
         /// answered.
         probe_timeout_ms: u64 = 150,
