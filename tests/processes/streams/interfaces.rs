@@ -2,6 +2,8 @@
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};
+use std::thread::sleep;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 use slipring::client::{RouteError, Router, StreamConsumer, StreamPlace};
@@ -24,7 +26,11 @@ fn the_admin_program_switches_lists_and_prints_a_stream() {
     assert_eq!(ask(node, &["alter", TABLE, "--no-stream"])["stream"], Value::Null);
     assert_eq!(refusal(node, &["alter", TABLE, "--stream", "new-image", "--shards", "0"]).0, 4);
     assert_eq!(ask(node, &["alter", TABLE, "--stream", "new-image", "--shards", "3"])["stream"], "NEW_IMAGE");
-    (0..9).for_each(|count| put(node, &format!("item{count}"), count));
+    for count in 0..9 {
+        put(node, &format!("item{count}"), count);
+        // `--last` merges the shards by the time of their records, which is in milliseconds.
+        sleep(Duration::from_millis(2));
+    }
     node.wait_until("shows all writes", || ask(node, &["streams", TABLE])[1]["records"] == 9);
     assert_eq!(ask(node, &["streams"])[1]["shards"].as_array().map(Vec::len), Some(3));
 
