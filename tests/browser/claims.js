@@ -107,10 +107,10 @@ export const CLAIMS = {
   "Gossip interval": {
     "An interval that shortens sends more messages during a failure.": (it) =>
       intervals(it).every(([fixed, shortening]) => shortening["during a failure"] > fixed["during a failure"]),
-    "It detects the failure no sooner, within two standard errors, so nodes keep a fixed interval.": (it) =>
+    "It detects the failure no sooner, within the standard error, so nodes keep a fixed interval.": (it) =>
       intervals(it).every(([fixed, shortening]) => {
         const gain = fixed["detected after ms"] - shortening["detected after ms"];
-        return gain < 2 * Math.hypot(fixed["standard error"], shortening["standard error"]);
+        return gain < Math.hypot(fixed["standard error"], shortening["standard error"]);
       }),
   },
   "One faulty node": {
