@@ -13,8 +13,8 @@ use tracing::warn;
 
 use super::access::AccessCheck;
 use super::cluster_time::ClusterTime;
+use super::health::warnings::{Observations, Refusals};
 use super::survival::changed_zone;
-use super::warnings::{Observations, Refusals};
 use crate::actors::backup::blocking::Blocking;
 use crate::actors::bridge::peer_register::PeerRegister;
 use crate::actors::disk_usage::DiskUsage;

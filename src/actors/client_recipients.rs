@@ -5,7 +5,7 @@ use std::sync::Arc;
 use actix::Recipient;
 use tokio::sync::watch;
 
-use super::statement_relay::AttachEvaluator;
+use super::bridge::statement_relay::AttachEvaluator;
 use crate::actors::current_tables::CurrentTables;
 use crate::messages::backup::BackupRecipients;
 use crate::messages::client::{

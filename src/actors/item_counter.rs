@@ -14,8 +14,8 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::debug;
 
 use super::coordinator::coordination::ask;
-use super::pacing::pause_after_slice;
-use crate::actors::client_load::ClientLoad;
+use super::load::pacing::pause_after_slice;
+use crate::actors::load::client_load::ClientLoad;
 use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::leaders::log::LogId;
 use crate::dynamo::node_id::NodeId;

@@ -6,46 +6,41 @@ pub mod anti_entropy;
 pub mod archive_backlog;
 pub mod assembly;
 pub mod backup;
+pub mod batching;
 pub mod blueprint;
 pub mod bridge;
 mod bulletin_board;
-pub mod client_load;
 pub mod client_recipients;
 pub mod cluster_time;
 pub mod coordinator;
 pub(crate) mod current_tables;
-pub mod disk_marks;
 mod disk_usage;
 pub mod expiry;
 pub mod failure_detector;
-pub mod gathering;
 pub mod health;
 pub mod hints;
 mod history;
 pub mod indexes;
 mod item_counter;
-mod job_relay;
 mod leaders;
 pub mod load;
 pub mod membership;
 pub mod metadata_log;
 pub mod node;
-mod pacing;
-pub mod rollback_guard;
+pub mod recovery;
 pub mod sequencer;
 pub(crate) mod shared_progress;
-pub(crate) mod statement_relay;
 mod streams;
 mod survival;
 pub mod tombstones;
 pub mod transactions;
-pub mod unfilled;
 pub mod views;
-mod waves;
 
-// The module paths that version 0.1.0 made public.
+// The module paths that released versions made public.
 #[doc(hidden)]
 pub use anti_entropy::{repair_marks, repair_recipients};
+#[doc(hidden)]
+pub use batching::gathering;
 #[doc(hidden)]
 pub use bridge::{bridge_listener, bridge_session, links, peer, peer_register};
 #[doc(hidden)]
@@ -53,7 +48,7 @@ pub use coordinator::{coordination, read_routing, replication_coordinator};
 #[doc(hidden)]
 pub use hints::{hand_over, hinted_handoff};
 #[doc(hidden)]
-pub use load::{load_balancer, load_monitor};
+pub use load::{client_load, load_balancer, load_monitor};
 #[doc(hidden)]
 pub use membership::{founding, life_watch, partition_transfer, planner, ring_manager};
 #[doc(hidden)]
@@ -61,9 +56,10 @@ pub use metadata_log::{log_on_disk, log_recipients};
 #[doc(hidden)]
 pub use node::node_trees;
 #[doc(hidden)]
+pub use recovery::{disk_marks, rollback_guard, unfilled};
+#[doc(hidden)]
 pub use sequencer::{sideliner, write_sequencer};
 #[doc(hidden)]
 pub use tombstones::garbage_collector;
 #[doc(hidden)]
 pub use transactions::{transaction_coordinator, transaction_recovery};
-pub(crate) mod warnings;

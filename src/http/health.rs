@@ -10,7 +10,7 @@ use serde_json::json;
 use tokio::sync::watch;
 
 use crate::actors::health::sickness::unreadiness;
-use crate::actors::warnings::isolation;
+use crate::actors::health::warnings::isolation;
 use crate::messages::cluster::View;
 use crate::messages::health::{Warning, WarningCode};
 use crate::metrics::{Metrics, RecoveryMetrics};

@@ -12,9 +12,7 @@
 
 mod assumptions;
 mod body;
-mod client_deadline;
-mod closing_listener;
-mod connection_slots;
+mod connections;
 pub mod dynamodb;
 mod entrance;
 mod front_page;
@@ -29,7 +27,6 @@ mod pages;
 pub(crate) mod relay;
 mod request_log;
 mod request_scope;
-mod server;
 pub mod store;
 mod surface;
 mod table_sizes;
@@ -51,10 +48,11 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
+use self::connections::{connection_slots, server};
 use self::entrance::Entrance;
 use self::health::{show_liveness, show_readiness};
 use crate::actors::access::AccessCheck;
-use crate::actors::statement_relay::AttachEvaluator;
+use crate::actors::bridge::statement_relay::AttachEvaluator;
 use crate::config::{AccessKeyPair, Dialect};
 use crate::dynamo::census::RecordSizes;
 use crate::memory::Memory;
@@ -66,11 +64,12 @@ use dynamodb::signature::AccessKey;
 use dynamodb::{Api, ApiError, Caller, Endpoint, Reply, Request};
 // This is the module's released name.
 #[doc(hidden)]
-pub use crate::actors::gathering;
+pub use crate::actors::batching::gathering;
 pub use health::Health;
 pub use hosts::Hosts;
 pub(crate) use hosts::is_loopback;
 // `census` is the module's released name.
+pub use connections::server::Server;
 pub use item_counts as census;
 use kv::KvEndpoint;
 pub use origins::Origins;
@@ -78,7 +77,6 @@ pub use pages::Pages;
 use relay::ConsoleEndpoint;
 pub use relay::Relay;
 pub use request_log::RequestLog;
-pub use server::Server;
 use store::Store;
 use testing::TestingEndpoint;
 pub use testing::{Database, DatabaseOrder, Testing};

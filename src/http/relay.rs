@@ -13,7 +13,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
 use super::body::BODY_DEADLINE;
-use super::client_deadline::{pause_deadline, restart_deadline};
+use super::connections::client_deadline::{pause_deadline, restart_deadline};
 use super::entrance::client_address;
 use super::surface::{self, Surface};
 

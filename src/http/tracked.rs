@@ -14,9 +14,10 @@ use actix_web::HttpRequest;
 use tracing::{Level, event};
 
 use super::body::{self, Body};
+use super::connections::connection_slots;
 use super::entrance::{Answered, Entrance, LOGGED_BYTES_MAX, claimed_key, client_address};
 use super::request_log::{Problem, RequestLog, amazon_trace, application_trace};
-use super::{connection_slots, request_scope};
+use super::request_scope;
 use crate::actors::access::Account;
 use crate::messages::Overloaded;
 

@@ -26,14 +26,14 @@ use rand::{RngExt as _, SeedableRng as _};
 use tokio::time::{Instant, sleep};
 use tracing::info;
 
-use super::unfilled::Unfilled;
+use super::recovery::unfilled::Unfilled;
 use crate::actors::anti_entropy::exchange_range::compare_due;
 use crate::actors::anti_entropy::repair_marks::{
     MarksWritten, RepairMarks, Written, filled_partitions, unfilled_records, was_paused,
 };
 use crate::actors::anti_entropy::repair_recipients::{RepairPeer, RepairRecipients};
 use crate::actors::bridge::peer_register::PeerRegister;
-use crate::actors::client_load::ClientLoad;
+use crate::actors::load::client_load::ClientLoad;
 use crate::calendar::millis;
 use crate::dynamo::anti_entropy::batch_size::BatchSize;
 use crate::dynamo::anti_entropy::exchange::Schedule;

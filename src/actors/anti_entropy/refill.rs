@@ -20,7 +20,7 @@ use super::ComparisonState;
 use super::copy_records::Copier;
 use super::exchange_range::has_same_leaves;
 use super::leader_tables::{fetch_from_majority, restore_logs};
-use crate::actors::unfilled::Unfilled;
+use crate::actors::recovery::unfilled::Unfilled;
 use crate::dynamo::anti_entropy::refill::{Fetched, sources};
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;

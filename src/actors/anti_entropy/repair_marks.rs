@@ -16,7 +16,7 @@ use actix::Message;
 use bytes::Bytes;
 use tokio::sync::oneshot;
 
-use crate::actors::unfilled::{RECORD_MARK_PREFIX, record_mark};
+use crate::actors::recovery::unfilled::{RECORD_MARK_PREFIX, record_mark};
 use crate::dynamo::anti_entropy::exchange::Schedule;
 use crate::dynamo::meta_keys;
 use crate::dynamo::node_id::NodeId;

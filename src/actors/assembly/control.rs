@@ -17,6 +17,7 @@ use crate::actors::anti_entropy::repair_recipients::{RepairPeer, RepairRecipient
 use crate::actors::anti_entropy::{AntiEntropy, AntiEntropyParts};
 use crate::actors::backup::backup_manager::{BackupManager, BackupParts, BackupPeer};
 use crate::actors::blueprint::Blueprint;
+use crate::actors::bridge::job_relay::JobRelay;
 use crate::actors::bridge::links::{FollowLinks, Links};
 use crate::actors::bulletin_board::BulletinBoard;
 use crate::actors::cluster_time::ClusterTime;
@@ -29,7 +30,6 @@ use crate::actors::hints::hinted_handoff::{HandoffParts, HintedHandoff};
 use crate::actors::history::HistoryRecorder;
 use crate::actors::indexes::gsi_indexer::{GsiIndexer, IndexPeer, IndexShard, IndexerParts};
 use crate::actors::indexes::index_lag::IndexLag;
-use crate::actors::job_relay::JobRelay;
 use crate::actors::leaders::converter::{Converter, ConverterParts};
 use crate::actors::leaders::leader_monitor::LeaderMonitor;
 use crate::actors::leaders::progress_poller::{PolledShard, PollerParts, ProgressPoller};

@@ -20,6 +20,7 @@ use crate::actors::bridge::bridge_listener::{BridgeListener, ListenerParts, Nonc
 use crate::actors::bridge::bridge_session::Surroundings;
 use crate::actors::bridge::links::{FollowLinks, Links};
 use crate::actors::bridge::routes::Routes;
+use crate::actors::bridge::statement_relay::StatementRelay;
 use crate::actors::client_recipients::{ClientRecipients, WorkerDoors};
 use crate::actors::coordinator::coordination::{ReplicaRecipients, Replicas};
 use crate::actors::coordinator::replication_coordinator::{CoordinatorParts, ReplicationCoordinator};
@@ -29,7 +30,6 @@ use crate::actors::item_counter::{CountedShard, ItemCounter};
 use crate::actors::node::AttachLogs;
 use crate::actors::sequencer::leader_log::AttachLeader;
 use crate::actors::sequencer::write_sequencer::Attach;
-use crate::actors::statement_relay::StatementRelay;
 use crate::actors::streams::stream_reader::{ReaderParts, StreamReader};
 use crate::actors::streams::stream_writer::{FeedRecipients, ShardContext, StreamWriter};
 use crate::actors::transactions::transaction_coordinator::{TransactionCoordinator, TransactionParts};

@@ -105,7 +105,7 @@ pub(super) mod tests {
     use crate::actors::backup::blocking::Blocking;
     use crate::actors::backup::context::BackupParts;
     use crate::actors::backup::location::BackupLocation;
-    use crate::actors::client_load::ClientLoad;
+    use crate::actors::load::client_load::ClientLoad;
     use crate::backup::{Folder, check};
     use crate::messages::cluster::View;
     use crate::messages::metadata::{ChangeError, ChangeTables};

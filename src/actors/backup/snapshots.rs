@@ -22,7 +22,7 @@ use tracing::{info, warn};
 use super::blocking::Blocking;
 use crate::actors::coordinator::write_gate::WriteGate;
 use crate::actors::node::node_parts::{hint_key, hint_parts};
-use crate::actors::unfilled::Unfilled;
+use crate::actors::recovery::unfilled::Unfilled;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;

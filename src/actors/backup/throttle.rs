@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::actors::client_load::ClientLoad;
+use crate::actors::load::client_load::ClientLoad;
 use crate::calendar::millis;
 use crate::dynamo::anti_entropy::pace::Pace;
 use crate::dynamo::latency::Served;

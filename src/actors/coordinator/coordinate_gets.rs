@@ -26,7 +26,7 @@ use super::hedging::{Hedging, Next};
 use super::read_routing::TrackedReads;
 use super::replicas::{KeyRead, read_order, resolved, slot};
 use super::settle_intents::{holds_intent, settle};
-use crate::actors::waves::{Wave, Waves};
+use crate::actors::batching::waves::{Wave, Waves};
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::quorum::Verdict;
 use crate::dynamo::replicas::read_kind::ReadKind;

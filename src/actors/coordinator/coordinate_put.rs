@@ -21,7 +21,7 @@ use super::coordination::{Coordination, Group, Terms};
 use super::item_checks::is_decided_alike;
 use super::leader_tables::{PlainWrite, write_at_leader};
 use super::replicas::{KeyRead, slot, slot_of};
-use crate::actors::waves::Waves;
+use crate::actors::batching::waves::Waves;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::quorum::{Verdict, WriteTally};
 use crate::dynamo::record_key::RecordKey;

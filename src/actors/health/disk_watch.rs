@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 
 use super::disk_health::DiskHealth;
-use crate::actors::disk_marks;
+use crate::actors::recovery::disk_marks;
 use crate::calendar::millis_u32;
 use crate::dynamo::health::{SLOW_DISK_MS, Samples, Vitals};
 use crate::dynamo::meta_keys::DISK_PROBE;

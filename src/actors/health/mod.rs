@@ -4,3 +4,4 @@ pub mod disk_health;
 pub(super) mod disk_watch;
 pub(super) mod health_monitor;
 pub(crate) mod sickness;
+pub(crate) mod warnings;

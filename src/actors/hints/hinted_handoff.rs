@@ -21,8 +21,8 @@ use tokio::time::Instant;
 use tracing::warn;
 
 use super::hand_over::{Handover, HintShard, Pacing};
-use crate::actors::client_load::ClientLoad;
 use crate::actors::indexes::index_lag::IndexLag;
+use crate::actors::load::client_load::ClientLoad;
 use crate::dynamo::hints::handoff_rate::{HandoffRate, Pace, RateBounds};
 use crate::dynamo::hints::hint::HintBounds;
 use crate::dynamo::latency::Served;

@@ -25,9 +25,9 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info};
 
 use super::index_register::IndexRegister;
-use crate::actors::client_load::ClientLoad;
 use crate::actors::coordinator::coordination::ask;
-use crate::actors::pacing::pause_after_slice;
+use crate::actors::load::client_load::ClientLoad;
+use crate::actors::load::pacing::pause_after_slice;
 use crate::calendar::millis;
 use crate::dynamo::indexes::entry::IndexOwner;
 use crate::dynamo::node_id::NodeId;

@@ -11,7 +11,7 @@ use actix::{Actor, ActorFutureExt as _, AsyncContext as _, Context, Handler, Rec
 use tokio::time::sleep;
 use tracing::debug;
 
-use crate::actors::unfilled::Unfilled;
+use crate::actors::recovery::unfilled::Unfilled;
 use crate::dynamo::ring::PartitionId;
 use crate::item::{Conversion, ConversionStage, TableId, TableSchema};
 use crate::messages::cluster::{View, ViewChanged};

@@ -16,8 +16,8 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 use tracing::info;
 
-use crate::actors::client_load::ClientLoad;
 use crate::actors::coordinator::coordination::ask;
+use crate::actors::load::client_load::ClientLoad;
 use crate::calendar::millis;
 use crate::dynamo::load::client_presence::ClientPresence;
 use crate::dynamo::load::decay::Decay;

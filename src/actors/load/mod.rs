@@ -1,4 +1,6 @@
-//! Measures the load and balances it.
+//! Measures the load, balances it, and paces background work by it.
 
+pub mod client_load;
 pub mod load_balancer;
 pub mod load_monitor;
+pub(super) mod pacing;

@@ -16,8 +16,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
-use crate::actors::disk_marks;
 use crate::actors::health::disk_watch::STALLED_AFTER;
+use crate::actors::recovery::disk_marks;
 use crate::consensus::{Change, Electorate, Entry, LogGroup, Snapshot, Stored};
 use crate::dynamo::meta_keys;
 use crate::dynamo::node_id::NodeId;

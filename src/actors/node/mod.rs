@@ -61,9 +61,9 @@ use tracing::error;
 use votes::Votes;
 
 use crate::actors::archive_backlog::ArchiveBacklog;
-use crate::actors::client_load::ClientLoad;
 use crate::actors::indexes::index_register::IndexRegister;
-use crate::actors::unfilled::Unfilled;
+use crate::actors::load::client_load::ClientLoad;
+use crate::actors::recovery::unfilled::Unfilled;
 use crate::dynamo::hints::hint::HintBounds;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::tombstones::dead_runs::DeadRuns;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::node_parts::StorageKey;
 use super::record_store::RecordStore;
-use crate::actors::disk_marks::stored_epoch;
+use crate::actors::recovery::disk_marks::stored_epoch;
 use crate::dynamo::meta_keys;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;

@@ -12,7 +12,7 @@ use super::lookups::load;
 use super::node_parts::StorageKey;
 use super::{Committed, Node, NodeLimits, NodeParts, ShardReaders};
 use crate::actors::archive_backlog::ArchiveBacklog;
-use crate::actors::client_load::ClientLoad;
+use crate::actors::load::client_load::ClientLoad;
 use crate::dynamo::anti_entropy::merkle::Digest;
 use crate::dynamo::hints::hint::HintBounds;
 use crate::dynamo::leaders::log::{Ballot, LogId, Position};

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::actors::unfilled::{Unfilled, record_mark};
+use crate::actors::recovery::unfilled::{Unfilled, record_mark};
 use crate::dynamo::record_key::RecordKey;
 use crate::dynamo::ring::PartitionId;
 use crate::messages::replica::{ReadReplicaError, Slot, StorageRefusal};

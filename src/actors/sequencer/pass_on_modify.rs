@@ -8,9 +8,9 @@ use std::time::Duration;
 use actix::Recipient;
 use tokio::time::{Instant, sleep, timeout_at};
 
+use crate::actors::batching::waves::Waves;
 use crate::actors::coordinator::coordination::ask;
 use crate::actors::views::Views;
-use crate::actors::waves::Waves;
 use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::record_key::RecordKey;

@@ -21,7 +21,7 @@ use crate::actors::coordinator::coordination::ask;
 use crate::actors::disk_usage::DiskUsage;
 use crate::actors::health::disk_health::DiskHealth;
 use crate::actors::leaders::substitutor::takes_substitutes;
-use crate::actors::unfilled::Unfilled;
+use crate::actors::recovery::unfilled::Unfilled;
 use crate::calendar::millis;
 use crate::dynamo::health::Symptom;
 use crate::dynamo::node_id::NodeId;

@@ -18,7 +18,7 @@ use super::leader_log::AttachLeader;
 use super::leader_turn::LeaderTurn;
 use super::modify_in_turn::{EndedTurn, ModifyReply, Queued, TurnContext, TurnLinks, TurnsOver, refuse_all};
 use super::pass_on_modify::{Passing, Place, SequencerPaths, Sequencers, pass_on};
-use crate::actors::gathering::Gathering;
+use crate::actors::batching::gathering::Gathering;
 use crate::actors::views::Views;
 use crate::calendar::millis;
 use crate::dynamo::node_id::NodeId;

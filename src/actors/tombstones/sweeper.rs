@@ -14,8 +14,8 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::debug;
 
 use crate::actors::backup::blocking::Blocking;
-use crate::actors::client_load::ClientLoad;
-use crate::actors::pacing::pause_after_slice;
+use crate::actors::load::client_load::ClientLoad;
+use crate::actors::load::pacing::pause_after_slice;
 use crate::messages::garbage::SweepRecords;
 use crate::storage::{Storage, Usage};
 use crate::system::boxed_task::spawn_boxed;

@@ -12,7 +12,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
 
-use crate::actors::gathering::Gathering;
+use crate::actors::batching::gathering::Gathering;
 use crate::actors::sequencer::modify_in_turn::decision_after_abort;
 use crate::calendar::millis_u32;
 use crate::item::{Decision, Item, Part, Step, TableName, Token, TransactionId, TransactionRecord};

@@ -16,7 +16,7 @@ use tokio::time::sleep;
 
 use super::former_tables::retire_former_tables;
 use super::record::{Record, TransactionContext};
-use crate::actors::gathering::Gathering;
+use crate::actors::batching::gathering::Gathering;
 use crate::actors::sequencer::modify_in_turn::newest;
 use crate::calendar::millis_u32;
 use crate::dynamo::ring::PartitionId;

@@ -15,7 +15,7 @@ use tracing::warn;
 
 use super::record::{Record, TransactionContext};
 use super::transaction_recovery::RecoveryParts;
-use crate::actors::gathering::Gathering;
+use crate::actors::batching::gathering::Gathering;
 use crate::actors::sequencer::modify_in_turn::{newest, standing_in};
 use crate::calendar::millis_u32;
 use crate::dynamo::ring::PartitionId;

@@ -15,7 +15,7 @@ use slipring::actors::access::AccessCheck;
 use slipring::actors::archive_backlog::ArchiveBacklog;
 use slipring::actors::assembly::{Foundation, start_control, start_sequencer, start_shard, start_worker};
 use slipring::actors::blueprint::{Blueprint, nobody_connected};
-use slipring::actors::client_load::ClientLoad;
+use slipring::actors::load::client_load::ClientLoad;
 use slipring::actors::node::regroup_logs;
 use slipring::config::Config;
 use slipring::http::census::Census;

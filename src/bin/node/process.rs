@@ -22,12 +22,12 @@ use slipring::actors::assembly::{
 use slipring::actors::backup::blocking::Blocking;
 use slipring::actors::blueprint::{Blueprint, ViewError, memory_of, nobody_connected, shares_of};
 use slipring::actors::bridge::bridge_listener::{Nonces, answer_while_founding};
-use slipring::actors::client_load::ClientLoad;
 use slipring::actors::cluster_time::ClusterTime;
-use slipring::actors::disk_marks::has_restore_label;
+use slipring::actors::load::client_load::ClientLoad;
 use slipring::actors::membership::founding::{FoundingError, LocalIdentity, check_founded, found_or_join};
 use slipring::actors::node::regroup_logs;
-use slipring::actors::rollback_guard::RollbackError;
+use slipring::actors::recovery::disk_marks::has_restore_label;
+use slipring::actors::recovery::rollback_guard::RollbackError;
 use slipring::config::{Config, Dialect, Durability, LimitsSection, TriggersError};
 use slipring::console::playground::Playground;
 use slipring::console::{Console, ConsoleParts};

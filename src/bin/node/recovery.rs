@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use slipring::actors::blueprint::Blueprint;
-use slipring::actors::disk_marks;
-use slipring::actors::rollback_guard::{RollbackError, RollbackGuard};
+use slipring::actors::recovery::disk_marks;
+use slipring::actors::recovery::rollback_guard::{RollbackError, RollbackGuard};
 use slipring::config::Durability;
 use slipring::http::Health;
 use tokio::time::{Instant, sleep, timeout};

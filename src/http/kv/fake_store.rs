@@ -9,7 +9,7 @@ use actix::{Actor, Context, Handler};
 use bytes::Bytes;
 use tokio::sync::watch;
 
-use crate::actors::gathering::Gathering;
+use crate::actors::batching::gathering::Gathering;
 use crate::config::{Config, Dialect};
 use crate::dynamo::node_id::NodeId;
 use crate::dynamo::replicas::copies::Quorum;

@@ -27,7 +27,7 @@ pub use self::databases::DatabaseOrder;
 use self::databases::Databases;
 pub(super) use self::endpoint::TestingEndpoint;
 use self::faults::{Effect, Faults};
-use super::connection_slots::hang_up;
+use super::connections::connection_slots::hang_up;
 use super::dynamodb::{Api as _, ApiError, Caller, Reply, Request};
 use super::store::Store;
 use super::triggers::Triggers;

@@ -28,9 +28,9 @@ use crate::actors::assembly::{Foundation, Shard, start_control, start_sequencer,
 use crate::actors::blueprint::Blueprint;
 use crate::actors::bridge::bridge_listener::{Nonces, announce_while_founding};
 use crate::actors::client_recipients::WorkerDoors;
-use crate::actors::disk_marks;
 use crate::actors::membership::founding::{FoundingError, LocalIdentity, found_or_join};
-use crate::actors::rollback_guard::{RollbackError, RollbackGuard};
+use crate::actors::recovery::disk_marks;
+use crate::actors::recovery::rollback_guard::{RollbackError, RollbackGuard};
 use crate::dynamo::feature_level::FeatureLevel;
 use crate::http::item_counts::Census;
 use crate::http::store::Store;

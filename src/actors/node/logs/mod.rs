@@ -49,7 +49,7 @@ use super::NodeLimits;
 use super::node_parts::StorageKey;
 use super::record_store::RecordStore;
 use super::votes::Votes;
-use crate::actors::client_load::ClientLoad;
+use crate::actors::load::client_load::ClientLoad;
 use crate::dynamo::feature_level::FeatureLevel;
 use crate::dynamo::leaders::backlog::Backlog;
 use crate::dynamo::leaders::handover::Handover;

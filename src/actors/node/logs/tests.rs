@@ -10,7 +10,7 @@ use super::moves::REVIEWED_AT_ONCE;
 use super::writer::{LogWriter, Replies};
 use super::{Logs, QUIET_TICKS};
 use crate::actors::archive_backlog::ArchiveBacklog;
-use crate::actors::client_load::ClientLoad;
+use crate::actors::load::client_load::ClientLoad;
 use crate::actors::node::lookups::load;
 use crate::actors::node::node_parts::{Found, StorageKey};
 use crate::actors::node::record_store::{RecordStore, StoreParts, refusal_of};

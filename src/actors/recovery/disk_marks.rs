@@ -7,7 +7,7 @@ use crate::dynamo::meta_keys::{RESTORE_LABEL, RESTORED_ID, RING_EPOCHS, UNSYNCED
 use crate::storage::{Batch, CommitError, CommitterSource, ReadError, ScanRange, Space, Storage};
 
 /// Adds the mark of a restored disk, which stays until the cluster has admitted it. `id` is random.
-pub(super) fn mark_restored(id: u64, batch: &mut Batch) {
+pub(crate) fn mark_restored(id: u64, batch: &mut Batch) {
     batch.put_into_reserve(Space::Meta, RESTORED_ID, id.to_be_bytes().to_vec());
 }
 
@@ -15,7 +15,7 @@ pub(crate) fn unmark_restored(batch: &mut Batch) {
     batch.delete(Space::Meta, Bytes::from_static(RESTORED_ID));
 }
 
-pub(super) fn restored_id(storage: &dyn Storage) -> Result<Option<u64>, ReadError> {
+pub(crate) fn restored_id(storage: &dyn Storage) -> Result<Option<u64>, ReadError> {
     Ok(storage.get(Space::Meta, RESTORED_ID)?.as_deref().and_then(number))
 }
 
@@ -47,7 +47,7 @@ pub async fn set_unsynced(commit: &dyn CommitterSource, is_unsynced: bool) -> Re
 }
 
 /// Returns the newest epoch of the ring that any shard has used or promised.
-pub(super) fn stored_epoch(storage: &dyn Storage) -> Result<u64, ReadError> {
+pub(crate) fn stored_epoch(storage: &dyn Storage) -> Result<u64, ReadError> {
     let page = storage.scan(Space::Meta, ScanRange::prefix(RING_EPOCHS), usize::MAX)?;
     Ok(page.entries.iter().filter_map(|(_, value)| number(value)).max().unwrap_or(0))
 }

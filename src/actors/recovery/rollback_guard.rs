@@ -7,9 +7,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
-use super::anti_entropy::repair_marks::forget_filled;
-use super::bridge::peer_register::PeerRegister;
 use super::disk_marks;
+use crate::actors::anti_entropy::repair_marks::forget_filled;
+use crate::actors::bridge::peer_register::PeerRegister;
 use crate::dynamo::failure_detection::watermark::{PeerWatermarks, Watermark};
 use crate::dynamo::meta_keys;
 use crate::dynamo::node_id::NodeId;

@@ -28,7 +28,7 @@ tokio::task_local! {
 }
 
 /// Runs `connection` until it ends, or until it has waited `timeout` for its client.
-pub(super) async fn serve_with_deadline(timeout: Duration, connection: impl Future) {
+pub(crate) async fn serve_with_deadline(timeout: Duration, connection: impl Future) {
     let serving = async {
         tokio::select! {
             biased;
@@ -52,17 +52,17 @@ async fn expired(timeout: Duration) {
 }
 
 /// Stops the deadline of the current connection, because the client waits for the server.
-pub(super) fn pause_deadline() {
+pub(crate) fn pause_deadline() {
     WAITING_SINCE.with(|since| since.set(None));
 }
 
 /// Gives the client of the current connection its full time again.
-pub(super) fn restart_deadline() {
+pub(crate) fn restart_deadline() {
     WAITING_SINCE.with(|since| since.set(Some(Instant::now())));
 }
 
 /// Suspends the deadline of the current connection while `handler` runs.
-pub(super) async fn suspend_deadline(
+pub(crate) async fn suspend_deadline(
     handler: impl Future<Output = Result<ServiceResponse, Error>>,
 ) -> Result<ServiceResponse, Error> {
     pause_deadline();

@@ -18,9 +18,9 @@ use crate::dynamo::ring::PartitionId;
 use crate::dynamo::timelines::roll_call::LossKind;
 
 /// The key prefix of the marks of unfilled records.
-pub(super) const RECORD_MARK_PREFIX: &[u8] = meta_keys::DAMAGED_RECORDS;
+pub(crate) const RECORD_MARK_PREFIX: &[u8] = meta_keys::DAMAGED_RECORDS;
 
-pub(super) fn record_mark(key: &RecordKey) -> Bytes {
+pub(crate) fn record_mark(key: &RecordKey) -> Bytes {
     [RECORD_MARK_PREFIX, key.as_bytes()].concat().into()
 }
 

@@ -27,13 +27,13 @@ const SPARES: usize = 32;
 const GRACE: Duration = Duration::from_secs(1);
 
 /// An open connection, as its worker and the acceptor share it.
-pub(super) struct Occupant {
+pub(crate) struct Occupant {
     number: u64,
-    pub(super) is_spare: bool,
+    pub(crate) is_spare: bool,
     state: Mutex<State>,
     /// Set if its key was refused, so that the connection must not stay open.
     is_unwanted: AtomicBool,
-    pub(super) displaced: Notify,
+    pub(crate) displaced: Notify,
 }
 
 struct State {
@@ -51,18 +51,18 @@ impl Occupant {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn begin_request(&self) {
+    pub(crate) fn begin_request(&self) {
         self.state().idle_since = None;
     }
 
     /// A valid request is one that only a client of the APIs can make.
-    pub(super) fn end_request(&self, is_valid: bool, now: Instant) {
+    pub(crate) fn end_request(&self, is_valid: bool, now: Instant) {
         let mut state = self.state();
         state.idle_since = Some(now);
         state.has_made_valid_request |= is_valid;
     }
 
-    pub(super) fn is_unwanted(&self) -> bool {
+    pub(crate) fn is_unwanted(&self) -> bool {
         self.is_unwanted.load(Ordering::Relaxed)
     }
 
@@ -78,7 +78,7 @@ impl State {
 }
 
 /// The open connections, in the order of their arrival.
-pub(super) struct Slots {
+pub(crate) struct Slots {
     max: usize,
     served: BTreeMap<u64, Arc<Occupant>>,
     spare: BTreeMap<u64, Arc<Occupant>>,
@@ -90,11 +90,11 @@ pub(super) struct Slots {
 }
 
 impl Slots {
-    pub(super) fn new(max: usize) -> Self {
+    pub(crate) fn new(max: usize) -> Self {
         Self { max, served: BTreeMap::new(), spare: BTreeMap::new(), last_number: 0, held: 0, is_shared: false }
     }
 
-    pub(super) fn enter(&mut self, now: Instant) -> Arc<Occupant> {
+    pub(crate) fn enter(&mut self, now: Instant) -> Arc<Occupant> {
         if self.served.len() >= self.max
             && let Some(other) = self.makes_way(now)
         {
@@ -173,30 +173,30 @@ impl Slots {
         occupant.displaced.notify_one();
     }
 
-    pub(super) fn leave(&mut self, occupant: &Occupant) {
+    pub(crate) fn leave(&mut self, occupant: &Occupant) {
         self.release(occupant);
         self.served.remove(&occupant.number);
         self.spare.remove(&occupant.number);
     }
 
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.served.len() + self.spare.len()
     }
 }
 
 /// A connection, and the slots in which it has one.
-pub(super) struct Current {
-    pub(super) occupant: Arc<Occupant>,
-    pub(super) slots: Arc<Mutex<Slots>>,
+pub(crate) struct Current {
+    pub(crate) occupant: Arc<Occupant>,
+    pub(crate) slots: Arc<Mutex<Slots>>,
 }
 
 tokio::task_local! {
     /// The connection that the current task serves.
-    pub(super) static CURRENT: Current;
+    pub(crate) static CURRENT: Current;
 }
 
 /// Counts the current request's connection for its verified key. `keys` is how many the node has.
-pub(super) fn claim(account: &Arc<Account>, keys: usize) -> Result<(), Overloaded> {
+pub(crate) fn claim(account: &Arc<Account>, keys: usize) -> Result<(), Overloaded> {
     let outcome = CURRENT.try_with(|Current { occupant, slots }| {
         if occupant.counts_for(account) {
             return Ok(());
@@ -212,12 +212,12 @@ pub(super) fn claim(account: &Arc<Account>, keys: usize) -> Result<(), Overloade
 }
 
 /// Whether the current request is to be served although its connection is spare.
-pub(super) fn is_served_though_spare() -> bool {
+pub(crate) fn is_served_though_spare() -> bool {
     CURRENT.try_with(|current| current.occupant.state().is_within_share).unwrap_or(false)
 }
 
 /// Closes the connection of the current request without a reply, which also drops its handler.
-pub(super) async fn hang_up<T>() -> T {
+pub(crate) async fn hang_up<T>() -> T {
     CURRENT.with(|current| current.occupant.displaced.notify_one());
     std::future::pending().await
 }

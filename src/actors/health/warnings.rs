@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::health::sickness;
-use super::survival::{Outlook, changed_zone};
+use super::sickness;
+use crate::actors::survival::{Outlook, changed_zone};
 use crate::calendar::{millis, utc};
 use crate::dynamo::bulletins::Findings;
 use crate::dynamo::failure_detection::lives::Double;
@@ -27,40 +27,40 @@ use crate::metrics::{LOSS_SHOWN, Metrics};
 use crate::storage::Usage;
 
 /// The state of a node at one moment.
-pub(super) struct Observations {
-    pub(super) view: Arc<View>,
-    pub(super) usage: Usage,
-    pub(super) hints: Vec<HintsPending>,
-    pub(super) lost_hints: Vec<HintsRow>,
-    pub(super) repair: RepairStatus,
-    pub(super) metadata: MetadataStatus,
-    pub(super) imbalance: Vec<(NodeId, Balance)>,
-    pub(super) doubles: Vec<Double>,
-    pub(super) clocks: Vec<ClockError>,
-    pub(super) last_minute: Refusals,
+pub(crate) struct Observations {
+    pub(crate) view: Arc<View>,
+    pub(crate) usage: Usage,
+    pub(crate) hints: Vec<HintsPending>,
+    pub(crate) lost_hints: Vec<HintsRow>,
+    pub(crate) repair: RepairStatus,
+    pub(crate) metadata: MetadataStatus,
+    pub(crate) imbalance: Vec<(NodeId, Balance)>,
+    pub(crate) doubles: Vec<Double>,
+    pub(crate) clocks: Vec<ClockError>,
+    pub(crate) last_minute: Refusals,
     /// The members that this node refuses, because their disks are older copies.
-    pub(super) rolled_back: Vec<NodeId>,
-    pub(super) now_ms: u64,
+    pub(crate) rolled_back: Vec<NodeId>,
+    pub(crate) now_ms: u64,
     /// `node.zone`.
-    pub(super) zone: Option<String>,
-    pub(super) findings: Arc<Findings>,
-    pub(super) keys_without_role: Vec<String>,
-    pub(super) is_durable: bool,
+    pub(crate) zone: Option<String>,
+    pub(crate) findings: Arc<Findings>,
+    pub(crate) keys_without_role: Vec<String>,
+    pub(crate) is_durable: bool,
 }
 
 /// How much a node has turned away.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Refusals {
-    pub(super) requests: u64,
-    pub(super) connections: u64,
+pub(crate) struct Refusals {
+    pub(crate) requests: u64,
+    pub(crate) connections: u64,
 }
 
 impl Observations {
-    pub(super) fn outlook(&self) -> Outlook<'_> {
+    pub(in crate::actors) fn outlook(&self) -> Outlook<'_> {
         Outlook::now(&self.view, &self.metadata.voters)
     }
 
-    pub(super) fn warnings(&self, metrics: &Metrics) -> Vec<Warning> {
+    pub(crate) fn warnings(&self, metrics: &Metrics) -> Vec<Warning> {
         let view = &*self.view;
         let restoring = view.tables.iter().filter(|table| table.settings.later.is_restoring);
         let mut all = Vec::new();

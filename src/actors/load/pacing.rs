@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::actors::client_load::ClientLoad;
+use crate::actors::load::client_load::ClientLoad;
 
 /// While the node serves clients, a pause lasts this many times as long as its slice.
 const YIELDING_FACTOR: u32 = 4;
 
 /// Pauses after a slice that began at `began`, for at least `shortest`.
-pub(super) async fn pause_after_slice(began: Instant, shortest: Duration, client_load: &ClientLoad) {
+pub(crate) async fn pause_after_slice(began: Instant, shortest: Duration, client_load: &ClientLoad) {
     let factor = if client_load.serves_clients() { YIELDING_FACTOR } else { 1 };
     sleep(shortest.max(began.elapsed() * factor)).await;
 }

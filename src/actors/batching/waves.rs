@@ -11,10 +11,10 @@ use crate::messages::LinkError;
 use crate::messages::together::{Answers, Together};
 
 /// Requests, each with its reply. Never empty.
-pub(super) type Wave<R, T, E> = Vec<(R, Result<T, E>)>;
+pub(crate) type Wave<R, T, E> = Vec<(R, Result<T, E>)>;
 
 /// Requests that wait for a replica. Each appears in exactly one wave.
-pub(super) struct Waves<R, T, E> {
+pub(crate) struct Waves<R, T, E> {
     open: Vec<Option<R>>,
     missing: usize,
     replies: UnboundedReceiver<(usize, Result<T, E>)>,
@@ -22,7 +22,7 @@ pub(super) struct Waves<R, T, E> {
 
 impl<R, T: Send + 'static, E: From<LinkError> + Send + 'static> Waves<R, T, E> {
     /// Sends the messages, each of which comes with the request that it serves.
-    pub(super) fn ask<M>(recipient: Option<&Recipient<Together<M>>>, messages: impl Iterator<Item = (M, R)>) -> Self
+    pub(crate) fn ask<M>(recipient: Option<&Recipient<Together<M>>>, messages: impl Iterator<Item = (M, R)>) -> Self
     where
         M: Message<Result = Result<T, E>> + Send + 'static,
     {
@@ -37,16 +37,16 @@ impl<R, T: Send + 'static, E: From<LinkError> + Send + 'static> Waves<R, T, E> {
     }
 
     /// Returns the requests that have had no reply yet.
-    pub(super) fn unanswered(&mut self) -> impl Iterator<Item = &mut R> {
+    pub(crate) fn unanswered(&mut self) -> impl Iterator<Item = &mut R> {
         self.open.iter_mut().flatten()
     }
 
-    pub(super) fn are_over(&self) -> bool {
+    pub(crate) fn are_over(&self) -> bool {
         self.missing == 0
     }
 
     /// Waits for the next wave. Returns `None` once all requests have had their replies.
-    pub(super) async fn next(&mut self) -> Option<Wave<R, T, E>> {
+    pub(crate) async fn next(&mut self) -> Option<Wave<R, T, E>> {
         while !self.are_over() {
             let Some(first) = self.replies.recv().await else { return Some(self.fail_the_rest(&LinkError::Stopped)) };
             let arrived = std::iter::once(first).chain(std::iter::from_fn(|| self.replies.try_recv().ok()));
@@ -61,12 +61,12 @@ impl<R, T: Send + 'static, E: From<LinkError> + Send + 'static> Waves<R, T, E> {
     }
 
     /// Like [`next`](Self::next), but the remaining requests time out at the deadline.
-    pub(super) async fn next_before(&mut self, deadline: Instant) -> Option<Wave<R, T, E>> {
+    pub(crate) async fn next_before(&mut self, deadline: Instant) -> Option<Wave<R, T, E>> {
         timeout_at(deadline, self.next()).await.unwrap_or_else(|_| Some(self.fail_the_rest(&LinkError::TimedOut)))
     }
 
     /// Like [`next`](Self::next), but each request times out at a deadline of its own.
-    pub(super) async fn next_in_time(&mut self, deadline_of: impl Fn(&R) -> Instant) -> Option<Wave<R, T, E>> {
+    pub(crate) async fn next_in_time(&mut self, deadline_of: impl Fn(&R) -> Instant) -> Option<Wave<R, T, E>> {
         let deadline = self.open.iter().flatten().map(&deadline_of).min()?;
         if let Ok(wave) = timeout_at(deadline, self.next()).await {
             return wave;

@@ -38,8 +38,8 @@ use tracing::{error, warn};
 use super::client_deadline::{serve_with_deadline, suspend_deadline};
 use super::closing_listener::ignore_attempts;
 use super::connection_slots::{CURRENT, Current, Occupant, Slots};
-use super::held_reply::hold;
-use super::{Closed, Door, Site, Worker};
+use crate::http::held_reply::hold;
+use crate::http::{Closed, Door, Site, Worker};
 use crate::messages::Overloaded;
 use crate::metrics::ProcessMetrics;
 use crate::wire::tls::{Accepted, TlsPort};
@@ -197,7 +197,7 @@ struct WorkerQueue {
 }
 
 /// Starts the worker threads and the acceptor thread, and sends each [`Worker`] to `started`.
-pub(super) fn start(
+pub(crate) fn start(
     listener: TcpListener,
     workers: usize,
     site: &Site,
