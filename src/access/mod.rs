@@ -5,12 +5,13 @@
 //!                        action, resource    a role and its tables, or IAM policies
 //! ```
 //!
-//! Every surface turns its request into needs, and gives them to `actors::access_check`, which
+//! Every surface turns its request into needs, and gives them to `actors::access`, which
 //! also counts and audits.
 
 mod need;
 mod policy;
 mod rights;
+mod rules;
 mod token_bucket;
 
 pub use need::Role;
@@ -18,4 +19,5 @@ pub(crate) use need::{Action, Need, Part, Resource, table_of};
 pub(crate) use policy::{POLICY_BYTES_MAX, Policies, Policy};
 pub use rights::Rights;
 pub(crate) use rights::{Denial, Reason};
+pub(crate) use rules::{Rule, Subject};
 pub(crate) use token_bucket::TokenBucket;

@@ -26,6 +26,7 @@ use tracing::info;
 
 use super::files::is_outage;
 use crate::backoff::Backoff;
+use crate::system::https_client::{innermost_cause, install_tls_provider};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -238,21 +239,6 @@ impl Drop for S3Client {
             runtime.shutdown_background();
         }
     }
-}
-
-/// Chooses the cryptography of all HTTPS clients in this process.
-pub(crate) fn install_tls_provider() {
-    // This fails only if a provider is installed already.
-    #[expect(deprecated, reason = "the other one is a much larger library in C")]
-    let _ = rustls::crypto::ring::default_provider().install_default();
-}
-
-/// The innermost message of an error. The outer ones only name the layers of the HTTP client.
-pub(crate) fn innermost_cause(mut error: &dyn std::error::Error) -> String {
-    while let Some(source) = error.source() {
-        error = source;
-    }
-    error.to_string()
 }
 
 /// Converts a failure to get a reply. It counts as transient, unless the certificate was refused.

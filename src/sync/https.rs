@@ -10,23 +10,18 @@ use futures_util::future::LocalBoxFuture;
 use object_store::aws::{AwsAuthorizer, AwsCredential};
 use object_store::client::HttpRequest;
 use reqwest::header::{CONTENT_TYPE, DATE, HeaderMap};
-use reqwest::redirect::Policy;
-use reqwest::{Certificate, Client, ClientBuilder, Method, Response, StatusCode, Url};
-use rustls::RootCertStore;
+use reqwest::{Certificate, Client, Method, Response, StatusCode, Url};
 use serde_json::Value;
 
 use super::credentials::Credentials;
 use super::endpoint::{Endpoint, FOREIGN_CODE, Fault, Reply};
 use super::error::SyncError;
 use super::settings::{SideSettings, aws_region, parse_endpoint};
-use crate::backup::{innermost_cause, install_tls_provider};
 use crate::config::read_text;
 use crate::item::Raw;
+use crate::system::https_client::{direct_client, innermost_cause};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Servers close idle connections, and a write that meets one just then has an unknown outcome.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 
 const STREAM_OPERATIONS: [&str; 3] = ["DescribeStream", "GetShardIterator", "GetRecords"];
 
@@ -113,26 +108,6 @@ impl Endpoint for HttpEndpoint {
     fn forget_credentials(&self) {
         self.credentials.forget();
     }
-}
-
-/// Begins a client that sends each request once, and only to the URL that the request names.
-pub(crate) fn direct_client(needs_tls: bool) -> ClientBuilder {
-    install_tls_provider();
-    let builder = Client::builder().no_proxy().redirect(Policy::none()).retry(reqwest::retry::never());
-    let builder = builder.pool_idle_timeout(IDLE_TIMEOUT);
-    // Loading certificates fails on a machine without any.
-    if needs_tls { builder.tls_certs_merge(hidden_system_roots()) } else { builder.tls_certs_only([]) }
-}
-
-/// `SSL_CERT_FILE` takes the place of the system's authorities, which the other side may need.
-fn hidden_system_roots() -> Vec<Certificate> {
-    if std::env::var_os("SSL_CERT_FILE").is_none() {
-        return Vec::new();
-    }
-    let folders = openssl_probe::candidate_cert_dirs();
-    let found = folders.flat_map(|folder| rustls_native_certs::load_certs_from_paths(None, Some(folder)).certs);
-    let usable = found.filter(|root| RootCertStore::empty().add(root.clone()).is_ok());
-    usable.filter_map(|root| Certificate::from_der(&root).ok()).collect()
 }
 
 fn read_authorities(path: &Path) -> Result<Vec<Certificate>, SyncError> {

@@ -69,7 +69,6 @@ mod write;
 pub(crate) use consent::Start;
 pub(crate) use cut_over::Ending;
 pub use error::SyncError;
-pub(crate) use https::direct_client;
 pub(crate) use job::Job;
 pub(crate) use metrics::serve_metrics;
 pub(crate) use settings::{Settings, SideSettings};

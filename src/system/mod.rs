@@ -1,7 +1,8 @@
-//! How a node copes with limits of the operating system: a log that may be stuck, and a low limit
-//! on open files.
+//! What the programs need of their machine: a log that may be stuck, a limit on open files, the
+//! clock, and the authorities for HTTPS.
 
 pub(crate) mod boxed_task;
+pub(crate) mod https_client;
 pub mod log_queue;
 pub mod open_files;
 pub mod tasks;

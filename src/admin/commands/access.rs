@@ -2,7 +2,7 @@
 
 use futures_util::future::join_all;
 
-use crate::access::{Action, Resource};
+use crate::access::{Action, Resource, Rule, Subject};
 use crate::admin::answer::{Answer, Format};
 use crate::admin::cli::command::AccessArguments;
 use crate::admin::cli::usage::UsageError;
@@ -10,7 +10,6 @@ use crate::admin::connection::session::{Session, now_ms};
 use crate::admin::failure::Failure;
 use crate::admin::view::access::{AccessKeysView, VerdictView};
 use crate::config::nearest;
-use crate::http::dynamodb::Operation;
 use crate::messages::access::{DescribeAccessKeys, ExplainAccess, Reach};
 use crate::messages::admin::DescribeNodes;
 
@@ -34,21 +33,12 @@ pub(super) async fn top(session: &Session, limit: usize, format: Format) -> Resu
 pub(super) async fn explain(session: &Session, arguments: &AccessArguments, format: Format) -> Result<Answer, Failure> {
     let action = action_named(&arguments.action).map_err(|text| UsageError::Arguments { text })?;
     let resource = arguments.resource.clone().filter(|resource| resource != "*");
-    let reach = match (Operation::from_name(action.name), &resource) {
-        (Some(Operation::ExportTableToPointInTime | Operation::ImportTable), _) => Reach::Cluster,
-        (Some(Operation::ListBackups | Operation::ListExports | Operation::ListImports), None) => Reach::AllTables,
-        (_, Some(_)) => Reach::Resource,
-        (
-            Some(
-                Operation::ListTables
-                | Operation::ListStreams
-                | Operation::DescribeLimits
-                | Operation::DescribeEndpoints
-                | Operation::Absent(_),
-            ),
-            None,
-        ) => Reach::Resource,
-        (_, None) => {
+    let subject = Rule::of(action.name).map_or(Subject::Table, |rule| rule.subject);
+    let reach = match (subject, &resource) {
+        (Subject::Cluster, _) => Reach::Cluster,
+        (Subject::TableOrAll, None) => Reach::AllTables,
+        (_, Some(_)) | (Subject::TableOrNone, None) => Reach::Resource,
+        (Subject::Table | Subject::Elements, None) => {
             let text = format!("{0} concerns a table: `access {1} {0} TABLE`", action.name, arguments.key);
             return Err(UsageError::Arguments { text }.into());
         }
@@ -75,17 +65,16 @@ pub(super) async fn explain(session: &Session, arguments: &AccessArguments, form
 fn action_named(typed: &str) -> Result<Action, String> {
     let name = typed.split_once(':').filter(|(service, _)| service.eq_ignore_ascii_case("dynamodb"));
     let name = name.map_or(typed, |(_, name)| name);
-    let operation = Operation::ALL.iter().copied().find(|operation| operation.name().eq_ignore_ascii_case(name));
-    match operation.or_else(|| Operation::from_name(name)) {
-        Some(operation) if operation.needs_other_actions() => {
-            let example = if operation.name().starts_with("Transact") { "GetItem or PutItem" } else { "PartiQLSelect" };
-            Err(format!("{} needs the action of each of its elements, such as {example}", operation.name()))
+    match Rule::of(name) {
+        Some(Rule { action, subject: Subject::Elements }) => {
+            let example = if action.name.starts_with("Transact") { "GetItem or PutItem" } else { "PartiQLSelect" };
+            Err(format!("{} needs the action of each of its elements, such as {example}", action.name))
         }
-        Some(operation) => Ok(operation.action()),
+        Some(rule) => Ok(rule.action),
         None => {
             let others = Action::WITHOUT_OPERATION;
             others.into_iter().find(|action| action.name.eq_ignore_ascii_case(name)).ok_or_else(|| {
-                let known = Operation::ALL.iter().map(|operation| operation.name()).chain(others.map(|it| it.name));
+                let known = Rule::IMPLEMENTED.iter().map(|rule| rule.action.name).chain(others.map(|it| it.name));
                 let hint = nearest(name, known).map(|near| format!("; did you mean {near}?")).unwrap_or_default();
                 format!("`{typed}` is not an action of DynamoDB{hint}")
             })
@@ -101,6 +90,7 @@ mod tests {
     fn an_action_is_found_as_a_policy_spells_it_and_a_mistake_gets_advice() {
         assert_eq!(action_named("DynamoDB:putitem"), Ok(Action::PUT_ITEM));
         assert_eq!(action_named("partiqlselect"), Ok(Action::PARTIQL_SELECT));
+        assert_eq!(action_named("getresourcepolicy").map(|action| action.name), Ok("GetResourcePolicy"));
         assert!(action_named("GetItme").unwrap_err().ends_with("did you mean GetItem?"));
         assert!(action_named("TransactWriteItems").unwrap_err().contains("each of its elements"));
     }

@@ -4,10 +4,10 @@
 //! has DynamoDB's answer for an account that does not use the feature (`operations/absent.rs`).
 
 use super::shapes::{Structure, absent as shapes};
-use crate::config::Role;
+use crate::access::{Action, Rule};
 
 macro_rules! absent_operations {
-    ($($name:ident: $role:ident, $shape:ident;)+) => {
+    ($($name:ident: $shape:ident;)+) => {
         /// An operation on resource policies, Contributor Insights, Kinesis destinations, global
         /// tables or bulk operations.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -30,9 +30,9 @@ macro_rules! absent_operations {
                 }
             }
 
-            pub(super) fn role(self) -> Role {
+            pub(super) fn action(self) -> Action {
                 match self {
-                    $(Self::$name => Role::$role,)+
+                    $(Self::$name => const { Rule::of(stringify!($name)).expect("it has a rule").action },)+
                 }
             }
 
@@ -46,30 +46,30 @@ macro_rules! absent_operations {
 }
 
 absent_operations! {
-    DeleteResourcePolicy: Admin, OF_RESOURCE;
-    GetResourcePolicy: Read, OF_RESOURCE;
-    PutResourcePolicy: Admin, OF_RESOURCE;
+    DeleteResourcePolicy: OF_RESOURCE;
+    GetResourcePolicy: OF_RESOURCE;
+    PutResourcePolicy: OF_RESOURCE;
 
-    DescribeContributorInsights: Read, OF_TABLE;
-    ListContributorInsights: Read, LIST_CONTRIBUTOR_INSIGHTS;
-    UpdateContributorInsights: Admin, UPDATE_CONTRIBUTOR_INSIGHTS;
+    DescribeContributorInsights: OF_TABLE;
+    ListContributorInsights: LIST_CONTRIBUTOR_INSIGHTS;
+    UpdateContributorInsights: UPDATE_CONTRIBUTOR_INSIGHTS;
 
-    DescribeKinesisStreamingDestination: Read, OF_TABLE;
-    DisableKinesisStreamingDestination: Admin, OF_TABLE;
-    EnableKinesisStreamingDestination: Admin, OF_TABLE;
-    UpdateKinesisStreamingDestination: Admin, OF_TABLE;
+    DescribeKinesisStreamingDestination: OF_TABLE;
+    DisableKinesisStreamingDestination: OF_TABLE;
+    EnableKinesisStreamingDestination: OF_TABLE;
+    UpdateKinesisStreamingDestination: OF_TABLE;
 
-    CreateGlobalTable: Admin, OF_GLOBAL_TABLE;
-    DescribeGlobalTable: Read, OF_GLOBAL_TABLE;
-    DescribeGlobalTableSettings: Read, OF_GLOBAL_TABLE;
-    DescribeTableReplicaAutoScaling: Read, OF_TABLE;
-    ListGlobalTables: Read, LIST_GLOBAL_TABLES;
-    UpdateGlobalTable: Admin, OF_GLOBAL_TABLE;
-    UpdateGlobalTableSettings: Admin, OF_GLOBAL_TABLE;
-    UpdateTableReplicaAutoScaling: Admin, OF_TABLE;
+    CreateGlobalTable: OF_GLOBAL_TABLE;
+    DescribeGlobalTable: OF_GLOBAL_TABLE;
+    DescribeGlobalTableSettings: OF_GLOBAL_TABLE;
+    DescribeTableReplicaAutoScaling: OF_TABLE;
+    ListGlobalTables: LIST_GLOBAL_TABLES;
+    UpdateGlobalTable: OF_GLOBAL_TABLE;
+    UpdateGlobalTableSettings: OF_GLOBAL_TABLE;
+    UpdateTableReplicaAutoScaling: OF_TABLE;
 
-    CancelBulkOperation: Admin, OF_NOTHING;
-    DescribeBulkOperation: Read, OF_NOTHING;
-    ListBulkOperations: Read, OF_NOTHING;
-    StartBulkPutItems: Admin, OF_NOTHING;
+    CancelBulkOperation: OF_NOTHING;
+    DescribeBulkOperation: OF_NOTHING;
+    ListBulkOperations: OF_NOTHING;
+    StartBulkPutItems: OF_NOTHING;
 }

@@ -29,7 +29,6 @@ mod json_out;
 mod operation;
 pub mod operations;
 pub mod requests;
-mod roles;
 mod shapes;
 pub mod signature;
 mod stored_item;

@@ -4,6 +4,7 @@ use super::absent::AbsentOperation;
 use super::error::ApiError;
 use super::shapes::conform::conform;
 use super::shapes::{self, Shape, Structure};
+use crate::access::{Action, Role, Rule};
 
 /// Declares each operation once: its name, and the shape of its parameters.
 macro_rules! operations {
@@ -33,6 +34,14 @@ macro_rules! operations {
                 match name {
                     $(stringify!($name) => Some(Self::$name),)+
                     _ => AbsentOperation::from_name(name).map(Self::Absent),
+                }
+            }
+
+            /// Returns the action of the same name.
+            pub(crate) fn action(self) -> Action {
+                match self {
+                    $(Self::$name => const { Rule::of(stringify!($name)).expect("it has a rule").action },)+
+                    Self::Absent(absent) => absent.action(),
                 }
             }
 
@@ -106,6 +115,15 @@ impl Operation {
             Self::DescribeStream | Self::GetRecords | Self::GetShardIterator | Self::ListStreams => STREAMS_VERSION,
             _ => VERSION,
         }
+    }
+
+    /// A statement that writes needs more, which is checked once it is parsed.
+    pub(super) fn role(self) -> Role {
+        self.action().role
+    }
+
+    pub(in crate::http) fn runs_statements(self) -> bool {
+        matches!(self, Self::ExecuteStatement | Self::BatchExecuteStatement | Self::ExecuteTransaction)
     }
 
     /// Fits hand-written parameters to this operation, and returns those that it would ignore.

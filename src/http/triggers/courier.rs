@@ -12,10 +12,9 @@ use reqwest::{Client, Url};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
-use crate::backup::innermost_cause;
 use crate::config::Trigger;
 use crate::dynamo::triggers::verdict::{Reply, Verdict};
-use crate::sync::direct_client;
+use crate::system::https_client::{direct_client, innermost_cause};
 
 const CONNECT_TIMEOUT_MAX: Duration = Duration::from_secs(5);
 
