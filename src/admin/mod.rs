@@ -13,7 +13,6 @@
 //! | `commands` | the implementation of each command; `commands::run` dispatches |
 //! | `connection` | the connection with reconnects and retries, and the state that commands share |
 //! | `files` | encodings, CSV column types and atomic output for `import` and `export` |
-//! | `mode` | whether a table has leaders, keeps the latest write or keeps siblings |
 //! | `answer`, `view` | the output of commands, as blocks or JSON |
 //! | `blocks`, `paint` | the parts of an output, which the console renders too; their text |
 //! | `failure`, `exit`, `conclusion` | why a command failed, and the exit code for each reason |

@@ -11,6 +11,7 @@ use super::jobs::Job;
 use super::permissions::needs;
 use super::playground::zones::Zone;
 use super::playground::{Order, Playground, ShopOrder};
+use super::reply;
 use super::visit::{Problem, Visit};
 use crate::admin::answer::Format;
 use crate::admin::blocks::Block;
@@ -58,7 +59,7 @@ pub(super) async fn run(visit: &Visit) -> Result<Reply, Problem> {
 /// Shows the command line of a form that is being filled in.
 pub(super) async fn preview(visit: &Visit) -> Result<Reply, Problem> {
     let line = CommandLine::of_form(&visit.form().await?)?;
-    Ok(Reply::html(html! { div.check { (command(&line)) } }))
+    Ok(reply::html(html! { div.check { (command(&line)) } }))
 }
 
 pub(super) fn add_job(visit: &Visit, line: CommandLine) -> Result<Rc<Job>, Problem> {

@@ -12,6 +12,7 @@ use super::html::layout::{self, Page};
 use super::html::outcome::Outcome;
 use super::pages::frame;
 use super::permissions::{DESCRIBE_CLUSTER, MANAGE_CLUSTER, to_read_streams};
+use super::reply;
 use super::state::State;
 use super::visit::{Problem, Visit};
 use super::{actions, assets, gate, items, job_requests, pages, transfers};
@@ -78,7 +79,7 @@ static ROUTES: [(&str, Needs, Serves); 35] = [
     ("simulator", Needs::Cluster, Serves::Page(|it| Box::pin(async { Ok(it.state.simulator.page(&it.query)) }))),
     ("simulate", Needs::Cluster, Serves::Post(|it| Box::pin(actions::simulate(it)))),
     ("simulation", Needs::Cluster, Serves::Get(|it| Box::pin(async { Ok(it.state.simulator.download(&it.query)) }))),
-    ("pulse", Needs::Key, Serves::Get(|it| Box::pin(async { Ok(Reply::html(frame::peers(it).await)) }))),
+    ("pulse", Needs::Key, Serves::Get(|it| Box::pin(async { Ok(reply::html(frame::peers(it).await)) }))),
     ("size", Needs::Table(&[]), Serves::Get(|it| Box::pin(pages::sizes::show(it)))),
     ("replicas", Needs::Table(&[Action::GET_ITEM]), Serves::Get(|it| Box::pin(pages::item::show_replicas(it)))),
     ("record", Needs::Streams, Serves::Get(|it| Box::pin(pages::stream::show_record(it)))),
@@ -129,7 +130,7 @@ pub(super) async fn answer(state: &Rc<State>, request: Request, body: Chunks) ->
 
 async fn serve(visit: &Visit, needs: &Needs, serves: &Serves) -> Reply {
     if visit.must_sign_in() && !matches!(serves, Serves::Post(_)) {
-        return Reply::html(pages::sign_in::show(visit));
+        return reply::html(pages::sign_in::show(visit));
     }
     if let Some(key) = &visit.key {
         visit.state.parts.access.account(&key.id).count_request(0);
@@ -143,7 +144,7 @@ async fn serve(visit: &Visit, needs: &Needs, serves: &Serves) -> Reply {
             let (page, peers) = tokio::join!(admitted(visit, needs, *handler), frame::peers(visit));
             let status = page.as_ref().map_or_else(|problem| status_of(visit, problem), |_| StatusCode::OK);
             let page = page.unwrap_or_else(|problem| frame::of_problem(&problem));
-            Reply::html(frame::page(visit, &page, &peers)).with_status(status)
+            reply::html(frame::page(visit, &page, &peers)).with_status(status)
         }
         Serves::Get(handler) | Serves::Post(handler) => admitted(visit, needs, *handler)
             .await
@@ -174,7 +175,7 @@ fn status_of(visit: &Visit, problem: &Problem) -> StatusCode {
 fn notice(is_post: bool, status: StatusCode, title: &str, text: &str) -> Reply {
     let reply = match is_post {
         true => Outcome::failed(&format!("{title}: {text}")).reply(),
-        false => Reply::html(layout::notice(title, text)),
+        false => reply::html(layout::notice(title, text)),
     };
     reply.with_status(status)
 }

@@ -4,7 +4,7 @@ use std::io;
 use std::net::TcpListener;
 
 use actix_web::dev::Payload;
-use actix_web::http::header::{HeaderMap, HeaderName};
+use actix_web::http::header::{self, HeaderMap, HeaderName};
 use actix_web::http::{Method, StatusCode};
 use actix_web::{App, HttpRequest, HttpResponse, HttpServer, web};
 use bytes::Bytes;
@@ -22,6 +22,9 @@ const CHUNKS_MAX: usize = 2;
 
 /// This much of an unwanted body is read, because a client that still sends may miss the reply.
 const DISCARDED_BYTES_MAX: usize = 16 << 20;
+
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
+                      form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
 
 /// The way to the console.
 #[derive(Clone, Debug)]
@@ -66,6 +69,37 @@ pub(crate) struct Reply {
     pub(crate) status: StatusCode,
     pub(crate) headers: Vec<(HeaderName, String)>,
     pub(crate) body: ReplyBody,
+}
+
+impl Reply {
+    /// Has the headers that keep a browser from doing more than showing the body.
+    pub(crate) fn new(content_type: &str, body: ReplyBody) -> Self {
+        let headers = [
+            (header::CONTENT_TYPE, content_type),
+            (header::CONTENT_SECURITY_POLICY, POLICY),
+            (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+            (header::CROSS_ORIGIN_RESOURCE_POLICY, "same-origin"),
+            // With `no-referrer`, browsers would also withhold the `Origin` of our own forms.
+            (header::REFERRER_POLICY, "same-origin"),
+            (header::CACHE_CONTROL, "no-store"),
+        ];
+        Self { status: StatusCode::OK, headers: headers.map(|(name, value)| (name, value.to_owned())).into(), body }
+    }
+
+    pub(crate) fn empty(status: StatusCode) -> Self {
+        Self::new("text/plain", ReplyBody::Whole(Bytes::new())).with_status(status)
+    }
+
+    pub(crate) fn with_status(self, status: StatusCode) -> Self {
+        Self { status, ..self }
+    }
+
+    /// Sets a header, in place of an earlier value.
+    pub(crate) fn with_header(mut self, name: HeaderName, value: impl Into<String>) -> Self {
+        self.headers.retain(|(own, _)| *own != name);
+        self.headers.push((name, value.into()));
+        self
+    }
 }
 
 pub(crate) enum ReplyBody {

@@ -54,3 +54,18 @@ impl fmt::Display for Mode {
         })
     }
 }
+
+impl clap::ValueEnum for Mode {
+    fn value_variants<'a>() -> &'a [Self] {
+        &[Self::Leader, Self::Lww, Self::Siblings]
+    }
+
+    fn to_possible_value(&self) -> Option<clap::builder::PossibleValue> {
+        let (name, help) = match self {
+            Self::Leader => ("leader", "Each partition's leader orders the writes, and reads are linearizable"),
+            Self::Lww => ("lww", "Any replica takes writes, and the latest write wins"),
+            Self::Siblings => ("siblings", "Any replica takes writes, and concurrent ones are all kept"),
+        };
+        Some(clap::builder::PossibleValue::new(name).help(help))
+    }
+}

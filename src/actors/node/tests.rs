@@ -74,9 +74,11 @@ impl Readers for HeldDisk {
     }
 }
 
-impl Committer for Arc<HeldDisk> {
+pub(super) struct HeldCommitter(pub(super) Arc<HeldDisk>);
+
+impl Committer for HeldCommitter {
     fn submit(&self, ticket: u64, batch: Batch) {
-        self.batches.lock().unwrap().push((ticket, batch));
+        self.0.batches.lock().unwrap().push((ticket, batch));
     }
 
     fn backlog_bytes(&self) -> usize {
@@ -125,7 +127,7 @@ impl Shard {
             replica: ReplicaId { directory: 1, epoch: generation << 32 },
             wall: Arc::new(|| 1_000_000),
             storage: Arc::new(disk.storage.clone()),
-            committer: Box::new(Arc::clone(&disk)),
+            committer: Box::new(HeldCommitter(Arc::clone(&disk))),
             limits: NodeLimits { cache_bytes, ..LIMITS },
             indexes: Arc::default(),
             client_load: ClientLoad::default(),

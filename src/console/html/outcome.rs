@@ -12,6 +12,7 @@ use crate::admin::exit::Exit;
 use crate::console::command_line::CommandLine;
 use crate::console::fields::address;
 use crate::console::jobs::Job;
+use crate::console::reply;
 use crate::http::relay::Reply;
 
 /// How much of a command's output is shown.
@@ -94,7 +95,7 @@ impl Outcome {
     }
 
     pub(crate) fn reply(self) -> Reply {
-        Reply::html(self.into_markup())
+        reply::html(self.into_markup())
     }
 
     pub(crate) fn into_markup(self) -> Markup {

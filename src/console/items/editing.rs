@@ -29,6 +29,7 @@ use crate::console::html::changes::changes;
 use crate::console::html::forms::hidden;
 use crate::console::html::outcome::Outcome;
 use crate::console::html::parts::{command, error};
+use crate::console::reply;
 use crate::console::visit::{Problem, Visit};
 use crate::http::relay::Reply;
 use crate::item::{AttributeValue, Item, Key, KeyValue, TableSchema, item_to_json};
@@ -78,14 +79,14 @@ pub(crate) async fn check(visit: &Visit) -> Result<Reply, Problem> {
         apply_ttl(&table, &form, &mut item, visit.state.now_ms())?;
         Ok(verdict(&table, &key, &item, &put_options(&table, &form)))
     });
-    Ok(Reply::html(html! { div.check { (checked.unwrap_or_else(|problem| error(&problem))) } }))
+    Ok(reply::html(html! { div.check { (checked.unwrap_or_else(|problem| error(&problem))) } }))
 }
 
 pub(crate) async fn convert(visit: &Visit) -> Result<Reply, Problem> {
     let (form, table) = (visit.form().await?, visit.session().table(visit.table()).await?);
     let item = Dialect::named(form.text("dialect")).read(form.text("json"))?;
     let is_writable = visit.may(Action::PUT_ITEM, visit.table());
-    Ok(Reply::html(editor(&table, &item, Dialect::named(form.text("to")), is_writable)))
+    Ok(reply::html(editor(&table, &item, Dialect::named(form.text("to")), is_writable)))
 }
 
 pub(crate) async fn save(visit: &Visit) -> Result<Reply, Problem> {

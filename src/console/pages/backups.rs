@@ -11,6 +11,7 @@ use crate::console::html::forms::{Dialog, button, field, flag, hidden, opener, s
 use crate::console::html::layout::Page;
 use crate::console::html::panel::Panel;
 use crate::console::html::parts::{empty, sentence};
+use crate::console::reply;
 use crate::console::survey::Survey;
 use crate::console::visit::{Problem, Visit};
 use crate::http::relay::Reply;
@@ -121,7 +122,7 @@ pub(crate) async fn show_restorable(visit: &Visit) -> Result<Reply, Problem> {
     let backup = backup.ok_or_else(|| Problem::Refused("this backup does not exist any more".to_owned()))?;
     let exists = |name: &str| existing.iter().any(|table| table.name.as_str() == name);
     let is_taken = |name: &str| exists(name) || backup.tables.iter().any(|(table, _)| table == name);
-    Ok(Reply::fragment(&html! {
+    Ok(reply::fragment(&html! {
         fieldset {
             legend { "Tables, and the names that they get" }
             @for (table, items) in &backup.tables { div.row {

@@ -19,6 +19,7 @@ use crate::console::items::dialect::Dialect;
 use crate::console::items::editing::{editor, identity, key_line, verdict};
 use crate::console::items::item_address;
 use crate::console::items::stored::Stored;
+use crate::console::reply;
 use crate::console::visit::{Problem, Visit};
 use crate::dynamo::versions::siblings::Version;
 use crate::http::relay::Reply;
@@ -76,7 +77,7 @@ fn key_of(visit: &Visit, table: &TableSchema) -> Result<Key, UsageError> {
 pub(crate) async fn show_replicas(visit: &Visit) -> Result<Reply, Problem> {
     let table = visit.session().served_table(visit.table()).await?;
     let replicas = replicas(visit, &table, &key_of(visit, &table)?).await;
-    Ok(Reply::html(html! { (replicas) (frame::peers(visit).await) }))
+    Ok(reply::html(html! { (replicas) (frame::peers(visit).await) }))
 }
 
 async fn replicas(visit: &Visit, table: &TableSchema, key: &Key) -> Markup {

@@ -4,6 +4,7 @@ use maud::{Markup, html};
 
 use crate::admin::commands::count::size_of_table;
 use crate::console::fields::address;
+use crate::console::reply;
 use crate::console::visit::{Problem, Visit};
 use crate::http::relay::Reply;
 
@@ -14,7 +15,7 @@ pub(super) fn placeholder(table: &str) -> Markup {
 pub(crate) async fn show(visit: &Visit) -> Result<Reply, Problem> {
     let session = visit.session();
     let size = async { size_of_table(&session, &session.served_table(visit.table()).await?).await };
-    Ok(Reply::fragment(&match size.await {
+    Ok(reply::fragment(&match size.await {
         Ok(size) => html! { (size) },
         Err(failure) => html! { span title=(failure) { "size unknown" } },
     }))

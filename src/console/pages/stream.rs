@@ -14,6 +14,7 @@ use crate::console::html::layout::Page;
 use crate::console::html::panel::Panel;
 use crate::console::html::parts::{error, sentence};
 use crate::console::items::dialect::indented;
+use crate::console::reply;
 use crate::console::visit::{Problem, Visit};
 use crate::http::relay::Reply;
 use crate::item::{Mode, TableSchema};
@@ -89,7 +90,7 @@ pub(crate) async fn show_record(visit: &Visit) -> Result<Reply, Problem> {
     let RecordView { key, old, new, .. } =
         record.ok_or_else(|| Problem::Refused("the stream has no such record".to_owned()))?;
     let key = (old.is_none() && new.is_none()).then_some(key);
-    Ok(Reply::fragment(&html! {
+    Ok(reply::fragment(&html! {
         @if old.is_some() && new.is_some() { (changes(old.as_ref(), new.as_ref(), CHANGES_MAX)) }
         div.siblings { @for (label, json) in [("Key", key), ("Old image", old), ("New image", new)] {
             @if let Some(json) = json { div.sibling { h3 { (label) } pre tabindex="0" { (indented(&json)) } } }

@@ -11,6 +11,7 @@ use super::Simulator;
 use crate::config::Config;
 use crate::console::fields::Fields;
 use crate::console::html::layout;
+use crate::console::reply;
 use crate::console::{assets, gate};
 use crate::http::Relay;
 use crate::http::relay::{Chunks, Exchange, Reply, Request};
@@ -38,7 +39,7 @@ pub fn serve(listener: TcpListener, mut config: Config) -> io::Result<()> {
 }
 
 async fn answer(simulator: &Simulator, config: &Config, request: &Request, body: Chunks) -> Reply {
-    let notice = |status, title, text: &str| Reply::html(layout::notice(title, text)).with_status(status);
+    let notice = |status, title, text: &str| reply::html(layout::notice(title, text)).with_status(status);
     if let Some(file) = assets::find(request) {
         return file;
     }
@@ -48,7 +49,7 @@ async fn answer(simulator: &Simulator, config: &Config, request: &Request, body:
     let query = Fields::parse(request.query.as_bytes());
     match (request.method == Method::POST, request.path.as_str()) {
         (false, "") => Reply::empty(StatusCode::SEE_OTHER).with_header(header::LOCATION, "simulator"),
-        (false, "simulator") => Reply::html(layout::without_node(&simulator.page(&query))),
+        (false, "simulator") => reply::html(layout::without_node(&simulator.page(&query))),
         (false, "simulation") => simulator.download(&query),
         (true, "simulate") => match Fields::receive(body, FORM_BYTES_MAX).await {
             Ok(form) => simulator.simulate(&form).await,

@@ -34,6 +34,7 @@ pub use self::worker::{WORKER_COMMAND, work};
 use super::fields::Fields;
 use super::html::layout::{self, Page};
 use crate::config::ConsoleSection;
+use crate::console::reply;
 use crate::http::relay::{Reply, ReplyBody};
 use crate::metrics::Metrics;
 
@@ -59,13 +60,13 @@ impl Simulator {
         let shown = match link.order() {
             Err(problems) => Shown::Refused(problems),
             Ok(order) => match self.0.ask(order).await {
-                Stage::Waiting => return Reply::html(view::progress("Waiting for another simulation to end…", None)),
-                Stage::Running(percent) => return Reply::html(view::progress("Running…", percent)),
+                Stage::Waiting => return reply::html(view::progress("Waiting for another simulation to end…", None)),
+                Stage::Running(percent) => return reply::html(view::progress("Running…", percent)),
                 Stage::Failed(reason) => Shown::Failed(reason),
                 Stage::Done(report) => Shown::Done(report),
             },
         };
-        Reply::html(view::page(&link, form, &shown))
+        reply::html(view::page(&link, form, &shown))
     }
 
     /// Answers with a file of a finished run. `file` is `toml`, `svg` or the number of a table.
@@ -82,7 +83,7 @@ impl Simulator {
         });
         let Some((ending, content)) = found else {
             let advice = "Go back, and run the simulation again.";
-            return Reply::html(layout::notice("This result is not kept any more", advice));
+            return reply::html(layout::notice("This result is not kept any more", advice));
         };
         let reply = Reply::new("application/octet-stream", ReplyBody::Whole(content.into()));
         reply.with_header(header::CONTENT_DISPOSITION, format!("attachment; filename=\"{}{ending}\"", link.file_stem()))

@@ -14,7 +14,7 @@ use crate::actors::load::client_load::ClientLoad;
 use crate::actors::node::lookups::load;
 use crate::actors::node::node_parts::{Found, StorageKey};
 use crate::actors::node::record_store::{RecordStore, StoreParts, refusal_of};
-use crate::actors::node::tests::{HeldDisk, LIMITS};
+use crate::actors::node::tests::{HeldCommitter, HeldDisk, LIMITS};
 use crate::actors::node::votes::Votes;
 use crate::backup::archive::log_entry::LOG_PREFIX;
 use crate::dynamo::feature_level::FeatureLevel;
@@ -78,7 +78,7 @@ fn open_records(directory: u64, storage: Arc<dyn Storage>, disk: &Arc<HeldDisk>)
         replica: ReplicaId { directory, epoch: 1 << 32 },
         wall: Arc::new(|| 1_000_000),
         storage,
-        committer: Box::new(Arc::clone(disk)),
+        committer: Box::new(HeldCommitter(Arc::clone(disk))),
         limits: LIMITS,
         indexes: Arc::default(),
         votes: Votes::default(),
