@@ -14,7 +14,8 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::shipped::playground::Nodes;
-use crate::support::cluster::{LONG_TIMEOUT, PATIENCE, holds_within, wait_until};
+use crate::streams;
+use crate::support::cluster::{Cluster, LONG_TIMEOUT, PATIENCE, ask, holds_within, wait_until};
 use crate::support::dynamodb::Connection;
 use crate::support::preload;
 
@@ -86,10 +87,47 @@ fn released_tables_with_stored_counts_still_work() {
 }
 
 #[test]
+fn released_tables_with_fences_still_work() {
+    assert_tables_backup_and_stream_work("a570dfd");
+}
+
+#[test]
 fn released_items_expire_and_leave_their_count_and_index() {
+    assert_items_expire("d3a1dec");
+}
+
+#[test]
+fn released_items_expire_in_tables_with_fences() {
+    assert_items_expire("a570dfd");
+}
+
+/// The sample holds a backup location and its key, but no data directory.
+#[test]
+fn a_new_cluster_restores_a_released_encrypted_backup() {
+    let folder = unpacked("a570dfd-encrypted-backup.tar.gz");
+    let location = format!("{:?}", folder.path().join("backups"));
+    let key_file = format!("{:?}", folder.path().join("key"));
+    let cluster = Cluster::start_with(1, &[("backup.directory", &location), ("backup.encryption_key_file", &key_file)]);
+    cluster.wait_for_feature_level();
+    let node = &cluster.nodes[0];
+
+    assert_eq!(ask(node, &["backup", "verify", "released"])["problems"], json!([]));
+    ask(node, &["backup", "restore", "released", "--table", "payroll"]);
+
+    let page = streams::call(node, "Scan", json!({"TableName": "payroll", "ConsistentRead": true}));
+    let items = page["Items"].as_array().expect("a list of items");
+    assert_eq!(items.len(), 50);
+    for number in 0..50 {
+        let item = json!({"k": {"S": format!("item{number}")}, "s": {"S": "-"}, "n": {"N": "7"}});
+        assert!(items.contains(&item), "{item} is missing from {page}");
+    }
+}
+
+/// The expired items of `orders` leave the table, its count and its index.
+fn assert_items_expire(commit: &str) {
     /// 2100-01-02T00:00:00Z, a day after the time in each attribute `until`.
     const EXPIRED_S: i64 = 4_102_531_200;
-    let mut release = Release::unpack("d3a1dec");
+    let mut release = Release::unpack(commit);
     release.set_clock(EXPIRED_S);
     release.environment.push(("SLIPRING__GARBAGE__WALK_INTERVAL_S", "1".into()));
     let orders = release.expected.get_mut("orders").expect("the exported orders");
@@ -188,6 +226,15 @@ fn sample(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(name)
 }
 
+/// Unpacks a sample into a new folder.
+fn unpacked(name: &str) -> TempDir {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut unpack = Command::new("tar");
+    unpack.arg("-xzf").arg(sample(name)).arg("-C").arg(folder.path());
+    assert!(unpack.status().expect("tar starts").success());
+    folder
+}
+
 /// A running playground. Dropping it stops its nodes.
 struct Playground(Child);
 
@@ -212,10 +259,7 @@ struct Release {
 impl Release {
     fn unpack(commit: &str) -> Self {
         let expected = std::fs::read(sample(&format!("{commit}.json"))).expect("what was exported");
-        let folder = tempfile::tempdir().expect("a folder");
-        let mut unpack = Command::new("tar");
-        unpack.arg("-xzf").arg(sample(&format!("{commit}.tar.gz"))).arg("-C").arg(folder.path());
-        assert!(unpack.status().expect("tar starts").success());
+        let folder = unpacked(&format!("{commit}.tar.gz"));
         let nodes = Nodes::new(3);
         let mut libraries = OsString::from(preload::compiled(folder.path(), include_str!("ports.c")));
         libraries.push(":");
@@ -231,7 +275,7 @@ impl Release {
 
     /// Also returns the ARN, the shard and the records of the stream of `orders`.
     fn unpack_with_stream(commit: &str) -> (Self, Value) {
-        /// 2027-01-05T00:00:00Z, some days after the directories were written.
+        /// 2027-01-05T00:00:00Z, after all the directories were written.
         const LATER_S: i64 = 1_799_107_200;
         let mut release = Self::unpack(commit);
         // The longest retention is a year, so the clock is set as well.

@@ -1,5 +1,5 @@
-//! A rolling upgrade under transactions on a table with a stream loses and repeats nothing. It
-//! also makes a cluster in three zones survive the loss of any one, and triggers go on from their
+//! A rolling upgrade under transactions on a table with a stream loses and repeats nothing. A
+//! cluster in three zones still survives the loss of any one, and triggers go on from their
 //! checkpoints.
 
 use rustix::process::Signal;
@@ -14,8 +14,8 @@ use crate::support::{orders, zones};
 use crate::triggers::faults::{count_up, expect_all_counts, wait_for_deliveries};
 
 const CLIENTS: u64 = 4;
-const PREVIOUS_VERSION: &str = "0.5.0";
-const PREVIOUS_FEATURE_LEVEL: f64 = 4.0;
+const PREVIOUS_VERSION: &str = "0.6.0";
+const PREVIOUS_FEATURE_LEVEL: f64 = 5.0;
 const FEATURE_LEVEL: f64 = 5.0;
 
 fn counters(client: u64) -> [String; 2] {
@@ -87,7 +87,7 @@ fn upgrade_under_load() {
         upgrade(&mut cluster, at);
     }
     for node in &cluster.nodes {
-        node.wait_until("raises the feature level", || node.metric_sum("slipring_feature_level") == FEATURE_LEVEL);
+        node.wait_until("reaches the feature level", || node.metric_sum("slipring_feature_level") == FEATURE_LEVEL);
     }
     wait_for_transactions();
     let counts = clients.stop();
@@ -115,7 +115,7 @@ fn upgrade_and_lose_the_first_zone() {
     let first = &cluster.nodes[0];
     create_table(&first.http, orders::TABLE);
     orders::put_all(first, "before");
-    assert_eq!(ask(first, &["metadata"])["voters"], json!(["n0", "n1", "n2", "n3", "n4"]));
+    zones::wait_until_any_zone_can_be_lost(first);
 
     for at in 0..cluster.nodes.len() {
         upgrade(&mut cluster, at);
@@ -136,7 +136,7 @@ fn upgrade_with_a_trigger() {
         upgrade(&mut cluster, at);
     }
     let node = &cluster.nodes[0];
-    node.wait_until("raises the feature level", || node.metric_sum("slipring_feature_level") == FEATURE_LEVEL);
+    node.wait_until("reaches the feature level", || node.metric_sum("slipring_feature_level") == FEATURE_LEVEL);
     call(node, "PutItem", json!({"TableName": TABLE, "Item": {"id": {"S": "gone"}, "n": {"N": "1"}}}));
     call(node, "DeleteItem", json!({"TableName": TABLE, "Key": key("gone")}));
     wait_for_deliveries(&receiver);
@@ -147,19 +147,19 @@ fn upgrade_with_a_trigger() {
 
 mod needs_previous_release {
     #[test]
-    #[ignore = "needs the slipring-node of 0.5.0 (commit d3a1dec) in SLIPRING_PREVIOUS_NODE"]
+    #[ignore = "needs the slipring-node of 0.6.0 (commit a570dfd) in SLIPRING_PREVIOUS_NODE"]
     fn a_trigger_goes_on_from_its_checkpoint_through_a_rolling_upgrade() {
         super::upgrade_with_a_trigger();
     }
 
     #[test]
-    #[ignore = "needs the slipring-node of 0.5.0 (commit d3a1dec) in SLIPRING_PREVIOUS_NODE"]
-    fn a_rolling_upgrade_lets_seven_nodes_lose_their_first_zone() {
+    #[ignore = "needs the slipring-node of 0.6.0 (commit a570dfd) in SLIPRING_PREVIOUS_NODE"]
+    fn seven_nodes_can_still_lose_their_first_zone_after_a_rolling_upgrade() {
         super::upgrade_and_lose_the_first_zone();
     }
 
     #[test]
-    #[ignore = "needs the slipring-node of 0.5.0 (commit d3a1dec) in SLIPRING_PREVIOUS_NODE"]
+    #[ignore = "needs the slipring-node of 0.6.0 (commit a570dfd) in SLIPRING_PREVIOUS_NODE"]
     fn a_rolling_upgrade_loses_and_repeats_no_transaction() {
         super::upgrade_under_load();
     }
