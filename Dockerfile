@@ -6,7 +6,7 @@ WORKDIR /src
 COPY . .
 # jemalloc refuses larger pages than it was built for, and Arm kernels have pages of up to 64 KiB.
 RUN if [ "$(uname -m)" = aarch64 ]; then export JEMALLOC_SYS_WITH_LG_PAGE=16; fi; \
-    cargo build --release --locked --bin slipring-node --bin slipring-admin
+    cargo build --release --locked --package slipring --bin slipring-node --bin slipring-admin
 RUN install -D -t /release/bin target/release/slipring-node target/release/slipring-admin
 RUN cp LICENSE /release
 RUN python3 packaging/licenses.py "$(rustc --print host-tuple)" >/release/LICENSE-DEPENDENCIES

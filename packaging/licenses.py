@@ -26,7 +26,8 @@ def title(crate: Crate) -> str:
 
 def linked_crates(target: str) -> list[Crate]:
     """The metadata alone would include the crates that only tests and builds use."""
-    tree = cargo("tree", "--target", target, "--edges", "normal,no-proc-macro", "--prefix", "none")
+    options = ["--package", "slipring", "--target", target, "--edges", "normal,no-proc-macro", "--prefix", "none"]
+    tree = cargo("tree", *options)
     linked = set(tree.splitlines())
     metadata = json.loads(cargo("metadata", "--format-version", "1", "--filter-platform", target))
     return [crate for crate in metadata["packages"] if title(crate) in linked]

@@ -6,48 +6,51 @@
 //! - [`client`] connects to a cluster and sends each request to a node that stores its key.
 //! - [`item`] is the data model: items, attribute values, keys and table schemas.
 //!
-//! The other modules are the inside of the server. They are public because the `slipring-*`
-//! programs and the tests use them. `ARCHITECTURE.md` in the repository describes them.
+//! They are the crates `slipring-client` and `slipring-item`. A program that depends on those two
+//! directly does not compile the server.
+//!
+//! The other modules are the inside of the server, and most of them are crates too.
+//! `ARCHITECTURE.md` in the repository describes them. Whatever is hidden from this documentation
+//! is `pub` only so that Slipring's own crates, programs and tests can use it. That is no promise:
+//! an item that a release has not made public for programs may change in any version.
+
+#[doc(hidden)]
+pub mod console;
+#[doc(hidden)]
+pub mod message_pack;
+#[doc(hidden)]
+pub mod seed;
 
 pub mod client;
-pub mod item;
+#[doc(inline)]
+pub use slipring_item as item;
 
-mod access;
 #[doc(hidden)]
 pub mod actors;
 #[doc(hidden)]
 pub mod admin;
-mod backoff;
 #[doc(hidden)]
 pub mod backup;
 #[doc(hidden)]
-pub mod calendar;
-#[doc(hidden)]
-pub mod chart;
-#[doc(hidden)]
 pub mod config;
 #[doc(hidden)]
-pub mod consensus;
+pub use slipring_consensus as consensus;
 #[doc(hidden)]
-pub mod console;
-#[doc(hidden)]
-pub mod dynamo;
+pub use slipring_dynamo as dynamo;
 #[doc(hidden)]
 pub mod http;
 #[doc(hidden)]
 pub mod memory;
 #[doc(hidden)]
-pub mod message_pack;
+pub use slipring_messages as messages;
 #[doc(hidden)]
-pub mod messages;
-#[doc(hidden)]
-pub mod metadata;
+pub use slipring_metadata as metadata;
 #[doc(hidden)]
 pub mod metrics;
 #[doc(hidden)]
-pub mod seed;
-#[doc(hidden)]
 pub mod sim;
+#[doc(hidden)]
+pub use sim::chart;
 #[doc(hidden)]
 pub mod storage;
 #[doc(hidden)]
@@ -55,6 +58,6 @@ pub mod sync;
 #[doc(hidden)]
 pub mod system;
 #[doc(hidden)]
+pub use slipring_util::calendar;
+#[doc(hidden)]
 pub mod wire;
-
-mod record_reader;

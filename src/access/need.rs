@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use crate::item::partiql::{Statement, Verb};
+use slipring_item::partiql::{Statement, Verb};
 
 /// The role of an access key. Each role includes those before it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,7 +30,7 @@ impl Role {
         }
     }
 
-    pub(crate) fn named(name: &str) -> Option<Self> {
+    pub fn named(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|role| role.name() == name)
     }
 }
@@ -43,45 +43,45 @@ impl fmt::Display for Role {
 
 /// Something that a key may be allowed to do. Policies go by its name, and other keys by its role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Action {
+pub struct Action {
     /// The name without `dynamodb:`.
-    pub(crate) name: &'static str,
-    pub(crate) role: Role,
+    pub name: &'static str,
+    pub role: Role,
 }
 
 impl Action {
-    pub(crate) const GET_ITEM: Self = Self::new("GetItem", Role::Read);
-    pub(crate) const QUERY: Self = Self::new("Query", Role::Read);
-    pub(crate) const SCAN: Self = Self::new("Scan", Role::Read);
-    pub(crate) const SEARCH_VECTORS: Self = Self::new("SearchVectors", Role::Read);
-    pub(crate) const DESCRIBE_TABLE: Self = Self::new("DescribeTable", Role::Read);
-    pub(crate) const GET_RECORDS: Self = Self::new("GetRecords", Role::Read);
-    pub(crate) const PARTIQL_SELECT: Self = Self::new("PartiQLSelect", Role::Read);
+    pub const GET_ITEM: Self = Self::new("GetItem", Role::Read);
+    pub const QUERY: Self = Self::new("Query", Role::Read);
+    pub const SCAN: Self = Self::new("Scan", Role::Read);
+    pub const SEARCH_VECTORS: Self = Self::new("SearchVectors", Role::Read);
+    pub const DESCRIBE_TABLE: Self = Self::new("DescribeTable", Role::Read);
+    pub const GET_RECORDS: Self = Self::new("GetRecords", Role::Read);
+    pub const PARTIQL_SELECT: Self = Self::new("PartiQLSelect", Role::Read);
 
-    pub(crate) const PUT_ITEM: Self = Self::new("PutItem", Role::Write);
-    pub(crate) const UPDATE_ITEM: Self = Self::new("UpdateItem", Role::Write);
-    pub(crate) const DELETE_ITEM: Self = Self::new("DeleteItem", Role::Write);
+    pub const PUT_ITEM: Self = Self::new("PutItem", Role::Write);
+    pub const UPDATE_ITEM: Self = Self::new("UpdateItem", Role::Write);
+    pub const DELETE_ITEM: Self = Self::new("DeleteItem", Role::Write);
     pub(crate) const BATCH_WRITE_ITEM: Self = Self::new("BatchWriteItem", Role::Write);
-    pub(crate) const CONDITION_CHECK_ITEM: Self = Self::new("ConditionCheckItem", Role::Write);
+    pub const CONDITION_CHECK_ITEM: Self = Self::new("ConditionCheckItem", Role::Write);
     pub(crate) const PARTIQL_INSERT: Self = Self::new("PartiQLInsert", Role::Write);
     pub(crate) const PARTIQL_UPDATE: Self = Self::new("PartiQLUpdate", Role::Write);
     pub(crate) const PARTIQL_DELETE: Self = Self::new("PartiQLDelete", Role::Write);
 
-    pub(crate) const CREATE_TABLE: Self = Self::new("CreateTable", Role::Admin);
-    pub(crate) const UPDATE_TABLE: Self = Self::new("UpdateTable", Role::Admin);
-    pub(crate) const DELETE_TABLE: Self = Self::new("DeleteTable", Role::Admin);
-    pub(crate) const UPDATE_TIME_TO_LIVE: Self = Self::new("UpdateTimeToLive", Role::Admin);
-    pub(crate) const UPDATE_CONTINUOUS_BACKUPS: Self = Self::new("UpdateContinuousBackups", Role::Admin);
-    pub(crate) const CREATE_BACKUP: Self = Self::new("CreateBackup", Role::Admin);
-    pub(crate) const RESTORE_FROM_BACKUP: Self = Self::new("RestoreTableFromBackup", Role::Admin);
-    pub(crate) const RESTORE_TO_POINT_IN_TIME: Self = Self::new("RestoreTableToPointInTime", Role::Admin);
+    pub const CREATE_TABLE: Self = Self::new("CreateTable", Role::Admin);
+    pub const UPDATE_TABLE: Self = Self::new("UpdateTable", Role::Admin);
+    pub const DELETE_TABLE: Self = Self::new("DeleteTable", Role::Admin);
+    pub const UPDATE_TIME_TO_LIVE: Self = Self::new("UpdateTimeToLive", Role::Admin);
+    pub const UPDATE_CONTINUOUS_BACKUPS: Self = Self::new("UpdateContinuousBackups", Role::Admin);
+    pub const CREATE_BACKUP: Self = Self::new("CreateBackup", Role::Admin);
+    pub const RESTORE_FROM_BACKUP: Self = Self::new("RestoreTableFromBackup", Role::Admin);
+    pub const RESTORE_TO_POINT_IN_TIME: Self = Self::new("RestoreTableToPointInTime", Role::Admin);
 
     /// The two actions on [`Resource::Cluster`], which DynamoDB lacks.
-    pub(crate) const DESCRIBE_CLUSTER: Self = Self::new("DescribeCluster", Role::Read);
-    pub(crate) const MANAGE_CLUSTER: Self = Self::new("ManageCluster", Role::Admin);
+    pub const DESCRIBE_CLUSTER: Self = Self::new("DescribeCluster", Role::Read);
+    pub const MANAGE_CLUSTER: Self = Self::new("ManageCluster", Role::Admin);
 
     /// The actions that no operation of the API is named after.
-    pub(crate) const WITHOUT_OPERATION: [Self; 5] = [
+    pub const WITHOUT_OPERATION: [Self; 5] = [
         Self::CONDITION_CHECK_ITEM,
         Self::PARTIQL_SELECT,
         Self::PARTIQL_INSERT,
@@ -104,16 +104,16 @@ impl Action {
         Self { name, role }
     }
 
-    pub(crate) const fn on(self, resource: Resource<'_>) -> Need<'_> {
+    pub const fn on(self, resource: Resource<'_>) -> Need<'_> {
         Need { action: self, resource }
     }
 
-    pub(crate) fn on_table(self, table: &str) -> Need<'_> {
+    pub fn on_table(self, table: &str) -> Need<'_> {
         self.on(Resource::table(table))
     }
 
     /// Returns the needs of a restore with this action.
-    pub(crate) fn restoring<'a>(self, source: Resource<'a>, target: &'a str) -> Vec<Need<'a>> {
+    pub fn restoring<'a>(self, source: Resource<'a>, target: &'a str) -> Vec<Need<'a>> {
         let mut needs = vec![self.on(source), self.on_table(target)];
         needs.extend(Self::TO_FILL_A_TABLE.map(|action| action.on_table(target)));
         needs
@@ -122,7 +122,7 @@ impl Action {
 
 /// What an action is done to. It prints as the end of an ARN.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Resource<'a> {
+pub enum Resource<'a> {
     /// The request concerns no table, or shows only those that the key may see.
     Unnamed,
     Table(Cow<'a, str>, Part<'a>),
@@ -134,7 +134,7 @@ pub(crate) enum Resource<'a> {
 
 /// What a resource has after the name of its table.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Part<'a> {
+pub enum Part<'a> {
     Whole,
     Index(Cow<'a, str>),
     Backup(Cow<'a, str>),
@@ -145,16 +145,16 @@ pub(crate) enum Part<'a> {
 }
 
 impl<'a> Resource<'a> {
-    pub(crate) fn table(name: &'a str) -> Self {
+    pub fn table(name: &'a str) -> Self {
         Self::Table(name.into(), Part::Whole)
     }
 
-    pub(crate) fn table_or_index(table: &'a str, index: Option<&'a str>) -> Self {
+    pub fn table_or_index(table: &'a str, index: Option<&'a str>) -> Self {
         Self::Table(table.into(), index.map_or(Part::Whole, |index| Part::Index(index.into())))
     }
 
     /// Reads a table's name, the path `table/NAME/…`, or an ARN that ends with such a path.
-    pub(crate) fn named_by(text: &'a str) -> Self {
+    pub fn named_by(text: &'a str) -> Self {
         let path = match text.strip_prefix("arn:") {
             Some(arn) => arn.split_once(":table/").map(|(_, path)| path),
             None => text.strip_prefix("table/"),
@@ -166,7 +166,7 @@ impl<'a> Resource<'a> {
         }
     }
 
-    pub(crate) fn table_name(&self) -> Option<&str> {
+    pub fn table_name(&self) -> Option<&str> {
         match self {
             Self::Table(name, _) => Some(name),
             Self::Unnamed | Self::AllTables | Self::Cluster => None,
@@ -207,13 +207,13 @@ impl fmt::Display for Resource<'_> {
 
 /// One thing that a key must be allowed. A request is refused unless all of its needs are met.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Need<'a> {
-    pub(crate) action: Action,
-    pub(crate) resource: Resource<'a>,
+pub struct Need<'a> {
+    pub action: Action,
+    pub resource: Resource<'a>,
 }
 
 impl Need<'_> {
-    pub(crate) fn into_owned(self) -> Need<'static> {
+    pub fn into_owned(self) -> Need<'static> {
         Need { action: self.action, resource: self.resource.into_owned() }
     }
 }
@@ -235,7 +235,7 @@ impl<'a> From<&'a Statement> for Need<'a> {
 
 /// The name of the table that a client means by a name or an ARN
 /// (`arn:aws:dynamodb:REGION:ACCOUNT:table/NAME`).
-pub(crate) fn table_of(name_or_arn: &str) -> &str {
+pub fn table_of(name_or_arn: &str) -> &str {
     match name_or_arn.strip_prefix("arn:").and_then(|rest| rest.split_once(":table/")) {
         Some((_, table)) => table.split('/').next().unwrap_or(table),
         None => name_or_arn,

@@ -3,11 +3,11 @@
 use std::fmt;
 use std::num::NonZeroU32;
 
+use slipring_item::TableName;
 use thiserror::Error;
 
 use super::need::{Action, Need, Resource, Role};
 use super::policy::{Policies, StatementName, Verdict};
-use crate::item::TableName;
 
 /// The rights of an access key. The default allows everything.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -29,7 +29,7 @@ enum Grant {
 
 /// Why a need is met.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Grounds<'a> {
+pub enum Grounds<'a> {
     Role(Role),
     Statement(&'a StatementName),
 }
@@ -45,7 +45,7 @@ impl fmt::Display for Grounds<'_> {
 
 /// Why a need is not met.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-pub(crate) enum Reason {
+pub enum Reason {
     #[error("it has the role `{held}`, and this needs `{needed}`")]
     Role { held: Role, needed: Role },
     #[error("`{table}` is not among its tables")]
@@ -65,22 +65,22 @@ pub(crate) enum Reason {
 /// The first need of a request that its key does not meet. It prints in DynamoDB's words.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("User: {key} is not authorized to perform: dynamodb:{action} on resource: {resource} because {reason}")]
-pub(crate) struct Denial {
+pub struct Denial {
     pub(crate) key: String,
-    pub(crate) action: &'static str,
-    pub(crate) resource: String,
-    pub(crate) reason: Reason,
+    pub action: &'static str,
+    pub resource: String,
+    pub reason: Reason,
 }
 
 impl Denial {
-    pub(crate) fn new(key: &str, need: &Need<'_>, reason: Reason) -> Self {
+    pub fn new(key: &str, need: &Need<'_>, reason: Reason) -> Self {
         Self { key: key.to_owned(), action: need.action.name, resource: need.resource.to_string(), reason }
     }
 }
 
 impl Rights {
     /// Parses `[ROLE [TABLE ...]]`. Commas may separate the tables too.
-    pub(crate) fn parse_role(words: &[&str]) -> Option<Self> {
+    pub fn parse_role(words: &[&str]) -> Option<Self> {
         let Some((role, listed)) = words.split_first() else { return Some(Self::default()) };
         let role = Role::named(role)?;
         let tables: Vec<&str> = listed.iter().flat_map(|word| word.split_terminator(',')).collect();
@@ -91,11 +91,11 @@ impl Rights {
         Some(Self { grant: Grant::Role(role, tables.into_iter().map(str::to_owned).collect()), rate: None })
     }
 
-    pub(crate) fn of_policies(policies: Policies) -> Self {
+    pub fn of_policies(policies: Policies) -> Self {
         Self { grant: Grant::Policies(policies), rate: None }
     }
 
-    pub(crate) fn with_rate(self, rate: Option<NonZeroU32>) -> Self {
+    pub fn with_rate(self, rate: Option<NonZeroU32>) -> Self {
         Self { rate, ..self }
     }
 
@@ -113,35 +113,35 @@ impl Rights {
         if self.has_policies() { "policy" } else { self.role().name() }
     }
 
-    pub(crate) fn rate(&self) -> Option<NonZeroU32> {
+    pub fn rate(&self) -> Option<NonZeroU32> {
         self.rate
     }
 
-    pub(crate) fn has_policies(&self) -> bool {
+    pub fn has_policies(&self) -> bool {
         matches!(self.grant, Grant::Policies(_))
     }
 
     /// Whether the key may do everything only because its line says nothing else.
-    pub(crate) fn is_unstated(&self) -> bool {
+    pub fn is_unstated(&self) -> bool {
         self.grant == Grant::Everything
     }
 
     /// Whether the key may describe this table.
-    pub(crate) fn covers(&self, table: &str) -> bool {
+    pub fn covers(&self, table: &str) -> bool {
         self.allows(&Action::DESCRIBE_TABLE.on_table(table))
     }
 
     /// Whether a list that the key may read shows this table. As in IAM, policies filter no list.
-    pub(crate) fn lists(&self, table: &str) -> bool {
+    pub fn lists(&self, table: &str) -> bool {
         self.has_policies() || self.covers(table)
     }
 
-    pub(crate) fn allows(&self, need: &Need<'_>) -> bool {
+    pub fn allows(&self, need: &Need<'_>) -> bool {
         self.decide(need.action.name, need.action.role, &need.resource).is_ok()
     }
 
     /// Decides on an action, for which a key without policies needs the role `needed`.
-    pub(crate) fn decide(&self, action: &str, needed: Role, resource: &Resource<'_>) -> Result<Grounds<'_>, Reason> {
+    pub fn decide(&self, action: &str, needed: Role, resource: &Resource<'_>) -> Result<Grounds<'_>, Reason> {
         match &self.grant {
             Grant::Everything => Ok(Grounds::Role(Role::Admin)),
             Grant::Role(held, _) if *held < needed => Err(Reason::Role { held: *held, needed }),
@@ -156,7 +156,7 @@ impl Rights {
     }
 
     /// Describes the rights so that members can compare them. Order and layout do not count.
-    pub(crate) fn meaning(&self) -> String {
+    pub fn meaning(&self) -> String {
         let grant = match &self.grant {
             Grant::Everything => Role::Admin.to_string(),
             Grant::Role(role, tables) if tables.is_empty() => role.to_string(),
@@ -190,7 +190,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::{Action, Policies, Resource, Rights, Role};
-    use crate::access::Policy;
+    use crate::Policy;
 
     fn parse(text: &str) -> Option<Rights> {
         Rights::parse_role(&text.split_whitespace().collect::<Vec<_>>())

@@ -6,7 +6,7 @@ use Subject::{Cluster, Elements, Table, TableOrAll, TableOrNone};
 
 /// What a key must have a right to for an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Subject {
+pub enum Subject {
     /// The table that the request names, or a part of it.
     Table,
     /// The table that the request names, or else all tables.
@@ -21,16 +21,16 @@ pub(crate) enum Subject {
 
 /// What an operation needs of an access key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Rule {
+pub struct Rule {
     /// The action that is named after the operation. A statement that writes needs a higher role,
     /// which is checked once it is parsed.
-    pub(crate) action: Action,
-    pub(crate) subject: Subject,
+    pub action: Action,
+    pub subject: Subject,
 }
 
 impl Rule {
     /// The rules of the operations that this server implements.
-    pub(crate) const IMPLEMENTED: &[Self] = &[
+    pub const IMPLEMENTED: &[Self] = &[
         Self::new("BatchExecuteStatement", Read, Elements),
         Self::new("BatchGetItem", Read, Table),
         Self::new("BatchWriteItem", Write, Table),
@@ -110,7 +110,7 @@ impl Rule {
     /// Finds the rule of an operation. Like a policy, this ignores case.
     ///
     /// The API calls it at compile time, so an operation without a rule does not compile.
-    pub(crate) const fn of(operation: &str) -> Option<Self> {
+    pub const fn of(operation: &str) -> Option<Self> {
         match find(Self::IMPLEMENTED, operation) {
             Some(rule) => Some(rule),
             None => find(Self::ABSENT, operation),

@@ -7,7 +7,7 @@ const BURST: Duration = Duration::from_secs(1);
 
 /// It starts full. All times must be monotonic.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct TokenBucket {
+pub struct TokenBucket {
     /// When the bucket is full again.
     full_at: Duration,
 }
@@ -15,7 +15,7 @@ pub(crate) struct TokenBucket {
 impl TokenBucket {
     /// Takes all of the tokens, or none. More than the bucket holds are taken from a full one,
     /// which then stays empty for longer. Otherwise a large batch could never pass.
-    pub(crate) fn take(&mut self, tokens: u32, per_second: NonZeroU32, now: Duration) -> bool {
+    pub fn take(&mut self, tokens: u32, per_second: NonZeroU32, now: Duration) -> bool {
         let cost = Duration::from_secs(tokens.into()) / per_second.get();
         let missing = self.full_at.saturating_sub(now);
         let is_enough = missing + cost.min(BURST) <= BURST;

@@ -8,6 +8,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, AsyncContext, Context, Handler, Recipient, ResponseFuture};
+use slipring_dynamo::replicas::copies::Quorum;
+use slipring_dynamo::survival::Survival;
+use slipring_messages::admin::{AdminError, DescribeHints, DescribeStatus, ReadMetrics, Status};
+use slipring_messages::bulletins::LatestFindings;
+use slipring_messages::cluster::{ReadView, View};
+use slipring_messages::health::{DescribeHealth, DescribeSurvival, HealthReport, MemoryReport};
+use slipring_messages::hints::CountHints;
+use slipring_messages::load::DescribeImbalance;
+use slipring_messages::metadata::DescribeMetadata;
+use slipring_messages::repair::DescribeRepair;
+use slipring_messages::triggers::{DescribeTriggers, TriggerReport};
 use tokio::time::Instant;
 use tracing::warn;
 
@@ -18,18 +29,7 @@ use super::survival::changed_zone;
 use crate::actors::backup::blocking::Blocking;
 use crate::actors::bridge::peer_register::PeerRegister;
 use crate::actors::disk_usage::DiskUsage;
-use crate::dynamo::replicas::copies::Quorum;
-use crate::dynamo::survival::Survival;
 use crate::memory::Memory;
-use crate::messages::admin::{AdminError, DescribeHints, DescribeStatus, ReadMetrics, Status};
-use crate::messages::bulletins::LatestFindings;
-use crate::messages::cluster::{ReadView, View};
-use crate::messages::health::{DescribeHealth, DescribeSurvival, HealthReport, MemoryReport};
-use crate::messages::hints::CountHints;
-use crate::messages::load::DescribeImbalance;
-use crate::messages::metadata::DescribeMetadata;
-use crate::messages::repair::DescribeRepair;
-use crate::messages::triggers::{DescribeTriggers, TriggerReport};
 use crate::metrics::Metrics;
 use crate::storage::Storage;
 use crate::system::boxed_task::spawn_boxed;
@@ -199,7 +199,8 @@ impl Handler<DescribeHealth> for AdminSession {
 
     fn handle(&mut self, _: DescribeHealth, _: &mut Self::Context) -> Self::Result {
         let metrics = self.parts.metrics.clone();
-        let memory = MemoryReport { resident_bytes: resident_bytes(), ..self.memory() };
+        let mut memory = self.memory();
+        memory.resident_bytes = resident_bytes();
         metrics.memory.show(&memory);
         let observed = self.observe();
         Box::pin(async move {
@@ -208,7 +209,7 @@ impl Handler<DescribeHealth> for AdminSession {
             let warnings = observed.warnings(&metrics);
             metrics.health.show(&warnings);
             metrics.health.show_survival(&observed.outlook().survival());
-            Ok(HealthReport { warnings, memory })
+            Ok(HealthReport::new(warnings, memory))
         })
     }
 }
@@ -216,7 +217,7 @@ impl Handler<DescribeHealth> for AdminSession {
 impl Handler<DescribeSurvival> for AdminSession {
     type Result = ResponseFuture<Result<Survival, AdminError>>;
 
-    fn handle(&mut self, DescribeSurvival { unfit }: DescribeSurvival, _: &mut Self::Context) -> Self::Result {
+    fn handle(&mut self, DescribeSurvival { unfit, .. }: DescribeSurvival, _: &mut Self::Context) -> Self::Result {
         let observed = self.observe();
         Box::pin(async move {
             let observed = observed.await?;

@@ -5,6 +5,14 @@ use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 use actix::Recipient;
+use slipring_dynamo::failure_detection::swim::DetectionSpeed;
+use slipring_dynamo::hints::hint::HintBounds;
+use slipring_dynamo::replicas::copies::{Quorum, QuorumError};
+use slipring_dynamo::ring::RingError;
+use slipring_dynamo::versions::version::ReplicaId;
+use slipring_messages::cluster::{FoundedCluster, LeftCluster, View, WallClock};
+use slipring_messages::lives::RunsTwice;
+use slipring_messages::storage::StorageFailed;
 
 use super::access::AccessCheck;
 use super::cluster_time::ClusterTime;
@@ -21,15 +29,7 @@ use crate::actors::metadata_log::log_on_disk::stored_metadata;
 use crate::actors::recovery::unfilled::Unfilled;
 use crate::backup::BackupKeys;
 use crate::config::Config;
-use crate::dynamo::failure_detection::swim::DetectionSpeed;
-use crate::dynamo::hints::hint::HintBounds;
-use crate::dynamo::replicas::copies::{Quorum, QuorumError};
-use crate::dynamo::ring::RingError;
-use crate::dynamo::versions::version::ReplicaId;
 use crate::memory::{Memory, Shares};
-use crate::messages::cluster::{FoundedCluster, LeftCluster, View, WallClock};
-use crate::messages::lives::RunsTwice;
-use crate::messages::storage::StorageFailed;
 use crate::metrics::Metrics;
 use crate::storage::{CommitterSource, ReadError, Readers, Storage};
 use crate::wire::handshake::Secret;
@@ -162,7 +162,7 @@ impl Blueprint {
         }
     }
 
-    pub(crate) fn request_timeout(&self) -> Duration {
+    pub fn request_timeout(&self) -> Duration {
         Duration::from_millis(self.config.limits.request_timeout_ms)
     }
 }

@@ -8,14 +8,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, ActorFutureExt as _, AsyncContext as _, Context, Handler, Recipient, WrapFuture as _};
+use slipring_dynamo::bulletins::Bulletins;
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::node_id::NodeId;
+use slipring_messages::bulletins::{Announce, ExchangeBulletins, LatestFindings};
+use slipring_messages::cluster::{LinksChanged, View, ViewChanged};
+use slipring_messages::together::Together;
 use tokio::time::Instant;
-
-use crate::dynamo::bulletins::Bulletins;
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::node_id::NodeId;
-use crate::messages::bulletins::{Announce, ExchangeBulletins, LatestFindings};
-use crate::messages::cluster::{LinksChanged, View, ViewChanged};
-use crate::messages::together::Together;
 
 /// The pace at which failed exchanges are repeated, and at which waits end.
 const TICK: Duration = Duration::from_millis(500);

@@ -3,24 +3,24 @@
 use std::sync::Arc;
 
 use actix::Recipient;
+use slipring_messages::backup::BackupRecipients;
+use slipring_messages::client::{
+    Delete, EventualQuery, EventualScan, Get, GetFromPrimaries, Put, Query, QueryRanges, Scan,
+};
+use slipring_messages::cluster::{TakeLeave, View};
+use slipring_messages::counts::CountItems;
+use slipring_messages::index::{DescribeIndexes, EventualIndexQuery, QueryIndex};
+use slipring_messages::metadata::ChangeTables;
+use slipring_messages::modify::{ChangeItem, Modify, ReadSurely};
+use slipring_messages::streams::StreamRecipients;
+use slipring_messages::together::Together;
+use slipring_messages::transaction::{PassTransaction, TransactGet, TransactWrite, WriteItems};
+use slipring_messages::triggers::TriggerRecipients;
+use slipring_messages::vectors::SearchVectors;
 use tokio::sync::watch;
 
 use super::bridge::statement_relay::AttachEvaluator;
 use crate::actors::current_tables::CurrentTables;
-use crate::messages::backup::BackupRecipients;
-use crate::messages::client::{
-    Delete, EventualQuery, EventualScan, Get, GetFromPrimaries, Put, Query, QueryRanges, Scan,
-};
-use crate::messages::cluster::{TakeLeave, View};
-use crate::messages::counts::CountItems;
-use crate::messages::index::{DescribeIndexes, EventualIndexQuery, QueryIndex};
-use crate::messages::metadata::ChangeTables;
-use crate::messages::modify::{ChangeItem, Modify, ReadSurely};
-use crate::messages::streams::StreamRecipients;
-use crate::messages::together::Together;
-use crate::messages::transaction::{PassTransaction, TransactGet, TransactWrite, WriteItems};
-use crate::messages::triggers::TriggerRecipients;
-use crate::messages::vectors::SearchVectors;
 
 /// The recipients of client requests, for every protocol.
 #[derive(Clone)]
@@ -49,7 +49,7 @@ pub struct ClientRecipients {
     pub change_tables: Recipient<ChangeTables>,
     /// Takes the transactions of other nodes' clients.
     pub(crate) passed_transactions: Recipient<Together<PassTransaction>>,
-    pub(crate) tables: CurrentTables,
+    pub tables: CurrentTables,
 }
 
 /// What a worker gives to its HTTP API.

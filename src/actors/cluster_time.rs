@@ -17,13 +17,13 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::versions::wall_clocks::{ClockError, WallClocks, corrected};
+use slipring_messages::cluster::WallClock;
+use slipring_util::calendar::millis;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
-use crate::calendar::millis;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::versions::wall_clocks::{ClockError, WallClocks, corrected};
-use crate::messages::cluster::WallClock;
 use crate::metrics::Metrics;
 
 /// The value of `middle` while no other clock is known.

@@ -6,17 +6,16 @@
 use std::sync::Arc;
 
 use actix::Recipient;
+use slipring_messages::client::GetError;
+use slipring_messages::cluster::View;
+use slipring_messages::metadata::ConfirmMetadata;
 use tokio::sync::watch;
-
-use crate::messages::client::GetError;
-use crate::messages::cluster::View;
-use crate::messages::metadata::ConfirmMetadata;
 
 /// A worker's view, and the way to confirm it. All errors are worth a retry.
 #[derive(Clone)]
-pub(crate) struct CurrentTables {
-    pub(crate) views: watch::Receiver<Arc<View>>,
-    pub(crate) confirm: Recipient<ConfirmMetadata>,
+pub struct CurrentTables {
+    pub views: watch::Receiver<Arc<View>>,
+    pub confirm: Recipient<ConfirmMetadata>,
 }
 
 impl CurrentTables {
@@ -26,7 +25,7 @@ impl CurrentTables {
     }
 
     /// Returns a view with every change that was acknowledged before this call.
-    pub(crate) async fn confirmed(&self) -> Result<Arc<View>, GetError> {
+    pub async fn confirmed(&self) -> Result<Arc<View>, GetError> {
         let stopping = |_| GetError::Unavailable { reason: "the node is stopping".to_owned() };
         self.confirm.send(ConfirmMetadata).await.map_err(stopping)??;
         Ok(self.assumed())
@@ -35,7 +34,7 @@ impl CurrentTables {
 
 /// Fails if a request that was refused in the `assumed` view might succeed in the `confirmed` one.
 /// `asked` is the name or the binding of its table.
-pub(crate) fn check_refusal(assumed: &View, confirmed: &View, asked: &str) -> Result<(), GetError> {
+pub fn check_refusal(assumed: &View, confirmed: &View, asked: &str) -> Result<(), GetError> {
     let Ok(table) = confirmed.served_table(asked) else { return Ok(()) };
     let was_known = assumed.served_table(asked).is_ok_and(|known| known.id == table.id);
     let fence = confirmed.topology.table_fences.epoch_of(table.name.as_str());

@@ -13,24 +13,24 @@ use actix::{Actor, Addr, AsyncContext, Context, Handler, MessageResult, Recipien
 use bytes::{Bytes, BytesMut};
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
-use tokio::time::Instant;
-use tracing::{debug, info, warn};
-
-use crate::calendar::millis;
-use crate::dynamo::failure_detection::link_matrix::{LinkMatrix, LinkRow, ROW_INTERVAL};
-use crate::dynamo::failure_detection::own_time::{OwnTime, TICK};
-use crate::dynamo::failure_detection::standing::Standings;
-use crate::dynamo::failure_detection::swim::{DetectionSpeed, Effects, Life, PeerState, Swim, Transition};
-use crate::dynamo::health::LinkWatch;
-use crate::dynamo::node_id::NodeId;
-use crate::messages::LinkError;
-use crate::messages::admin::AdminError;
-use crate::messages::cluster::{LinksChanged, PeerDown, PeerUp, ViewChanged};
-use crate::messages::detection::{
+use slipring_dynamo::failure_detection::link_matrix::{LinkMatrix, LinkRow, ROW_INTERVAL};
+use slipring_dynamo::failure_detection::own_time::{OwnTime, TICK};
+use slipring_dynamo::failure_detection::standing::Standings;
+use slipring_dynamo::failure_detection::swim::{DetectionSpeed, Effects, Life, PeerState, Swim, Transition};
+use slipring_dynamo::health::LinkWatch;
+use slipring_dynamo::node_id::NodeId;
+use slipring_messages::LinkError;
+use slipring_messages::admin::AdminError;
+use slipring_messages::cluster::{LinksChanged, PeerDown, PeerUp, ViewChanged};
+use slipring_messages::detection::{
     DescribeLinks, FollowSilence, Gossip, GossipAnswered, LinkMeasured, Rumours, SampleLinks, SilenceChanged,
     StandingChanged,
 };
-use crate::messages::together::{Answers, Together};
+use slipring_messages::together::{Answers, Together};
+use slipring_util::calendar::millis;
+use tokio::time::Instant;
+use tracing::{debug, info, warn};
+
 use crate::metrics::Metrics;
 use crate::wire::frame::{FrameKind, encode};
 use crate::wire::operation::Operation;
@@ -365,7 +365,7 @@ impl Handler<GossipAnswered> for FailureDetector {
 }
 
 impl Handler<DescribeLinks> for FailureDetector {
-    type Result = Result<Vec<crate::dynamo::failure_detection::link_matrix::LinkCell>, AdminError>;
+    type Result = Result<Vec<slipring_dynamo::failure_detection::link_matrix::LinkCell>, AdminError>;
 
     fn handle(&mut self, _: DescribeLinks, _: &mut Self::Context) -> Self::Result {
         let now = self.now();
@@ -381,11 +381,11 @@ mod tests {
     use std::rc::Rc;
     use std::sync::Arc;
 
+    use slipring_dynamo::failure_detection::standing::Standing;
+    use slipring_messages::cluster::View;
     use tokio::time::sleep;
 
     use super::*;
-    use crate::dynamo::failure_detection::standing::Standing;
-    use crate::messages::cluster::View;
 
     const NAMES: [&str; 3] = ["a", "b", "c"];
 

@@ -13,7 +13,7 @@ mod bulletin_board;
 pub mod client_recipients;
 pub mod cluster_time;
 pub mod coordinator;
-pub(crate) mod current_tables;
+pub mod current_tables;
 mod disk_usage;
 pub mod expiry;
 pub mod failure_detector;

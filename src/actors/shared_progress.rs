@@ -4,9 +4,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{PoisonError, RwLock, RwLockReadGuard};
 use std::time::Duration;
 
+use slipring_dynamo::leaders::progress_board::ProgressBoard;
 use tokio::time::Instant;
-
-use crate::dynamo::leaders::progress_board::ProgressBoard;
 
 pub(crate) struct SharedProgress {
     board: RwLock<ProgressBoard>,

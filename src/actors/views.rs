@@ -7,9 +7,8 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use slipring_messages::cluster::View;
 use tokio::sync::oneshot;
-
-use crate::messages::cluster::View;
 
 /// A handle to the newest view. Clones share it.
 #[derive(Clone)]

@@ -27,11 +27,11 @@ pub enum Block {
 }
 
 impl Block {
-    pub(crate) fn line(sentence: impl Into<String>) -> Self {
+    pub fn line(sentence: impl Into<String>) -> Self {
         Self::Line(sentence.into())
     }
 
-    pub(crate) fn fields<C: Into<Cell>>(column: usize, rows: impl IntoIterator<Item = (&'static str, C)>) -> Self {
+    pub fn fields<C: Into<Cell>>(column: usize, rows: impl IntoIterator<Item = (&'static str, C)>) -> Self {
         Self::Fields { column, rows: rows.into_iter().map(|(label, value)| (label, value.into())).collect() }
     }
 
@@ -52,10 +52,10 @@ impl Block {
 /// A value in a grid, or beside a label.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Cell {
-    pub(crate) text: String,
-    pub(crate) is_alarming: bool,
+    pub text: String,
+    pub is_alarming: bool,
     /// How many steps are done, and how many there are.
-    pub(crate) progress: Option<(u64, u64)>,
+    pub progress: Option<(u64, u64)>,
 }
 
 impl Cell {
@@ -89,23 +89,23 @@ pub(crate) fn alarming(text: &str, wanted: bool) -> Cell {
 /// Rows under a header. As text it has no borders, so that it is easy to read and to copy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Grid {
-    pub(crate) header: Vec<String>,
+    pub header: Vec<String>,
     /// The columns that are aligned to the right.
-    pub(crate) numbers: Vec<usize>,
-    pub(crate) rows: Vec<Vec<Cell>>,
+    pub numbers: Vec<usize>,
+    pub rows: Vec<Vec<Cell>>,
 }
 
 impl Grid {
-    pub(crate) fn new(header: &[&str]) -> Self {
+    pub fn new(header: &[&str]) -> Self {
         Self { header: header.iter().map(ToString::to_string).collect(), numbers: Vec::new(), rows: Vec::new() }
     }
 
     /// Aligns these columns to the right.
-    pub(crate) fn numbers(self, columns: &[usize]) -> Self {
+    pub fn numbers(self, columns: &[usize]) -> Self {
         Self { numbers: columns.to_vec(), ..self }
     }
 
-    pub(crate) fn row<C: Into<Cell>>(&mut self, cells: impl IntoIterator<Item = C>) {
+    pub fn row<C: Into<Cell>>(&mut self, cells: impl IntoIterator<Item = C>) {
         self.rows.push(cells.into_iter().map(Into::into).collect());
     }
 

@@ -2,29 +2,29 @@
 
 use std::io;
 
+use slipring_dynamo::versions::context::ContextError;
+use slipring_item::CodecError;
+use slipring_messages::LinkError;
+use slipring_messages::admin::AdminError;
+use slipring_messages::backup::FailureKind;
+use slipring_messages::balancing::RebalanceError;
+use slipring_messages::client::{FailureReason, GetError, PutError, WriteOutcome};
+use slipring_messages::home::HomeError;
+use slipring_messages::index::{CheckIndexError, QueryIndexError};
+use slipring_messages::metadata::{ChangeError, RecoverError};
+use slipring_messages::repair::ControlRepairError;
+use slipring_messages::replica::{CoordinateWriteError, ReadReplicaError, StorageRefusal};
+use slipring_messages::ring::StageError;
+use slipring_messages::statement::{StatementFailure, StatementFailureKind};
+use slipring_messages::streams::StreamError;
+use slipring_messages::vectors::SearchError;
+use slipring_metadata::CommandError;
 use thiserror::Error;
 
 use super::cli::usage::UsageError;
 use super::exit::Exit;
 use crate::client::{CallError, ConnectError, TlsError};
 use crate::config::SecretError;
-use crate::dynamo::versions::context::ContextError;
-use crate::item::CodecError;
-use crate::messages::LinkError;
-use crate::messages::admin::AdminError;
-use crate::messages::backup::FailureKind;
-use crate::messages::balancing::RebalanceError;
-use crate::messages::client::{FailureReason, GetError, PutError, WriteOutcome};
-use crate::messages::home::HomeError;
-use crate::messages::index::{CheckIndexError, QueryIndexError};
-use crate::messages::metadata::{ChangeError, RecoverError};
-use crate::messages::repair::ControlRepairError;
-use crate::messages::replica::{CoordinateWriteError, ReadReplicaError, StorageRefusal};
-use crate::messages::ring::StageError;
-use crate::messages::statement::{StatementFailure, StatementFailureKind};
-use crate::messages::streams::StreamError;
-use crate::messages::vectors::SearchError;
-use crate::metadata::CommandError;
 use crate::sync::SyncError;
 use crate::wire::handshake::{HandshakeError, Refusal};
 
@@ -342,7 +342,7 @@ fn search_exit(error: &CallError<SearchError>) -> Exit {
         CallError::Refused(SearchError::Invalid { .. }) => Exit::Usage,
         CallError::Refused(SearchError::Index(refusal)) => index_exit(&CallError::Refused(refusal.clone())),
         CallError::ConnectionLost | CallError::TimedOut { .. } => Exit::Unavailable,
-        CallError::NotSent { .. } | CallError::BadAnswer { .. } => Exit::Failed,
+        CallError::Refused(_) | CallError::NotSent { .. } | CallError::BadAnswer { .. } => Exit::Failed,
     }
 }
 
@@ -433,6 +433,7 @@ fn home_exit(error: &CallError<HomeError>) -> Exit {
         CallError::Refused(HomeError::UpgradeNeeded) => Exit::Conflict,
         CallError::Refused(HomeError::Change(refused)) => refused_exit(refused),
         CallError::Refused(HomeError::RepeatedZone { .. }) | CallError::NotSent { .. } => Exit::Usage,
+        CallError::Refused(_) => Exit::Failed,
         CallError::ConnectionLost | CallError::TimedOut { .. } | CallError::BadAnswer { .. } => Exit::Unknown,
     }
 }
@@ -516,12 +517,13 @@ fn get_exit(error: &GetError) -> Exit {
 
 #[cfg(test)]
 mod tests {
+    use slipring_dynamo::versions::context::ContextError;
+    use slipring_messages::Overloaded;
+    use slipring_messages::client::{GetError, PutError, WriteOutcome};
+    use slipring_messages::replica::CoordinateWriteError;
+
     use super::{Exit, Failure};
     use crate::client::{CallError, ConnectError};
-    use crate::dynamo::versions::context::ContextError;
-    use crate::messages::Overloaded;
-    use crate::messages::client::{GetError, PutError, WriteOutcome};
-    use crate::messages::replica::CoordinateWriteError;
     use crate::wire::handshake::{HandshakeError, Refusal};
 
     #[test]

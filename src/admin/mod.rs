@@ -20,9 +20,9 @@
 pub mod answer;
 pub mod blocks;
 mod cli;
-pub(crate) mod commands;
+pub mod commands;
 mod conclusion;
-pub(crate) mod connection;
+pub mod connection;
 pub mod exit;
 pub mod failure;
 mod files;
@@ -33,14 +33,13 @@ mod repl;
 mod script;
 pub mod view;
 
-pub(crate) use cli::doubts;
 pub use cli::{
-    archive_command, command, history_command, json_text, parse, statement_text, stream_command, usage, words,
+    archive_command, command, doubts, history_command, json_text, parse, statement_text, stream_command, usage, words,
 };
 pub use commands::import;
 pub use commands::keys::with_key;
 pub use commands::tables::new_table;
-pub(crate) use files::export_form::row as csv_row;
-pub(crate) use files::formulas::Formulas;
+pub use files::export_form::row as csv_row;
+pub use files::formulas::Formulas;
 pub use files::{column_type, encoding, rename};
 pub use program::program;

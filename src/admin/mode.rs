@@ -1,3 +1,3 @@
 //! The released path of [`Mode`].
 
-pub use crate::item::Mode;
+pub use slipring_item::Mode;

@@ -4,6 +4,9 @@ use std::io::{self, BufRead};
 use std::iter::Peekable;
 use std::time::Instant;
 
+use slipring_item::partiql::CHARS_MAX;
+use slipring_util::record_reader::JsonScanner;
+
 use super::answer::{Answer, Format, say};
 use super::cli::command::Command;
 use super::cli::doubts;
@@ -16,8 +19,6 @@ use super::conclusion::{conclude, failed, say_time_since};
 use super::connection::session::Session;
 use super::exit::Exit;
 use super::failure::Failure;
-use crate::item::partiql::CHARS_MAX;
-use crate::record_reader::JsonScanner;
 
 /// JSON takes no further line once it has this many bytes.
 const JSON_BYTES_MAX: usize = 32 << 20;

@@ -7,6 +7,7 @@
 
 use std::collections::BTreeSet;
 
+use slipring_item::TableId;
 use tracing::warn;
 
 use super::backup_name::BackupName;
@@ -19,7 +20,6 @@ use super::piece::PackName;
 use super::reading::layers_of;
 use super::section::{Listing, Section};
 use super::{checkpoint, damage};
-use crate::item::TableId;
 
 /// The entries of a section in a bucket are downloaded and checked up to this size.
 const CHECKED_BYTES_MAX: u32 = 128 * 1024;

@@ -17,18 +17,18 @@ const RANDOM_BITS: u64 = (1 << 40) - 1;
 
 /// The backups and packs of a folder.
 #[derive(Debug, Default)]
-pub(crate) struct Catalog {
+pub struct Catalog {
     /// The backups whose manifests can be read, in the order of their names.
-    pub(crate) manifests: Vec<Manifest>,
+    pub manifests: Vec<Manifest>,
     /// The other backups. Their clusters and their packs are unknown.
-    pub(crate) unreadable: Vec<(BackupName, FolderError)>,
+    pub unreadable: Vec<(BackupName, FolderError)>,
     /// All packs, in order.
     pub(super) packs: Vec<PackName>,
 }
 
 impl Catalog {
     /// Reads every manifest. An outage is an error, because it says nothing about a single file.
-    pub(crate) fn read(folder: &Folder) -> Result<Self, FolderError> {
+    pub fn read(folder: &Folder) -> Result<Self, FolderError> {
         let contents = folder.contents()?;
         let mut catalog = Self { packs: contents.packs, ..Self::default() };
         for name in contents.backups {
@@ -44,7 +44,7 @@ impl Catalog {
     }
 
     /// The names of the backups that this cluster's schedule may have taken.
-    pub(crate) fn scheduled_by(&self, cluster: &str) -> Vec<BackupName> {
+    pub fn scheduled_by(&self, cluster: &str) -> Vec<BackupName> {
         let own = self.manifests.iter().filter(|manifest| manifest.cluster == cluster && !manifest.is_on_demand);
         own.map(|manifest| manifest.name.clone()).collect()
     }

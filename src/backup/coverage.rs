@@ -9,15 +9,15 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::replicas::copies::Quorums;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::ring::preference_list::replicas_of;
-use crate::item::{Mode, TableName, TableSchema};
-use crate::messages::cluster::View;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::replicas::copies::Quorums;
+use slipring_dynamo::ring::PartitionId;
+use slipring_dynamo::ring::preference_list::replicas_of;
+use slipring_item::{Mode, TableName, TableSchema};
+use slipring_messages::cluster::View;
 
 /// The replicas that a backup of some tables needs, in one state of the cluster.
-pub(crate) struct Coverage {
+pub struct Coverage {
     view: Arc<View>,
     /// Each quorum that is in use, with the first table that uses it.
     quorums: Vec<(TableName, Quorums)>,
@@ -25,13 +25,13 @@ pub(crate) struct Coverage {
 
 /// An acknowledged write of this table may be only on nodes that are missing.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Shortfall {
-    pub(crate) table: TableName,
-    pub(crate) w: usize,
+pub struct Shortfall {
+    pub table: TableName,
+    pub w: usize,
 }
 
 impl Coverage {
-    pub(crate) fn new<'a>(view: &Arc<View>, tables: impl IntoIterator<Item = &'a TableSchema>) -> Self {
+    pub fn new<'a>(view: &Arc<View>, tables: impl IntoIterator<Item = &'a TableSchema>) -> Self {
         let mut quorums: Vec<(TableName, Quorums)> = Vec::new();
         let transactions = view.transaction_tables();
         for table in tables {
@@ -48,12 +48,12 @@ impl Coverage {
     }
 
     /// Checks all partitions, for a backup that reads nothing from the `absent` members.
-    pub(crate) fn check_all(&self, absent: &BTreeSet<&NodeId>) -> Result<(), Shortfall> {
+    pub fn check_all(&self, absent: &BTreeSet<&NodeId>) -> Result<(), Shortfall> {
         self.view.ring().partition_ids().try_for_each(|partition| self.check(partition, absent, &BTreeSet::new()))
     }
 
     /// Checks one partition. The `unfilled` members answer, but may lack older writes of it.
-    pub(crate) fn check(
+    pub fn check(
         &self,
         partition: PartitionId,
         absent: &BTreeSet<&NodeId>,
@@ -77,12 +77,12 @@ impl Coverage {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use slipring_dynamo::replicas::copies::Quorum;
+    use slipring_dynamo::ring::Member;
+    use slipring_dynamo::ring::claim::claim;
+    use slipring_dynamo::ring::topology::Topology;
 
     use super::*;
-    use crate::dynamo::replicas::copies::Quorum;
-    use crate::dynamo::ring::Member;
-    use crate::dynamo::ring::claim::claim;
-    use crate::dynamo::ring::topology::Topology;
 
     fn nodes(count: usize) -> Vec<NodeId> {
         (0..count).map(|at| NodeId::new(&format!("n{at}")).unwrap()).collect()

@@ -58,7 +58,7 @@ pub fn delete_left_over(folder: &Folder) -> Result<usize, FolderError> {
 }
 
 /// Like [`delete_left_over`], but leaves the packs and checkpoints of other clusters alone.
-pub(crate) fn delete_own_left_over(folder: &Folder, cluster: &str) -> Result<usize, FolderError> {
+pub fn delete_own_left_over(folder: &Folder, cluster: &str) -> Result<usize, FolderError> {
     sweep(folder, Some(cluster))
 }
 

@@ -23,7 +23,7 @@ impl From<rustix::io::Errno> for FileError {
 
 /// What the key of a file is to this node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) enum KeyStanding {
+pub enum KeyStanding {
     /// New files get the same key, or the location is plain.
     #[default]
     Current,

@@ -109,7 +109,7 @@ pub enum FolderError {
 
 /// What an error proves about the file that was asked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Finding {
+pub enum Finding {
     /// The folder was reached, and does not have the file.
     Absent,
     /// The file was read, and is corrupt.
@@ -119,7 +119,7 @@ pub(crate) enum Finding {
 }
 
 impl FolderError {
-    pub(crate) fn finding(&self) -> Finding {
+    pub fn finding(&self) -> Finding {
         match self {
             Self::NoSuchBackup { .. } => Finding::Absent,
             Self::Io { .. } if self.is(io::ErrorKind::NotFound) => Finding::Absent,
@@ -137,7 +137,7 @@ impl FolderError {
     }
 
     /// Whether the whole disk or server is busy or unreachable, so other files would fail too.
-    pub(crate) fn is_outage(&self) -> bool {
+    pub fn is_outage(&self) -> bool {
         matches!(self, Self::Io { error, .. } if is_outage(error))
     }
 
@@ -167,7 +167,7 @@ impl Folder {
     }
 
     /// `path` only names the folder in messages.
-    pub(crate) fn in_memory(path: &Path, files: MemoryFolder) -> Self {
+    pub fn in_memory(path: &Path, files: MemoryFolder) -> Self {
         Self { path: path.to_owned(), files: Box::new(files), cache: None }
     }
 
@@ -176,7 +176,7 @@ impl Folder {
         Self::in_bucket_with(settings, BucketAccess::of(settings))
     }
 
-    pub(crate) fn in_bucket_with(settings: &BucketSettings, access: BucketAccess) -> Result<Self, FolderError> {
+    pub fn in_bucket_with(settings: &BucketSettings, access: BucketAccess) -> Result<Self, FolderError> {
         let path = PathBuf::from(format!("s3://{}", settings.bucket)).join(&settings.prefix);
         let bucket = Bucket::open(settings, access).map_err(|error| FolderError::Io { path: path.clone(), error })?;
         Ok(Self { path, files: Box::new(bucket), cache: Some(Mutex::default()) })
@@ -184,7 +184,7 @@ impl Folder {
 
     /// Makes a location encrypt and decrypt its files if the node has keys. A location is wholly
     /// encrypted or wholly plain, so the other kind is refused.
-    pub(crate) fn with_encryption(self, encryption: &Encryption) -> Result<Self, FolderError> {
+    pub fn with_encryption(self, encryption: &Encryption) -> Result<Self, FolderError> {
         let is_encrypted = self.has(encrypted::MARKER)?;
         if encryption.keys.is_empty() {
             return if is_encrypted { Err(FolderError::NeedsKey { path: self.path }) } else { Ok(self) };
@@ -221,7 +221,7 @@ impl Folder {
     }
 
     /// Returns the ids of the keys that reads of this folder have needed so far.
-    pub(crate) fn used_keys(&self) -> Vec<String> {
+    pub fn used_keys(&self) -> Vec<String> {
         self.files.used_keys()
     }
 
@@ -275,7 +275,7 @@ impl Folder {
     }
 
     /// Fails if the folder has no sign that backups were written to it.
-    pub(crate) fn refuse_if_exchanged(&self) -> Result<(), FolderError> {
+    pub fn refuse_if_exchanged(&self) -> Result<(), FolderError> {
         if self.is_marked()? || !self.contents()?.backups.is_empty() {
             return Ok(());
         }

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
+use slipring_item::{TableDefinition, TableSchema, VectorIndex};
 
 use super::backup_name::BackupName;
 use super::compressed::Compressed;
 use super::entry::ContentDigest;
 use super::layers::{Layer, is_worn_out};
 use super::piece::{PackName, PackWriter, Piece, PieceError};
-use crate::item::{TableDefinition, TableSchema, VectorIndex};
 
 /// The format that this version writes, and the newest that it reads.
 const FORMAT: u32 = 1;
@@ -58,7 +58,7 @@ pub struct TableBackup {
     vector_indexes: Vec<VectorIndex>,
     /// The size of its pieces. Versions before 0.6.0 have not recorded it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) bytes: Option<u64>,
+    pub bytes: Option<u64>,
 }
 
 /// Why a file is not a usable manifest.
@@ -181,7 +181,7 @@ impl TableBackup {
     }
 
     /// Returns the size of the table's pieces. `parts` has the layers of each partition.
-    pub(crate) fn size_with(&self, parts: &[Vec<Layer>]) -> u64 {
+    pub fn size_with(&self, parts: &[Vec<Layer>]) -> u64 {
         let mut bytes = u64::from(self.parts.piece.bytes);
         for section in parts.iter().flatten().flat_map(|layer| &layer.sections) {
             bytes += u64::from(section.listing.bytes);
@@ -191,7 +191,7 @@ impl TableBackup {
     }
 
     /// The table as it was defined at the time of the snapshot.
-    pub(crate) fn definition(&self) -> TableDefinition {
+    pub fn definition(&self) -> TableDefinition {
         TableDefinition { schema: self.schema.clone(), vector_indexes: self.vector_indexes.clone() }
     }
 

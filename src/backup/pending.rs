@@ -3,10 +3,10 @@
 use std::io::ErrorKind;
 
 use serde::{Deserialize, Serialize};
+use slipring_item::TableId;
 
 use super::backup_name::BackupName;
 use super::folder::{Folder, FolderError, PENDING};
-use crate::item::TableId;
 
 const SUFFIX: &str = ".pending";
 
@@ -15,22 +15,22 @@ const MAX_BYTES: u64 = 64 * 1024;
 
 /// Everything that another node needs to take over the backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct PendingBackup {
-    pub(crate) name: BackupName,
-    pub(crate) title: String,
-    pub(crate) cluster: String,
-    pub(crate) table: TableId,
+pub struct PendingBackup {
+    pub name: BackupName,
+    pub title: String,
+    pub cluster: String,
+    pub table: TableId,
     /// The number of the task, by which clients ask for it.
-    pub(crate) task: u64,
+    pub task: u64,
 }
 
 impl PendingBackup {
-    pub(crate) fn write(&self, place: &Folder) -> Result<(), FolderError> {
+    pub fn write(&self, place: &Folder) -> Result<(), FolderError> {
         let folder = place.create_within(PENDING)?;
         folder.put(&self.file_name(), &serde_json::to_vec_pretty(self).map_err(|error| folder.unwritable(&error))?)
     }
 
-    pub(crate) fn delete(&self, place: &Folder) -> Result<(), FolderError> {
+    pub fn delete(&self, place: &Folder) -> Result<(), FolderError> {
         match place.within(PENDING).and_then(|folder| folder.delete(&self.file_name())) {
             Err(error) if error.is(ErrorKind::NotFound) => Ok(()),
             deleted => deleted,
@@ -38,7 +38,7 @@ impl PendingBackup {
     }
 
     /// Returns the notes of one cluster. A file that is not a note is skipped.
-    pub(crate) fn all(place: &Folder, cluster: &str) -> Result<Vec<Self>, FolderError> {
+    pub fn all(place: &Folder, cluster: &str) -> Result<Vec<Self>, FolderError> {
         let folder = match place.within(PENDING) {
             Err(error) if error.is(ErrorKind::NotFound) => return Ok(Vec::new()),
             folder => folder?,

@@ -139,7 +139,7 @@ pub fn check(folder: &Folder, name: &BackupName) -> Result<Checked, FolderError>
 }
 
 /// Like [`check`], but reads only the tables whose indexes in the manifest are in `places`.
-pub(crate) fn check_tables(folder: &Folder, manifest: &Manifest, places: &[usize]) -> Result<Checked, FolderError> {
+pub fn check_tables(folder: &Folder, manifest: &Manifest, places: &[usize]) -> Result<Checked, FolderError> {
     let (mut checked, mut damaged) = (Checked::default(), BTreeSet::new());
     let outcome = places.iter().map(|at| &manifest.tables[*at]).try_for_each(|table| {
         let mut check = TableCheck { keys: 0, problems: Vec::new(), damaged: &mut damaged };
@@ -200,11 +200,12 @@ impl TableCheck<'_> {
 mod tests {
     use std::path::Path;
 
+    use slipring_item::TableSchema;
+
     use super::super::entry::tests::entry;
     use super::super::piece::PackWriter;
     use super::super::section::SectionWriter;
     use super::*;
-    use crate::item::TableSchema;
 
     /// A backup with two partitions, of which one is empty.
     fn back_up(folder: &Folder, name: &str, id: u64) {

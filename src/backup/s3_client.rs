@@ -21,11 +21,11 @@ use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use reqwest::header::{CONTENT_LENGTH, HeaderMap, HeaderName};
 use reqwest::{Method, StatusCode, Url};
+use slipring_util::backoff::Backoff;
 use tokio::runtime::{Builder, Runtime};
 use tracing::info;
 
 use super::files::is_outage;
-use crate::backoff::Backoff;
 use crate::system::https_client::{innermost_cause, install_tls_provider};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -79,16 +79,16 @@ impl std::fmt::Debug for BucketSettings {
 }
 
 /// How the requests of one task are signed and repeated.
-pub(crate) struct BucketAccess {
+pub struct BucketAccess {
     /// Called for each attempt, because a session token may be renewed during a long task.
-    pub(crate) credential: Box<dyn Fn() -> AwsCredential + Send + Sync>,
+    pub credential: Box<dyn Fn() -> AwsCredential + Send + Sync>,
     /// No further attempt begins once a request has been failing for this long.
-    pub(crate) retry_for: Duration,
+    pub retry_for: Duration,
 }
 
 impl BucketAccess {
     /// Signs with the key in `settings`, and derives the time for retries from their timeout.
-    pub(crate) fn of(settings: &BucketSettings) -> Self {
+    pub fn of(settings: &BucketSettings) -> Self {
         let BucketSettings { key_id, secret, timeout, .. } = settings.clone();
         let credential = move || AwsCredential { key_id: key_id.clone(), secret_key: secret.clone(), token: None };
         Self { credential: Box::new(credential), retry_for: RETRY_TIME_MIN.max(timeout * RETRY_TIMEOUTS) }

@@ -6,9 +6,9 @@
 use std::collections::BTreeSet;
 
 use chrono::NaiveDateTime;
+use slipring_util::calendar::instant;
 
 use super::backup_name::BackupName;
-use crate::calendar::instant;
 
 /// The name prefix of scheduled backups.
 const PREFIX: &str = "auto-";

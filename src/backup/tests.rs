@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use sha2::{Digest as _, Sha256};
+use slipring_item::{TableId, TableSchema};
 
 use super::mock_bucket::{Fault, MockBucket};
 use super::*;
-use crate::item::{TableId, TableSchema};
 
 const PARTITIONS: u32 = 64;
 

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::versions::siblings::{Siblings, Version};
+use slipring_item::{Conflict, Decision, Intent, Item, Standing, TransactionId, TransactionRecord};
 
 use super::entry::{Entry, SavedValue};
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::versions::siblings::{Siblings, Version};
-use crate::item::{Conflict, Decision, Intent, Item, Standing, TransactionId, TransactionRecord};
 
 /// The transactions that were decided by a given time.
 pub type Decisions = BTreeMap<TransactionId, Decision>;

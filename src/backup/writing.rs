@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 
+use slipring_item::{TableDefinition, TableId, TableSchema};
+
 use super::backup_name::BackupName;
 use super::base::Base;
 use super::catalog::Catalog;
@@ -14,7 +16,6 @@ use super::manifest::{Manifest, TableBackup};
 use super::piece::PackWriter;
 use super::schedule::{scheduled_at_s, scheduled_name};
 use super::section::SectionWriter;
-use crate::item::{TableDefinition, TableId, TableSchema};
 
 /// A backup that is being written. It is not listed until it is finished.
 #[derive(Debug)]
@@ -99,7 +100,7 @@ impl BackupWriter {
     }
 
     /// Records whether a user has asked for the backup.
-    pub(crate) fn on_demand(mut self, is_on_demand: bool) -> Self {
+    pub fn on_demand(mut self, is_on_demand: bool) -> Self {
         self.manifest.is_on_demand = is_on_demand;
         self
     }
@@ -111,7 +112,7 @@ impl BackupWriter {
 
     /// Makes the backup write all items, so that it needs no file of an earlier one.
     #[must_use]
-    pub(crate) fn in_full(mut self) -> Self {
+    pub fn in_full(mut self) -> Self {
         self.base = None;
         self
     }
@@ -122,7 +123,7 @@ impl BackupWriter {
     }
 
     /// Like [`at`](Self::at), for whole definitions.
-    pub(crate) fn set_snapshot(&mut self, taken_at_ms: u64, tables: impl IntoIterator<Item = TableDefinition>) {
+    pub fn set_snapshot(&mut self, taken_at_ms: u64, tables: impl IntoIterator<Item = TableDefinition>) {
         self.manifest.taken_at_ms = taken_at_ms;
         let writer = |table: TableDefinition| {
             let id = table.schema.id;

@@ -11,8 +11,8 @@
 //! No node is tried twice. Any node can coordinate a request, so the walk continues beyond the
 //! primaries when none of them is left.
 
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::replicas::hedge_budget::HedgeBudget;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::replicas::hedge_budget::HedgeBudget;
 
 /// Whether a request is safe to retry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,10 +74,10 @@ mod tests {
     use std::collections::BTreeSet;
 
     use proptest::prelude::*;
+    use slipring_dynamo::node_id::NodeId;
+    use slipring_dynamo::replicas::hedge_budget::HedgeBudget;
 
     use super::{Attempts, Effect, Verdict};
-    use crate::dynamo::node_id::NodeId;
-    use crate::dynamo::replicas::hedge_budget::HedgeBudget;
 
     fn walk(count: usize) -> Vec<NodeId> {
         (0..count).map(|at| NodeId::new(&format!("n{at}")).unwrap()).collect()

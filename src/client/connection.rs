@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use slipring_util::calendar::millis;
 use tokio::net::TcpStream;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::error::Elapsed;
@@ -14,7 +15,6 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 use super::{CallError, ConnectError};
-use crate::calendar::millis;
 use crate::wire::bundle::PartId;
 use crate::wire::frame::{Frame, FrameKind, Payload};
 use crate::wire::handshake::{Hello, Role, Secret, Welcome, greet};

@@ -2,12 +2,12 @@
 
 use std::io;
 
+use slipring_dynamo::node_id::NodeId;
+use slipring_messages::admin::AdminError;
+use slipring_messages::client::{PutError, WriteOutcome};
 use thiserror::Error;
 
 use super::route_map::RouteMapError;
-use crate::dynamo::node_id::NodeId;
-use crate::messages::admin::AdminError;
-use crate::messages::client::{PutError, WriteOutcome};
 use crate::wire::handshake::HandshakeError;
 
 /// Why connecting failed. No request was sent.

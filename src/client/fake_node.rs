@@ -5,23 +5,24 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use bytes::BytesMut;
+use slipring_dynamo::health::Symptom;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::ring::Member;
+use slipring_dynamo::versions::context::Context;
+use slipring_dynamo::versions::siblings::Versions;
+use slipring_item::TableSchema;
+use slipring_messages::Overloaded;
+use slipring_messages::admin::{AdminError, NodeRow, RingDescription};
+use slipring_messages::client::{Delete, Get, GetError, GetReply, Put, PutError, PutReply, WriteOutcome};
+use slipring_messages::cluster::{ClusterIdentity, FoundedCluster, MemberAddress};
+use slipring_messages::health::{HealthReport, MemoryReport, Sickness, WarningCode};
+use slipring_messages::modify::{Modified, Modify, ModifyError};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{JoinHandle, spawn_local};
 
 use super::route_map::Description;
 use super::routed::Routed;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::Member;
-use crate::dynamo::versions::context::Context;
-use crate::dynamo::versions::siblings::Versions;
-use crate::item::TableSchema;
-use crate::messages::Overloaded;
-use crate::messages::admin::{AdminError, NodeRow, RingDescription};
-use crate::messages::client::{Delete, Get, GetError, GetReply, Put, PutError, PutReply, WriteOutcome};
-use crate::messages::cluster::{ClusterIdentity, FoundedCluster, MemberAddress};
-use crate::messages::health::{HealthReport, Sickness, WarningCode};
-use crate::messages::modify::{Modified, Modify, ModifyError};
 use crate::wire::frame::{Frame, FrameKind, encode};
 use crate::wire::handshake::{Role, Welcome, accept};
 use crate::wire::operation::Operation;
@@ -207,12 +208,11 @@ impl State {
             }
             Operation::DescribeHealth => {
                 let warnings = self.shed.iter().map(|node| WarningCode::NodeSick.says(node.to_string())).collect();
-                let report = HealthReport { warnings, ..HealthReport::default() };
+                let report = HealthReport::new(warnings, MemoryReport::default());
                 encode(out, reply, number, id, &Ok::<_, AdminError>(report), FRAME_MAX_BYTES)
             }
             Operation::DescribeSickness => {
-                let sickness =
-                    |node| Sickness { node, peer: None, symptom: String::new(), reason: String::new(), is_shed: true };
+                let sickness = |node| Sickness::new(node, None, Symptom::DiskStalled, true);
                 let sick = Vec::from_iter(self.shed.clone().map(sickness));
                 encode(out, reply, number, id, &Ok::<_, AdminError>(sick), FRAME_MAX_BYTES)
             }

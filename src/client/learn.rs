@@ -14,16 +14,16 @@
 
 use std::collections::BTreeSet;
 
+use slipring_dynamo::node_id::NodeId;
+use slipring_messages::admin::{DescribeNodes, DescribeRing, DescribeStatus};
+use slipring_messages::client::ListTables;
+use slipring_messages::health::{DescribeHealth, DescribeSickness, WarningCode};
+use slipring_messages::home::DescribeHome;
 use uuid::Uuid;
 
 use super::connection::{Client, ConnectOptions};
 use super::errors::{LearnError, RouterError};
 use super::route_map::{Description, RouteMap};
-use crate::dynamo::node_id::NodeId;
-use crate::messages::admin::{DescribeNodes, DescribeRing, DescribeStatus};
-use crate::messages::client::ListTables;
-use crate::messages::health::{DescribeHealth, DescribeSickness, WarningCode};
-use crate::messages::home::DescribeHome;
 use crate::wire::handshake::Role;
 
 /// The result of fetching the route map from one node.

@@ -14,12 +14,12 @@ use std::sync::Weak;
 use std::time::Duration;
 
 use rand::rngs::StdRng;
+use slipring_dynamo::node_id::NodeId;
+use slipring_util::backoff::Backoff;
 use tokio::task::AbortHandle;
 use tokio::time::sleep;
 
 use super::connection::{Client, ConnectOptions};
-use crate::backoff::Backoff;
-use crate::dynamo::node_id::NodeId;
 
 /// The wait between two pings.
 const PING_INTERVAL: Duration = Duration::from_millis(500);

@@ -36,7 +36,7 @@
 //! ```no_run
 //! use slipring::client::requests::{PutError, WriteOutcome};
 //! use slipring::client::{RouteError, Router, RouterOptions, requests};
-//! use slipring::item::{AttributeValue, Item, TableSchema};
+//! use slipring_item::{AttributeValue, Item, TableSchema};
 //!
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -67,6 +67,8 @@
 //! # Ok(())
 //! # }
 //! ```
+
+#![deny(missing_docs)]
 
 mod attempts;
 mod connection;

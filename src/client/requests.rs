@@ -1,10 +1,10 @@
 //! Requests and their replies. The functions make requests with default options, whose fields you
 //! can then set.
 
-use crate::item::{Item, Key};
-use crate::messages::TraceId;
+use slipring_item::{Item, Key};
+use slipring_messages::TraceId;
 #[doc(inline)]
-pub use crate::messages::client::{
+pub use slipring_messages::client::{
     Delete, Get, GetError, GetReply, Put, PutError, PutReply, Query, QueryReply, Scan, ScanCursor, ScanReply,
     WriteOutcome,
 };

@@ -14,12 +14,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::ring::{Member, PartitionId, Ring, RingError};
+use slipring_item::{Item, Key, TableSchema};
+use slipring_messages::admin::{NodeRow, RingDescription};
 use thiserror::Error;
-
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::{Member, PartitionId, Ring, RingError};
-use crate::item::{Item, Key, TableSchema};
-use crate::messages::admin::{NodeRow, RingDescription};
 
 /// A node's replies about its cluster.
 #[derive(Clone, Debug, PartialEq)]
@@ -137,13 +136,13 @@ impl RouteMap {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use slipring_dynamo::node_id::NodeId;
+    use slipring_dynamo::record_key::RecordKey;
+    use slipring_dynamo::ring::{Member, Ring, RingError};
+    use slipring_item::{AttributeValue, Item, Key, KeyValue, TableSchema};
+    use slipring_messages::admin::{NodeRow, RingDescription};
 
     use super::{Description, RouteMap, RouteMapError};
-    use crate::dynamo::node_id::NodeId;
-    use crate::dynamo::record_key::RecordKey;
-    use crate::dynamo::ring::{Member, Ring, RingError};
-    use crate::item::{AttributeValue, Item, Key, KeyValue, TableSchema};
-    use crate::messages::admin::{NodeRow, RingDescription};
 
     /// The ring as a node has it, for the N of its cluster.
     fn any_ring() -> impl Strategy<Value = Ring> {

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use slipring_dynamo::ring::PartitionId;
+use slipring_messages::client::{Delete, Get, GetError, Put, PutError, WriteOutcome};
+use slipring_messages::modify::{Modify, ModifyError};
+use slipring_util::calendar::millis_u32;
+
 use super::attempts::Effect;
 use super::route_map::RouteMap;
-use crate::calendar::millis_u32;
-use crate::dynamo::ring::PartitionId;
-use crate::messages::client::{Delete, Get, GetError, Put, PutError, WriteOutcome};
-use crate::messages::modify::{Modify, ModifyError};
 use crate::wire::operation::BridgeRequest;
 
 /// A request that is routed by its key.

@@ -3,6 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use slipring_dynamo::node_id::NodeId;
+use slipring_messages::client::{Delete, Get, GetError, GetReply, Put, PutError, PutReply};
+use slipring_messages::modify::{Modified, Modify, ModifyError};
 use tokio::time::Instant;
 
 use super::attempts::{Attempts, Verdict};
@@ -14,9 +17,6 @@ use super::options::{RouterCounts, RouterOptions};
 use super::route_map::RouteMap;
 use super::routed::Routed;
 use super::router_state::Shared;
-use crate::dynamo::node_id::NodeId;
-use crate::messages::client::{Delete, Get, GetError, GetReply, Put, PutError, PutReply};
-use crate::messages::modify::{Modified, Modify, ModifyError};
 
 /// The extra wait for a reply beyond the node's timeout, for the round trip. A node that times out
 /// reports what became of a write, which is better than an unknown outcome.
@@ -148,16 +148,16 @@ impl Router {
 mod tests {
     use std::time::Duration;
 
+    use slipring_dynamo::node_id::NodeId;
+    use slipring_item::{Action, AttributeValue, Item, Key, KeyValue, Modification, Step, TableSchema};
+    use slipring_messages::client::{Get, GetError, Put, PutError, WriteOutcome};
+    use slipring_messages::modify::Modify;
     use tokio::task::LocalSet;
 
     use super::super::errors::RouteError;
     use super::super::fake_node::{Behaviour, FakeNode, describe};
     use super::super::{RouterError, requests};
     use super::{Router, RouterCounts, RouterOptions};
-    use crate::dynamo::node_id::NodeId;
-    use crate::item::{Action, AttributeValue, Item, Key, KeyValue, Modification, Step, TableSchema};
-    use crate::messages::client::{Get, GetError, Put, PutError, WriteOutcome};
-    use crate::messages::modify::Modify;
 
     /// Long enough for a slow machine; a test that reaches it has failed.
     const TEST_TIMEOUT: Duration = Duration::from_secs(30);
@@ -533,7 +533,7 @@ mod tests {
             let alive = FakeNode::start("c", &nodes[2].address).await;
             alive.state.borrow_mut().description = describe(1, &[&alive], &["c"]);
             let router = Router::connect(&[&nodes[0].address, &alive.address], options()).await.unwrap();
-            assert_eq!(router.map().owner(crate::dynamo::ring::PartitionId(0)), &NodeId::new("c").unwrap());
+            assert_eq!(router.map().owner(slipring_dynamo::ring::PartitionId(0)), &NodeId::new("c").unwrap());
         });
     }
 

@@ -8,6 +8,9 @@ use std::time::Duration;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::replicas::hedge_budget::HedgeBudget;
+use slipring_dynamo::ring::PartitionId;
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 use tracing::{debug, info};
@@ -19,9 +22,6 @@ use super::learn::Lesson;
 use super::member_link::{LinkOwner, MemberLink, keep_connected};
 use super::options::{RouterCounts, RouterOptions};
 use super::route_map::RouteMap;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::replicas::hedge_budget::HedgeBudget;
-use crate::dynamo::ring::PartitionId;
 
 /// What all clones of a router and its tasks share.
 pub(super) struct Shared {

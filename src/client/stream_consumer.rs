@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use slipring_messages::client::GetError;
+use slipring_messages::streams::{DescribeStreams, StreamDescription, StreamError, StreamRecord};
 use tokio::time::sleep;
 
 use super::errors::{CallError, RouteError};
 use super::router::Router;
 use super::stream_place::StreamPlace;
-use crate::messages::client::GetError;
-use crate::messages::streams::{DescribeStreams, StreamDescription, StreamError, StreamRecord};
 use crate::wire::operation::BridgeRequest;
 
 /// The pause after all shards have had nothing new.

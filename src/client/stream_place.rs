@@ -3,12 +3,11 @@
 use std::fmt;
 use std::str::FromStr;
 
+use slipring_dynamo::timelines::has_leapt;
+use slipring_item::TableId;
+use slipring_messages::TraceId;
+use slipring_messages::streams::{ReadStream, StreamDescription, StreamStart};
 use thiserror::Error;
-
-use crate::dynamo::timelines::has_leapt;
-use crate::item::TableId;
-use crate::messages::TraceId;
-use crate::messages::streams::{ReadStream, StreamDescription, StreamStart};
 
 /// The next record of each shard of one stream. Its text looks like `7-1798117200007-41.12`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,7 +59,8 @@ impl StreamPlace {
     }
 
     /// Returns the request for the next page of each shard.
-    pub(crate) fn reads(&self, limit: u32) -> Vec<ReadStream> {
+    #[doc(hidden)]
+    pub fn reads(&self, limit: u32) -> Vec<ReadStream> {
         let read = |(shard, next): (u16, &u64)| {
             let start = if *next == 0 { StreamStart::Oldest } else { StreamStart::At(*next) };
             ReadStream { trace: TraceId::default(), stream: self.stream, shard, start, limit }
@@ -68,7 +68,8 @@ impl StreamPlace {
         (0..=u16::MAX).zip(&self.next).map(read).collect()
     }
 
-    pub(crate) fn advance(&mut self, shard: u16, next: u64) {
+    #[doc(hidden)]
+    pub fn advance(&mut self, shard: u16, next: u64) {
         if let Some(known) = self.next.get_mut(usize::from(shard)) {
             *known = next;
         }

@@ -14,11 +14,11 @@ use std::io::Read as _;
 use std::num::NonZeroU32;
 use std::path::Path;
 
+use slipring_access::{POLICY_BYTES_MAX, Policies, Policy, Rights};
 use thiserror::Error;
 
 use super::file_text::decode;
 use super::secret::{SecretError, read_private};
-use crate::access::{POLICY_BYTES_MAX, Policies, Policy, Rights};
 
 /// A larger file is assumed not to be a key file.
 const FILE_MAX_BYTES: usize = 1 << 20;
@@ -213,8 +213,9 @@ impl<'a> PolicyFiles<'a> {
 
 #[cfg(test)]
 mod tests {
+    use slipring_access::Action;
+
     use super::{AccessKeyPair, AccessKeysError, POLICY_BYTES_MAX, read_policy_text};
-    use crate::access::Action;
 
     const READ_ONLY: &str = r#"{"Statement": {"Effect": "Allow", "Action": "dynamodb:GetItem", "Resource": "*"}}"#;
 

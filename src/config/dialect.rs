@@ -53,22 +53,22 @@ impl Dialect {
     }
 
     /// Returns how long a call waits for a starting node. Some launchers wait only for the port.
-    pub(crate) fn wait_for_start(self) -> Option<Duration> {
+    pub fn wait_for_start(self) -> Option<Duration> {
         (self == Self::DynamoDbLocal).then_some(Duration::from_secs(30))
     }
 
     /// Returns the JSON with which a ready node refuses `GET /`. Probes wait for its status 400.
-    pub(crate) fn probe_refusal(self) -> Option<&'static str> {
+    pub fn probe_refusal(self) -> Option<&'static str> {
         (self == Self::DynamoDbLocal).then_some(MISSING_TOKEN)
     }
 
     /// Whether a client that asks for HTML gets it. Probes in Java ask for it too.
-    pub(crate) fn shows_pages_to(self, user_agent: &[u8]) -> bool {
+    pub fn shows_pages_to(self, user_agent: &[u8]) -> bool {
         self == Self::Aws || user_agent.starts_with(b"Mozilla/")
     }
 
     /// Returns the text that replaces one of AWS's error messages.
-    pub(crate) fn reword(self, message: &str) -> Option<&'static str> {
+    pub fn reword(self, message: &str) -> Option<&'static str> {
         if self == Self::Aws {
             return None;
         }
@@ -81,7 +81,7 @@ impl Dialect {
     }
 
     /// Whether `DeleteTable` returns the whole table as it was, instead of a summary.
-    pub(crate) fn describes_deleted_tables(self) -> bool {
+    pub fn describes_deleted_tables(self) -> bool {
         self == Self::DynamoDbLocal
     }
 

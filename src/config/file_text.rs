@@ -23,7 +23,7 @@ const LOOKALIKES: &[(char, &str, &str)] = &[
 ];
 
 /// Reads a whole file as UTF-8, or in the encoding that its byte order mark names.
-pub(crate) fn read_text(path: &Path) -> Result<String, String> {
+pub fn read_text(path: &Path) -> Result<String, String> {
     decode(&fs::read(path).map_err(|error| error.to_string())?)
 }
 

@@ -18,7 +18,7 @@ use super::{Config, ConfigError, Fault, Origin};
 const HOST_VARIABLE: &str = "SLIPRING_IN_MEMORY_HOST";
 
 /// The `backup.directory` of an in-memory node. Any other node refuses it.
-pub(crate) const BACKUPS_IN_MEMORY: &str = "memory://";
+pub const BACKUPS_IN_MEMORY: &str = "memory://";
 
 /// The flags of a node that stands in for DynamoDB Local.
 #[derive(Clone, Debug, Default)]
@@ -37,7 +37,7 @@ pub struct StandIn {
 }
 
 impl Config {
-    pub(crate) fn has_backups_in_memory(&self) -> bool {
+    pub fn has_backups_in_memory(&self) -> bool {
         self.backup.directory.as_ref().is_some_and(|directory| directory.starts_with(BACKUPS_IN_MEMORY))
     }
 

@@ -43,9 +43,8 @@ pub use access_keys::{AccessKeyPair, AccessKeysError, read_access_keys};
 pub use backup_keys::BackupKeyBytes;
 pub use bucket_key::BucketKey;
 pub use dialect::Dialect;
-pub(crate) use file_text::read_text;
-pub(crate) use in_memory::BACKUPS_IN_MEMORY;
-pub use in_memory::StandIn;
+pub use file_text::read_text;
+pub use in_memory::{BACKUPS_IN_MEMORY, StandIn};
 pub use keys::{
     AntiEntropySection, BalancingSection, BridgeSection, ClusterSection, Config, ConsoleSection,
     FailureDetectionSection, GarbageSection, HintedHandoffSection, HttpSection, LimitsSection, LogSection, NodeSection,
@@ -60,10 +59,9 @@ pub use rule::Rule;
 pub use secret::{SECRET_MAX_BYTES, SECRET_MIN_BYTES, Secret, SecretError};
 pub use setting::{Durability, LogFormat, LoggedRequests, Placement, ReadOrder, Setting, TlsMode};
 pub use tls_files::{TlsFileError, TlsFiles};
-pub(crate) use triggers::{Start, TRIGGER_NAME_BYTES_MAX};
-pub use triggers::{Trigger, TriggersError, parse_triggers, read_triggers};
+pub use triggers::{Start, TRIGGER_NAME_BYTES_MAX, Trigger, TriggersError, parse_triggers, read_triggers};
 
-pub use crate::access::{Rights, Role};
+pub use slipring_access::{Rights, Role};
 
 /// The declaration of one configuration key.
 pub type Key = declare::Key<Config>;
@@ -141,7 +139,7 @@ impl Config {
     }
 
     /// Returns the URL at which browsers reach this node.
-    pub(crate) fn console_url(&self) -> String {
+    pub fn console_url(&self) -> String {
         if let Some(url) = &self.console.url {
             return url.clone();
         }

@@ -231,7 +231,6 @@ macro_rules! choice {
 
 choice! {
     /// Which requests get a line in the log.
-    #[non_exhaustive]
     LoggedRequests {
         /// Those that are slow, fail with a status from 500, or are abandoned by their client.
         Problems = "problems",

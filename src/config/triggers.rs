@@ -17,6 +17,10 @@ use std::time::Duration;
 use chrono::DateTime;
 use reqwest::Url;
 use serde_json::json;
+use slipring_dynamo::shared_files::Digest;
+use slipring_dynamo::triggers::backlog::Policy;
+use slipring_dynamo::triggers::filter::Filter;
+use slipring_item::TableName;
 use thiserror::Error;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
@@ -26,15 +30,11 @@ use super::load::Document;
 use super::nearest::nearest;
 use super::secret::{read_private, read_public};
 use super::setting::Setting;
-use crate::dynamo::shared_files::Digest;
-use crate::dynamo::triggers::backlog::Policy;
-use crate::dynamo::triggers::filter::Filter;
-use crate::item::TableName;
 
 /// A larger file is assumed not to be a file of triggers.
 const FILE_BYTES_MAX: usize = 1 << 20;
 
-pub(crate) const TRIGGER_NAME_BYTES_MAX: usize = 64;
+pub const TRIGGER_NAME_BYTES_MAX: usize = 64;
 
 const KEYS: [&str; 14] = [
     "table",
@@ -55,7 +55,7 @@ const KEYS: [&str; 14] = [
 
 /// The first record that a new trigger delivers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Start {
+pub enum Start {
     Oldest,
     /// A time in ms since the Unix epoch.
     At(u64),
@@ -64,7 +64,7 @@ pub(crate) enum Start {
 }
 
 impl Start {
-    pub(crate) fn time_ms(self) -> Option<u64> {
+    pub fn time_ms(self) -> Option<u64> {
         match self {
             Self::At(time_ms) => Some(time_ms),
             Self::Oldest | Self::AfterSeed => None,
@@ -74,24 +74,23 @@ impl Start {
 
 /// One section of the file, or one handler of a seed. `Debug` shows neither its token nor its URLs.
 #[derive(Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Trigger {
-    pub(crate) name: String,
-    pub(crate) table: TableName,
-    pub(crate) url: Url,
-    pub(crate) start: Start,
-    pub(crate) is_enabled: bool,
+    pub name: String,
+    pub table: TableName,
+    pub url: Url,
+    pub start: Start,
+    pub is_enabled: bool,
     /// A record passes if there are none, or if one matches.
-    pub(crate) filters: Vec<Filter>,
-    pub(crate) policy: Policy,
-    pub(crate) has_partial_failures: bool,
-    pub(crate) failure_url: Option<Url>,
-    pub(crate) timeout: Duration,
-    pub(crate) bearer_token: Option<String>,
+    pub filters: Vec<Filter>,
+    pub policy: Policy,
+    pub has_partial_failures: bool,
+    pub failure_url: Option<Url>,
+    pub timeout: Duration,
+    pub bearer_token: Option<String>,
     /// All such triggers of a node together make one call at a time.
-    pub(crate) is_exclusive: bool,
+    pub is_exclusive: bool,
     /// The name under which a seed's handler is called.
-    pub(crate) function: Option<String>,
+    pub function: Option<String>,
 }
 
 impl fmt::Debug for Trigger {
@@ -102,7 +101,7 @@ impl fmt::Debug for Trigger {
 
 impl Trigger {
     /// Returns a trigger with the defaults of all optional keys.
-    pub(crate) fn new(name: &str, table: TableName, url: Url) -> Self {
+    pub fn new(name: &str, table: TableName, url: Url) -> Self {
         Self {
             name: name.to_owned(),
             table,
@@ -127,7 +126,7 @@ impl Trigger {
 
     /// Returns what members compare. It must not change between versions, so a new key may count
     /// only where it is set.
-    pub(crate) fn digest(&self) -> Digest {
+    pub fn digest(&self) -> Digest {
         let Policy { batch_size, parallel, retries, max_age_ms, bisects } = self.policy;
         let filters: Vec<&str> = self.filters.iter().map(Filter::text).collect();
         let source = json!([self.table.as_str(), self.start.time_ms(), self.is_enabled, filters]);

@@ -111,7 +111,7 @@ impl Electorate {
     }
 
     /// Returns the electorate that a change would lead to.
-    pub(crate) fn after(&self, MemberChange { member, rank }: MemberChange) -> Self {
+    pub fn after(&self, MemberChange { member, rank }: MemberChange) -> Self {
         let changed = |ids: &[u64], their_rank: Rank| {
             let mut ids: Vec<u64> = ids.iter().copied().filter(|id| *id != member).collect();
             ids.extend((rank == their_rank).then_some(member));

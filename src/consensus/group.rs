@@ -219,7 +219,7 @@ impl LogGroup {
     /// Reports that the leader seems to be down. If its heartbeat is late too, this member votes
     /// and campaigns without the election timeout. A wrong suspicion deposes no leader, because the
     /// members that still follow it ignore the pre-vote.
-    pub(crate) fn suspect_leader(&mut self) {
+    pub fn suspect_leader(&mut self) {
         let LogRole::Follower { leader } = self.role() else { return };
         let turn = self.electorate().voters.iter().filter(|voter| **voter != leader && **voter < self.id).count();
         let raft = &mut self.node.raft;
@@ -231,7 +231,7 @@ impl LogGroup {
     }
 
     /// Says whether this member leaves campaigns to the others.
-    pub(crate) fn stand_aside(&mut self, stands_aside: bool) {
+    pub fn stand_aside(&mut self, stands_aside: bool) {
         self.stands_aside = stands_aside;
     }
 
@@ -456,7 +456,7 @@ impl LogGroup {
     /// Has a majority confirm that this member still leads, without any write (Raft's "read
     /// index"). `number` must be new, and comes back from [`take_reads`](Self::take_reads). A read
     /// may be lost.
-    pub(crate) fn begin_read(&mut self, number: u64) -> Result<(), ProposeRefusal> {
+    pub fn begin_read(&mut self, number: u64) -> Result<(), ProposeRefusal> {
         self.refuse_unless_leader()?;
         // Until then, `raft` would drop the read.
         if !self.node.raft.commit_to_current_term() {
@@ -467,14 +467,14 @@ impl LogGroup {
     }
 
     /// Returns the reads for which all entries that were committed before them have been applied.
-    pub(crate) fn take_reads(&mut self) -> Vec<u64> {
+    pub fn take_reads(&mut self) -> Vec<u64> {
         let applied = self.confirmed_reads.extract_if(.., |read| read.index <= self.applied);
         applied.filter_map(|read| read.request_ctx.try_into().ok()).map(u64::from_be_bytes).collect()
     }
 
     /// Whether this member is the only voter and has applied all its entries. It then knows all
     /// that is committed, even before it has elected itself.
-    pub(crate) fn is_current_alone(&self) -> bool {
+    pub fn is_current_alone(&self) -> bool {
         self.electorate().voters == [self.id] && self.applied == self.last()
     }
 

@@ -67,7 +67,7 @@ impl LogGroup {
     }
 
     /// Like [`anew`](Self::anew), with an index and a term of at least `first`.
-    pub(crate) fn anew_from(&self, first: u64, id: u64, state: Bytes) -> Stored {
+    pub fn anew_from(&self, first: u64, id: u64, state: Bytes) -> Stored {
         let index = self.last().saturating_add(LEAP).max(first);
         let term = self.term().saturating_add(LEAP).max(first);
         let electorate = Electorate { voters: vec![id], learners: Vec::new() };

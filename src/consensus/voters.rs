@@ -64,7 +64,7 @@ pub fn next_change(electorate: &Electorate, members: &BTreeMap<u64, Candidate>, 
 }
 
 /// Demotes the first of these voters without which a majority of the rest has caught up.
-pub(crate) fn demotion(
+pub fn demotion(
     electorate: &Electorate,
     members: &BTreeMap<u64, Candidate>,
     leader: u64,
@@ -81,7 +81,7 @@ pub(crate) fn demotion(
 
 /// Returns the indexes of members that could end up as the voters, if all are up. `zones` has the
 /// zone of each member.
-pub(crate) fn settled_voters(zones: &[usize]) -> Vec<usize> {
+pub fn settled_voters(zones: &[usize]) -> Vec<usize> {
     let members: BTreeMap<u64, Candidate> = (0..).zip(zones.iter().copied().map(Candidate::healthy)).collect();
     let mut electorate = Electorate { voters: vec![0], learners: members.keys().copied().skip(1).collect() };
     while let Some(change) = next_change(&electorate, &members, 0) {

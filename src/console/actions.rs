@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use maud::html;
+use slipring_messages::admin::DescribeNodes;
 
 use super::command_line::{CommandLine, typed_line};
 use super::html::outcome::{Detail, Outcome};
@@ -21,7 +22,6 @@ use crate::admin::view::cluster::NodesView;
 use crate::admin::{commands, doubts};
 use crate::config::Role;
 use crate::http::relay::Reply;
-use crate::messages::admin::DescribeNodes;
 
 pub(super) async fn run(visit: &Visit) -> Result<Reply, Problem> {
     let form = visit.form().await?;

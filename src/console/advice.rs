@@ -1,11 +1,12 @@
 //! What the overview recommends: a remedy for each warning of `status`, and advice beyond them.
 
+use slipring_messages::health::WarningCode;
+
 use super::fields::address;
 use crate::admin::view::history::{NodeRow, RequestsView};
 use crate::admin::view::status::{DiskRow, StatusView};
 use crate::admin::view::top::TopKeysView;
 use crate::admin::view::units::{bytes, duration, shortened};
-use crate::messages::health::WarningCode;
 
 /// A disk that is fuller than this asks for another node.
 const DISK_PERCENT_MAX: u64 = 80;
@@ -58,19 +59,7 @@ pub(super) fn remedies(code: WarningCode) -> Vec<Remedy> {
         Code::ReplicasDiffer => {
             return vec![open("Hints", "repair"), Remedy::Run { label: "Repair now", command: "repair run" }];
         }
-        Code::Starting
-        | Code::Connecting
-        | Code::Stopping
-        | Code::ClockWrong
-        | Code::DiskStalled
-        | Code::DiskErrors
-        | Code::ConnectionLimit
-        | Code::OpenFiles
-        | Code::LogFailing
-        | Code::TriggerFile
-        | Code::FilesDiffer
-        | Code::KeyWithoutRole
-        | Code::Other => return Vec::new(),
+        _ => return Vec::new(),
     };
     vec![remedy]
 }

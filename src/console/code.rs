@@ -4,9 +4,9 @@
 //! Python and JavaScript.
 
 use serde_json::{Value, json};
+use slipring_item::{Item, item_to_dynamodb_json};
 
 use crate::admin::words::quoted;
-use crate::item::{Item, item_to_dynamodb_json};
 
 /// A list or a map stays on one line if it is no longer than this.
 const LINE_BYTES_MAX: usize = 60;
@@ -189,10 +189,10 @@ impl Language {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use slipring_item::arbitrary;
 
     use super::{ApiRequest, Endpoint, Value};
     use crate::admin::words;
-    use crate::item::arbitrary;
 
     proptest! {
         #[test]

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Map, Value};
+use slipring_item::expression::typed_name;
 
 use crate::admin::view::units::shortened;
-use crate::item::expression::typed_name;
 
 const EXCERPT_CHARS_MAX: usize = 160;
 
@@ -89,9 +89,9 @@ impl Difference<'_> {
 mod tests {
     use proptest::prelude::*;
     use serde_json::json;
+    use slipring_item::{arbitrary, item_to_json};
 
     use super::differences;
-    use crate::item::{arbitrary, item_to_json};
 
     #[test]
     fn a_difference_names_the_deepest_path() {

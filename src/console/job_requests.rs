@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use actix_web::http::header;
 use bytes::Bytes;
+use slipring_messages::admin::DescribeNodes;
+use slipring_messages::console::{JobPart, JobQuestion, JobReply, ReadJob};
 use tokio::sync::mpsc::{Sender, UnboundedReceiver};
 use tokio::time::timeout;
 
@@ -16,8 +18,6 @@ use super::state::State;
 use super::visit::{Problem, Visit};
 use crate::client::Client;
 use crate::http::relay::{Chunks, Reply, ReplyBody};
-use crate::messages::admin::DescribeNodes;
-use crate::messages::console::{JobPart, JobQuestion, JobReply, ReadJob};
 use crate::system::boxed_task::spawn_boxed;
 
 /// A request for a chunk is answered without one after this time, well before it times out.

@@ -6,15 +6,15 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
+use slipring_access::Denial;
+use slipring_dynamo::fair_share::is_within_share;
 use tokio::time::timeout;
 
 use super::command_line::CommandLine;
-use crate::access::Denial;
 use crate::admin::answer::Answer;
 use crate::admin::connection::report::Report;
 use crate::admin::connection::session::Session;
 use crate::admin::failure::Failure;
-use crate::dynamo::fair_share::is_within_share;
 use crate::http::relay::Chunks;
 use crate::system::boxed_task::spawn_boxed;
 

@@ -60,10 +60,11 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 pub use self::routes::addresses;
 pub use self::state::ConsoleParts;
+use slipring_messages::console::{AttachConsole, JobQuestion};
+
 use self::state::{Clock, State};
 use crate::http::Relay;
 use crate::http::relay::Exchange;
-use crate::messages::console::{AttachConsole, JobQuestion};
 use crate::system::boxed_task::spawn_boxed;
 
 /// A running console.

@@ -1,8 +1,8 @@
 //! What each command needs in the console: the actions of DynamoDB that do the same.
 
+use slipring_access::{Action, Need, Part, Resource, Role};
 use thiserror::Error;
 
-use crate::access::{Action, Need, Part, Resource, Role};
 use crate::admin::archive_command::ArchiveCommand;
 use crate::admin::command::{
     AlterArguments, BackupCommand, ClusterCommand, Command, IndexCommand, RepairCommand, TableAs, TaskCommand,

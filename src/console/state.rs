@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use slipring_messages::backup::BackupSummary;
 use tokio::sync::watch;
 
 use super::jobs::Jobs;
@@ -18,7 +19,6 @@ use crate::admin::connection::session::{Session, now_ms};
 use crate::config::{AccessKeyPair, Config};
 use crate::http::Health;
 use crate::memory::Memory;
-use crate::messages::backup::BackupSummary;
 use crate::metrics::Metrics;
 use crate::system::boxed_task::spawn_boxed;
 use crate::wire::handshake::Secret;

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
+use slipring_messages::admin::{DescribeNodes, ReadMetrics};
 
 use crate::admin::connection::session::Session;
 use crate::admin::view::metrics::MetricsView;
-use crate::messages::admin::{DescribeNodes, ReadMetrics};
 
 pub(crate) struct Survey {
     /// The other members that can be reached, with the URLs of their consoles.

@@ -7,6 +7,9 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
+use slipring_access::{Action, Denial, Need};
+use slipring_item::TableBinding;
+use slipring_item::footprint::{Footprint, NODE_BYTES};
 use thiserror::Error;
 
 use super::code::Endpoint;
@@ -16,7 +19,6 @@ use super::permissions::{DESCRIBE_CLUSTER, MANAGE_CLUSTER, NotOffered, needs};
 use super::state::State;
 use super::survey::Survey;
 use super::ticket::Tickets;
-use crate::access::{Action, Denial, Need};
 use crate::actors::access::{Attempt, Authorized, Details, Holder, Refusal};
 use crate::admin::answer::{Answer, Format};
 use crate::admin::commands::run::run;
@@ -26,8 +28,6 @@ use crate::admin::failure::Failure;
 use crate::admin::usage::UsageError;
 use crate::config::{AccessKeyPair, Rights};
 use crate::http::relay::{Chunks, Request};
-use crate::item::TableBinding;
-use crate::item::footprint::{Footprint, NODE_BYTES};
 use crate::memory::{Permit, Tenant};
 
 /// The largest item fits several times, even as indented and percent-encoded JSON.

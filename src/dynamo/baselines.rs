@@ -2,7 +2,7 @@
 //!
 //! Reads and writes have a baseline each, because slow writes would hide the effect on quick reads.
 
-use crate::dynamo::latency::Latencies;
+use crate::latency::Latencies;
 
 /// Background work slows down when requests take this many times their baseline. The goal is at
 /// most 1.5 times. The margin exists because measurements lag and a rate is found by overshooting.

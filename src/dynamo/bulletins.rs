@@ -9,11 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use slipring_item::TableId;
 
 use super::node_id::NodeId;
 use super::shared_files::{Differences, Entries, SharedFile};
 use super::triggers::reach::{Reach, Reaches};
-use crate::item::TableId;
 
 /// After its start, a node waits this long for the files of members that have not answered.
 const FIRST_ANSWER_WAIT: Duration = Duration::from_secs(10);
@@ -25,15 +25,15 @@ const ABSENT_FILES_COUNT: Duration = Duration::from_secs(300);
 const SHARD_END_SHOWN: Duration = Duration::from_secs(30);
 
 /// A stream, and the number of one of its shards.
-pub(crate) type ShardId = (TableId, u16);
+pub type ShardId = (TableId, u16);
 
 /// Where a shard had ended when its stream was deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct ShardEnd {
-    pub(crate) stream: TableId,
-    pub(crate) shard: u16,
+pub struct ShardEnd {
+    pub stream: TableId,
+    pub shard: u16,
     /// The number after the last record.
-    pub(crate) end: u64,
+    pub end: u64,
 }
 
 /// All that one member announces.
@@ -67,7 +67,7 @@ impl Bulletin {
 
 /// A change of a node's own bulletin.
 #[derive(Clone, Debug)]
-pub(crate) enum Announcement {
+pub enum Announcement {
     File(SharedFile, Entries),
     /// What the node says about the receiver of the trigger with this name.
     Reach(String, Option<Reach>),
@@ -78,29 +78,29 @@ pub(crate) enum Announcement {
 
 /// What a node concludes from all bulletins.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Findings {
+pub struct Findings {
     differences: BTreeMap<SharedFile, Differences>,
     /// The files that the node has compared with all members that it can wait for.
     compared: BTreeSet<SharedFile>,
     /// By the name of the trigger. Only reachable members count.
-    pub(crate) reaches: BTreeMap<String, Reaches>,
-    pub(crate) shard_ends: BTreeMap<ShardId, u64>,
+    pub reaches: BTreeMap<String, Reaches>,
+    pub shard_ends: BTreeMap<ShardId, u64>,
     /// For each trigger, the oldest stream for which a reachable member runs it.
-    pub(crate) running: BTreeMap<String, TableId>,
+    pub running: BTreeMap<String, TableId>,
 }
 
 impl Findings {
     /// Whether some member is known to have another version of an entry.
-    pub(crate) fn is_disputed(&self, file: SharedFile, name: &str) -> bool {
+    pub fn is_disputed(&self, file: SharedFile, name: &str) -> bool {
         self.differences.get(&file).is_some_and(|differences| differences.has_rival_versions(name))
     }
 
     /// Whether the node has compared an entry, and has found no other version.
-    pub(crate) fn is_agreed(&self, file: SharedFile, name: &str) -> bool {
+    pub fn is_agreed(&self, file: SharedFile, name: &str) -> bool {
         self.compared.contains(&file) && !self.is_disputed(file, name)
     }
 
-    pub(crate) fn describe_differences(&self) -> impl Iterator<Item = String> {
+    pub fn describe_differences(&self) -> impl Iterator<Item = String> {
         self.differences.iter().flat_map(|(file, differences)| differences.describe(*file))
     }
 }
@@ -119,7 +119,7 @@ struct Loaded {
 }
 
 /// The bulletins that one node knows. Times count from its start.
-pub(crate) struct Bulletins {
+pub struct Bulletins {
     local: NodeId,
     own: Bulletin,
     loaded: BTreeMap<SharedFile, Loaded>,
@@ -128,25 +128,25 @@ pub(crate) struct Bulletins {
 }
 
 impl Bulletins {
-    pub(crate) fn new(local: NodeId, process: u64) -> Self {
+    pub fn new(local: NodeId, process: u64) -> Self {
         let own = Bulletin { process, ..Bulletin::default() };
         Self { local, own, loaded: BTreeMap::new(), ends_expire: BTreeMap::new(), peers: BTreeMap::new() }
     }
 
-    pub(crate) fn own(&self) -> &Bulletin {
+    pub fn own(&self) -> &Bulletin {
         &self.own
     }
 
-    pub(crate) fn version(&self) -> u64 {
+    pub fn version(&self) -> u64 {
         self.own.version
     }
 
     /// Whether this node or that peer has anything to tell the other.
-    pub(crate) fn concern(&self, peer: &NodeId) -> bool {
+    pub fn concern(&self, peer: &NodeId) -> bool {
         !self.own.is_empty() || self.peers.get(peer).is_some_and(|heard| !heard.bulletin.is_empty())
     }
 
-    pub(crate) fn announce(&mut self, announcement: Announcement, now: Duration) {
+    pub fn announce(&mut self, announcement: Announcement, now: Duration) {
         let has_changed = match announcement {
             Announcement::File(file, entries) => self.load(file, entries, now),
             Announcement::Reach(trigger, None) => self.own.reaches.remove(&trigger).is_some(),
@@ -173,7 +173,7 @@ impl Bulletins {
     }
 
     /// Takes a peer's bulletin, unless a newer one has overtaken it.
-    pub(crate) fn hear(&mut self, peer: NodeId, mut bulletin: Bulletin, now: Duration) {
+    pub fn hear(&mut self, peer: NodeId, mut bulletin: Bulletin, now: Duration) {
         if let Some(Heard { bulletin: earlier, .. }) = self.peers.get_mut(&peer) {
             if earlier.process == bulletin.process && earlier.version > bulletin.version {
                 return;
@@ -187,7 +187,7 @@ impl Bulletins {
     }
 
     /// Forgets former members, and the shards that were deleted a while ago.
-    pub(crate) fn expire(&mut self, members: &BTreeSet<NodeId>, now: Duration) {
+    pub fn expire(&mut self, members: &BTreeSet<NodeId>, now: Duration) {
         self.peers.retain(|peer, _| members.contains(peer));
         for (end, _) in self.ends_expire.extract_if(.., |_, expires| *expires <= now) {
             self.own.shard_ends.remove(&end);
@@ -196,7 +196,7 @@ impl Bulletins {
     }
 
     /// `peers` are the other members that exchange bulletins.
-    pub(crate) fn findings(&self, peers: &BTreeSet<NodeId>, reachable: &BTreeSet<NodeId>, now: Duration) -> Findings {
+    pub fn findings(&self, peers: &BTreeSet<NodeId>, reachable: &BTreeSet<NodeId>, now: Duration) -> Findings {
         let mut findings = Findings::default();
         for file in SharedFile::ALL {
             let Some(&loaded) = self.loaded.get(&file) else { continue };
@@ -234,7 +234,7 @@ impl Bulletins {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::dynamo::shared_files::Digest;
+    use crate::shared_files::Digest;
 
     const FILE: SharedFile = SharedFile::Triggers;
 

@@ -8,16 +8,16 @@
 const MULTIPLE: usize = 3;
 
 /// Returns the most that one tenant can hold.
-pub(crate) fn largest_share(capacity: usize) -> usize {
+pub fn largest_share(capacity: usize) -> usize {
     capacity / (MULTIPLE + 1) * MULTIPLE
 }
 
 /// Returns how much more a tenant that has `held` may take of what is `free`.
-pub(crate) fn room(held: usize, free: usize) -> usize {
+pub fn room(held: usize, free: usize) -> usize {
     if held == 0 { free } else { free.saturating_mul(MULTIPLE).saturating_sub(held) / (MULTIPLE + 1) }
 }
 
 /// Whether a tenant that has `held` may take `more` of what is `free`.
-pub(crate) fn is_within_share(held: usize, more: usize, free: usize) -> bool {
+pub fn is_within_share(held: usize, more: usize, free: usize) -> bool {
     free.checked_sub(more).is_some_and(|left| held == 0 || held + more <= left.saturating_mul(MULTIPLE))
 }

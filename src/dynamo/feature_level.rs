@@ -16,49 +16,49 @@ pub struct FeatureLevel(u16);
 
 impl FeatureLevel {
     /// Versions 0.1.0 and 0.2.0.
-    pub(crate) const BASE: Self = Self(0);
+    pub const BASE: Self = Self(0);
 
     /// Version 0.3.0, with leader tables and streams.
-    pub(crate) const LEADER_TABLES: Self = Self(1);
+    pub const LEADER_TABLES: Self = Self(1);
 
     /// When a partition loses replicas, the remaining ones copy it first.
-    pub(crate) const SAFE_SHRINKING: Self = Self(2);
+    pub const SAFE_SHRINKING: Self = Self(2);
 
     /// Version 0.4.0, with transaction records in leader logs, substitute leaders, progress reports
     /// of replicas, `ConfirmWrite`, and the loss of several nodes at once.
-    pub(crate) const FAILURE_RECOVERY: Self = Self(3);
+    pub const FAILURE_RECOVERY: Self = Self(3);
 
     /// Version 0.5.0, with timelines, and followers that reach their leader through other nodes.
-    pub(crate) const TIMELINES: Self = Self(4);
+    pub const TIMELINES: Self = Self(4);
     /// Also version 0.5.0: reads of many partitions at once, and the counts and digests of tables.
-    pub(crate) const BATCHED_READS: Self = Self::TIMELINES;
+    pub const BATCHED_READS: Self = Self::TIMELINES;
     /// Also version 0.5.0: frames with several requests, and changes whose replies omit the items.
-    pub(crate) const BUNDLES: Self = Self::TIMELINES;
+    pub const BUNDLES: Self = Self::TIMELINES;
 
     /// Version 0.6.0, with fences of tables, and nodes that reach the metadata's leader through
     /// other nodes.
-    pub(crate) const TABLE_FENCES: Self = Self(5);
+    pub const TABLE_FENCES: Self = Self(5);
     /// Also version 0.6.0: nodes share their vitals, and reading transactions hold their items.
-    pub(crate) const SICK_NODES: Self = Self::TABLE_FENCES;
+    pub const SICK_NODES: Self = Self::TABLE_FENCES;
     /// Reads stay in their zone, and leaders follow the home zones.
-    pub(crate) const ZONES: Self = Self::TABLE_FENCES;
+    pub const ZONES: Self = Self::TABLE_FENCES;
     /// Members exchange bulletins.
-    pub(crate) const BULLETINS: Self = Self::TABLE_FENCES;
+    pub const BULLETINS: Self = Self::TABLE_FENCES;
     /// Members prove the secret before they are told about the cluster.
-    pub(crate) const PROOF_FIRST: Self = Self::TABLE_FENCES;
+    pub const PROOF_FIRST: Self = Self::TABLE_FENCES;
     /// No member writes plain files into an encrypted backup location.
-    pub(crate) const ENCRYPTED_BACKUPS: Self = Self::TABLE_FENCES;
+    pub const ENCRYPTED_BACKUPS: Self = Self::TABLE_FENCES;
     /// The leader of a transaction's record may be asked to coordinate it.
-    pub(crate) const PASSED_TRANSACTIONS: Self = Self::TABLE_FENCES;
+    pub const PASSED_TRANSACTIONS: Self = Self::TABLE_FENCES;
 
     /// The level of this version.
-    pub(crate) const CURRENT: Self = Self::TABLE_FENCES;
+    pub const CURRENT: Self = Self::TABLE_FENCES;
 
-    pub(crate) fn is_base(&self) -> bool {
+    pub fn is_base(&self) -> bool {
         *self == Self::BASE
     }
 
-    pub(crate) fn number(self) -> u16 {
+    pub fn number(self) -> u16 {
         self.0
     }
 }

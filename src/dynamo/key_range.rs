@@ -51,7 +51,7 @@ impl KeyRange {
     }
 
     /// Like [`after`](Self::after), but the rest includes `first`.
-    pub(crate) fn starting_at(self, first: Bytes) -> Self {
+    pub fn starting_at(self, first: Bytes) -> Self {
         if self.descends {
             Self { to: Bound::Included(first), ..self }
         } else {
@@ -59,7 +59,7 @@ impl KeyRange {
         }
     }
 
-    pub(crate) fn contains(&self, key: &Bytes) -> bool {
+    pub fn contains(&self, key: &Bytes) -> bool {
         key.starts_with(&self.prefix) && RangeBounds::<Bytes>::contains(&(self.from.as_ref(), self.to.as_ref()), key)
     }
 
@@ -95,7 +95,7 @@ pub struct StorageRange {
 #[cfg(test)]
 mod tests {
     use super::{Bound, KeyRange};
-    use crate::dynamo::ring::PartitionId;
+    use crate::ring::PartitionId;
 
     #[test]
     fn the_rest_of_a_range_follows_the_last_key_in_either_direction() {

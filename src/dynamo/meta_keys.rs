@@ -3,7 +3,7 @@
 
 macro_rules! keys {
     ($($name:ident = $key:literal,)+) => {
-        $(pub(crate) const $name: &[u8] = $key;)+
+        $(pub const $name: &[u8] = $key;)+
 
         #[cfg(test)]
         const ALL: &[&[u8]] = &[$($name),+];

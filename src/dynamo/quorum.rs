@@ -12,11 +12,11 @@
 //! A verdict is final. Later replies, in any order and with any duplicates, only update the record
 //! of which replica holds what. No replica counts twice.
 
-pub use crate::dynamo::replicas::copies::{Quorum, QuorumError, Quorums};
+pub use crate::replicas::copies::{Quorum, QuorumError, Quorums};
 
 use super::node_id::NodeId;
-use crate::dynamo::ring::preference_list::{PreferenceList, Replica, Role, WritingToo};
-use crate::dynamo::versions::siblings::Siblings;
+use crate::ring::preference_list::{PreferenceList, Replica, Role, WritingToo};
+use crate::versions::siblings::Siblings;
 
 /// The state of a request after a reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -211,7 +211,7 @@ impl<T: Clone, E: Clone> ReadTally<T, E> {
     }
 
     /// Returns the first replica that has not been asked.
-    pub(crate) fn spare(&self) -> Option<usize> {
+    pub fn spare(&self) -> Option<usize> {
         self.asked.iter().position(|asked| matches!(asked, ReplicaState::NotYet))
     }
 
@@ -268,14 +268,14 @@ impl<T: Clone, E: Clone> ReadTally<T, E> {
     }
 
     /// Returns the replies so far.
-    pub(crate) fn into_answers(self) -> impl Iterator<Item = T> {
+    pub fn into_answers(self) -> impl Iterator<Item = T> {
         self.asked
             .into_iter()
             .filter_map(|asked| if let ReplicaState::Answered(reply) = asked { Some(reply) } else { None })
     }
 
     /// Makes a pending read need one more reply, if enough replicas are left.
-    pub(crate) fn need_another(&mut self) {
+    pub fn need_another(&mut self) {
         self.needed += usize::from(self.needed + self.failures().count() < self.asked.len());
     }
 
@@ -322,9 +322,9 @@ mod tests {
     use proptest::prelude::*;
 
     use super::{Quorum, QuorumError, ReadTally, Verdict, WriteTally};
-    use crate::dynamo::node_id::NodeId;
-    use crate::dynamo::ring::preference_list::{Replica, Role};
-    use crate::dynamo::versions::siblings::Siblings;
+    use crate::node_id::NodeId;
+    use crate::ring::preference_list::{Replica, Role};
+    use crate::versions::siblings::Siblings;
 
     fn node(number: usize) -> NodeId {
         NodeId::new(&format!("n{number}")).unwrap()

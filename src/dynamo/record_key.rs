@@ -14,10 +14,10 @@ use std::fmt;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use slipring_item::{Key, TableSchema};
 use thiserror::Error;
 
 use super::ring::{PartitionId, Ring};
-use crate::item::{Key, TableSchema};
 
 const TABLE_END: u8 = 0;
 const PARTITION_BYTES: usize = 4;
@@ -57,7 +57,7 @@ impl RecordKey {
     }
 
     /// Returns the key of an item's record. Items with the same partition key share a partition.
-    pub(crate) fn of_item(ring: &Ring, table: &TableSchema, key: &Key) -> Self {
+    pub fn of_item(ring: &Ring, table: &TableSchema, key: &Key) -> Self {
         let mut bytes =
             Vec::with_capacity(PARTITION_BYTES + table.storage_name_capacity() + 1 + key.encoded_capacity());
         bytes.extend_from_slice(&[0; PARTITION_BYTES]);
@@ -99,12 +99,12 @@ impl RecordKey {
     }
 
     /// Like [`key`](Self::key), but shares the bytes.
-    pub(crate) fn item_key(&self) -> Bytes {
+    pub fn item_key(&self) -> Bytes {
         self.0.slice_ref(self.key())
     }
 
     /// Returns the bytes that all keys of this table and partition begin with.
-    pub(crate) fn table_prefix(&self) -> &[u8] {
+    pub fn table_prefix(&self) -> &[u8] {
         &self.0[..self.0.len() - self.key().len()]
     }
 

@@ -15,7 +15,7 @@ const NAMED_MAX: usize = 3;
 
 /// A file of which every member needs the same content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum SharedFile {
+pub enum SharedFile {
     Triggers,
     /// With their policies.
     AccessKeys,
@@ -47,17 +47,17 @@ impl SharedFile {
 /// Stands for the content of one entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
-pub(crate) struct Digest(u64);
+pub struct Digest(u64);
 
 impl Digest {
-    pub(crate) fn of(content: &[u8]) -> Self {
+    pub fn of(content: &[u8]) -> Self {
         let hash = Sha256::digest(content);
         Self(u64::from_be_bytes(*hash.first_chunk().expect("a hash has 32 bytes")))
     }
 }
 
 /// The entries of one member's file, by name.
-pub(crate) type Entries = BTreeMap<String, Digest>;
+pub type Entries = BTreeMap<String, Digest>;
 
 /// The members that have the same version of an entry, or that all lack it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -31,7 +31,7 @@ pub struct Survival {
 
 impl Survival {
     /// Returns what is survived if the quorums of both are needed.
-    pub(crate) fn and(mut self, other: Self) -> Self {
+    pub fn and(mut self, other: Self) -> Self {
         self.nodes = self.nodes.min(other.nodes);
         self.any_zone &= other.any_zone;
         self.critical_nodes.extend(other.critical_nodes);
@@ -41,7 +41,7 @@ impl Survival {
     }
 
     /// Whether `other` survives more nodes, or a zone, where this does not.
-    pub(crate) fn is_less_than(&self, other: &Self) -> bool {
+    pub fn is_less_than(&self, other: &Self) -> bool {
         self.nodes < other.nodes || (other.any_zone && !self.any_zone)
     }
 }
@@ -67,14 +67,14 @@ impl fmt::Display for Survival {
 }
 
 /// Lists names as "a, b or c".
-pub(crate) fn any_of(names: impl IntoIterator<Item = impl fmt::Display>) -> String {
+pub fn any_of(names: impl IntoIterator<Item = impl fmt::Display>) -> String {
     let mut names: Vec<String> = names.into_iter().map(|name| name.to_string()).collect();
     let last = names.pop().unwrap_or_default();
     if names.is_empty() { last } else { format!("{} or {last}", names.join(", ")) }
 }
 
 /// Where the nodes are, and which of them are up.
-pub(crate) struct Layout<'a> {
+pub struct Layout<'a> {
     topology: &'a Topology,
     up: &'a BTreeSet<NodeId>,
     /// The nodes of each named zone. Empty if all nodes share one.
@@ -82,7 +82,7 @@ pub(crate) struct Layout<'a> {
 }
 
 impl<'a> Layout<'a> {
-    pub(crate) fn new(topology: &'a Topology, up: &'a BTreeSet<NodeId>) -> Self {
+    pub fn new(topology: &'a Topology, up: &'a BTreeSet<NodeId>) -> Self {
         let former = topology.transition().into_iter().flat_map(|moving| moving.from().members());
         let mut zones: BTreeMap<&str, BTreeSet<&NodeId>> = BTreeMap::new();
         for member in topology.ring().members().iter().chain(former) {
@@ -96,12 +96,12 @@ impl<'a> Layout<'a> {
     }
 
     /// Returns what the metadata survives.
-    pub(crate) fn of_metadata(&self, voters: &[NodeId]) -> Survival {
+    pub fn of_metadata(&self, voters: &[NodeId]) -> Survival {
         self.of_quorum(voters.iter(), voters.len() / 2 + 1)
     }
 
     /// Returns what a table survives. A moving partition needs its quorums in both rings.
-    pub(crate) fn of_table(&self, Quorums { before, now }: Quorums) -> Survival {
+    pub fn of_table(&self, Quorums { before, now }: Quorums) -> Survival {
         let of_partition = |partition| {
             let rings = self.topology.rings(partition);
             let quorums = if self.topology.phase(partition) == Phase::Copying { [before, now] } else { [now, before] };

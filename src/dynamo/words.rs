@@ -60,8 +60,8 @@ impl<T: Words<N>, const N: usize> Visitor<'_> for WordsVisitor<T, N> {
 mod tests {
     use proptest::prelude::*;
 
-    use crate::dynamo::versions::hlc::HlcTime;
-    use crate::dynamo::versions::version::{Dot, ReplicaId, Span};
+    use crate::versions::hlc::HlcTime;
+    use crate::versions::version::{Dot, ReplicaId, Span};
 
     proptest! {
         #[test]

@@ -5,9 +5,8 @@
 use std::cell::RefCell;
 use std::sync::Arc;
 
+use slipring_messages::cluster::View;
 use smallvec::SmallVec;
-
-use crate::messages::cluster::View;
 
 tokio::task_local! {
     static NOTES: RefCell<Notes>;

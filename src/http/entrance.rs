@@ -7,6 +7,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use actix_web::HttpRequest;
 use prometheus_client::metrics::counter::Counter;
+use slipring_dynamo::history::counts::{Ending, RequestKind};
 use tokio::sync::watch;
 use tracing::warn;
 
@@ -16,7 +17,6 @@ use super::dynamodb::signature::{AccessKey, Identity, SignedRequest, verify};
 use super::request_log::{LinePace, RequestLog};
 use crate::actors::access::AccessCheck;
 use crate::config::AccessKeyPair;
-use crate::dynamo::history::counts::{Ending, RequestKind};
 use crate::memory::{Memory, Permit, Tenant};
 use crate::metrics::{Metrics, RequestMeter, SecurityMetrics, TableMetrics};
 use crate::system::AUDIT;

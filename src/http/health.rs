@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 
 use actix_web::{HttpResponse, web};
 use serde_json::json;
+use slipring_messages::cluster::View;
+use slipring_messages::health::{Warning, WarningCode};
 use tokio::sync::watch;
 
 use crate::actors::health::sickness::unreadiness;
 use crate::actors::health::warnings::isolation;
-use crate::messages::cluster::View;
-use crate::messages::health::{Warning, WarningCode};
 use crate::metrics::{Metrics, RecoveryMetrics};
 
 /// Whether the node is serving and, if not, what it is waiting for.
@@ -70,7 +70,7 @@ impl Health {
 
     /// Returns why the node is not serving, or `None` if it is. A node without its peers still
     /// serves the console, which explains that.
-    pub(crate) fn held_up(&self) -> Option<String> {
+    pub fn held_up(&self) -> Option<String> {
         self.own_trouble().map(|warning| warning.message)
     }
 
@@ -104,7 +104,7 @@ impl Health {
 
 pub(super) async fn show_readiness(health: web::Data<Health>) -> HttpResponse {
     *health.asked.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
-    let Some(Warning { code, message }) = health.unready() else {
+    let Some(Warning { code, message, .. }) = health.unready() else {
         return HttpResponse::Ok().json(json!({ "status": "ready" }));
     };
     HttpResponse::ServiceUnavailable().json(match code {

@@ -57,7 +57,7 @@ impl Hosts {
 }
 
 /// Returns whether a `Host` header names the browser's own machine.
-pub(crate) fn is_loopback(host: &str) -> bool {
+pub fn is_loopback(host: &str) -> bool {
     let name = without_port(host).to_ascii_lowercase();
     let address = name.trim_matches(['[', ']']).parse::<IpAddr>();
     name == "localhost" || is_below(&name, "localhost") || address.is_ok_and(|address| address.is_loopback())

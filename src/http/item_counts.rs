@@ -4,11 +4,12 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use slipring_dynamo::census::{self, Count};
+use slipring_item::{TableId, TableSchema};
+use slipring_messages::cluster::View;
+use slipring_messages::counts::ItemCounts;
+
 use super::table_sizes::TableSizes;
-use crate::dynamo::census::{self, Count};
-use crate::item::{TableId, TableSchema};
-use crate::messages::cluster::View;
-use crate::messages::counts::ItemCounts;
 
 /// What all workers remember of the counts of the tables.
 #[derive(Clone, Default)]

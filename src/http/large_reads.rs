@@ -6,11 +6,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use slipring_messages::Overloaded;
+use slipring_messages::client::GetError;
+
 use super::request_scope;
 use crate::config::Config;
 use crate::memory::{Permit, Pool};
-use crate::messages::Overloaded;
-use crate::messages::client::GetError;
 use crate::metrics::Metrics;
 
 /// Each kind has its own queue, so that a parallel scan does not hold up an application's queries.

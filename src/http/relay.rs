@@ -28,11 +28,11 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; i
 
 /// The way to the console.
 #[derive(Clone, Debug)]
-pub struct Relay(pub(crate) mpsc::UnboundedSender<Exchange>);
+pub struct Relay(pub mpsc::UnboundedSender<Exchange>);
 
 impl Relay {
     /// Serves nothing but the console, until the process is told to stop. No reply may be streamed.
-    pub(crate) async fn serve_alone(self, listener: TcpListener) -> io::Result<()> {
+    pub async fn serve_alone(self, listener: TcpListener) -> io::Result<()> {
         let application = move || {
             let endpoint = ConsoleEndpoint { relay: self.clone(), refusal: None };
             App::new().configure(|config| endpoint.register(config)).service(web::redirect("/", "console/"))
@@ -42,38 +42,38 @@ impl Relay {
 }
 
 /// A request, and the channel for its reply.
-pub(crate) struct Exchange {
-    pub(crate) request: Request,
-    pub(crate) body: Chunks,
-    pub(crate) reply: oneshot::Sender<Reply>,
+pub struct Exchange {
+    pub request: Request,
+    pub body: Chunks,
+    pub reply: oneshot::Sender<Reply>,
 }
 
-pub(crate) struct Request {
-    pub(crate) method: Method,
+pub struct Request {
+    pub method: Method,
     /// The path after `/console/`.
-    pub(crate) path: String,
-    pub(crate) query: String,
-    pub(crate) headers: HeaderMap,
+    pub path: String,
+    pub query: String,
+    pub headers: HeaderMap,
     /// Where the request comes from, for the log.
-    pub(crate) address: String,
+    pub address: String,
 }
 
 impl Request {
     /// Returns a header's value, unless it is missing or not ASCII.
-    pub(crate) fn header(&self, name: &str) -> Option<&str> {
+    pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.get(name)?.to_str().ok()
     }
 }
 
-pub(crate) struct Reply {
-    pub(crate) status: StatusCode,
+pub struct Reply {
+    pub status: StatusCode,
     pub(crate) headers: Vec<(HeaderName, String)>,
     pub(crate) body: ReplyBody,
 }
 
 impl Reply {
     /// Has the headers that keep a browser from doing more than showing the body.
-    pub(crate) fn new(content_type: &str, body: ReplyBody) -> Self {
+    pub fn new(content_type: &str, body: ReplyBody) -> Self {
         let headers = [
             (header::CONTENT_TYPE, content_type),
             (header::CONTENT_SECURITY_POLICY, POLICY),
@@ -86,39 +86,39 @@ impl Reply {
         Self { status: StatusCode::OK, headers: headers.map(|(name, value)| (name, value.to_owned())).into(), body }
     }
 
-    pub(crate) fn empty(status: StatusCode) -> Self {
+    pub fn empty(status: StatusCode) -> Self {
         Self::new("text/plain", ReplyBody::Whole(Bytes::new())).with_status(status)
     }
 
-    pub(crate) fn with_status(self, status: StatusCode) -> Self {
+    pub fn with_status(self, status: StatusCode) -> Self {
         Self { status, ..self }
     }
 
     /// Sets a header, in place of an earlier value.
-    pub(crate) fn with_header(mut self, name: HeaderName, value: impl Into<String>) -> Self {
+    pub fn with_header(mut self, name: HeaderName, value: impl Into<String>) -> Self {
         self.headers.retain(|(own, _)| *own != name);
         self.headers.push((name, value.into()));
         self
     }
 }
 
-pub(crate) enum ReplyBody {
+pub enum ReplyBody {
     Whole(Bytes),
     Streamed(Chunks),
 }
 
 /// A body that travels between threads. Its sender ends it with `None`, so that a body that is cut
 /// off never looks complete.
-pub(crate) struct Chunks(mpsc::Receiver<Option<Bytes>>);
+pub struct Chunks(mpsc::Receiver<Option<Bytes>>);
 
 impl Chunks {
-    pub(crate) fn channel() -> (mpsc::Sender<Option<Bytes>>, Self) {
+    pub fn channel() -> (mpsc::Sender<Option<Bytes>>, Self) {
         let (sender, receiver) = mpsc::channel(CHUNKS_MAX);
         (sender, Self(receiver))
     }
 
     /// Returns the next chunk, or `None` at the end.
-    pub(crate) async fn next(&mut self) -> io::Result<Option<Bytes>> {
+    pub async fn next(&mut self) -> io::Result<Option<Bytes>> {
         self.0.recv().await.ok_or_else(|| io::Error::new(io::ErrorKind::UnexpectedEof, "the transfer was cut off"))
     }
 

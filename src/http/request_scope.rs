@@ -5,8 +5,9 @@
 use std::cell::{Cell, RefCell};
 use std::time::{Duration, Instant};
 
+use slipring_messages::TraceId;
+
 use crate::memory::Tenant;
-use crate::messages::TraceId;
 
 tokio::task_local! {
     static SCOPE: Scope;

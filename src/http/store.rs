@@ -8,6 +8,20 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
 
 use actix::Recipient;
+use slipring_dynamo::census::RecordSizes;
+use slipring_messages::TraceId;
+use slipring_messages::backup::BackupRecipients;
+use slipring_messages::client::{
+    Delete, EventualQuery, EventualScan, Get, GetError, GetFromPrimaries, Put, Query, QueryRanges, Scan,
+};
+use slipring_messages::cluster::View;
+use slipring_messages::counts::CountItems;
+use slipring_messages::index::{DescribeIndexes, EventualIndexQuery, QueryIndex};
+use slipring_messages::metadata::{ChangeTables, ConfirmMetadata};
+use slipring_messages::modify::{ChangeItem, Modify, ReadSurely};
+use slipring_messages::streams::StreamRecipients;
+use slipring_messages::transaction::{TransactGet, WriteItems};
+use slipring_messages::vectors::SearchVectors;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -19,20 +33,6 @@ use crate::actors::blueprint::Blueprint;
 use crate::actors::client_recipients::WorkerDoors;
 use crate::actors::current_tables::{CurrentTables, check_refusal};
 use crate::config::Dialect;
-use crate::dynamo::census::RecordSizes;
-use crate::messages::TraceId;
-use crate::messages::backup::BackupRecipients;
-use crate::messages::client::{
-    Delete, EventualQuery, EventualScan, Get, GetError, GetFromPrimaries, Put, Query, QueryRanges, Scan,
-};
-use crate::messages::cluster::View;
-use crate::messages::counts::CountItems;
-use crate::messages::index::{DescribeIndexes, EventualIndexQuery, QueryIndex};
-use crate::messages::metadata::{ChangeTables, ConfirmMetadata};
-use crate::messages::modify::{ChangeItem, Modify, ReadSurely};
-use crate::messages::streams::StreamRecipients;
-use crate::messages::transaction::{TransactGet, WriteItems};
-use crate::messages::vectors::SearchVectors;
 
 /// How long a worker waits to see a metadata change that its own node has just made. The update
 /// comes from another thread, which may be slow.

@@ -8,11 +8,10 @@ use std::time::Duration;
 use actix::Recipient;
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, Shared};
+use slipring_dynamo::census::RecordSizes;
+use slipring_item::TableId;
+use slipring_messages::counts::CountItems;
 use tokio::time::{Instant, timeout};
-
-use crate::dynamo::census::RecordSizes;
-use crate::item::TableId;
-use crate::messages::counts::CountItems;
 
 /// Older sizes are fetched again. A request may meet larger records that were written since.
 const AGE_MAX: Duration = Duration::from_millis(500);

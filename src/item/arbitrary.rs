@@ -16,13 +16,13 @@ pub(crate) fn number() -> impl Strategy<Value = Number> {
             let digits = (digits / 10_u128.pow(shorten)).max(1).to_string();
             let sign = if negative { "-" } else { "" };
             let (first, rest) = digits.split_at(1);
-            format!("{sign}{first}.{rest}e{magnitude}").parse().unwrap()
+            format!("{sign}{first}.{rest}e{magnitude}").parse().expect("a number in range")
         },
     );
     prop_oneof![
         1 => Just(Number::ZERO),
         3 => (-2000_i64..2000).prop_map(Number::from),
-        3 => (-2000_i64..2000, -3_i32..3).prop_map(|(digits, exp)| format!("{digits}e{exp}").parse().unwrap()),
+        3 => (-2000_i64..2000, -3_i32..3).prop_map(|(digits, exp)| format!("{digits}e{exp}").parse().expect("a number in range")),
         4 => wide,
     ]
 }
@@ -45,26 +45,26 @@ pub(crate) fn bytes() -> impl Strategy<Value = Bytes> {
 }
 
 /// Any key value within the limits of both parts of a key.
-pub(crate) fn key_value() -> impl Strategy<Value = KeyValue> {
+pub fn key_value() -> impl Strategy<Value = KeyValue> {
     let fits = |value: &KeyValue| (1..=1024).contains(&value.size());
     prop_oneof![text().prop_map(KeyValue::S), number().prop_map(KeyValue::N), bytes().prop_map(KeyValue::B),]
         .prop_filter("length of a key", fits)
 }
 
 /// Any key, with or without a sort key.
-pub(crate) fn key() -> impl Strategy<Value = Key> {
+pub fn key() -> impl Strategy<Value = Key> {
     (key_value(), prop::option::of(key_value())).prop_map(|(partition, sort)| Key { partition, sort })
 }
 
 /// Any attribute name, including names that look like the tags of JSON.
-pub(crate) fn name() -> impl Strategy<Value = String> {
+pub fn name() -> impl Strategy<Value = String> {
     const TAGS: [&str; 8] = ["$binary", "$stringSet", "$numberSet", "$binarySet", "$map", "$other", "S", "NULL"];
     let tag = prop::sample::select(TAGS.as_slice()).prop_map(str::to_owned);
     prop_oneof![2 => tag, 3 => "[a-d]{1,2}", 1 => text().prop_filter("not empty", |name| !name.is_empty())]
 }
 
 /// A value of any of the ten types, nested a few levels.
-pub(crate) fn value() -> impl Strategy<Value = AttributeValue> {
+pub fn value() -> impl Strategy<Value = AttributeValue> {
     let scalar = prop_oneof![
         text().prop_map(AttributeValue::S),
         number().prop_map(AttributeValue::N),
@@ -86,6 +86,6 @@ pub(crate) fn value() -> impl Strategy<Value = AttributeValue> {
 }
 
 /// An item within all limits.
-pub(crate) fn item() -> impl Strategy<Value = Item> {
+pub fn item() -> impl Strategy<Value = Item> {
     btree_map(name(), value(), 0..5).prop_map(|attributes| attributes.into_iter().collect())
 }

@@ -9,7 +9,7 @@ use super::transaction::{DEADLINE, EXPIRES, STATE};
 use super::{IndexKeys, KeyAttribute, KeyKind, KeyValue, Number, TableSchema};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum DueList {
+pub enum DueList {
     /// The items by their TTL attribute.
     Expiring,
     /// The records of the transactions that have not ended.
@@ -19,10 +19,10 @@ pub(crate) enum DueList {
 }
 
 impl DueList {
-    pub(crate) const ALL: [Self; 3] = [Self::Expiring, Self::Unfinished, Self::Tokens];
+    pub const ALL: [Self; 3] = [Self::Expiring, Self::Unfinished, Self::Tokens];
 
     /// Returns `None` if the table has no such list.
-    pub(crate) fn keys_in(self, table: &TableSchema) -> Option<IndexKeys> {
+    pub fn keys_in(self, table: &TableSchema) -> Option<IndexKeys> {
         let (name, kind) = match (self, table.transaction_generation()) {
             (Self::Expiring, _) => (table.settings.ttl_attribute.as_deref()?, KeyKind::N),
             // A record that is aborted there before it has begun has no deadline.
@@ -35,7 +35,7 @@ impl DueList {
     }
 
     /// Returns the part of the list that may be due.
-    pub(crate) fn due_at(self, now_ms: u64) -> KeySpan {
+    pub fn due_at(self, now_ms: u64) -> KeySpan {
         let number = |time: u64| KeyValue::N(Number::from(time));
         let now_s = now_ms / 1_000;
         let test = match self {

@@ -31,18 +31,15 @@ pub fn hidden_from_ms(item: &Item, settings: &TableSettings, now_ms: u64) -> Opt
 }
 
 /// Returns when an item expires by its table's TTL attribute, in ms since the Unix epoch.
-pub(crate) fn attribute_expiry_ms(item: &Item, settings: &TableSettings, now_ms: u64) -> Option<u64> {
+#[doc(hidden)]
+pub fn attribute_expiry_ms(item: &Item, settings: &TableSettings, now_ms: u64) -> Option<u64> {
     first_ms_after(time_of(item, settings.ttl_attribute.as_deref()?, now_ms / 1_000)?)
 }
 
 /// Returns when a stored value is hidden: when its `own` time to live ends, or by its TTL
 /// attribute. A transaction's intent does not decode as an item, so the attribute never hides it.
-pub(crate) fn expires_at_ms(
-    stored: Option<&[u8]>,
-    own: Option<u64>,
-    settings: &TableSettings,
-    now_ms: u64,
-) -> Option<u64> {
+#[doc(hidden)]
+pub fn expires_at_ms(stored: Option<&[u8]>, own: Option<u64>, settings: &TableSettings, now_ms: u64) -> Option<u64> {
     let item = stored.filter(|_| settings.later.hides_expired).and_then(|bytes| Item::from_bytes(bytes).ok());
     own.into_iter().chain(item.and_then(|item| hidden_from_ms(&item, settings, now_ms))).min()
 }
@@ -85,7 +82,8 @@ pub fn removal(attribute: &str, until: &Number) -> Modification {
 }
 
 /// Whether a [`removal`] is by the TTL attribute that these settings have.
-pub(crate) fn allows(settings: &TableSettings, change: &Modification) -> bool {
+#[doc(hidden)]
+pub fn allows(settings: &TableSettings, change: &Modification) -> bool {
     let Some(attribute) = &settings.ttl_attribute else { return false };
     let Some(Condition::Test(test)) = &change.condition else { return false };
     let Test::Compare { left: Operand::Of(Source::Path(path)), .. } = test.as_ref() else { return false };
@@ -97,7 +95,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::item::{LaterSettings, Refused, item_from_json};
+    use crate::{LaterSettings, Refused, item_from_json};
 
     const NOW_S: u64 = 1_780_000_000;
 

@@ -42,7 +42,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::Fingerprint;
-    use crate::item::arbitrary::item;
+    use crate::arbitrary::item;
 
     proptest! {
         #[test]

@@ -9,26 +9,26 @@ use super::AttributeValue;
 use super::codec::{Compound, Listener, Scalar, walk, walk_alone};
 
 /// A value, a name or a member, in a container that is half full.
-pub(crate) const SLOT_BYTES: usize = 2 * size_of::<AttributeValue>();
+pub const SLOT_BYTES: usize = 2 * size_of::<AttributeValue>();
 
 /// The first node of a map or a set, which has room for eleven entries.
-pub(crate) const NODE_BYTES: usize = 11 * (size_of::<String>() + size_of::<AttributeValue>()) + 32;
+pub const NODE_BYTES: usize = 11 * (size_of::<String>() + size_of::<AttributeValue>()) + 32;
 
 /// A written text exists this often at a time: decoded, encoded, in a batch, and in frames.
 const TEXT_COPIES: usize = 5;
 
 /// The memory of some values, in bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Footprint {
+pub struct Footprint {
     /// Lists, maps and sets, which take this much only while they are decoded.
-    pub(crate) structure: usize,
+    pub structure: usize,
     /// Names, strings and binaries.
-    pub(crate) text: usize,
+    pub text: usize,
 }
 
 impl Footprint {
     /// Takes an encoded item or value. Other bytes count as far as a decoder would get with them.
-    pub(crate) fn of_encoded(bytes: &[u8]) -> Self {
+    pub fn of_encoded(bytes: &[u8]) -> Self {
         let mut as_item = Self::default();
         let mut as_value = Self::default();
         let _ = walk(bytes, &mut as_item);
@@ -37,7 +37,7 @@ impl Footprint {
     }
 
     /// Takes JSON text, for a parser whose objects take `object_bytes` each.
-    pub(crate) fn of_json(json: &[u8], object_bytes: usize) -> Self {
+    pub fn of_json(json: &[u8], object_bytes: usize) -> Self {
         let mut structure = 0;
         let mut is_quoted = false;
         let mut bytes = json.iter();
@@ -56,12 +56,12 @@ impl Footprint {
     }
 
     /// The memory of one decoded copy.
-    pub(crate) fn decoded(self) -> usize {
+    pub fn decoded(self) -> usize {
         self.structure + self.text
     }
 
     /// The memory that a node needs while it writes these values.
-    pub(crate) fn in_flight(self) -> usize {
+    pub fn in_flight(self) -> usize {
         self.structure + self.text * TEXT_COPIES
     }
 }
@@ -96,7 +96,7 @@ impl Listener for Footprint {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::item::Item;
+    use crate::Item;
 
     #[test]
     fn each_map_counts_as_a_node() {

@@ -22,20 +22,20 @@ use super::turn::Step;
 
 /// A reader's request to delay the changes of an item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Hold {
-    pub(crate) reader: TransactionId,
+pub struct Hold {
+    pub reader: TransactionId,
     /// How long the hold lasts if its reader dies. Zero releases the item.
-    pub(crate) lease_ms: u32,
+    pub lease_ms: u32,
 }
 
 impl Hold {
     /// Encodes the hold as a prepare that cannot succeed, because [`Step`] takes no new variant. A
     /// sequencer of version 0.5.0 refuses it, and writes nothing.
-    pub(crate) fn to_step(self) -> Step {
+    pub fn to_step(self) -> Step {
         Step::Prepare { transaction: self.reader, deadline_ms: self.lease_ms.into(), modification: impossible_check() }
     }
 
-    pub(crate) fn from_step(step: &Step) -> Option<Self> {
+    pub fn from_step(step: &Step) -> Option<Self> {
         let Step::Prepare { transaction, deadline_ms, modification } = step else { return None };
         let lease_ms = u32::try_from(*deadline_ms).ok()?;
         (*modification == impossible_check()).then_some(Self { reader: *transaction, lease_ms })
@@ -47,7 +47,7 @@ fn impossible_check() -> Modification {
 }
 
 /// The holds of one sequencer by key, and the changes `C` that wait for them.
-pub(crate) struct Holds<K, C> {
+pub struct Holds<K, C> {
     /// Each queue begins with a hold.
     queues: BTreeMap<K, Vec<Entry<C>>>,
     entries: usize,
@@ -58,37 +58,39 @@ enum Entry<C> {
     Change { change: C, until_ms: u64 },
 }
 
-impl<K: Ord + Clone, C> Holds<K, C> {
-    pub(crate) fn new() -> Self {
+impl<K, C> Default for Holds<K, C> {
+    fn default() -> Self {
         Self { queues: BTreeMap::new(), entries: 0 }
     }
+}
 
+impl<K: Ord + Clone, C> Holds<K, C> {
     /// Counts the holds and the delayed changes.
-    pub(crate) fn entries(&self) -> usize {
+    pub fn entries(&self) -> usize {
         self.entries
     }
 
-    pub(crate) fn hold(&mut self, key: K, reader: TransactionId, until_ms: u64) {
+    pub fn hold(&mut self, key: K, reader: TransactionId, until_ms: u64) {
         self.push(key, Entry::Hold { reader, until_ms });
     }
 
     /// A settlement is never delayed, because the changes from before the hold may wait for it.
-    pub(crate) fn delays(&self, key: &K, step: &Step) -> bool {
+    pub fn delays(&self, key: &K, step: &Step) -> bool {
         self.queues.contains_key(key) && !matches!(step, Step::Settle { .. })
     }
 
     /// Keeps a change until the present holds of its key have ended, at most until `until_ms`.
-    pub(crate) fn delay(&mut self, key: K, change: C, until_ms: u64) {
+    pub fn delay(&mut self, key: K, change: C, until_ms: u64) {
         self.push(key, Entry::Change { change, until_ms });
     }
 
     /// Ends a reader's hold. Returns the changes that may go on.
-    pub(crate) fn release(&mut self, key: &K, reader: TransactionId, now_ms: u64) -> Vec<C> {
+    pub fn release(&mut self, key: &K, reader: TransactionId, now_ms: u64) -> Vec<C> {
         self.advance(key, Some(reader), now_ms)
     }
 
     /// Ends the holds and the waits whose time is over. Returns the changes that may go on.
-    pub(crate) fn expire(&mut self, now_ms: u64) -> Vec<C> {
+    pub fn expire(&mut self, now_ms: u64) -> Vec<C> {
         let keys: Vec<K> = self.queues.keys().cloned().collect();
         keys.iter().flat_map(|key| self.advance(key, None, now_ms)).collect()
     }
@@ -121,14 +123,14 @@ impl<K: Ord + Clone, C> Holds<K, C> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::item::{Item, Turn};
+    use crate::{Item, Turn};
 
     const FIRST: TransactionId = TransactionId(1);
     const SECOND: TransactionId = TransactionId(2);
 
     #[test]
     fn a_change_waits_only_for_earlier_holds() {
-        let mut holds = Holds::new();
+        let mut holds = Holds::default();
         holds.hold("item", FIRST, 100);
         holds.delay("item", "early", 100);
         holds.hold("item", SECOND, 100);
@@ -140,7 +142,7 @@ mod tests {
 
     #[test]
     fn holds_and_waits_end_by_themselves() {
-        let mut holds = Holds::new();
+        let mut holds = Holds::default();
         holds.hold("item", FIRST, 100);
         holds.delay("item", "patient", 200);
         holds.delay("item", "hurried", 50);

@@ -100,7 +100,8 @@ impl TableSchema {
 
 impl IndexKeyRules {
     /// Adds the rules of vector indexes. The attributes of their search schemas count as keys.
-    pub(crate) fn with_vector_indexes(mut self, indexes: &[VectorIndex]) -> Self {
+    #[doc(hidden)]
+    pub fn with_vector_indexes(mut self, indexes: &[VectorIndex]) -> Self {
         for VectorIndex { name, attribute, dimensions, partition_key, filters, .. } in indexes {
             let partition_key = partition_key.iter().map(|key| (key, MAX_PARTITION_KEY_BYTES));
             for (key, max_bytes) in partition_key.chain(filters.iter().map(|filter| (filter, usize::MAX))) {
@@ -116,7 +117,8 @@ impl IndexKeyRules {
     }
 
     /// Checks the vectors that differ from those of `old`.
-    pub(crate) fn check_vectors(&self, old: Option<&Item>, new: &Item) -> Result<(), VectorError> {
+    #[doc(hidden)]
+    pub fn check_vectors(&self, old: Option<&Item>, new: &Item) -> Result<(), VectorError> {
         self.vectors.iter().try_for_each(|rule| rule.check(old, new))
     }
 
@@ -140,7 +142,8 @@ impl IndexKeyRules {
     }
 
     /// One error for each rule that a changed attribute breaks.
-    pub(crate) fn violations(&self, old: Option<&Item>, new: &Item) -> impl Iterator<Item = IndexKeyError> {
+    #[doc(hidden)]
+    pub fn violations(&self, old: Option<&Item>, new: &Item) -> impl Iterator<Item = IndexKeyError> {
         self.keys.iter().filter_map(move |rule| {
             let name = &rule.attribute.name;
             let changed = new.get(name).filter(|value| old.and_then(|old| old.get(name)) != Some(*value))?;
@@ -149,7 +152,8 @@ impl IndexKeyRules {
     }
 
     /// The key attributes of all indexes.
-    pub(crate) fn attributes(&self) -> impl Iterator<Item = &KeyAttribute> {
+    #[doc(hidden)]
+    pub fn attributes(&self) -> impl Iterator<Item = &KeyAttribute> {
         self.keys.iter().map(|rule| &rule.attribute)
     }
 }
@@ -176,7 +180,7 @@ impl Rule {
 #[cfg(test)]
 mod tests {
     use super::{AttributeValue, Conflict, IndexKeyError, Item, KeyAttribute, KeyKind, TableSchema};
-    use crate::item::{Billing, IndexSchema, Projected, SettingChange};
+    use crate::{Billing, IndexSchema, Projected, SettingChange};
 
     fn table(conflict: Conflict) -> TableSchema {
         let index = IndexSchema {

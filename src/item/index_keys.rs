@@ -66,7 +66,8 @@ impl IndexKeys {
 
     /// Returns the encoded value that all index keys with this prefix have for an attribute of the
     /// index's partition key.
-    pub(crate) fn fixed_value(&self, attribute: &str, prefix: &Bytes) -> Option<Bytes> {
+    #[doc(hidden)]
+    pub fn fixed_value(&self, attribute: &str, prefix: &Bytes) -> Option<Bytes> {
         let mut rest = &prefix[..];
         for part in &self.partition {
             let (_, after) = decode(rest).ok()?;
@@ -93,12 +94,14 @@ impl IndexKeys {
 
     /// Returns the key of the item's entry, or `None` if an attribute is missing or has the wrong
     /// type. The result equals [`of_item`](Self::of_item) whenever that returns a key.
-    pub(crate) fn of_entry(&self, item: &Item) -> Option<Bytes> {
+    #[doc(hidden)]
+    pub fn of_entry(&self, item: &Item) -> Option<Bytes> {
         self.encode(|part, max_bytes| Some(clipped(value_in(item, part)?, max_bytes)))
     }
 
     /// Whether an encoded item has a valid key in this index.
-    pub(crate) fn has_valid_key(&self, item: &[u8]) -> bool {
+    #[doc(hidden)]
+    pub fn has_valid_key(&self, item: &[u8]) -> bool {
         self.with_limits()
             .all(|(part, max_bytes)| value_in_encoded(item, part).is_some_and(|value| value.fits(max_bytes)))
     }
@@ -119,7 +122,8 @@ impl IndexKeys {
     }
 
     /// Returns the encoded items in a stored value: both sides of an intent, or else the value.
-    pub(crate) fn items_in(stored: &Bytes) -> impl Iterator<Item = Bytes> {
+    #[doc(hidden)]
+    pub fn items_in(stored: &Bytes) -> impl Iterator<Item = Bytes> {
         let items = match Intent::is_one(stored) {
             true => Intent::from_bytes(stored).map_or([None, None], |intent| [intent.before, intent.after]),
             false => [Some(stored.clone()), None],
@@ -128,14 +132,16 @@ impl IndexKeys {
     }
 
     /// Whether `key` is among the index keys of a stored value.
-    pub(crate) fn is_key_of(&self, key: &[u8], stored: &Bytes) -> bool {
+    #[doc(hidden)]
+    pub fn is_key_of(&self, key: &[u8], stored: &Bytes) -> bool {
         match Intent::is_one(stored) {
             true => self.of_stored(stored).contains(key),
             false => self.of_encoded(stored).is_some_and(|own| own == key),
         }
     }
 
-    pub(crate) fn of_encoded(&self, item: &[u8]) -> Option<Bytes> {
+    #[doc(hidden)]
+    pub fn of_encoded(&self, item: &[u8]) -> Option<Bytes> {
         self.encode(|part, max_bytes| Some(clipped(value_in_encoded(item, part)?, max_bytes)))
     }
 }
@@ -195,7 +201,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::{IndexKeys, KeyAttribute};
-    use crate::item::{AttributeValue, Intent, Item, KeyKind, TransactionId, arbitrary};
+    use crate::{AttributeValue, Intent, Item, KeyKind, TransactionId, arbitrary};
 
     fn keys(partition: &[(&str, KeyKind)], sort: &[(&str, KeyKind)]) -> IndexKeys {
         let all = |parts: &[(&str, KeyKind)]| {

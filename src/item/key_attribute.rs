@@ -18,7 +18,8 @@ pub struct KeyAttribute {
 
 impl KeyValue {
     /// Returns the text that [`KeyAttribute::value_from_text`] reads.
-    pub(crate) fn to_text(&self) -> String {
+    #[doc(hidden)]
+    pub fn to_text(&self) -> String {
         match self {
             Self::S(text) => text.clone(),
             Self::N(number) => number.to_string(),

@@ -209,7 +209,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::{Key, KeyBytesError, KeyValue};
-    use crate::item::arbitrary;
+    use crate::arbitrary;
 
     #[test]
     fn refuses_what_encoding_never_yields() {

@@ -49,18 +49,21 @@ pub enum ConversionStage {
 
 impl Leadership {
     /// The state in which a conversion begins.
-    pub(crate) fn converting(former_w: Option<u8>) -> Self {
+    #[doc(hidden)]
+    pub fn converting(former_w: Option<u8>) -> Self {
         Self { conversion: Some(Conversion { former_w, ..Conversion::default() }) }
     }
 
     /// Returns the W that commits still need, if that is above a majority.
-    pub(crate) fn former_w(&self) -> Option<u8> {
+    #[doc(hidden)]
+    pub fn former_w(&self) -> Option<u8> {
         self.conversion.as_ref()?.former_w
     }
 
     /// Records that `node` has finished a stage. A report from another ring voids the earlier ones,
     /// because records have moved in between.
-    pub(crate) fn report<'a>(
+    #[doc(hidden)]
+    pub fn report<'a>(
         &mut self,
         node: &str,
         (stage, ring_epoch): (ConversionStage, u64),

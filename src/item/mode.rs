@@ -19,7 +19,8 @@ pub enum Mode {
 }
 
 impl TableSchema {
-    pub(crate) fn mode(&self) -> Mode {
+    #[doc(hidden)]
+    pub fn mode(&self) -> Mode {
         match self.conflict {
             _ if self.has_leader() => Mode::Leader,
             Conflict::Lww => Mode::Lww,
@@ -28,7 +29,8 @@ impl TableSchema {
     }
 
     /// Says how the items of this leaderless table get into a leader table.
-    pub(crate) fn way_to_leader_mode(&self) -> String {
+    #[doc(hidden)]
+    pub fn way_to_leader_mode(&self) -> String {
         match self.conflict {
             Conflict::Lww => format!("run `alter {} --mode leader` first", self.name),
             Conflict::Siblings => "this one cannot be converted, so export it, and import the file into a new table \
@@ -39,7 +41,8 @@ impl TableSchema {
 
     /// Whether every acknowledged write is on a majority of its own replicas. A leaderless write
     /// may be only on fallbacks, also one from before a conversion that has not ended.
-    pub(crate) fn writes_to_a_majority(&self) -> bool {
+    #[doc(hidden)]
+    pub fn writes_to_a_majority(&self) -> bool {
         let is_led = self.leadership().is_some_and(|leadership| leadership.conversion.is_none());
         is_led && !self.has_asynchronous_followers()
     }
@@ -55,6 +58,7 @@ impl fmt::Display for Mode {
     }
 }
 
+#[cfg(feature = "clap")]
 impl clap::ValueEnum for Mode {
     fn value_variants<'a>() -> &'a [Self] {
         &[Self::Leader, Self::Lww, Self::Siblings]

@@ -121,17 +121,20 @@ impl TableSchema {
     }
 
     /// Returns the stream that this table stores, if it is such a hidden table.
-    pub(crate) fn stream(&self) -> Option<&Stream> {
+    #[doc(hidden)]
+    pub fn stream(&self) -> Option<&Stream> {
         self.settings.later.stream.as_ref()
     }
 
     /// Returns those of the tables that store streams, each with its stream.
-    pub(crate) fn streams_among(tables: &[Self]) -> impl Iterator<Item = (&Self, &Stream)> {
+    #[doc(hidden)]
+    pub fn streams_among(tables: &[Self]) -> impl Iterator<Item = (&Self, &Stream)> {
         tables.iter().filter_map(|table| Some((table, table.stream()?)))
     }
 
     /// Returns the hidden table that stores a new stream of this one. It has as many replicas.
-    pub(crate) fn for_its_stream(&self, id: TableId, settings: StreamSettings) -> Self {
+    #[doc(hidden)]
+    pub fn for_its_stream(&self, id: TableId, settings: StreamSettings) -> Self {
         let mut stored = Self {
             name: TableName::of_stream(id.0),
             id,
@@ -145,7 +148,8 @@ impl TableSchema {
     }
 
     /// Lists the names of the first few tables for a message, and counts the others.
-    pub(crate) fn list_briefly(tables: &[&Self]) -> String {
+    #[doc(hidden)]
+    pub fn list_briefly(tables: &[&Self]) -> String {
         const LISTED_MAX: usize = 3;
         let names: Vec<&str> = tables.iter().take(LISTED_MAX).map(|table| table.name.as_str()).collect();
         match tables.len() - names.len() {
@@ -169,14 +173,16 @@ impl TableSchema {
 
     /// Removes the settings that a client of a released version cannot decode. Its router could not
     /// connect otherwise.
-    pub(crate) fn for_released_clients(mut self) -> Self {
+    #[doc(hidden)]
+    pub fn for_released_clients(mut self) -> Self {
         (self.settings.later.leadership, self.settings.later.restore) = (None, None);
         self
     }
 
     /// Returns the table's N, R and W, given the cluster's. A leader table reads and commits with a
     /// majority, even if its followers are asynchronous.
-    pub(crate) fn quorum_numbers(&self, [n, r, w]: [u8; 3]) -> [u8; 3] {
+    #[doc(hidden)]
+    pub fn quorum_numbers(&self, [n, r, w]: [u8; 3]) -> [u8; 3] {
         let n = self.n.unwrap_or(n);
         let majority = n / 2 + 1;
         match self.leadership() {
@@ -244,7 +250,8 @@ impl TableSchema {
     }
 
     /// Appends the [`storage_name`](Self::storage_name).
-    pub(crate) fn append_storage_name(&self, out: &mut Vec<u8>) {
+    #[doc(hidden)]
+    pub fn append_storage_name(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(self.name.as_str().as_bytes());
         if self.id != TableId::BUILT_IN {
             write!(out, "{ID_MARK}{}", self.id.0).expect("a vector takes all bytes");
@@ -252,7 +259,8 @@ impl TableSchema {
     }
 
     /// Returns an upper bound on the length of the storage name.
-    pub(crate) fn storage_name_capacity(&self) -> usize {
+    #[doc(hidden)]
+    pub fn storage_name_capacity(&self) -> usize {
         const ID_DIGITS_MAX: usize = 10;
         self.name.as_str().len() + 1 + ID_DIGITS_MAX
     }
@@ -373,7 +381,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::{Conflict, KeyAttribute, KeyKind, SchemaError, TableId, TableSchema};
-    use crate::item::{
+    use crate::{
         AttributeValue, Item, Key, KeyError, KeyPart, KeyValue, NumberError, TableName, TableSettings, arbitrary,
     };
 

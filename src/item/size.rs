@@ -69,7 +69,7 @@ mod tests {
     use proptest::prelude::*;
     use serde_json::json;
 
-    use crate::item::{arbitrary, item_from_dynamodb_json};
+    use crate::{arbitrary, item_from_dynamodb_json};
 
     #[test]
     fn counts_as_the_developer_guide_says() {

@@ -70,7 +70,8 @@ pub struct Stream {
 
 /// Returns the key under which a shard stores what has this number. It includes the stream's id, so
 /// that different streams get different leaders.
-pub(crate) fn shard_key(stream: u32, shard: u16, number: u64) -> Key {
+#[doc(hidden)]
+pub fn shard_key(stream: u32, shard: u16, number: u64) -> Key {
     Key { partition: KeyValue::S(format!("{stream}/{shard}")), sort: Some(KeyValue::N(Number::from(number))) }
 }
 
@@ -89,7 +90,8 @@ pub enum ChangeKind {
 
 impl ChangeKind {
     /// Returns the `eventName` of the DynamoDB API.
-    pub(crate) fn event_name(self) -> &'static str {
+    #[doc(hidden)]
+    pub fn event_name(self) -> &'static str {
         match self {
             Self::Insert => "INSERT",
             Self::Modify => "MODIFY",
@@ -138,7 +140,8 @@ impl ItemChange {
     }
 
     /// Returns about how many bytes the change takes in a message or on disk.
-    pub(crate) fn bytes(&self) -> usize {
+    #[doc(hidden)]
+    pub fn bytes(&self) -> usize {
         Self::OVERHEAD_BYTES + self.old.iter().chain(&self.new).map(Bytes::len).sum::<usize>()
     }
 }

@@ -12,25 +12,26 @@ use super::vector::VectorIndex;
 
 /// What a table is created from, and what a backup or an archive keeps of it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct TableDefinition {
-    pub(crate) schema: TableSchema,
+#[doc(hidden)]
+pub struct TableDefinition {
+    pub schema: TableSchema,
     /// The oldest comes first.
-    pub(crate) vector_indexes: Vec<VectorIndex>,
+    pub vector_indexes: Vec<VectorIndex>,
 }
 
 impl TableDefinition {
     /// Defines a table that has nothing but its schema.
-    pub(crate) const fn of_schema(schema: TableSchema) -> Self {
+    pub const fn of_schema(schema: TableSchema) -> Self {
         Self { schema, vector_indexes: Vec::new() }
     }
 
     /// Defines a new table like this one.
-    pub(crate) fn copied_as(self, name: TableName) -> Self {
+    pub fn copied_as(self, name: TableName) -> Self {
         Self { schema: TableSchema { name, id: TableId::default(), ..self.schema }, ..self }
     }
 
     /// Applies the overrides of a restore: other settings, and vector indexes that are left out.
-    pub(crate) fn apply_overrides(&mut self, settings: Option<&TableSettings>, left_out: &[String]) {
+    pub fn apply_overrides(&mut self, settings: Option<&TableSettings>, left_out: &[String]) {
         if let Some(settings) = settings {
             self.schema.settings = settings.clone();
         }
@@ -38,12 +39,12 @@ impl TableDefinition {
     }
 
     /// Returns what all indexes require of an item.
-    pub(crate) fn index_key_rules(&self) -> IndexKeyRules {
+    pub fn index_key_rules(&self) -> IndexKeyRules {
         self.schema.index_key_rules().with_vector_indexes(&self.vector_indexes)
     }
 
     /// Returns the schema with the attributes of the vector indexes among its definitions.
-    pub(crate) fn schema_with_search_attributes(&self) -> TableSchema {
+    pub fn schema_with_search_attributes(&self) -> TableSchema {
         let mut schema = self.schema.clone();
         for attribute in self.vector_indexes.iter().flat_map(VectorIndex::search_attributes) {
             if !schema.settings.attributes.contains(attribute) {

@@ -64,7 +64,8 @@ impl TableName {
     }
 
     /// The name of the hidden table that stores the stream with this id.
-    pub(crate) fn of_stream(id: u32) -> Self {
+    #[doc(hidden)]
+    pub fn of_stream(id: u32) -> Self {
         Self(format!("slipring.stream.{id}"))
     }
 

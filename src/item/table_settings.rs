@@ -405,7 +405,7 @@ impl TableSettings {
 #[cfg(test)]
 mod tests {
     use super::{Archiving, Billing, IndexSchema, KeyAttribute, Projected, SettingChange, SettingError, TableSettings};
-    use crate::item::{
+    use crate::{
         KeyKind, Leadership, Restore, RestoreOrigin, RestoreSource, Stream, StreamSettings, StreamView, TableName,
     };
 

@@ -77,7 +77,8 @@ pub struct TransactionId(pub u128);
 
 impl TransactionId {
     /// The last generation of the transaction table that an id can name.
-    pub(crate) const GENERATION_MAX: u16 = (1 << 12) - 1;
+    #[doc(hidden)]
+    pub const GENERATION_MAX: u16 = (1 << 12) - 1;
 
     /// Creates the id of a transaction that begins at `now_ms` (ms since the Unix epoch). `drawn`
     /// is a random number.
@@ -87,7 +88,8 @@ impl TransactionId {
     }
 
     /// Like [`new`](Self::new), for a record in this generation of the transaction table.
-    pub(crate) fn in_generation(generation: u16, now_ms: u64, drawn: u128, token: Option<&Token>) -> Self {
+    #[doc(hidden)]
+    pub fn in_generation(generation: u16, now_ms: u64, drawn: u128, token: Option<&Token>) -> Self {
         assert!(generation <= Self::GENERATION_MAX);
         if generation == 0 {
             return Self::new(now_ms, (drawn >> 64) as u64);
@@ -99,7 +101,8 @@ impl TransactionId {
     }
 
     /// Returns the generation of the table that holds the transaction's record.
-    pub(crate) fn generation(self) -> u16 {
+    #[doc(hidden)]
+    pub fn generation(self) -> u16 {
         (self.0 >> GENERATION_SHIFT) as u16
     }
 
@@ -252,7 +255,8 @@ pub enum Standing {
 }
 
 impl Standing {
-    pub(crate) fn decision(self) -> Option<Decision> {
+    #[doc(hidden)]
+    pub fn decision(self) -> Option<Decision> {
         match self {
             Self::Pending => None,
             Self::Decided(decision) => Some(decision),
@@ -307,7 +311,8 @@ impl TransactionRecord {
 
     /// Returns the state of a transaction, if this encoded item is its record. Its slot may hold a
     /// token instead, or the record of a later attempt.
-    pub(crate) fn standing_of(id: TransactionId, stored: &[u8]) -> Option<Standing> {
+    #[doc(hidden)]
+    pub fn standing_of(id: TransactionId, stored: &[u8]) -> Option<Standing> {
         let record = Self::of_item(&Item::from_bytes(stored).ok()?)?;
         (record.id == id).then_some(record.standing)
     }
@@ -319,7 +324,8 @@ impl TransactionRecord {
     }
 
     /// Like [`begin`](Self::begin), for a record that also serves as a token with this fingerprint.
-    pub(crate) fn begin_with_token(
+    #[doc(hidden)]
+    pub fn begin_with_token(
         id: TransactionId,
         deadline_ms: u64,
         parts: &[Part],
@@ -344,7 +350,8 @@ impl TransactionRecord {
     }
 
     /// Decides a pending transaction.
-    pub(crate) fn decide(id: TransactionId, decision: Decision) -> Modification {
+    #[doc(hidden)]
+    pub fn decide(id: TransactionId, decision: Decision) -> Modification {
         let mut modification = match decision {
             Decision::Committed => Self::commit(),
             Decision::Aborted => Self::abort(),
@@ -356,12 +363,14 @@ impl TransactionRecord {
     }
 
     /// Deletes the record of a transaction whose items are all settled.
-    pub(crate) fn delete(id: TransactionId) -> Modification {
+    #[doc(hidden)]
+    pub fn delete(id: TransactionId) -> Modification {
         Modification { condition: is_record_of(id), action: Action::Delete }
     }
 
     /// Like [`delete`](Self::delete), but leaves the token of a committed transaction in its slot.
-    pub(crate) fn reduce_to_token(id: TransactionId, fingerprint: Bytes) -> Modification {
+    #[doc(hidden)]
+    pub fn reduce_to_token(id: TransactionId, fingerprint: Bytes) -> Modification {
         let name = AttributeValue::S(id.record_name());
         let token = Item::from_iter([(ID, name), (FINGERPRINT, AttributeValue::B(fingerprint))]);
         Modification { condition: is_record_of(id), action: Action::Put(token) }
@@ -460,7 +469,8 @@ impl Token {
     }
 
     /// Like [`key`](Self::key), in this generation of the transaction table.
-    pub(crate) fn key_in(&self, generation: u16) -> Key {
+    #[doc(hidden)]
+    pub fn key_in(&self, generation: u16) -> Key {
         match generation {
             0 => self.key(),
             _ => Key { partition: KeyValue::S(slot_name(self.slot())), sort: None },
@@ -468,13 +478,15 @@ impl Token {
     }
 
     /// Checks that a token is unused, and stores nothing.
-    pub(crate) fn check_unused(now_ms: u64) -> Modification {
+    #[doc(hidden)]
+    pub fn check_unused(now_ms: u64) -> Modification {
         let is_over = compare(EXPIRES, Comparator::LessOrEqual, AttributeValue::N(Number::from(now_ms)));
         Modification { condition: Some(Condition::Any(vec![is_absent(), is_over])), action: Action::Keep }
     }
 
     /// Returns the fingerprint in a stored token, or in a record that serves as one.
-    pub(crate) fn fingerprint_in(item: &Item) -> Option<Bytes> {
+    #[doc(hidden)]
+    pub fn fingerprint_in(item: &Item) -> Option<Bytes> {
         if let Some(AttributeValue::B(fingerprint)) = item.get(FINGERPRINT) { Some(fingerprint.clone()) } else { None }
     }
 
@@ -517,7 +529,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::{Decision, Intent, Part, Standing, Token, TransactionId, TransactionRecord};
-    use crate::item::{Item, Modification, TableSchema};
+    use crate::{Item, Modification, TableSchema};
 
     fn encoded() -> impl Strategy<Value = Option<Bytes>> {
         proptest::option::of(proptest::collection::vec(any::<u8>(), 0..40).prop_map(Bytes::from))

@@ -15,7 +15,8 @@ const NAME_PREFIX: &str = "slipring.transactions.generation-";
 
 impl TableName {
     /// Returns the name of the transaction table of this generation.
-    pub(crate) fn of_transactions(generation: u16) -> Self {
+    #[doc(hidden)]
+    pub fn of_transactions(generation: u16) -> Self {
         match generation {
             0 => Self::transactions(),
             _ => Self::new(format!("{NAME_PREFIX}{generation}")).expect("the prefix and digits are a valid name"),
@@ -23,7 +24,8 @@ impl TableName {
     }
 
     /// Whether a transaction table may need this name.
-    pub(crate) fn is_reserved_for_transactions(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_reserved_for_transactions(&self) -> bool {
         generation_in(self.as_str()).is_some()
     }
 }
@@ -34,39 +36,44 @@ fn generation_in(name: &str) -> Option<u16> {
 
 impl TableSchema {
     /// Returns a new transaction table with `n` replicas.
-    pub(crate) fn for_transactions(generation: u16, id: TableId, n: u8) -> Self {
+    #[doc(hidden)]
+    pub fn for_transactions(generation: u16, id: TableId, n: u8) -> Self {
         let name = TableName::of_transactions(generation);
         Self { name, id, n: Some(n), ..Self::transactions().clone().with_leader() }
     }
 
     /// Returns the generation of a transaction table, or `None` for any other table.
-    pub(crate) fn transaction_generation(&self) -> Option<u16> {
+    #[doc(hidden)]
+    pub fn transaction_generation(&self) -> Option<u16> {
         if self.id == TableId::TRANSACTIONS { Some(0) } else { generation_in(self.name.as_str()) }
     }
 
     /// Whether the table with this storage name holds the records of transactions.
-    pub(crate) fn stores_transactions(storage_name: &str) -> bool {
+    #[doc(hidden)]
+    pub fn stores_transactions(storage_name: &str) -> bool {
         Self::stored_id(storage_name) == Some(TableId::TRANSACTIONS)
             || generation_in(Self::shown_name(storage_name)).is_some()
     }
 
     /// Whether the cluster keeps this table for itself, so that clients never see it listed.
-    pub(crate) fn is_hidden(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_hidden(&self) -> bool {
         self.stream().is_some() || self.transaction_generation().is_some()
     }
 }
 
 /// The generations that may hold records.
 #[derive(Clone, Debug)]
-pub(crate) struct TransactionTables<'a> {
+#[doc(hidden)]
+pub struct TransactionTables<'a> {
     /// New transactions begin only here.
-    pub(crate) current: &'a TableSchema,
-    pub(crate) former: Vec<&'a TableSchema>,
+    pub current: &'a TableSchema,
+    pub former: Vec<&'a TableSchema>,
 }
 
 impl<'a> TransactionTables<'a> {
     /// Finds them among all tables of a cluster, which are sorted by name.
-    pub(crate) fn among(tables: &'a [TableSchema]) -> Self {
+    pub fn among(tables: &'a [TableSchema]) -> Self {
         let first_name = TableSchema::transactions().name.as_str();
         let start = tables.partition_point(|table| table.name.as_str() < first_name);
         let similar = tables[start..].iter().take_while(|table| table.name.as_str().starts_with(first_name));
@@ -76,16 +83,16 @@ impl<'a> TransactionTables<'a> {
         Self { current, former }
     }
 
-    pub(crate) fn current_generation(&self) -> u16 {
+    pub fn current_generation(&self) -> u16 {
         self.current.transaction_generation().expect("it is a transaction table")
     }
 
-    pub(crate) fn all(&self) -> impl Iterator<Item = &'a TableSchema> {
+    pub fn all(&self) -> impl Iterator<Item = &'a TableSchema> {
         self.former.iter().copied().chain([self.current])
     }
 
     /// Returns `None` if the generation has been dropped, or is not known here yet.
-    pub(crate) fn get(&self, generation: u16) -> Option<&'a TableSchema> {
+    pub fn get(&self, generation: u16) -> Option<&'a TableSchema> {
         self.all().find(|table| table.transaction_generation() == Some(generation))
     }
 }

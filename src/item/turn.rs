@@ -74,7 +74,8 @@ impl Step {
     }
 
     /// Whether the step is an update. No other step needs the key attributes of its [`Turn`].
-    pub(crate) fn may_create_item_from_key(&self) -> bool {
+    #[doc(hidden)]
+    pub fn may_create_item_from_key(&self) -> bool {
         self.modification().is_some_and(|modification| matches!(modification.action, Action::Update(_)))
     }
 }
@@ -196,7 +197,8 @@ impl Turn {
 
     /// From now on the turn notes each change for a stream. `expired` is the stored item if its
     /// time to live has ended. The turn then begins by deleting it.
-    pub(crate) fn capture(&mut self, view: StreamView, expired: Option<&Bytes>) {
+    #[doc(hidden)]
+    pub fn capture(&mut self, view: StreamView, expired: Option<&Bytes>) {
         self.view = Some(view);
         if expired.is_some() {
             self.note(expired, None);
@@ -215,18 +217,21 @@ impl Turn {
     }
 
     /// Returns the changes for the table's stream, in order.
-    pub(crate) fn changes(&self) -> &[ItemChange] {
+    #[doc(hidden)]
+    pub fn changes(&self) -> &[ItemChange] {
         &self.changes
     }
 
     /// Whether further steps must be left to the next turn.
-    pub(crate) fn is_full(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_full(&self) -> bool {
         self.outcomes_bytes >= OUTCOMES_BYTES
             || self.changes.iter().map(ItemChange::bytes).sum::<usize>() >= CHANGES_BYTES
     }
 
     /// Frees the decoded item while the result is being written.
-    pub(crate) fn pack(&mut self) {
+    #[doc(hidden)]
+    pub fn pack(&mut self) {
         self.item = None;
     }
 
@@ -279,7 +284,8 @@ impl Turn {
     }
 
     /// Checks the vectors that a step would write. It must precede [`take`](Self::take).
-    pub(crate) fn check_vectors(&self, step: &Step) -> Result<(), VectorError> {
+    #[doc(hidden)]
+    pub fn check_vectors(&self, step: &Step) -> Result<(), VectorError> {
         let modification = match step {
             Step::Change(modification)
             | Step::ChangeWithTtl { modification, .. }
@@ -444,8 +450,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::{Held, Step, StepOutcome, Turn};
-    use crate::item::expression::{Condition, ExpressionKind, Placeholders};
-    use crate::item::{Action, AttributeValue, Decision, Item, Modification, TransactionId};
+    use crate::expression::{Condition, ExpressionKind, Placeholders};
+    use crate::{Action, AttributeValue, Decision, Item, Modification, TransactionId};
 
     fn item(n: i64) -> Item {
         Item::from_iter([("key", AttributeValue::S("k".to_owned())), ("n", AttributeValue::N(n.into()))])

@@ -278,7 +278,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::{AttributeValue, Item, ItemError, MAX_DEPTH, MAX_ITEM_BYTES, MAX_NAME_BYTES};
-    use crate::item::arbitrary;
+    use crate::arbitrary;
 
     fn item_of(value: AttributeValue) -> Item {
         Item::from_iter([("a", value)])

@@ -1,20 +1,21 @@
 //! Decides how much a request reserves for the stored items that it may read.
 
+use slipring_dynamo::census::RecordSizes;
+use slipring_item::MAX_ITEM_BYTES;
+
 use super::shares::Shares;
-use crate::dynamo::census::RecordSizes;
-use crate::item::MAX_ITEM_BYTES;
 
 /// A write has an old and a new image of its item, and a read has a frame and its content.
 const ITEM_COPIES: usize = 2;
 
 /// The worst case of one stored item.
-pub(crate) const ITEM_RESERVE: usize = ITEM_COPIES * MAX_ITEM_BYTES;
+pub const ITEM_RESERVE: usize = ITEM_COPIES * MAX_ITEM_BYTES;
 
 /// The worst case of a query or a scan: a slice from each of two replicas, and the page.
-pub(crate) const PAGE_RESERVE: usize = 12 << 20;
+pub const PAGE_RESERVE: usize = 12 << 20;
 
 /// The most items that a page of the DynamoDB API asks the replicas for at once.
-pub(crate) const SLICE_ITEMS: u32 = 300;
+pub const SLICE_ITEMS: u32 = 300;
 
 /// Each of two replicas sends a slice, which arrives as a frame and is then decoded.
 const SLICE_COPIES: usize = 4;
@@ -27,7 +28,7 @@ const PAGE_BYTES: usize = 2 << 20;
 
 /// The stored items that a request may read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Extent {
+pub enum Extent {
     /// This many items, all different.
     Distinct(usize),
     /// This many items, which may all be the same one.

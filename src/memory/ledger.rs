@@ -4,9 +4,8 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
+use slipring_dynamo::fair_share::{is_within_share, room};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
-
-use crate::dynamo::fair_share::{is_within_share, room};
 
 /// While a tenant that holds nothing waits, each other one may hold only this part of the pool.
 /// Otherwise a stream of small requests would keep a large one out.
@@ -14,23 +13,23 @@ const CONTENDED_PART: usize = 8;
 
 /// One of those who share a pool, such as an access key on one table.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Tenant {
+pub struct Tenant {
     /// Stands for the access key, if the node has several.
     key: Option<u64>,
     id: u64,
 }
 
 impl Tenant {
-    pub(crate) fn of(who: &str, what: &str) -> Self {
+    pub fn of(who: &str, what: &str) -> Self {
         Self { key: None, id: xxh3_64_with_seed(what.as_bytes(), xxh3_64(who.as_bytes())) }
     }
 
     /// A node's only key has the whole pool for its tenants.
-    pub(crate) fn of_key(key: &str, keys: usize, what: &str) -> Self {
+    pub fn of_key(key: &str, keys: usize, what: &str) -> Self {
         Self { key: (keys > 1).then(|| xxh3_64(key.as_bytes())), ..Self::of(key, what) }
     }
 
-    pub(crate) fn key(self) -> Option<u64> {
+    pub fn key(self) -> Option<u64> {
         self.key
     }
 }

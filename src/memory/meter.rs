@@ -7,14 +7,14 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// The bytes that all threads hold for one use. Clones share the count.
 #[derive(Clone, Debug)]
-pub(crate) struct Meter {
+pub struct Meter {
     used: Arc<AtomicUsize>,
     limit: usize,
 }
 
 /// One holder's part of a [`Meter`]. It is given back on drop.
 #[derive(Debug)]
-pub(crate) struct Holding {
+pub struct Holding {
     meter: Meter,
     bytes: usize,
 }
@@ -24,24 +24,24 @@ impl Meter {
         Self { used: Arc::default(), limit }
     }
 
-    pub(crate) fn unlimited() -> Self {
+    pub fn unlimited() -> Self {
         Self::new(usize::MAX)
     }
 
-    pub(crate) fn used(&self) -> usize {
+    pub fn used(&self) -> usize {
         self.used.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn limit(&self) -> usize {
+    pub fn limit(&self) -> usize {
         self.limit
     }
 
-    pub(crate) fn is_full(&self) -> bool {
+    pub fn is_full(&self) -> bool {
         self.used() >= self.limit
     }
 
     /// Counts the bytes even if they exceed the limit.
-    pub(crate) fn hold(&self, bytes: usize) -> Holding {
+    pub fn hold(&self, bytes: usize) -> Holding {
         let mut holding = Holding { meter: self.clone(), bytes: 0 };
         holding.resize(bytes);
         holding
@@ -49,19 +49,19 @@ impl Meter {
 }
 
 impl Holding {
-    pub(crate) fn meter(&self) -> &Meter {
+    pub fn meter(&self) -> &Meter {
         &self.meter
     }
 
-    pub(crate) fn grow(&mut self, bytes: usize) {
+    pub fn grow(&mut self, bytes: usize) {
         self.resize(self.bytes + bytes);
     }
 
-    pub(crate) fn shrink_to(&mut self, bytes: usize) {
+    pub fn shrink_to(&mut self, bytes: usize) {
         self.resize(self.bytes.min(bytes));
     }
 
-    pub(crate) fn resize(&mut self, bytes: usize) {
+    pub fn resize(&mut self, bytes: usize) {
         let before = std::mem::replace(&mut self.bytes, bytes);
         if bytes != before {
             // The addition wraps too, so it subtracts if the holding has shrunk.

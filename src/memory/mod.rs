@@ -37,40 +37,40 @@ use std::time::Duration;
 
 use thiserror::Error;
 
-pub(crate) use self::extent::{Extent, ITEM_RESERVE, PAGE_RESERVE, SLICE_ITEMS};
-pub(crate) use self::ledger::Tenant;
-pub(crate) use self::meter::{Holding, Meter};
-pub(crate) use self::pool::{Permit, Pool, STALL_MAX};
+pub use self::extent::{Extent, ITEM_RESERVE, PAGE_RESERVE, SLICE_ITEMS};
+pub use self::ledger::Tenant;
+pub use self::meter::{Holding, Meter};
+pub use self::pool::{Permit, Pool, STALL_MAX};
 pub use self::shares::Shares;
-use crate::dynamo::census::RecordSizes;
-use crate::messages::Overloaded;
-use crate::messages::health::{MemoryReport, MemoryUse};
+use slipring_dynamo::census::RecordSizes;
+use slipring_messages::Overloaded;
+use slipring_messages::health::{MemoryReport, MemoryUse};
 
 /// The setting that a throttled client is told about.
-pub(crate) const MEMORY_SETTING: &str = "node.memory_bytes";
+pub const MEMORY_SETTING: &str = "node.memory_bytes";
 
 /// Bodies and values up to this size need no permit of their own.
-pub(crate) const SMALL_BYTES: usize = 16 << 10;
+pub const SMALL_BYTES: usize = 16 << 10;
 
 /// The memory that a client's request needs, in bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Demand {
+pub struct Demand {
     /// For its decoded values, and their copies on the way to the replicas.
-    pub(crate) values: usize,
+    pub values: usize,
     /// For the stored items that it may read.
-    pub(crate) reply: usize,
+    pub reply: usize,
 }
 
 /// The permits of a running request.
 #[derive(Debug, Default)]
-pub(crate) struct Grant {
-    pub(crate) values: Option<Permit>,
-    pub(crate) reply: Option<Permit>,
+pub struct Grant {
+    pub values: Option<Permit>,
+    pub reply: Option<Permit>,
 }
 
 /// Why a request gets no memory. It has had no effect.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
-pub(crate) enum Shortage {
+pub enum Shortage {
     /// A retry may succeed.
     #[error(transparent)]
     Busy(#[from] Overloaded),
@@ -90,25 +90,25 @@ pub struct Memory(Arc<Pools>);
 /// The content of a [`Memory`].
 #[derive(Debug)]
 pub struct Pools {
-    pub(crate) shares: Shares,
-    pub(crate) request_timeout: Duration,
-    pub(crate) console: Pool,
+    pub shares: Shares,
+    pub request_timeout: Duration,
+    pub console: Pool,
     /// Requests as they arrive, before they are authenticated.
-    pub(crate) bodies: Pool,
+    pub bodies: Pool,
     pub(crate) values: Pool,
-    pub(crate) replies: Pool,
+    pub replies: Pool,
     /// The part of `replies` that the calls of triggers hold. Its tenants are the receivers.
-    pub(crate) trigger_calls: Pool,
+    pub trigger_calls: Pool,
     /// The part that triggers hold while they read a page.
-    pub(crate) trigger_reads: Pool,
+    pub trigger_reads: Pool,
     /// Writes that other nodes have passed on to this leader.
-    pub(crate) forwarded: Pool,
+    pub forwarded: Pool,
     /// Records that other nodes have asked this replica for.
-    pub(crate) replica_reads: Pool,
+    pub replica_reads: Pool,
     /// Writes that wait for this node's disk.
-    pub(crate) unsynced: Meter,
+    pub unsynced: Meter,
     /// Leaderless writes that have been answered, and still wait for their last replicas.
-    pub(crate) trailing: Meter,
+    pub trailing: Meter,
 }
 
 impl std::ops::Deref for Memory {
@@ -148,24 +148,24 @@ impl Memory {
     }
 
     /// Refuses values that would not fit even on an idle node.
-    pub(crate) fn check_size(&self, needed: usize) -> Result<(), Shortage> {
+    pub fn check_size(&self, needed: usize) -> Result<(), Shortage> {
         let max = self.shares.request_max;
         if needed > max { Err(Shortage::TooLarge { needed, max }) } else { Ok(()) }
     }
 
     /// Whether a request should reserve by the sizes of its tables. Fetching those costs more than
     /// reserving too much of a pool that stays half empty.
-    pub(crate) fn needs_sizes(&self, extent: Extent) -> bool {
+    pub fn needs_sizes(&self, extent: Extent) -> bool {
         self.replies.used() + extent.worst_case() > self.shares.replies / 2
     }
 
     /// Returns what a request reserves of the pool `replies`.
-    pub(crate) fn reserve_for(&self, extent: Extent, sizes: Option<RecordSizes>) -> usize {
+    pub fn reserve_for(&self, extent: Extent, sizes: Option<RecordSizes>) -> usize {
         sizes.map_or(extent.worst_case(), |sizes| extent.within(&sizes, &self.shares))
     }
 
     /// Admits a client's request, unless it would have to wait.
-    pub(crate) fn try_admit(&self, tenant: Tenant, demand: Demand) -> Option<Grant> {
+    pub fn try_admit(&self, tenant: Tenant, demand: Demand) -> Option<Grant> {
         let mut grant = Grant::default();
         if demand.values > SMALL_BYTES {
             self.check_size(demand.values).ok()?;
@@ -176,7 +176,7 @@ impl Memory {
     }
 
     /// Waits until a client's request may run.
-    pub(crate) async fn admit(&self, tenant: Tenant, demand: Demand) -> Result<Grant, Shortage> {
+    pub async fn admit(&self, tenant: Tenant, demand: Demand) -> Result<Grant, Shortage> {
         let mut grant = Grant::default();
         if demand.values > SMALL_BYTES {
             self.check_size(demand.values)?;
@@ -187,14 +187,9 @@ impl Memory {
     }
 
     /// `log_bytes` is the size of the logs that this node leads.
-    pub(crate) fn report(&self, log_bytes: u64) -> MemoryReport {
+    pub fn report(&self, log_bytes: u64) -> MemoryReport {
         let shares = &self.shares;
-        let fixed = |name: &str, limit_bytes, used_bytes| MemoryUse {
-            name: name.to_owned(),
-            limit_bytes,
-            used_bytes,
-            throttled: 0,
-        };
+        let fixed = |name: &str, limit_bytes, used_bytes| MemoryUse::new(name, limit_bytes, used_bytes, 0);
         let uses = vec![
             fixed("record_cache", shares.record_cache, None),
             fixed("engine_cache", shares.engine_cache, None),
@@ -210,6 +205,6 @@ impl Memory {
             self.forwarded.report("forwarded_writes"),
             self.replica_reads.report("replica_reads"),
         ];
-        MemoryReport { budget_bytes: shares.total, resident_bytes: None, uses }
+        MemoryReport::new(shares.total, uses)
     }
 }

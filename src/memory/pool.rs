@@ -3,20 +3,20 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use slipring_dynamo::fair_share::largest_share;
+use slipring_messages::Overloaded;
+use slipring_messages::health::MemoryUse;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
 use super::ledger::{Ledger, Sharing, Tenant};
-use crate::dynamo::fair_share::largest_share;
-use crate::messages::Overloaded;
-use crate::messages::health::MemoryUse;
 
 /// While a pool is short, a client that holds a part of it loses its connection once it has neither
 /// sent nor read anything for this long.
-pub(crate) const STALL_MAX: Duration = Duration::from_secs(2);
+pub const STALL_MAX: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Debug)]
-pub(crate) struct Pool(Arc<Shared>);
+pub struct Pool(Arc<Shared>);
 
 #[derive(Debug)]
 struct Shared {
@@ -44,7 +44,7 @@ impl State {
 
 /// Bytes of a pool, which return to it when this is dropped.
 #[derive(Debug)]
-pub(crate) struct Permit {
+pub struct Permit {
     pool: Pool,
     tenant: Tenant,
     bytes: usize,
@@ -58,7 +58,7 @@ impl Pool {
     }
 
     /// Creates a pool of turns rather than bytes. One tenant may have all of them.
-    pub(crate) fn of_turns(turns: usize, wait_max: Duration, refusal: Overloaded) -> Self {
+    pub fn of_turns(turns: usize, wait_max: Duration, refusal: Overloaded) -> Self {
         Self::with(turns, Sharing::InTurns, wait_max, refusal)
     }
 
@@ -76,14 +76,14 @@ impl Pool {
         bytes.min(largest_share(self.0.capacity).max(1))
     }
 
-    pub(crate) fn try_take(&self, tenant: Tenant, bytes: usize) -> Option<Permit> {
+    pub fn try_take(&self, tenant: Tenant, bytes: usize) -> Option<Permit> {
         let bytes = self.counted(bytes);
         let is_taken = self.state().ledger.try_take(tenant, bytes);
         is_taken.then(|| Permit { pool: self.clone(), tenant, bytes, ticket: None })
     }
 
     /// Waits for the bytes, for a limited time.
-    pub(crate) async fn take(&self, tenant: Tenant, bytes: usize) -> Result<Permit, Overloaded> {
+    pub async fn take(&self, tenant: Tenant, bytes: usize) -> Result<Permit, Overloaded> {
         if let Some(permit) = self.try_take(tenant, bytes) {
             return Ok(permit);
         }
@@ -91,7 +91,7 @@ impl Pool {
     }
 
     /// Waits for the bytes, however long it takes.
-    pub(crate) async fn wait_for(&self, tenant: Tenant, bytes: usize) -> Permit {
+    pub async fn wait_for(&self, tenant: Tenant, bytes: usize) -> Permit {
         let bytes = self.counted(bytes);
         let (waiter, served) = oneshot::channel();
         let ticket = self.state().ledger.enqueue(tenant, bytes, waiter);
@@ -102,7 +102,7 @@ impl Pool {
     }
 
     /// Counts bytes that are already allocated, so that new work waits for them.
-    pub(crate) fn charge(&self, tenant: Tenant, bytes: usize) -> Permit {
+    pub fn charge(&self, tenant: Tenant, bytes: usize) -> Permit {
         self.state().ledger.charge(tenant, bytes);
         Permit { pool: self.clone(), tenant, bytes, ticket: None }
     }
@@ -119,25 +119,20 @@ impl Pool {
     }
 
     /// Whether work waits for this pool, or has just been refused.
-    pub(crate) fn is_short(&self) -> bool {
+    pub fn is_short(&self) -> bool {
         let state = self.state();
         state.ledger.has_waiters() || state.last_throttled.is_some_and(|at| at.elapsed() < STALL_MAX)
     }
 
     pub(super) fn report(&self, name: &str) -> MemoryUse {
         let state = self.state();
-        MemoryUse {
-            name: name.to_owned(),
-            limit_bytes: self.0.capacity as u64,
-            used_bytes: Some(state.ledger.used() as u64),
-            throttled: state.throttled,
-        }
+        MemoryUse::new(name, self.0.capacity as u64, Some(state.ledger.used() as u64), state.throttled)
     }
 }
 
 impl Permit {
     /// Replaces an estimate by the real size, whether or not that fits.
-    pub(crate) fn resize(&mut self, bytes: usize) {
+    pub fn resize(&mut self, bytes: usize) {
         let mut state = self.pool.state();
         state.ledger.charge(self.tenant, bytes);
         state.ledger.release(self.tenant, self.bytes);
@@ -146,7 +141,7 @@ impl Permit {
     }
 
     /// Fails if the pool has no room for this permit to grow to `bytes`.
-    pub(crate) fn check_room(&self, bytes: usize) -> Result<(), Overloaded> {
+    pub fn check_room(&self, bytes: usize) -> Result<(), Overloaded> {
         let more = self.pool.counted(bytes).saturating_sub(self.bytes);
         let free = self.pool.0.capacity.saturating_sub(self.pool.state().ledger.used());
         if more <= free { Ok(()) } else { Err(self.pool.throttle()) }

@@ -35,15 +35,15 @@ pub struct Shares {
     pub vector_cache: u64,
     pub(crate) write_buffers: u64,
     /// The logs that this node leads. It follows about twice as much.
-    pub(crate) logs: usize,
+    pub logs: usize,
     /// The unsent frames of one link. Each worker has its own link to a slow peer.
-    pub(crate) link: usize,
+    pub link: usize,
     /// The writes that wait for the disk. It exceeds what the clients of three nodes have in
     /// flight, so only a replica that the others leave behind gets there.
     pub(crate) unsynced: usize,
     /// The answered writes that wait for their last replicas.
     pub(crate) trailing: usize,
-    pub(crate) console: usize,
+    pub console: usize,
     pub(crate) bodies: usize,
     pub(crate) values: usize,
     pub(crate) replies: usize,

@@ -8,7 +8,6 @@ use super::admin::AdminError;
 /// Requests the figures of each access key of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Vec<KeyUsage>, AdminError>")]
-#[non_exhaustive]
 pub struct DescribeAccessKeys;
 
 /// What one key has done on one node since the node's start.
@@ -45,6 +44,12 @@ pub struct ExplainAccess {
     pub reach: Reach,
 }
 
+impl ExplainAccess {
+    pub fn new(key: String, action: String, role: String, resource: Option<String>, reach: Reach) -> Self {
+        Self { key, action, role, resource, reach }
+    }
+}
+
 /// What a request reaches beside its resource.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -63,6 +68,12 @@ pub struct AccessVerdict {
     pub reason: String,
 }
 
+impl AccessVerdict {
+    pub fn new(is_allowed: bool, reason: String) -> Self {
+        Self { is_allowed, reason }
+    }
+}
+
 /// Says that the sender is about to delete all items of a table. It has no effect but its record
 /// in the audit log, which plain deletes do not get.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Message, Serialize, Deserialize)]
@@ -70,4 +81,10 @@ pub struct AccessVerdict {
 #[non_exhaustive]
 pub struct AnnounceTruncate {
     pub table: String,
+}
+
+impl AnnounceTruncate {
+    pub fn new(table: String) -> Self {
+        Self { table }
+    }
 }

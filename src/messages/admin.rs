@@ -2,9 +2,9 @@
 
 use actix::Message;
 use serde::{Deserialize, Serialize};
+use slipring_dynamo::node_id::NodeId;
 
 use super::hints::HintsPending;
-use crate::dynamo::node_id::NodeId;
 
 /// Requests an overview of the node, and of the cluster as the node sees it.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
@@ -36,10 +36,10 @@ pub enum AdminError {
 pub const BACKUP_WARNING: &str = "backups on ";
 
 /// The prefix of the warnings about a disk that hangs or fails.
-pub(crate) const DISK_WARNING: &str = "the disk of this node";
+pub const DISK_WARNING: &str = "the disk of this node";
 
 /// The prefix of the warnings about a certificate. The name of its node follows.
-pub(crate) const TLS_WARNING: &str = "TLS on ";
+pub const TLS_WARNING: &str = "TLS on ";
 
 /// The answer to [`DescribeStatus`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -81,15 +81,15 @@ pub struct Status {
 impl Status {
     /// All versions up to 0.3.0 call themselves 0.1.0. They close a connection that sends them a
     /// newer request.
-    pub(crate) fn is_of_early_version(&self) -> bool {
+    pub fn is_of_early_version(&self) -> bool {
         self.version == "0.1.0"
     }
 
-    pub(crate) fn knows_triggers(&self) -> bool {
+    pub fn knows_triggers(&self) -> bool {
         !self.is_of_early_version() && self.version != "0.4.0"
     }
 
-    pub(crate) fn knows_zones(&self) -> bool {
+    pub fn knows_zones(&self) -> bool {
         self.knows_triggers() && self.version != "0.5.0"
     }
 }

@@ -15,15 +15,15 @@ use std::num::NonZeroU64;
 use actix::Message;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::versions::siblings::Siblings;
+use slipring_item::VectorIndex;
+use slipring_item::{TableDefinition, TableId, TableSchema};
 use thiserror::Error;
 
 use super::LinkError;
 use super::admin::AdminError;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::versions::siblings::Siblings;
-use crate::item::VectorIndex;
-use crate::item::{TableDefinition, TableId, TableSchema};
 
 /// A record as a node stored it at some time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -157,13 +157,13 @@ pub struct ArchiveSummary {
 }
 
 impl ArchiveSummary {
-    pub(crate) fn new(table: TableDefinition, is_on: bool, spans: Vec<[u64; 2]>, problem: Option<String>) -> Self {
+    pub fn new(table: TableDefinition, is_on: bool, spans: Vec<[u64; 2]>, problem: Option<String>) -> Self {
         let TableDefinition { schema, vector_indexes } = table;
         Self { table: schema, is_on, spans, problem, vector_indexes }
     }
 
     /// The latest definition of the archived table.
-    pub(crate) fn definition(&self) -> TableDefinition {
+    pub fn definition(&self) -> TableDefinition {
         TableDefinition { schema: self.table.clone(), vector_indexes: self.vector_indexes.clone() }
     }
 }

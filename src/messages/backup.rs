@@ -24,6 +24,11 @@ use actix::{Message, Recipient};
 use bytes::Bytes;
 use serde::ser::SerializeStruct as _;
 use serde::{Deserialize, Serialize, Serializer};
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::ring::PartitionId;
+use slipring_dynamo::versions::siblings::Siblings;
+use slipring_item::VectorIndexes;
+use slipring_item::{TableDefinition, TableId, TableSchema, TableSettings};
 use thiserror::Error;
 
 use super::LinkError;
@@ -31,11 +36,6 @@ use super::admin::AdminError;
 use super::archive::{ChangeLogError, ListArchives};
 use super::garbage::CollectError;
 use super::transfer::AskTransfers;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::versions::siblings::Siblings;
-use crate::item::VectorIndexes;
-use crate::item::{TableDefinition, TableId, TableSchema, TableSettings};
 
 // These aliases keep the names of released versions working.
 #[doc(hidden)]
@@ -330,7 +330,7 @@ pub struct BackupSummary {
 
 impl BackupSummary {
     /// Returns the size of one table's part, which tells nothing about the other tables.
-    pub(crate) fn bytes_of(&self, table: &str) -> u64 {
+    pub fn bytes_of(&self, table: &str) -> u64 {
         if self.tables.len() <= 1 {
             return self.bytes;
         }
@@ -345,6 +345,12 @@ impl BackupSummary {
 #[non_exhaustive]
 pub struct ListUsedKeys {
     pub number: u64,
+}
+
+impl ListUsedKeys {
+    pub fn new(number: u64) -> Self {
+        Self { number }
+    }
 }
 
 /// Requests the contents of a backup in this node's backup location.
@@ -366,7 +372,7 @@ pub struct ShownBackup {
 }
 
 impl ShownBackup {
-    pub(crate) fn new(summary: BackupSummary, tables: impl Iterator<Item = TableDefinition>, is_foreign: bool) -> Self {
+    pub fn new(summary: BackupSummary, tables: impl Iterator<Item = TableDefinition>, is_foreign: bool) -> Self {
         let mut shown = Self { summary, tables: Vec::new(), vector_indexes: VectorIndexes::default(), is_foreign };
         for TableDefinition { schema, vector_indexes } in tables {
             shown.vector_indexes.set(schema.id, vector_indexes);
@@ -375,7 +381,7 @@ impl ShownBackup {
         shown
     }
 
-    pub(crate) fn definition(&self, table: &str) -> Option<TableDefinition> {
+    pub fn definition(&self, table: &str) -> Option<TableDefinition> {
         let schema = self.tables.iter().find(|schema| schema.name.as_str() == table)?;
         Some(TableDefinition { schema: schema.clone(), vector_indexes: self.vector_indexes.of(schema.id).to_vec() })
     }
@@ -417,7 +423,7 @@ pub struct ShareBackupFolder {
 
 impl HeldSlice {
     /// Returns the size of the keys and values.
-    pub(crate) fn bytes(&self) -> usize {
+    pub fn bytes(&self) -> usize {
         self.records.iter().map(|(key, siblings)| key.as_bytes().len() + siblings.payload_bytes()).sum()
     }
 
@@ -466,11 +472,11 @@ pub fn held_prefix(partition: PartitionId, table: Option<&str>) -> Bytes {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use slipring_dynamo::versions::hlc::HlcTime;
+    use slipring_dynamo::versions::siblings::{Change, Mint};
+    use slipring_dynamo::versions::version::{Dot, ReplicaId, VersionVector};
 
     use super::*;
-    use crate::dynamo::versions::hlc::HlcTime;
-    use crate::dynamo::versions::siblings::{Change, Mint};
-    use crate::dynamo::versions::version::{Dot, ReplicaId, VersionVector};
 
     fn written(text: &str, time: u64) -> Siblings {
         let replica = ReplicaId { directory: 1, epoch: 1 };

@@ -7,11 +7,11 @@
 
 use actix::Message;
 use serde::{Deserialize, Serialize};
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::ring::PartitionId;
 use thiserror::Error;
 
 use super::metadata::ChangeError;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::PartitionId;
 
 /// Computes which owners should exchange partitions now.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]

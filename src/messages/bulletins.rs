@@ -4,15 +4,14 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use actix::Message;
 use serde::{Deserialize, Serialize};
+use slipring_dynamo::bulletins::{Announcement, Bulletin, Findings};
+use slipring_dynamo::node_id::NodeId;
 
 use super::LinkError;
-use crate::dynamo::bulletins::{Announcement, Bulletin, Findings};
-use crate::dynamo::node_id::NodeId;
 
 /// Gives a peer the sender's bulletin. The reply is the peer's own.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Bulletin, LinkError>")]
-#[non_exhaustive]
 pub struct ExchangeBulletins {
     pub from: NodeId,
     pub bulletin: Bulletin,
@@ -21,18 +20,18 @@ pub struct ExchangeBulletins {
 /// Changes this node's bulletin. The reply comes once the findings reflect the change.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
-pub(crate) struct Announce(pub(crate) Announcement);
+pub struct Announce(pub Announcement);
 
 /// What a node concludes from the bulletins now, for all its threads. Clones share it.
 #[derive(Clone, Default)]
-pub(crate) struct LatestFindings(Arc<Mutex<Arc<Findings>>>);
+pub struct LatestFindings(Arc<Mutex<Arc<Findings>>>);
 
 impl LatestFindings {
-    pub(crate) fn get(&self) -> Arc<Findings> {
+    pub fn get(&self) -> Arc<Findings> {
         Arc::clone(&self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    pub(crate) fn set(&self, findings: Findings) {
+    pub fn set(&self, findings: Findings) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(findings);
     }
 }

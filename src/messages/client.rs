@@ -4,19 +4,19 @@
 use actix::Message;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use slipring_dynamo::key_range::KeyRange;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::replicas::copies::QuorumError;
+use slipring_dynamo::ring::PartitionId;
+use slipring_dynamo::ring::preference_list::Role;
+use slipring_dynamo::versions::context::{Context, ContextError};
+use slipring_dynamo::versions::siblings::{Siblings, Version, Versions};
+use slipring_item::{TableBinding, TableSchema};
 use thiserror::Error;
 
 use super::replica::{CoordinateWriteError, ReadReplicaError, WriteReplicaError};
 use super::{Overloaded, TraceId};
-use crate::dynamo::key_range::KeyRange;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::replicas::copies::QuorumError;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::ring::preference_list::Role;
-use crate::dynamo::versions::context::{Context, ContextError};
-use crate::dynamo::versions::siblings::{Siblings, Version, Versions};
-use crate::item::{TableBinding, TableSchema};
 
 /// Writes an item under the key that its key attributes form.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
@@ -404,14 +404,14 @@ impl From<TableRefusal> for GetError {
     }
 }
 
-impl From<crate::item::KeyError> for PutError {
-    fn from(error: crate::item::KeyError) -> Self {
+impl From<slipring_item::KeyError> for PutError {
+    fn from(error: slipring_item::KeyError) -> Self {
         Self::InvalidKey { reason: error.to_string() }
     }
 }
 
-impl From<crate::item::KeyError> for GetError {
-    fn from(error: crate::item::KeyError) -> Self {
+impl From<slipring_item::KeyError> for GetError {
+    fn from(error: slipring_item::KeyError) -> Self {
         Self::InvalidKey { reason: error.to_string() }
     }
 }
@@ -425,7 +425,6 @@ pub struct GetFromPrimaries(pub Get);
 /// A [`Query`] that one replica of a leader table may answer alone, if it is current.
 #[derive(Clone, Debug, PartialEq, Message)]
 #[rtype(result = "Result<QueryReply, GetError>")]
-#[non_exhaustive]
 pub struct EventualQuery {
     pub query: Query,
 }
@@ -433,7 +432,6 @@ pub struct EventualQuery {
 /// A [`Scan`] that the current replicas in the coordinator's zone may answer alone.
 #[derive(Clone, Debug, PartialEq, Message)]
 #[rtype(result = "Result<ScanReply, GetError>")]
-#[non_exhaustive]
 pub struct EventualScan {
     pub scan: Scan,
 }
@@ -442,21 +440,21 @@ pub struct EventualScan {
 /// has a page for each range that was begun. Only the last one can have a next page.
 #[derive(Clone, Debug, PartialEq, Message)]
 #[rtype(result = "Result<Vec<QueryReply>, GetError>")]
-#[non_exhaustive]
 pub struct QueryRanges {
-    pub(crate) trace: TraceId,
-    pub(crate) table: String,
-    pub(crate) ranges: Vec<(PartitionId, KeyRange)>,
+    pub trace: TraceId,
+    pub table: String,
+    pub ranges: Vec<(PartitionId, KeyRange)>,
     /// The most items in all pages together.
-    pub(crate) limit: u32,
-    pub(crate) r: Option<u8>,
-    pub(crate) is_eventual: bool,
+    pub limit: u32,
+    pub r: Option<u8>,
+    pub is_eventual: bool,
 }
 
 #[cfg(test)]
 mod tests {
+    use slipring_dynamo::node_id::NodeId;
+
     use super::{FailureReason, GetError, ReplicaFailure};
-    use crate::dynamo::node_id::NodeId;
 
     fn error(got: u32, failures: &[(&str, FailureReason)]) -> String {
         let failure = |(node, reason): &(&str, FailureReason)| ReplicaFailure {

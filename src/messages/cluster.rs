@@ -6,22 +6,22 @@ use std::sync::Arc;
 
 use actix::Message;
 use serde::{Deserialize, Serialize};
-use uuid::Uuid;
-
-use super::client::TableRefusal;
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::health::Diagnosis;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::replicas::copies::{Quorum, Quorums};
-use crate::dynamo::ring::topology::{Topology, Transition};
-use crate::dynamo::ring::{PartitionId, Ring, RingError};
-use crate::item::{
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::health::Diagnosis;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::replicas::copies::{Quorum, Quorums};
+use slipring_dynamo::ring::topology::{Topology, Transition};
+use slipring_dynamo::ring::{PartitionId, Ring, RingError};
+use slipring_item::{
     IndexId, IndexKeyRules, Stream, TableBinding, TableDefinition, TableId, TableName, TableSchema, TransactionTables,
     VectorIndexes,
 };
-use crate::metadata::{Enrolled, Metadata};
+use slipring_metadata::{Enrolled, Metadata};
+use uuid::Uuid;
 
-pub use crate::metadata::MemberAddress;
+use super::client::TableRefusal;
+
+pub use slipring_metadata::MemberAddress;
 
 /// The wall clock, in ms since the Unix epoch. It is injected so that a simulation can skew it.
 pub type WallClock = Arc<dyn Fn() -> u64 + Send + Sync>;
@@ -147,17 +147,17 @@ impl View {
     }
 
     /// Whether this node has a zone, and `node` is in it.
-    pub(crate) fn is_in_own_zone(&self, node: &NodeId) -> bool {
+    pub fn is_in_own_zone(&self, node: &NodeId) -> bool {
         self.recorded_zone(&self.local).is_some_and(|own| self.recorded_zone(node) == Some(own))
     }
 
     /// Whether this node has a zone, and `node` is outside it.
-    pub(crate) fn is_in_other_zone(&self, node: &NodeId) -> bool {
+    pub fn is_in_other_zone(&self, node: &NodeId) -> bool {
         self.recorded_zone(&self.local).is_some_and(|own| self.recorded_zone(node) != Some(own))
     }
 
     /// Whether this node polls all logs, so that its eventually consistent reads avoid other zones.
-    pub(crate) fn keeps_reads_in_zone(&self) -> bool {
+    pub fn keeps_reads_in_zone(&self) -> bool {
         let Some(own) = self.recorded_zone(&self.local) else { return false };
         let has_other_zones = self.members.iter().any(|known| known.member.zone.as_deref() != Some(own));
         has_other_zones && self.feature_level >= FeatureLevel::ZONES
@@ -165,24 +165,24 @@ impl View {
 
     /// Whether work should go to `node` only if no other node can do it, because that node or the
     /// link to it is sick. It may be this node.
-    pub(crate) fn avoids(&self, node: &NodeId) -> bool {
+    pub fn avoids(&self, node: &NodeId) -> bool {
         self.diagnosis.avoids(&self.local, node)
     }
 
     /// Whether `node` is this node, or a reachable one that it does not avoid.
-    pub(crate) fn is_prompt(&self, node: &NodeId) -> bool {
+    pub fn is_prompt(&self, node: &NodeId) -> bool {
         *node == self.local || (self.reachable.contains(node) && !self.avoids(node))
     }
 
     /// Returns the members that can pass a message on to `target`, those with a healthy way first.
-    pub(crate) fn relays_to(&self, target: &NodeId) -> Vec<&NodeId> {
+    pub fn relays_to(&self, target: &NodeId) -> Vec<&NodeId> {
         let mut relays: Vec<_> = self.reachable.iter().filter(|node| **node != self.local && *node != target).collect();
         relays.sort_by_key(|relay| (self.avoids(relay), self.diagnosis.avoids(relay, target)));
         relays
     }
 
     /// Returns a member with a healthy way to `target`, if this node's own link to it is sick.
-    pub(crate) fn detour_to(&self, target: &NodeId) -> Option<&NodeId> {
+    pub fn detour_to(&self, target: &NodeId) -> Option<&NodeId> {
         if !self.avoids(target) {
             return None;
         }
@@ -191,7 +191,7 @@ impl View {
     }
 
     /// Whether the members that are reachable and not sick are a majority.
-    pub(crate) fn has_healthy_majority(&self) -> bool {
+    pub fn has_healthy_majority(&self) -> bool {
         let healthy = self.reachable.iter().filter(|node| !self.diagnosis.is_sick(node));
         healthy.count() > self.members.len() / 2
     }
@@ -202,47 +202,47 @@ impl View {
     }
 
     /// Returns the tables that clients see.
-    pub(crate) fn listed_tables(&self) -> impl Iterator<Item = &TableSchema> {
+    pub fn listed_tables(&self) -> impl Iterator<Item = &TableSchema> {
         self.tables.iter().filter(|table| !table.is_hidden())
     }
 
-    pub(crate) fn definition(&self, table: &TableSchema) -> TableDefinition {
+    pub fn definition(&self, table: &TableSchema) -> TableDefinition {
         TableDefinition { schema: table.clone(), vector_indexes: self.vector_indexes.of(table.id).to_vec() }
     }
 
     /// Returns what all indexes of a table require of its items.
-    pub(crate) fn index_rules(&self, table: &TableSchema) -> IndexKeyRules {
+    pub fn index_rules(&self, table: &TableSchema) -> IndexKeyRules {
         table.index_key_rules().with_vector_indexes(self.vector_indexes.of(table.id))
     }
 
     /// Returns the name and the id of each index of a table, of whatever kind.
-    pub(crate) fn indexes_of<'a>(&'a self, table: &'a TableSchema) -> impl Iterator<Item = (&'a str, IndexId)> {
+    pub fn indexes_of<'a>(&'a self, table: &'a TableSchema) -> impl Iterator<Item = (&'a str, IndexId)> {
         let ordered = table.settings.local_indexes.iter().chain(&table.settings.global_indexes);
         let ordered = ordered.filter_map(|index| Some((index.name.as_str(), table.index_keys(index)?.id())));
         ordered.chain(self.vector_indexes.of(table.id).iter().map(|index| (index.name.as_str(), index.layout().id())))
     }
 
-    pub(crate) fn transaction_tables(&self) -> TransactionTables<'_> {
+    pub fn transaction_tables(&self) -> TransactionTables<'_> {
         TransactionTables::among(&self.tables)
     }
 
     /// Returns the sequencer of a table's partition. `None` stands for a table with the default N.
-    pub(crate) fn sequencer(&self, partition: PartitionId, table: Option<&TableSchema>) -> Option<&NodeId> {
+    pub fn sequencer(&self, partition: PartitionId, table: Option<&TableSchema>) -> Option<&NodeId> {
         self.topology.sequencer(partition, self.declared(table).n())
     }
 
-    pub(crate) fn table_with_id(&self, id: TableId) -> Option<&TableSchema> {
+    pub fn table_with_id(&self, id: TableId) -> Option<&TableSchema> {
         self.tables.iter().find(|known| known.id == id)
     }
 
     /// Returns the stream with this id, and the table that stores it.
-    pub(crate) fn stream(&self, id: TableId) -> Option<(&TableSchema, &Stream)> {
+    pub fn stream(&self, id: TableId) -> Option<(&TableSchema, &Stream)> {
         let table = self.any_table(TableName::of_stream(id.0).as_str())?;
         Some((table, table.stream()?))
     }
 
     /// Returns the streams of a table with their ids, the oldest first.
-    pub(crate) fn streams_of(&self, table: TableId) -> Vec<(TableId, Stream)> {
+    pub fn streams_of(&self, table: TableId) -> Vec<(TableId, Stream)> {
         let own = TableSchema::streams_among(&self.tables).filter(|(_, stream)| stream.table == table.0);
         let mut streams: Vec<_> = own.map(|(stored, stream)| (stored.id, *stream)).collect();
         streams.sort_unstable_by_key(|(id, _)| *id);
@@ -313,7 +313,7 @@ impl View {
     }
 
     /// Whether any table is a leader table. All members then run a version that knows them.
-    pub(crate) fn has_leader_tables(&self) -> bool {
+    pub fn has_leader_tables(&self) -> bool {
         self.tables.iter().any(TableSchema::has_leader)
     }
 }
@@ -374,21 +374,20 @@ pub struct TakeLeave {
 #[rtype(result = "Arc<View>")]
 pub struct ReadView;
 
-#[cfg(test)]
 impl View {
-    /// The first member's view of a settled ring with `n` replicas and majorities as quorums. All
-    /// members are reachable, and only the built-in table exists.
-    pub(crate) fn of_members(names: &[&str], n: u8) -> Self {
-        use crate::dynamo::ring::{Member, claim::claim};
+    /// For tests: the first member's view of a settled ring with `n` replicas and majorities as
+    /// quorums. All members are reachable, and only the built-in table exists.
+    pub fn of_members(names: &[&str], n: u8) -> Self {
+        use slipring_dynamo::ring::{Member, claim::claim};
 
-        let member = |name: &&str| Member { id: NodeId::new(name).unwrap(), zone: None, weight: 1 };
+        let member = |name: &&str| Member { id: NodeId::new(name).expect("a valid name"), zone: None, weight: 1 };
         let members: Vec<Member> = names.iter().map(member).collect();
         let address = |member: &Member| MemberAddress { member: member.clone(), address: format!("{}:1", member.id) };
         Self {
             local: members[0].id.clone(),
-            topology: Arc::new(Topology::settled(claim(None, &members, 8, n.into()).unwrap())),
+            topology: Arc::new(Topology::settled(claim(None, &members, 8, n.into()).expect("enough members"))),
             members: Arc::new(members.iter().map(address).collect()),
-            quorum: Quorum::new(n, n / 2 + 1, n / 2 + 1).unwrap(),
+            quorum: Quorum::new(n, n / 2 + 1, n / 2 + 1).expect("a valid N"),
             sloppy: true,
             feature_level: FeatureLevel::default(),
             reachable: members.iter().map(|member| member.id.clone()).collect(),

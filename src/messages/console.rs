@@ -11,16 +11,15 @@ use super::admin::AdminError;
 /// Requests a part of a job.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<JobReply, AdminError>")]
-#[non_exhaustive]
 pub struct ReadJob {
     /// The access key with which the visitor has signed in at the asking node.
-    pub(crate) key_id: String,
-    pub(crate) id: String,
-    pub(crate) part: JobPart,
+    pub key_id: String,
+    pub id: String,
+    pub part: JobPart,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) enum JobPart {
+pub enum JobPart {
     /// The progress or the result, as HTML.
     Outcome { is_detailed: bool },
     /// Begins the download of the job's file, which is possible once.
@@ -33,7 +32,6 @@ pub(crate) enum JobPart {
 
 /// The answer to [`ReadJob`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum JobReply {
     /// The console has no such job, or its file is gone.
     Unknown,
@@ -42,10 +40,9 @@ pub enum JobReply {
 }
 
 /// A request, and the channel for its reply.
-pub(crate) type JobQuestion = (ReadJob, oneshot::Sender<JobReply>);
+pub type JobQuestion = (ReadJob, oneshot::Sender<JobReply>);
 
 /// Says where the requests about jobs go.
 #[derive(Message)]
 #[rtype(result = "()")]
-#[non_exhaustive]
-pub struct AttachConsole(pub(crate) mpsc::UnboundedSender<JobQuestion>);
+pub struct AttachConsole(pub mpsc::UnboundedSender<JobQuestion>);

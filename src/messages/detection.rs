@@ -6,15 +6,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use actix::{Message, Recipient};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use slipring_dynamo::failure_detection::link_matrix::{LinkCell, LinkRow};
+use slipring_dynamo::failure_detection::link_meter::LinkQuality;
+use slipring_dynamo::failure_detection::standing::Standing;
+use slipring_dynamo::failure_detection::swim::KnownLife;
+use slipring_dynamo::health::{Diagnosis, LinkVitals, Vitals};
+use slipring_dynamo::node_id::NodeId;
 
 use super::LinkError;
 use super::admin::AdminError;
-use crate::dynamo::failure_detection::link_matrix::{LinkCell, LinkRow};
-use crate::dynamo::failure_detection::link_meter::LinkQuality;
-use crate::dynamo::failure_detection::standing::Standing;
-use crate::dynamo::failure_detection::swim::KnownLife;
-use crate::dynamo::health::{Diagnosis, LinkVitals, Vitals};
-use crate::dynamo::node_id::NodeId;
 
 /// The payload of a gossip request or reply between two failure detectors.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -61,12 +61,12 @@ pub struct StandingChanged {
 /// These are now the peers that have stopped answering. Their links may still be open.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
-pub(crate) struct SilenceChanged(pub(crate) BTreeSet<NodeId>);
+pub struct SilenceChanged(pub BTreeSet<NodeId>);
 
 /// Subscribes to the silent peers.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
-pub(crate) struct FollowSilence(pub(crate) Recipient<SilenceChanged>);
+pub struct FollowSilence(pub Recipient<SilenceChanged>);
 
 /// Requests the state of the links between all nodes, as far as this node knows it.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
@@ -76,18 +76,17 @@ pub struct DescribeLinks;
 /// Ends a sample of this node's links, and returns their vitals.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "BTreeMap<NodeId, LinkVitals>")]
-pub(crate) struct SampleLinks;
+pub struct SampleLinks;
 
 /// Sends this node's vitals to a peer, which replies with its own.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Vitals, LinkError>")]
-#[non_exhaustive]
 pub struct ShareVitals {
-    pub(crate) from: NodeId,
-    pub(crate) vitals: Vitals,
+    pub from: NodeId,
+    pub vitals: Vitals,
 }
 
 /// Some node or link has fallen sick, or has recovered.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
-pub(crate) struct DiagnosisChanged(pub(crate) Diagnosis);
+pub struct DiagnosisChanged(pub Diagnosis);

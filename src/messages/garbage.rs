@@ -15,16 +15,16 @@ use std::time::Duration;
 use actix::Message;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use slipring_dynamo::anti_entropy::merkle::Digest;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::ring::PartitionId;
+use slipring_dynamo::tombstones::collection::{CopyState, Kept, KeptCounts};
 use thiserror::Error;
 
 use super::LinkError;
 use super::admin::AdminError;
 use super::cluster::View;
 use super::replica::ReadReplicaError;
-use crate::dynamo::anti_entropy::merkle::Digest;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::tombstones::collection::{CopyState, Kept, KeptCounts};
 
 /// Processes the next entries of the garbage list. Drops the payloads of expired values, and
 /// reports the records that hold no value.

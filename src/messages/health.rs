@@ -3,11 +3,12 @@
 
 use actix::Message;
 use serde::{Deserialize, Serialize};
+use slipring_dynamo::health::Symptom;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::survival::Survival;
 
 use super::admin::{AdminError, BACKUP_WARNING, DISK_WARNING, TLS_WARNING};
 use super::metadata::ChangeError;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::survival::Survival;
 
 /// Requests the node's warnings and its use of memory.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
@@ -20,6 +21,12 @@ pub struct DescribeHealth;
 pub struct HealthReport {
     pub warnings: Vec<Warning>,
     pub memory: MemoryReport,
+}
+
+impl HealthReport {
+    pub fn new(warnings: Vec<Warning>, memory: MemoryReport) -> Self {
+        Self { warnings, memory }
+    }
 }
 
 /// Requests the sick nodes and links, as this node judges them.
@@ -42,6 +49,12 @@ pub struct Sickness {
     pub is_shed: bool,
 }
 
+impl Sickness {
+    pub fn new(node: NodeId, peer: Option<NodeId>, symptom: Symptom, is_shed: bool) -> Self {
+        Self { node, peer, symptom: symptom.name().to_owned(), reason: symptom.reason().to_owned(), is_shed }
+    }
+}
+
 /// Requests what the cluster survives now, as this node sees it.
 #[derive(Clone, Debug, Default, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Survival, AdminError>")]
@@ -49,6 +62,12 @@ pub struct Sickness {
 pub struct DescribeSurvival {
     /// Nodes that count as down although they answer, because they refuse reads or writes.
     pub unfit: Vec<NodeId>,
+}
+
+impl DescribeSurvival {
+    pub fn new(unfit: Vec<NodeId>) -> Self {
+        Self { unfit }
+    }
 }
 
 /// Requests what the cluster would survive after a commit of the staged changes.
@@ -66,6 +85,12 @@ pub struct PlannedSurvival {
     pub warnings: Vec<Warning>,
 }
 
+impl PlannedSurvival {
+    pub fn new(before: Survival, after: Survival, warnings: Vec<Warning>) -> Self {
+        Self { before, after, warnings }
+    }
+}
+
 /// Something that an operator should look at.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -76,7 +101,7 @@ pub struct Warning {
 
 impl Warning {
     /// Takes a warning of a version up to 0.3.0, which has no codes.
-    pub(crate) fn from_text(message: String) -> Self {
+    pub fn from_text(message: String) -> Self {
         let known = [
             (BACKUP_WARNING, WarningCode::Backups),
             (DISK_WARNING, WarningCode::DiskErrors),
@@ -168,7 +193,7 @@ impl WarningCode {
 
     /// Whether `status` shows such a warning through every member. Its message names its node, or
     /// is the same on all of them.
-    pub(crate) const fn concerns_cluster(self) -> bool {
+    pub const fn concerns_cluster(self) -> bool {
         matches!(
             self,
             Self::Backups
@@ -190,7 +215,7 @@ impl WarningCode {
     }
 
     /// What the first line of `status` says of such a warning, beyond its own figures.
-    pub(crate) const fn summary(self) -> Option<&'static str> {
+    pub const fn summary(self) -> Option<&'static str> {
         match self {
             Self::DiskStalled | Self::DiskErrors => Some("the disk needs attention"),
             Self::Backups => Some("backups need attention"),
@@ -216,6 +241,12 @@ pub struct MemoryReport {
     pub uses: Vec<MemoryUse>,
 }
 
+impl MemoryReport {
+    pub fn new(budget_bytes: u64, uses: Vec<MemoryUse>) -> Self {
+        Self { budget_bytes, resident_bytes: None, uses }
+    }
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct MemoryUse {
@@ -225,6 +256,12 @@ pub struct MemoryUse {
     pub used_bytes: Option<u64>,
     /// The requests that were refused for lack of this memory since the start.
     pub throttled: u64,
+}
+
+impl MemoryUse {
+    pub fn new(name: &str, limit_bytes: u64, used_bytes: Option<u64>, throttled: u64) -> Self {
+        Self { name: name.to_owned(), limit_bytes, used_bytes, throttled }
+    }
 }
 
 #[cfg(test)]

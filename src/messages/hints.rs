@@ -2,13 +2,13 @@
 
 use actix::Message;
 use serde::{Deserialize, Serialize};
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::ring::PartitionId;
+use slipring_dynamo::versions::siblings::Siblings;
 
 use super::LinkError;
 use super::replica::ReadReplicaError;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::versions::siblings::Siblings;
 
 /// Reads the next pending hints for a node.
 #[derive(Clone, Debug, Message)]

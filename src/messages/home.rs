@@ -3,11 +3,11 @@
 
 use actix::Message;
 use serde::{Deserialize, Serialize};
+use slipring_dynamo::node_id::NodeId;
 use thiserror::Error;
 
 use super::admin::AdminError;
 use super::metadata::ChangeError;
-use crate::dynamo::node_id::NodeId;
 
 /// Replaces the home. The reply comes after the receiver has applied the change.
 #[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
@@ -49,7 +49,6 @@ pub enum HomeError {
 /// Requests the home, and where the leaders are.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<HomeDescription, AdminError>")]
-#[non_exhaustive]
 pub struct DescribeHome;
 
 /// The answer to [`DescribeHome`].
@@ -60,4 +59,10 @@ pub struct HomeDescription {
     pub zones: Vec<String>,
     /// The leader of each partition, in tables with the cluster's N.
     pub leaders: Vec<Option<NodeId>>,
+}
+
+impl HomeDescription {
+    pub fn new(zones: Vec<String>, leaders: Vec<Option<NodeId>>) -> Self {
+        Self { zones, leaders }
+    }
 }

@@ -17,29 +17,29 @@
 use actix::Message;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use slipring_dynamo::indexes::entry::{EntryPlace, IndexOwner};
+use slipring_dynamo::indexes::partition_set::PartitionSet;
+use slipring_dynamo::key_range::KeyRange;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::replicas::copies::QuorumError;
+use slipring_dynamo::ring::PartitionId;
+use slipring_dynamo::versions::siblings::{Siblings, Version};
+use slipring_item::due_list::DueList;
+use slipring_item::expression::KeySpan;
+use slipring_item::{IndexId, TableId, TableSchema};
 use thiserror::Error;
 
 use super::admin::AdminError;
 use super::client::GetError;
 use super::replica::{ReadReplicaError, StaleEpoch};
 use super::{LinkError, Overloaded, TraceId};
-use crate::dynamo::indexes::entry::{EntryPlace, IndexOwner};
-use crate::dynamo::indexes::partition_set::PartitionSet;
-use crate::dynamo::key_range::KeyRange;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::replicas::copies::QuorumError;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::versions::siblings::{Siblings, Version};
-use crate::item::due_list::DueList;
-use crate::item::expression::KeySpan;
-use crate::item::{IndexId, TableId, TableSchema};
 
 /// The words with which the DynamoDB API refuses a table whose indexes name too many attributes.
-pub(crate) const TOO_MANY_PROJECTED: &str = "Number of projected attributes in all indexes exceeds limit";
+pub const TOO_MANY_PROJECTED: &str = "Number of projected attributes in all indexes exceeds limit";
 
 /// Slipring's own member in `CreateTable` and `UpdateTable`. It says that the indexes are copied
 /// from a stored table, so they are not refused with [`TOO_MANY_PROJECTED`].
-pub(crate) const IS_COPY: &str = "SlipringCopy";
+pub const IS_COPY: &str = "SlipringCopy";
 
 /// Reads the next items in the order of an index.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
@@ -71,7 +71,6 @@ pub struct QueryIndex {
 /// names one partition.
 #[derive(Clone, Debug, PartialEq, Message)]
 #[rtype(result = "Result<QueryIndexReply, QueryIndexError>")]
-#[non_exhaustive]
 pub struct EventualIndexQuery {
     pub query: QueryIndex,
 }
@@ -83,6 +82,12 @@ pub struct IndexCost {
     /// A node counts each time that it is asked.
     pub nodes_asked: u64,
     pub items_loaded: u64,
+}
+
+impl IndexCost {
+    pub fn new(nodes_asked: u64, items_loaded: u64) -> Self {
+        Self { nodes_asked, items_loaded }
+    }
 }
 
 /// A page of an index. It has only items with a visible version.
@@ -167,20 +172,19 @@ pub struct IndexSlice {
 /// because this replica may be behind.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<DueItems, ReadReplicaError>")]
-#[non_exhaustive]
 pub struct ListDue {
     /// The name under which the table is stored.
-    pub(crate) table: String,
-    pub(crate) owner: IndexOwner,
-    pub(crate) partitions: PartitionSet,
-    pub(crate) range: KeyRange,
+    pub table: String,
+    pub owner: IndexOwner,
+    pub partitions: PartitionSet,
+    pub range: KeyRange,
     /// Set if the records are read in place of a list that is not built, to the last of them.
-    pub(crate) walked: Option<Bytes>,
+    pub walked: Option<Bytes>,
 }
 
 impl ListDue {
     /// Returns the request for the first page, or `None` if the table has no such list.
-    pub(crate) fn first(list: DueList, table: &TableSchema, partitions: PartitionSet, now_ms: u64) -> Option<Self> {
+    pub fn first(list: DueList, table: &TableSchema, partitions: PartitionSet, now_ms: u64) -> Option<Self> {
         let owner = IndexOwner { table: table.id.0, index: list.keys_in(table)?.id().0 };
         let KeySpan { prefix, from, to } = list.due_at(now_ms);
         let range = KeyRange { prefix, from, to, descends: false };
@@ -190,11 +194,10 @@ impl ListDue {
 
 /// The reply to [`ListDue`]. It is small enough for all its items to be changed at once.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct DueItems {
     /// The newest visible value of each record.
-    pub(crate) items: Vec<(PartitionId, Bytes)>,
-    pub(crate) next: Option<ListDue>,
+    pub items: Vec<(PartitionId, Bytes)>,
+    pub next: Option<ListDue>,
 }
 
 /// Why a replica could not read an index.

@@ -13,20 +13,20 @@ use std::time::Duration;
 use actix::Message;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use slipring_dynamo::leaders::freshness::{Poll, ReplicaProgress};
+use slipring_dynamo::leaders::log::{Append, Ballot, Captured, LogId, Position, Rejection, Tail};
+use slipring_dynamo::leaders::progress_journal::{Cursor, ProgressReport, ShardReport};
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::ring::PartitionId;
+use slipring_dynamo::versions::siblings::{Change, Siblings};
+use slipring_dynamo::versions::version::VersionVector;
+use slipring_item::{StreamView, TableId};
 use thiserror::Error;
 
 use super::admin::AdminError;
 use super::replica::{StaleEpoch, StorageRefusal};
 use super::{LinkError, Overloaded};
-use crate::dynamo::leaders::freshness::{Poll, ReplicaProgress};
-use crate::dynamo::leaders::log::{Append, Ballot, Captured, LogId, Position, Rejection, Tail};
-use crate::dynamo::leaders::progress_journal::{Cursor, ProgressReport, ShardReport};
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::versions::siblings::{Change, Siblings};
-use crate::dynamo::versions::version::VersionVector;
-use crate::item::{StreamView, TableId};
 
 /// A message between two replicas of a log.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
@@ -137,74 +137,74 @@ pub struct LogCopy {
 /// Replaces a lost log. The reply comes once it is on disk.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<(), LogError>")]
-pub(crate) struct RestoreLog(pub(crate) LogCopy);
+pub struct RestoreLog(pub LogCopy);
 
 /// Reads the version on which the next write of a key builds. It takes the log over if necessary.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<LeaderRead, LeadError>")]
-pub(crate) struct ReadAsLeader {
-    pub(crate) log: LogId,
-    pub(crate) key: RecordKey,
-    pub(crate) timeout: Duration,
+pub struct ReadAsLeader {
+    pub log: LogId,
+    pub key: RecordKey,
+    pub timeout: Duration,
 }
 
 /// The reply to [`ReadAsLeader`]. It may not be shown to a client before a proposal with its ballot
 /// has succeeded.
 #[derive(Clone, Debug)]
-pub(crate) struct LeaderRead {
-    pub(crate) ballot: Ballot,
+pub struct LeaderRead {
+    pub ballot: Ballot,
     /// `None` if this node's copy may be behind, so that a majority must be read instead.
-    pub(crate) latest: Option<Siblings>,
+    pub latest: Option<Siblings>,
     /// The table's open stream. It is the same for the whole ballot.
-    pub(crate) stream: Option<(TableId, StreamView)>,
+    pub stream: Option<(TableId, StreamView)>,
     /// The table's timeline, which is also the same for the whole ballot.
-    pub(crate) timeline: u64,
+    pub timeline: u64,
 }
 
 /// Appends a write to a log, and replies when the write may be acknowledged.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "Result<(), LeadError>")]
-pub(crate) struct ProposeWrite {
-    pub(crate) log: LogId,
-    pub(crate) key: RecordKey,
+pub struct ProposeWrite {
+    pub log: LogId,
+    pub key: RecordKey,
     /// The ballot of the read that the write builds on.
-    pub(crate) ballot: Ballot,
+    pub ballot: Ballot,
     /// The versions that the read found.
-    pub(crate) seen: VersionVector,
+    pub seen: VersionVector,
     /// `None` only confirms the read.
-    pub(crate) change: Option<Change>,
+    pub change: Option<Change>,
     /// What the write adds to the table's stream.
-    pub(crate) changes: Option<Box<Captured>>,
+    pub changes: Option<Box<Captured>>,
     /// Whether a table with asynchronous followers may acknowledge the write before its commit.
-    pub(crate) may_be_asynchronous: bool,
-    pub(crate) timeout: Duration,
+    pub may_be_asynchronous: bool,
+    pub timeout: Duration,
 }
 
 /// The turns that a sequencer has begun together.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(crate) struct TakeTurns(pub(crate) Vec<TakeTurn>);
+pub struct TakeTurns(pub Vec<TakeTurn>);
 
 /// Like [`ReadAsLeader`] and a [`ProposeWrite`] that depends on it, with no message in between.
-pub(crate) struct TakeTurn {
-    pub(crate) read: ReadAsLeader,
-    pub(crate) decide: Decide,
+pub struct TakeTurn {
+    pub read: ReadAsLeader,
+    pub decide: Decide,
 }
 
 /// Makes a proposal from what the leader has read. It runs on the shard, and must not block.
 pub(crate) type Decide = Box<dyn FnOnce(Result<LeaderRead, LeadError>) -> Option<Proposal> + Send>;
 
 /// A write, and where its outcome goes.
-pub(crate) struct Proposal {
-    pub(crate) write: ProposeWrite,
-    pub(crate) reply: WriteReply,
+pub struct Proposal {
+    pub write: ProposeWrite,
+    pub reply: WriteReply,
 }
 
-pub(crate) type WriteReply = Box<dyn FnOnce(Result<(), LeadError>) + Send>;
+pub type WriteReply = Box<dyn FnOnce(Result<(), LeadError>) + Send>;
 
 /// Why a leader did not serve a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum LeadError {
+pub enum LeadError {
     /// This node does not lead the log, or cannot take the write now. Nothing was written.
     Retry,
     /// The logs have no room until their followers or their stream catch up. Nothing was written,
@@ -220,56 +220,55 @@ pub(crate) enum LeadError {
 /// comes with the entry that its replicas should have.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "BTreeMap<LogId, Poll>")]
-pub(crate) struct PollReplicas(pub(crate) Vec<(LogId, Position)>);
+pub struct PollReplicas(pub Vec<(LogId, Position)>);
 
 /// Asks a member which of its logs have changed since the last reply.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<ProgressReport, LogError>")]
-#[non_exhaustive]
 pub struct PollProgress {
     /// The ring epoch that the sender knows. A member with another one refuses.
-    pub(crate) epoch: u64,
-    pub(crate) cursor: Cursor,
+    pub epoch: u64,
+    pub cursor: Cursor,
 }
 
 /// One shard's part of a [`PollProgress`].
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Result<ShardReport, LogError>")]
-pub(crate) struct ReportProgress {
-    pub(crate) epoch: u64,
+pub struct ReportProgress {
+    pub epoch: u64,
     /// The number of the last change that the sender has.
-    pub(crate) seen: u64,
+    pub seen: u64,
     /// The most logs in the reply.
-    pub(crate) limit: usize,
+    pub limit: usize,
 }
 
 /// What a round of [`PollProgress`] has found for one shard.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
-pub(crate) struct ProgressPolled {
+pub struct ProgressPolled {
     /// The peers that are too far away for an eventually consistent read to wait for them.
-    pub(crate) distant: BTreeSet<NodeId>,
+    pub distant: BTreeSet<NodeId>,
     /// The logs that must catch up, each with an entry that it lacks.
-    pub(crate) behind: Vec<(LogId, Position)>,
+    pub behind: Vec<(LogId, Position)>,
 }
 
 /// Counts writes of leader tables toward the hot keys.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
-pub(crate) struct CountKeys(pub(crate) Vec<RecordKey>);
+pub struct CountKeys(pub Vec<RecordKey>);
 
 /// Replies once some entries that a shard holds now are applied, discarded or known to be
 /// uncommitted. The reply is `false` if that takes longer than `patience`.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "bool")]
 pub struct DrainLogs {
-    pub(crate) entries: Drained,
-    pub(crate) patience: Duration,
+    pub entries: Drained,
+    pub patience: Duration,
 }
 
 /// The entries that a [`DrainLogs`] waits for, by their reader.
 #[derive(Clone, Debug)]
-pub(crate) enum Drained {
+pub enum Drained {
     /// Those of these tables, and the decisions of transactions. `None` stands for all tables.
     Snapshot(Option<BTreeSet<TableId>>),
     /// Those of this table, and the decisions of transactions.
@@ -283,10 +282,10 @@ pub(crate) enum Drained {
 /// The reply lists the sources whose records this node now has.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Vec<NodeId>")]
-pub(crate) struct FetchRecords {
-    pub(crate) partition: PartitionId,
-    pub(crate) tables: Vec<TableId>,
-    pub(crate) sources: Vec<NodeId>,
+pub struct FetchRecords {
+    pub partition: PartitionId,
+    pub tables: Vec<TableId>,
+    pub sources: Vec<NodeId>,
 }
 
 /// Makes this node give up its leaderships before it stops. The reply comes once other nodes lead,
@@ -298,23 +297,23 @@ pub struct HandOverLeadership;
 /// Lists the logs that a shard leads.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Vec<LedLog>")]
-pub(crate) struct SurveyLogs {
+pub struct SurveyLogs {
     /// Whether to include the logs without entries.
-    pub(crate) with_idle: bool,
+    pub with_idle: bool,
 }
 
 /// The state of one log at its leader.
 #[derive(Clone, Debug)]
-pub(crate) struct LedLog {
-    pub(crate) log: LogId,
-    pub(crate) ballot: Ballot,
-    pub(crate) uncommitted: u64,
+pub struct LedLog {
+    pub log: LogId,
+    pub ballot: Ballot,
+    pub uncommitted: u64,
     /// How many entries of the log each follower lacks.
-    pub(crate) lags: Vec<(NodeId, u64)>,
+    pub lags: Vec<(NodeId, u64)>,
     /// How many entries are not in their stream yet.
-    pub(crate) unfed: u64,
+    pub unfed: u64,
     /// For how long the stream has taken none of them.
-    pub(crate) unfed_for: Duration,
+    pub unfed_for: Duration,
 }
 
 /// Describes the leaders of the leader tables, with one row for each table and leader.

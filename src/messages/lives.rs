@@ -3,10 +3,10 @@
 
 use actix::Message;
 use serde::{Deserialize, Serialize};
+use slipring_dynamo::failure_detection::lives::{Double, Sighting};
+use slipring_dynamo::node_id::NodeId;
 
 use super::LinkError;
-use crate::dynamo::failure_detection::lives::{Double, Sighting};
-use crate::dynamo::node_id::NodeId;
 
 /// Requests the processes of other members that are connected to the receiver, and the nodes that
 /// it knows to run twice.

@@ -9,15 +9,15 @@
 
 use actix::{Message, Recipient};
 use serde::{Deserialize, Serialize};
+use slipring_dynamo::load::ranking::Ranking;
+use slipring_dynamo::load::work::{LoadWeights, Measures, weighed};
+use slipring_dynamo::load::{Balance, LoadCount, LoadRates, balance};
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::ring::PartitionId;
 
 use super::LinkError;
 use super::admin::AdminError;
-use crate::dynamo::load::ranking::Ranking;
-use crate::dynamo::load::work::{LoadWeights, Measures, weighed};
-use crate::dynamo::load::{Balance, LoadCount, LoadRates, balance};
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
 
 /// Takes the load counts of each partition since the previous request.
 #[derive(Clone, Copy, Debug, Message)]

@@ -18,6 +18,10 @@
 use actix::{Message, Recipient};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use slipring_consensus::{self as consensus, VoterState};
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::timelines::roll_call::DiskReport;
+use slipring_metadata::{Command, CommandError, Metadata, TableChange};
 use std::sync::Arc;
 use std::time::Duration;
 use thiserror::Error;
@@ -26,10 +30,6 @@ use super::LinkError;
 use super::admin::AdminError;
 use super::client::GetError;
 use super::cluster::ReadView;
-use crate::consensus::{self, VoterState};
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::timelines::roll_call::DiskReport;
-use crate::metadata::{Command, CommandError, Metadata, TableChange};
 
 /// How long a node tries to get a change committed. An election takes up to four seconds, and the
 /// first one may end without a leader.
@@ -54,7 +54,7 @@ pub struct FetchMetadata {
 pub struct FetchedMetadata {
     /// The metadata includes at least the log entries up to this index.
     pub index: u64,
-    /// [`Metadata::to_bytes`](crate::metadata::Metadata::to_bytes).
+    /// [`Metadata::to_bytes`](slipring_metadata::Metadata::to_bytes).
     pub state: Bytes,
 }
 
@@ -62,61 +62,53 @@ pub struct FetchedMetadata {
 /// fails with [`GetError::Unavailable`] if the node cannot find that out.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<(), GetError>")]
-#[non_exhaustive]
 pub struct ConfirmMetadata;
 
 /// Replies once the receiver's view is as new as those of the peers that it reaches.
 #[derive(Clone, Copy, Debug, Default, Message)]
 #[rtype(result = "()")]
-#[non_exhaustive]
 pub struct CatchUp;
 
 /// Like [`FetchMetadata`], but the leader replies, after a majority has confirmed that it leads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Option<FetchedMetadata>, ProposeError>")]
-#[non_exhaustive]
 pub struct ReadCommitted {
-    pub(crate) known: u64,
+    pub known: u64,
     /// Whether the request has been passed on already. It is passed on at most once.
-    pub(crate) is_relayed: bool,
+    pub is_relayed: bool,
 }
 
 /// Has the receiver pass a proposal to the leader.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<u64, ProposeError>")]
-#[non_exhaustive]
-pub struct RelayProposal(pub(crate) Propose);
+pub struct RelayProposal(pub Propose);
 
 /// Asks how far a member has come, and makes it catch up if it lacks this revision. Any other
 /// receiver passes the request on to that member.
 #[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<MetadataProgress, LinkError>")]
-#[non_exhaustive]
 pub struct ProbeMetadata {
-    pub(crate) member: NodeId,
-    pub(crate) revision: u64,
+    pub member: NodeId,
+    pub revision: u64,
 }
 
 /// The reply to [`ProbeMetadata`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct MetadataProgress {
     /// The revision that every request to the member sees.
-    pub(crate) revision: u64,
+    pub revision: u64,
     /// The epoch whose fences the member enforces, also after a restart.
-    pub(crate) epoch: u64,
+    pub epoch: u64,
 }
 
 /// Asks a shard for the epoch whose fences it enforces, also after a restart.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "u64")]
-#[non_exhaustive]
 pub struct ReadEnforcedEpoch;
 
 /// The question of a roll call.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<DiskReport, LinkError>")]
-#[non_exhaustive]
 pub struct DescribeDisk;
 
 /// A request of this node was refused because the ring has a newer epoch.

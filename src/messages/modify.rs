@@ -13,16 +13,16 @@
 use actix::Message;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::ring::PartitionId;
+use slipring_dynamo::versions::context::Context;
+use slipring_dynamo::versions::siblings::Version;
+use slipring_item::Step;
 use thiserror::Error;
 
 use super::client::{GetError, GetReply, PutError, PutReply};
 use super::replica::StaleEpoch;
 use super::{LinkError, Overloaded, TraceId};
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::versions::context::Context;
-use crate::dynamo::versions::siblings::Version;
-use crate::item::Step;
 
 /// Changes an item of an `lww` table if the item meets the condition.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
@@ -43,13 +43,12 @@ pub struct Modify {
 /// A [`Modify`] from within this node, with what its sender knows and wants.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<Modified, ModifyError>")]
-#[non_exhaustive]
 pub struct ChangeItem {
-    pub(crate) modify: Modify,
+    pub modify: Modify,
     /// The key of the item's record, if the sender has checked the key against the table.
-    pub(crate) record_key: Option<RecordKey>,
+    pub record_key: Option<RecordKey>,
     /// Whether the reply may leave out the old and the new item.
-    pub(crate) omits_items: bool,
+    pub omits_items: bool,
 }
 
 impl From<Modify> for ChangeItem {

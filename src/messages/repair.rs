@@ -15,14 +15,14 @@ use std::collections::BTreeMap;
 
 use actix::Message;
 use serde::{Deserialize, Serialize};
+use slipring_dynamo::anti_entropy::merkle::{Digest, LeafSet};
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::ring::PartitionId;
 use thiserror::Error;
 
 use super::LinkError;
 use super::admin::AdminError;
-use crate::dynamo::anti_entropy::merkle::{Digest, LeafSet};
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
 
 /// Reads the root digest of a partition. The reply comes once all writes that it covers are on
 /// disk.
@@ -56,11 +56,10 @@ pub struct ReadLeaves {
 /// disk. It is `None` unless the digests add up to a trusted root.
 #[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Option<TableDigests>, RepairError>")]
-#[non_exhaustive]
 pub struct ReadTableDigests {
-    pub(crate) partition: PartitionId,
+    pub partition: PartitionId,
     /// The storage names of the only tables to report, or none for all.
-    pub(crate) tables: Vec<String>,
+    pub tables: Vec<String>,
 }
 
 /// The digests of the tables that have records, by their storage names.

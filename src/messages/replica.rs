@@ -16,18 +16,18 @@
 use actix::Message;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use slipring_dynamo::key_range::KeyRange;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::ring::PartitionId;
+use slipring_dynamo::versions::hlc::{HlcTime, TooFarAhead};
+use slipring_dynamo::versions::precedence::Insistence;
+use slipring_dynamo::versions::siblings::{Change, Fingerprint, Siblings};
+use slipring_dynamo::versions::version::VersionVector;
+use slipring_item::Conflict;
 use thiserror::Error;
 
 use super::{LinkError, TraceId};
-use crate::dynamo::key_range::KeyRange;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::versions::hlc::{HlcTime, TooFarAhead};
-use crate::dynamo::versions::precedence::Insistence;
-use crate::dynamo::versions::siblings::{Change, Fingerprint, Siblings};
-use crate::dynamo::versions::version::VersionVector;
-use crate::item::Conflict;
 
 /// The partition or the table is fenced at a newer epoch. The sender must catch up and retry.
 /// Nothing was applied or read.
@@ -39,7 +39,7 @@ pub struct StaleEpoch {
 }
 
 /// The epoch of a hint that counts toward no quorum. No fence refuses it.
-pub(crate) const ANY_EPOCH: u64 = u64::MAX;
+pub const ANY_EPOCH: u64 = u64::MAX;
 
 /// The copy that a request addresses. A primary keeps records, and a fallback keeps hints for a
 /// primary.
@@ -294,17 +294,16 @@ pub struct ScanSlice {
 /// The reply has a slice for each range that was begun. Only the last one can be incomplete.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Vec<ScanSlice>, ReadReplicaError>")]
-#[non_exhaustive]
 pub struct ScanRanges {
-    pub(crate) trace: TraceId,
-    pub(crate) epoch: u64,
+    pub trace: TraceId,
+    pub epoch: u64,
     /// The name under which the table is stored.
-    pub(crate) table: String,
-    pub(crate) ranges: Vec<(PartitionId, KeyRange)>,
+    pub table: String,
+    pub ranges: Vec<(PartitionId, KeyRange)>,
     /// The most records, and their most bytes, in all slices together.
-    pub(crate) limit: u32,
-    pub(crate) max_bytes: usize,
-    pub(crate) is_consistent: bool,
+    pub limit: u32,
+    pub max_bytes: usize,
+    pub is_consistent: bool,
 }
 
 /// Why the storage did not accept a write.
@@ -342,7 +341,7 @@ const STORED_OVERHEAD_BYTES: usize = 256;
 
 impl StoredRecord {
     /// Whether any version has a value, even an expired one.
-    pub(crate) fn has_value(&self) -> bool {
+    pub fn has_value(&self) -> bool {
         self.siblings.versions().iter().any(|version| version.value.is_some())
     }
 

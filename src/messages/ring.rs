@@ -17,14 +17,14 @@ use std::time::Duration;
 
 use actix::Message;
 use serde::{Deserialize, Serialize};
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::ring::PartitionId;
+use slipring_metadata::{RingChange, Share, StagedChange};
 use thiserror::Error;
 
 use super::LinkError;
 use super::admin::AdminError;
 use super::metadata::ChangeError;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::PartitionId;
-use crate::metadata::{RingChange, Share, StagedChange};
 
 /// How long a node that is being staged has to identify itself.
 pub const NEWCOMER_PATIENCE: Duration = Duration::from_secs(5);

@@ -10,17 +10,17 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use slipring_dynamo::indexes::entry::EntryPlace;
+use slipring_dynamo::key_range::KeyRange;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::ring::PartitionId;
+use slipring_dynamo::versions::siblings::Version;
+use slipring_item::expression::{Access, Condition, Considered, IndexCondition, KeySpan, QueryPlan};
+use slipring_item::{CodecError, IndexKeys, Item, Key, TableSchema};
 
 use super::TraceId;
 use super::client::{Query, QueryReply, Scan, ScanCursor, ScanReply};
 use super::index::{QueryIndex, QueryIndexReply};
-use crate::dynamo::indexes::entry::EntryPlace;
-use crate::dynamo::key_range::KeyRange;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::versions::siblings::Version;
-use crate::item::expression::{Access, Condition, Considered, IndexCondition, KeySpan, QueryPlan};
-use crate::item::{CodecError, IndexKeys, Item, Key, TableSchema};
 
 /// A search in progress.
 #[derive(Clone, Debug)]
@@ -92,7 +92,7 @@ impl Search {
     }
 
     /// Names the table by its binding.
-    pub(crate) fn bound_to(self, table: String) -> Self {
+    pub fn bound_to(self, table: String) -> Self {
         Self { table, ..self }
     }
 
@@ -236,14 +236,14 @@ mod tests {
 
     use bytes::Bytes;
     use proptest::prelude::*;
-
-    use super::{Access, Condition, EntryPlace, Item, PartitionId, RecordKey, Search, TableSchema, Version};
-    use crate::dynamo::versions::hlc::HlcTime;
-    use crate::dynamo::versions::version::{Dot, ReplicaId};
-    use crate::item::expression::{Comparator, DocumentPath, Test};
-    use crate::item::{
+    use slipring_dynamo::versions::hlc::HlcTime;
+    use slipring_dynamo::versions::version::{Dot, ReplicaId};
+    use slipring_item::expression::{Comparator, DocumentPath, Test};
+    use slipring_item::{
         AttributeValue, Billing, FurtherKeys, IndexSchema, KeyAttribute, KeyKind, Projected, SettingChange,
     };
+
+    use super::{Access, Condition, EntryPlace, Item, PartitionId, RecordKey, Search, TableSchema, Version};
 
     /// `key` is the key of the table.
     const ATTRIBUTES: [(&str, KeyKind); 4] =

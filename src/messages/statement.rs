@@ -56,7 +56,7 @@ pub enum StatementFailureKind {
 }
 
 impl StatementFailure {
-    pub(crate) fn not_serving() -> Self {
+    pub fn not_serving() -> Self {
         Self { kind: StatementFailureKind::NotServing, reason: "the node does not serve yet".to_owned() }
     }
 }

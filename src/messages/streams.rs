@@ -11,29 +11,29 @@ use std::time::Duration;
 
 use actix::{Message, Recipient};
 use serde::{Deserialize, Serialize};
+use slipring_dynamo::leaders::feed::FedEntry;
+use slipring_dynamo::leaders::log::LogId;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::ring::PartitionId;
 use thiserror::Error;
 
 use super::client::GetError;
 use super::metadata::ChangeError;
 use super::{LinkError, TraceId};
-use crate::dynamo::leaders::feed::FedEntry;
-use crate::dynamo::leaders::log::LogId;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::PartitionId;
-pub use crate::dynamo::streams::gaps::Gaps;
-pub use crate::dynamo::streams::page::{StreamPage, StreamRecord};
-pub use crate::dynamo::streams::periods::Period;
-use crate::item::{StreamSettings, TableId, TableName};
+pub use slipring_dynamo::streams::gaps::Gaps;
+pub use slipring_dynamo::streams::page::{StreamPage, StreamRecord};
+pub use slipring_dynamo::streams::periods::Period;
+use slipring_item::{StreamSettings, TableId, TableName};
 
 /// How long a node tries to settle a table's transactions before it turns the stream off anyway.
-pub(crate) const SETTLE_PATIENCE: Duration = Duration::from_secs(10);
+pub const SETTLE_PATIENCE: Duration = Duration::from_secs(10);
 
 /// Slipring's own member in the reply to an `UpdateTable` that turns a stream off. It holds the
 /// answer to [`SettleTransactions`].
-pub(crate) const TRANSACTIONS_SETTLED: &str = "SlipringTransactionsSettled";
+pub const TRANSACTIONS_SETTLED: &str = "SlipringTransactionsSettled";
 
 /// The error for a place that follows records which are no longer part of the table's history.
-pub(crate) const UNDONE_PLACE: &str = "a recovery has undone the records before this place in the stream: \
+pub const UNDONE_PLACE: &str = "a recovery has undone the records before this place in the stream: \
                                        the table may lack changes that you have read, so compare or copy it again";
 
 /// Appends the changes of a partition to its shard, except those that the shard has already. The
@@ -106,7 +106,6 @@ pub struct ReadStream {
 /// Lists the periods of one shard, the oldest first. It stays within a process.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Result<Vec<Period>, StreamError>")]
-#[non_exhaustive]
 pub struct ListPeriods {
     pub stream: TableId,
     pub shard: u16,
@@ -115,7 +114,6 @@ pub struct ListPeriods {
 /// Lists the numbers of one shard that have no records. It stays within a process.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Result<Gaps, StreamError>")]
-#[non_exhaustive]
 pub struct ListGaps {
     pub stream: TableId,
     pub shard: u16,
@@ -125,7 +123,6 @@ pub struct ListGaps {
 /// answer says whether that has succeeded in time. It stays within a process.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<bool, ChangeError>")]
-#[non_exhaustive]
 pub struct SettleTransactions {
     pub table: TableName,
 }

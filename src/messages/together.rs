@@ -64,7 +64,7 @@ impl<R> Answers<R> {
     }
 
     /// Returns the sink for the request at index `at` alone.
-    pub(crate) fn to(&self, at: usize) -> ReplyTo<R> {
+    pub fn to(&self, at: usize) -> ReplyTo<R> {
         ReplyTo { answers: self.clone(), at }
     }
 
@@ -75,13 +75,13 @@ impl<R> Answers<R> {
 }
 
 /// Where the reply to one request goes.
-pub(crate) struct ReplyTo<R> {
+pub struct ReplyTo<R> {
     answers: Answers<R>,
     at: usize,
 }
 
 impl<R> ReplyTo<R> {
-    pub(crate) fn give(self, answer: R) {
+    pub fn give(self, answer: R) {
         self.answers.give(self.at, answer);
     }
 }

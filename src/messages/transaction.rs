@@ -14,11 +14,11 @@
 use actix::Message;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use slipring_item::{Modification, Token};
 use thiserror::Error;
 
 use super::client::{GetError, Scan, ScanReply};
 use super::{LinkError, Overloaded, TraceId};
-use crate::item::{Modification, Token};
 
 /// Atomically changes several items of `lww` tables, if each meets its condition.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
@@ -37,25 +37,23 @@ pub struct TransactWrite {
 /// A [`TransactWrite`] from within this node, with what its sender wants.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<Transacted, TransactError>")]
-#[non_exhaustive]
 pub struct WriteItems {
-    pub(crate) request: TransactWrite,
+    pub request: TransactWrite,
     /// Whether the reply may have `None` in place of the old and the new items.
-    pub(crate) omits_items: bool,
+    pub omits_items: bool,
 }
 
 /// Asks the leader of a transaction's record to coordinate it. The reply is `None` if that node
 /// declines, in which case it has done nothing. A success has `None` in place of the items.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Option<Result<Transacted, TransactError>>, LinkError>")]
-#[non_exhaustive]
 pub struct PassTransaction {
     /// The epoch of the ring that the sender knows.
-    pub(crate) epoch: u64,
+    pub epoch: u64,
     /// No item is prepared from this time on, in ms since the Unix epoch, however late this
     /// message arrives.
-    pub(crate) deadline_ms: u64,
-    pub(crate) request: TransactWrite,
+    pub deadline_ms: u64,
+    pub request: TransactWrite,
 }
 
 /// One change in a [`TransactWrite`].

@@ -2,10 +2,10 @@
 
 use actix::Message;
 use serde::{Deserialize, Serialize};
+use slipring_dynamo::node_id::NodeId;
+use slipring_item::{TableDefinition, TableSchema, VectorIndex};
 
 use super::admin::AdminError;
-use crate::dynamo::node_id::NodeId;
-use crate::item::{TableDefinition, TableSchema, VectorIndex};
 
 /// An export or an import.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,7 +35,7 @@ pub struct Transfer {
 
 impl Transfer {
     /// The table that an import creates.
-    pub(crate) fn definition(&self) -> TableDefinition {
+    pub fn definition(&self) -> TableDefinition {
         TableDefinition { schema: self.table.clone(), vector_indexes: self.vector_indexes.clone() }
     }
 }

@@ -2,13 +2,13 @@
 
 use actix::{Message, Recipient};
 use serde::{Deserialize, Serialize};
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::triggers::checkpoint::Totals;
+use slipring_item::TableId;
 
 use super::admin::AdminError;
 use super::bulletins::{Announce, LatestFindings};
 use super::leaders::SurveyLogs;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::triggers::checkpoint::Totals;
-use crate::item::TableId;
 
 /// Requests the triggers in a node's file.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
@@ -30,7 +30,7 @@ pub struct TriggerReport {
     pub problem: Option<String>,
     /// The age of the oldest record that it has read and not delivered.
     pub delay_ms: u64,
-    pub(crate) totals: Totals,
+    pub totals: Totals,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,22 +46,32 @@ pub enum TriggerState {
     Failing,
 }
 
+impl TriggerState {
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Disabled => "disabled",
+            Self::Waiting => "waiting",
+            Self::Running => "running",
+            Self::Failing => "failing",
+        }
+    }
+}
+
 /// Waits until a shard has the record with this number or has ended, but no longer than a minute.
 /// The answer is `false` as soon as the receiver does not lead that shard.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "bool")]
-pub(crate) struct AwaitRecord {
-    pub(crate) stream: TableId,
-    pub(crate) shard: u16,
-    pub(crate) number: u64,
+pub struct AwaitRecord {
+    pub stream: TableId,
+    pub shard: u16,
+    pub number: u64,
 }
 
 /// What triggers need of a worker besides the recipients of its clients.
 #[derive(Clone)]
-#[non_exhaustive]
 pub struct TriggerRecipients {
-    pub(crate) records: Recipient<AwaitRecord>,
-    pub(crate) logs: Recipient<SurveyLogs>,
-    pub(crate) announce: Recipient<Announce>,
-    pub(crate) findings: LatestFindings,
+    pub records: Recipient<AwaitRecord>,
+    pub logs: Recipient<SurveyLogs>,
+    pub announce: Recipient<Announce>,
+    pub findings: LatestFindings,
 }

@@ -9,15 +9,15 @@
 use actix::Message;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use slipring_dynamo::indexes::ranking::{Candidate, Ranking};
+use slipring_item::expression::{Condition, Projection};
+use slipring_item::{VectorIndexes, VectorQuery};
 use thiserror::Error;
 
 use super::TraceId;
 use super::admin::AdminError;
 use super::client::GetError;
 use super::index::{QueryIndexError, ReadIndex, ReadIndexError};
-use crate::dynamo::indexes::ranking::{Candidate, Ranking};
-use crate::item::expression::{Condition, Projection};
-use crate::item::{VectorIndexes, VectorQuery};
 
 /// Finds the items whose vectors are nearest to this one. It is exact, and eventually consistent.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
@@ -69,6 +69,12 @@ pub struct Neighbours {
     pub compared: u64,
 }
 
+impl Neighbours {
+    pub fn new(items: Vec<(Bytes, f64)>, compared: u64) -> Self {
+        Self { items, compared }
+    }
+}
+
 /// Why a search has no result.
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -91,25 +97,25 @@ impl From<GetError> for SearchError {
 #[rtype(result = "Result<RankedSlice, ReadIndexError>")]
 pub struct RankEntries {
     /// The entries to compare. Its limit is that of the ranking.
-    pub(crate) read: ReadIndex,
-    pub(crate) query: VectorQuery,
+    pub read: ReadIndex,
+    pub query: VectorQuery,
     /// Leaves out the candidates up to this one, which the sender has already.
-    pub(crate) after: Option<Candidate>,
+    pub after: Option<Candidate>,
     /// The sender's wall clock, in ms since the Unix epoch.
-    pub(crate) now_ms: u64,
+    pub now_ms: u64,
 }
 
 /// The best of some consecutive entries.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct RankedSlice {
-    pub(crate) ranking: Ranking,
-    pub(crate) compared: u64,
+    pub ranking: Ranking,
+    pub compared: u64,
     /// The last position that the slice covers. `None` if it reaches the end of the range.
-    pub(crate) covers_up_to: Option<Bytes>,
+    pub covers_up_to: Option<Bytes>,
     /// Whether the replica has waited in vain for a write in its log. It is never set below
     /// `FeatureLevel::TABLE_FENCES`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) is_behind: bool,
+    pub is_behind: bool,
 }
 
 /// Lists the definitions of all vector indexes.

@@ -3,17 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-
-use super::membership::StagedChange;
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::ring::topology::Substitutes;
-use crate::dynamo::timelines::{Counters, Losses};
-use crate::item::{
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::ring::PartitionId;
+use slipring_dynamo::ring::topology::Substitutes;
+use slipring_dynamo::timelines::{Counters, Losses};
+use slipring_item::{
     ConversionStage, SettingChange, StreamSettings, TableBinding, TableDefinition, TableId, TableName, TableSchema,
     VectorIndex,
 };
+
+use super::membership::StagedChange;
 
 /// How to change a table's N, R or W.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,7 +28,7 @@ pub enum QuorumChoice {
 }
 
 impl QuorumChoice {
-    pub(crate) fn of(self, present: Option<u8>) -> Option<u8> {
+    pub fn of(self, present: Option<u8>) -> Option<u8> {
         match self {
             Self::Keep => present,
             Self::Default => None,
@@ -119,7 +119,7 @@ impl TableChange {
     }
 
     /// Returns the changes that create a table, with a stream if there are settings for one.
-    pub(crate) fn creating(table: TableDefinition, stream: Option<StreamSettings>) -> Vec<Self> {
+    pub fn creating(table: TableDefinition, stream: Option<StreamSettings>) -> Vec<Self> {
         let TableDefinition { schema, vector_indexes } = table;
         let name = schema.name.clone();
         let create = match stream {
@@ -131,11 +131,11 @@ impl TableChange {
     }
 
     /// Changes nothing. Once it is applied, the proposer knows all changes that came before it.
-    pub(crate) fn barrier() -> Self {
+    pub fn barrier() -> Self {
         Self::Guarded { bindings: Vec::new(), changes: Vec::new() }
     }
 
-    pub(crate) fn tables_whose_stream_closes(&self) -> Vec<&TableName> {
+    pub fn tables_whose_stream_closes(&self) -> Vec<&TableName> {
         match self {
             Self::CloseStream { table } => vec![table],
             Self::Guarded { changes, .. } => changes.iter().flat_map(Self::tables_whose_stream_closes).collect(),
@@ -144,7 +144,7 @@ impl TableChange {
     }
 
     /// Returns the feature level that all members need to apply this change.
-    pub(crate) fn required_level(&self) -> FeatureLevel {
+    pub fn required_level(&self) -> FeatureLevel {
         match self {
             Self::Guarded { changes, .. } => changes.iter().map(Self::required_level).max().unwrap_or_default(),
             Self::Create(schema) if schema.has_leader() => FeatureLevel::LEADER_TABLES,
@@ -228,7 +228,7 @@ pub enum RingChange {
 
 impl RingChange {
     /// Returns the feature level that all members need to apply this change.
-    pub(crate) fn required_level(&self) -> FeatureLevel {
+    pub fn required_level(&self) -> FeatureLevel {
         match self {
             Self::Stage(
                 StagedChange::Join(_)
@@ -253,12 +253,12 @@ impl RingChange {
     }
 
     /// Whether this change only decides which nodes are sequencers.
-    pub(crate) fn appoints_leaders(&self) -> bool {
+    pub fn appoints_leaders(&self) -> bool {
         matches!(self, Self::Sideline { .. } | Self::SidelineAt { .. } | Self::Resign { .. } | Self::Substitute { .. })
     }
 
     /// Returns the nodes that must be down for this change, given the changes that are staged.
-    pub(crate) fn gives_up<'a>(&'a self, staged: &'a [StagedChange]) -> Vec<&'a NodeId> {
+    pub fn gives_up<'a>(&'a self, staged: &'a [StagedChange]) -> Vec<&'a NodeId> {
         let added = match self {
             Self::DeclareLost { nodes } => return nodes.iter().collect(),
             Self::Stage(change) => Some(change),
@@ -304,12 +304,11 @@ pub enum Command {
 
 /// What a roll call has found.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct DiskRecovery {
-    pub(crate) losses: Losses,
+    pub losses: Losses,
     /// The restored nodes, each with its new id in the log.
-    pub(crate) restored: BTreeMap<NodeId, u64>,
+    pub restored: BTreeMap<NodeId, u64>,
     /// The highest numbers that any disk has seen.
-    pub(crate) used: Counters,
-    pub(crate) now_ms: u64,
+    pub used: Counters,
+    pub now_ms: u64,
 }

@@ -1,11 +1,10 @@
 //! Why a command changed nothing.
 
 use serde::{Deserialize, Serialize};
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::replicas::copies::QuorumError;
+use slipring_item::{SchemaError, SettingError, TableName};
 use thiserror::Error;
-
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::replicas::copies::QuorumError;
-use crate::item::{SchemaError, SettingError, TableName};
 
 /// Why a command changed nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]

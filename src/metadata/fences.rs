@@ -7,18 +7,19 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::ring::table_fences::TableFence;
+use slipring_dynamo::ring::{PartitionId, Ring};
+use slipring_item::{SettingChange, TableName, TableSchema};
+
 use super::command::TableChange;
 use super::command_error::CommandError;
 use super::state::Metadata;
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::table_fences::TableFence;
-use crate::dynamo::ring::{PartitionId, Ring};
-use crate::item::{SettingChange, TableName, TableSchema};
 
 impl TableChange {
     /// Returns the names for which this change alters what a request or a background step does.
-    pub(crate) fn fenced_names(&self) -> Vec<&TableName> {
+    pub fn fenced_names(&self) -> Vec<&TableName> {
         match self {
             Self::Guarded { changes, .. } => changes.iter().flat_map(Self::fenced_names).collect(),
             Self::Create(schema) | Self::CreateWithStream(schema, _) => vec![&schema.name],
@@ -89,7 +90,7 @@ impl Metadata {
 
     /// Whether no majority of replicas can serve a request from before the fence of this name.
     /// `epochs` has what each member is known to enforce.
-    pub(crate) fn is_fence_enforced(&self, name: &TableName, epochs: &BTreeMap<NodeId, u64>) -> bool {
+    pub fn is_fence_enforced(&self, name: &TableName, epochs: &BTreeMap<NodeId, u64>) -> bool {
         let topology = &self.topology;
         let Some(fence) = topology.table_fences.get(name.as_str()) else { return true };
         let lacks = |node: &NodeId, epoch: u64| !topology.is_lost(node) && epochs.get(node) < Some(&epoch);
@@ -121,12 +122,12 @@ impl Metadata {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use slipring_dynamo::ring::topology::Substitutes;
+    use slipring_item::{Conflict, Distance, VectorIndex};
 
     use super::*;
-    use crate::dynamo::ring::topology::Substitutes;
-    use crate::item::{Conflict, Distance, VectorIndex};
-    use crate::metadata::tests::{command, create, drop_table, founded, founded_by, table};
-    use crate::metadata::{Command, RingChange};
+    use crate::tests::{command, create, drop_table, founded, founded_by, table};
+    use crate::{Command, RingChange};
 
     const MEMBERS: [&str; 5] = ["a", "b", "c", "d", "e"];
 

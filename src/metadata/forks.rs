@@ -7,12 +7,13 @@
 
 use std::collections::BTreeMap;
 
+use slipring_item::{TableId, TableName};
+
 use super::state::Metadata;
-use crate::item::{TableId, TableName};
 
 impl Metadata {
     /// Returns the tables that `other` lacks, if it is another branch of a fork.
-    pub(crate) fn tables_lost_to(&self, other: &Self) -> Vec<TableName> {
+    pub fn tables_lost_to(&self, other: &Self) -> Vec<TableName> {
         let (own, others) = (self.names_by_id(), other.names_by_id());
         if !disagree(&own, &others) && !disagree(&self.proposals_by_revision(), &other.proposals_by_revision()) {
             return Vec::new();

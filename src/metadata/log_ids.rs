@@ -6,10 +6,10 @@
 const DIRECTORY_BITS: u64 = u32::MAX as u64;
 
 /// Returns another id for the directory to which `id` belongs.
-pub(crate) fn next_log_id(id: u64, random: u64) -> u64 {
+pub fn next_log_id(id: u64, random: u64) -> u64 {
     (id & DIRECTORY_BITS) | (random & !DIRECTORY_BITS)
 }
 
-pub(crate) fn is_log_id_of(directory: u64, id: u64) -> bool {
+pub fn is_log_id_of(directory: u64, id: u64) -> bool {
     directory & DIRECTORY_BITS == id & DIRECTORY_BITS
 }

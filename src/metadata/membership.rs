@@ -8,12 +8,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use slipring_dynamo::load::placement::objection;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::ring::claim::{Movement, claim};
+use slipring_dynamo::ring::{Member, PartitionId, Ring};
 
 use super::command_error::CommandError;
-use crate::dynamo::load::placement::objection;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::claim::{Movement, claim};
-use crate::dynamo::ring::{Member, PartitionId, Ring};
 
 /// A member and how to reach it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -92,7 +92,7 @@ impl StagedChange {
     }
 
     /// Returns the member that is removed without handing over its copies, if any.
-    pub(crate) fn dead(&self) -> Option<&NodeId> {
+    pub fn dead(&self) -> Option<&NodeId> {
         self.goes().filter(|_| !matches!(self, Self::Leave { .. }))
     }
 
@@ -169,7 +169,7 @@ pub(super) fn exchanged(present: &Ring, owners: &BTreeMap<PartitionId, NodeId>) 
     }
 }
 
-fn substituted(present: &Ring, staged: &[StagedChange]) -> Result<Ring, crate::dynamo::ring::RingError> {
+fn substituted(present: &Ring, staged: &[StagedChange]) -> Result<Ring, slipring_dynamo::ring::RingError> {
     let successor = |node: &NodeId| {
         let replacement = staged.iter().find_map(|change| match change {
             StagedChange::Replace { dead, with } if dead == node => Some(with.known.member.clone()),

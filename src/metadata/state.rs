@@ -5,20 +5,20 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::replicas::copies::{Quorum, Quorums};
+use slipring_dynamo::ring::topology::{CancelError, Level, Topology, Transition, with_shrinking};
+use slipring_dynamo::ring::{PartitionId, Ring};
+use slipring_item::vector::check_definitions;
+use slipring_item::{
+    Leadership, Mode, SettingChange, TableBinding, TableId, TableName, TableSchema, VectorIndex, VectorIndexes,
+};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::command::{Alteration, Command, RingChange, StageReport, TableChange};
 use super::command_error::{CommandError, TABLES_MAX};
 use super::membership::{self, Enrolled, MemberAddress, Plan, StagedChange};
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::replicas::copies::{Quorum, Quorums};
-use crate::dynamo::ring::topology::{CancelError, Level, Topology, Transition, with_shrinking};
-use crate::dynamo::ring::{PartitionId, Ring};
-use crate::item::vector::check_definitions;
-use crate::item::{
-    Leadership, Mode, SettingChange, TableBinding, TableId, TableName, TableSchema, VectorIndex, VectorIndexes,
-};
 
 /// How many outcomes are kept to detect retries. It exceeds the number of proposals that occur
 /// while a proposer retries.
@@ -51,7 +51,7 @@ pub struct Metadata {
     #[serde(default, skip_serializing_if = "FeatureLevel::is_base")]
     feature_level: FeatureLevel,
     #[serde(default, skip_serializing_if = "VectorIndexes::is_empty")]
-    pub(crate) vector_indexes: VectorIndexes,
+    pub vector_indexes: VectorIndexes,
 }
 
 /// Distinguishes a dropped table from one that this node has not heard of yet.
@@ -105,17 +105,17 @@ impl Metadata {
     }
 
     /// Sets the level of a new cluster whose founders are known to have it.
-    pub(crate) fn with_feature_level(self, feature_level: FeatureLevel) -> Self {
+    pub fn with_feature_level(self, feature_level: FeatureLevel) -> Self {
         Self { feature_level, ..self }
     }
 
     /// Returns the recorded feature level. Versions before 0.4.0 record none.
-    pub(crate) fn feature_level(&self) -> FeatureLevel {
+    pub fn feature_level(&self) -> FeatureLevel {
         self.feature_level
     }
 
     /// Returns the members, and the nodes that are staged to join.
-    pub(crate) fn members_and_newcomers(&self) -> impl Iterator<Item = &NodeId> {
+    pub fn members_and_newcomers(&self) -> impl Iterator<Item = &NodeId> {
         let newcomers = self.staged.iter().filter_map(StagedChange::newcomer);
         self.members.keys().chain(newcomers.map(|newcomer| &newcomer.known.member.id))
     }
@@ -433,7 +433,7 @@ impl Metadata {
     }
 
     /// Lets the running move do without these nodes. The caller raises the revision.
-    pub(crate) fn declare_lost(&mut self, nodes: &BTreeSet<NodeId>) -> Result<bool, CommandError> {
+    pub fn declare_lost(&mut self, nodes: &BTreeSet<NodeId>) -> Result<bool, CommandError> {
         if let Some(node) = nodes.iter().find(|node| !self.members.contains_key(node)) {
             return Err(CommandError::NotAMember { node: node.clone() });
         }
@@ -627,7 +627,7 @@ impl Metadata {
     }
 
     /// Returns a table's quorums under the old and the new ring.
-    pub(crate) fn quorums(&self, table: &TableSchema) -> Option<Quorums> {
+    pub fn quorums(&self, table: &TableSchema) -> Option<Quorums> {
         let quorum = |[n, r, w]: [u8; 3]| Quorum::new(n, r, w).ok();
         let now = quorum(self.numbers(table))?;
         let before = self.topology.transition().and_then(|moving| moving.resized().get(&table.id.0));

@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
+use slipring_item::{Stream, StreamSettings, TableId, TableName, TableSchema};
+
 use super::command_error::CommandError;
 use super::state::Metadata;
-use crate::item::{Stream, StreamSettings, TableId, TableName, TableSchema};
 
 impl Metadata {
     /// Returns the hidden tables that store the streams of a table.
-    pub(crate) fn streams_of(&self, table: TableId) -> impl Iterator<Item = (&TableSchema, &Stream)> {
+    pub fn streams_of(&self, table: TableId) -> impl Iterator<Item = (&TableSchema, &Stream)> {
         TableSchema::streams_among(&self.tables).filter(move |(_, stream)| stream.table == table.0)
     }
 

@@ -4,20 +4,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use proptest::prelude::*;
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::load::placement::objection;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::replicas::copies::Quorum;
+use slipring_dynamo::ring::claim::claim;
+use slipring_dynamo::ring::{Member, PartitionId, Ring};
+use slipring_item::{
+    Conflict, ConversionStage, Leadership, StreamSettings, StreamView, TableId, TableName, TableSchema,
+    TransactionTables,
+};
 
 use super::{
     Alteration, Command, CommandError, DiskRecovery, Enrolled, MemberAddress, Metadata, QuorumChoice, RingChange,
     StageReport, StagedChange, TABLES_MAX, TableChange,
-};
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::load::placement::objection;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::replicas::copies::Quorum;
-use crate::dynamo::ring::claim::claim;
-use crate::dynamo::ring::{Member, PartitionId, Ring};
-use crate::item::{
-    Conflict, ConversionStage, Leadership, StreamSettings, StreamView, TableId, TableName, TableSchema,
-    TransactionTables,
 };
 
 fn node(name: &str) -> NodeId {

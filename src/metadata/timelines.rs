@@ -2,35 +2,36 @@
 
 use std::sync::Arc;
 
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::replicas::copies::Quorum;
+use slipring_dynamo::ring::{Member, Ring};
+use slipring_dynamo::timelines::{Counters, Losses};
+use slipring_item::{TableId, TableSchema};
+
 use super::command::{DiskRecovery, RingChange};
 use super::command_error::CommandError;
 use super::state::Metadata;
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::replicas::copies::Quorum;
-use crate::dynamo::ring::{Member, Ring};
-use crate::dynamo::timelines::{Counters, Losses};
-use crate::item::{TableId, TableSchema};
 
 impl Metadata {
-    pub(crate) fn counters(&self) -> Counters {
+    pub fn counters(&self) -> Counters {
         Counters { next_table: self.next_table, revision: self.revision, epoch: self.topology.epoch() }
     }
 
     /// Returns the losses of these members. Their ids differ from the log ids, which stand for the
     /// loss of the disks before.
-    pub(crate) fn losses_of(&self, is_lost: impl Fn(&NodeId) -> bool) -> Losses {
+    pub fn losses_of(&self, is_lost: impl Fn(&NodeId) -> bool) -> Losses {
         let lost = self.members().iter().filter(|(node, _)| is_lost(node));
         lost.map(|(node, member)| (node.clone(), !member.log_id)).collect()
     }
 
     /// Returns the members that the running move has given up.
-    pub(crate) fn given_up(&self) -> Losses {
+    pub fn given_up(&self) -> Losses {
         self.losses_of(|node| self.topology.is_lost(node))
     }
 
     /// Returns the tables that still need a new timeline after these losses.
-    pub(crate) fn tables_due_a_timeline(&self, losses: &Losses) -> Vec<TableId> {
+    pub fn tables_due_a_timeline(&self, losses: &Losses) -> Vec<TableId> {
         if self.feature_level() < FeatureLevel::TIMELINES || self.topology.timelines.follow(losses) {
             return Vec::new();
         }
@@ -69,7 +70,7 @@ impl Metadata {
 
     /// Returns the metadata for a log that restarts without most of its voters. The counters leap
     /// even if no table has lost a write, because some node may use changes that only they knew.
-    pub(crate) fn restarted(&self, recovery: &DiskRecovery) -> Self {
+    pub fn restarted(&self, recovery: &DiskRecovery) -> Self {
         let mut restarted = self.clone();
         restarted.admit(recovery);
         restarted.begin_timeline(&self.tables_concerned_by(recovery), recovery);
@@ -133,10 +134,11 @@ fn most_replicas_lost(ring: &Ring, n: usize, losses: &Losses) -> usize {
 
 #[cfg(test)]
 mod tests {
+    use slipring_dynamo::ring::claim::claim;
+
     use super::*;
-    use crate::dynamo::ring::claim::claim;
-    use crate::metadata::tests::{create, table};
-    use crate::metadata::{Enrolled, MemberAddress};
+    use crate::tests::{create, table};
+    use crate::{Enrolled, MemberAddress};
 
     /// Returns whether a leader table and `kv` are at risk without the first two nodes.
     fn at_risk(zones: &str, level: FeatureLevel) -> [bool; 2] {

@@ -1,10 +1,11 @@
 //! Keeps the current transaction table at least as wide as every table that takes transactions.
 //! `item::transaction_table` explains its generations.
 
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::ring::Ring;
+use slipring_item::{Mode, TableId, TableSchema, TransactionId, TransactionTables};
+
 use super::state::Metadata;
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::ring::Ring;
-use crate::item::{Mode, TableId, TableSchema, TransactionId, TransactionTables};
 
 /// Narrowing stops here, so that enough generations remain to widen the table to any N.
 const NARROWED_GENERATION_MAX: u16 = TransactionId::GENERATION_MAX - u8::MAX as u16;
@@ -28,7 +29,7 @@ fn needed_replicas<'a>(tables: impl Iterator<Item = &'a TableSchema>, default_n:
 }
 
 /// Whether the current transaction table should make way for one with fewer replicas.
-pub(crate) fn has_too_wide_transaction_table(tables: &[TableSchema], default_n: u8, ring: &Ring) -> bool {
+pub fn has_too_wide_transaction_table(tables: &[TableSchema], default_n: u8, ring: &Ring) -> bool {
     let generations = TransactionTables::among(tables);
     generations.current.n > Some(needed_replicas(tables.iter(), default_n, ring))
         && generations.current_generation() < NARROWED_GENERATION_MAX

@@ -1,9 +1,10 @@
 //! How commands add and drop the vector indexes of a table.
 
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_item::{SettingError, TableName, VectorIndex};
+
 use super::command_error::CommandError;
 use super::state::{Metadata, check_vector_indexes};
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::item::{SettingError, TableName, VectorIndex};
 
 impl Metadata {
     pub(super) fn add_vector_index(&mut self, table: &TableName, index: &VectorIndex) -> Result<bool, CommandError> {

@@ -5,9 +5,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
+use slipring_messages::backup::BackupTask;
 
 use super::registry::Registry;
-use crate::messages::backup::BackupTask;
 
 /// The metrics of this node's backups and archives.
 #[derive(Clone, Default)]

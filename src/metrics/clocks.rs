@@ -8,10 +8,10 @@ use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Unit;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::versions::wall_clocks::ClockError;
 
 use super::registry::Registry;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::versions::wall_clocks::ClockError;
 
 #[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
 struct NodeLabel {

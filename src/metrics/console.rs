@@ -7,11 +7,11 @@ use prometheus_client::metrics::gauge::Gauge;
 use super::registry::Registry;
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct ConsoleMetrics {
+pub struct ConsoleMetrics {
     requests: Family<[(&'static str, u16); 1], Counter>,
     address: Family<[(&'static str, String); 1], Gauge>,
     simulations: Family<[(&'static str, &'static str); 1], Counter>,
-    pub(crate) failed_sign_ins: Counter,
+    pub failed_sign_ins: Counter,
 }
 
 impl ConsoleMetrics {
@@ -26,16 +26,16 @@ impl ConsoleMetrics {
         own
     }
 
-    pub(crate) fn simulated(&self, outcome: &'static str) {
+    pub fn simulated(&self, outcome: &'static str) {
         self.simulations.get_or_create(&[("outcome", outcome)]).inc();
     }
 
-    pub(crate) fn answered(&self, status: u16) {
+    pub fn answered(&self, status: u16) {
         self.requests.get_or_create(&[("status", status)]).inc();
     }
 
     /// The consoles of other members read this, to offer the same page here.
-    pub(crate) fn publish(&self, url: String) {
+    pub fn publish(&self, url: String) {
         self.address.get_or_create(&[("url", url)]).set(1);
     }
 }

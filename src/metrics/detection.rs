@@ -7,12 +7,12 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Unit;
+use slipring_dynamo::failure_detection::link_meter::LinkQuality;
+use slipring_dynamo::health::Diagnosis;
+use slipring_dynamo::node_id::NodeId;
 
 use super::PeerLabel;
 use super::registry::Registry;
-use crate::dynamo::failure_detection::link_meter::LinkQuality;
-use crate::dynamo::health::Diagnosis;
-use crate::dynamo::node_id::NodeId;
 
 #[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
 struct PeerStateLabels {
@@ -112,7 +112,7 @@ impl DetectionMetrics {
         self.losses.remove(&label);
     }
 
-    pub(crate) fn diagnosed(&self, diagnosis: &Diagnosis) {
+    pub fn diagnosed(&self, diagnosis: &Diagnosis) {
         self.sick_nodes.clear();
         for (node, symptom) in &diagnosis.nodes {
             let labels = SymptomLabels { peer: node.to_string(), symptom: symptom.name() };

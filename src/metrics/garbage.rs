@@ -4,9 +4,9 @@ use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
+use slipring_dynamo::tombstones::collection::{Kept, KeptCounts};
 
 use super::registry::Registry;
-use crate::dynamo::tombstones::collection::{Kept, KeptCounts};
 
 /// The label of each reason for which a tombstone is kept.
 const REASONS: [&str; 8] =

@@ -2,13 +2,13 @@
 
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
+use slipring_dynamo::survival::Survival;
+use slipring_messages::health::{Warning, WarningCode};
 
 use super::registry::Registry;
-use crate::dynamo::survival::Survival;
-use crate::messages::health::{Warning, WarningCode};
 
 #[derive(Clone, Default)]
-pub(crate) struct HealthMetrics {
+pub struct HealthMetrics {
     warnings: Family<[(&'static str, &'static str); 1], Gauge>,
     survives_nodes: Gauge,
     survives_zone: Gauge,
@@ -25,12 +25,12 @@ impl HealthMetrics {
         own
     }
 
-    pub(crate) fn show_survival(&self, survival: &Survival) {
+    pub fn show_survival(&self, survival: &Survival) {
         self.survives_nodes.set(survival.nodes as i64);
         self.survives_zone.set(i64::from(survival.any_zone));
     }
 
-    pub(crate) fn show(&self, warnings: &[Warning]) {
+    pub fn show(&self, warnings: &[Warning]) {
         for code in WarningCode::ALL {
             let count = warnings.iter().filter(|warning| warning.code == *code).count();
             self.warnings.get_or_create(&[("code", code.name())]).set(count as i64);

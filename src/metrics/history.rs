@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
+use slipring_dynamo::history::counts::{Count, Histogram, OTHER, RequestKind, Series};
+use slipring_dynamo::history::events::{Event, EventLog};
+use slipring_dynamo::history::intervals::Reading;
+use slipring_item::{TableBinding, TableName};
 
 use super::registry::Registry;
-use crate::dynamo::history::counts::{Count, Histogram, OTHER, RequestKind, Series};
-use crate::dynamo::history::events::{Event, EventLog};
-use crate::dynamo::history::intervals::Reading;
-use crate::item::{TableBinding, TableName};
 
 /// A meter keeps this many tables apart between two readings, because clients can invent names.
 const TABLES_MAX: usize = 256;
@@ -21,7 +21,7 @@ const TABLES_MAX: usize = 256;
 const NAME_BYTES_MAX: usize = 400;
 
 #[derive(Default)]
-pub(crate) struct HistoryMetrics {
+pub struct HistoryMetrics {
     meters: Mutex<Vec<RequestMeter>>,
     events: Mutex<EventLog>,
     events_by_kind: Family<[(&'static str, &'static str); 1], Counter>,
@@ -37,14 +37,14 @@ impl HistoryMetrics {
     }
 
     /// Returns a new meter. Each thread has its own, so that none waits for another's lock.
-    pub(crate) fn meter(&self) -> RequestMeter {
+    pub fn meter(&self) -> RequestMeter {
         let meter = RequestMeter::default();
         lock(&self.meters).push(meter.clone());
         meter
     }
 
     /// Takes what all meters have counted since the previous call.
-    pub(crate) fn take_reading(&self) -> Reading {
+    pub fn take_reading(&self) -> Reading {
         let mut reading =
             Reading { disk_used_bytes: self.disk_used_bytes.load(Ordering::Relaxed), ..Reading::default() };
         for meter in lock(&self.meters).iter() {
@@ -60,12 +60,12 @@ impl HistoryMetrics {
         reading
     }
 
-    pub(crate) fn record(&self, event: Event) {
+    pub fn record(&self, event: Event) {
         self.events_by_kind.get_or_create(&[("kind", event.kind.name())]).inc();
         lock(&self.events).add(event);
     }
 
-    pub(crate) fn events_since(&self, at_ms: u64) -> Vec<Event> {
+    pub fn events_since(&self, at_ms: u64) -> Vec<Event> {
         lock(&self.events).since(at_ms)
     }
 }
@@ -81,7 +81,7 @@ fn table_name(asked: &str) -> String {
 
 /// Counts client requests. Clones share the counts.
 #[derive(Clone, Default)]
-pub(crate) struct RequestMeter(Arc<Mutex<Metered>>);
+pub struct RequestMeter(Arc<Mutex<Metered>>);
 
 #[derive(Default)]
 struct Metered {
@@ -90,7 +90,7 @@ struct Metered {
 }
 
 impl RequestMeter {
-    pub(crate) fn count(&self, table: &str, kind: RequestKind, took: Option<Duration>) {
+    pub fn count(&self, table: &str, kind: RequestKind, took: Option<Duration>) {
         let Metered { by_table, latencies } = &mut *lock(&self.0);
         let has_room = by_table.len() < TABLES_MAX && table.len() <= NAME_BYTES_MAX;
         let counts = match by_table.get_mut(table) {

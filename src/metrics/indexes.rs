@@ -14,10 +14,10 @@ pub struct IndexMetrics {
     pub records_built: Counter,
     /// Entries that a check has found wrong.
     pub wrong_entries: Counter,
-    pub(crate) pages: Counter,
-    pub(crate) nodes_asked: Counter,
-    pub(crate) items_loaded: Counter,
-    pub(crate) vectors_compared: Counter,
+    pub pages: Counter,
+    pub nodes_asked: Counter,
+    pub items_loaded: Counter,
+    pub vectors_compared: Counter,
     lags: Family<IndexLabels, Gauge>,
 }
 

@@ -10,17 +10,17 @@ type Labels = [(&'static str, String); 1];
 
 /// The figures of one key. The default ones are not published.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct KeyCounters {
-    pub(crate) requests: Counter,
-    pub(crate) denied: Counter,
-    pub(crate) throttled: Counter,
-    pub(crate) received_bytes: Counter,
-    pub(crate) sent_bytes: Counter,
-    pub(crate) connections: Gauge,
+pub struct KeyCounters {
+    pub requests: Counter,
+    pub denied: Counter,
+    pub throttled: Counter,
+    pub received_bytes: Counter,
+    pub sent_bytes: Counter,
+    pub connections: Gauge,
 }
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct KeyMetrics {
+pub struct KeyMetrics {
     requests: Family<Labels, Counter>,
     denied: Family<Labels, Counter>,
     throttled: Family<Labels, Counter>,
@@ -50,7 +50,7 @@ impl KeyMetrics {
         ]
     }
 
-    pub(crate) fn publish(&self, key: &str) -> KeyCounters {
+    pub fn publish(&self, key: &str) -> KeyCounters {
         let labels = labels(key);
         KeyCounters {
             requests: self.requests.get_or_create_owned(&labels),
@@ -62,7 +62,7 @@ impl KeyMetrics {
         }
     }
 
-    pub(crate) fn remove(&self, key: &str) {
+    pub fn remove(&self, key: &str) {
         let labels = labels(key);
         for (_, _, family) in self.counters() {
             family.remove(&labels);

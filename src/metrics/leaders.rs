@@ -6,9 +6,9 @@ use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
+use slipring_dynamo::node_id::NodeId;
 
 use super::registry::Registry;
-use crate::dynamo::node_id::NodeId;
 
 #[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
 struct FollowerLabel {
@@ -17,22 +17,22 @@ struct FollowerLabel {
 
 /// The logs of leader tables on this node.
 #[derive(Clone, Default)]
-pub(crate) struct LeaderMetrics {
-    pub(crate) takeovers: Counter,
-    pub(crate) messages: Counter,
-    pub(crate) applied_writes: Counter,
-    pub(crate) undecided_writes: Counter,
-    pub(crate) late_writes: Counter,
-    pub(crate) skips: Counter,
-    pub(crate) contradictions: Counter,
-    pub(crate) majority_reads: Counter,
-    pub(crate) waiting_reads: Counter,
-    pub(crate) single_replica_reads: Counter,
-    pub(crate) partitions: Gauge,
-    pub(crate) substitutes: Gauge,
-    pub(crate) term: Gauge,
-    pub(crate) uncommitted: Gauge,
-    pub(crate) conversions: Gauge,
+pub struct LeaderMetrics {
+    pub takeovers: Counter,
+    pub messages: Counter,
+    pub applied_writes: Counter,
+    pub undecided_writes: Counter,
+    pub late_writes: Counter,
+    pub skips: Counter,
+    pub contradictions: Counter,
+    pub majority_reads: Counter,
+    pub waiting_reads: Counter,
+    pub single_replica_reads: Counter,
+    pub partitions: Gauge,
+    pub substitutes: Gauge,
+    pub term: Gauge,
+    pub uncommitted: Gauge,
+    pub conversions: Gauge,
     follower_lag: Family<FollowerLabel, Gauge>,
 }
 
@@ -86,7 +86,7 @@ impl LeaderMetrics {
     }
 
     /// Replaces the lags of all followers.
-    pub(crate) fn set_lags(&self, lags: &BTreeMap<NodeId, u64>) {
+    pub fn set_lags(&self, lags: &BTreeMap<NodeId, u64>) {
         self.follower_lag.clear();
         for (follower, lag) in lags {
             self.follower_lag.get_or_create(&FollowerLabel { follower: follower.to_string() }).set(lag.cast_signed());

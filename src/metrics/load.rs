@@ -4,11 +4,11 @@ use std::sync::atomic::AtomicU64;
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
+use slipring_dynamo::load::{Balance, LoadRates};
+use slipring_messages::TraceId;
 
 use super::balancing::BalancingMetrics;
 use super::registry::Registry;
-use crate::dynamo::load::{Balance, LoadRates};
-use crate::messages::TraceId;
 
 type Rate = Gauge<f64, AtomicU64>;
 
@@ -23,7 +23,7 @@ pub struct LoadMetrics {
     cpu_percent: Rate,
     /// What this node has done for clients as a replica, apart from applying its logs.
     pub(super) replica_operations: Counter,
-    pub(crate) yielding: Gauge,
+    pub yielding: Gauge,
     pub balancing: BalancingMetrics,
 }
 
@@ -63,7 +63,7 @@ impl LoadMetrics {
     }
 
     /// Counts a read or a write of this node's replicas, unless it is background work.
-    pub(crate) fn count_replica_operation(&self, trace: TraceId) {
+    pub fn count_replica_operation(&self, trace: TraceId) {
         if trace != TraceId::BACKGROUND {
             self.replica_operations.inc();
         }

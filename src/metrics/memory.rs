@@ -3,16 +3,16 @@
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
+use slipring_messages::health::MemoryReport;
 
 use super::registry::Registry;
-use crate::messages::health::MemoryReport;
 
 type Use = [(&'static str, String); 1];
 
 #[derive(Clone, Default)]
-pub(crate) struct MemoryMetrics {
+pub struct MemoryMetrics {
     /// The shards add up the logs that they lead here.
-    pub(crate) log_bytes: Gauge,
+    pub log_bytes: Gauge,
     budget: Gauge,
     resident: Gauge,
     limits: Family<Use, Gauge>,
@@ -31,7 +31,7 @@ impl MemoryMetrics {
         own
     }
 
-    pub(crate) fn show(&self, report: &MemoryReport) {
+    pub fn show(&self, report: &MemoryReport) {
         self.budget.set(report.budget_bytes.cast_signed());
         self.resident.set(report.resident_bytes.unwrap_or(0).cast_signed());
         for part in &report.uses {

@@ -10,12 +10,12 @@ use super::registry::Registry;
 pub struct MetadataMetrics {
     revision: Gauge,
     leads: Gauge,
-    pub(crate) entries: Gauge,
+    pub entries: Gauge,
     elections_won: Counter,
-    pub(crate) feature_level: Gauge,
-    pub(crate) peer_watermarks_saved: Counter,
-    pub(crate) confirmation_rounds: Counter,
-    pub(crate) unconfirmed: Counter,
+    pub feature_level: Gauge,
+    pub peer_watermarks_saved: Counter,
+    pub confirmation_rounds: Counter,
+    pub unconfirmed: Counter,
     /// How often the metadata was fetched from a peer instead of coming from the leader.
     pub taken_over: Counter,
     /// How often the log was restarted at this node because most of its voters were lost.

@@ -48,46 +48,44 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::Unit;
+use slipring_dynamo::latency::{BUCKETS, LatencyCounts, Served, bucket_of};
+use slipring_dynamo::node_id::NodeId;
+use slipring_messages::LinkError;
+use slipring_messages::client::{GetError, GetReply, PutError, PutReply, QueryReply, ScanReply};
+use slipring_messages::index::{QueryIndexError, QueryIndexReply};
+use slipring_messages::modify::{Modified, ModifyError};
+use slipring_messages::vectors::{Neighbours, SearchError};
 use tokio::time::Instant;
-
-use crate::dynamo::latency::{BUCKETS, LatencyCounts, Served, bucket_of};
-use crate::dynamo::node_id::NodeId;
-use crate::messages::LinkError;
-use crate::messages::client::{GetError, GetReply, PutError, PutReply, QueryReply, ScanReply};
-use crate::messages::index::{QueryIndexError, QueryIndexReply};
-use crate::messages::modify::{Modified, ModifyError};
-use crate::messages::vectors::{Neighbours, SearchError};
 
 pub use backups::BackupMetrics;
 pub use balancing::BalancingMetrics;
 pub use clocks::ClockMetrics;
-pub(crate) use console::ConsoleMetrics;
+pub use console::ConsoleMetrics;
 pub use detection::DetectionMetrics;
 use disk::DiskMetrics;
 pub use garbage::GarbageMetrics;
-pub(crate) use history::RequestMeter;
+pub use history::RequestMeter;
 pub use indexes::{IndexLabels, IndexMetrics};
-pub(crate) use keys::{KeyCounters, KeyMetrics};
+pub use keys::{KeyCounters, KeyMetrics};
 pub use kv::KvMetrics;
 pub(crate) use leaders::LeaderMetrics;
 pub use load::LoadMetrics;
 pub use metadata::MetadataMetrics;
 pub use process::ProcessMetrics;
 pub(crate) use reads::ReadMetrics;
-pub(crate) use recovery::{LOSS_SHOWN, RecoveryMetrics};
+pub use recovery::{LOSS_SHOWN, RecoveryMetrics};
 pub use registry::Described;
 use registry::Registry;
 pub use repair::RepairMetrics;
 pub use ring::RingMetrics;
 pub use routing::{PeerRouting, RoutingMetrics};
 pub use security::SecurityMetrics;
-pub(crate) use statements::StatementMetrics;
+pub use statements::StatementMetrics;
 pub(crate) use streams::StreamMetrics;
-pub(crate) use tables::TableMetrics;
-pub(crate) use testing::TestingMetrics;
+pub use tables::TableMetrics;
+pub use testing::TestingMetrics;
 pub use transactions::TransactionMetrics;
-pub(crate) use triggers::TriggerCounters;
-pub use triggers::TriggerMetrics;
+pub use triggers::{TriggerCounters, TriggerMetrics};
 
 /// The operations that have their own request metrics.
 const OPERATIONS: [&str; 7] = ["put", GET, "delete", SCAN, QUERY, SEARCH, "modify"];
@@ -118,7 +116,7 @@ pub enum Outcome {
 impl Outcome {
     const ALL: [Self; 4] = [Self::Ok, Self::QuorumNotReached, Self::Invalid, Self::Overloaded];
 
-    pub(crate) const fn label(self) -> &'static str {
+    pub const fn label(self) -> &'static str {
         match self {
             Self::Ok => "ok",
             Self::QuorumNotReached => "quorum_not_reached",
@@ -168,7 +166,7 @@ impl Outcome {
         }
     }
 
-    pub(crate) fn of_search(reply: &Result<Neighbours, SearchError>) -> Self {
+    pub fn of_search(reply: &Result<Neighbours, SearchError>) -> Self {
         match reply {
             Ok(_) => Self::Ok,
             Err(SearchError::Index(QueryIndexError::Read(error))) => Self::of_read_error(error),
@@ -176,7 +174,7 @@ impl Outcome {
         }
     }
 
-    pub(crate) fn of_read_error(error: &GetError) -> Self {
+    pub fn of_read_error(error: &GetError) -> Self {
         match error {
             GetError::QuorumNotReached { .. } | GetError::Damaged | GetError::Unavailable { .. } => {
                 Self::QuorumNotReached
@@ -328,26 +326,26 @@ pub struct Registered {
     pub backups: BackupMetrics,
     pub indexes: IndexMetrics,
     pub metadata: MetadataMetrics,
-    pub(crate) recovery: RecoveryMetrics,
+    pub recovery: RecoveryMetrics,
     pub ring: RingMetrics,
     pub load: LoadMetrics,
     pub kv: KvMetrics,
     pub process: ProcessMetrics,
     /// TLS and access keys.
     pub security: SecurityMetrics,
-    pub(crate) health: health::HealthMetrics,
-    pub(crate) history: history::HistoryMetrics,
-    pub(crate) memory: memory::MemoryMetrics,
-    pub(crate) tables: TableMetrics,
+    pub health: health::HealthMetrics,
+    pub history: history::HistoryMetrics,
+    pub memory: memory::MemoryMetrics,
+    pub tables: TableMetrics,
     pub repair: RepairMetrics,
     pub routing: RoutingMetrics,
     pub transactions: TransactionMetrics,
-    pub(crate) leaders: LeaderMetrics,
-    pub(crate) streams: StreamMetrics,
-    pub(crate) reads: ReadMetrics,
-    pub(crate) console: ConsoleMetrics,
-    pub(crate) statements: StatementMetrics,
-    pub(crate) testing: TestingMetrics,
+    pub leaders: LeaderMetrics,
+    pub streams: StreamMetrics,
+    pub reads: ReadMetrics,
+    pub console: ConsoleMetrics,
+    pub statements: StatementMetrics,
+    pub testing: TestingMetrics,
     pub triggers: TriggerMetrics,
     /// Bridge connections now open.
     pub connections: Gauge,
@@ -559,7 +557,7 @@ impl Metrics {
     }
 
     /// Returns how many operations this node has done for clients, as a coordinator or a replica.
-    pub(crate) fn client_operations(&self) -> u64 {
+    pub fn client_operations(&self) -> u64 {
         let coordinated: u64 = self.requests.values().flat_map(|metrics| &metrics.by_outcome).map(Counter::get).sum();
         coordinated + self.load.replica_operations.get() + self.leaders.applied_writes.get()
     }
@@ -584,7 +582,7 @@ impl Metrics {
     }
 
     /// Records how often merges have rested since the process started.
-    pub(crate) fn merge_rests(&self, rests: u64) {
+    pub fn merge_rests(&self, rests: u64) {
         self.disk.merge_rests(rests);
     }
 

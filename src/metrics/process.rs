@@ -3,9 +3,9 @@
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
+use slipring_messages::health::{Warning, WarningCode};
 
 use super::registry::Registry;
-use crate::messages::health::{Warning, WarningCode};
 
 /// The percentage of the open file limit from which the operator is warned.
 const OPEN_FILES_WARNING_PERCENT: i64 = 90;
@@ -85,7 +85,7 @@ impl ProcessMetrics {
         self.coded_warnings().into_iter().map(|warning| warning.message).collect()
     }
 
-    pub(crate) fn coded_warnings(&self) -> Vec<Warning> {
+    pub fn coded_warnings(&self) -> Vec<Warning> {
         let (open, max, missing) = (self.open_files.get(), self.open_files_max.get(), self.open_files_missing.get());
         let mut warnings = Vec::new();
         if self.stopping.get() > 0 {

@@ -2,29 +2,29 @@
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
+use slipring_messages::admin::DISK_WARNING;
+use slipring_messages::health::{Warning, WarningCode};
 
 use super::registry::Registry;
-use crate::messages::admin::DISK_WARNING;
-use crate::messages::health::{Warning, WarningCode};
 
 /// `status` warns while this many reads are waiting.
 const LONG_QUEUE: i64 = 1_000;
 
 /// The reads of this node.
 #[derive(Clone, Default)]
-pub(crate) struct ReadMetrics {
-    pub(crate) cache_hits: Counter,
-    pub(crate) for_requests: Counter,
-    pub(crate) in_background: Counter,
-    pub(crate) refused: Counter,
-    pub(crate) failed: Counter,
-    pub(crate) large_queued: Counter,
-    pub(crate) write_batches: Counter,
-    pub(crate) writes: Counter,
-    pub(crate) recounted: Counter,
-    pub(crate) vector_cache_bytes: Gauge,
-    pub(crate) waiting: Gauge,
-    pub(crate) stalled_s: Gauge,
+pub struct ReadMetrics {
+    pub cache_hits: Counter,
+    pub for_requests: Counter,
+    pub in_background: Counter,
+    pub refused: Counter,
+    pub failed: Counter,
+    pub large_queued: Counter,
+    pub write_batches: Counter,
+    pub writes: Counter,
+    pub recounted: Counter,
+    pub vector_cache_bytes: Gauge,
+    pub waiting: Gauge,
+    pub stalled_s: Gauge,
 }
 
 impl ReadMetrics {
@@ -63,7 +63,7 @@ impl ReadMetrics {
         metrics
     }
 
-    pub(crate) fn warning(&self) -> Option<Warning> {
+    pub fn warning(&self) -> Option<Warning> {
         let (stalled_s, failed, waiting) = (self.stalled_s.get(), self.failed.get(), self.waiting.get());
         if stalled_s > 0 {
             let message = format!("{DISK_WARNING} has hung for {stalled_s} s: check the device, or stop this node");

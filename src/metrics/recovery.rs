@@ -5,20 +5,20 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use prometheus_client::metrics::gauge::Gauge;
+use slipring_messages::health::{Warning, WarningCode};
 use tokio::time::Instant;
 
 use super::registry::Registry;
-use crate::messages::health::{Warning, WarningCode};
 
 /// How long a loss is shown. Nothing can mend it, so its warning has no other end.
-pub(crate) const LOSS_SHOWN: Duration = Duration::from_secs(3_600);
+pub const LOSS_SHOWN: Duration = Duration::from_secs(3_600);
 
 /// The latest warning of each code, and when it was raised.
 type Raised = BTreeMap<&'static str, (Warning, Instant)>;
 
 #[derive(Clone, Default)]
-pub(crate) struct RecoveryMetrics {
-    pub(crate) timeline: Gauge,
+pub struct RecoveryMetrics {
+    pub timeline: Gauge,
     raised: Arc<Mutex<Raised>>,
 }
 
@@ -31,22 +31,22 @@ impl RecoveryMetrics {
     }
 
     /// Shows the warning for [`LOSS_SHOWN`], or until it is withdrawn. Returns whether it is news.
-    pub(crate) fn raise(&self, warning: Warning) -> bool {
+    pub fn raise(&self, warning: Warning) -> bool {
         let before = self.raised().insert(warning.code.name(), (warning.clone(), Instant::now()));
         before.is_none_or(|(before, _)| before != warning)
     }
 
-    pub(crate) fn withdraw(&self, code: WarningCode) {
+    pub fn withdraw(&self, code: WarningCode) {
         self.raised().remove(code.name());
     }
 
-    pub(crate) fn warnings(&self) -> Vec<Warning> {
+    pub fn warnings(&self) -> Vec<Warning> {
         let mut raised = self.raised();
         raised.retain(|_, (_, since)| since.elapsed() < LOSS_SHOWN);
         raised.values().map(|(warning, _)| warning.clone()).collect()
     }
 
-    pub(crate) fn warning(&self, code: WarningCode) -> Option<Warning> {
+    pub fn warning(&self, code: WarningCode) -> Option<Warning> {
         self.warnings().into_iter().find(|warning| warning.code == code)
     }
 

@@ -40,7 +40,7 @@ impl RingMetrics {
     }
 
     /// Records the number of partitions that the first home zone does not lead.
-    pub(crate) fn leads_away_from_home(&self, partitions: usize) {
+    pub fn leads_away_from_home(&self, partitions: usize) {
         self.away_from_home.set(i64::try_from(partitions).unwrap_or(i64::MAX));
     }
 

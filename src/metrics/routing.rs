@@ -7,10 +7,10 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Unit;
+use slipring_dynamo::node_id::NodeId;
 
 use super::PeerLabel;
 use super::registry::Registry;
-use crate::dynamo::node_id::NodeId;
 
 #[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
 struct FirstLabel {
@@ -24,7 +24,7 @@ pub struct RoutingMetrics {
     pub nearest_first: Counter,
     /// Choices whose first replica was another.
     pub other_first: Counter,
-    pub(crate) cross_zone_reads: Counter,
+    pub cross_zone_reads: Counter,
     expected: Family<PeerLabel, Gauge<f64, AtomicU64>>,
     passed_over: Family<PeerLabel, Counter>,
 }

@@ -5,19 +5,19 @@ use std::sync::{Arc, Mutex, PoisonError};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
+use slipring_dynamo::node_id::NodeId;
+use slipring_messages::admin::TLS_WARNING;
+use slipring_messages::health::{Warning, WarningCode};
 
 use super::keys::KeyMetrics;
 use super::registry::Registry;
-use crate::dynamo::node_id::NodeId;
-use crate::messages::admin::TLS_WARNING;
-use crate::messages::health::{Warning, WarningCode};
 
 type Labels<const N: usize> = [(&'static str, &'static str); N];
 
 /// Metrics that show how well the node's ports are protected.
 #[derive(Clone, Debug, Default)]
 pub struct SecurityMetrics {
-    pub(crate) denied_requests: Counter,
+    pub denied_requests: Counter,
     authentication_failures: Family<Labels<1>, Counter>,
     access_keys: Family<Labels<1>, Gauge>,
     tls_mode: Family<Labels<2>, Gauge>,
@@ -29,7 +29,7 @@ pub struct SecurityMetrics {
     key_file_problems: Arc<Mutex<Vec<String>>>,
     cluster_secrets: Gauge,
     backup_keys: Family<[(&'static str, String); 2], Gauge>,
-    pub(crate) by_key: KeyMetrics,
+    pub by_key: KeyMetrics,
 }
 
 impl SecurityMetrics {
@@ -106,7 +106,7 @@ impl SecurityMetrics {
         *self.key_file_problems.lock().unwrap_or_else(PoisonError::into_inner) = problems.to_vec();
     }
 
-    pub(crate) fn authentication_failed(&self, reason: &'static str) {
+    pub fn authentication_failed(&self, reason: &'static str) {
         self.authentication_failures.get_or_create(&[("reason", reason)]).inc();
     }
 
@@ -124,7 +124,7 @@ impl SecurityMetrics {
     }
 
     /// The warnings name this node, because `status` shows them through every member.
-    pub(crate) fn warnings(&self, local: &NodeId) -> Vec<Warning> {
+    pub fn warnings(&self, local: &NodeId) -> Vec<Warning> {
         let mut warnings = Vec::new();
         for problem in self.problems.lock().unwrap_or_else(PoisonError::into_inner).iter() {
             warnings.push(WarningCode::Certificate.says(format!("{TLS_WARNING}{local}: {problem}")));

@@ -6,7 +6,7 @@ use prometheus_client::metrics::family::Family;
 use super::registry::Registry;
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct StatementMetrics {
+pub struct StatementMetrics {
     requests: Family<[(&'static str, &'static str); 2], Counter>,
 }
 
@@ -18,7 +18,7 @@ impl StatementMetrics {
         own
     }
 
-    pub(crate) fn answered(&self, operation: &'static str, outcome: &'static str) {
+    pub fn answered(&self, operation: &'static str, outcome: &'static str) {
         self.requests.get_or_create(&[("operation", operation), ("outcome", outcome)]).inc();
     }
 }

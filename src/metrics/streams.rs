@@ -7,17 +7,17 @@ use super::registry::Registry;
 
 /// The streams that this node feeds, writes and reads.
 #[derive(Clone, Default)]
-pub(crate) struct StreamMetrics {
-    pub(crate) written: Counter,
-    pub(crate) read: Counter,
-    pub(crate) trimmed: Counter,
-    pub(crate) closed: Counter,
-    pub(crate) evicted: Counter,
-    pub(crate) abandoned: Counter,
-    pub(crate) settle_timeouts: Counter,
-    pub(crate) bytes: Gauge,
-    pub(crate) backlog: Gauge,
-    pub(crate) stalled: Gauge,
+pub struct StreamMetrics {
+    pub written: Counter,
+    pub read: Counter,
+    pub trimmed: Counter,
+    pub closed: Counter,
+    pub evicted: Counter,
+    pub abandoned: Counter,
+    pub settle_timeouts: Counter,
+    pub bytes: Gauge,
+    pub backlog: Gauge,
+    pub stalled: Gauge,
 }
 
 impl StreamMetrics {
@@ -66,7 +66,7 @@ impl StreamMetrics {
         metrics
     }
 
-    pub(crate) fn warning(&self) -> Option<String> {
+    pub fn warning(&self) -> Option<String> {
         let (stalled, backlog) = (self.stalled.get(), self.backlog.get());
         (stalled > 0).then(|| {
             format!(

@@ -18,14 +18,14 @@ const OTHER_TABLES: &str = "(other)";
 type Labels = [(&'static str, String); 3];
 
 #[derive(Clone, Default)]
-pub(crate) struct TableMetrics {
+pub struct TableMetrics {
     requests: Family<Labels, Counter>,
     /// The series of each table that has a label.
     labelled: Arc<Mutex<BTreeMap<String, BTreeSet<Labels>>>>,
     removals: Arc<AtomicU64>,
     /// The throttled requests of all tables.
-    pub(crate) throttled: Counter,
-    pub(crate) slow: Counter,
+    pub throttled: Counter,
+    pub slow: Counter,
 }
 
 impl TableMetrics {
@@ -39,13 +39,7 @@ impl TableMetrics {
     }
 
     /// A table gets a label only while it `exists`, so that clients cannot invent labels.
-    pub(crate) fn counter(
-        &self,
-        table: &str,
-        operation: &str,
-        outcome: &str,
-        exists: impl Fn(&str) -> bool,
-    ) -> Counter {
+    pub fn counter(&self, table: &str, operation: &str, outcome: &str, exists: impl Fn(&str) -> bool) -> Counter {
         let mut labelled = self.labelled.lock().unwrap_or_else(PoisonError::into_inner);
         if exists(table) && !labelled.contains_key(table) {
             for (_, series) in labelled.extract_if(.., |table, _| !exists(table)) {
@@ -69,7 +63,7 @@ impl TableMetrics {
     }
 
     /// Grows when a dropped table loses its label. Counters from before then may be detached.
-    pub(crate) fn removals(&self) -> u64 {
+    pub fn removals(&self) -> u64 {
         self.removals.load(Ordering::Relaxed)
     }
 }

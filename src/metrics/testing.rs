@@ -6,9 +6,9 @@ use prometheus_client::metrics::family::Family;
 use super::registry::Registry;
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct TestingMetrics {
+pub struct TestingMetrics {
     faults: Family<[(&'static str, &'static str); 1], Counter>,
-    pub(crate) resets: Counter,
+    pub resets: Counter,
 }
 
 impl TestingMetrics {
@@ -20,7 +20,7 @@ impl TestingMetrics {
         own
     }
 
-    pub(crate) fn count_fault(&self, kind: &'static str) {
+    pub fn count_fault(&self, kind: &'static str) {
         self.faults.get_or_create(&[("kind", kind)]).inc();
     }
 }

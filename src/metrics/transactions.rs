@@ -3,9 +3,9 @@
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
+use slipring_messages::transaction::{TransactError, Transacted};
 
 use super::registry::Registry;
-use crate::messages::transaction::{TransactError, Transacted};
 
 #[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
 struct OutcomeLabel {
@@ -18,9 +18,9 @@ pub struct TransactionMetrics {
     /// Transactions that this node finished because their coordinator was gone.
     pub recovered: Counter,
     /// Reading transactions that had to hold their items.
-    pub(crate) held_reads: Counter,
+    pub held_reads: Counter,
     /// Write transactions that another node has coordinated for this one.
-    pub(crate) passed: Counter,
+    pub passed: Counter,
     committed: Counter,
     cancelled: Counter,
     aborted: Counter,

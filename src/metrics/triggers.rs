@@ -6,13 +6,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
+use slipring_dynamo::node_id::NodeId;
+use slipring_messages::health::{Warning, WarningCode};
+use slipring_messages::triggers::{TriggerReport, TriggerState};
+use slipring_util::calendar::{millis, utc};
 
 use super::recovery::LOSS_SHOWN;
 use super::registry::Registry;
-use crate::calendar::{millis, utc};
-use crate::dynamo::node_id::NodeId;
-use crate::messages::health::{Warning, WarningCode};
-use crate::messages::triggers::{TriggerReport, TriggerState};
 
 /// `status` warns of a trigger that is this far behind.
 const BEHIND_MS: u64 = 10_000;
@@ -41,11 +41,11 @@ struct Shown {
 
 /// The counters of one trigger.
 #[derive(Clone)]
-pub(crate) struct TriggerCounters {
-    pub(crate) delivered: Counter,
-    pub(crate) failed_calls: Counter,
-    pub(crate) skipped: Counter,
-    pub(crate) gaps: Counter,
+pub struct TriggerCounters {
+    pub delivered: Counter,
+    pub failed_calls: Counter,
+    pub skipped: Counter,
+    pub gaps: Counter,
 }
 
 impl TriggerMetrics {
@@ -83,7 +83,7 @@ impl TriggerMetrics {
         self.shown().file_problem = problem;
     }
 
-    pub(crate) fn counters(&self, trigger: &str) -> TriggerCounters {
+    pub fn counters(&self, trigger: &str) -> TriggerCounters {
         let of = |family: &Family<Labels, Counter>| family.get_or_create_owned(&labels(trigger));
         TriggerCounters {
             delivered: of(&self.delivered),
@@ -93,11 +93,11 @@ impl TriggerMetrics {
         }
     }
 
-    pub(crate) fn show(&self, report: TriggerReport, oldest_ms: Option<u64>) {
+    pub fn show(&self, report: TriggerReport, oldest_ms: Option<u64>) {
         self.shown().reports.insert(report.name.clone(), (report, oldest_ms));
     }
 
-    pub(crate) fn forget(&self, trigger: &str) {
+    pub fn forget(&self, trigger: &str) {
         let mut shown = self.shown();
         shown.reports.remove(trigger);
         for family in [&self.delivered, &self.failed_calls, &self.skipped, &self.gaps] {
@@ -106,15 +106,16 @@ impl TriggerMetrics {
         self.delay.remove(&labels(trigger));
     }
 
-    pub(crate) fn reports(&self, now_ms: u64) -> Vec<TriggerReport> {
-        let with_delay = |(report, oldest_ms): &(TriggerReport, Option<u64>)| TriggerReport {
-            delay_ms: oldest_ms.map_or(0, |oldest_ms| now_ms.saturating_sub(oldest_ms)),
-            ..report.clone()
+    pub fn reports(&self, now_ms: u64) -> Vec<TriggerReport> {
+        let with_delay = |(report, oldest_ms): &(TriggerReport, Option<u64>)| {
+            let mut report = report.clone();
+            report.delay_ms = oldest_ms.map_or(0, |oldest_ms| now_ms.saturating_sub(oldest_ms));
+            report
         };
         self.shown().reports.values().map(with_delay).collect()
     }
 
-    pub(crate) fn refresh_gauges(&self, local: &NodeId, now_ms: u64) {
+    pub fn refresh_gauges(&self, local: &NodeId, now_ms: u64) {
         let shown = self.shown();
         for (name, (_, oldest_ms)) in &shown.reports {
             let delay_s = oldest_ms.map_or(0, |oldest_ms| now_ms.saturating_sub(oldest_ms) / 1_000);
@@ -125,7 +126,7 @@ impl TriggerMetrics {
         self.running.set(nodes.filter(|node| *node == local).count() as i64);
     }
 
-    pub(crate) fn warnings(&self, local: &NodeId, now_ms: u64) -> Vec<Warning> {
+    pub fn warnings(&self, local: &NodeId, now_ms: u64) -> Vec<Warning> {
         let unusable = |problem: &String| format!("{local} goes on with its earlier triggers: {problem}");
         let file = self.shown().file_problem.as_ref().map(unusable);
         let mut warnings = Vec::from_iter(file.map(|message| WarningCode::TriggerFile.says(message)));

@@ -30,7 +30,13 @@ mod yaml;
 use std::path::Path;
 use std::sync::Arc;
 
+pub use error::SeedError;
+use error::without_options;
+use folder::{Folder, SeedTable};
+use handlers::Handlers;
+pub use handlers::{LambdaEndpoint, LambdaEndpointError, SeedTriggers, SeedTriggersError};
 use tracing::{info, warn};
+use unknown::Supplied;
 
 use crate::admin::answer::Format;
 use crate::admin::command::ImportArguments;
@@ -45,12 +51,6 @@ use crate::http::dynamodb::{Api as _, Caller};
 use crate::http::store::Store;
 use crate::wire::handshake::Secret;
 use crate::wire::transport::LocalDialler;
-pub use error::SeedError;
-use error::without_options;
-use folder::{Folder, SeedTable};
-use handlers::Handlers;
-pub use handlers::{LambdaEndpoint, LambdaEndpointError, SeedTriggers, SeedTriggersError};
-use unknown::Supplied;
 
 /// The tables of a seed folder, with the paths of their items and the handlers of their streams.
 pub struct Seed {

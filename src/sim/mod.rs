@@ -17,6 +17,7 @@
 //! A run has one runtime and one thread. It uses no real clock, and all of its randomness comes
 //! from the seed. So the same seed gives the same trace.
 
+pub mod chart;
 mod checkers;
 mod detection;
 pub mod experiment;

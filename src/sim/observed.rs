@@ -5,6 +5,15 @@ use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
+use slipring_dynamo::failure_detection::link_matrix::LinkCell;
+use slipring_dynamo::failure_detection::swim::DetectionSpeed;
+use slipring_messages::admin::{DescribeNodes, NodeRow, ReadMetrics};
+use slipring_messages::detection::DescribeLinks;
+use slipring_messages::metadata::{
+    ChangeError, ChangeTables, DescribeMetadata, MetadataStatus, RecoverError, RecoverMetadata, Recovery,
+};
+use slipring_metadata::TableChange;
+use slipring_util::calendar::millis;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::world::cluster::{Cluster, SimError, fork_rng};
@@ -12,16 +21,7 @@ use super::world::delay::Delay;
 use super::world::network::Network;
 use super::world::swarm::Plan;
 use super::world::trace::Trace;
-use crate::calendar::millis;
 use crate::client::{CallError, Client, ConnectOptions};
-use crate::dynamo::failure_detection::link_matrix::LinkCell;
-use crate::dynamo::failure_detection::swim::DetectionSpeed;
-use crate::messages::admin::{DescribeNodes, NodeRow, ReadMetrics};
-use crate::messages::detection::DescribeLinks;
-use crate::messages::metadata::{
-    ChangeError, ChangeTables, DescribeMetadata, MetadataStatus, RecoverError, RecoverMetadata, Recovery,
-};
-use crate::metadata::TableChange;
 use crate::sim::world::virtual_time::in_virtual_time;
 use crate::wire::handshake::Role;
 use crate::wire::operation::BridgeRequest;

@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
+use slipring_dynamo::tombstones::collection::dead_since_ms;
+use slipring_dynamo::versions::siblings::Siblings;
 use tokio::sync::mpsc::unbounded_channel;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
@@ -39,8 +41,6 @@ use super::world::swarm::Plan;
 use super::world::trace::{Line, Trace};
 use super::zones::survival;
 use super::zones::workload::ZoneWorkload;
-use crate::dynamo::tombstones::collection::dead_since_ms;
-use crate::dynamo::versions::siblings::Siblings;
 use crate::sim::world::virtual_time::in_virtual_time;
 use crate::system::boxed_task::spawn_boxed;
 

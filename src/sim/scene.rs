@@ -6,6 +6,9 @@ use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_messages::ring::{ChangeRing, CommitPlan, DescribePlan, StageNode};
+use slipring_metadata::{RingChange, StagedChange};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
@@ -21,9 +24,6 @@ use super::world::network::Network;
 use super::world::swarm::Plan;
 use super::world::trace::{Line, Trace};
 use crate::client::{CallError, Client};
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::messages::ring::{ChangeRing, CommitPlan, DescribePlan, StageNode};
-use crate::metadata::{RingChange, StagedChange};
 use crate::sim::world::virtual_time::in_virtual_time;
 use crate::system::boxed_task::spawn_boxed;
 use crate::wire::operation::BridgeRequest;

@@ -109,13 +109,13 @@ impl Batch {
 
     /// Adds a put that may use the reserve of a full disk, as deletes do. It is meant for a few
     /// bytes that replace others.
-    pub(crate) fn put_into_reserve(&mut self, space: Space, key: impl Into<Bytes>, value: impl Into<Bytes>) {
+    pub fn put_into_reserve(&mut self, space: Space, key: impl Into<Bytes>, value: impl Into<Bytes>) {
         self.reserve_puts += 1;
         self.put(space, key, value);
     }
 
     /// Lets all puts so far use the reserve of a full disk. The caller bounds their size.
-    pub(crate) fn allow_reserve(&mut self) {
+    pub fn allow_reserve(&mut self) {
         self.reserve_puts = self.writes.iter().filter(|write| matches!(write, Write::Put { .. })).count();
     }
 
@@ -152,13 +152,13 @@ impl Batch {
     }
 
     /// Whether a disk that is too full for records still accepts the batch.
-    pub(crate) fn may_use_reserve(&self) -> bool {
+    pub fn may_use_reserve(&self) -> bool {
         let mut puts = self.writes.iter().filter(|write| matches!(write, Write::Put { .. }));
         puts.nth(self.reserve_puts).is_none()
     }
 
     /// Whether the batch puts any record, be it a tombstone.
-    pub(crate) fn stores_records(&self) -> bool {
+    pub fn stores_records(&self) -> bool {
         self.writes.iter().any(|write| matches!(write, Write::Put { space: Space::Records, .. }))
     }
 

@@ -34,8 +34,7 @@ mod tests;
 mod traits;
 
 pub use batch::{Batch, MAX_KEY_BYTES, MAX_VALUE_BYTES, Persist, Write};
-pub use directory::atomic_file::atomic_write;
-pub(crate) use directory::atomic_file::sync_directory;
+pub use directory::atomic_file::{atomic_write, sync_directory};
 pub use directory::data_directory::{ClaimedDirectory, DataDirectory, StateFile};
 pub use errors::{CommitError, OpenError, ReadError, StateFileError};
 pub use fjall::errors::EngineOpenError;

@@ -3,9 +3,9 @@
 use std::ops::{Bound, Range};
 
 use bytes::Bytes;
+use slipring_dynamo::key_range::StorageRange;
 
 use super::{Batch, CommitError, MAX_KEY_BYTES, Persist, ReadError, Space};
-use crate::dynamo::key_range::StorageRange;
 
 /// A scan page ends after this many bytes of keys and values, even below its entry limit. So a page
 /// exceeds this size by at most one item.
@@ -168,17 +168,17 @@ impl<'a> ScanRange<'a> {
         Self { start, end, ..self }
     }
 
-    pub(crate) fn within(range: &'a StorageRange) -> Self {
+    pub fn within(range: &'a StorageRange) -> Self {
         Self::prefix(&range.prefix)
             .between(range.from.as_ref().map(AsRef::as_ref), range.to.as_ref().map(AsRef::as_ref))
     }
 
-    pub(crate) fn of_span(span: &'a Range<Vec<u8>>) -> Self {
+    pub fn of_span(span: &'a Range<Vec<u8>>) -> Self {
         Self::all().between(Bound::Included(&span.start), Bound::Excluded(&span.end))
     }
 
     /// Returns the least key of the range and the first one behind it, if there are such.
-    pub(crate) fn span(self) -> Option<Range<Vec<u8>>> {
+    pub fn span(self) -> Option<Range<Vec<u8>>> {
         let (lower, upper) = self.bounds()?;
         let start = match lower {
             Bound::Included(key) => key,

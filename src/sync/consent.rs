@@ -7,13 +7,13 @@ use super::error::SyncError;
 
 /// The flags of `sync run`.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Start {
-    pub(crate) enable_stream: bool,
-    pub(crate) repair: bool,
+pub struct Start {
+    pub enable_stream: bool,
+    pub repair: bool,
     /// The number of the repair to begin, unless it has been begun.
-    pub(crate) new_repair: Option<u32>,
-    pub(crate) no_copy: bool,
-    pub(crate) once: bool,
+    pub new_repair: Option<u32>,
+    pub no_copy: bool,
+    pub once: bool,
 }
 
 /// What a job remembers of its earlier commands.

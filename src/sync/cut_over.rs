@@ -4,6 +4,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use serde_json::Value;
+use slipring_messages::streams::TRANSACTIONS_SETTLED;
 use tokio::time::sleep;
 
 use super::catch_up::{alongside, catch_up};
@@ -17,7 +18,6 @@ use super::state_file::Neighbour;
 use super::stream::Stream;
 use super::table::Table;
 use super::verify::{Findings, verify};
-use crate::messages::streams::TRANSACTIONS_SETTLED;
 
 /// The stream must be quiet for this long. It gets a second chance, because the last records of
 /// writers that have stopped can be late.
@@ -28,7 +28,7 @@ const STILL_OFF_EVERY: Duration = Duration::from_secs(10);
 
 /// How `finish` makes sure that the target has everything.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Ending {
+pub enum Ending {
     /// It turns the stream off, and reads each shard to its end.
     Drain,
     /// It compares all items.

@@ -2,9 +2,8 @@
 
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
+use slipring_item::Raw;
 use thiserror::Error;
-
-use crate::item::Raw;
 
 const THROTTLED: [&str; 4] =
     ["ProvisionedThroughputExceededException", "ThrottlingException", "RequestLimitExceeded", "LimitExceededException"];

@@ -6,7 +6,6 @@ use super::endpoint::Fault;
 
 /// Why a sync job cannot begin or go on.
 #[derive(Debug, Error)]
-#[non_exhaustive]
 pub enum SyncError {
     /// The job file or the options are wrong. Nothing was sent.
     #[error("{0}")]
@@ -81,12 +80,12 @@ impl SyncError {
     }
 
     /// Whether a request was not authenticated or not allowed.
-    pub(crate) fn is_about_access(&self) -> bool {
+    pub fn is_about_access(&self) -> bool {
         matches!(self, Self::Request { fault, .. } if fault.is_about_access())
     }
 
     /// Whether a side was away or busy for too long.
-    pub(crate) fn is_outage(&self) -> bool {
+    pub fn is_outage(&self) -> bool {
         matches!(self, Self::Request { fault, .. } if fault.is_transient())
     }
 }

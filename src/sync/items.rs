@@ -2,10 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+use slipring_item::Number;
+use slipring_item::Raw;
 use xxhash_rust::xxh3::xxh3_128;
-
-use crate::item::Number;
-use crate::item::Raw;
 
 /// DynamoDB allows 32 levels. Values below this one are compared as text.
 const DEPTH_MAX: usize = 64;
@@ -94,9 +93,9 @@ pub(super) fn are_equal(one: Option<&Raw>, other: Option<&Raw>) -> bool {
 mod tests {
     use proptest::prelude::*;
     use serde_json::Value;
+    use slipring_item::{arbitrary, item_to_dynamodb_json};
 
     use super::{Raw, are_equal};
-    use crate::item::{arbitrary, item_to_dynamodb_json};
 
     /// Reverses all sets, and gives all numbers a leading zero.
     fn respell(value: &mut Value) {

@@ -45,7 +45,7 @@ const STOP_PATIENCE: Duration = Duration::from_secs(5);
 pub(crate) type Save<'a> = &'a dyn Fn(&State) -> Result<(), SyncError>;
 
 /// The tables of a job, and the way to both sides.
-pub(crate) struct Job {
+pub struct Job {
     shared: Shared,
     names: Vec<Names>,
     /// The region of a source at AWS whose endpoint for streams has not been named.
@@ -54,7 +54,7 @@ pub(crate) struct Job {
 
 impl Job {
     /// Checks the settings, and contacts nothing.
-    pub(crate) fn new(settings: &Settings, timeout: Duration, say: Box<dyn Fn(&str)>) -> Result<Self, SyncError> {
+    pub fn new(settings: &Settings, timeout: Duration, say: Box<dyn Fn(&str)>) -> Result<Self, SyncError> {
         let source = Box::new(HttpEndpoint::new("source", &settings.source, timeout)?);
         let target = Box::new(HttpEndpoint::new("target", &settings.target, timeout)?);
         let vault = Box::new(Folder(StateFile::new(settings.state_path()).beside(".saved")));
@@ -81,7 +81,7 @@ impl Job {
 
     /// Copies the tables and follows their streams until `stop` completes. A single copy also ends
     /// by itself.
-    pub(crate) async fn run(
+    pub async fn run(
         &self,
         state: &mut State,
         start: Start,
@@ -198,19 +198,19 @@ impl Job {
     }
 
     /// Leaves out the tables that the state has from earlier settings.
-    pub(crate) fn status(&self, state: &State, is_running: bool) -> Status {
+    pub fn status(&self, state: &State, is_running: bool) -> Status {
         let mut status = Status::of(state, is_running, now_ms());
         status.tables.retain(|table| self.names.iter().any(|names| names.source == table.table));
         status
     }
 
     /// Whether the state knows all tables, so that other jobs can see where this one writes.
-    pub(crate) fn has_begun(&self, state: &State) -> bool {
+    pub fn has_begun(&self, state: &State) -> bool {
         self.names.iter().all(|names| state.tables.contains_key(&names.source))
     }
 
     /// Says what to do about differences. Only a target that is still a copy may be repaired.
-    pub(crate) fn advice(&self, state: &State) -> String {
+    pub fn advice(&self, state: &State) -> String {
         let mut tables = self.names.iter().map(|names| state.tables.get(&names.source));
         if tables.all(|table| table.is_some_and(|table| table.cut_over != CutOver::Done && !table.source_went_back)) {
             let number = state.repairs.next_number();
@@ -223,7 +223,7 @@ impl Job {
     }
 
     /// Compares the tables. It needs no state.
-    pub(crate) async fn verify(&self) -> Result<Vec<Findings>, SyncError> {
+    pub async fn verify(&self) -> Result<Vec<Findings>, SyncError> {
         let mut all = Vec::new();
         for names in &self.names {
             self.shared.set_patience(CHECK_PATIENCE);
@@ -238,7 +238,7 @@ impl Job {
     }
 
     /// Fails if `finish` must leave the job running, as far as its state tells.
-    pub(crate) fn check_finish(&self, state: &State, ending: Ending, is_running: bool) -> Result<(), SyncError> {
+    pub fn check_finish(&self, state: &State, ending: Ending, is_running: bool) -> Result<(), SyncError> {
         for names in &self.names {
             let not_yet =
                 |reason: &str| Err(SyncError::Conflict(format!("`{}` cannot be finished: {reason}", names.source)));
@@ -258,7 +258,7 @@ impl Job {
     }
 
     /// Fails if `finish` must leave the job running, because something still uses the source.
-    pub(crate) async fn check_source_is_left(
+    pub async fn check_source_is_left(
         &self,
         state: &State,
         ending: Ending,
@@ -284,12 +284,7 @@ impl Job {
     }
 
     /// Ends the job for good. Returns the comparisons that have kept a table from being finished.
-    pub(crate) async fn finish(
-        &self,
-        state: &mut State,
-        ending: Ending,
-        save: Save<'_>,
-    ) -> Result<Vec<Findings>, SyncError> {
+    pub async fn finish(&self, state: &mut State, ending: Ending, save: Save<'_>) -> Result<Vec<Findings>, SyncError> {
         self.check_finish(state, ending, false)?;
         let mut mirrors = Vec::new();
         for Names { source, .. } in &self.names {

@@ -39,7 +39,7 @@ const GAUGES: [Figure<Option<f64>>; 3] = [
 ];
 
 /// Answers every request with the metrics. It never returns.
-pub(crate) async fn serve_metrics(listener: TcpListener, status: &dyn Fn() -> Status) {
+pub async fn serve_metrics(listener: TcpListener, status: &dyn Fn() -> Status) {
     let connections = stream::repeat(()).then(|()| listener.accept());
     let serve = async |accepted: io::Result<(TcpStream, _)>| match accepted {
         Ok((connection, _)) => drop(timeout(SCRAPE_TIMEOUT, answer(connection, status)).await),

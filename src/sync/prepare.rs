@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use slipring_messages::streams::SETTLE_PATIENCE;
 use tokio::time::{Instant, sleep};
 
 use super::consent::{Consent, Start};
@@ -17,7 +18,6 @@ use super::state::{Counts, CutOver, Pass, Scan, TableState};
 use super::state_file::Neighbour;
 use super::stream::{Iterators, Stream};
 use super::table::Table;
-use crate::messages::streams::SETTLE_PATIENCE;
 
 /// How often, and for how long, a new table or stream is looked for.
 const READY_POLL: Duration = Duration::from_millis(500);

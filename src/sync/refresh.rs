@@ -5,6 +5,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use slipring_item::Raw;
 use tokio::time::{Instant, sleep};
 
 use super::error::SyncError;
@@ -14,7 +15,6 @@ use super::rate::Lane;
 use super::saved_items::file_name;
 use super::table::READ_KEYS_MAX;
 use super::write::WRITE_ITEMS_MAX;
-use crate::item::Raw;
 
 /// How many batches of one page are under way at once.
 pub(super) const BATCHES_AT_ONCE: usize = 4;

@@ -4,11 +4,11 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
+use slipring_item::Raw;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::endpoint::Fault;
 use super::error::SyncError;
-use crate::item::Raw;
 
 const SLOTS: u32 = 8;
 pub(super) const SLOT_BYTES: usize = 2 << 20;

@@ -6,9 +6,10 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
+use slipring_item::Raw;
+use slipring_util::calendar::utc;
+
 use super::error::SyncError;
-use crate::calendar::utc;
-use crate::item::Raw;
 use crate::storage::sync_directory;
 use crate::system::now_ms;
 

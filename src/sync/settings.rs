@@ -21,30 +21,30 @@ const LATE_WRITE_MAX_S: u64 = 3_600;
 /// The settings of a job.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Settings {
+pub struct Settings {
     /// Each is `NAME`, or `NAME=NAME_AT_THE_TARGET`.
-    pub(crate) tables: Vec<String>,
-    pub(crate) state: Option<PathBuf>,
-    pub(crate) segments: Option<u16>,
-    pub(crate) late_write_s: Option<u64>,
-    pub(crate) metrics_listen: Option<SocketAddr>,
-    pub(crate) source: SideSettings,
-    pub(crate) target: SideSettings,
+    pub tables: Vec<String>,
+    pub state: Option<PathBuf>,
+    pub segments: Option<u16>,
+    pub late_write_s: Option<u64>,
+    pub metrics_listen: Option<SocketAddr>,
+    pub source: SideSettings,
+    pub target: SideSettings,
 }
 
 /// How the source or the target is reached.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct SideSettings {
-    pub(crate) endpoint: String,
-    pub(crate) streams_endpoint: Option<String>,
-    pub(crate) region: Option<String>,
-    pub(crate) key_file: Option<PathBuf>,
+pub struct SideSettings {
+    pub endpoint: String,
+    pub streams_endpoint: Option<String>,
+    pub region: Option<String>,
+    pub key_file: Option<PathBuf>,
     /// Certificate authorities that are trusted beside the system's.
-    pub(crate) ca_file: Option<PathBuf>,
-    pub(crate) credential_process: Option<String>,
+    pub ca_file: Option<PathBuf>,
+    pub credential_process: Option<String>,
     /// Capacity units per second.
-    pub(crate) rate: Option<u32>,
+    pub rate: Option<u32>,
 }
 
 /// The names of one table on both sides.
@@ -56,7 +56,7 @@ pub(super) struct Names {
 
 impl Settings {
     /// Reads a job file. Its paths are relative to its folder.
-    pub(crate) fn read(path: &Path) -> Result<Self, SyncError> {
+    pub fn read(path: &Path) -> Result<Self, SyncError> {
         let invalid = |reason: String| SyncError::Settings(format!("{}: {reason}", path.display()));
         let text = read_text(path).map_err(invalid)?;
         // The parser's full message quotes the line. That line may hold a secret.
@@ -74,7 +74,7 @@ impl Settings {
     }
 
     /// By default the name depends on the endpoints, so the way back has a state of its own.
-    pub(crate) fn state_path(&self) -> PathBuf {
+    pub fn state_path(&self) -> PathBuf {
         if let Some(path) = &self.state {
             return path.clone();
         }

@@ -8,15 +8,15 @@ use bytes::Bytes;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use serde_json::Value;
+use slipring_item::Raw;
+use slipring_messages::index::{IS_COPY, TOO_MANY_PROJECTED};
+use slipring_util::backoff::Backoff;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::endpoint::{Endpoint, Fault, Reply};
 use super::error::SyncError;
 use super::rate::{Lane, Rate};
 use super::room::{REPLY_MAX_BYTES, Room};
-use crate::backoff::Backoff;
-use crate::item::Raw;
-use crate::messages::index::{IS_COPY, TOO_MANY_PROJECTED};
 use crate::system::now_ms;
 
 /// A request that waits for the rate looks this often whether that has grown.

@@ -14,7 +14,7 @@ pub(super) const FORMAT: u32 = 1;
 
 /// The state of a job.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct State {
+pub struct State {
     pub(super) format: u32,
     /// Whether writes may be under way that the state does not name. It is still set after a crash.
     pub(super) may_be_writing: bool,
@@ -40,12 +40,12 @@ impl Default for State {
 
 impl State {
     /// Whether this is a checkpoint of a job that goes on.
-    pub(crate) fn is_running(&self) -> bool {
+    pub fn is_running(&self) -> bool {
         self.may_be_writing
     }
 
     /// Whether a table was finished before its copy or repair had ended, or with refused items.
-    pub(crate) fn is_incomplete(&self) -> bool {
+    pub fn is_incomplete(&self) -> bool {
         let mut finished = self.tables.values().filter(|table| table.cut_over == CutOver::Done);
         finished.any(|table| table.scan.is_some() || !table.refused.is_empty())
     }
@@ -173,24 +173,24 @@ impl Scan {
 
 /// An item that the target has refused.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Refusal {
-    pub(crate) key: Value,
-    pub(crate) reason: String,
+pub struct Refusal {
+    pub key: Value,
+    pub reason: String,
 }
 
 /// What a job has done. Work that is repeated after a crash may be counted twice or not at all.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Counts {
+pub struct Counts {
     /// The source's own estimate of its items when the job began.
-    pub(crate) estimated: u64,
-    pub(crate) copied: u64,
+    pub estimated: u64,
+    pub copied: u64,
     /// The stream's records.
-    pub(crate) changes: u64,
+    pub changes: u64,
     /// The items that repairs have compared, and those that differed.
-    pub(crate) compared: u64,
-    pub(crate) repaired: u64,
+    pub compared: u64,
+    pub repaired: u64,
     pub(crate) gaps: u64,
     /// The items of the target that were saved before the job replaced them.
     #[serde(default)]
-    pub(crate) saved: u64,
+    pub saved: u64,
 }

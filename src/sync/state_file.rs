@@ -21,21 +21,21 @@ const LOCK_PATIENCE: Duration = Duration::from_millis(500);
 const HANDOVER_PATIENCE: Duration = Duration::from_secs(30);
 
 /// The place of a job's state.
-pub(crate) struct StateFile(PathBuf);
+pub struct StateFile(PathBuf);
 
 /// Another job.
-pub(crate) struct Neighbour {
+pub struct Neighbour {
     pub(super) path: PathBuf,
     pub(super) state: State,
 }
 
 /// The right to write a state, until it is dropped.
-pub(crate) struct Lock {
+pub struct Lock {
     _files: Vec<File>,
 }
 
 impl StateFile {
-    pub(crate) fn new(path: PathBuf) -> Self {
+    pub fn new(path: PathBuf) -> Self {
         Self(path)
     }
 
@@ -44,7 +44,7 @@ impl StateFile {
     }
 
     /// Returns `None` if the job has not begun.
-    pub(crate) fn read(&self) -> Result<Option<State>, SyncError> {
+    pub fn read(&self) -> Result<Option<State>, SyncError> {
         let bytes = match fs::read(&self.0) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             read => read.map_err(|error| self.error(error))?,
@@ -57,22 +57,22 @@ impl StateFile {
         }
     }
 
-    pub(crate) fn read_existing(&self) -> Result<State, SyncError> {
+    pub fn read_existing(&self) -> Result<State, SyncError> {
         self.read()?.ok_or_else(|| SyncError::NotStarted { path: self.0.display().to_string() })
     }
 
-    pub(crate) fn write(&self, state: &State) -> Result<(), SyncError> {
+    pub fn write(&self, state: &State) -> Result<(), SyncError> {
         let bytes = serde_json::to_vec_pretty(state).map_err(|error| self.error(error))?;
         atomic_write(&self.0, &bytes).map_err(|error| self.error(error))
     }
 
-    pub(crate) async fn lock(&self) -> Result<Lock, SyncError> {
+    pub async fn lock(&self) -> Result<Lock, SyncError> {
         Ok(Lock { _files: vec![self.take(".lock", LOCK_PATIENCE).await?] })
     }
 
     /// Waits until no other job in this folder is between its checks and its first checkpoint. A
     /// file system that cannot lock a folder gives no such protection.
-    pub(crate) async fn lock_folder(&self) -> Option<Lock> {
+    pub async fn lock_folder(&self) -> Option<Lock> {
         let folder = File::open(self.folder()).ok()?;
         while matches!(folder.try_lock(), Err(TryLockError::WouldBlock)) {
             sleep(LOCK_POLL).await;
@@ -85,19 +85,19 @@ impl StateFile {
     }
 
     /// Makes a running job stop, and takes its lock.
-    pub(crate) async fn take_over(&self) -> Result<Lock, SyncError> {
+    pub async fn take_over(&self) -> Result<Lock, SyncError> {
         let request = self.take(".finish", LOCK_PATIENCE).await?;
         Ok(Lock { _files: vec![request, self.take(".lock", HANDOVER_PATIENCE).await?] })
     }
 
     /// Returns once `finish` wants the lock.
-    pub(crate) async fn handover_is_asked(&self) {
+    pub async fn handover_is_asked(&self) {
         while !self.is_held(".finish") {
             sleep(LOCK_POLL).await;
         }
     }
 
-    pub(crate) fn is_in_use(&self) -> bool {
+    pub fn is_in_use(&self) -> bool {
         self.is_held(".lock")
     }
 
@@ -128,7 +128,7 @@ impl StateFile {
     }
 
     /// Returns the other jobs whose state is in the same folder. Each has left a lock file there.
-    pub(crate) fn neighbours(&self) -> Vec<Neighbour> {
+    pub fn neighbours(&self) -> Vec<Neighbour> {
         let files = fs::read_dir(self.folder()).into_iter().flatten().flatten().map(|entry| entry.path());
         let locks = files.filter(|path| path.extension().is_some_and(|extension| extension == "lock"));
         let others = locks.map(|lock| lock.with_extension("")).filter(|path| path.file_name() != self.0.file_name());

@@ -1,44 +1,44 @@
 //! What a state says about a job's progress. Its serialized form is the output of `--json`.
 
 use serde::Serialize;
+use slipring_util::calendar::utc;
 
 use super::state::{Counts, CutOver, Pass, Refusal, State, TableState};
-use crate::calendar::utc;
 
 /// The status of a job.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
-pub(crate) struct Status {
-    pub(crate) running: bool,
+pub struct Status {
+    pub running: bool,
     /// The requests that keep failing, or why the job has stopped.
-    pub(crate) problems: Vec<String>,
-    pub(crate) tables: Vec<TableStatus>,
+    pub problems: Vec<String>,
+    pub tables: Vec<TableStatus>,
 }
 
 /// The status of one table.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct TableStatus {
-    pub(crate) table: String,
-    pub(crate) target: String,
-    pub(crate) stage: Stage,
+pub struct TableStatus {
+    pub table: String,
+    pub target: String,
+    pub stage: Stage,
     #[serde(flatten)]
-    pub(crate) counts: Counts,
+    pub counts: Counts,
     /// How far the target may be behind. It grows while the job stands still.
-    pub(crate) delay_ms: Option<u64>,
+    pub delay_ms: Option<u64>,
     /// The time up to which the target has all changes. A copy or a repair must have ended.
-    pub(crate) applied_until: Option<String>,
+    pub applied_until: Option<String>,
     pub(crate) last_poll: Option<String>,
     /// How many keys have a write that may still take effect.
     pub(crate) in_doubt: usize,
-    pub(crate) refused: Vec<Refusal>,
+    pub refused: Vec<Refusal>,
     /// The latest file with saved items.
-    pub(crate) saved_to: Option<String>,
+    pub saved_to: Option<String>,
     /// What the target's definition lacks.
-    pub(crate) left_to_do: Vec<String>,
+    pub left_to_do: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Stage {
+pub enum Stage {
     Copying,
     Repairing,
     Following,
@@ -49,7 +49,7 @@ pub(crate) enum Stage {
 }
 
 impl Stage {
-    pub(crate) fn name(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         match self {
             Self::Copying => "copying",
             Self::Repairing => "repairing",

@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde_json::{Value, json};
+use slipring_item::Raw;
 use tokio::time::sleep;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -14,7 +15,6 @@ use super::items::Key;
 use super::lineage::{Lineage, Listed, Place, Shard};
 use super::numbering::{counter_of_iterator, is_counted, number_in};
 use super::side::{Call, Side};
-use crate::item::Raw;
 use crate::system::now_ms;
 
 /// AWS allows ten calls of `DescribeStream` a second.

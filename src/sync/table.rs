@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use slipring_item::Raw;
+use slipring_util::backoff::Backoff;
 use tokio::sync::SemaphorePermit;
 use tokio::time::Instant;
 
@@ -13,8 +15,6 @@ use super::items::{Digest, Key, Version, are_equal};
 use super::rate::Lane;
 use super::room::Placed;
 use super::side::{Call, Side};
-use crate::backoff::Backoff;
-use crate::item::Raw;
 
 /// A job goes on without a table's expiry after this time.
 const EXPIRY_PATIENCE: Duration = Duration::from_secs(5);

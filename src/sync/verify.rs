@@ -30,26 +30,26 @@ const EXAMPLES_MAX: usize = 20;
 
 /// The result of a comparison.
 #[derive(Clone, Debug, Default, Serialize)]
-pub(crate) struct Findings {
-    pub(crate) table: String,
-    pub(crate) source_items: u64,
-    pub(crate) target_items: u64,
-    pub(crate) changed: u64,
-    pub(crate) missing: u64,
-    pub(crate) surplus: u64,
+pub struct Findings {
+    pub table: String,
+    pub source_items: u64,
+    pub target_items: u64,
+    pub changed: u64,
+    pub missing: u64,
+    pub surplus: u64,
     /// Keys that never were equal, but kept changing at the source.
-    pub(crate) undecided: u64,
-    pub(crate) examples: Vec<Example>,
+    pub undecided: u64,
+    pub examples: Vec<Example>,
     /// What the target's definition lacks.
-    pub(crate) left_to_do: Vec<String>,
+    pub left_to_do: Vec<String>,
 }
 
 /// A key that is not equal.
 #[derive(Clone, Debug, Serialize)]
-pub(crate) struct Example {
+pub struct Example {
     /// `changed`, `missing`, `surplus` or `undecided`.
-    pub(crate) what: &'static str,
-    pub(crate) key: Value,
+    pub what: &'static str,
+    pub key: Value,
 }
 
 /// A key that differed, with its item on each side at the last comparison.
@@ -60,7 +60,7 @@ struct Suspect {
 }
 
 impl Findings {
-    pub(crate) fn differences(&self) -> u64 {
+    pub fn differences(&self) -> u64 {
         self.changed + self.missing + self.surplus
     }
 

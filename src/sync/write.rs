@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use slipring_item::Raw;
+use slipring_util::backoff::Backoff;
 use tokio::time::Instant;
 
 use super::error::SyncError;
@@ -11,8 +13,6 @@ use super::mirror::Mirror;
 use super::rate::Lane;
 use super::side::Call;
 use super::state::Refusal;
-use crate::backoff::Backoff;
-use crate::item::Raw;
 
 /// DynamoDB's limit on the items of one `BatchWriteItem`.
 pub(super) const WRITE_ITEMS_MAX: usize = 25;

@@ -4,6 +4,6 @@ use futures_util::FutureExt as _;
 use tokio::task::JoinHandle;
 
 /// Like [`actix::spawn`], for work that can afford one more allocation.
-pub(crate) fn spawn_boxed<T: 'static>(task: impl Future<Output = T> + 'static) -> JoinHandle<T> {
+pub fn spawn_boxed<T: 'static>(task: impl Future<Output = T> + 'static) -> JoinHandle<T> {
     actix::spawn(task.boxed_local())
 }

@@ -10,7 +10,7 @@ use rustls::RootCertStore;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Begins a client that sends each request once, and only to the URL that the request names.
-pub(crate) fn direct_client(needs_tls: bool) -> ClientBuilder {
+pub fn direct_client(needs_tls: bool) -> ClientBuilder {
     install_tls_provider();
     let builder = Client::builder().no_proxy().redirect(Policy::none()).retry(reqwest::retry::never());
     let builder = builder.pool_idle_timeout(IDLE_TIMEOUT);
@@ -30,14 +30,14 @@ fn hidden_system_roots() -> Vec<Certificate> {
 }
 
 /// Chooses the cryptography of all HTTPS clients in this process.
-pub(crate) fn install_tls_provider() {
+pub fn install_tls_provider() {
     // This fails only if a provider is installed already.
     #[expect(deprecated, reason = "the other one is a much larger library in C")]
     let _ = rustls::crypto::ring::default_provider().install_default();
 }
 
 /// The innermost message of an error. The outer ones only name the layers of the HTTP client.
-pub(crate) fn innermost_cause(mut error: &dyn std::error::Error) -> String {
+pub fn innermost_cause(mut error: &dyn std::error::Error) -> String {
     while let Some(source) = error.source() {
         error = source;
     }

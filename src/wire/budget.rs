@@ -1,6 +1,6 @@
 //! Decides how many records go into one page, so that the page fits into a frame.
 
-use crate::dynamo::versions::siblings::Siblings;
+use slipring_dynamo::versions::siblings::Siblings;
 
 /// The page size limit even with larger frames, because other messages wait behind a page.
 const PAGE_MAX_BYTES: usize = 4 * 1024 * 1024;
@@ -10,29 +10,29 @@ const VERSION_OVERHEAD_BYTES: usize = 64;
 
 /// The bytes that one page may still take.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct PageBudget {
+pub struct PageBudget {
     max_bytes: usize,
     used_bytes: usize,
 }
 
 impl PageBudget {
     /// A page gets half of a frame, which leaves room for its cursor and for rough estimates.
-    pub(crate) fn for_frame(frame_max_bytes: usize) -> Self {
+    pub fn for_frame(frame_max_bytes: usize) -> Self {
         Self { max_bytes: PAGE_MAX_BYTES.min(frame_max_bytes / 2), used_bytes: 0 }
     }
 
     /// The same budget, lowered to `max_bytes` if it is larger.
-    pub(crate) fn at_most(self, max_bytes: usize) -> Self {
+    pub fn at_most(self, max_bytes: usize) -> Self {
         Self { max_bytes: self.max_bytes.min(max_bytes), ..self }
     }
 
-    pub(crate) fn free_bytes(&self) -> usize {
+    pub fn free_bytes(&self) -> usize {
         self.max_bytes.saturating_sub(self.used_bytes)
     }
 
     /// Counts a record of this size if it fits. The first record always fits, or a reader could
     /// never get past a large one.
-    pub(crate) fn admit(&mut self, bytes: usize) -> bool {
+    pub fn admit(&mut self, bytes: usize) -> bool {
         let fits = self.used_bytes == 0 || self.used_bytes + bytes <= self.max_bytes;
         if fits {
             self.used_bytes += bytes;
@@ -41,13 +41,13 @@ impl PageBudget {
     }
 
     /// Like [`admit`](Self::admit), for a record that is not encoded yet.
-    pub(crate) fn admit_record(&mut self, key: &[u8], siblings: &Siblings) -> bool {
+    pub fn admit_record(&mut self, key: &[u8], siblings: &Siblings) -> bool {
         let overhead = (siblings.versions().len() + siblings.context().spans().len()) * VERSION_OVERHEAD_BYTES;
         self.admit(key.len() + siblings.payload_bytes() + overhead)
     }
 
     /// Whether the page is full enough to be sent. Fetching more records would mostly be wasted.
-    pub(crate) fn is_mostly_used(&self) -> bool {
+    pub fn is_mostly_used(&self) -> bool {
         self.used_bytes > self.max_bytes / 2
     }
 }

@@ -18,26 +18,26 @@ use bytes::BytesMut;
 use super::frame::{Frame, FrameKind, LENGTH_BYTES, Payload, PayloadError, encode_payload};
 
 /// The bit of a frame's operation that marks a bundle.
-pub(crate) const BUNDLE: u16 = 1 << 15;
+pub const BUNDLE: u16 = 1 << 15;
 
 /// A bundle of this size takes no more parts.
 const FULL_BYTES: usize = 64 << 10;
 
 /// Identifies a request on its connection, and says how its reply travels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct PartId {
+pub struct PartId {
     frame: u64,
     /// `None` for a whole frame.
     place: Option<u16>,
 }
 
 impl PartId {
-    pub(crate) fn alone(number: u64) -> Self {
+    pub fn alone(number: u64) -> Self {
         Self { frame: number, place: None }
     }
 
     /// Returns the id of the request at index `at` of a batch whose first request has this number.
-    pub(crate) fn in_batch(first: u64, at: usize) -> Self {
+    pub fn in_batch(first: u64, at: usize) -> Self {
         match u16::try_from(at) {
             Ok(place) => Self { frame: first, place: Some(place) },
             Err(_) => Self::alone(first + at as u64),
@@ -45,30 +45,30 @@ impl PartId {
     }
 
     /// Returns the id that the part would have as a frame of its own.
-    pub(crate) fn number(self) -> u64 {
+    pub fn number(self) -> u64 {
         self.frame.wrapping_add(self.place.unwrap_or(0).into())
     }
 }
 
 /// One request or reply: a whole frame, or a part of a bundle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Part<'a> {
-    pub(crate) id: PartId,
-    pub(crate) payload: &'a [u8],
+pub struct Part<'a> {
+    pub id: PartId,
+    pub payload: &'a [u8],
 }
 
 impl Frame {
-    pub(crate) fn is_bundle(&self) -> bool {
+    pub fn is_bundle(&self) -> bool {
         self.operation & BUNDLE != 0
     }
 
     /// Returns the number of the operation that the frame's parts belong to.
-    pub(crate) fn operation_of_parts(&self) -> u16 {
+    pub fn operation_of_parts(&self) -> u16 {
         self.operation & !BUNDLE
     }
 
     /// Returns the requests or replies in this frame. They end with an error if it is cut off.
-    pub(crate) fn parts(&self) -> impl Iterator<Item = Result<Part<'_>, PayloadError>> {
+    pub fn parts(&self) -> impl Iterator<Item = Result<Part<'_>, PayloadError>> {
         let mut unread = Some(&self.payload[..]);
         std::iter::from_fn(move || {
             let bytes = unread.take()?;
@@ -85,7 +85,7 @@ impl Frame {
     }
 
     /// Returns one of this frame's parts as a frame of its own.
-    pub(crate) fn unbundled(&self, part: Part<'_>) -> Self {
+    pub fn unbundled(&self, part: Part<'_>) -> Self {
         let payload = self.payload.slice_ref(part.payload);
         Self { kind: self.kind, operation: self.operation_of_parts(), id: part.id.number(), payload }
     }

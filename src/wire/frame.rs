@@ -20,17 +20,17 @@ pub(super) const LENGTH_BYTES: usize = 4;
 const HEADER_BYTES: usize = 1 + 2 + 8;
 
 /// The setting that bounds a frame, as errors name it.
-pub(crate) const FRAME_LIMIT: &str = "bridge.frame_max_bytes";
+pub const FRAME_LIMIT: &str = "bridge.frame_max_bytes";
 
 /// Members exchange frames of this size whatever that setting says. A log that could not send one
 /// of its entries would never commit again.
-pub(crate) const PEER_FRAME_MIN_BYTES: usize = 8 << 20;
+pub const PEER_FRAME_MIN_BYTES: usize = 8 << 20;
 
 /// A payload whose arrays and maps are nested this deep is refused.
 pub(super) const DEPTH_MAX: usize = 64;
 
 /// What a frame carries: any message or reply.
-pub(crate) trait Payload {
+pub trait Payload {
     fn append_to(&self, buffer: &mut BytesMut) -> Result<(), rmp_serde::encode::Error>;
 }
 
@@ -56,7 +56,7 @@ pub enum FrameKind {
 
 /// The operation of a [`FrameKind::Pong`] that only takes up bandwidth. The accepting side sends it
 /// back. Its id is that of no ping, so versions before 0.6.0 ignore it.
-pub(crate) const PADDING: u16 = 1;
+pub const PADDING: u16 = 1;
 
 /// The operation of a [`FrameKind::Ping`] that the accepting side sends when its process is about
 /// to exit. Pending requests are still answered, but no new ones should be sent. It gets no reply.
@@ -66,7 +66,7 @@ pub const FAREWELL: u16 = 1;
 /// The operation of a [`FrameKind::Reply`] that stands for a reply that could not be sent because
 /// it is too large. Its payload is the reason as a string. A build that does not know this number
 /// cannot decode the payload, so it too fails only that request.
-pub(crate) const UNSENT_REPLY: u16 = 0;
+pub const UNSENT_REPLY: u16 = 0;
 
 /// A frame read from a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -171,7 +171,7 @@ impl Frame {
     }
 
     /// Why the other side could not send its reply, if this frame is an [`UNSENT_REPLY`].
-    pub(crate) fn why_unsent(&self) -> Option<String> {
+    pub fn why_unsent(&self) -> Option<String> {
         (self.kind == FrameKind::Reply && self.operation == UNSENT_REPLY).then(|| self.decode().unwrap_or_default())
     }
 
@@ -220,7 +220,7 @@ pub fn encode<T: Serialize>(
     encode_payload(buffer, kind, operation, id, payload, max)
 }
 
-pub(crate) fn encode_payload(
+pub fn encode_payload(
     buffer: &mut BytesMut,
     kind: FrameKind,
     operation: u16,

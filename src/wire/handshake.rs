@@ -28,15 +28,15 @@ use hmac::{Hmac, KeyInit, Mac};
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 use sha2::Sha256;
+use slipring_dynamo::failure_detection::lives::Claim;
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::node_id::NodeId;
+use slipring_messages::cluster::{FoundedCluster, MemberAddress};
 use thiserror::Error;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use uuid::Uuid;
 
 use super::transport::{ByteStream, send};
-use crate::dynamo::failure_detection::lives::Claim;
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::node_id::NodeId;
-use crate::messages::cluster::{FoundedCluster, MemberAddress};
 
 const MAGIC: [u8; 4] = *b"SLIP";
 
@@ -118,7 +118,7 @@ pub struct Hello {
 
 impl Hello {
     /// Whether the dialler is a node that looks for its cluster, and so is sent the metadata.
-    pub(crate) fn is_looking(&self) -> bool {
+    pub fn is_looking(&self) -> bool {
         matches!(self.role, Role::Peer { .. }) && self.cluster_uuid.is_none()
     }
 }
@@ -140,7 +140,7 @@ pub struct Welcome {
 
 /// When a dialler learns what the listener's [`Welcome`] says about the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Dialler {
+pub enum Dialler {
     /// It gets that after its proof, or no proof is needed.
     Trusted,
     /// It expects that before its proof, so any stranger can read what it gets.
@@ -367,7 +367,7 @@ pub async fn accept_as<T>(
 }
 
 /// Like [`accept_as`], but `admit` also learns who can read its welcome.
-pub(crate) async fn accept_warily<T>(
+pub async fn accept_warily<T>(
     stream: &mut dyn ByteStream,
     secret: Option<&Secret>,
     claim: Option<&Claim>,
@@ -521,9 +521,9 @@ fn proves(secret: &[u8], side: &str, hello: &Hello, nonce: &[u8; 16], proof: Opt
 #[cfg(test)]
 mod tests {
     use super::{HandshakeError, Hello, MAGIC, PROTOCOL_VERSION, Refusal, Role, Secret, Welcome, accept, dial, greet};
-    use crate::dynamo::node_id::NodeId;
-    use crate::dynamo::ring::Member;
-    use crate::messages::cluster::{ClusterIdentity, FoundedCluster, MemberAddress};
+    use slipring_dynamo::node_id::NodeId;
+    use slipring_dynamo::ring::Member;
+    use slipring_messages::cluster::{ClusterIdentity, FoundedCluster, MemberAddress};
     use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 
     fn hello() -> Hello {

@@ -6,13 +6,13 @@
 //!   frame        length | kind | operation | id | MessagePack
 //! ```
 
-pub(crate) mod budget;
-pub(crate) mod bundle;
+pub mod budget;
+pub mod bundle;
 pub mod frame;
 pub mod handshake;
 pub mod operation;
 pub mod outbox;
-pub(crate) mod outline;
+pub mod outline;
 pub mod question;
 pub mod tls;
 pub mod transport;

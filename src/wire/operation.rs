@@ -12,13 +12,13 @@ use std::fmt::Debug;
 use actix::Message;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-
-use super::handshake::Role;
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::messages::{
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_messages::{
     access, admin, archive, backup, balancing, client, console, counts, detection, garbage, health, hints, history,
     index, leaders, lives, load, metadata, modify, repair, replica, ring, statement, streams, transaction, vectors,
 };
+
+use super::handshake::Role;
 
 /// A message that travels over the bridge.
 pub trait BridgeRequest:
@@ -72,7 +72,7 @@ macro_rules! operations {
             }
 
             /// The feature level that a peer needs to receive the operation, if it is for peers.
-            pub(crate) const fn peer_level(self) -> Option<FeatureLevel> {
+            pub const fn peer_level(self) -> Option<FeatureLevel> {
                 match self.caller() {
                     Caller::Peer(level) | Caller::PeerOrAdmin(level) => Some(level),
                     Caller::Client | Caller::Admin => None,
@@ -114,7 +114,7 @@ operations! {
     /// Show which nodes hold which versions of a key.
     Where = 5 for Client, client::Where => client::WhereReply, client::GetError;
     /// List the tables.
-    ListTables = 6 for Client, client::ListTables => Vec<crate::item::TableSchema>, admin::AdminError;
+    ListTables = 6 for Client, client::ListTables => Vec<slipring_item::TableSchema>, admin::AdminError;
     /// Read the items of one partition key.
     Query = 7 for Client, client::Query => client::QueryReply, client::GetError;
     /// Change an item depending on its current value.
@@ -126,21 +126,21 @@ operations! {
     /// Read items in the order of an index.
     QueryIndex = 11 for Client, index::QueryIndex => index::QueryIndexReply, index::QueryIndexError;
     /// Mint a dot.
-    CoordinateWrite = 20 for Peer(BASE), replica::CoordinateWrite => crate::dynamo::versions::siblings::Siblings, replica::CoordinateWriteError;
+    CoordinateWrite = 20 for Peer(BASE), replica::CoordinateWrite => slipring_dynamo::versions::siblings::Siblings, replica::CoordinateWriteError;
     /// Store a copy.
     WriteReplica = 21 for Peer(BASE), replica::WriteReplica => (), replica::WriteReplicaError;
     /// Read a copy.
-    ReadReplica = 22 for Peer(BASE), replica::ReadReplica => crate::dynamo::versions::siblings::Siblings, replica::ReadReplicaError;
+    ReadReplica = 22 for Peer(BASE), replica::ReadReplica => slipring_dynamo::versions::siblings::Siblings, replica::ReadReplicaError;
     /// Read a page of copies.
     ScanReplica = 23 for Peer(BASE), replica::ScanReplica => replica::ScanSlice, replica::ReadReplicaError;
     /// Read a copy, unless it equals the caller's.
-    CompareReplica = 24 for Peer(BASE), replica::CompareReplica => Option<crate::dynamo::versions::siblings::Siblings>, replica::ReadReplicaError;
+    CompareReplica = 24 for Peer(BASE), replica::CompareReplica => Option<slipring_dynamo::versions::siblings::Siblings>, replica::ReadReplicaError;
     /// Exchange the failure detector's rumours.
-    Gossip = 25 for Peer(BASE), detection::Gossip => detection::Rumours, crate::messages::LinkError;
+    Gossip = 25 for Peer(BASE), detection::Gossip => detection::Rumours, slipring_messages::LinkError;
     /// Deliver messages of the metadata log.
-    StepLog = 26 for Peer(BASE), metadata::StepLog => (), crate::messages::LinkError;
+    StepLog = 26 for Peer(BASE), metadata::StepLog => (), slipring_messages::LinkError;
     /// Announce the caller's id in the metadata log.
-    EnrolLog = 27 for Peer(BASE), metadata::EnrolLog => (), crate::messages::LinkError;
+    EnrolLog = 27 for Peer(BASE), metadata::EnrolLog => (), slipring_messages::LinkError;
     /// Propose a command to the metadata log.
     Propose = 28 for Peer(BASE), metadata::Propose => u64, metadata::ProposeError;
     /// Change an item on its sequencer.
@@ -148,23 +148,23 @@ operations! {
     /// Read the digest of a partition.
     ReadRoot = 30 for Peer(BASE), repair::ReadRoot => repair::RootState, repair::RepairError;
     /// Read the digests of a partition's buckets.
-    ReadLeaves = 31 for Peer(BASE), repair::ReadLeaves => Vec<crate::dynamo::anti_entropy::merkle::Digest>, repair::RepairError;
+    ReadLeaves = 31 for Peer(BASE), repair::ReadLeaves => Vec<slipring_dynamo::anti_entropy::merkle::Digest>, repair::RepairError;
     /// List the keys of some buckets.
     ListBuckets = 32 for Peer(BASE), repair::ListBuckets => repair::BucketSlice, repair::RepairError;
     /// Report that a tree does not match its records.
     DistrustTree = 33 for Peer(BASE), repair::DistrustTree => (), repair::RepairError;
     /// Compare tombstones with the node's copies.
-    ProbeTombstones = 34 for Peer(BASE), garbage::ProbeTombstones => Vec<crate::dynamo::tombstones::collection::CopyState>, garbage::CollectError;
+    ProbeTombstones = 34 for Peer(BASE), garbage::ProbeTombstones => Vec<slipring_dynamo::tombstones::collection::CopyState>, garbage::CollectError;
     /// Delete tombstones.
     CollectTombstones = 35 for Peer(BASE), garbage::CollectTombstones => u64, garbage::CollectError;
     /// List the partitions with hints for some nodes.
-    HintedPartitions = 36 for Peer(BASE), hints::HintedPartitions => Vec<crate::dynamo::ring::PartitionId>, crate::messages::LinkError;
+    HintedPartitions = 36 for Peer(BASE), hints::HintedPartitions => Vec<slipring_dynamo::ring::PartitionId>, slipring_messages::LinkError;
     /// Read the node's revision of the metadata.
-    ReadEpoch = 37 for Peer(BASE), metadata::ReadEpoch => u64, crate::messages::LinkError;
+    ReadEpoch = 37 for Peer(BASE), metadata::ReadEpoch => u64, slipring_messages::LinkError;
     /// Fetch the node's metadata.
-    FetchMetadata = 38 for Peer(BASE), metadata::FetchMetadata => Option<metadata::FetchedMetadata>, crate::messages::LinkError;
+    FetchMetadata = 38 for Peer(BASE), metadata::FetchMetadata => Option<metadata::FetchedMetadata>, slipring_messages::LinkError;
     /// Read the node's progress in a move.
-    TendMove = 39 for Peer(BASE), ring::TendMove => ring::MoveTended, crate::messages::LinkError;
+    TendMove = 39 for Peer(BASE), ring::TendMove => ring::MoveTended, slipring_messages::LinkError;
     /// Describe the status.
     DescribeStatus = 40 for Admin, admin::DescribeStatus => admin::Status, admin::AdminError;
     /// Describe the members.
@@ -176,7 +176,7 @@ operations! {
     /// Describe the pending hints.
     DescribeHints = 44 for Admin, admin::DescribeHints => Vec<admin::HintsRow>, admin::AdminError;
     /// Describe which node reaches which.
-    DescribeLinks = 45 for Admin, detection::DescribeLinks => Vec<crate::dynamo::failure_detection::link_matrix::LinkCell>, admin::AdminError;
+    DescribeLinks = 45 for Admin, detection::DescribeLinks => Vec<slipring_dynamo::failure_detection::link_matrix::LinkCell>, admin::AdminError;
     /// Describe the progress of anti-entropy.
     DescribeRepair = 46 for Admin, repair::DescribeRepair => repair::RepairStatus, admin::AdminError;
     /// Run, pause or resume anti-entropy.
@@ -186,15 +186,15 @@ operations! {
     /// Describe the load of the cluster.
     DescribeLoad = 50 for Admin, load::DescribeLoad => load::ClusterLoad, admin::AdminError;
     /// Read the load of this node.
-    ReadLoad = 51 for PeerOrAdmin(BASE), load::ReadLoad => load::NodeLoad, crate::messages::LinkError;
+    ReadLoad = 51 for PeerOrAdmin(BASE), load::ReadLoad => load::NodeLoad, slipring_messages::LinkError;
     /// Describe the state of the metadata log.
     DescribeMetadata = 52 for Admin, metadata::DescribeMetadata => metadata::MetadataStatus, admin::AdminError;
     /// Create, alter, drop tables.
     ChangeTables = 53 for Admin, metadata::ChangeTables => u64, metadata::ChangeError;
     /// Stage a node that waits to be joined.
-    StageNode = 54 for Admin, ring::StageNode => crate::dynamo::node_id::NodeId, ring::StageError;
+    StageNode = 54 for Admin, ring::StageNode => slipring_dynamo::node_id::NodeId, ring::StageError;
     /// Read which processes of other members are connected.
-    ReadLives = 60 for Peer(BASE), lives::ReadLives => lives::KnownLives, crate::messages::LinkError;
+    ReadLives = 60 for Peer(BASE), lives::ReadLives => lives::KnownLives, slipring_messages::LinkError;
     /// Stage another change, or discard the staged ones.
     ChangeRing = 55 for Admin, ring::ChangeRing => u64, metadata::ChangeError;
     /// Describe what a commit would do.
@@ -208,13 +208,13 @@ operations! {
     /// Read a page of an index.
     ReadIndex = 61 for Peer(BASE), index::ReadIndex => index::IndexSlice, index::ReadIndexError;
     /// Read the node's progress in building its indexes.
-    ReadIndexStates = 62 for Peer(BASE), index::ReadIndexStates => Vec<index::IndexState>, crate::messages::LinkError;
+    ReadIndexStates = 62 for Peer(BASE), index::ReadIndexStates => Vec<index::IndexState>, slipring_messages::LinkError;
     /// Check an index against the node's records.
-    CheckOwnIndex = 63 for Peer(BASE), index::CheckOwnIndex => index::NodeCheck, crate::messages::LinkError;
+    CheckOwnIndex = 63 for Peer(BASE), index::CheckOwnIndex => index::NodeCheck, slipring_messages::LinkError;
     /// Describe all members' progress in building their indexes.
     DescribeIndexes = 64 for Admin, index::DescribeIndexes => Vec<index::IndexRow>, admin::AdminError;
     /// Compare an index with its table.
-    CheckIndex = 65 for Admin, index::CheckIndex => Vec<(crate::dynamo::node_id::NodeId, Option<index::NodeCheck>)>, index::CheckIndexError;
+    CheckIndex = 65 for Admin, index::CheckIndex => Vec<(slipring_dynamo::node_id::NodeId, Option<index::NodeCheck>)>, index::CheckIndexError;
     /// Restart the metadata log without its lost voters.
     RecoverMetadata = 66 for Admin, metadata::RecoverMetadata => metadata::Recovery, metadata::RecoverError;
     /// Pause writes and deletions for a snapshot.
@@ -222,11 +222,11 @@ operations! {
     /// Take a snapshot.
     HoldInstant = 68 for Peer(BASE), backup::HoldInstant => (), backup::HeldError;
     /// Resume writes.
-    GoOn = 69 for Peer(BASE), backup::ResumeWrites => bool, crate::messages::LinkError;
+    GoOn = 69 for Peer(BASE), backup::ResumeWrites => bool, slipring_messages::LinkError;
     /// Read a page of a snapshot.
     ReadHeld = 70 for Peer(BASE), backup::ReadHeld => backup::HeldSlice, backup::HeldError;
     /// Release a snapshot.
-    ReleaseHeld = 71 for Peer(BASE), backup::ReleaseHeld => (), crate::messages::LinkError;
+    ReleaseHeld = 71 for Peer(BASE), backup::ReleaseHeld => (), slipring_messages::LinkError;
     /// Take, check, restore or delete a backup.
     StartBackupTask = 72 for Admin, backup::StartBackupTask => (), admin::AdminError;
     /// Describe the progress of a backup task.
@@ -234,7 +234,7 @@ operations! {
     /// List the backups.
     ListBackups = 74 for Admin, backup::ListBackups => Vec<backup::BackupSummary>, admin::AdminError;
     /// List the backup tasks on the node.
-    ReadBackupWork = 75 for Peer(BASE), backup::ReadBackupWork => Vec<(u64, backup::BackupTask)>, crate::messages::LinkError;
+    ReadBackupWork = 75 for Peer(BASE), backup::ReadBackupWork => Vec<(u64, backup::BackupTask)>, slipring_messages::LinkError;
     /// Read a page of the change log.
     ReadChanges = 76 for Peer(BASE), archive::ReadChanges => archive::ChangePage, archive::ChangeLogError;
     /// Delete the archived part of the change log.
@@ -244,7 +244,7 @@ operations! {
     /// List the archives.
     ListArchives = 79 for Admin, archive::ListArchives => Result<Vec<archive::ArchiveSummary>, String>, admin::AdminError;
     /// Check whether the cluster has written to a backup folder.
-    ShareBackupFolder = 90 for Peer(LEADER_TABLES), backup::ShareBackupFolder => bool, crate::messages::LinkError;
+    ShareBackupFolder = 90 for Peer(LEADER_TABLES), backup::ShareBackupFolder => bool, slipring_messages::LinkError;
     /// List the backups of other clusters.
     ListForeignBackups = 91 for Admin, backup::ListForeignBackups => std::collections::BTreeMap<String, String>, admin::AdminError;
     /// List the archives of other clusters.
@@ -258,7 +258,7 @@ operations! {
     /// Describe the leaders of the leader tables.
     DescribeLeaders = 112 for Admin, leaders::DescribeLeaders => Vec<leaders::LeaderRow>, admin::AdminError;
     /// List the tables with all their settings.
-    DescribeTables = 113 for Client, client::DescribeTables => Vec<crate::item::TableSchema>, admin::AdminError;
+    DescribeTables = 113 for Client, client::DescribeTables => Vec<slipring_item::TableSchema>, admin::AdminError;
     /// Append a partition's changes to a shard of a stream.
     FeedShard = 120 for Peer(LEADER_TABLES), streams::FeedShard => (), streams::FeedError;
     /// Check that a closed stream has all changes of a partition.
@@ -272,7 +272,7 @@ operations! {
     /// The warnings of a node, with their codes.
     DescribeHealth = 140 for Admin, health::DescribeHealth => health::HealthReport, admin::AdminError;
     /// Wait until a minted write is durable.
-    ConfirmWrite = 141 for Peer(FAILURE_RECOVERY), replica::ConfirmWrite => crate::dynamo::versions::siblings::Fingerprint, replica::WriteReplicaError;
+    ConfirmWrite = 141 for Peer(FAILURE_RECOVERY), replica::ConfirmWrite => slipring_dynamo::versions::siblings::Fingerprint, replica::WriteReplicaError;
     /// Read the recent requests and events of a node.
     ReadHistory = 142 for Admin, history::ReadHistory => history::NodeHistory, admin::AdminError;
     /// Read a job of the node's console.
@@ -282,19 +282,19 @@ operations! {
     /// Rank a slice of a vector index.
     RankEntries = 145 for Peer(FAILURE_RECOVERY), vectors::RankEntries => vectors::RankedSlice, index::ReadIndexError;
     /// List the definitions of vector indexes.
-    DescribeVectorIndexes = 146 for Admin, vectors::DescribeVectorIndexes => crate::item::VectorIndexes, admin::AdminError;
+    DescribeVectorIndexes = 146 for Admin, vectors::DescribeVectorIndexes => slipring_item::VectorIndexes, admin::AdminError;
     /// Ask whether the node has forgotten writes.
-    DescribeDisk = 150 for Peer(TIMELINES), metadata::DescribeDisk => crate::dynamo::timelines::roll_call::DiskReport, crate::messages::LinkError;
+    DescribeDisk = 150 for Peer(TIMELINES), metadata::DescribeDisk => slipring_dynamo::timelines::roll_call::DiskReport, slipring_messages::LinkError;
     /// Read a page of copies from many partitions.
     ScanRanges = 151 for Peer(BATCHED_READS), replica::ScanRanges => Vec<replica::ScanSlice>, replica::ReadReplicaError;
     /// Read the digest of each table in a partition.
     ReadTableDigests = 152 for Peer(BATCHED_READS), repair::ReadTableDigests => Option<repair::TableDigests>, repair::RepairError;
     /// Count a table's items in some of the node's partitions.
-    ReadCounts = 153 for Peer(BATCHED_READS), counts::ReadCounts => counts::PartialCounts, crate::messages::LinkError;
+    ReadCounts = 153 for Peer(BATCHED_READS), counts::ReadCounts => counts::PartialCounts, slipring_messages::LinkError;
     /// Count a table's items.
     CountItems = 154 for Admin, counts::CountItems => counts::ItemCounts, admin::AdminError;
     /// Describe the triggers in the node's file.
-    DescribeTriggers = 155 for Admin, crate::messages::triggers::DescribeTriggers => Vec<crate::messages::triggers::TriggerReport>, admin::AdminError;
+    DescribeTriggers = 155 for Admin, slipring_messages::triggers::DescribeTriggers => Vec<slipring_messages::triggers::TriggerReport>, admin::AdminError;
     /// Catch up with all committed changes of the metadata.
     ConfirmMetadata = 160 for Admin, metadata::ConfirmMetadata => (), client::GetError;
     /// Read the committed metadata from its leader.
@@ -302,23 +302,23 @@ operations! {
     /// Pass a proposal to the leader of the metadata log.
     RelayProposal = 162 for Peer(TABLE_FENCES), metadata::RelayProposal => u64, metadata::ProposeError;
     /// Read how far a member's metadata has come.
-    ProbeMetadata = 163 for Peer(TABLE_FENCES), metadata::ProbeMetadata => metadata::MetadataProgress, crate::messages::LinkError;
+    ProbeMetadata = 163 for Peer(TABLE_FENCES), metadata::ProbeMetadata => metadata::MetadataProgress, slipring_messages::LinkError;
     /// Exchange the measurements from which sick nodes are found.
-    ShareVitals = 164 for Peer(SICK_NODES), crate::messages::detection::ShareVitals => crate::dynamo::health::Vitals, crate::messages::LinkError;
+    ShareVitals = 164 for Peer(SICK_NODES), slipring_messages::detection::ShareVitals => slipring_dynamo::health::Vitals, slipring_messages::LinkError;
     /// Describe the sick nodes and links.
-    DescribeSickness = 165 for Admin, crate::messages::health::DescribeSickness => Vec<crate::messages::health::Sickness>, admin::AdminError;
+    DescribeSickness = 165 for Admin, slipring_messages::health::DescribeSickness => Vec<slipring_messages::health::Sickness>, admin::AdminError;
     /// Read which logs of leader tables have changed.
-    PollProgress = 170 for Peer(ZONES), leaders::PollProgress => crate::dynamo::leaders::progress_journal::ProgressReport, leaders::LogError;
+    PollProgress = 170 for Peer(ZONES), leaders::PollProgress => slipring_dynamo::leaders::progress_journal::ProgressReport, leaders::LogError;
     /// Change the zones that are preferred for leaders.
-    ChangeHome = 175 for Admin, crate::messages::home::ChangeHome => (), crate::messages::home::HomeError;
+    ChangeHome = 175 for Admin, slipring_messages::home::ChangeHome => (), slipring_messages::home::HomeError;
     /// Describe those zones, and where the leaders are.
-    DescribeHome = 176 for Admin, crate::messages::home::DescribeHome => crate::messages::home::HomeDescription, admin::AdminError;
+    DescribeHome = 176 for Admin, slipring_messages::home::DescribeHome => slipring_messages::home::HomeDescription, admin::AdminError;
     /// Describe the losses that the cluster survives.
-    DescribeSurvival = 180 for Admin, health::DescribeSurvival => crate::dynamo::survival::Survival, admin::AdminError;
+    DescribeSurvival = 180 for Admin, health::DescribeSurvival => slipring_dynamo::survival::Survival, admin::AdminError;
     /// Describe the losses that the cluster would survive after the staged changes.
     DescribePlannedSurvival = 181 for Admin, health::DescribePlannedSurvival => health::PlannedSurvival, metadata::ChangeError;
     /// Exchange the digests of files, and news for triggers.
-    ExchangeBulletins = 185 for Peer(BULLETINS), crate::messages::bulletins::ExchangeBulletins => crate::dynamo::bulletins::Bulletin, crate::messages::LinkError;
+    ExchangeBulletins = 185 for Peer(BULLETINS), slipring_messages::bulletins::ExchangeBulletins => slipring_dynamo::bulletins::Bulletin, slipring_messages::LinkError;
     /// Read the figures of the node's access keys.
     DescribeAccessKeys = 190 for Admin, access::DescribeAccessKeys => Vec<access::KeyUsage>, admin::AdminError;
     /// Ask which role or statement decides on an action.
@@ -328,5 +328,5 @@ operations! {
     /// List the keys that a backup task has decrypted with.
     ListUsedKeys = 193 for Admin, backup::ListUsedKeys => Vec<String>, admin::AdminError;
     /// Coordinate a transaction on the leader of its record.
-    PassTransaction = 195 for Peer(PASSED_TRANSACTIONS), transaction::PassTransaction => Option<Result<transaction::Transacted, transaction::TransactError>>, crate::messages::LinkError;
+    PassTransaction = 195 for Peer(PASSED_TRANSACTIONS), transaction::PassTransaction => Option<Result<transaction::Transacted, transaction::TransactError>>, slipring_messages::LinkError;
 }

@@ -67,7 +67,7 @@ impl Outbox {
     }
 
     /// Raises the limit for a connection between two members, before any frame is read.
-    pub(crate) fn allow_peer_frames(&self) {
+    pub fn allow_peer_frames(&self) {
         self.shared.frame_max_bytes.fetch_max(PEER_FRAME_MIN_BYTES, Ordering::Relaxed);
     }
 
@@ -87,7 +87,7 @@ impl Outbox {
     }
 
     /// Like [`push`](Self::push), for a request or a reply that may be part of a bundle.
-    pub(crate) fn push_part(
+    pub fn push_part(
         &self,
         kind: FrameKind,
         operation: u16,
@@ -107,19 +107,19 @@ impl Outbox {
     }
 
     /// Keeps a permit until the frames that are queued now have been written.
-    pub(crate) fn keep_until_written(&self, permit: impl Send + 'static) {
+    pub fn keep_until_written(&self, permit: impl Send + 'static) {
         self.permits().push(Box::new(permit));
         self.shared.filled.notify_one();
     }
 
     /// Identifies the write that is in progress, if any. It stays the same while nobody reads.
-    pub(crate) fn current_write(&self) -> Option<u64> {
+    pub fn current_write(&self) -> Option<u64> {
         let steps = self.shared.write_steps.load(Ordering::Relaxed);
         (steps % 2 == 1).then_some(steps)
     }
 
     /// Returns the bytes that were written since the last call.
-    pub(crate) fn take_written_bytes(&self) -> u64 {
+    pub fn take_written_bytes(&self) -> u64 {
         self.shared.written_bytes.swap(0, Ordering::Relaxed)
     }
 
@@ -182,7 +182,7 @@ impl Outbox {
     }
 
     /// Waits while the outbox is backed up because the other side does not read.
-    pub(crate) async fn drained(&self) {
+    pub async fn drained(&self) {
         while self.queued_bytes() > HIGH_WATER_BYTES && !self.is_closed() {
             self.shared.taken.notified().await;
         }
@@ -217,7 +217,7 @@ pub async fn read_batches(
 
 /// Reads for the side that sends the requests. It keeps reading however full `outbox` is. If both
 /// sides paused, large requests and large replies would deadlock.
-pub(crate) async fn read_replies(
+pub async fn read_replies(
     reader: impl AsyncRead + Unpin,
     outbox: &Outbox,
     hand_on: impl FnMut(Vec<Frame>),
@@ -226,7 +226,7 @@ pub(crate) async fn read_replies(
 }
 
 /// `before_read` may delay a read. It gets the length of the frame that is incomplete, or 0.
-pub(crate) async fn read_frames<F: Future<Output = ()>>(
+pub async fn read_frames<F: Future<Output = ()>>(
     mut reader: impl AsyncRead + Unpin,
     outbox: &Outbox,
     before_read: impl Fn(usize) -> F,

@@ -3,23 +3,23 @@
 use std::fmt;
 
 use serde::de::{DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
+use slipring_item::footprint::{Footprint, SLOT_BYTES};
 
 use super::frame::deserializer;
-use crate::item::footprint::{Footprint, SLOT_BYTES};
 
 /// What the payload of any operation shows of itself.
 #[derive(Debug, Default)]
-pub(crate) struct Outline<'a> {
-    pub(crate) footprint: Footprint,
+pub struct Outline<'a> {
+    pub footprint: Footprint,
     /// The first string. In a request for items, that is a table's name.
-    pub(crate) table: Option<&'a str>,
+    pub table: Option<&'a str>,
     /// The length of the longest sequence, which bounds the number of items in a transaction.
-    pub(crate) longest_sequence: usize,
+    pub longest_sequence: usize,
 }
 
 impl<'a> Outline<'a> {
     /// A malformed payload counts as far as its decoder will get.
-    pub(crate) fn of(payload: &'a [u8]) -> Self {
+    pub fn of(payload: &'a [u8]) -> Self {
         let mut outline = Self::default();
         let _ = outline.deserialize(&mut deserializer(payload));
         outline
@@ -92,9 +92,10 @@ impl<'de> Visitor<'de> for &mut Outline<'de> {
 
 #[cfg(test)]
 mod tests {
+    use slipring_messages::TraceId;
+    use slipring_messages::transaction::TransactGet;
+
     use super::*;
-    use crate::messages::TraceId;
-    use crate::messages::transaction::TransactGet;
 
     #[test]
     fn a_transaction_shows_its_table_and_its_number_of_items() {

@@ -33,11 +33,11 @@ pub async fn ask<M: BridgeRequest>(stream: &mut dyn ByteStream, question: &M) ->
 #[cfg(test)]
 mod tests {
     use bytes::BytesMut;
+    use slipring_messages::LinkError;
+    use slipring_messages::metadata::ReadEpoch;
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, duplex};
 
     use super::ask;
-    use crate::messages::LinkError;
-    use crate::messages::metadata::ReadEpoch;
     use crate::wire::frame::{Frame, FrameKind, encode};
 
     #[tokio::test]

@@ -120,7 +120,7 @@ impl LocalDialler {
     }
 
     /// Returns a connection, which is closed at once if the listener is gone.
-    pub(crate) fn connect(&self) -> DuplexStream {
+    pub fn connect(&self) -> DuplexStream {
         let (near, far) = tokio::io::duplex(PIPE_BYTES);
         let _ = self.0.send(far);
         near

@@ -13,29 +13,30 @@ mod tests;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use slipring_item::TableName;
 pub(crate) use statement::StatementName;
+
 use statement::{Effect, Statement, Target};
 
 use super::need::{Part, Resource};
-use crate::item::TableName;
 
 /// The size limit of a file. IAM's own is 10,240 characters without blanks.
-pub(crate) const POLICY_BYTES_MAX: usize = 64 << 10;
+pub const POLICY_BYTES_MAX: usize = 64 << 10;
 
 /// The statements of one file. Clones share them.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Policy(Arc<[Statement]>);
+pub struct Policy(Arc<[Statement]>);
 
 impl Policy {
     /// The error is a sentence that names `file`, the statement and the reason.
-    pub(crate) fn parse(file: &str, text: &str) -> Result<Self, String> {
+    pub fn parse(file: &str, text: &str) -> Result<Self, String> {
         parse::statements(file, text).map(|statements| Self(statements.into()))
     }
 }
 
 /// All policies of one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Policies(Vec<Policy>);
+pub struct Policies(Vec<Policy>);
 
 /// What policies say about a need.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,7 +48,7 @@ pub(super) enum Verdict<'a> {
 
 impl Policies {
     /// Refuses policies that tell regions or accounts apart, because matching cannot.
-    pub(crate) fn new(policies: Vec<Policy>) -> Result<Self, String> {
+    pub fn new(policies: Vec<Policy>) -> Result<Self, String> {
         let policies = Self(policies);
         let regions: BTreeSet<&String> = policies.statements().flat_map(|statement| &statement.regions).collect();
         let accounts: BTreeSet<&String> = policies.statements().flat_map(|statement| &statement.accounts).collect();

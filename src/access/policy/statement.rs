@@ -43,7 +43,7 @@ pub(super) enum Target<'a> {
 
 /// Says where a statement stands, such as "statement 2 (`NoDrops`) of billing.json".
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct StatementName {
+pub struct StatementName {
     pub(crate) file: String,
     /// Counted from 1.
     pub(crate) number: usize,

@@ -2,7 +2,7 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 
 use super::{Policies, Policy, Verdict};
-use crate::access::{Part, Resource};
+use crate::{Part, Resource};
 
 const ORDERS: &str = "arn:aws:dynamodb:eu-west-1:123456789012:table/orders";
 

@@ -3,9 +3,9 @@
 use std::num::NonZeroU32;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use slipring_access::TokenBucket;
 use tokio::time::Instant;
 
-use crate::access::TokenBucket;
 use crate::metrics::KeyCounters;
 
 /// The audit log takes this many denials of a key in a second, and as many of its administrative
@@ -13,7 +13,7 @@ use crate::metrics::KeyCounters;
 const DENIALS_PER_SECOND: NonZeroU32 = NonZeroU32::new(10).expect("it is not zero");
 
 #[derive(Debug)]
-pub(crate) struct Account {
+pub struct Account {
     pub(crate) counters: KeyCounters,
     opened: Instant,
     state: Mutex<State>,
@@ -32,7 +32,7 @@ struct State {
 }
 
 impl Account {
-    pub(crate) fn new(counters: KeyCounters) -> Self {
+    pub fn new(counters: KeyCounters) -> Self {
         Self { counters, opened: Instant::now(), state: Mutex::default() }
     }
 
@@ -40,28 +40,28 @@ impl Account {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn connections(&self) -> usize {
+    pub fn connections(&self) -> usize {
         self.state().connections
     }
 
-    pub(crate) fn add_connection(&self) {
+    pub fn add_connection(&self) {
         self.state().connections += 1;
         self.counters.connections.inc();
     }
 
-    pub(crate) fn remove_connection(&self) {
+    pub fn remove_connection(&self) {
         self.state().connections -= 1;
         self.counters.connections.dec();
     }
 
     /// Counts a request as soon as its key is verified.
-    pub(crate) fn count_request(&self, body_bytes: usize) {
+    pub fn count_request(&self, body_bytes: usize) {
         self.counters.requests.inc();
         self.counters.received_bytes.inc_by(body_bytes as u64);
         self.state().last_used = Some(Instant::now());
     }
 
-    pub(crate) fn count_reply(&self, body_bytes: usize, is_throttled: bool) {
+    pub fn count_reply(&self, body_bytes: usize, is_throttled: bool) {
         self.counters.sent_bytes.inc_by(body_bytes as u64);
         if is_throttled {
             self.counters.throttled.inc();

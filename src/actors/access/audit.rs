@@ -3,9 +3,9 @@
 //! Every text from a client is cut, and is given to `tracing` as a string, which both log formats
 //! quote and escape.
 
+use slipring_access::{Denial, Need};
 use tracing::info;
 
-use crate::access::{Denial, Need};
 use crate::system::AUDIT;
 
 /// A command line, or the list of a request's resources, is cut off after this many characters.
@@ -15,13 +15,13 @@ const SHORT_CHARS_MAX: usize = 512;
 
 /// What a record says about a request beyond its needs.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Details {
+pub struct Details {
     /// The operation, or the command line.
-    pub(crate) action: String,
-    pub(crate) address: String,
-    pub(crate) backup: Option<String>,
-    pub(crate) new_table: Option<String>,
-    pub(crate) parameters: Option<String>,
+    pub action: String,
+    pub address: String,
+    pub backup: Option<String>,
+    pub new_table: Option<String>,
+    pub parameters: Option<String>,
 }
 
 /// One request, as the audit log shows it.

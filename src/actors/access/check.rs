@@ -5,21 +5,21 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock};
 
 use prometheus_client::metrics::counter::Counter;
+use slipring_access::{Denial, Need, Reason, Rights, Role};
+use slipring_messages::Overloaded;
 use tokio::sync::watch;
 
 use super::account::Account;
 use super::audit::{Details, Record};
-use crate::access::{Denial, Need, Reason, Rights, Role};
 use crate::config::{AccessKeyPair, Config};
-use crate::messages::Overloaded;
 use crate::metrics::{KeyMetrics, Metrics};
 
 /// A verified access key.
 #[derive(Clone, Copy)]
-pub(crate) struct Holder<'a> {
-    pub(crate) id: &'a str,
-    pub(crate) secret: &'a str,
-    pub(crate) rights: &'a Rights,
+pub struct Holder<'a> {
+    pub id: &'a str,
+    pub secret: &'a str,
+    pub rights: &'a Rights,
 }
 
 impl<'a> From<&'a AccessKeyPair> for Holder<'a> {
@@ -30,14 +30,14 @@ impl<'a> From<&'a AccessKeyPair> for Holder<'a> {
 
 /// A request that is to be checked.
 #[derive(Clone, Copy)]
-pub(crate) struct Attempt<'a> {
+pub struct Attempt<'a> {
     /// `None` may do everything: it has proved the cluster's secret, or the node has no keys.
-    pub(crate) key: Option<Holder<'a>>,
-    pub(crate) needs: &'a [Need<'a>],
+    pub key: Option<Holder<'a>>,
+    pub needs: &'a [Need<'a>],
     /// What it takes of the key's rate.
-    pub(crate) items: u32,
+    pub items: u32,
     /// Called only if the request gets a record.
-    pub(crate) details: &'a dyn Fn() -> Details,
+    pub details: &'a dyn Fn() -> Details,
 }
 
 impl Attempt<'_> {
@@ -52,7 +52,7 @@ impl Attempt<'_> {
 
 /// Why a request may not run. It has had no effect.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Refusal {
+pub enum Refusal {
     #[error(transparent)]
     Denied(Box<Denial>),
     #[error(transparent)]
@@ -62,13 +62,13 @@ pub(crate) enum Refusal {
 /// Shows that a request has passed the check.
 #[derive(Debug)]
 #[must_use]
-pub(crate) struct Authorized {
+pub struct Authorized {
     /// Only an administrative action has one.
     record: Option<Box<Record>>,
 }
 
 impl Authorized {
-    pub(crate) fn report_failure(&self, error: &str) {
+    pub fn report_failure(&self, error: &str) {
         if let Some(record) = &self.record {
             record.failed(error);
         }
@@ -100,7 +100,7 @@ impl AccessCheck {
     }
 
     /// An administrative action is logged first, because it goes on if its client hangs up.
-    pub(crate) fn authorize(&self, attempt: Attempt<'_>) -> Result<Authorized, Refusal> {
+    pub fn authorize(&self, attempt: Attempt<'_>) -> Result<Authorized, Refusal> {
         if let Some(key) = attempt.key {
             self.decide(key, Ok(key.rights), &attempt).map_err(Refusal::Denied)?;
             if let Some(rate) = key.rights.rate()
@@ -119,7 +119,7 @@ impl AccessCheck {
     }
 
     /// Checks work that goes on against the keys as they are now, including its key's secret.
-    pub(crate) fn confirm(&self, attempt: Attempt<'_>) -> Result<(), Box<Denial>> {
+    pub fn confirm(&self, attempt: Attempt<'_>) -> Result<(), Box<Denial>> {
         let Some(key) = attempt.key else { return Ok(()) };
         let Some(keys) = &self.0.keys else { return self.decide(key, Ok(key.rights), &attempt) };
         let keys = keys.borrow();
@@ -128,7 +128,7 @@ impl AccessCheck {
     }
 
     /// Returns once a change of the keys forbids the attempt.
-    pub(crate) async fn revocation(&self, attempt: Attempt<'_>) -> Box<Denial> {
+    pub async fn revocation(&self, attempt: Attempt<'_>) -> Box<Denial> {
         if let Some(mut keys) = self.keys() {
             keys.mark_changed();
             while keys.changed().await.is_ok() {
@@ -160,7 +160,7 @@ impl AccessCheck {
     }
 
     /// The key must be verified, or strangers could fill the memory.
-    pub(crate) fn account(&self, key: &str) -> Arc<Account> {
+    pub fn account(&self, key: &str) -> Arc<Account> {
         if let Some(account) = self.0.accounts.read().unwrap_or_else(PoisonError::into_inner).get(key) {
             return Arc::clone(account);
         }
@@ -200,9 +200,9 @@ mod tests {
     use std::time::Duration;
 
     use futures_util::FutureExt as _;
+    use slipring_access::Action;
 
     use super::*;
-    use crate::access::Action;
 
     fn key(secret: &str, words: &[&str]) -> AccessKeyPair {
         let rights = Rights::parse_role(words).unwrap().with_rate(NonZeroU32::new(10));

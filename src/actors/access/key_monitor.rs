@@ -9,19 +9,19 @@ use std::time::Duration;
 use actix::{Actor, AsyncContext as _, Context, Handler, Recipient};
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use sha2::Sha256;
+use slipring_access::{Resource, Role};
+use slipring_dynamo::bulletins::Announcement;
+use slipring_dynamo::shared_files::{Digest, Entries, SharedFile};
+use slipring_messages::access::{AccessVerdict, AnnounceTruncate, DescribeAccessKeys, ExplainAccess, KeyUsage, Reach};
+use slipring_messages::admin::AdminError;
+use slipring_messages::bulletins::Announce;
 use tokio::sync::watch;
 use uuid::Uuid;
 
 use super::audit;
 use super::check::AccessCheck;
-use crate::access::{Resource, Role};
 use crate::backup::BackupKeys;
 use crate::config::AccessKeyPair;
-use crate::dynamo::bulletins::Announcement;
-use crate::dynamo::shared_files::{Digest, Entries, SharedFile};
-use crate::messages::access::{AccessVerdict, AnnounceTruncate, DescribeAccessKeys, ExplainAccess, KeyUsage, Reach};
-use crate::messages::admin::AdminError;
-use crate::messages::bulletins::Announce;
 
 const TICK: Duration = Duration::from_millis(500);
 
@@ -126,18 +126,18 @@ impl Handler<DescribeAccessKeys> for KeyMonitor {
         let usage = |key: AccessKeyPair| {
             let account = self.check.account(&key.id);
             let counters = &account.counters;
-            KeyUsage {
-                role: key.rights.kind().to_owned(),
-                rate: key.rights.rate().map(NonZeroU32::get),
-                requests: counters.requests.get(),
-                denied: counters.denied.get(),
-                throttled: counters.throttled.get(),
-                received_bytes: counters.received_bytes.get(),
-                sent_bytes: counters.sent_bytes.get(),
-                connections: account.connections() as u64,
-                idle_s: account.idle_s(),
-                key: key.id,
-            }
+            let mut usage = KeyUsage::default();
+            usage.role = key.rights.kind().to_owned();
+            usage.rate = key.rights.rate().map(NonZeroU32::get);
+            usage.requests = counters.requests.get();
+            usage.denied = counters.denied.get();
+            usage.throttled = counters.throttled.get();
+            usage.received_bytes = counters.received_bytes.get();
+            usage.sent_bytes = counters.sent_bytes.get();
+            usage.connections = account.connections() as u64;
+            usage.idle_s = account.idle_s();
+            usage.key = key.id;
+            usage
         };
         Ok(self.current_keys().into_iter().map(usage).collect())
     }
@@ -151,12 +151,13 @@ impl Handler<ExplainAccess> for KeyMonitor {
         let resource = match asked.reach {
             Reach::Resource => asked.resource.as_deref().map_or(Resource::Unnamed, Resource::named_by),
             Reach::AllTables => Resource::AllTables,
-            Reach::Cluster => Resource::Cluster,
+            // `Reach::Cluster` needs the most, so it also stands for any later kind.
+            _ => Resource::Cluster,
         };
         let needed = Role::named(&asked.role).unwrap_or(Role::Admin);
         Ok(Some(match key.rights.decide(&asked.action, needed, &resource) {
-            Ok(grounds) => AccessVerdict { is_allowed: true, reason: grounds.to_string() },
-            Err(reason) => AccessVerdict { is_allowed: false, reason: reason.to_string() },
+            Ok(grounds) => AccessVerdict::new(true, grounds.to_string()),
+            Err(reason) => AccessVerdict::new(false, reason.to_string()),
         }))
     }
 }

@@ -1,4 +1,4 @@
-//! Access keys on a running node. `crate::access` has the decisions.
+//! Access keys on a running node. `slipring_access` has the decisions.
 //!
 //! | file | contents |
 //! |---|---|
@@ -12,7 +12,6 @@ mod audit;
 mod check;
 pub(super) mod key_monitor;
 
-pub(crate) use account::Account;
-pub(crate) use audit::Details;
-pub use check::AccessCheck;
-pub(crate) use check::{Attempt, Authorized, Holder, Refusal};
+pub use account::Account;
+pub use audit::Details;
+pub use check::{AccessCheck, Attempt, Authorized, Holder, Refusal};

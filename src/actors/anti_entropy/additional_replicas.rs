@@ -12,6 +12,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
+use slipring_dynamo::anti_entropy::merkle::Digest;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::ring::PartitionId;
+use slipring_dynamo::ring::topology::Phase;
+use slipring_messages::cluster::View;
+use slipring_messages::repair::ReadRoot;
 use tokio::time::timeout;
 use tracing::debug;
 
@@ -19,12 +25,6 @@ use super::ComparisonState;
 use super::copy_records::{Copier, ExchangeError};
 use super::repair_recipients::RepairRecipients;
 use crate::actors::coordinator::coordination::ask;
-use crate::dynamo::anti_entropy::merkle::Digest;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::ring::topology::Phase;
-use crate::messages::cluster::View;
-use crate::messages::repair::ReadRoot;
 
 /// Makes a pass twice per interval, and whenever an operator starts a repair. It never ends.
 pub(super) async fn repair(state: Rc<ComparisonState>) {

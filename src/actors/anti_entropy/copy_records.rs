@@ -10,24 +10,24 @@ use std::collections::BTreeMap;
 
 use actix::Recipient;
 use futures_util::future::{OptionFuture, join};
+use slipring_dynamo::anti_entropy::batch_size::BatchSize;
+use slipring_dynamo::anti_entropy::exchange::{Differences, Listed, differences};
+use slipring_dynamo::anti_entropy::merkle::LeafSet;
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::ring::PartitionId;
+use slipring_dynamo::versions::precedence::Insistence;
+use slipring_dynamo::versions::siblings::Siblings;
+use slipring_item::TableSchema;
+use slipring_messages::TraceId;
+use slipring_messages::repair::{BucketSlice, ListBuckets, ReadTableDigests, RepairError};
+use slipring_messages::replica::{ReadReplica, ReadReplicaError, Slot, WriteReplica, WriteReplicaError};
+use slipring_messages::together::Together;
 use tokio::time::Instant;
 
 use super::ComparisonState;
 use super::repair_recipients::RepairRecipients;
 use crate::actors::coordinator::coordination::{ask, ask_all};
-use crate::dynamo::anti_entropy::batch_size::BatchSize;
-use crate::dynamo::anti_entropy::exchange::{Differences, Listed, differences};
-use crate::dynamo::anti_entropy::merkle::LeafSet;
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::versions::precedence::Insistence;
-use crate::dynamo::versions::siblings::Siblings;
-use crate::item::TableSchema;
-use crate::messages::TraceId;
-use crate::messages::repair::{BucketSlice, ListBuckets, ReadTableDigests, RepairError};
-use crate::messages::replica::{ReadReplica, ReadReplicaError, Slot, WriteReplica, WriteReplicaError};
-use crate::messages::together::Together;
 
 /// Listing this many records costs about as much as transferring one.
 const LOOKS_PER_MOVE: u64 = 8;

@@ -8,6 +8,14 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
+use slipring_dynamo::anti_entropy::exchange::{Reading, still_differing, untouched};
+use slipring_dynamo::anti_entropy::merkle::LeafSet;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::ring::PartitionId;
+use slipring_dynamo::ring::topology::Phase;
+use slipring_messages::hints::HintedPartitions;
+use slipring_messages::repair::{AuditPartition, DistrustTree, ReadLeaves, ReadRoot, RepairError, RootState};
+use slipring_messages::ring::RangeCompared;
 use tokio::time::sleep;
 use tracing::{debug, info, warn};
 
@@ -15,14 +23,6 @@ use super::copy_records::{Copied, Copier, ExchangeError};
 use super::repair_recipients::RepairRecipients;
 use crate::actors::anti_entropy::ComparisonState;
 use crate::actors::coordinator::coordination::{ask, ask_all};
-use crate::dynamo::anti_entropy::exchange::{Reading, still_differing, untouched};
-use crate::dynamo::anti_entropy::merkle::LeafSet;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::ring::topology::Phase;
-use crate::messages::hints::HintedPartitions;
-use crate::messages::repair::{AuditPartition, DistrustTree, ReadLeaves, ReadRoot, RepairError, RootState};
-use crate::messages::ring::RangeCompared;
 
 /// How many partitions' roots are asked for at once.
 const ROOTS: usize = 64;

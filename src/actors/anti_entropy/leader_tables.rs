@@ -6,22 +6,22 @@ use std::sync::Arc;
 
 use actix::Recipient;
 use futures_util::future::{join, join_all};
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::leaders::log::LogId;
+use slipring_dynamo::leaders::voters::Voters;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::ring::PartitionId;
+use slipring_messages::cluster::View;
+use slipring_messages::leaders::{CopyLogs, FetchRecords, LogCopy, LogError, RestoreLog};
+use slipring_messages::repair::{ReadRoot, RepairError};
+use slipring_messages::together::Together;
 use tracing::debug;
 
 use super::ComparisonState;
 use super::copy_records::Copier;
 use crate::actors::bridge::peer_register::PeerRegister;
 use crate::actors::coordinator::coordination::ask;
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::leaders::log::LogId;
-use crate::dynamo::leaders::voters::Voters;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
-use crate::messages::cluster::View;
-use crate::messages::leaders::{CopyLogs, FetchRecords, LogCopy, LogError, RestoreLog};
-use crate::messages::repair::{ReadRoot, RepairError};
-use crate::messages::together::Together;
 
 /// Where logs are copied from and to.
 #[derive(Default)]

@@ -23,6 +23,24 @@ use std::time::Duration;
 use actix::{Actor, AsyncContext as _, Context, Handler, MessageResult, Recipient, ResponseFuture, WrapFuture as _};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
+use slipring_dynamo::anti_entropy::batch_size::BatchSize;
+use slipring_dynamo::anti_entropy::exchange::Schedule;
+use slipring_dynamo::anti_entropy::pace::Pace;
+use slipring_dynamo::latency::Served;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::ring::PartitionId;
+use slipring_item::Conflict;
+use slipring_messages::admin::AdminError;
+use slipring_messages::cluster::{LinksChanged, View, ViewChanged, WallClock};
+use slipring_messages::hints::HintedPartitions;
+use slipring_messages::leaders::{CopyLogs, FetchRecords, RestoreLog};
+use slipring_messages::repair::{
+    AuditPartition, ControlRepair, ControlRepairError, DescribeRepair, MarkDirty, MarkDirtyError, PeerRepair,
+    RepairAction, RepairRun, RepairStatus,
+};
+use slipring_messages::ring::{MoveTended, RangeCompared, SeeToTries};
+use slipring_messages::together::Together;
+use slipring_util::calendar::millis;
 use tokio::time::{Instant, sleep};
 use tracing::info;
 
@@ -34,24 +52,6 @@ use crate::actors::anti_entropy::repair_marks::{
 use crate::actors::anti_entropy::repair_recipients::{RepairPeer, RepairRecipients};
 use crate::actors::bridge::peer_register::PeerRegister;
 use crate::actors::load::client_load::ClientLoad;
-use crate::calendar::millis;
-use crate::dynamo::anti_entropy::batch_size::BatchSize;
-use crate::dynamo::anti_entropy::exchange::Schedule;
-use crate::dynamo::anti_entropy::pace::Pace;
-use crate::dynamo::latency::Served;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::PartitionId;
-use crate::item::Conflict;
-use crate::messages::admin::AdminError;
-use crate::messages::cluster::{LinksChanged, View, ViewChanged, WallClock};
-use crate::messages::hints::HintedPartitions;
-use crate::messages::leaders::{CopyLogs, FetchRecords, RestoreLog};
-use crate::messages::repair::{
-    AuditPartition, ControlRepair, ControlRepairError, DescribeRepair, MarkDirty, MarkDirtyError, PeerRepair,
-    RepairAction, RepairRun, RepairStatus,
-};
-use crate::messages::ring::{MoveTended, RangeCompared, SeeToTries};
-use crate::messages::together::Together;
 use crate::metrics::Metrics;
 use crate::storage::{Committer, ReadError, Storage};
 use crate::system::boxed_task::spawn_boxed;

@@ -13,6 +13,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
+use slipring_dynamo::anti_entropy::refill::{Fetched, sources};
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::ring::PartitionId;
+use slipring_dynamo::ring::topology::Phase;
+use slipring_messages::cluster::View;
+use slipring_messages::repair::RefillStatus;
 use tokio::time::sleep;
 use tracing::{debug, info, warn};
 
@@ -21,13 +28,6 @@ use super::copy_records::Copier;
 use super::exchange_range::has_same_leaves;
 use super::leader_tables::{fetch_from_majority, restore_logs};
 use crate::actors::recovery::unfilled::Unfilled;
-use crate::dynamo::anti_entropy::refill::{Fetched, sources};
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::ring::topology::Phase;
-use crate::messages::cluster::View;
-use crate::messages::repair::RefillStatus;
 
 /// How many partitions are fetched at once. Their records share disk syncs.
 const PARTITIONS_AT_ONCE: usize = 4;

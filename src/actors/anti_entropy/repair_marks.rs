@@ -14,14 +14,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use actix::Message;
 use bytes::Bytes;
+use slipring_dynamo::anti_entropy::exchange::Schedule;
+use slipring_dynamo::meta_keys;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::ring::PartitionId;
 use tokio::sync::oneshot;
 
 use crate::actors::recovery::unfilled::{RECORD_MARK_PREFIX, record_mark};
-use crate::dynamo::anti_entropy::exchange::Schedule;
-use crate::dynamo::meta_keys;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
 use crate::storage::{Batch, CommitError, CommitOutcome, Committer, ReadError, ScanRange, Space, Storage};
 
 const DIRTY_PREFIX: &[u8] = meta_keys::DIRTY_RANGES;

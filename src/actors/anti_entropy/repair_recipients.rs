@@ -2,11 +2,10 @@
 
 use actix::dev::ToEnvelope;
 use actix::{Actor, Addr, Handler, Recipient};
-
-use crate::messages::hints::HintedPartitions;
-use crate::messages::repair::{DistrustTree, ListBuckets, ReadLeaves, ReadRoot, ReadTableDigests};
-use crate::messages::replica::{ReadReplica, WriteReplica};
-use crate::messages::together::Together;
+use slipring_messages::hints::HintedPartitions;
+use slipring_messages::repair::{DistrustTree, ListBuckets, ReadLeaves, ReadRoot, ReadTableDigests};
+use slipring_messages::replica::{ReadReplica, WriteReplica};
+use slipring_messages::together::Together;
 
 /// The recipients of one replica's anti-entropy messages.
 #[derive(Clone)]

@@ -25,6 +25,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use actix::{Actor, Addr, AsyncContext as _, Context, Recipient};
+use slipring_messages::LinkError;
+use slipring_messages::cluster::{PeerDown, PeerUp, View};
+use slipring_messages::detection::LinkMeasured;
+use slipring_messages::together::Together;
 
 use crate::actors::blueprint::Blueprint;
 use crate::actors::bridge::links::{Links, LinksParts};
@@ -32,10 +36,6 @@ use crate::actors::bridge::peer::Peer;
 use crate::actors::failure_detector::FailureDetector;
 use crate::actors::node::{Committed, Node, NodeLimits, NodeParts, ShardReaders};
 use crate::actors::sequencer::write_sequencer::{SequencerParts, WriteSequencer};
-use crate::messages::LinkError;
-use crate::messages::cluster::{PeerDown, PeerUp, View};
-use crate::messages::detection::LinkMeasured;
-use crate::messages::together::Together;
 use crate::storage::ReadError;
 use crate::wire::frame::PEER_FRAME_MIN_BYTES;
 use crate::wire::operation::BridgeRequest;

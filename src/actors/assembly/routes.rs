@@ -2,6 +2,46 @@
 
 use actix::dev::ToEnvelope;
 use actix::{Actor, Addr, Handler, Message, Recipient};
+use slipring_messages::access::{AnnounceTruncate, DescribeAccessKeys, ExplainAccess};
+use slipring_messages::admin::{DescribeHints, DescribeNodes, DescribeRing, DescribeStatus, ReadMetrics};
+use slipring_messages::archive::{FindArchive, ForgetChanges, ListArchives, ListForeignArchives, ReadChanges};
+use slipring_messages::backup::{
+    DescribeBackupTask, HoldInstant, ListBackups, ListForeignBackups, ListUsedKeys, PauseWrites, ReadBackupWork,
+    ReadBase, ReadHeld, ReleaseHeld, ResumeWrites, ShareBackupFolder, StartBackupTask,
+};
+use slipring_messages::balancing::Rebalance;
+use slipring_messages::bulletins::ExchangeBulletins;
+use slipring_messages::client::{Delete, DescribeTables, Get, ListTables, Put, Query, Scan, Where};
+use slipring_messages::console::ReadJob;
+use slipring_messages::counts::{CountItems, ReadCounts};
+use slipring_messages::detection::{DescribeLinks, Gossip, ShareVitals};
+use slipring_messages::garbage::{CollectTombstones, DescribeTombstones, ProbeTombstones};
+use slipring_messages::health::{DescribeHealth, DescribePlannedSurvival, DescribeSickness, DescribeSurvival};
+use slipring_messages::hints::HintedPartitions;
+use slipring_messages::history::ReadHistory;
+use slipring_messages::home::{ChangeHome, DescribeHome};
+use slipring_messages::index::{CheckIndex, CheckOwnIndex, DescribeIndexes, QueryIndex, ReadIndex, ReadIndexStates};
+use slipring_messages::leaders::{CopyLogs, DescribeLeaders, PollProgress, StepPartitionLog};
+use slipring_messages::lives::ReadLives;
+use slipring_messages::load::{DescribeLoad, ReadLoad};
+use slipring_messages::metadata::{
+    ChangeTables, ConfirmMetadata, DescribeDisk, DescribeMetadata, EnrolLog, FetchMetadata, ProbeMetadata, Propose,
+    ReadCommitted, ReadEpoch, RecoverMetadata, RelayProposal, StepLog,
+};
+use slipring_messages::modify::{Modify, SequenceModify};
+use slipring_messages::repair::{
+    ControlRepair, DescribeRepair, DistrustTree, ListBuckets, ReadLeaves, ReadRoot, ReadTableDigests,
+};
+use slipring_messages::replica::{
+    CompareReplica, ConfirmWrite, CoordinateWrite, ReadReplica, ScanRanges, ScanReplica, WriteReplica,
+};
+use slipring_messages::ring::{ChangeRing, CommitPlan, DescribePlan, DescribeTasks, StageNode, TendMove};
+use slipring_messages::statement::RunStatement;
+use slipring_messages::streams::{DescribeStreams, DrainFeed, FeedShard, ReadStream, StreamRecipients};
+use slipring_messages::together::Together;
+use slipring_messages::transaction::{PassTransaction, TransactGet, TransactWrite};
+use slipring_messages::triggers::DescribeTriggers;
+use slipring_messages::vectors::{DescribeVectorIndexes, RankEntries, SearchVectors};
 
 use super::Foundation;
 use super::control::Control;
@@ -13,46 +53,6 @@ use crate::actors::coordinator::coordination::any_shard;
 use crate::actors::coordinator::replication_coordinator::ReplicationCoordinator;
 use crate::actors::item_counter::ItemCounter;
 use crate::actors::transactions::transaction_settler::TransactionSettler;
-use crate::messages::access::{AnnounceTruncate, DescribeAccessKeys, ExplainAccess};
-use crate::messages::admin::{DescribeHints, DescribeNodes, DescribeRing, DescribeStatus, ReadMetrics};
-use crate::messages::archive::{FindArchive, ForgetChanges, ListArchives, ListForeignArchives, ReadChanges};
-use crate::messages::backup::{
-    DescribeBackupTask, HoldInstant, ListBackups, ListForeignBackups, ListUsedKeys, PauseWrites, ReadBackupWork,
-    ReadBase, ReadHeld, ReleaseHeld, ResumeWrites, ShareBackupFolder, StartBackupTask,
-};
-use crate::messages::balancing::Rebalance;
-use crate::messages::bulletins::ExchangeBulletins;
-use crate::messages::client::{Delete, DescribeTables, Get, ListTables, Put, Query, Scan, Where};
-use crate::messages::console::ReadJob;
-use crate::messages::counts::{CountItems, ReadCounts};
-use crate::messages::detection::{DescribeLinks, Gossip, ShareVitals};
-use crate::messages::garbage::{CollectTombstones, DescribeTombstones, ProbeTombstones};
-use crate::messages::health::{DescribeHealth, DescribePlannedSurvival, DescribeSickness, DescribeSurvival};
-use crate::messages::hints::HintedPartitions;
-use crate::messages::history::ReadHistory;
-use crate::messages::home::{ChangeHome, DescribeHome};
-use crate::messages::index::{CheckIndex, CheckOwnIndex, DescribeIndexes, QueryIndex, ReadIndex, ReadIndexStates};
-use crate::messages::leaders::{CopyLogs, DescribeLeaders, PollProgress, StepPartitionLog};
-use crate::messages::lives::ReadLives;
-use crate::messages::load::{DescribeLoad, ReadLoad};
-use crate::messages::metadata::{
-    ChangeTables, ConfirmMetadata, DescribeDisk, DescribeMetadata, EnrolLog, FetchMetadata, ProbeMetadata, Propose,
-    ReadCommitted, ReadEpoch, RecoverMetadata, RelayProposal, StepLog,
-};
-use crate::messages::modify::{Modify, SequenceModify};
-use crate::messages::repair::{
-    ControlRepair, DescribeRepair, DistrustTree, ListBuckets, ReadLeaves, ReadRoot, ReadTableDigests,
-};
-use crate::messages::replica::{
-    CompareReplica, ConfirmWrite, CoordinateWrite, ReadReplica, ScanRanges, ScanReplica, WriteReplica,
-};
-use crate::messages::ring::{ChangeRing, CommitPlan, DescribePlan, DescribeTasks, StageNode, TendMove};
-use crate::messages::statement::RunStatement;
-use crate::messages::streams::{DescribeStreams, DrainFeed, FeedShard, ReadStream, StreamRecipients};
-use crate::messages::together::Together;
-use crate::messages::transaction::{PassTransaction, TransactGet, TransactWrite};
-use crate::messages::triggers::DescribeTriggers;
-use crate::messages::vectors::{DescribeVectorIndexes, RankEntries, SearchVectors};
 use crate::metrics::{Outcome, RequestMeter};
 
 pub(super) fn routes(

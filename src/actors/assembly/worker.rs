@@ -8,6 +8,17 @@ use std::time::Duration;
 use actix::{Actor, Addr};
 use rand::RngExt as _;
 use rand::rngs::StdRng;
+use slipring_dynamo::streams::retention::Retention;
+use slipring_messages::backup::BackupRecipients;
+use slipring_messages::cluster::{Subscribe, View};
+use slipring_messages::counts::ReadCounts;
+use slipring_messages::leaders::StepPartitionLog;
+use slipring_messages::load::Enlist;
+use slipring_messages::metadata::{AwaitViewOf, FollowMetadata};
+use slipring_messages::replica::ScanRanges;
+use slipring_messages::streams::StreamRecipients;
+use slipring_messages::transaction::PassTransaction;
+use slipring_messages::triggers::TriggerRecipients;
 use tokio::sync::watch;
 
 use super::control::Control;
@@ -35,17 +46,6 @@ use crate::actors::streams::stream_writer::{FeedRecipients, ShardContext, Stream
 use crate::actors::transactions::transaction_coordinator::{TransactionCoordinator, TransactionParts};
 use crate::actors::transactions::transaction_recovery::{RecoveryParts, TransactionRecovery};
 use crate::actors::transactions::transaction_settler::TransactionSettler;
-use crate::dynamo::streams::retention::Retention;
-use crate::messages::backup::BackupRecipients;
-use crate::messages::cluster::{Subscribe, View};
-use crate::messages::counts::ReadCounts;
-use crate::messages::leaders::StepPartitionLog;
-use crate::messages::load::Enlist;
-use crate::messages::metadata::{AwaitViewOf, FollowMetadata};
-use crate::messages::replica::ScanRanges;
-use crate::messages::streams::StreamRecipients;
-use crate::messages::transaction::PassTransaction;
-use crate::messages::triggers::TriggerRecipients;
 use crate::wire::transport::{Acceptor, Connector};
 
 /// Starts the rest of a worker on the current thread, and begins to accept connections.

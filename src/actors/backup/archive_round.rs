@@ -7,6 +7,16 @@ use std::time::Duration;
 
 use actix::{Message, Recipient};
 use futures_util::future::join_all;
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::ring::PartitionId;
+use slipring_item::{Archiving, Mode, TableSchema};
+use slipring_messages::LinkError;
+use slipring_messages::archive::{ChangeLogError, ChangePage, ForgetChanges, LoggedChange, ReadChanges};
+use slipring_messages::backup::{HeldSlice, ReadBase};
+use slipring_messages::health::WarningCode;
+use slipring_messages::together::Together;
 use tokio::time::{Instant, timeout};
 use tracing::warn;
 
@@ -18,16 +28,6 @@ use super::read_ahead::ReadAhead;
 use crate::actors::coordinator::coordination::ask;
 use crate::backup::archive::{BaseCursor, BaseStep, Chain, Head, Heading, Round, log_entry};
 use crate::backup::{FolderError, KeyStanding, decided};
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
-use crate::item::{Archiving, Mode, TableSchema};
-use crate::messages::LinkError;
-use crate::messages::archive::{ChangeLogError, ChangePage, ForgetChanges, LoggedChange, ReadChanges};
-use crate::messages::backup::{HeldSlice, ReadBase};
-use crate::messages::health::WarningCode;
-use crate::messages::together::Together;
 
 /// A member that has not answered by then is missing in this round.
 const PEER_TIMEOUT: Duration = Duration::from_secs(10);

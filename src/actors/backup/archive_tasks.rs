@@ -4,6 +4,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use slipring_item::{Archiving, RestoreOrigin, RestoreSource, TableName, TableSettings};
+use slipring_messages::archive::ListArchives;
+use slipring_messages::backup::BackupSummary;
+use slipring_messages::cluster::View;
 use tokio::time::{Instant, sleep};
 
 use super::archives::{OpenArchive, begin_archive, configure, find, is_on, maintain_archive, open, open_place};
@@ -15,10 +19,6 @@ use super::restore_tables::{plan_restore, restore_tables};
 use super::tasks::Progress;
 use crate::backup::Entries;
 use crate::backup::archive::{Inspection, Replay, is_damage};
-use crate::item::{Archiving, RestoreOrigin, RestoreSource, TableName, TableSettings};
-use crate::messages::archive::ListArchives;
-use crate::messages::backup::BackupSummary;
-use crate::messages::cluster::View;
 
 /// The wait for the first base ends after this long without progress.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);

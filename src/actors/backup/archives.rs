@@ -8,6 +8,11 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use slipring_item::{Archiving, RestoreSource, SettingChange, TableId, TableSchema};
+use slipring_messages::archive::{ArchiveSummary, ListArchives};
+use slipring_messages::metadata::ChangeTables;
+use slipring_metadata::TableChange;
+use slipring_util::calendar::utc;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
@@ -19,11 +24,6 @@ use super::mount_guard::open_to_write;
 use super::own_log;
 use crate::backup::archive::{Chain, Head, Heading, Timeline};
 use crate::backup::{BackupName, Folder, FolderError};
-use crate::calendar::utc;
-use crate::item::{Archiving, RestoreSource, SettingChange, TableId, TableSchema};
-use crate::messages::archive::{ArchiveSummary, ListArchives};
-use crate::messages::metadata::ChangeTables;
-use crate::metadata::TableChange;
 
 /// The interval between two checks for archives that have ended.
 const TIDY_INTERVAL: Duration = Duration::from_secs(600);
@@ -417,14 +417,15 @@ fn flaw(Heading { dropped_ms, timeline, .. }: &Heading) -> Option<String> {
 mod tests {
     use std::sync::atomic::{AtomicU64, Ordering};
 
+    use slipring_dynamo::record_key::RecordKey;
+    use slipring_dynamo::ring::PartitionId;
+    use slipring_dynamo::versions::siblings::Siblings;
+    use slipring_messages::cluster::View;
+
     use super::super::archive_tasks::holding;
     use super::super::scheduled::tests::node;
     use super::*;
     use crate::backup::archive::log_entry;
-    use crate::dynamo::record_key::RecordKey;
-    use crate::dynamo::ring::PartitionId;
-    use crate::dynamo::versions::siblings::Siblings;
-    use crate::messages::cluster::View;
     use crate::storage::{Batch, Space};
 
     const ARCHIVE: u64 = 7;

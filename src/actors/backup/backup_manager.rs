@@ -23,6 +23,19 @@ use tracing::debug;
 pub use super::backup_peer::BackupPeer;
 use super::context::Backups;
 pub use super::context::{AttachClients, BackupParts, RestoreClients};
+use slipring_messages::admin::AdminError;
+use slipring_messages::archive::{
+    ArchiveSummary, FindArchive, ForgetChanges, ListArchives, ListForeignArchives, ReadChanges,
+};
+use slipring_messages::backup::{
+    BackupProgress, BackupSummary, BackupTask, DescribeBackupTask, HoldInstant, ListBackups, ListForeignBackups,
+    ListUsedKeys, PauseWrites, ReadBackupWork, ReadBase, ReadHeld, ReleaseHeld, ResumeWrites, ShareBackupFolder,
+    ShowBackup, ShownBackup, StartBackupTask,
+};
+use slipring_messages::cluster::{LinksChanged, ReadView, View, ViewChanged};
+use slipring_messages::together::Together;
+use slipring_messages::transfer::{AskTransfers, Transfer};
+
 use super::error::BackupError;
 use super::peer_tasks::peer_tasks;
 use super::pending_backups::{self, ClientRequest};
@@ -33,18 +46,6 @@ use super::take_backup::Origin;
 use super::tasks::Progress;
 use super::transfers::{in_register, show_transfers};
 use super::{archives, health, lost_archives, mount_guard, own_log};
-use crate::messages::admin::AdminError;
-use crate::messages::archive::{
-    ArchiveSummary, FindArchive, ForgetChanges, ListArchives, ListForeignArchives, ReadChanges,
-};
-use crate::messages::backup::{
-    BackupProgress, BackupSummary, BackupTask, DescribeBackupTask, HoldInstant, ListBackups, ListForeignBackups,
-    ListUsedKeys, PauseWrites, ReadBackupWork, ReadBase, ReadHeld, ReleaseHeld, ResumeWrites, ShareBackupFolder,
-    ShowBackup, ShownBackup, StartBackupTask,
-};
-use crate::messages::cluster::{LinksChanged, ReadView, View, ViewChanged};
-use crate::messages::together::Together;
-use crate::messages::transfer::{AskTransfers, Transfer};
 use crate::system::boxed_task::spawn_boxed;
 
 /// Finished tasks are forgotten once this many tasks are known.
@@ -312,7 +313,7 @@ impl Handler<DescribeBackupTask> for BackupManager {
 impl Handler<ListUsedKeys> for BackupManager {
     type Result = Result<Vec<String>, AdminError>;
 
-    fn handle(&mut self, ListUsedKeys { number }: ListUsedKeys, _: &mut Self::Context) -> Self::Result {
+    fn handle(&mut self, ListUsedKeys { number, .. }: ListUsedKeys, _: &mut Self::Context) -> Self::Result {
         let ended = self.0.tasks.borrow().get(&number).and_then(|(_, progress)| progress.now().ended);
         Ok(ended.and_then(Result::ok).map(|summary| summary.used_keys).unwrap_or_default())
     }

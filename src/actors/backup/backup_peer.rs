@@ -2,12 +2,11 @@
 
 use actix::dev::ToEnvelope;
 use actix::{Actor, Addr, Handler, Recipient};
-
-use crate::messages::archive::{FindArchive, ForgetChanges, ReadChanges};
-use crate::messages::backup::{
+use slipring_messages::archive::{FindArchive, ForgetChanges, ReadChanges};
+use slipring_messages::backup::{
     HoldInstant, PauseWrites, ReadBackupWork, ReadBase, ReadHeld, ReleaseHeld, ResumeWrites, ShareBackupFolder,
 };
-use crate::messages::together::Together;
+use slipring_messages::together::Together;
 
 /// The handle for sending backup messages to one member.
 #[derive(Clone)]

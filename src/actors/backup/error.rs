@@ -1,19 +1,19 @@
 //! The errors of backup tasks, and the `FailureKind` that each is reported as.
 
 use actix::MailboxError;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_item::{TableName, TableNameError};
+use slipring_messages::archive::ChangeLogError;
+use slipring_messages::backup::{FailureKind, HeldError};
+use slipring_messages::client::{GetError, PutError};
+use slipring_messages::metadata::ChangeError;
+use slipring_metadata::CommandError;
+use slipring_util::calendar::utc;
 use thiserror::Error;
 
 use crate::backup::coverage::Shortfall;
 use crate::backup::{BackupName, BackupNameError, Finding, FolderError, ManifestError};
-use crate::calendar::utc;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::item::{TableName, TableNameError};
-use crate::messages::archive::ChangeLogError;
-use crate::messages::backup::{FailureKind, HeldError};
-use crate::messages::client::{GetError, PutError};
-use crate::messages::metadata::ChangeError;
-use crate::metadata::CommandError;
 use crate::storage::{CommitError, ReadError};
 
 /// Why a backup, an archive, a restore, an export or an import has failed.

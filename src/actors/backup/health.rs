@@ -3,14 +3,14 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use slipring_item::TableSchema;
+use slipring_messages::admin::BACKUP_WARNING;
+use slipring_util::calendar::utc;
 use tokio::time::sleep;
 
 use super::archives::is_open;
 use super::context::{Backups, KnownArchive};
 use super::lost_archives::unattended_for;
-use crate::calendar::utc;
-use crate::item::TableSchema;
-use crate::messages::admin::BACKUP_WARNING;
 
 /// A scheduled backup is overdue after two intervals plus this time for taking it.
 const BACKUP_ALLOWANCE_S: u64 = 3_600;

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use object_store::aws::AwsCredential;
+use slipring_dynamo::meta_keys;
 
 use super::error::BackupError;
 use crate::backup::{BucketAccess, BucketSettings, Encryption, Folder, FolderError, MemoryFolder};
 use crate::config::{BACKUPS_IN_MEMORY, BucketKey, Config};
-use crate::dynamo::meta_keys;
 use crate::storage::{Batch, Persist, Space, Storage};
 
 /// A client is waiting for the answer, so a request to a bucket is repeated only for this long.

@@ -10,6 +10,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use slipring_dynamo::node_id::NodeId;
+use slipring_item::{Archiving, TableSchema};
+use slipring_messages::archive::{ArchivePresence, ChangeLogError, FindArchive};
+use slipring_messages::backup::FailureKind;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::warn;
 
@@ -19,10 +23,6 @@ use super::error::BackupError;
 use super::mount_guard::open_to_write;
 use crate::actors::coordinator::coordination::ask;
 use crate::backup::archive::Chain;
-use crate::dynamo::node_id::NodeId;
-use crate::item::{Archiving, TableSchema};
-use crate::messages::archive::{ArchivePresence, ChangeLogError, FindArchive};
-use crate::messages::backup::FailureKind;
 
 /// An archive is unattended after this many intervals. A node that shares the location takes over
 /// sooner.

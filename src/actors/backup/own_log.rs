@@ -6,17 +6,17 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
+use slipring_dynamo::meta_keys;
+use slipring_item::TableSchema;
+use slipring_messages::archive::{ChangeLogError, ChangePage, ConfirmLogging, ForgetChanges, ReadChanges};
+use slipring_messages::backup::{HeldSlice, ReadBase, held_prefix};
+use slipring_messages::leaders::Drained;
 use tokio::time::Instant;
 use tracing::warn;
 
 use super::context::Backups;
 use super::snapshots::read_records;
 use crate::backup::archive::log_entry::{self, LOG_PREFIX};
-use crate::dynamo::meta_keys;
-use crate::item::TableSchema;
-use crate::messages::archive::{ChangeLogError, ChangePage, ConfirmLogging, ForgetChanges, ReadChanges};
-use crate::messages::backup::{HeldSlice, ReadBase, held_prefix};
-use crate::messages::leaders::Drained;
 use crate::storage::{Batch, ScanRange, Space, Storage};
 
 /// How many entries are read, or deleted, at once.

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use slipring_dynamo::node_id::NodeId;
+use slipring_messages::LinkError;
+use slipring_messages::backup::{BackupTask, ReadBackupWork};
 use tokio::time::timeout;
 
 use super::context::Backups;
 use crate::actors::coordinator::coordination::ask;
-use crate::dynamo::node_id::NodeId;
-use crate::messages::LinkError;
-use crate::messages::backup::{BackupTask, ReadBackupWork};
 
 /// A member that has not replied by then is skipped.
 const PEER_TIMEOUT: Duration = Duration::from_millis(800);

@@ -5,8 +5,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 
 use futures_util::future::try_join_all;
-
-use crate::messages::backup::HeldSlice;
+use slipring_messages::backup::HeldSlice;
 
 /// The slices that are read together should have this many bytes and records at most.
 const BYTES_MAX: usize = 1 << 20;

@@ -11,9 +11,10 @@
 
 use std::collections::BTreeSet;
 
+use slipring_item::{Restore, RestoreOrigin, SettingChange, TableBinding, TableDefinition, TableId, TableSchema};
+use slipring_metadata::TableChange;
+
 use super::error::RestoreError;
-use crate::item::{Restore, RestoreOrigin, SettingChange, TableBinding, TableDefinition, TableId, TableSchema};
-use crate::metadata::TableChange;
 
 /// A table to restore.
 pub(super) struct Target {
@@ -153,12 +154,13 @@ fn amended(table: &TableSchema, amend: impl FnOnce(&mut Restore)) -> SettingChan
 
 #[cfg(test)]
 mod tests {
+    use slipring_dynamo::node_id::NodeId;
+    use slipring_dynamo::replicas::copies::Quorum;
+    use slipring_dynamo::ring::{self, Member};
+    use slipring_item::{RestoreSource, TableName};
+    use slipring_metadata::{Command, CommandError, Enrolled, MemberAddress, Metadata};
+
     use super::*;
-    use crate::dynamo::node_id::NodeId;
-    use crate::dynamo::replicas::copies::Quorum;
-    use crate::dynamo::ring::{self, Member};
-    use crate::item::{RestoreSource, TableName};
-    use crate::metadata::{Command, CommandError, Enrolled, MemberAddress, Metadata};
 
     /// The metadata of a cluster, and the number of its last proposal.
     struct Log(Metadata, u64);

@@ -6,6 +6,11 @@
 
 use std::time::Duration;
 
+use slipring_item::{TableBinding, TableDefinition, TableSchema};
+use slipring_messages::backup::{BackupTask, FailureKind};
+use slipring_messages::cluster::View;
+use slipring_messages::metadata::{ChangeError, ChangeTables};
+use slipring_metadata::{CommandError, TableChange};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info};
 
@@ -16,11 +21,6 @@ use super::restore_plan::{self, Found, PlannedTable, Run, Target};
 use super::table_filler::{PAUSES, TableFiller};
 use super::tasks::Progress;
 use crate::backup::Entries;
-use crate::item::{TableBinding, TableDefinition, TableSchema};
-use crate::messages::backup::{BackupTask, FailureKind};
-use crate::messages::cluster::View;
-use crate::messages::metadata::{ChangeError, ChangeTables};
-use crate::metadata::{CommandError, TableChange};
 
 /// How long this node may take to hear of a change that it has proposed.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(10);

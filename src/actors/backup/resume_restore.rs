@@ -6,6 +6,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use slipring_item::{Restore, RestoreSource};
+use slipring_messages::backup::{BackupSummary, BackupTask};
+use slipring_util::backoff::Backoff;
 use tokio::time::Instant;
 
 use super::archive_tasks::{holding_by_id, replay};
@@ -16,9 +19,6 @@ use super::restore_plan::{PlannedTable, unfinished};
 use super::restore_tables::{record_error, restore_tables, run_of, take_back};
 use super::tasks::Progress;
 use super::transfers::run_transfer;
-use crate::backoff::Backoff;
-use crate::item::{Restore, RestoreSource};
-use crate::messages::backup::{BackupSummary, BackupTask};
 
 /// The interval between two checks for interrupted restores, and the first pause between tries.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -2,6 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use slipring_dynamo::history::events::{Event, EventKind};
+use slipring_item::{RestoreSource, TableSchema};
+use slipring_messages::admin::AdminError;
+use slipring_messages::backup::{BackupSummary, BackupTask, ShownBackup};
+use slipring_messages::cluster::View;
 use tracing::{info, warn};
 
 use super::archive_tasks::{TimeRestoreRequest, restore_time, set_archive, verify_archive};
@@ -17,11 +22,6 @@ use crate::backup::{
     BackupName, Catalog, Folder, FolderError, Manifest, TableBackup, check, delete_backup, delete_own_left_over,
     layers_of,
 };
-use crate::dynamo::history::events::{Event, EventKind};
-use crate::item::{RestoreSource, TableSchema};
-use crate::messages::admin::AdminError;
-use crate::messages::backup::{BackupSummary, BackupTask, ShownBackup};
-use crate::messages::cluster::View;
 
 /// Runs a task and records its outcome in the log, the metrics and `status`. Backups and restores
 /// are serialized.

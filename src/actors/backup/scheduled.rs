@@ -5,6 +5,7 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
+use slipring_messages::backup::BackupTask;
 use tokio::time::Instant;
 
 use super::context::Backups;
@@ -13,7 +14,6 @@ use super::run_task::run_task;
 use super::take_backup::Origin;
 use super::tasks::Progress;
 use crate::backup::{BackupName, Catalog, Schedule, scheduled_at_s, scheduled_name};
-use crate::messages::backup::BackupTask;
 
 /// The interval between two checks whether a backup is due.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -99,6 +99,8 @@ pub(super) mod tests {
     use std::sync::atomic::{AtomicU64, Ordering};
 
     use actix::{Actor, Context, Handler};
+    use slipring_messages::cluster::View;
+    use slipring_messages::metadata::{ChangeError, ChangeTables};
 
     use super::*;
     use crate::actors::archive_backlog::ArchiveBacklog;
@@ -107,8 +109,6 @@ pub(super) mod tests {
     use crate::actors::backup::location::BackupLocation;
     use crate::actors::load::client_load::ClientLoad;
     use crate::backup::{Folder, check};
-    use crate::messages::cluster::View;
-    use crate::messages::metadata::{ChangeError, ChangeTables};
     use crate::metrics::Metrics;
     use crate::storage::{Durability, GroupCommit, MemoryStorage};
 

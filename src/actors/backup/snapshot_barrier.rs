@@ -12,6 +12,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::node_id::NodeId;
+use slipring_item::{TableDefinition, TableSchema};
+use slipring_messages::LinkError;
+use slipring_messages::backup::{HeldError, HoldInstant, PauseWrites, ReadBackupWork, ReleaseHeld, ResumeWrites};
+use slipring_messages::cluster::View;
+use slipring_messages::together::Together;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
 
@@ -20,13 +27,6 @@ use super::context::Backups;
 use super::error::BarrierError;
 use crate::actors::coordinator::coordination::ask;
 use crate::backup::coverage::Coverage;
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::node_id::NodeId;
-use crate::item::{TableDefinition, TableSchema};
-use crate::messages::LinkError;
-use crate::messages::backup::{HeldError, HoldInstant, PauseWrites, ReadBackupWork, ReleaseHeld, ResumeWrites};
-use crate::messages::cluster::View;
-use crate::messages::together::Together;
 
 /// A try fails if a member has not answered by then.
 const PEER_TIMEOUT: Duration = Duration::from_millis(800);

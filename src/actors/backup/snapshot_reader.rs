@@ -6,6 +6,11 @@ use std::ops::Range;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::ring::PartitionId;
+use slipring_messages::LinkError;
+use slipring_messages::backup::{HeldError, HeldSlice, ReadHeld};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::context::Backups;
@@ -13,11 +18,6 @@ use super::error::BackupError;
 use super::read_ahead::ReadAhead;
 use super::snapshot_barrier::ClusterSnapshot;
 use crate::actors::coordinator::coordination::ask;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
-use crate::messages::LinkError;
-use crate::messages::backup::{HeldError, HeldSlice, ReadHeld};
 
 /// How long a member may take to read from its snapshot.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);

@@ -16,6 +16,13 @@ use std::time::Duration;
 use actix::Recipient;
 use bytes::Bytes;
 use futures_util::future::join_all;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::ring::PartitionId;
+use slipring_messages::LinkError;
+use slipring_messages::backup::{DeleteNothing, HeldError, HeldSlice, HoldInstant, ReadHeld, held_prefix};
+use slipring_messages::leaders::{DrainLogs, Drained};
+use slipring_messages::replica::StoredRecord;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
@@ -23,13 +30,6 @@ use super::blocking::Blocking;
 use crate::actors::coordinator::write_gate::WriteGate;
 use crate::actors::node::node_parts::{hint_key, hint_parts};
 use crate::actors::recovery::unfilled::Unfilled;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
-use crate::messages::LinkError;
-use crate::messages::backup::{DeleteNothing, HeldError, HeldSlice, HoldInstant, ReadHeld, held_prefix};
-use crate::messages::leaders::{DrainLogs, Drained};
-use crate::messages::replica::StoredRecord;
 use crate::storage::{ReadError, Readers, ScanPage, ScanRange, Space, Storage};
 use crate::system::boxed_task::spawn_boxed;
 
@@ -296,9 +296,10 @@ fn unreadable(error: ReadError) -> HeldError {
 
 #[cfg(test)]
 mod tests {
+    use slipring_dynamo::versions::hlc::HlcTime;
+    use slipring_dynamo::versions::siblings::Siblings;
+
     use super::*;
-    use crate::dynamo::versions::hlc::HlcTime;
-    use crate::dynamo::versions::siblings::Siblings;
     use crate::storage::{Batch, MemoryStorage, Persist};
 
     #[test]

@@ -6,19 +6,19 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use slipring_dynamo::versions::siblings::Version;
+use slipring_item::expiry::is_hidden_by;
+use slipring_item::footprint::Footprint;
+use slipring_item::{Conflict, Item, TableBinding, TableSchema};
+use slipring_messages::TraceId;
+use slipring_messages::client::{Get, Put, Scan, ScanCursor, ScanReply};
+use slipring_messages::together::Together;
 use tokio::time::sleep;
 
 use super::context::{Backups, RestoreClients};
 use super::error::{BackupError, RestoreError};
 use super::tasks::Progress;
 use crate::backup::{ContentDigest, Entries, Entry, FolderError, SavedValue};
-use crate::dynamo::versions::siblings::Version;
-use crate::item::expiry::is_hidden_by;
-use crate::item::footprint::Footprint;
-use crate::item::{Conflict, Item, TableBinding, TableSchema};
-use crate::messages::TraceId;
-use crate::messages::client::{Get, Put, Scan, ScanCursor, ScanReply};
-use crate::messages::together::Together;
 
 /// How many entries are put together.
 const BATCH_ENTRIES: usize = 256;

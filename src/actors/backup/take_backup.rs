@@ -4,6 +4,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::versions::siblings::Siblings;
+use slipring_item::{Intent, TableId, TableSchema};
+use slipring_messages::backup::{BackupSummary, HeldSlice};
+use slipring_messages::cluster::View;
 use tracing::warn;
 
 use super::context::Backups;
@@ -13,11 +18,6 @@ use super::snapshot_barrier::{ClusterSnapshot, release, take_snapshot};
 use super::snapshot_reader::{SnapshotReader, SnapshotWalk};
 use super::tasks::{Progress, summary};
 use crate::backup::{BackupName, BackupWriter, Decisions, decided, visible_entry};
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::versions::siblings::Siblings;
-use crate::item::{Intent, TableId, TableSchema};
-use crate::messages::backup::{BackupSummary, HeldSlice};
-use crate::messages::cluster::View;
 
 /// What has started a task.
 #[derive(Clone, Copy, PartialEq, Eq)]

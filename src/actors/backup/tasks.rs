@@ -2,9 +2,10 @@
 
 use std::cell::RefCell;
 
+use slipring_messages::backup::{BackupProgress, BackupSummary};
+
 use super::error::BackupError;
 use crate::backup::Manifest;
-use crate::messages::backup::{BackupProgress, BackupSummary};
 
 /// The progress that a task writes and an operator reads.
 #[derive(Default)]

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use slipring_dynamo::anti_entropy::pace::Pace;
+use slipring_dynamo::latency::Served;
+use slipring_messages::backup::HeldSlice;
+use slipring_util::calendar::millis;
 use tokio::time::{Instant, sleep};
 
 use crate::actors::load::client_load::ClientLoad;
-use crate::calendar::millis;
-use crate::dynamo::anti_entropy::pace::Pace;
-use crate::dynamo::latency::Served;
-use crate::messages::backup::HeldSlice;
 use crate::metrics::Metrics;
 
 /// How often the throttle samples the client load.

@@ -3,6 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use slipring_item::{Restore, RestoreOrigin, RestoreSource};
+use slipring_messages::backup::{BackupSummary, FailureKind};
+use slipring_messages::transfer::{Direction, ImportForm, Transfer, TransferEnd};
+
 use super::archive_tasks::{holding_by_id, replay};
 use super::context::Backups;
 use super::error::{ArchiveError, BackupError};
@@ -12,9 +16,6 @@ use super::restore_tables::{import_into, run_of};
 use super::tasks::Progress;
 use crate::backup::transfer::{Import, Register, export};
 use crate::backup::{Entries, FolderError};
-use crate::item::{Restore, RestoreOrigin, RestoreSource};
-use crate::messages::backup::{BackupSummary, FailureKind};
-use crate::messages::transfer::{Direction, ImportForm, Transfer, TransferEnd};
 
 pub(super) async fn in_register<T: Send + 'static>(
     backups: &Backups,

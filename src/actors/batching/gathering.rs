@@ -15,10 +15,9 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use actix::{Message, Recipient};
+use slipring_messages::together::{Answers, Together};
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::RecvError;
-
-use crate::messages::together::{Answers, Together};
 
 /// Batches the requests of one kind on one worker.
 #[derive(Clone)]
@@ -50,7 +49,7 @@ where
     }
 
     /// Returns the actor that gets the batches.
-    pub(crate) fn receiver(&self) -> &Recipient<Together<M>> {
+    pub fn receiver(&self) -> &Recipient<Together<M>> {
         &self.0.to
     }
 
@@ -105,9 +104,9 @@ where
 mod tests {
     use actix::{Actor, Context, Handler};
     use futures_util::future::join_all;
+    use slipring_messages::together::Together;
 
     use super::Gathering;
-    use crate::messages::together::Together;
 
     #[derive(actix::Message)]
     #[rtype(result = "(usize, usize)")]

@@ -4,11 +4,10 @@
 //! replies that have arrived together are a *wave*, and their requests go on as a group.
 
 use actix::{Message, Recipient};
+use slipring_messages::LinkError;
+use slipring_messages::together::{Answers, Together};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::time::{Instant, timeout_at};
-
-use crate::messages::LinkError;
-use crate::messages::together::{Answers, Together};
 
 /// Requests, each with its reply. Never empty.
 pub(crate) type Wave<R, T, E> = Vec<(R, Result<T, E>)>;

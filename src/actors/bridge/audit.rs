@@ -4,17 +4,17 @@
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use slipring_access::{Action, Resource};
+use slipring_messages::access::AnnounceTruncate;
+use slipring_messages::backup::StartBackupTask;
+use slipring_messages::balancing::Rebalance;
+use slipring_messages::home::ChangeHome;
+use slipring_messages::index::CheckIndex;
+use slipring_messages::metadata::{ChangeTables, RecoverMetadata};
+use slipring_messages::repair::ControlRepair;
+use slipring_messages::ring::{ChangeRing, CommitPlan, StageNode};
 
-use crate::access::{Action, Resource};
 use crate::actors::access::{AccessCheck, Attempt, Details};
-use crate::messages::access::AnnounceTruncate;
-use crate::messages::backup::StartBackupTask;
-use crate::messages::balancing::Rebalance;
-use crate::messages::home::ChangeHome;
-use crate::messages::index::CheckIndex;
-use crate::messages::metadata::{ChangeTables, RecoverMetadata};
-use crate::messages::repair::ControlRepair;
-use crate::messages::ring::{ChangeRing, CommitPlan, StageNode};
 use crate::wire::frame::Frame;
 use crate::wire::operation::Operation;
 

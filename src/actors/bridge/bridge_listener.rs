@@ -17,6 +17,12 @@ use std::time::Duration;
 use actix::{Actor, Context, Handler, Recipient, ResponseFuture};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
+use slipring_dynamo::failure_detection::lives::{Claim, Knock};
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::tombstones::collection::UNDER_WAY_MAX;
+use slipring_messages::cluster::{FoundedCluster, MemberAddress, MemberMoved, TakeLeave, View, ViewChanged};
+use slipring_messages::metadata::MetadataChanged;
+use slipring_metadata::Metadata;
 use tokio::io::AsyncWriteExt as _;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -29,12 +35,6 @@ use super::link::FramesArrived;
 use super::old_diallers;
 use super::peer_register::{Dialled, Entry, PeerRegister};
 use crate::actors::membership::founding::{LocalIdentity, Membership, admit, knows};
-use crate::dynamo::failure_detection::lives::{Claim, Knock};
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::tombstones::collection::UNDER_WAY_MAX;
-use crate::messages::cluster::{FoundedCluster, MemberAddress, MemberMoved, TakeLeave, View, ViewChanged};
-use crate::messages::metadata::MetadataChanged;
-use crate::metadata::Metadata;
 use crate::metrics::Metrics;
 use crate::system::boxed_task::spawn_boxed;
 use crate::wire::handshake::{Dialler, HandshakeError, Hello, Refusal, Role, Secret, accept_as, accept_warily};
@@ -406,7 +406,7 @@ pub async fn answer_while_founding(
 }
 
 /// Like [`answer_while_founding`], for a process of any feature level.
-pub(crate) async fn announce_while_founding(
+pub async fn announce_while_founding(
     level: FeatureLevel,
     acceptor: &dyn Acceptor,
     local: &LocalIdentity,

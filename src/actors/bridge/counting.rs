@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use crate::dynamo::history::counts::{Ending, RequestKind};
-use crate::messages::transaction::{TransactError, TransactGetError};
+use slipring_dynamo::history::counts::{Ending, RequestKind};
+use slipring_messages::transaction::{TransactError, TransactGetError};
+
 use crate::metrics::{Outcome, RequestMeter};
 use crate::wire::operation::{BridgeRequest, Operation};
 

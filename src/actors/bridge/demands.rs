@@ -1,16 +1,17 @@
 //! The memory that each operation of the bridge needs, and its reply when there is none.
 
-use crate::item::MAX_ITEM_BYTES;
+use slipring_item::MAX_ITEM_BYTES;
+use slipring_messages::client::{GetError, PutError};
+use slipring_messages::index::{QueryIndexError, ReadIndexError};
+use slipring_messages::modify::ModifyError;
+use slipring_messages::replica::ReadReplicaError;
+use slipring_messages::statement::{StatementFailure, StatementFailureKind};
+use slipring_messages::streams::StreamError;
+use slipring_messages::transaction::{TransactError, TransactGetError};
+use slipring_messages::vectors::SearchError;
+use slipring_messages::{LinkError, TraceId};
+
 use crate::memory::{Demand, Grant, ITEM_RESERVE, Memory, PAGE_RESERVE, SMALL_BYTES, Shortage, Tenant};
-use crate::messages::client::{GetError, PutError};
-use crate::messages::index::{QueryIndexError, ReadIndexError};
-use crate::messages::modify::ModifyError;
-use crate::messages::replica::ReadReplicaError;
-use crate::messages::statement::{StatementFailure, StatementFailureKind};
-use crate::messages::streams::StreamError;
-use crate::messages::transaction::{TransactError, TransactGetError};
-use crate::messages::vectors::SearchError;
-use crate::messages::{LinkError, TraceId};
 use crate::wire::frame::Payload;
 use crate::wire::handshake::Role;
 use crate::wire::operation::Operation;
@@ -141,8 +142,9 @@ pub(super) fn refusal(operation: Operation, shortage: Shortage) -> Option<Box<dy
 
 #[cfg(test)]
 mod tests {
+    use slipring_messages::Overloaded;
+
     use super::*;
-    use crate::messages::Overloaded;
 
     #[test]
     fn every_operation_that_waits_for_memory_can_be_throttled() {

@@ -1,10 +1,9 @@
 //! Passes the requests about jobs from the bridge to the console's thread, if there is one.
 
 use actix::{Actor, Context, Handler, ResponseFuture};
+use slipring_messages::admin::AdminError;
+use slipring_messages::console::{AttachConsole, JobQuestion, JobReply, ReadJob};
 use tokio::sync::{mpsc, oneshot};
-
-use crate::messages::admin::AdminError;
-use crate::messages::console::{AttachConsole, JobQuestion, JobReply, ReadJob};
 
 #[derive(Default)]
 pub(crate) struct JobRelay {

@@ -17,16 +17,17 @@ use std::time::Duration;
 use actix::{Actor, Addr, Context, Handler, Message, Recipient};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
+use slipring_dynamo::node_id::NodeId;
 use tracing::info;
 
 use super::peer::{EndLink, Peer, PeerParts};
 use super::peer_register::PeerRegister;
 use crate::actors::cluster_time::ClusterTime;
-use crate::dynamo::node_id::NodeId;
 use crate::memory::Shares;
-pub use crate::messages::cluster::LinksChanged;
-use crate::messages::cluster::{ClusterIdentity, MemberAddress, PeerDown, PeerUp, ViewChanged};
-use crate::messages::detection::LinkMeasured;
+pub use slipring_messages::cluster::LinksChanged;
+use slipring_messages::cluster::{ClusterIdentity, MemberAddress, PeerDown, PeerUp, ViewChanged};
+use slipring_messages::detection::LinkMeasured;
+
 use crate::metrics::Metrics;
 use crate::wire::handshake::Secret;
 use crate::wire::transport::Connector;
@@ -218,6 +219,16 @@ mod tests {
     use std::sync::Arc;
 
     use proptest::prelude::*;
+    use slipring_dynamo::failure_detection::swim::KnownLife;
+    use slipring_dynamo::replicas::copies::Quorum;
+    use slipring_dynamo::ring::claim::claim;
+    use slipring_dynamo::ring::{Member, PartitionId};
+    use slipring_item::TableSchema;
+    use slipring_messages::LinkError;
+    use slipring_messages::cluster::{FoundedCluster, MemberMoved, View};
+    use slipring_messages::detection::{Gossip, Rumours};
+    use slipring_messages::repair::{ReadRoot, RepairError, RootState};
+    use slipring_messages::together::Together;
     use tokio::io::{DuplexStream, duplex};
     use tokio::sync::Mutex;
     use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -232,16 +243,6 @@ mod tests {
     use crate::actors::cluster_time::ClusterTime;
     use crate::actors::coordinator::coordination::ask;
     use crate::actors::membership::founding::LocalIdentity;
-    use crate::dynamo::failure_detection::swim::KnownLife;
-    use crate::dynamo::replicas::copies::Quorum;
-    use crate::dynamo::ring::claim::claim;
-    use crate::dynamo::ring::{Member, PartitionId};
-    use crate::item::TableSchema;
-    use crate::messages::LinkError;
-    use crate::messages::cluster::{FoundedCluster, MemberMoved, View};
-    use crate::messages::detection::{Gossip, Rumours};
-    use crate::messages::repair::{ReadRoot, RepairError, RootState};
-    use crate::messages::together::Together;
     use crate::wire::transport::{Accepting, Acceptor, ByteStream, Connecting};
 
     fn node(name: &str) -> NodeId {
@@ -261,7 +262,7 @@ mod tests {
         let plain: Vec<Member> = members.iter().map(|known| known.member.clone()).collect();
         Arc::new(View {
             local: node(local),
-            topology: Arc::new(crate::dynamo::ring::topology::Topology::settled(claim(None, &plain, 8, 1).unwrap())),
+            topology: Arc::new(slipring_dynamo::ring::topology::Topology::settled(claim(None, &plain, 8, 1).unwrap())),
             members: Arc::new(members),
             quorum: Quorum::new(1, 1, 1).unwrap(),
             sloppy: true,

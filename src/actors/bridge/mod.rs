@@ -17,4 +17,4 @@ pub mod peer_register;
 mod refusals;
 pub mod routes;
 mod session_recipients;
-pub(crate) mod statement_relay;
+pub mod statement_relay;

@@ -1,9 +1,10 @@
 //! Decides what a dialler from before version 0.6.0 is told, which is before it has proved the
 //! cluster's secret. Any stranger can pass for such a dialler.
 
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::node_id::NodeId;
-use crate::messages::cluster::FoundedCluster;
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::node_id::NodeId;
+use slipring_messages::cluster::FoundedCluster;
+
 use crate::wire::handshake::{Hello, Refusal, Role, Welcome};
 
 /// `level` is the cluster's, and `accepts_clients` is `bridge.accept_old_clients`.
@@ -36,9 +37,10 @@ fn only_identity(founded: FoundedCluster) -> FoundedCluster {
 
 #[cfg(test)]
 mod tests {
+    use slipring_dynamo::ring::Member;
+    use slipring_messages::cluster::{ClusterIdentity, MemberAddress};
+
     use super::*;
-    use crate::dynamo::ring::Member;
-    use crate::messages::cluster::{ClusterIdentity, MemberAddress};
 
     fn member() -> MemberAddress {
         let member = Member { id: NodeId::new("a").unwrap(), zone: None, weight: 1 };

@@ -11,15 +11,15 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use actix::Recipient;
+use slipring_dynamo::failure_detection::lives::{Claim, Double, Knock, Lives, Sighting, Verdict};
+use slipring_dynamo::failure_detection::watermark::{PeerWatermarks, ProcessWatermarks, Watermark};
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::node_id::NodeId;
+use slipring_messages::lives::RunsTwice;
+use slipring_util::calendar::millis;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
-use crate::calendar::millis;
-use crate::dynamo::failure_detection::lives::{Claim, Double, Knock, Lives, Sighting, Verdict};
-use crate::dynamo::failure_detection::watermark::{PeerWatermarks, ProcessWatermarks, Watermark};
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::node_id::NodeId;
-use crate::messages::lives::RunsTwice;
 use crate::wire::frame::{Frame, FrameKind};
 use crate::wire::handshake::Refusal;
 use crate::wire::outbox::Outbox;
@@ -146,7 +146,7 @@ impl Default for PeerRegister {
 
 impl PeerRegister {
     /// Returns the register of a simulated process that stands for the version with this level.
-    pub(crate) fn at_level(own_level: FeatureLevel) -> Self {
+    pub fn at_level(own_level: FeatureLevel) -> Self {
         Self { own_level, ..Self::default() }
     }
 
@@ -713,8 +713,7 @@ mod tests {
     #[test]
     fn links_wait_until_no_member_can_report_a_rollback() {
         use futures_util::FutureExt as _;
-
-        use crate::dynamo::failure_detection::watermark::{PeerWatermarks, Watermark};
+        use slipring_dynamo::failure_detection::watermark::{PeerWatermarks, Watermark};
 
         for is_rolled_back in [false, true] {
             play(async move {

@@ -1,12 +1,13 @@
 //! Checks the refusals of native clients' requests against current metadata.
 
+use slipring_messages::client::{GetError, PutError};
+use slipring_messages::cluster::View;
+use slipring_messages::index::QueryIndexError;
+use slipring_messages::modify::ModifyError;
+use slipring_messages::transaction::{TransactError, TransactGetError};
+use slipring_messages::vectors::SearchError;
+
 use crate::actors::current_tables::{CurrentTables, check_refusal};
-use crate::messages::client::{GetError, PutError};
-use crate::messages::cluster::View;
-use crate::messages::index::QueryIndexError;
-use crate::messages::modify::ModifyError;
-use crate::messages::transaction::{TransactError, TransactGetError};
-use crate::messages::vectors::SearchError;
 
 /// The error of a request for items.
 pub(crate) trait Refusal: Sized {
@@ -108,7 +109,7 @@ impl Refusal for SearchError {
     fn blames<'a>(&'a self, asked: &'a str) -> Option<&'a str> {
         match self {
             Self::Index(error) => error.blames(asked),
-            Self::Invalid { .. } => Some(asked),
+            _ => Some(asked),
         }
     }
 

@@ -5,6 +5,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use actix::Recipient;
 use actix::dev::RecipientRequest;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::ring::PartitionId;
+use slipring_messages::cluster::View;
+use slipring_messages::together::{Answers, Together};
 use tokio::time::Instant;
 use tracing::warn;
 
@@ -12,11 +16,7 @@ use super::counting::{Counting, count};
 use super::refusals::{Refusal, Refusals};
 use crate::actors::coordinator::write_gate::WriteGate;
 use crate::actors::current_tables::CurrentTables;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::PartitionId;
 use crate::memory::Grant;
-use crate::messages::cluster::View;
-use crate::messages::together::{Answers, Together};
 use crate::metrics::{Outcome, RequestMeter};
 use crate::system::boxed_task::spawn_boxed;
 use crate::wire::bundle::{Part, PartId};
@@ -354,9 +354,9 @@ fn push_reply(outbox: &Outbox, operation: Operation, id: PartId, answer: &dyn Pa
 #[cfg(test)]
 mod tests {
     use actix::{Actor, Context, Handler};
+    use slipring_messages::backup::ReleaseHeld;
 
     use super::*;
-    use crate::messages::backup::ReleaseHeld;
 
     /// Answers at once. Any small request can stand for a write here.
     struct Shard;

@@ -1,25 +1,27 @@
 //! The routing table in the form that version 0.1.0 made public. New code builds [`Routes`].
 
 use actix::Recipient;
+use slipring_messages::admin::{DescribeHints, DescribeNodes, DescribeRing, DescribeStatus, ReadMetrics};
+use slipring_messages::balancing::Rebalance;
+use slipring_messages::client::{Delete, Get, ListTables, Put, Query, Scan, Where};
+use slipring_messages::detection::{DescribeLinks, Gossip};
+use slipring_messages::garbage::DescribeTombstones;
+use slipring_messages::hints::HintedPartitions;
+use slipring_messages::load::{DescribeLoad, ReadLoad};
+use slipring_messages::metadata::{
+    ChangeTables, DescribeMetadata, EnrolLog, FetchMetadata, Propose, ReadEpoch, StepLog,
+};
+use slipring_messages::modify::{Modify, SequenceModify};
+use slipring_messages::repair::{ControlRepair, DescribeRepair};
+use slipring_messages::ring::{ChangeRing, CommitPlan, DescribePlan, DescribeTasks, StageNode, TendMove};
+use slipring_messages::together::Together;
+use slipring_messages::transaction::{TransactGet, TransactWrite};
 
 use super::routes::Routes;
 use crate::actors::anti_entropy::repair_recipients::RepairRecipients;
 use crate::actors::coordinator::coordination::ReplicaRecipients;
 use crate::actors::metadata_log::log_recipients::LogRecipients;
 use crate::actors::tombstones::garbage_collector::GarbageRecipients;
-use crate::messages::admin::{DescribeHints, DescribeNodes, DescribeRing, DescribeStatus, ReadMetrics};
-use crate::messages::balancing::Rebalance;
-use crate::messages::client::{Delete, Get, ListTables, Put, Query, Scan, Where};
-use crate::messages::detection::{DescribeLinks, Gossip};
-use crate::messages::garbage::DescribeTombstones;
-use crate::messages::hints::HintedPartitions;
-use crate::messages::load::{DescribeLoad, ReadLoad};
-use crate::messages::metadata::{ChangeTables, DescribeMetadata, EnrolLog, FetchMetadata, Propose, ReadEpoch, StepLog};
-use crate::messages::modify::{Modify, SequenceModify};
-use crate::messages::repair::{ControlRepair, DescribeRepair};
-use crate::messages::ring::{ChangeRing, CommitPlan, DescribePlan, DescribeTasks, StageNode, TendMove};
-use crate::messages::together::Together;
-use crate::messages::transaction::{TransactGet, TransactWrite};
 
 /// The receivers of the operations that version 0.1.0 had. It converts into [`Routes`].
 #[derive(Clone)]

@@ -4,8 +4,7 @@
 use std::future::ready;
 
 use actix::{Actor, Context, Handler, Message, ResponseFuture};
-
-use crate::messages::statement::{RunStatement, StatementFailure, StatementPage};
+use slipring_messages::statement::{RunStatement, StatementFailure, StatementPage};
 
 type Running = ResponseFuture<Result<StatementPage, StatementFailure>>;
 

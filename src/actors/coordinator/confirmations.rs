@@ -5,15 +5,15 @@
 //! acknowledgement will say a round trip later. Any other reply is ignored, and the write is
 //! replicated as usual in both cases.
 
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::replicas::copies::Quorum;
+use slipring_dynamo::versions::siblings::Fingerprint;
+use slipring_messages::replica::{ConfirmWrite, WriteReplicaError};
+use slipring_messages::together::Together;
 use tokio::sync::oneshot;
 
 use super::coordination::Coordination;
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::replicas::copies::Quorum;
-use crate::dynamo::versions::siblings::Fingerprint;
-use crate::messages::replica::{ConfirmWrite, WriteReplicaError};
-use crate::messages::together::Together;
 
 /// The outstanding reply to a `ConfirmWrite`.
 pub(super) struct Confirmation(oneshot::Receiver<Result<Fingerprint, WriteReplicaError>>);

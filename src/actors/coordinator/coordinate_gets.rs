@@ -18,6 +18,17 @@ use std::rc::Rc;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::{LocalBoxStream, SelectAll, Stream, unfold};
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::quorum::Verdict;
+use slipring_dynamo::replicas::read_kind::ReadKind;
+use slipring_dynamo::replicas::replica_ranking::NOTICEABLE_DELAY;
+use slipring_dynamo::ring::PartitionId;
+use slipring_dynamo::ring::preference_list::{PreferenceList, Replica, Role};
+use slipring_dynamo::versions::context::Context;
+use slipring_dynamo::versions::siblings::Siblings;
+use slipring_messages::client::{FailureReason, GetError, GetReply, ReplicaFailure};
+use slipring_messages::replica::{CompareReplica, ReadReplica, ReadReplicaError};
+use slipring_messages::together::Answers;
 use tokio::time::Instant;
 
 use super::coordinate_get::{Tally, coordinate_get, read_around, repair};
@@ -27,17 +38,6 @@ use super::read_routing::TrackedReads;
 use super::replicas::{KeyRead, read_order, resolved, slot};
 use super::settle_intents::{holds_intent, settle};
 use crate::actors::batching::waves::{Wave, Waves};
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::quorum::Verdict;
-use crate::dynamo::replicas::read_kind::ReadKind;
-use crate::dynamo::replicas::replica_ranking::NOTICEABLE_DELAY;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::ring::preference_list::{PreferenceList, Replica, Role};
-use crate::dynamo::versions::context::Context;
-use crate::dynamo::versions::siblings::Siblings;
-use crate::messages::client::{FailureReason, GetError, GetReply, ReplicaFailure};
-use crate::messages::replica::{CompareReplica, ReadReplica, ReadReplicaError};
-use crate::messages::together::Answers;
 
 /// Where the answers to reads go.
 pub(crate) type GetAnswers = Answers<Result<GetReply, GetError>>;

@@ -18,6 +18,22 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::stream;
+use slipring_dynamo::indexes::entry::EntryPlace;
+use slipring_dynamo::indexes::merge::{Cover, Merge, Wanted, share};
+use slipring_dynamo::indexes::partition_set::PartitionSet;
+use slipring_dynamo::key_range::KeyRange;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::quorum::Verdict;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::replicas::read_kind::ReadKind;
+use slipring_dynamo::ring::PartitionId;
+use slipring_dynamo::versions::siblings::{Siblings, Version};
+use slipring_item::{Conflict, IndexKeys};
+use slipring_messages::TraceId;
+use slipring_messages::client::{FailureReason, GetError, ReplicaFailure};
+use slipring_messages::index::{
+    IndexCost, IndexSlice, IndexedItem, QueryIndex, QueryIndexError, QueryIndexReply, ReadIndex, ReadIndexError,
+};
 use tokio::time::{Instant, sleep};
 
 use super::coordinate_get::coordinate_get;
@@ -27,22 +43,6 @@ use super::read_routing::newest_ring;
 use super::replicas::{KeyRead, page_order, resolved};
 use super::settle_intents::{holds_intent, settle};
 use super::sources::{Alone, Sources};
-use crate::dynamo::indexes::entry::EntryPlace;
-use crate::dynamo::indexes::merge::{Cover, Merge, Wanted, share};
-use crate::dynamo::indexes::partition_set::PartitionSet;
-use crate::dynamo::key_range::KeyRange;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::quorum::Verdict;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::replicas::read_kind::ReadKind;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::versions::siblings::{Siblings, Version};
-use crate::item::{Conflict, IndexKeys};
-use crate::messages::TraceId;
-use crate::messages::client::{FailureReason, GetError, ReplicaFailure};
-use crate::messages::index::{
-    IndexCost, IndexSlice, IndexedItem, QueryIndex, QueryIndexError, QueryIndexReply, ReadIndex, ReadIndexError,
-};
 use crate::wire::budget::PageBudget;
 
 /// The most records requested from a replica at once.
@@ -87,7 +87,7 @@ pub(crate) async fn coordinate_index(
     let half_time = now + cx.deadline.saturating_duration_since(now) / 2;
     let mut items = Vec::<IndexedItem>::new();
     let mut range = query.range;
-    let mut merge = Merge::new();
+    let mut merge = Merge::default();
     let reply = |items, next| QueryIndexReply { items, next, cost: query.reports_cost.then(|| search.cost.get()) };
     cx.metrics.indexes.pages.inc();
     loop {
@@ -169,7 +169,7 @@ impl Search {
             };
             match read {
                 Err(QueryIndexError::Building { .. }) if Instant::now() < built_by.min(cx.deadline) => {
-                    *merge = Merge::new();
+                    *merge = Merge::default();
                     sleep(RETRY_PAUSE).await;
                 }
                 read => return read,
@@ -213,7 +213,7 @@ impl Search {
                 let refused = not_read(cx, &self.index, needed, failed.into_iter());
                 let Some(stale) = stale else { return Err(refused) };
                 *cx = cx.caught_up(stale, &self.table).await.ok_or(refused)?;
-                *merge = Merge::new();
+                *merge = Merge::default();
             }
         }
     }
@@ -312,11 +312,11 @@ impl Search {
 
     async fn ask(&self, cx: &Coordination, node: &NodeId, message: ReadIndex) -> Result<IndexSlice, ReadIndexError> {
         let recipient = cx.replicas.of(node, any_shard(self.trace)).map(|replica| &replica.index);
-        self.cost.update(|cost| IndexCost { nodes_asked: cost.nodes_asked + 1, ..cost });
+        self.cost.update(|cost| IndexCost::new(cost.nodes_asked + 1, cost.items_loaded));
         cx.metrics.indexes.nodes_asked.inc();
         let slice = ask_tracked(cx, self.sources.kind, node, recipient, message).await;
         let items = slice.as_ref().map_or(0, |slice| slice.found.len() as u64);
-        self.cost.update(|cost| IndexCost { items_loaded: cost.items_loaded + items, ..cost });
+        self.cost.update(|cost| IndexCost::new(cost.nodes_asked, cost.items_loaded + items));
         cx.metrics.indexes.items_loaded.inc_by(items);
         slice
     }

@@ -12,6 +12,25 @@ use std::pin::pin;
 use std::rc::Rc;
 
 use futures_util::future::LocalBoxFuture;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::quorum::{Verdict, WriteTally};
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::replicas::copies::Quorum;
+use slipring_dynamo::ring::PartitionId;
+use slipring_dynamo::ring::preference_list::{PreferenceList, Replica, Role, replicas_of};
+use slipring_dynamo::versions::context::Context;
+use slipring_dynamo::versions::hlc::HlcTime;
+use slipring_dynamo::versions::precedence::{Insistence, tombstone_of};
+use slipring_dynamo::versions::siblings::{Change, Siblings, Version};
+use slipring_dynamo::versions::version::VersionVector;
+use slipring_item::{Conflict, TableSchema};
+use slipring_messages::client::{FailureReason, PutError, PutReply, ReplicaFailure, WriteOutcome};
+use slipring_messages::replica::{
+    ANY_EPOCH, ConfirmWrite, CoordinateWrite, CoordinateWriteError, Slot, StaleEpoch, StorageRefusal, WriteReplica,
+    WriteReplicaError,
+};
+use slipring_messages::together::{Answers, Together};
+use slipring_messages::{LinkError, TraceId};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::sleep_until;
 use tracing::debug;
@@ -22,25 +41,6 @@ use super::item_checks::is_decided_alike;
 use super::leader_tables::{PlainWrite, write_at_leader};
 use super::replicas::{KeyRead, slot, slot_of};
 use crate::actors::batching::waves::Waves;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::quorum::{Verdict, WriteTally};
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::replicas::copies::Quorum;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::ring::preference_list::{PreferenceList, Replica, Role, replicas_of};
-use crate::dynamo::versions::context::Context;
-use crate::dynamo::versions::hlc::HlcTime;
-use crate::dynamo::versions::precedence::{Insistence, tombstone_of};
-use crate::dynamo::versions::siblings::{Change, Siblings, Version};
-use crate::dynamo::versions::version::VersionVector;
-use crate::item::{Conflict, TableSchema};
-use crate::messages::client::{FailureReason, PutError, PutReply, ReplicaFailure, WriteOutcome};
-use crate::messages::replica::{
-    ANY_EPOCH, ConfirmWrite, CoordinateWrite, CoordinateWriteError, Slot, StaleEpoch, StorageRefusal, WriteReplica,
-    WriteReplicaError,
-};
-use crate::messages::together::{Answers, Together};
-use crate::messages::{LinkError, TraceId};
 
 /// What the task and the messages of a write take beside its item.
 const WRITE_OVERHEAD_BYTES: usize = 4 << 10;

@@ -6,16 +6,16 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
+use slipring_dynamo::key_range::KeyRange;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::ring::PartitionId;
+use slipring_dynamo::versions::siblings::Version;
+use slipring_messages::client::{GetError, Query, QueryRanges, QueryReply, Scan, ScanCursor, ScanReply};
 use tokio::time::Instant;
 
 use super::coordination::Coordination;
 use super::range_reads::{Merged, Range, RangePeers, RangeReader};
 use super::settle_intents::{holds_intent, settle};
-use crate::dynamo::key_range::KeyRange;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::versions::siblings::Version;
-use crate::messages::client::{GetError, Query, QueryRanges, QueryReply, Scan, ScanCursor, ScanReply};
 use crate::wire::budget::PageBudget;
 
 /// The most records requested from a replica at once.

@@ -18,6 +18,17 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::try_join_all;
+use slipring_dynamo::indexes::merge::Cover;
+use slipring_dynamo::indexes::partition_set::PartitionSet;
+use slipring_dynamo::indexes::ranking::{Candidate, Ranking};
+use slipring_dynamo::key_range::KeyRange;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::replicas::read_kind::ReadKind;
+use slipring_item::vector::VectorLayout;
+use slipring_item::{TableSchema, VectorIndex, VectorQuery};
+use slipring_messages::client::GetError;
+use slipring_messages::index::{QueryIndexError, ReadIndex, ReadIndexError};
+use slipring_messages::vectors::{Neighbours, RankEntries, SearchError, SearchVectors};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep};
 
@@ -30,17 +41,6 @@ use super::replicas::{KeyRead, resolved};
 use super::settle_intents::settle;
 use super::sources::{Alone, Sources};
 use crate::actors::sequencer::modify_in_turn::newest;
-use crate::dynamo::indexes::merge::Cover;
-use crate::dynamo::indexes::partition_set::PartitionSet;
-use crate::dynamo::indexes::ranking::{Candidate, Ranking};
-use crate::dynamo::key_range::KeyRange;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::replicas::read_kind::ReadKind;
-use crate::item::vector::VectorLayout;
-use crate::item::{TableSchema, VectorIndex, VectorQuery};
-use crate::messages::client::GetError;
-use crate::messages::index::{QueryIndexError, ReadIndex, ReadIndexError};
-use crate::messages::vectors::{Neighbours, RankEntries, SearchError, SearchVectors};
 
 /// A search may take this many request timeouts, because it reads a whole index, and may find none
 /// of it in the cache.
@@ -104,7 +104,7 @@ pub(crate) async fn coordinate_vectors(
         length = FURTHER_CANDIDATES;
     }
     let items = verified.into_iter().map(|(candidate, item)| (item, index.distance.score(candidate.cost)));
-    Ok(Neighbours { items: items.collect(), compared })
+    Ok(Neighbours::new(items.collect(), compared))
 }
 
 impl Search<'_> {

@@ -4,16 +4,16 @@
 use std::rc::Rc;
 
 use futures_util::future::join_all;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::replicas::copies::Quorums;
+use slipring_dynamo::ring::preference_list::{Replica, Role};
+use slipring_messages::LinkError;
+use slipring_messages::client::{WhereReplica, WhereReply};
+use slipring_messages::replica::{ReadReplica, ReadReplicaError};
 use tokio::time::timeout_at;
 
 use super::coordination::{Coordination, ask};
 use super::replicas::{KeyRead, slot};
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::replicas::copies::Quorums;
-use crate::dynamo::ring::preference_list::{Replica, Role};
-use crate::messages::LinkError;
-use crate::messages::client::{WhereReplica, WhereReply};
-use crate::messages::replica::{ReadReplica, ReadReplicaError};
 
 pub(crate) async fn coordinate_where(cx: Rc<Coordination>, read: KeyRead) -> WhereReply {
     let partition = read.key.partition();
@@ -45,7 +45,7 @@ async fn ask_replica(
     cx: &Coordination,
     read: &KeyRead,
     replica: &Replica,
-) -> Result<crate::dynamo::versions::siblings::Siblings, ReadReplicaError> {
+) -> Result<slipring_dynamo::versions::siblings::Siblings, ReadReplicaError> {
     if !is_reachable(cx, &replica.node) {
         return Err(ReadReplicaError::Link(LinkError::Unreachable));
     }

@@ -9,6 +9,26 @@ use std::time::Duration;
 
 use actix::dev::ToEnvelope;
 use actix::{Actor, Addr, Handler, Message, Recipient};
+use slipring_dynamo::leaders::log::LogId;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::replicas::copies::{Quorum, QuorumError};
+use slipring_dynamo::replicas::preference::Preference;
+use slipring_dynamo::replicas::read_kind::ReadKind;
+use slipring_dynamo::ring::PartitionId;
+use slipring_dynamo::ring::preference_list::{PreferenceList, replicas_of};
+use slipring_dynamo::ring::topology::Phase;
+use slipring_item::TableSchema;
+use slipring_messages::cluster::{View, WallClock};
+use slipring_messages::index::ReadIndex;
+use slipring_messages::metadata::HeardOfRing;
+use slipring_messages::modify::Modify;
+use slipring_messages::replica::{
+    CompareReplica, ConfirmWrite, CoordinateWrite, ReadReplica, ScanReplica, StaleEpoch, WriteReplica,
+};
+use slipring_messages::together::Together;
+use slipring_messages::vectors::RankEntries;
+use slipring_messages::{LinkError, TraceId};
 use tokio::time::{Instant, timeout_at};
 
 use super::covers::Covers;
@@ -16,27 +36,7 @@ use super::follower_reads::FollowerReads;
 use super::read_routing::ReadRouting;
 use super::write_gate::WriteGate;
 use crate::actors::views::Views;
-use crate::dynamo::leaders::log::LogId;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::replicas::copies::{Quorum, QuorumError};
-use crate::dynamo::replicas::preference::Preference;
-use crate::dynamo::replicas::read_kind::ReadKind;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::ring::preference_list::{PreferenceList, replicas_of};
-use crate::dynamo::ring::topology::Phase;
-use crate::item::TableSchema;
 use crate::memory::Meter;
-use crate::messages::cluster::{View, WallClock};
-use crate::messages::index::ReadIndex;
-use crate::messages::metadata::HeardOfRing;
-use crate::messages::modify::Modify;
-use crate::messages::replica::{
-    CompareReplica, ConfirmWrite, CoordinateWrite, ReadReplica, ScanReplica, StaleEpoch, WriteReplica,
-};
-use crate::messages::together::Together;
-use crate::messages::vectors::RankEntries;
-use crate::messages::{LinkError, TraceId};
 use crate::metrics::Metrics;
 
 /// Where the messages of one replica go: a `Node` of this process or a `Peer`.
@@ -354,7 +354,7 @@ impl Coordination {
     }
 
     /// Returns the storage key of an item. Items with the same partition key share a partition.
-    pub fn record_key(&self, table: &TableSchema, key: &crate::item::Key) -> RecordKey {
+    pub fn record_key(&self, table: &TableSchema, key: &slipring_item::Key) -> RecordKey {
         RecordKey::of_item(self.view.ring(), table, key)
     }
 }

@@ -3,9 +3,9 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::dynamo::indexes::merge::Cover;
-use crate::dynamo::indexes::partition_set::PartitionSet;
-use crate::dynamo::node_id::NodeId;
+use slipring_dynamo::indexes::merge::Cover;
+use slipring_dynamo::indexes::partition_set::PartitionSet;
+use slipring_dynamo::node_id::NodeId;
 
 /// The most covers that are kept. Each set of slow nodes has its own.
 const COVERS_MAX: usize = 32;

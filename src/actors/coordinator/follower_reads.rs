@@ -13,18 +13,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::Recipient;
+use slipring_dynamo::indexes::partition_set::PartitionSet;
+use slipring_dynamo::leaders::freshness::{Freshness, PollPace, STALENESS_MAX};
+use slipring_dynamo::leaders::log::LogId;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::ring::PartitionId;
+use slipring_item::TableId;
+use slipring_messages::cluster::View;
+use slipring_messages::leaders::PollReplicas;
 use smallvec::SmallVec;
 
 use super::covers::Covers;
 use crate::actors::shared_progress::SharedProgress;
-use crate::dynamo::indexes::partition_set::PartitionSet;
-use crate::dynamo::leaders::freshness::{Freshness, PollPace, STALENESS_MAX};
-use crate::dynamo::leaders::log::LogId;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::PartitionId;
-use crate::item::TableId;
-use crate::messages::cluster::View;
-use crate::messages::leaders::PollReplicas;
 use crate::system::boxed_task::spawn_boxed;
 
 pub(crate) struct FollowerReads {

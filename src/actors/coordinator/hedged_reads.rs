@@ -10,20 +10,20 @@ use std::collections::BTreeMap;
 use actix::{Message, Recipient};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
+use slipring_dynamo::indexes::merge::Cover;
+use slipring_dynamo::indexes::partition_set::PartitionSet;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::quorum::{ReadTally, Verdict};
+use slipring_dynamo::replicas::cover_plan::includes;
+use slipring_dynamo::replicas::read_kind::ReadKind;
+use slipring_messages::LinkError;
+use slipring_messages::together::Together;
 use tokio::time::Instant;
 
 use super::coordination::{Coordination, ask};
 use super::hedging::{Hedging, Next};
 use super::read_routing::ReadFailure;
 use super::sources::Sources;
-use crate::dynamo::indexes::merge::Cover;
-use crate::dynamo::indexes::partition_set::PartitionSet;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::quorum::{ReadTally, Verdict};
-use crate::dynamo::replicas::cover_plan::includes;
-use crate::dynamo::replicas::read_kind::ReadKind;
-use crate::messages::LinkError;
-use crate::messages::together::Together;
 use crate::system::boxed_task::spawn_boxed;
 
 /// Runs one request to a node, and tells the routing how it went. It has a task of its own, because

@@ -8,14 +8,14 @@ use std::pin::pin;
 use std::time::Duration;
 
 use futures_util::future::{Either, select};
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::replicas::hedge_schedule::HedgeSchedule;
+use slipring_dynamo::replicas::read_kind::ReadKind;
+use slipring_messages::metadata::HeardOfRing;
 use tokio::time::{Instant, timeout_at};
 
 use super::coordination::Coordination;
 use super::read_routing::{ReadFailure, newest_ring};
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::replicas::hedge_schedule::HedgeSchedule;
-use crate::dynamo::replicas::read_kind::ReadKind;
-use crate::messages::metadata::HeardOfRing;
 
 /// What happens next to a waiting read.
 pub(super) enum Next<T> {

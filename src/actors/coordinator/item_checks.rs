@@ -1,9 +1,9 @@
 //! What a table's settings decide about a plain write.
 
-use crate::item::expiry::hidden_from_ms;
-use crate::item::{Item, TableSchema};
-use crate::messages::client::PutError;
-use crate::messages::cluster::View;
+use slipring_item::expiry::hidden_from_ms;
+use slipring_item::{Item, TableSchema};
+use slipring_messages::client::PutError;
+use slipring_messages::cluster::View;
 
 pub(super) fn check_index_rules(view: &View, table: &TableSchema, item: &Item) -> Result<(), PutError> {
     // A backup may hold items that are older than an index of their table.

@@ -3,20 +3,20 @@
 
 use std::rc::Rc;
 
+use slipring_dynamo::key_range::KeyRange;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::ring::PartitionId;
+use slipring_dynamo::versions::context::Context;
+use slipring_dynamo::versions::version::VersionVector;
+use slipring_item::{Action, Item, Modification, Step};
+use slipring_messages::client::{FailureReason, GetError, PutError, PutReply, ReplicaFailure, WriteOutcome};
+use slipring_messages::modify::{Modify, ModifyError};
+use slipring_messages::replica::{ReadReplicaError, ScanReplica, WriteReplicaError};
+use slipring_messages::{LinkError, TraceId};
+use slipring_util::calendar::millis_u32;
 use tokio::time::{Instant, timeout_at};
 
 use super::coordination::{Coordination, Terms, ask};
-use crate::calendar::millis_u32;
-use crate::dynamo::key_range::KeyRange;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::versions::context::Context;
-use crate::dynamo::versions::version::VersionVector;
-use crate::item::{Action, Item, Modification, Step};
-use crate::messages::client::{FailureReason, GetError, PutError, PutReply, ReplicaFailure, WriteOutcome};
-use crate::messages::modify::{Modify, ModifyError};
-use crate::messages::replica::{ReadReplicaError, ScanReplica, WriteReplicaError};
-use crate::messages::{LinkError, TraceId};
 
 /// The parts of a put or a delete that its record does not keep.
 #[derive(Clone)]

@@ -12,21 +12,21 @@ use std::time::Duration;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::quantile::Quantile;
+use slipring_dynamo::replicas::hedge_budget::HedgeBudget;
+use slipring_dynamo::replicas::preference::Preference;
+use slipring_dynamo::replicas::read_kind::ReadKind;
+use slipring_dynamo::replicas::replica_ranking::{Ending, ReplicaRanking};
+use slipring_dynamo::ring::preference_list::Replica;
+use slipring_messages::cluster::View;
+use slipring_messages::index::ReadIndexError;
+use slipring_messages::replica::{ReadReplicaError, StaleEpoch};
 use smallvec::SmallVec;
 use tokio::time::Instant;
 use tracing::debug;
 
 use crate::config::ReadOrder;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::quantile::Quantile;
-use crate::dynamo::replicas::hedge_budget::HedgeBudget;
-use crate::dynamo::replicas::preference::Preference;
-use crate::dynamo::replicas::read_kind::ReadKind;
-use crate::dynamo::replicas::replica_ranking::{Ending, ReplicaRanking};
-use crate::dynamo::ring::preference_list::Replica;
-use crate::messages::cluster::View;
-use crate::messages::index::ReadIndexError;
-use crate::messages::replica::{ReadReplicaError, StaleEpoch};
 use crate::metrics::{Metrics, PeerRouting};
 
 /// The routing state that a coordinator's reads share.

@@ -1,16 +1,17 @@
 //! Shared by reads and writes of a key: the order in which replicas are asked, and their slots.
 
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::replicas::preference::Preference;
+use slipring_dynamo::replicas::read_kind::ReadKind;
+use slipring_dynamo::ring::PartitionId;
+use slipring_dynamo::ring::preference_list::{PreferenceList, Replica, Role};
+use slipring_dynamo::versions::siblings::Siblings;
+use slipring_item::Conflict;
+use slipring_messages::TraceId;
+use slipring_messages::replica::Slot;
+
 use super::coordination::{Coordination, Terms};
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::replicas::preference::Preference;
-use crate::dynamo::replicas::read_kind::ReadKind;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::ring::preference_list::{PreferenceList, Replica, Role};
-use crate::dynamo::versions::siblings::Siblings;
-use crate::item::Conflict;
-use crate::messages::TraceId;
-use crate::messages::replica::Slot;
 
 /// A validated read.
 #[derive(Clone)]

@@ -12,6 +12,33 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, Context, Handler, MessageResult, Recipient, ResponseFuture};
+use slipring_dynamo::load::ranking::Ranking;
+use slipring_dynamo::load::top_k::TopK;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::versions::context;
+use slipring_dynamo::versions::precedence::later_tenure;
+use slipring_dynamo::versions::siblings::Change;
+use slipring_dynamo::versions::version::VersionVector;
+use slipring_item::expiry::{self, hidden_from_ms};
+use slipring_item::{Conflict, Item, Key, TableSchema};
+use slipring_messages::Overloaded;
+use slipring_messages::admin::AdminError;
+use slipring_messages::client::{
+    Delete, DescribeTables, EventualQuery, EventualScan, FailureReason, Get, GetError, GetFromPrimaries, GetReply,
+    ListTables, Put, PutError, PutReply, Query, QueryRanges, QueryReply, ReplicaFailure, Scan, ScanReply, Where,
+    WhereReply,
+};
+use slipring_messages::cluster::{LinksChanged, ReadView, View, ViewChanged, WallClock};
+use slipring_messages::index::{EventualIndexQuery, QueryIndex, QueryIndexError, QueryIndexReply};
+use slipring_messages::leaders::{CountKeys, PollReplicas};
+use slipring_messages::load::RankKeys;
+use slipring_messages::metadata::HeardOfRing;
+use slipring_messages::modify::{Modify, ReadSurely, WriteSequenced};
+use slipring_messages::replica::{ScanRanges, StaleEpoch};
+use slipring_messages::together::{Answers, Together};
+use slipring_messages::transaction::ReadRecords;
+use slipring_messages::vectors::{Neighbours, SearchError, SearchVectors};
+use slipring_util::calendar::millis;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -38,35 +65,8 @@ use crate::actors::load::load_monitor::{KEYS_MAX, LOAD_DECAY};
 use crate::actors::recovery::unfilled::Unfilled;
 use crate::actors::shared_progress::SharedProgress;
 use crate::actors::views::Views;
-use crate::calendar::millis;
 use crate::config::ReadOrder;
-use crate::dynamo::load::ranking::Ranking;
-use crate::dynamo::load::top_k::TopK;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::versions::context;
-use crate::dynamo::versions::precedence::later_tenure;
-use crate::dynamo::versions::siblings::Change;
-use crate::dynamo::versions::version::VersionVector;
-use crate::item::expiry::{self, hidden_from_ms};
-use crate::item::{Conflict, Item, Key, TableSchema};
 use crate::memory::Meter;
-use crate::messages::Overloaded;
-use crate::messages::admin::AdminError;
-use crate::messages::client::{
-    Delete, DescribeTables, EventualQuery, EventualScan, FailureReason, Get, GetError, GetFromPrimaries, GetReply,
-    ListTables, Put, PutError, PutReply, Query, QueryRanges, QueryReply, ReplicaFailure, Scan, ScanReply, Where,
-    WhereReply,
-};
-use crate::messages::cluster::{LinksChanged, ReadView, View, ViewChanged, WallClock};
-use crate::messages::index::{EventualIndexQuery, QueryIndex, QueryIndexError, QueryIndexReply};
-use crate::messages::leaders::{CountKeys, PollReplicas};
-use crate::messages::load::RankKeys;
-use crate::messages::metadata::HeardOfRing;
-use crate::messages::modify::{Modify, ReadSurely, WriteSequenced};
-use crate::messages::replica::{ScanRanges, StaleEpoch};
-use crate::messages::together::{Answers, Together};
-use crate::messages::transaction::ReadRecords;
-use crate::messages::vectors::{Neighbours, SearchError, SearchVectors};
 use crate::metrics::{Metrics, Outcome, ReadReply};
 use crate::system::boxed_task::spawn_boxed;
 use crate::wire::budget::PageBudget;

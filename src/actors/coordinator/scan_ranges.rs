@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
+use slipring_messages::LinkError;
+use slipring_messages::replica::{ReadReplicaError, ScanRanges, ScanReplica, ScanSlice};
 use tokio::time::{Instant, timeout_at};
 
 use super::coordination::{Replicas, ask};
-use crate::messages::LinkError;
-use crate::messages::replica::{ReadReplicaError, ScanRanges, ScanReplica, ScanSlice};
 use crate::wire::budget::PageBudget;
 
 /// Returns the slice of the first range, and of those that follow within the `time_slice`. It fails

@@ -12,16 +12,17 @@
 
 use std::rc::Rc;
 
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::versions::siblings::Version;
+use slipring_item::{Conflict, Decision, Intent, Standing, TableSchema, TransactionId, TransactionRecord};
+use slipring_messages::TraceId;
+use slipring_messages::client::{GetError, PutError};
+
 use super::coordinate_get::coordinate_get;
 use super::coordinate_put::put_back;
 use super::coordination::Coordination;
 use super::replicas::KeyRead;
 use crate::actors::sequencer::modify_in_turn::standing_in;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::versions::siblings::Version;
-use crate::item::{Conflict, Decision, Intent, Standing, TableSchema, TransactionId, TransactionRecord};
-use crate::messages::TraceId;
-use crate::messages::client::{GetError, PutError};
 
 /// Whether any of these versions is a transaction's intent.
 pub(crate) fn holds_intent<'a>(versions: impl IntoIterator<Item = &'a Version>) -> bool {

@@ -6,18 +6,19 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use slipring_dynamo::indexes::merge::Cover;
+use slipring_dynamo::indexes::partition_set::PartitionSet;
+use slipring_dynamo::leaders::log::LogId;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::replicas::cover_plan::{CoverPlan, Holder, Need};
+use slipring_dynamo::replicas::read_kind::ReadKind;
+use slipring_dynamo::ring::PartitionId;
+use slipring_dynamo::ring::preference_list::Role;
+use slipring_item::TableSchema;
+
 use super::coordination::{Coordination, Terms};
 use super::covers::{CoverKey, Covers};
 use super::follower_reads::CurrentReplicas;
-use crate::dynamo::indexes::merge::Cover;
-use crate::dynamo::indexes::partition_set::PartitionSet;
-use crate::dynamo::leaders::log::LogId;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::replicas::cover_plan::{CoverPlan, Holder, Need};
-use crate::dynamo::replicas::read_kind::ReadKind;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::ring::preference_list::Role;
-use crate::item::TableSchema;
 
 /// The replicas that may answer alone.
 pub(super) enum Alone {

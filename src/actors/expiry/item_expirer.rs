@@ -17,20 +17,20 @@ use std::time::Duration;
 
 use actix::{Actor, Context, MailboxError, Recipient};
 use futures_util::future::join_all;
+use slipring_dynamo::indexes::partition_set::PartitionSet;
+use slipring_item::due_list::DueList;
+use slipring_item::expiry::{expired_by, removal};
+use slipring_item::{Item, Step, TableBinding, TableSchema};
+use slipring_messages::TraceId;
+use slipring_messages::cluster::{View, WallClock};
+use slipring_messages::index::ListDue;
+use slipring_messages::metadata::ConfirmMetadata;
+use slipring_messages::modify::Modify;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tracing::debug;
 
 use super::pace;
-use crate::dynamo::indexes::partition_set::PartitionSet;
-use crate::item::due_list::DueList;
-use crate::item::expiry::{expired_by, removal};
-use crate::item::{Item, Step, TableBinding, TableSchema};
-use crate::messages::TraceId;
-use crate::messages::cluster::{View, WallClock};
-use crate::messages::index::ListDue;
-use crate::messages::metadata::ConfirmMetadata;
-use crate::messages::modify::Modify;
 use crate::metrics::Metrics;
 use crate::system::boxed_task::spawn_boxed;
 

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use crate::calendar::millis;
+use slipring_util::calendar::millis;
 
 /// The outcomes of all shards' reads.
 #[derive(Debug, Default)]

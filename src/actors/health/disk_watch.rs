@@ -6,15 +6,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use slipring_dynamo::health::{SLOW_DISK_MS, Samples, Vitals};
+use slipring_dynamo::meta_keys::DISK_PROBE;
+use slipring_util::calendar::millis_u32;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
 use super::disk_health::DiskHealth;
 use crate::actors::recovery::disk_marks;
-use crate::calendar::millis_u32;
-use crate::dynamo::health::{SLOW_DISK_MS, Samples, Vitals};
-use crate::dynamo::meta_keys::DISK_PROBE;
 use crate::metrics::Metrics;
 use crate::storage::{Batch, CommitterSource, Readers, Space};
 use crate::system::boxed_task::spawn_boxed;

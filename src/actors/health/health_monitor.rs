@@ -9,21 +9,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, ActorFutureExt as _, AsyncContext as _, Context, Handler, Recipient, WrapFuture as _};
+use slipring_dynamo::failure_detection::own_time::TICK;
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::health::{
+    Diagnosis, LinkHistory, LinkVitals, SAMPLE_INTERVAL, Samples, Symptom, Vitals, judge, needs_judging,
+};
+use slipring_dynamo::node_id::NodeId;
+use slipring_messages::admin::AdminError;
+use slipring_messages::cluster::{LinksChanged, View, ViewChanged};
+use slipring_messages::detection::{DiagnosisChanged, SampleLinks, ShareVitals};
+use slipring_messages::health::{DescribeSickness, Sickness};
+use slipring_messages::together::Together;
 use tokio::time::Instant;
 
 use super::disk_watch::DiskWatch;
 use super::sickness;
-use crate::dynamo::failure_detection::own_time::TICK;
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::health::{
-    Diagnosis, LinkHistory, LinkVitals, SAMPLE_INTERVAL, Samples, Symptom, Vitals, judge, needs_judging,
-};
-use crate::dynamo::node_id::NodeId;
-use crate::messages::admin::AdminError;
-use crate::messages::cluster::{LinksChanged, View, ViewChanged};
-use crate::messages::detection::{DiagnosisChanged, SampleLinks, ShareVitals};
-use crate::messages::health::{DescribeSickness, Sickness};
-use crate::messages::together::Together;
 use crate::metrics::Metrics;
 
 /// A peer's vitals count for this long, because a sick peer's next ones may be late.

@@ -3,5 +3,5 @@
 pub mod disk_health;
 pub(super) mod disk_watch;
 pub(super) mod health_monitor;
-pub(crate) mod sickness;
-pub(crate) mod warnings;
+pub mod sickness;
+pub mod warnings;

@@ -1,19 +1,15 @@
 //! Puts a diagnosis into words, for `status`, `/health`, the log and the history.
 
+use slipring_dynamo::health::{Diagnosis, Symptom};
+use slipring_dynamo::node_id::NodeId;
+use slipring_messages::cluster::View;
+use slipring_messages::health::{Sickness, Warning, WarningCode};
 use tracing::{info, warn};
 
-use crate::dynamo::health::{Diagnosis, Symptom};
-use crate::dynamo::node_id::NodeId;
-use crate::messages::cluster::View;
-use crate::messages::health::{Sickness, Warning, WarningCode};
-
 pub(super) fn describe(view: &View) -> Vec<Sickness> {
-    let sickness = |node: &NodeId, peer: Option<&NodeId>, symptom: Symptom| Sickness {
-        node: node.clone(),
-        peer: peer.cloned(),
-        symptom: symptom.name().to_owned(),
-        reason: symptom.reason().to_owned(),
-        is_shed: peer.is_none() && view.topology.sidelined().contains(node),
+    let sickness = |node: &NodeId, peer: Option<&NodeId>, symptom: Symptom| {
+        let is_shed = peer.is_none() && view.topology.sidelined().contains(node);
+        Sickness::new(node.clone(), peer.cloned(), symptom, is_shed)
     };
     let nodes = view.diagnosis.nodes.iter().map(|(node, symptom)| sickness(node, None, *symptom));
     let links = view.diagnosis.links.iter().map(|((node, peer), symptom)| sickness(node, Some(peer), *symptom));
@@ -38,7 +34,7 @@ pub(crate) fn warnings(view: &View) -> Vec<Warning> {
 
 /// Returns the sickness for which load balancers should avoid this node. A flapping node serves
 /// well between its outages, and a slow one is better than too few.
-pub(crate) fn unreadiness(view: &View) -> Option<Warning> {
+pub fn unreadiness(view: &View) -> Option<Warning> {
     match view.diagnosis.reason_to_shed(&view.local)? {
         Symptom::DiskStalled => Some(WarningCode::DiskStalled.says("its disk is stalled")),
         Symptom::Flapping => None,

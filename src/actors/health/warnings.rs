@@ -3,26 +3,27 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use slipring_dynamo::bulletins::Findings;
+use slipring_dynamo::failure_detection::lives::Double;
+use slipring_dynamo::load::Balance;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::replicas::copies::Quorums;
+use slipring_dynamo::ring::preference_list::replicas_of;
+use slipring_dynamo::ring::topology::Phase;
+use slipring_dynamo::ring::zone_numbers;
+use slipring_dynamo::triggers::reach;
+use slipring_dynamo::versions::wall_clocks::ClockError;
+use slipring_item::TableSchema;
+use slipring_messages::admin::HintsRow;
+use slipring_messages::cluster::View;
+use slipring_messages::health::{Warning, WarningCode};
+use slipring_messages::hints::HintsPending;
+use slipring_messages::metadata::MetadataStatus;
+use slipring_messages::repair::RepairStatus;
+use slipring_util::calendar::{millis, utc};
+
 use super::sickness;
 use crate::actors::survival::{Outlook, changed_zone};
-use crate::calendar::{millis, utc};
-use crate::dynamo::bulletins::Findings;
-use crate::dynamo::failure_detection::lives::Double;
-use crate::dynamo::load::Balance;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::replicas::copies::Quorums;
-use crate::dynamo::ring::preference_list::replicas_of;
-use crate::dynamo::ring::topology::Phase;
-use crate::dynamo::ring::zone_numbers;
-use crate::dynamo::triggers::reach;
-use crate::dynamo::versions::wall_clocks::ClockError;
-use crate::item::TableSchema;
-use crate::messages::admin::HintsRow;
-use crate::messages::cluster::View;
-use crate::messages::health::{Warning, WarningCode};
-use crate::messages::hints::HintsPending;
-use crate::messages::metadata::MetadataStatus;
-use crate::messages::repair::RepairStatus;
 use crate::metrics::{LOSS_SHOWN, Metrics};
 use crate::storage::Usage;
 
@@ -112,7 +113,7 @@ fn coded(code: WarningCode, messages: impl IntoIterator<Item = String>) -> impl 
 
 /// Warns if most partitions cannot be served through this node. A node that fails only a few must
 /// stay in its load balancer, because all other nodes may fail the same ones.
-pub(crate) fn isolation(view: &View) -> Option<Warning> {
+pub fn isolation(view: &View) -> Option<Warning> {
     let reachable = view.reachable.len();
     let members = view.members.iter().filter(|known| !view.topology.is_lost(&known.member.id)).count();
     if reachable > members / 2 && !misses_most_zones(view) {
@@ -369,18 +370,19 @@ fn warnings_of_repair(repair: &RepairStatus, lost_hints: &[HintsRow]) -> Vec<War
 mod tests {
     use std::sync::Arc;
 
+    use slipring_dynamo::load::Balance;
+    use slipring_dynamo::node_id::NodeId;
+    use slipring_dynamo::replicas::copies::Quorum;
+    use slipring_dynamo::ring::Member;
+    use slipring_dynamo::ring::claim::claim;
+    use slipring_dynamo::ring::topology::Topology;
+    use slipring_item::{Conversion, Leadership, TableId, TableName, TableSchema};
+    use slipring_messages::admin::{HintState, HintsRow};
+    use slipring_messages::cluster::View;
+    use slipring_messages::hints::HintsPending;
+    use slipring_messages::repair::{PeerRepair, RepairStatus};
+
     use super::{warning_of_balance, warning_of_conversions, warnings_of_majority, warnings_of_quorum};
-    use crate::dynamo::load::Balance;
-    use crate::dynamo::node_id::NodeId;
-    use crate::dynamo::replicas::copies::Quorum;
-    use crate::dynamo::ring::Member;
-    use crate::dynamo::ring::claim::claim;
-    use crate::dynamo::ring::topology::Topology;
-    use crate::item::{Conversion, Leadership, TableId, TableName, TableSchema};
-    use crate::messages::admin::{HintState, HintsRow};
-    use crate::messages::cluster::View;
-    use crate::messages::hints::HintsPending;
-    use crate::messages::repair::{PeerRepair, RepairStatus};
 
     fn node(name: &str) -> NodeId {
         NodeId::new(name).unwrap()

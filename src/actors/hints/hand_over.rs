@@ -17,25 +17,25 @@ use std::time::Duration;
 
 use actix::Recipient;
 use futures_util::future::join_all;
+use slipring_dynamo::hints::handoff_rate::{HandoffRate, Pace};
+use slipring_dynamo::hints::hint::{Destination, destination, is_dispensable, others};
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::replicas::copies::{Quorum, Quorums};
+use slipring_dynamo::ring::PartitionId;
+use slipring_dynamo::versions::precedence::Insistence;
+use slipring_item::Conflict;
+use slipring_messages::cluster::View;
+use slipring_messages::hints::{
+    CountHints, ForgetDirty, Hint, NextHints, SettleHints, Settlement, SurveyHints, WhichHints,
+};
+use slipring_messages::replica::{Slot, WriteReplica, WriteReplicaError};
+use slipring_messages::together::Together;
+use slipring_messages::{LinkError, TraceId};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info};
 
 use crate::actors::coordinator::coordination::ask_all;
-use crate::dynamo::hints::handoff_rate::{HandoffRate, Pace};
-use crate::dynamo::hints::hint::{Destination, destination, is_dispensable, others};
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::replicas::copies::{Quorum, Quorums};
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::versions::precedence::Insistence;
-use crate::item::Conflict;
-use crate::messages::cluster::View;
-use crate::messages::hints::{
-    CountHints, ForgetDirty, Hint, NextHints, SettleHints, Settlement, SurveyHints, WhichHints,
-};
-use crate::messages::replica::{Slot, WriteReplica, WriteReplicaError};
-use crate::messages::together::Together;
-use crate::messages::{LinkError, TraceId};
 use crate::wire::frame::FRAME_LIMIT;
 
 /// How many hints travel to one target at once.

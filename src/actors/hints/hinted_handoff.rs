@@ -17,25 +17,25 @@ use actix::{
     WrapFuture as _,
 };
 use futures_util::future::join_all;
+use slipring_dynamo::hints::handoff_rate::{HandoffRate, Pace, RateBounds};
+use slipring_dynamo::hints::hint::HintBounds;
+use slipring_dynamo::latency::Served;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::ring::PartitionId;
+use slipring_messages::admin::{AdminError, DescribeHints, HintState, HintsRow};
+use slipring_messages::cluster::{LinksChanged, View, ViewChanged, WallClock};
+use slipring_messages::hints::{
+    CountHints, DirtyRange, ForgetDirty, HintSurvey, HintedPartitions, HintsPending, SurveyHints,
+};
+use slipring_messages::repair::MarkDirty;
+use slipring_messages::replica::WriteReplica;
+use slipring_messages::together::Together;
 use tokio::time::Instant;
 use tracing::warn;
 
 use super::hand_over::{Handover, HintShard, Pacing};
 use crate::actors::indexes::index_lag::IndexLag;
 use crate::actors::load::client_load::ClientLoad;
-use crate::dynamo::hints::handoff_rate::{HandoffRate, Pace, RateBounds};
-use crate::dynamo::hints::hint::HintBounds;
-use crate::dynamo::latency::Served;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::PartitionId;
-use crate::messages::admin::{AdminError, DescribeHints, HintState, HintsRow};
-use crate::messages::cluster::{LinksChanged, View, ViewChanged, WallClock};
-use crate::messages::hints::{
-    CountHints, DirtyRange, ForgetDirty, HintSurvey, HintedPartitions, HintsPending, SurveyHints,
-};
-use crate::messages::repair::MarkDirty;
-use crate::messages::replica::WriteReplica;
-use crate::messages::together::Together;
 use crate::metrics::Metrics;
 use crate::system::boxed_task::spawn_boxed;
 

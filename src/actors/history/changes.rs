@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use slipring_dynamo::history::events::EventKind;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::ring::topology::Transition;
+use slipring_item::{TableId, TableSchema};
+use slipring_messages::cluster::View;
+
 use crate::actors::health::sickness;
-use crate::dynamo::history::events::EventKind;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::topology::Transition;
-use crate::item::{TableId, TableSchema};
-use crate::messages::cluster::View;
 
 pub(super) struct Changes {
     view: Arc<View>,

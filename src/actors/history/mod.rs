@@ -9,17 +9,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, AsyncContext as _, Context, Handler};
+use slipring_dynamo::history::events::{Event, EventKind};
+use slipring_dynamo::history::intervals::{Intervals, Period};
+use slipring_messages::admin::AdminError;
+use slipring_messages::cluster::{View, ViewChanged, WallClock};
+use slipring_messages::history::{NodeHistory, ReadHistory};
+use slipring_util::calendar::millis;
 use tokio::time::Instant;
 
 use self::changes::Changes;
 use super::blueprint::Blueprint;
 use super::load::load_monitor::CpuClock;
-use crate::calendar::millis;
-use crate::dynamo::history::events::{Event, EventKind};
-use crate::dynamo::history::intervals::{Intervals, Period};
-use crate::messages::admin::AdminError;
-use crate::messages::cluster::{View, ViewChanged, WallClock};
-use crate::messages::history::{NodeHistory, ReadHistory};
 use crate::metrics::Metrics;
 
 const READING_INTERVAL_MS: u64 = Period::FiveMinutes.interval_ms();

@@ -20,6 +20,19 @@ use std::time::Duration;
 use actix::dev::ToEnvelope;
 use actix::{Actor, Addr, Context, Handler, MailboxError, Recipient, ResponseFuture};
 use futures_util::future::join_all;
+use slipring_dynamo::indexes::entry::IndexOwner;
+use slipring_dynamo::node_id::NodeId;
+use slipring_item::{IndexId, TableId, TableSchema, VectorIndexes};
+use slipring_messages::LinkError;
+use slipring_messages::admin::AdminError;
+use slipring_messages::cluster::{LinksChanged, View, ViewChanged};
+use slipring_messages::index::{
+    BuildIndexes, CheckEntries, CheckIndex, CheckIndexError, CheckOwnIndex, CheckedPart, DescribeIndexes, IndexRow,
+    IndexState, NodeCheck, ReadIndexStates, SweepIndexes,
+};
+use slipring_messages::together::Together;
+use slipring_messages::vectors::DescribeVectorIndexes;
+use slipring_util::calendar::millis;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info};
@@ -28,19 +41,6 @@ use super::index_register::IndexRegister;
 use crate::actors::coordinator::coordination::ask;
 use crate::actors::load::client_load::ClientLoad;
 use crate::actors::load::pacing::pause_after_slice;
-use crate::calendar::millis;
-use crate::dynamo::indexes::entry::IndexOwner;
-use crate::dynamo::node_id::NodeId;
-use crate::item::{IndexId, TableId, TableSchema, VectorIndexes};
-use crate::messages::LinkError;
-use crate::messages::admin::AdminError;
-use crate::messages::cluster::{LinksChanged, View, ViewChanged};
-use crate::messages::index::{
-    BuildIndexes, CheckEntries, CheckIndex, CheckIndexError, CheckOwnIndex, CheckedPart, DescribeIndexes, IndexRow,
-    IndexState, NodeCheck, ReadIndexStates, SweepIndexes,
-};
-use crate::messages::together::Together;
-use crate::messages::vectors::DescribeVectorIndexes;
 use crate::metrics::Metrics;
 use crate::system::boxed_task::spawn_boxed;
 
@@ -441,11 +441,11 @@ impl Handler<CheckIndex> for GsiIndexer {
 #[cfg(test)]
 mod tests {
     use actix::actors::mocker::Mocker;
+    use slipring_messages::index::BuiltSlice;
+    use slipring_messages::replica::ReadReplicaError;
     use tokio::task::LocalSet;
 
     use super::*;
-    use crate::messages::index::BuiltSlice;
-    use crate::messages::replica::ReadReplicaError;
 
     #[tokio::test(start_paused = true)]
     async fn a_build_goes_on_slice_by_slice_and_resumes_after_a_failed_read() {

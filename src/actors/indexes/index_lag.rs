@@ -5,10 +5,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use slipring_item::{TableId, TableSchema};
+use slipring_messages::cluster::View;
+use slipring_messages::hints::HintsWaiting;
+
 use super::index_register::IndexRegister;
-use crate::item::{TableId, TableSchema};
-use crate::messages::cluster::View;
-use crate::messages::hints::HintsWaiting;
 use crate::metrics::{IndexLabels, IndexMetrics};
 
 /// Publishes the lag in the metrics and in the state of each index.
@@ -58,10 +59,11 @@ fn lags(tables: &[TableSchema], waiting: &[HintsWaiting], now_ms: u64) -> BTreeM
 
 #[cfg(test)]
 mod tests {
+    use slipring_dynamo::node_id::NodeId;
+    use slipring_item::{TableId, TableName, TableSchema};
+    use slipring_messages::hints::{HintsPending, HintsWaiting};
+
     use super::lags;
-    use crate::dynamo::node_id::NodeId;
-    use crate::item::{TableId, TableName, TableSchema};
-    use crate::messages::hints::{HintsPending, HintsWaiting};
 
     fn waiting(oldest_by_table: &[(&str, u64)]) -> HintsWaiting {
         let target = NodeId::new("n1").expect("a name");

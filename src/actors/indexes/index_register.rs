@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use slipring_dynamo::indexes::entry::IndexOwner;
+use slipring_item::{IndexId, TableId};
+use slipring_messages::index::IndexState;
 use tokio::time::Instant;
 
 use super::upcoming::UpcomingEntries;
-use crate::dynamo::indexes::entry::IndexOwner;
-use crate::item::{IndexId, TableId};
-use crate::messages::index::IndexState;
 
 /// The build progress that all shards of a node share.
 #[derive(Default)]

@@ -3,5 +3,5 @@
 pub mod gsi_indexer;
 pub mod index_lag;
 pub mod index_register;
-pub(crate) mod readiness;
+pub mod readiness;
 pub(super) mod upcoming;

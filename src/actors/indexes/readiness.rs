@@ -5,16 +5,16 @@
 
 use std::collections::BTreeSet;
 
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::ring::preference_list::replicas_of;
-use crate::item::TableSchema;
-use crate::messages::cluster::View;
-use crate::messages::index::IndexRow;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::ring::PartitionId;
+use slipring_dynamo::ring::preference_list::replicas_of;
+use slipring_item::TableSchema;
+use slipring_messages::cluster::View;
+use slipring_messages::index::IndexRow;
 
 /// Whether at least half of the members that replied have built the index, and no partition has to
 /// wait for one of the others.
-pub(crate) fn is_active(row: &IndexRow, table: &TableSchema, view: &View) -> bool {
+pub fn is_active(row: &IndexRow, table: &TableSchema, view: &View) -> bool {
     if row.is_built() {
         return true;
     }
@@ -47,9 +47,10 @@ pub(crate) fn is_active(row: &IndexRow, table: &TableSchema, view: &View) -> boo
 
 #[cfg(test)]
 mod tests {
+    use slipring_item::IndexId;
+    use slipring_messages::index::IndexState;
+
     use super::*;
-    use crate::item::IndexId;
-    use crate::messages::index::IndexState;
 
     /// Each of three members has indexed this many of eight partitions, or is silent.
     fn is_active_with(n: u8, progress: [Option<u32>; 3]) -> bool {

@@ -9,10 +9,9 @@ use std::ops::Bound;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
-
-use crate::dynamo::indexes::entry::{EntryPlace, IndexOwner};
-use crate::dynamo::indexes::partition_set::PartitionSet;
-use crate::dynamo::key_range::KeyRange;
+use slipring_dynamo::indexes::entry::{EntryPlace, IndexOwner};
+use slipring_dynamo::indexes::partition_set::PartitionSet;
+use slipring_dynamo::key_range::KeyRange;
 
 /// The storage keys of the entries, each with the number of its announcements.
 #[derive(Default)]
@@ -63,9 +62,10 @@ impl Drop for Announcement {
 
 #[cfg(test)]
 mod tests {
+    use slipring_dynamo::record_key::RecordKey;
+    use slipring_dynamo::ring::PartitionId;
+
     use super::*;
-    use crate::dynamo::record_key::RecordKey;
-    use crate::dynamo::ring::PartitionId;
 
     #[test]
     fn an_entry_is_upcoming_in_its_range_until_its_last_announcement_is_dropped() {

@@ -8,17 +8,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, ActorFutureExt as _, AsyncContext as _, Context, Handler, Recipient, WrapFuture as _};
+use slipring_dynamo::ring::PartitionId;
+use slipring_item::{Conversion, ConversionStage, TableId, TableSchema};
+use slipring_messages::cluster::{View, ViewChanged};
+use slipring_messages::hints::CountHints;
+use slipring_messages::leaders::FetchRecords;
+use slipring_messages::metadata::ChangeTables;
+use slipring_metadata::{StageReport, TableChange};
 use tokio::time::sleep;
 use tracing::debug;
 
 use crate::actors::recovery::unfilled::Unfilled;
-use crate::dynamo::ring::PartitionId;
-use crate::item::{Conversion, ConversionStage, TableId, TableSchema};
-use crate::messages::cluster::{View, ViewChanged};
-use crate::messages::hints::CountHints;
-use crate::messages::leaders::FetchRecords;
-use crate::messages::metadata::ChangeTables;
-use crate::metadata::{StageReport, TableChange};
 
 /// The pause before a stage that could not be finished is tried again.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);

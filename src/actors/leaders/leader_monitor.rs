@@ -9,14 +9,14 @@ use std::time::Duration;
 
 use actix::{Actor, AsyncContext as _, Context, Handler, Recipient, ResponseFuture};
 use futures_util::future::join_all;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::ring::PartitionId;
+use slipring_item::{TableId, TableSchema};
+use slipring_messages::admin::AdminError;
+use slipring_messages::cluster::{View, ViewChanged};
+use slipring_messages::home::{DescribeHome, HomeDescription};
+use slipring_messages::leaders::{DescribeLeaders, LeaderRow, LedLog, LogsSummary, SurveyLogs};
 
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::PartitionId;
-use crate::item::{TableId, TableSchema};
-use crate::messages::admin::AdminError;
-use crate::messages::cluster::{View, ViewChanged};
-use crate::messages::home::{DescribeHome, HomeDescription};
-use crate::messages::leaders::{DescribeLeaders, LeaderRow, LedLog, LogsSummary, SurveyLogs};
 use crate::metrics::Metrics;
 use crate::system::boxed_task::spawn_boxed;
 
@@ -137,7 +137,7 @@ impl Handler<DescribeHome> for LeaderMonitor {
     fn handle(&mut self, _: DescribeHome, _: &mut Self::Context) -> Self::Result {
         let view = &self.view;
         let leaders = view.ring().partition_ids().map(|partition| view.sequencer(partition, None).cloned()).collect();
-        Ok(HomeDescription { zones: view.topology.home().to_vec(), leaders })
+        Ok(HomeDescription::new(view.topology.home().to_vec(), leaders))
     }
 }
 

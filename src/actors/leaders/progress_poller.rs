@@ -12,20 +12,20 @@ use actix::{
     Actor, ActorFutureExt as _, AsyncContext as _, Context, Handler, Recipient, ResponseFuture, WrapFuture as _,
 };
 use futures_util::future::join_all;
+use slipring_dynamo::leaders::freshness::POLL_TIMEOUT;
+use slipring_dynamo::leaders::log::{LogId, Position};
+use slipring_dynamo::leaders::progress_board::{ProgressBoard, ROUND_INTERVAL, Scope};
+use slipring_dynamo::leaders::progress_journal::ProgressReport;
+use slipring_dynamo::node_id::NodeId;
+use slipring_item::TableSchema;
+use slipring_messages::LinkError;
+use slipring_messages::cluster::{LinksChanged, View, ViewChanged};
+use slipring_messages::leaders::{LogError, PollProgress, ProgressPolled, ReportProgress};
+use slipring_messages::together::Together;
 use tokio::time::{Instant, timeout};
 
 use crate::actors::coordinator::coordination::ask;
 use crate::actors::shared_progress::SharedProgress;
-use crate::dynamo::leaders::freshness::POLL_TIMEOUT;
-use crate::dynamo::leaders::log::{LogId, Position};
-use crate::dynamo::leaders::progress_board::{ProgressBoard, ROUND_INTERVAL, Scope};
-use crate::dynamo::leaders::progress_journal::ProgressReport;
-use crate::dynamo::node_id::NodeId;
-use crate::item::TableSchema;
-use crate::messages::LinkError;
-use crate::messages::cluster::{LinksChanged, View, ViewChanged};
-use crate::messages::leaders::{LogError, PollProgress, ProgressPolled, ReportProgress};
-use crate::messages::together::Together;
 
 /// The most logs in one reply, which then has about 200 KB.
 const CHANGES_MAX: usize = 8_192;

@@ -9,17 +9,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, ActorFutureExt as _, AsyncContext as _, Context, Handler, Recipient, WrapFuture as _};
-
-use crate::dynamo::failure_detection::link_matrix::LinkCell;
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::leaders::substitutes::needed_substitutes;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::topology::Substitutes;
-use crate::item::TableSchema;
-use crate::messages::detection::DescribeLinks;
-use crate::messages::metadata::{DescribeMetadata, MetadataChanged};
-use crate::messages::ring::ChangeRing;
-use crate::metadata::{Metadata, RingChange};
+use slipring_dynamo::failure_detection::link_matrix::LinkCell;
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::leaders::substitutes::needed_substitutes;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::ring::topology::Substitutes;
+use slipring_item::TableSchema;
+use slipring_messages::detection::DescribeLinks;
+use slipring_messages::metadata::{DescribeMetadata, MetadataChanged};
+use slipring_messages::ring::ChangeRing;
+use slipring_metadata::{Metadata, RingChange};
 
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 

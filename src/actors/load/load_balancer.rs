@@ -13,23 +13,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, Context, Handler, Recipient, ResponseFuture};
+use slipring_dynamo::load::LoadRates;
+use slipring_dynamo::load::patience::Patience;
+use slipring_dynamo::load::placement::{Placement, place};
+use slipring_dynamo::load::work::weighed_partitions;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::ring::{PartitionId, Ring};
+use slipring_messages::balancing::{BorneLoad, Rebalance, RebalanceError, Rebalancing, Verdict};
+use slipring_messages::load::{ClusterLoad, DescribeLoad};
+use slipring_messages::metadata::{ChangeError, DescribeMetadata, MetadataChanged};
+use slipring_messages::ring::{ChangeRing, CommitPlan, DescribePlan};
+use slipring_metadata::{CommandError, Metadata, RingChange, StagedChange};
+use slipring_util::calendar::millis;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use super::load_monitor::{LOAD_DECAY, LOGGED_PER_S, SETTLING_HALF_LIVES};
-use crate::calendar::millis;
 use crate::config::Placement as PlacementMode;
-use crate::dynamo::load::LoadRates;
-use crate::dynamo::load::patience::Patience;
-use crate::dynamo::load::placement::{Placement, place};
-use crate::dynamo::load::work::weighed_partitions;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::{PartitionId, Ring};
-use crate::messages::balancing::{BorneLoad, Rebalance, RebalanceError, Rebalancing, Verdict};
-use crate::messages::load::{ClusterLoad, DescribeLoad};
-use crate::messages::metadata::{ChangeError, DescribeMetadata, MetadataChanged};
-use crate::messages::ring::{ChangeRing, CommitPlan, DescribePlan};
-use crate::metadata::{CommandError, Metadata, RingChange, StagedChange};
 use crate::metrics::Metrics;
 use crate::system::boxed_task::spawn_boxed;
 

@@ -13,29 +13,29 @@ use std::time::Duration;
 
 use actix::{Actor, AsyncContext as _, Context, Handler, MessageResult, Recipient, ResponseFuture};
 use futures_util::future::join_all;
+use slipring_dynamo::load::client_presence::ClientPresence;
+use slipring_dynamo::load::decay::Decay;
+use slipring_dynamo::load::patience::Patience;
+use slipring_dynamo::load::ranking::Ranking;
+use slipring_dynamo::load::work::LoadWeights;
+use slipring_dynamo::load::{Balance, LoadCount, LoadMeter, LoadRates, most_loaded_first};
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::ring::PartitionId;
+use slipring_messages::LinkError;
+use slipring_messages::admin::AdminError;
+use slipring_messages::cluster::{LinksChanged, View, ViewChanged};
+use slipring_messages::load::{
+    ClusterLoad, DescribeImbalance, DescribeLoad, Enlist, LoadTotals, MemberLoad, NodeLoad, PartitionLoad, RankKeys,
+    ReadLoad, TakeCounts,
+};
+use slipring_messages::together::Together;
+use slipring_util::calendar::millis;
 use tokio::time::{Instant, sleep};
 use tracing::info;
 
 use crate::actors::coordinator::coordination::ask;
 use crate::actors::load::client_load::ClientLoad;
-use crate::calendar::millis;
-use crate::dynamo::load::client_presence::ClientPresence;
-use crate::dynamo::load::decay::Decay;
-use crate::dynamo::load::patience::Patience;
-use crate::dynamo::load::ranking::Ranking;
-use crate::dynamo::load::work::LoadWeights;
-use crate::dynamo::load::{Balance, LoadCount, LoadMeter, LoadRates, most_loaded_first};
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
-use crate::messages::LinkError;
-use crate::messages::admin::AdminError;
-use crate::messages::cluster::{LinksChanged, View, ViewChanged};
-use crate::messages::load::{
-    ClusterLoad, DescribeImbalance, DescribeLoad, Enlist, LoadTotals, MemberLoad, NodeLoad, PartitionLoad, RankKeys,
-    ReadLoad, TakeCounts,
-};
-use crate::messages::together::Together;
 use crate::metrics::Metrics;
 use crate::storage::Storage;
 use crate::system::boxed_task::spawn_boxed;
@@ -64,7 +64,7 @@ const COMPARE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Below this many replica requests per second in the whole cluster, nothing is logged or done
 /// about an imbalance.
-pub const LOGGED_PER_S: f64 = crate::dynamo::load::NOISE_PER_S;
+pub const LOGGED_PER_S: f64 = slipring_dynamo::load::NOISE_PER_S;
 
 /// After this many half-lives, load that was measured before a move has decayed to a sixteenth.
 pub const SETTLING_HALF_LIVES: u64 = 4;

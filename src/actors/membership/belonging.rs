@@ -20,14 +20,14 @@ use actix::{
 };
 use rand::RngExt as _;
 use rand::rngs::StdRng;
+use slipring_dynamo::node_id::NodeId;
+use slipring_messages::cluster::{ClusterIdentity, LeftCluster, MemberAddress, View, ViewChanged};
+use slipring_messages::metadata::{DescribeMetadata, MetadataChanged};
+use slipring_messages::ring::ChangeRing;
+use slipring_metadata::RingChange;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
-use crate::dynamo::node_id::NodeId;
-use crate::messages::cluster::{ClusterIdentity, LeftCluster, MemberAddress, View, ViewChanged};
-use crate::messages::metadata::{DescribeMetadata, MetadataChanged};
-use crate::messages::ring::ChangeRing;
-use crate::metadata::RingChange;
 use crate::wire::handshake::{Hello, Role, Secret, Welcome, greet};
 use crate::wire::question;
 use crate::wire::transport::{ByteStream, Connector};

@@ -24,18 +24,18 @@ use std::time::Duration;
 
 use rand::RngExt as _;
 use rand::rngs::StdRng;
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::ring::Member;
+use slipring_dynamo::ring::claim::{ClaimError, claim};
+use slipring_messages::admin::DescribeStatus;
+use slipring_messages::cluster::{ClusterIdentity, FoundedCluster, MemberAddress};
+use slipring_metadata::{Metadata, is_log_id_of};
 use thiserror::Error;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 use uuid::Uuid;
 
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::Member;
-use crate::dynamo::ring::claim::{ClaimError, claim};
-use crate::messages::admin::DescribeStatus;
-use crate::messages::cluster::{ClusterIdentity, FoundedCluster, MemberAddress};
-use crate::metadata::{Metadata, is_log_id_of};
 use crate::wire::handshake::{HandshakeError, Hello, Refusal, Role, Secret, Welcome, greet};
 use crate::wire::question;
 use crate::wire::transport::Connector;
@@ -430,11 +430,11 @@ mod tests {
 
     use rand::SeedableRng as _;
     use rand::rngs::StdRng;
+    use slipring_dynamo::node_id::NodeId;
+    use slipring_dynamo::ring::Member;
+    use slipring_messages::cluster::{FoundedCluster, MemberAddress};
 
     use super::{Decision, Founder, FoundingError, LocalIdentity, Membership, admit, check_founded, decide, found};
-    use crate::dynamo::node_id::NodeId;
-    use crate::dynamo::ring::Member;
-    use crate::messages::cluster::{FoundedCluster, MemberAddress};
     use crate::wire::handshake::{Hello, Refusal, Role, Welcome};
 
     fn member(name: &str) -> MemberAddress {
@@ -583,13 +583,13 @@ mod tests {
             assert!(matches!(decided(&answers), Ok(Decision::Wait(why)) if why.contains("cluster join host-d:7400")));
         }
         let ours = founded(&["a", "b", "c"], 1);
-        let quorum = crate::dynamo::quorum::Quorum::new(3, 2, 2).unwrap();
+        let quorum = slipring_dynamo::quorum::Quorum::new(3, 2, 2).unwrap();
         let mut metadata = ours.metadata(quorum).unwrap();
-        let newcomer = crate::metadata::Enrolled { known: member("d"), log_id: waiting.directory };
-        let stage = crate::metadata::RingChange::Stage(crate::metadata::StagedChange::Join(newcomer));
-        metadata.apply(1, &crate::metadata::Command::ChangeRing(stage)).unwrap();
+        let newcomer = slipring_metadata::Enrolled { known: member("d"), log_id: waiting.directory };
+        let stage = slipring_metadata::RingChange::Stage(slipring_metadata::StagedChange::Join(newcomer));
+        metadata.apply(1, &slipring_metadata::Command::ChangeRing(stage)).unwrap();
         let (_, commit) = metadata.plan().unwrap();
-        metadata.apply(2, &crate::metadata::Command::ChangeRing(commit)).unwrap();
+        metadata.apply(2, &slipring_metadata::Command::ChangeRing(commit)).unwrap();
         let joined = FoundedCluster { joined: Some(Box::new(metadata)), ..ours };
         assert_eq!(decided(&[welcome("a", Some(joined.clone()))]), Ok(Decision::Join(joined)));
     }
@@ -607,7 +607,7 @@ mod tests {
     #[test]
     fn only_a_joining_node_receives_the_metadata() {
         let (ours, here) = (founded(&["a", "b", "c"], 1), local("a", &["a", "b", "c"]));
-        let metadata = ours.metadata(crate::dynamo::quorum::Quorum::new(3, 2, 2).unwrap()).unwrap();
+        let metadata = ours.metadata(slipring_dynamo::quorum::Quorum::new(3, 2, 2).unwrap()).unwrap();
         let reachable = all();
         let membership =
             Membership { founded: &ours, members: &ours.members, reachable: &reachable, metadata: Some(&metadata) };

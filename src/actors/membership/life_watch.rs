@@ -13,15 +13,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, AsyncContext as _, Context, Handler, Recipient};
+use slipring_dynamo::failure_detection::lives::Double;
+use slipring_dynamo::node_id::NodeId;
+use slipring_messages::LinkError;
+use slipring_messages::cluster::LinksChanged;
+use slipring_messages::lives::{KnownLives, ReadLives};
+use slipring_messages::together::{Answers, Together};
 use tracing::warn;
 
 use crate::actors::bridge::peer_register::PeerRegister;
-use crate::dynamo::failure_detection::lives::Double;
-use crate::dynamo::node_id::NodeId;
-use crate::messages::LinkError;
-use crate::messages::cluster::LinksChanged;
-use crate::messages::lives::{KnownLives, ReadLives};
-use crate::messages::together::{Answers, Together};
 use crate::metrics::Metrics;
 
 /// How often the next member is asked.

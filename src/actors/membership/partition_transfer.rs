@@ -14,23 +14,23 @@ use actix::{
     Actor, ActorFutureExt as _, AsyncContext as _, Context, Handler, Recipient, ResponseFuture, WrapFuture as _,
 };
 use futures_util::future::{join, join_all};
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::ring::PartitionId;
+use slipring_dynamo::ring::topology::{Phase, Topology, Transition};
+use slipring_dynamo::ring::transfer::{MovingQuorum, Transfers};
+use slipring_messages::LinkError;
+use slipring_messages::admin::AdminError;
+use slipring_messages::cluster::{LinksChanged, View, ViewChanged};
+use slipring_messages::hints::CountHints;
+use slipring_messages::ring::{
+    ChangeRing, DescribeTasks, MoveTended, RangeCompared, SeeToTries, TaskRow, TaskState, TendMove,
+};
+use slipring_messages::together::Together;
+use slipring_metadata::RingChange;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
 use crate::actors::coordinator::coordination::ask;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::ring::topology::{Phase, Topology, Transition};
-use crate::dynamo::ring::transfer::{MovingQuorum, Transfers};
-use crate::messages::LinkError;
-use crate::messages::admin::AdminError;
-use crate::messages::cluster::{LinksChanged, View, ViewChanged};
-use crate::messages::hints::CountHints;
-use crate::messages::ring::{
-    ChangeRing, DescribeTasks, MoveTended, RangeCompared, SeeToTries, TaskRow, TaskState, TendMove,
-};
-use crate::messages::together::Together;
-use crate::metadata::RingChange;
 use crate::metrics::Metrics;
 use crate::system::boxed_task::spawn_boxed;
 
@@ -323,7 +323,7 @@ impl Progress {
 fn quorums(view: &View) -> BTreeSet<MovingQuorum> {
     let none = BTreeMap::new();
     let resized = view.topology.transition().map_or(&none, Transition::resized);
-    let of_table = |table: &crate::item::TableSchema| {
+    let of_table = |table: &slipring_item::TableSchema| {
         let now = MovingQuorum::from(view.declared(Some(table)));
         match resized.get(&table.id.0) {
             Some(before) => MovingQuorum { before: before.map(usize::from), ..now },

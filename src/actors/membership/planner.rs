@@ -15,6 +15,17 @@ use actix::{
 use futures_util::future::join_all;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
+use slipring_dynamo::census::Count;
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::node_id::NodeId;
+use slipring_messages::cluster::ClusterIdentity;
+use slipring_messages::counts::CountStoredItems;
+use slipring_messages::health::{DescribePlannedSurvival, PlannedSurvival};
+use slipring_messages::metadata::{ChangeError, MetadataChanged};
+use slipring_messages::ring::{
+    ChangeRing, CommitPlan, DescribePlan, NEWCOMER_PATIENCE, PlanDescription, PlannedNode, StageError, StageNode,
+};
+use slipring_metadata::{CommandError, Enrolled, Metadata, Plan, RingChange, StagedChange};
 use tokio::time::timeout;
 use tracing::info;
 
@@ -22,17 +33,6 @@ use super::founding::{LocalIdentity, ask_node};
 use crate::actors::backup::blocking::Blocking;
 use crate::actors::disk_usage::DiskUsage;
 use crate::actors::survival::after_plan;
-use crate::dynamo::census::Count;
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::node_id::NodeId;
-use crate::messages::cluster::ClusterIdentity;
-use crate::messages::counts::CountStoredItems;
-use crate::messages::health::{DescribePlannedSurvival, PlannedSurvival};
-use crate::messages::metadata::{ChangeError, MetadataChanged};
-use crate::messages::ring::{
-    ChangeRing, CommitPlan, DescribePlan, NEWCOMER_PATIENCE, PlanDescription, PlannedNode, StageError, StageNode,
-};
-use crate::metadata::{CommandError, Enrolled, Metadata, Plan, RingChange, StagedChange};
 use crate::storage::Storage;
 use crate::wire::handshake::Secret;
 use crate::wire::transport::Connector;
@@ -113,7 +113,7 @@ impl Planner {
         let seconds_for_bytes = (bytes_per_copy * most).div_ceil(self.parts.bytes_per_s.max(1));
         let seconds_for_items = (stored.items / u64::from(copies_here.max(1)) * most).div_ceil(self.records_per_s);
         let count = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
-        let planned = |(node, [before, after]): (&NodeId, &[crate::metadata::Share; 2])| PlannedNode {
+        let planned = |(node, [before, after]): (&NodeId, &[slipring_metadata::Share; 2])| PlannedNode {
             node: node.clone(),
             before: *before,
             after: *after,

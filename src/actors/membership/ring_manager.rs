@@ -9,15 +9,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use actix::{Actor, Context, Handler, Recipient};
+use slipring_dynamo::failure_detection::standing::Standing;
+use slipring_dynamo::failure_detection::swim::PeerState;
+use slipring_dynamo::node_id::NodeId;
+use slipring_messages::admin::{AdminError, DescribeNodes, DescribeRing, NodeRow, RingDescription};
+use slipring_messages::cluster::{LeftCluster, MemberAddress, MemberMoved, ReadView, Subscribe, View, ViewChanged};
+use slipring_messages::detection::{DiagnosisChanged, StandingChanged};
+use slipring_messages::metadata::MetadataChanged;
 use tracing::{info, warn};
 
-use crate::dynamo::failure_detection::standing::Standing;
-use crate::dynamo::failure_detection::swim::PeerState;
-use crate::dynamo::node_id::NodeId;
-use crate::messages::admin::{AdminError, DescribeNodes, DescribeRing, NodeRow, RingDescription};
-use crate::messages::cluster::{LeftCluster, MemberAddress, MemberMoved, ReadView, Subscribe, View, ViewChanged};
-use crate::messages::detection::{DiagnosisChanged, StandingChanged};
-use crate::messages::metadata::MetadataChanged;
 use crate::metrics::Metrics;
 
 /// The actor that owns and publishes the view.
@@ -232,8 +232,9 @@ impl Handler<DescribeRing> for RingManager {
 
 #[cfg(test)]
 mod tests {
+    use slipring_dynamo::ring::Member;
+
     use super::*;
-    use crate::dynamo::ring::Member;
 
     fn node(name: &str) -> NodeId {
         NodeId::new(name).unwrap()

@@ -19,18 +19,18 @@ use std::time::Duration;
 use actix::{ActorFutureExt, Addr, AsyncContext as _, Context, Handler, Message, ResponseFuture, WrapFuture};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use slipring_consensus::LogRole;
+use slipring_dynamo::node_id::NodeId;
+use slipring_messages::metadata::{CatchUp, FetchMetadata, FetchedMetadata, HeardOfRing, MetadataChanged, ReadEpoch};
+use slipring_messages::together::Together;
+use slipring_metadata::Metadata;
+use slipring_util::calendar::utc;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
 use super::log_recipients::LogRecipients;
 use super::{MetadataLog, newest};
 use crate::actors::coordinator::coordination::ask;
-use crate::calendar::utc;
-use crate::consensus::LogRole;
-use crate::dynamo::node_id::NodeId;
-use crate::messages::metadata::{CatchUp, FetchMetadata, FetchedMetadata, HeardOfRing, MetadataChanged, ReadEpoch};
-use crate::messages::together::Together;
-use crate::metadata::Metadata;
 
 /// How long to wait for the leader to deliver a change before asking the peers.
 const LEADER_FIRST: Duration = Duration::from_millis(200);

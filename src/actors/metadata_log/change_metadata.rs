@@ -6,16 +6,16 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use slipring_dynamo::node_id::NodeId;
+use slipring_messages::LinkError;
+use slipring_messages::metadata::{CHANGE_PATIENCE, ChangeError, Propose, ProposeError, RelayProposal};
+use slipring_metadata::{Command, RingChange};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::contacts::Contacts;
 use super::log_recipients::LogRecipients;
 use super::spreading::Spreading;
 use crate::actors::coordinator::coordination::ask;
-use crate::dynamo::node_id::NodeId;
-use crate::messages::LinkError;
-use crate::messages::metadata::{CHANGE_PATIENCE, ChangeError, Propose, ProposeError, RelayProposal};
-use crate::metadata::{Command, RingChange};
 
 /// The pause before the leader is looked for again.
 const LOOK_INTERVAL: Duration = Duration::from_millis(50);

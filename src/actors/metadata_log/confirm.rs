@@ -14,6 +14,10 @@ use std::time::Duration;
 use actix::{ActorFutureExt, Addr, AsyncContext, Context, Handler, ResponseFuture, WrapFuture};
 use futures_util::FutureExt;
 use rand::RngExt;
+use slipring_consensus::LogRole;
+use slipring_messages::client::GetError;
+use slipring_messages::metadata::{ConfirmMetadata, FetchedMetadata, ProposeError, ReadCommitted};
+use slipring_messages::together::{ReplyTo, Together};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
@@ -21,10 +25,6 @@ use super::MetadataLog;
 use super::catch_up::{Adopt, catch_up_with};
 use super::change_metadata::Proposer;
 use crate::actors::coordinator::coordination::ask;
-use crate::consensus::LogRole;
-use crate::messages::client::GetError;
-use crate::messages::metadata::{ConfirmMetadata, FetchedMetadata, ProposeError, ReadCommitted};
-use crate::messages::together::{ReplyTo, Together};
 use crate::system::boxed_task::spawn_boxed;
 
 /// The least time from the start of a node's round to the start of its next one.

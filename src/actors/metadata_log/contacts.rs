@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::health::Diagnosis;
+use slipring_dynamo::node_id::NodeId;
+use slipring_metadata::Metadata;
+
 use super::log_recipients::LogRecipients;
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::health::Diagnosis;
-use crate::dynamo::node_id::NodeId;
-use crate::metadata::Metadata;
 
 /// What the actor keeps current for its tasks.
 pub(super) struct Contacts {

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use slipring_consensus::{Candidate, LogRole, demotion, next_change};
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::ring::{Member, zone_numbers};
+
 use super::log_lines::log_voter_change;
 use super::{ABSENCE_MAX, MetadataLog};
-use crate::consensus::{Candidate, LogRole, demotion, next_change};
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::ring::{Member, zone_numbers};
 
 impl MetadataLog {
     pub(super) fn care_for_voters(&mut self) {

@@ -14,15 +14,15 @@ use std::time::Duration;
 
 use actix::{AsyncContext as _, Handler, ResponseFuture};
 use rand::RngExt as _;
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_messages::home::{ChangeHome, HomeError};
+use slipring_messages::metadata::{ChangeError, ConfirmMetadata, Propose};
+use slipring_metadata::{Command, Metadata};
 use tokio::time::sleep;
 
 use super::MetadataLog;
 use super::change_metadata::change_metadata;
 use super::mixed_versions::due_raise;
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::messages::home::{ChangeHome, HomeError};
-use crate::messages::metadata::{ChangeError, ConfirmMetadata, Propose};
-use crate::metadata::{Command, Metadata};
 
 /// How long the turns under way have to end, beyond the round trips of the second proposal.
 const DRAINING: Duration = Duration::from_millis(100);
@@ -30,7 +30,7 @@ const DRAINING: Duration = Duration::from_millis(100);
 impl Handler<ChangeHome> for MetadataLog {
     type Result = ResponseFuture<Result<(), HomeError>>;
 
-    fn handle(&mut self, ChangeHome { zones }: ChangeHome, ctx: &mut Self::Context) -> Self::Result {
+    fn handle(&mut self, ChangeHome { zones, .. }: ChangeHome, ctx: &mut Self::Context) -> Self::Result {
         let proposer = self.proposer(ctx);
         let [raise_number, notice_number, change_number]: [u64; 3] = self.rng.random();
         let raise = due_raise(&self.told, &self.view.local, &self.register);

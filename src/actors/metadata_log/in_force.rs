@@ -8,8 +8,8 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 use actix::Recipient;
+use slipring_messages::cluster::ReadView;
 
-use crate::messages::cluster::ReadView;
 use crate::system::boxed_task::spawn_boxed;
 
 /// Follows changes on their way to the workers.
@@ -55,9 +55,9 @@ mod tests {
     use std::time::Duration;
 
     use actix::{Actor, AsyncContext as _, Context, Handler};
+    use slipring_messages::cluster::View;
 
     use super::{InForce, ReadView};
-    use crate::messages::cluster::View;
 
     struct Stalled;
 

@@ -1,12 +1,12 @@
 //! Writes the log lines that tell an operator how the metadata and its voters change.
 
+use slipring_consensus::{MemberChange, Rank};
+use slipring_dynamo::node_id::NodeId;
+use slipring_item::{SettingChange, TableName};
+use slipring_metadata::{Command, CommandError, RingChange, StagedChange, TableChange};
 use tracing::info;
 
 use super::change_metadata::Leader;
-use crate::consensus::{MemberChange, Rank};
-use crate::dynamo::node_id::NodeId;
-use crate::item::{SettingChange, TableName};
-use crate::metadata::{Command, CommandError, RingChange, StagedChange, TableChange};
 
 /// The message and the fields of one log line. Fields that are `None` are left out.
 #[derive(Default)]

@@ -14,15 +14,15 @@ use actix::Message;
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use slipring_consensus::{Change, Electorate, Entry, LogGroup, Snapshot, Stored};
+use slipring_dynamo::meta_keys;
+use slipring_dynamo::node_id::NodeId;
+use slipring_messages::cluster::FoundedCluster;
+use slipring_metadata::{Enrolled, Metadata};
 use tokio::time::Instant;
 
 use crate::actors::health::disk_watch::STALLED_AFTER;
 use crate::actors::recovery::disk_marks;
-use crate::consensus::{Change, Electorate, Entry, LogGroup, Snapshot, Stored};
-use crate::dynamo::meta_keys;
-use crate::dynamo::node_id::NodeId;
-use crate::messages::cluster::FoundedCluster;
-use crate::metadata::{Enrolled, Metadata};
 use crate::storage::{Batch, CommitOutcome, Committer, ReadError, ScanRange, Space, Storage};
 
 const ID_KEY: &[u8] = meta_keys::METADATA_LOG_ID;
@@ -245,7 +245,7 @@ pub fn stored_metadata(storage: &dyn Storage) -> Result<Option<Metadata>, ReadEr
 /// Returns the initial electorate. All founders take part, and the first ones by name vote.
 fn first_electorate(founded: &FoundedCluster) -> Electorate {
     let ids: Vec<u64> = founded.log_ids.values().copied().collect();
-    let (voters, learners) = ids.split_at(ids.len().min(crate::consensus::VOTERS_MAX));
+    let (voters, learners) = ids.split_at(ids.len().min(slipring_consensus::VOTERS_MAX));
     let sorted = |ids: &[u64]| {
         let mut ids = ids.to_vec();
         ids.sort_unstable();
@@ -324,9 +324,10 @@ pub(crate) fn by_number(members: &BTreeMap<NodeId, Enrolled>) -> BTreeMap<u64, N
 mod tests {
     use std::sync::{Arc, Mutex};
 
+    use slipring_consensus::{Content, HardState};
+    use slipring_messages::cluster::ClusterIdentity;
+
     use super::*;
-    use crate::consensus::{Content, HardState};
-    use crate::messages::cluster::ClusterIdentity;
     use crate::storage::{MemoryStorage, Persist};
 
     /// A committer that writes at once and collects the outcomes.

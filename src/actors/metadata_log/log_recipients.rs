@@ -2,11 +2,10 @@
 
 use actix::dev::ToEnvelope;
 use actix::{Actor, Addr, Handler, Recipient};
-
-use crate::messages::metadata::{
+use slipring_messages::metadata::{
     EnrolLog, FetchMetadata, ProbeMetadata, Propose, ReadCommitted, ReadEpoch, RelayProposal, StepLog,
 };
-use crate::messages::together::Together;
+use slipring_messages::together::Together;
 
 /// One member of the log.
 #[derive(Clone)]

@@ -3,14 +3,14 @@
 
 use std::time::Duration;
 
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::node_id::NodeId;
+use slipring_item::TableSchema;
+use slipring_metadata::{Command, CommandError, Metadata, RingChange, TableChange};
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use crate::actors::bridge::peer_register::PeerRegister;
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::node_id::NodeId;
-use crate::item::TableSchema;
-use crate::metadata::{Command, CommandError, Metadata, RingChange, TableChange};
 
 /// A node has met all running members this long after its start.
 const MEETING_MAX: Duration = Duration::from_secs(5);
@@ -125,18 +125,19 @@ fn without_leaders(change: TableChange) -> Option<TableChange> {
 mod tests {
     use std::sync::Arc;
 
-    use super::{check_ring_change, due_raise, understood_by_all};
-    use crate::actors::bridge::peer_register::{Dialled, PeerRegister};
-    use crate::dynamo::failure_detection::lives::{Claim, Knock};
-    use crate::dynamo::feature_level::FeatureLevel;
-    use crate::dynamo::node_id::NodeId;
-    use crate::dynamo::replicas::copies::Quorum;
-    use crate::dynamo::ring::Member;
-    use crate::dynamo::ring::claim::claim;
-    use crate::item::{Conflict, TableName, TableSchema};
-    use crate::metadata::{
+    use slipring_dynamo::failure_detection::lives::{Claim, Knock};
+    use slipring_dynamo::feature_level::FeatureLevel;
+    use slipring_dynamo::node_id::NodeId;
+    use slipring_dynamo::replicas::copies::Quorum;
+    use slipring_dynamo::ring::Member;
+    use slipring_dynamo::ring::claim::claim;
+    use slipring_item::{Conflict, TableName, TableSchema};
+    use slipring_metadata::{
         Command, CommandError, Enrolled, MemberAddress, Metadata, RingChange, StagedChange, TableChange,
     };
+
+    use super::{check_ring_change, due_raise, understood_by_all};
+    use crate::actors::bridge::peer_register::{Dialled, PeerRegister};
     use crate::wire::handshake::Refusal;
     use crate::wire::outbox::Outbox;
 

@@ -33,6 +33,21 @@ use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, Recipient, Res
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use serde::{Deserialize, Serialize};
+use slipring_consensus::{Effect, Kind, LogGroup, LogRole, Message as LogMessage, ProposeRefusal, Rank, StepRefusal};
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::node_id::NodeId;
+use slipring_messages::LinkError;
+use slipring_messages::admin::AdminError;
+use slipring_messages::cluster::{FoundedCluster, LinksChanged, View, ViewChanged};
+use slipring_messages::detection::SilenceChanged;
+use slipring_messages::metadata::{
+    AwaitViewOf, ChangeError, ChangeTables, DescribeMetadata, EnrolLog, FollowMetadata, MetadataChanged,
+    MetadataStatus, Propose, ProposeError, ReadEnforcedEpoch, StepLog,
+};
+use slipring_messages::ring::ChangeRing;
+use slipring_messages::storage::StorageFailed;
+use slipring_messages::together::{Answers, Together};
+use slipring_metadata::{Command, CommandError, Metadata, RingChange, next_log_id};
 use tokio::time::Instant;
 use tracing::{error, info, warn};
 
@@ -46,21 +61,6 @@ use crate::actors::metadata_log::log_on_disk::{LoadedLog, LogOnDisk, LogWritten,
 use crate::actors::metadata_log::log_recipients::LogRecipients;
 use crate::actors::metadata_log::roll_call::RollCall;
 use crate::actors::sequencer::sideliner::shed_for;
-use crate::consensus::{Effect, Kind, LogGroup, LogRole, Message as LogMessage, ProposeRefusal, Rank, StepRefusal};
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::node_id::NodeId;
-use crate::messages::LinkError;
-use crate::messages::admin::AdminError;
-use crate::messages::cluster::{FoundedCluster, LinksChanged, View, ViewChanged};
-use crate::messages::detection::SilenceChanged;
-use crate::messages::metadata::{
-    AwaitViewOf, ChangeError, ChangeTables, DescribeMetadata, EnrolLog, FollowMetadata, MetadataChanged,
-    MetadataStatus, Propose, ProposeError, ReadEnforcedEpoch, StepLog,
-};
-use crate::messages::ring::ChangeRing;
-use crate::messages::storage::StorageFailed;
-use crate::messages::together::{Answers, Together};
-use crate::metadata::{Command, CommandError, Metadata, RingChange, next_log_id};
 use crate::metrics::Metrics;
 use crate::storage::{Committer, ReadError, Space, Storage};
 
@@ -202,7 +202,7 @@ impl MetadataLog {
         let group = LogGroup::recover(id, stored, rng.random()).or_else(|reason| {
             error!(reason, "the local metadata log is inconsistent: discarding it and rejoining the log");
             disk.forget(fresh);
-            LogGroup::recover(fresh, crate::consensus::Stored::default(), rng.random())
+            LogGroup::recover(fresh, slipring_consensus::Stored::default(), rng.random())
         });
         let group = group.map_err(|_| damaged())?;
         if is_new {
@@ -497,7 +497,7 @@ impl MetadataLog {
 
     /// Discards the local log, and waits for a leader to add this node under the new id.
     fn rejoin_as(&mut self, id: u64) {
-        match LogGroup::recover(id, crate::consensus::Stored::default(), self.rng.random()) {
+        match LogGroup::recover(id, slipring_consensus::Stored::default(), self.rng.random()) {
             Ok(group) => self.group = group,
             Err(reason) => return error!(reason, "the metadata log could not be recreated"),
         }

@@ -20,6 +20,12 @@ use actix::{
     WrapFuture as _,
 };
 use rand::RngExt as _;
+use slipring_consensus::{LogGroup, LogRole, Majority, VoterState, may_begin_anew};
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::timelines::roll_call::{NextStep, Reports};
+use slipring_messages::metadata::{RecoverError, RecoverMetadata, Recovery};
+use slipring_metadata::{Command, DiskRecovery, Metadata, next_log_id};
 use tracing::warn;
 
 use super::MetadataLog;
@@ -27,12 +33,6 @@ use super::catch_up::catch_up_with;
 use super::log_recipients::LogRecipients;
 use super::mixed_versions::due_raise;
 use super::roll_call::Findings;
-use crate::consensus::{LogGroup, LogRole, Majority, VoterState, may_begin_anew};
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::timelines::roll_call::{NextStep, Reports};
-use crate::messages::metadata::{RecoverError, RecoverMetadata, Recovery};
-use crate::metadata::{Command, DiskRecovery, Metadata, next_log_id};
 
 /// How long an announced log id is trusted. A node without a leader announces its id every second.
 pub(super) const ANNOUNCED_ID_TTL: Duration = Duration::from_secs(5);

@@ -2,12 +2,12 @@
 //! for a node that lacks a link.
 
 use actix::Handler;
+use slipring_messages::LinkError;
+use slipring_messages::metadata::{MetadataProgress, ProbeMetadata, ReadEnforcedEpoch, RelayProposal};
+use slipring_messages::together::Together;
 
 use super::MetadataLog;
 use crate::actors::coordinator::coordination::ask;
-use crate::messages::LinkError;
-use crate::messages::metadata::{MetadataProgress, ProbeMetadata, ReadEnforcedEpoch, RelayProposal};
-use crate::messages::together::Together;
 use crate::system::boxed_task::spawn_boxed;
 
 impl Handler<Together<RelayProposal>> for MetadataLog {

@@ -17,6 +17,17 @@ use std::time::Duration;
 use actix::{ActorFutureExt as _, AsyncContext as _, Context, Handler, Recipient, WrapFuture as _};
 use futures_util::future::join_all;
 use rand::RngExt as _;
+use slipring_consensus::LogRole;
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::timelines::Losses;
+use slipring_dynamo::timelines::roll_call::{DiskReport, Loss, LossKind, NextStep, Reports};
+use slipring_item::TableName;
+use slipring_messages::cluster::{LinksChanged, WallClock};
+use slipring_messages::health::WarningCode;
+use slipring_messages::metadata::{DescribeDisk, FetchMetadata, Propose};
+use slipring_messages::together::{Answers, Together};
+use slipring_metadata::{Command, DiskRecovery, Metadata, next_log_id};
 use tokio::time::Instant;
 use tracing::{info, warn};
 
@@ -26,17 +37,6 @@ use crate::actors::blueprint::Blueprint;
 use crate::actors::coordinator::coordination::ask;
 use crate::actors::recovery::disk_marks;
 use crate::actors::recovery::unfilled::{RollCallProgress, Unfilled};
-use crate::consensus::LogRole;
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::timelines::Losses;
-use crate::dynamo::timelines::roll_call::{DiskReport, Loss, LossKind, NextStep, Reports};
-use crate::item::TableName;
-use crate::messages::cluster::{LinksChanged, WallClock};
-use crate::messages::health::WarningCode;
-use crate::messages::metadata::{DescribeDisk, FetchMetadata, Propose};
-use crate::messages::together::{Answers, Together};
-use crate::metadata::{Command, DiskRecovery, Metadata, next_log_id};
 use crate::storage::ReadError;
 
 /// The pause between two roll calls while the refill waits for them, and afterwards.

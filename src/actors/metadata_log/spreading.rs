@@ -9,15 +9,15 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use slipring_dynamo::node_id::NodeId;
+use slipring_item::TableName;
+use slipring_messages::metadata::{ChangeError, MetadataProgress, ProbeMetadata, ReadEpoch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::warn;
 
 use super::contacts::Contacts;
 use super::log_recipients::LogRecipients;
 use crate::actors::coordinator::coordination::ask;
-use crate::dynamo::node_id::NodeId;
-use crate::item::TableName;
-use crate::messages::metadata::{ChangeError, MetadataProgress, ProbeMetadata, ReadEpoch};
 
 /// The longest wait for a member on which no quorum depends.
 const COURTESY: Duration = Duration::from_millis(500);

@@ -3,13 +3,13 @@
 
 use std::time::Duration;
 
+use slipring_dynamo::node_id::NodeId;
+use slipring_messages::metadata::ProposeError;
 use tokio::time::Instant;
 use tracing::warn;
 
 use super::change_metadata::Leader;
 use super::{LEADERLESS_MAX, MetadataLog};
-use crate::dynamo::node_id::NodeId;
-use crate::messages::metadata::ProposeError;
 
 /// A leader may lack a reachable majority for this long, which lets a lost link come back.
 const ISOLATION_MAX: Duration = Duration::from_secs(4);

@@ -4,16 +4,16 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use slipring_dynamo::meta_keys;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::versions::siblings::Siblings;
+use slipring_item::TableSchema;
+use slipring_metadata::Metadata;
 
 use super::node_parts::{Pending, StorageKey, hint_parts};
 use crate::actors::archive_backlog::ArchiveBacklog;
 use crate::backup::archive::log_entry;
 use crate::backup::decided;
-use crate::dynamo::meta_keys;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::versions::siblings::Siblings;
-use crate::item::TableSchema;
-use crate::metadata::Metadata;
 use crate::storage::{Batch, Space, Storage};
 
 /// The key of [`Logged`]. It is stored because a restarted shard may take writes before it receives

@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 
 use actix::{Handler, ResponseFuture};
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::ring::PartitionId;
+use slipring_dynamo::versions::siblings::Siblings;
+use slipring_messages::LinkError;
+use slipring_messages::counts::{CountStoredItems, PartialCounts, ReadCounts, RecountRecords};
+use slipring_messages::replica::{ReadReplicaError, StoredRecord};
 
 use super::disk_reads::Reply;
 use super::{Node, unreadable, walk};
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::versions::siblings::Siblings;
-use crate::messages::LinkError;
-use crate::messages::counts::{CountStoredItems, PartialCounts, ReadCounts, RecountRecords};
-use crate::messages::replica::{ReadReplicaError, StoredRecord};
 use crate::storage::{ScanPage, Storage};
 
 /// How many records are recounted at once.

@@ -13,15 +13,15 @@ use std::time::Duration;
 
 use actix::{Handler, Message, Recipient, ResponseFuture};
 use bytes::Bytes;
+use slipring_messages::replica::ReadReplicaError;
+use slipring_messages::together::Answers;
+use slipring_messages::{LinkError, Overloaded, TraceId};
 use tokio::time::Instant;
 use tracing::warn;
 
 use super::Node;
 use super::node_parts::StorageKey;
 use crate::actors::health::disk_health::DiskHealth;
-use crate::messages::replica::ReadReplicaError;
-use crate::messages::together::Answers;
-use crate::messages::{LinkError, Overloaded, TraceId};
 use crate::storage::{Priority, Readers, Space, Storage};
 
 /// Requests that need the disk are refused while those that wait for it take this much memory.

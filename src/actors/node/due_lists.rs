@@ -7,15 +7,15 @@ use std::ops::Bound;
 
 use actix::{Handler, ResponseFuture};
 use bytes::Bytes;
+use slipring_dynamo::indexes::entry::{EntryPlace, OWNER_BYTES};
+use slipring_dynamo::record_key::RecordKey;
+use slipring_messages::index::{DueItems, ListDue};
+use slipring_messages::replica::{ReadReplicaError, StoredRecord};
 
 use super::disk_reads::Reply;
 use super::lookups::decode_record;
 use super::walk::{PAGE_BYTES, read_records};
 use super::{Node, unreadable};
-use crate::dynamo::indexes::entry::{EntryPlace, OWNER_BYTES};
-use crate::dynamo::record_key::RecordKey;
-use crate::messages::index::{DueItems, ListDue};
-use crate::messages::replica::{ReadReplicaError, StoredRecord};
 use crate::storage::{Priority, ScanRange, Space, Storage};
 
 /// How many entries are read for one page.

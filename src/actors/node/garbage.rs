@@ -4,22 +4,22 @@
 use std::time::Duration;
 
 use actix::{Handler, ResponseFuture};
+use slipring_dynamo::anti_entropy::merkle::Digest;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::tombstones::collection::{CopyState, Kept, dead_since_ms, why_kept};
+use slipring_dynamo::tombstones::garbage_list::{Fate, GARBAGE_PREFIX, GarbageEntry};
+use slipring_dynamo::versions::siblings::Siblings;
+use slipring_messages::cluster::View;
+use slipring_messages::garbage::{
+    CollectError, CollectTombstones, DeadRecord, ProbeTombstones, ReapExpired, ReapSlice, Tombstone,
+};
+use slipring_messages::replica::{ReadReplicaError, Slot, StoredRecord};
+use slipring_messages::together::Together;
 
 use super::disk_reads::{Overtaken, Reply};
 use super::lookups::{Loaded, load};
 use super::node_parts::StorageKey;
 use super::{Node, unreadable};
-use crate::dynamo::anti_entropy::merkle::Digest;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::tombstones::collection::{CopyState, Kept, dead_since_ms, why_kept};
-use crate::dynamo::tombstones::garbage_list::{Fate, GARBAGE_PREFIX, GarbageEntry};
-use crate::dynamo::versions::siblings::Siblings;
-use crate::messages::cluster::View;
-use crate::messages::garbage::{
-    CollectError, CollectTombstones, DeadRecord, ProbeTombstones, ReapExpired, ReapSlice, Tombstone,
-};
-use crate::messages::replica::{ReadReplicaError, Slot, StoredRecord};
-use crate::messages::together::Together;
 use crate::storage::{ScanPage, ScanRange, Space, Storage};
 use crate::wire::budget::PageBudget;
 

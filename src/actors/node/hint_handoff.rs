@@ -2,17 +2,17 @@
 
 use actix::{Handler, ResponseFuture};
 use futures_util::FutureExt as _;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_messages::hints::{
+    CountHints, ForgetDirty, Hint, HintsPending, NextHints, SettleHints, Settlement, SurveyHints,
+};
+use slipring_messages::replica::{ReadReplicaError, Slot};
 
 use super::Node;
 use super::disk_reads::{Overtaken, Reply};
 use super::lookups::{Loaded, load};
 use super::node_parts::StorageKey;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::messages::hints::{
-    CountHints, ForgetDirty, Hint, HintsPending, NextHints, SettleHints, Settlement, SurveyHints,
-};
-use crate::messages::replica::{ReadReplicaError, Slot};
 use crate::metrics::HintLoss;
 use crate::storage::Storage;
 use crate::wire::budget::PageBudget;

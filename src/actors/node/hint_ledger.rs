@@ -7,15 +7,15 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use slipring_dynamo::hints::hint::Waiting;
+use slipring_dynamo::meta_keys;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::ring::PartitionId;
+use slipring_messages::hints::{DirtyRange, HintsPending, HintsWaiting};
+use slipring_messages::replica::StoredRecord;
 
 use super::node_parts::{StorageKey, hint_parts};
-use crate::dynamo::hints::hint::Waiting;
-use crate::dynamo::meta_keys;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
-use crate::messages::hints::{DirtyRange, HintsPending, HintsWaiting};
-use crate::messages::replica::StoredRecord;
 use crate::metrics::Metrics;
 use crate::storage::{ReadError, ScanRange, Space, Storage};
 
@@ -201,9 +201,10 @@ fn range_of(key: &[u8]) -> Option<(PartitionId, NodeId)> {
 
 #[cfg(test)]
 mod tests {
+    use slipring_dynamo::node_id::NodeId;
+    use slipring_dynamo::ring::PartitionId;
+
     use super::{DirtyRanges, range_of};
-    use crate::dynamo::node_id::NodeId;
-    use crate::dynamo::ring::PartitionId;
     use crate::storage::{Batch, MemoryStorage, Persist, Storage as _};
 
     fn node(name: &str) -> NodeId {

@@ -3,17 +3,17 @@
 //! A refused hint does not count toward W. A dirty range records that its target missed the write.
 
 use bytes::Bytes;
+use slipring_dynamo::hints::hint::HintBounds;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::ring::PartitionId;
+use slipring_messages::hints::{DirtyRange, HintSurvey, NextHints, WhichHints};
+use slipring_messages::replica::Slot;
 use tracing::warn;
 
 use super::hint_ledger::{DirtyRanges, HintLedger, since_ms};
 use super::node_parts::{StorageKey, Written, hint_key, hint_parts};
 use super::record_store::RecordStore;
-use crate::dynamo::hints::hint::HintBounds;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
-use crate::messages::hints::{DirtyRange, HintSurvey, NextHints, WhichHints};
-use crate::messages::replica::Slot;
 use crate::metrics::{HintLoss, Metrics};
 use crate::storage::{ReadError, Space, Storage};
 

@@ -1,13 +1,13 @@
 //! Builds new indexes and deletes dropped ones, one slice for each message of the indexer.
 
 use actix::{Handler, ResponseFuture};
+use slipring_messages::index::{BuildIndexes, BuiltSlice, SweepIndexes, SweptEntries};
+use slipring_messages::replica::ReadReplicaError;
 
 use super::disk_reads::Reply;
 use super::indexes::{BuildStep, ShardIndex};
 use super::node_parts::StorageKey;
 use super::{Node, unreadable};
-use crate::messages::index::{BuildIndexes, BuiltSlice, SweepIndexes, SweptEntries};
-use crate::messages::replica::ReadReplicaError;
 use crate::storage::{ScanRange, Space, Storage};
 
 impl Node {

@@ -3,15 +3,15 @@
 
 use actix::{Handler, ResponseFuture};
 use bytes::Bytes;
+use slipring_dynamo::indexes::entry::{EntryPlace, IndexOwner};
+use slipring_dynamo::record_key::RecordKey;
+use slipring_messages::index::{CheckEntries, CheckedPart, CheckedSlice, WrongKind};
+use slipring_messages::replica::{ReadReplicaError, Slot, StoredRecord};
 
 use super::disk_reads::{Overtaken, Reply};
 use super::indexes::{Cursor, OwnPartitions, ShardIndex};
 use super::node_parts::StorageKey;
 use super::{Node, unreadable};
-use crate::dynamo::indexes::entry::{EntryPlace, IndexOwner};
-use crate::dynamo::record_key::RecordKey;
-use crate::messages::index::{CheckEntries, CheckedPart, CheckedSlice, WrongKind};
-use crate::messages::replica::{ReadReplicaError, Slot, StoredRecord};
 use crate::storage::{ScanRange, Space, Storage};
 
 /// The check of one slice.

@@ -20,23 +20,23 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use slipring_dynamo::indexes::entry::{EntryPlace, IndexOwner};
+use slipring_dynamo::meta_keys;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::ring::PartitionId;
+use slipring_dynamo::versions::siblings::Siblings;
+use slipring_item::due_list::DueList;
+use slipring_item::vector::VectorLayout;
+use slipring_item::{IndexId, IndexKeys, TableId, TableSchema, TransactionTables, VectorIndex};
+use slipring_messages::index::{BuiltSlice, SweptEntries};
+use slipring_messages::replica::{ReadReplicaError, StoredRecord};
+use slipring_metadata::{LiveTables, Metadata};
 use tokio::time::Instant;
 
 use super::node_parts::{Pending, StorageKey};
 use super::unreadable;
 use crate::actors::indexes::index_register::{IndexRegister, Progress};
 use crate::actors::indexes::upcoming::{Announcement, UpcomingEntries};
-use crate::dynamo::indexes::entry::{EntryPlace, IndexOwner};
-use crate::dynamo::meta_keys;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::versions::siblings::Siblings;
-use crate::item::due_list::DueList;
-use crate::item::vector::VectorLayout;
-use crate::item::{IndexId, IndexKeys, TableId, TableSchema, TransactionTables, VectorIndex};
-use crate::messages::index::{BuiltSlice, SweptEntries};
-use crate::messages::replica::{ReadReplicaError, StoredRecord};
-use crate::metadata::{LiveTables, Metadata};
 use crate::storage::{Batch, ReadError, ScanPage, ScanRange, Space, Storage};
 
 /// The key prefix of the build marks. The shard and the index follow.
@@ -366,7 +366,7 @@ impl ShardIndex {
 }
 
 /// Returns the indexes that all shards have finished building, according to the marks on disk.
-pub(crate) fn built_on(storage: &dyn Storage, shards: usize) -> Result<BTreeSet<IndexOwner>, ReadError> {
+pub fn built_on(storage: &dyn Storage, shards: usize) -> Result<BTreeSet<IndexOwner>, ReadError> {
     let marks = storage.scan(Space::Meta, ScanRange::prefix(MARK_KEY_PREFIX), usize::MAX)?.entries;
     let mut built: BTreeMap<IndexOwner, usize> = BTreeMap::new();
     for mark in marks.iter().filter_map(|(_, value)| rmp_serde::from_slice::<Mark>(value).ok()) {

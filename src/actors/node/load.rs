@@ -1,11 +1,12 @@
 //! Counts a shard's reads and writes by partition, whether they come from clients, from repair or
 //! from delivered hints.
 
+use slipring_dynamo::load::LoadCount;
+use slipring_dynamo::ring::{MAX_PARTITIONS, PartitionId};
+use slipring_dynamo::versions::siblings::Siblings;
+use slipring_messages::replica::{ReadReplicaError, ScanSlice};
+
 use super::node_parts::Found;
-use crate::dynamo::load::LoadCount;
-use crate::dynamo::ring::{MAX_PARTITIONS, PartitionId};
-use crate::dynamo::versions::siblings::Siblings;
-use crate::messages::replica::{ReadReplicaError, ScanSlice};
 
 /// Reads and writes since they were last taken, indexed by partition number.
 #[derive(Default)]

@@ -6,6 +6,27 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use actix::{Handler, Message, MessageResult, Recipient, ResponseFuture, WeakAddr};
+use slipring_dynamo::leaders::freshness::{POLL_TIMEOUT, Poll};
+use slipring_dynamo::leaders::log::{LogId, Position};
+use slipring_dynamo::leaders::progress_journal::ShardReport;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::versions::precedence::Insistence;
+use slipring_dynamo::versions::siblings::Siblings;
+use slipring_item::{Action, Conflict, Modification, Step};
+use slipring_messages::cluster::{LinksChanged, ViewChanged};
+use slipring_messages::leaders::{
+    CopyLogs, DrainLogs, FetchRecords, LeadError, LeaderRead, LogError, LogReply, PollReplicas, ProgressPolled,
+    Proposal, ProposeWrite, ReadAsLeader, ReportProgress, RestoreLog, StepPartitionLog, SurveyLogs, TakeTurn,
+    TakeTurns,
+};
+use slipring_messages::metadata::HeardOfRing;
+use slipring_messages::modify::Modify;
+use slipring_messages::replica::{ANY_EPOCH, Slot, StorageRefusal, WriteReplica};
+use slipring_messages::storage::StorageFailed;
+use slipring_messages::streams::{DrainFeed, FeedError, FeedShard};
+use slipring_messages::together::{Answers, ReplyTo, Together};
+use slipring_messages::{LinkError, TraceId};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -13,27 +34,6 @@ use super::Node;
 use super::logs::{Effect, Fetching, Logs, Sent, TICK};
 use super::lookups::Demand;
 use super::node_parts::StorageKey;
-use crate::dynamo::leaders::freshness::{POLL_TIMEOUT, Poll};
-use crate::dynamo::leaders::log::{LogId, Position};
-use crate::dynamo::leaders::progress_journal::ShardReport;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::versions::precedence::Insistence;
-use crate::dynamo::versions::siblings::Siblings;
-use crate::item::{Action, Conflict, Modification, Step};
-use crate::messages::cluster::{LinksChanged, ViewChanged};
-use crate::messages::leaders::{
-    CopyLogs, DrainLogs, FetchRecords, LeadError, LeaderRead, LogError, LogReply, PollReplicas, ProgressPolled,
-    Proposal, ProposeWrite, ReadAsLeader, ReportProgress, RestoreLog, StepPartitionLog, SurveyLogs, TakeTurn,
-    TakeTurns,
-};
-use crate::messages::metadata::HeardOfRing;
-use crate::messages::modify::Modify;
-use crate::messages::replica::{ANY_EPOCH, Slot, StorageRefusal, WriteReplica};
-use crate::messages::storage::StorageFailed;
-use crate::messages::streams::{DrainFeed, FeedError, FeedShard};
-use crate::messages::together::{Answers, ReplyTo, Together};
-use crate::messages::{LinkError, TraceId};
 use crate::system::boxed_task::spawn_boxed;
 
 /// Connects a shard's logs to the control actors. Until then, the shard leads no log.

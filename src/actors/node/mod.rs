@@ -57,6 +57,15 @@ use node_parts::Written;
 use record_store::{RecordStore, StoreParts, refusal_of};
 use ring::KnownRing;
 use sequencer_ceiling::SequencedWrites;
+use slipring_dynamo::hints::hint::HintBounds;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::tombstones::dead_runs::DeadRuns;
+use slipring_dynamo::tombstones::sweep_mark::SweepMark;
+use slipring_dynamo::versions::version::ReplicaId;
+use slipring_messages::load::TakeCounts;
+use slipring_messages::metadata::{MetadataChanged, ReadEnforcedEpoch};
+use slipring_messages::replica::ReadReplicaError;
+use slipring_messages::storage::StorageFailed;
 use tracing::error;
 use votes::Votes;
 
@@ -64,26 +73,17 @@ use crate::actors::archive_backlog::ArchiveBacklog;
 use crate::actors::indexes::index_register::IndexRegister;
 use crate::actors::load::client_load::ClientLoad;
 use crate::actors::recovery::unfilled::Unfilled;
-use crate::dynamo::hints::hint::HintBounds;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::tombstones::dead_runs::DeadRuns;
-use crate::dynamo::tombstones::sweep_mark::SweepMark;
-use crate::dynamo::versions::version::ReplicaId;
 use crate::memory::{Holding, Meter};
-use crate::messages::load::TakeCounts;
-use crate::messages::metadata::{MetadataChanged, ReadEnforcedEpoch};
-use crate::messages::replica::ReadReplicaError;
-use crate::messages::storage::StorageFailed;
 use crate::metrics::Metrics;
 use crate::storage::{CommitOutcome, Committer, ReadError, Space, Storage};
 use crate::wire::budget::PageBudget;
 
-pub use crate::messages::cluster::WallClock;
 pub(crate) use disk_reads::ShardReaders;
-pub(crate) use indexes::built_on;
+pub use indexes::built_on;
 pub(crate) use log_driver::AttachLogs;
 pub use logs::regroup_logs;
-pub(crate) use node_parts::hint_key;
+pub use node_parts::hint_key;
+pub use slipring_messages::cluster::WallClock;
 
 /// The configured limits of a [`Node`].
 #[derive(Clone, Copy, Debug)]

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_messages::replica::{ReadReplicaError, Slot, StoredRecord, WriteReplicaError};
+use slipring_messages::together::ReplyTo;
 use smallvec::SmallVec;
 
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::messages::replica::{ReadReplicaError, Slot, StoredRecord, WriteReplicaError};
-use crate::messages::together::ReplyTo;
 use crate::storage::{Batch, Space};
 
 /// A key's record, or `None` if the key has none.
@@ -230,7 +230,7 @@ impl RecordCache {
 }
 
 /// The storage key of a hint: the node that it waits for, and its record.
-pub(crate) fn hint_key(target: &NodeId, key: &RecordKey) -> Bytes {
+pub fn hint_key(target: &NodeId, key: &RecordKey) -> Bytes {
     let mut bytes = BytesMut::with_capacity(target.as_str().len() + 1 + key.as_bytes().len());
     bytes.extend_from_slice(target.as_str().as_bytes());
     bytes.put_u8(0);

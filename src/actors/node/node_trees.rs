@@ -6,18 +6,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
+use slipring_dynamo::anti_entropy::merkle::{Digest, LEAVES, leaf_of};
+use slipring_dynamo::anti_entropy::tree_log::{SLOTS, TREE_PREFIX, TreeLog, trees_are_off};
+use slipring_dynamo::anti_entropy::tree_recovery::{Recovered, Standing, recover};
+use slipring_dynamo::census::Replacement;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::ring::PartitionId;
+use slipring_messages::repair::{AuditFinding, AuditProgress, RepairError};
+use slipring_messages::replica::StoredRecord;
 use tracing::info;
 
 use super::node_parts::{Pending, StorageKey};
 use super::walk;
-use crate::dynamo::anti_entropy::merkle::{Digest, LEAVES, leaf_of};
-use crate::dynamo::anti_entropy::tree_log::{SLOTS, TREE_PREFIX, TreeLog, trees_are_off};
-use crate::dynamo::anti_entropy::tree_recovery::{Recovered, Standing, recover};
-use crate::dynamo::census::Replacement;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
-use crate::messages::repair::{AuditFinding, AuditProgress, RepairError};
-use crate::messages::replica::StoredRecord;
 use crate::storage::{Batch, ReadError, ScanRange, Space, Storage};
 
 /// How many values are read from disk at once when a node starts.

@@ -2,6 +2,12 @@
 //! the log that they could miss.
 
 use actix::{Handler, ResponseFuture};
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::versions::siblings::Siblings;
+use slipring_messages::TraceId;
+use slipring_messages::leaders::{DrainLogs, Drained};
+use slipring_messages::replica::{CompareReplica, ReadReplica, ReadReplicaError, ScanReplica, ScanSlice};
+use slipring_messages::together::{Answers, Together};
 
 use super::logs::{Read, ReadReply};
 use super::lookups::Demand;
@@ -10,12 +16,6 @@ use super::ring::BindingRead;
 use super::seek::Seek;
 use super::slices::{Scanned, read_slice};
 use super::{Node, unreadable};
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::versions::siblings::Siblings;
-use crate::messages::TraceId;
-use crate::messages::leaders::{DrainLogs, Drained};
-use crate::messages::replica::{CompareReplica, ReadReplica, ReadReplicaError, ScanReplica, ScanSlice};
-use crate::messages::together::{Answers, Together};
 use crate::storage::Storage;
 
 impl Node {

@@ -2,20 +2,20 @@
 
 use actix::{Handler, ResponseFuture};
 use bytes::Bytes;
+use slipring_dynamo::anti_entropy::exchange::Listed;
+use slipring_dynamo::anti_entropy::merkle::{Digest, leaf_of};
+use slipring_dynamo::record_key::RecordKey;
+use slipring_messages::repair::{
+    AuditPartition, AuditProgress, BucketSlice, DistrustTree, ListBuckets, ReadLeaves, ReadRoot, ReadTableDigests,
+    RepairError, RootState, TableDigests,
+};
+use slipring_messages::replica::StoredRecord;
+use slipring_messages::together::{Answers, Together};
 use tokio::time::Instant;
 
 use super::disk_reads::{PAGES_PER_TIMEOUT, Reply};
 use super::node_trees::AuditSlice;
 use super::{Node, walk};
-use crate::dynamo::anti_entropy::exchange::Listed;
-use crate::dynamo::anti_entropy::merkle::{Digest, leaf_of};
-use crate::dynamo::record_key::RecordKey;
-use crate::messages::repair::{
-    AuditPartition, AuditProgress, BucketSlice, DistrustTree, ListBuckets, ReadLeaves, ReadRoot, ReadTableDigests,
-    RepairError, RootState, TableDigests,
-};
-use crate::messages::replica::StoredRecord;
-use crate::messages::together::{Answers, Together};
 use crate::storage::{Priority, ReadError, Storage};
 
 impl Node {

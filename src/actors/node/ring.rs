@@ -4,19 +4,20 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use slipring_dynamo::meta_keys;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::ring::PartitionId;
+use slipring_dynamo::ring::topology::{Phase, Topology};
+use slipring_dynamo::versions::siblings::Siblings;
+use slipring_item::TableSchema;
+use slipring_messages::replica::{ReadReplica, ReadReplicaError, StaleEpoch, StorageRefusal};
+use slipring_messages::together::ReplyTo;
+use slipring_metadata::{LiveTables, Metadata};
+
 use super::node_parts::StorageKey;
 use super::record_store::RecordStore;
 use crate::actors::recovery::disk_marks::stored_epoch;
-use crate::dynamo::meta_keys;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::ring::topology::{Phase, Topology};
-use crate::dynamo::versions::siblings::Siblings;
-use crate::item::TableSchema;
-use crate::messages::replica::{ReadReplica, ReadReplicaError, StaleEpoch, StorageRefusal};
-use crate::messages::together::ReplyTo;
-use crate::metadata::{LiveTables, Metadata};
 use crate::storage::{Batch, ReadError, Space, Storage};
 
 /// The key prefix under which each shard stores the newest epoch that it has used or promised.

@@ -2,12 +2,12 @@
 //! A seek reads only what lies between the shard's dead runs, and then extends them.
 
 use bytes::Bytes;
+use slipring_dynamo::key_range::StorageRange;
+use slipring_dynamo::tombstones::dead_runs::{DeadRuns, KeySpan, span_of};
+use slipring_messages::replica::StoredRecord;
 use tokio::time::Instant;
 
 use super::slices::is_due;
-use crate::dynamo::key_range::StorageRange;
-use crate::dynamo::tombstones::dead_runs::{DeadRuns, KeySpan, span_of};
-use crate::messages::replica::StoredRecord;
 use crate::storage::{ReadError, ScanRange, Space, Storage};
 
 /// The steps double up to this many records. The last one may read that many values in vain.
@@ -96,15 +96,15 @@ mod tests {
     use std::collections::BTreeSet;
 
     use proptest::prelude::*;
+    use slipring_dynamo::key_range::KeyRange;
+    use slipring_dynamo::record_key::RecordKey;
+    use slipring_dynamo::ring::PartitionId;
+    use slipring_dynamo::versions::hlc::HlcTime;
+    use slipring_dynamo::versions::minter::{Ground, Minter};
+    use slipring_dynamo::versions::siblings::{Change, Siblings};
+    use slipring_dynamo::versions::version::{ReplicaId, VersionVector};
 
     use super::*;
-    use crate::dynamo::key_range::KeyRange;
-    use crate::dynamo::record_key::RecordKey;
-    use crate::dynamo::ring::PartitionId;
-    use crate::dynamo::versions::hlc::HlcTime;
-    use crate::dynamo::versions::minter::{Ground, Minter};
-    use crate::dynamo::versions::siblings::{Change, Siblings};
-    use crate::dynamo::versions::version::{ReplicaId, VersionVector};
     use crate::storage::{Batch, MemoryStorage, Persist};
 
     fn key(number: u8) -> Bytes {

@@ -5,12 +5,13 @@
 //! the ceiling is written alone, into the reserved disk space. So a sequencer with a full disk
 //! keeps working, and the other replicas acknowledge its writes.
 
+use slipring_dynamo::versions::hlc::HlcTime;
+use slipring_dynamo::versions::sequencer_ceiling::SequencerCeiling;
+use slipring_dynamo::versions::siblings::Siblings;
+use slipring_messages::replica::{CoordinateWriteError, StorageRefusal};
+use slipring_messages::together::ReplyTo;
+
 use super::record_store::{CEILING_KEY_PREFIX, RecordStore};
-use crate::dynamo::versions::hlc::HlcTime;
-use crate::dynamo::versions::sequencer_ceiling::SequencerCeiling;
-use crate::dynamo::versions::siblings::Siblings;
-use crate::messages::replica::{CoordinateWriteError, StorageRefusal};
-use crate::messages::together::ReplyTo;
 use crate::storage::{Batch, Space};
 
 type MintReply = ReplyTo<Result<Siblings, CoordinateWriteError>>;

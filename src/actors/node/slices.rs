@@ -4,11 +4,11 @@
 //! client gets a short page instead of a timeout.
 
 use bytes::Bytes;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_messages::replica::{ReadReplicaError, ScanReplica, ScanSlice, StoredRecord};
 use tokio::time::Instant;
 
 use super::unreadable;
-use crate::dynamo::record_key::RecordKey;
-use crate::messages::replica::{ReadReplicaError, ScanReplica, ScanSlice, StoredRecord};
 use crate::storage::{ScanRange, Space, Storage};
 use crate::wire::budget::PageBudget;
 
@@ -62,13 +62,13 @@ pub(super) fn read_slice(
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use slipring_dynamo::key_range::KeyRange;
+    use slipring_dynamo::ring::PartitionId;
+    use slipring_dynamo::versions::hlc::HlcTime;
+    use slipring_dynamo::versions::siblings::Siblings;
+    use slipring_messages::TraceId;
 
     use super::{Bytes, Instant, PageBudget, RecordKey, STEP_RECORDS, ScanReplica, StoredRecord, read_slice};
-    use crate::dynamo::key_range::KeyRange;
-    use crate::dynamo::ring::PartitionId;
-    use crate::dynamo::versions::hlc::HlcTime;
-    use crate::dynamo::versions::siblings::Siblings;
-    use crate::messages::TraceId;
     use crate::storage::{Batch, MemoryStorage, Persist, Space, Storage as _};
 
     proptest! {

@@ -5,12 +5,12 @@
 //! snapshot.
 
 use actix::{Handler, ResponseFuture};
+use slipring_messages::archive::ConfirmLogging;
+use slipring_messages::backup::DeleteNothing;
+use slipring_messages::garbage::CollectError;
+use slipring_messages::together::Answers;
 
 use super::Node;
-use crate::messages::archive::ConfirmLogging;
-use crate::messages::backup::DeleteNothing;
-use crate::messages::garbage::CollectError;
-use crate::messages::together::Answers;
 
 impl Handler<DeleteNothing> for Node {
     type Result = ResponseFuture<Result<(), CollectError>>;

@@ -7,16 +7,16 @@ use std::collections::BTreeMap;
 
 use actix::{Handler, ResponseFuture};
 use bytes::Bytes;
+use slipring_dynamo::meta_keys;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::tombstones::garbage_list::GarbageEntry;
+use slipring_dynamo::tombstones::sweep_mark::SweepMark;
+use slipring_messages::garbage::{SweepRecords, SweptSlice};
+use slipring_messages::replica::{ReadReplicaError, StoredRecord};
 
 use super::disk_reads::{Overtaken, Reply};
 use super::node_parts::StorageKey;
 use super::{Node, unreadable, walk};
-use crate::dynamo::meta_keys;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::tombstones::garbage_list::GarbageEntry;
-use crate::dynamo::tombstones::sweep_mark::SweepMark;
-use crate::messages::garbage::{SweepRecords, SweptSlice};
-use crate::messages::replica::{ReadReplicaError, StoredRecord};
 use crate::storage::{Space, Storage};
 
 /// The key prefix of the shards' sweep marks.

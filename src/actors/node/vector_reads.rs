@@ -6,18 +6,18 @@ use std::ops::Bound;
 
 use actix::{AsyncContext as _, Handler, Message};
 use bytes::Bytes;
+use slipring_dynamo::indexes::entry::{EntryPlace, IndexOwner};
+use slipring_dynamo::indexes::ranking::Candidate;
+use slipring_item::vector::Point;
+use slipring_messages::TraceId;
+use slipring_messages::index::ReadIndexError;
+use slipring_messages::replica::ReadReplicaError;
+use slipring_messages::together::{ReplyTo, Together};
+use slipring_messages::vectors::{RankEntries, RankedSlice};
 use tokio::time::Instant;
 
 use super::slices::is_due;
 use super::{Node, unreadable};
-use crate::dynamo::indexes::entry::{EntryPlace, IndexOwner};
-use crate::dynamo::indexes::ranking::Candidate;
-use crate::item::vector::Point;
-use crate::messages::TraceId;
-use crate::messages::index::ReadIndexError;
-use crate::messages::replica::ReadReplicaError;
-use crate::messages::together::{ReplyTo, Together};
-use crate::messages::vectors::{RankEntries, RankedSlice};
 use crate::storage::{ScanRange, Storage};
 use crate::system::boxed_task::spawn_boxed;
 

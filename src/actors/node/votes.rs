@@ -6,11 +6,11 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::ring::PartitionId;
+use slipring_messages::replica::{ReadReplicaError, Slot, StorageRefusal};
 
 use crate::actors::recovery::unfilled::{Unfilled, record_mark};
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
-use crate::messages::replica::{ReadReplicaError, Slot, StorageRefusal};
 use crate::storage::{Batch, Space};
 
 /// The data that this node has lost. It is not tracked on a node where no actor refills it.

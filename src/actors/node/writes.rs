@@ -2,24 +2,24 @@
 
 use actix::Handler;
 use bytes::Bytes;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::versions::hlc::{HlcTime, TooFarAhead};
+use slipring_dynamo::versions::minter::Ground;
+use slipring_dynamo::versions::precedence::{Objection, later_tenure, objection};
+use slipring_dynamo::versions::siblings::{Fingerprint, Siblings};
+use slipring_dynamo::versions::version::VersionVector;
+use slipring_item::{Conflict, Key};
+use slipring_messages::replica::{
+    ANY_EPOCH, ConfirmWrite, CoordinateWrite, CoordinateWriteError, Slot, StaleEpoch, StoredRecord, WriteReplica,
+    WriteReplicaError,
+};
+use slipring_messages::together::{Answers, Together};
 use tracing::warn;
 
 use super::Node;
 use super::lookups::Demand;
 use super::node_parts::{Found, StorageKey};
 use super::record_store::WriteBase;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::versions::hlc::{HlcTime, TooFarAhead};
-use crate::dynamo::versions::minter::Ground;
-use crate::dynamo::versions::precedence::{Objection, later_tenure, objection};
-use crate::dynamo::versions::siblings::{Fingerprint, Siblings};
-use crate::dynamo::versions::version::VersionVector;
-use crate::item::{Conflict, Key};
-use crate::messages::replica::{
-    ANY_EPOCH, ConfirmWrite, CoordinateWrite, CoordinateWriteError, Slot, StaleEpoch, StoredRecord, WriteReplica,
-    WriteReplicaError,
-};
-use crate::messages::together::{Answers, Together};
 use crate::metrics::HintLoss;
 
 impl Node {

@@ -1,9 +1,9 @@
 //! The marks by which a starting node knows that its disk may lack acknowledged writes.
 
 use bytes::Bytes;
+use slipring_dynamo::meta_keys::{RESTORE_LABEL, RESTORED_ID, RING_EPOCHS, UNSYNCED};
 use tokio::sync::mpsc;
 
-use crate::dynamo::meta_keys::{RESTORE_LABEL, RESTORED_ID, RING_EPOCHS, UNSYNCED};
 use crate::storage::{Batch, CommitError, CommitterSource, ReadError, ScanRange, Space, Storage};
 
 /// Adds the mark of a restored disk, which stays until the cluster has admitted it. `id` is random.
@@ -11,7 +11,7 @@ pub(crate) fn mark_restored(id: u64, batch: &mut Batch) {
     batch.put_into_reserve(Space::Meta, RESTORED_ID, id.to_be_bytes().to_vec());
 }
 
-pub(crate) fn unmark_restored(batch: &mut Batch) {
+pub fn unmark_restored(batch: &mut Batch) {
     batch.delete(Space::Meta, Bytes::from_static(RESTORED_ID));
 }
 
@@ -57,7 +57,7 @@ fn number(bytes: &[u8]) -> Option<u64> {
 }
 
 /// Writes a batch, and syncs it whatever `storage.durability` says.
-pub(crate) async fn sync(commit: &dyn CommitterSource, mut batch: Batch) -> Result<(), CommitError> {
+pub async fn sync(commit: &dyn CommitterSource, mut batch: Batch) -> Result<(), CommitError> {
     batch.demand_sync();
     let (report, mut results) = mpsc::unbounded_channel();
     commit.committer(Box::new(move |outcome| drop(report.send(outcome.result)))).submit(1, batch);

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use slipring_dynamo::failure_detection::watermark::{PeerWatermarks, Watermark};
+use slipring_dynamo::meta_keys;
+use slipring_dynamo::node_id::NodeId;
 use tokio::time::sleep;
 
 use super::disk_marks;
 use crate::actors::anti_entropy::repair_marks::forget_filled;
 use crate::actors::bridge::peer_register::PeerRegister;
-use crate::dynamo::failure_detection::watermark::{PeerWatermarks, Watermark};
-use crate::dynamo::meta_keys;
-use crate::dynamo::node_id::NodeId;
 use crate::metrics::Metrics;
 use crate::storage::{Batch, CommitError, CommitterSource, ReadError, Space, Storage};
 

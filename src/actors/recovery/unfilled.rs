@@ -9,13 +9,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
+use slipring_dynamo::meta_keys;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::ring::PartitionId;
+use slipring_dynamo::timelines::roll_call::LossKind;
 use tokio::sync::Notify;
-
-use crate::dynamo::meta_keys;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::timelines::roll_call::LossKind;
 
 /// The key prefix of the marks of unfilled records.
 pub(crate) const RECORD_MARK_PREFIX: &[u8] = meta_keys::DAMAGED_RECORDS;

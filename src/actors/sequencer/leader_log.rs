@@ -4,20 +4,19 @@
 use std::time::Duration;
 
 use actix::{Message, Recipient};
+use slipring_dynamo::leaders::log::{Ballot, Captured, LogId};
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::ring::preference_list::replicas_of;
+use slipring_dynamo::versions::siblings::Change;
+use slipring_dynamo::versions::version::VersionVector;
+use slipring_item::{StreamView, TableId, TableSchema, Turn, expiry};
+use slipring_messages::LinkError;
+use slipring_messages::client::{FailureReason, PutError, ReplicaFailure, WriteOutcome};
+use slipring_messages::cluster::View;
+use slipring_messages::leaders::{CountKeys, LeadError, LeaderRead, ProposeWrite, ReadAsLeader, TakeTurns};
+use slipring_messages::modify::ModifyError;
 use tokio::time::{Instant, sleep};
-
-use crate::dynamo::leaders::log::{Ballot, Captured, LogId};
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::preference_list::replicas_of;
-use crate::dynamo::versions::siblings::Change;
-use crate::dynamo::versions::version::VersionVector;
-use crate::item::{StreamView, TableId, TableSchema, Turn, expiry};
-use crate::messages::LinkError;
-use crate::messages::client::{FailureReason, PutError, ReplicaFailure, WriteOutcome};
-use crate::messages::cluster::View;
-use crate::messages::leaders::{CountKeys, LeadError, LeaderRead, ProposeWrite, ReadAsLeader, TakeTurns};
-use crate::messages::modify::ModifyError;
 
 /// The pause before a write is proposed again that found no room in the logs.
 const BACKLOG_PAUSE: Duration = Duration::from_millis(20);

@@ -3,11 +3,12 @@
 //!
 //! A turn that has to read a majority or look up a transaction is left to `modify_in_turn`.
 
+use slipring_dynamo::versions::siblings::Version;
+use slipring_messages::leaders::{LeadError, LeaderRead, Proposal, ProposeWrite, TakeTurn};
+use slipring_messages::modify::ModifyError;
+
 use super::leader_log::{Basis, LeaderLog};
 use super::modify_in_turn::{Queued, Subject, Taken, TurnContext, blocking_intent, refuse_all, refuse_late, take_all};
-use crate::dynamo::versions::siblings::Version;
-use crate::messages::leaders::{LeadError, LeaderRead, Proposal, ProposeWrite, TakeTurn};
-use crate::messages::modify::ModifyError;
 
 pub(super) struct LeaderTurn {
     cx: TurnContext,

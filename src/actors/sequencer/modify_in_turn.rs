@@ -10,24 +10,24 @@ use std::time::Duration;
 
 use actix::{Message, Recipient};
 use bytes::Bytes;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::versions::context::Context;
+use slipring_dynamo::versions::siblings::{Version, Versions};
+use slipring_item::{
+    CodecError, Decision, Intent, Item, Key, Standing, Step, StepOutcome, StreamView, TableId, TableSchema,
+    TransactionId, TransactionRecord, Turn,
+};
+use slipring_messages::TraceId;
+use slipring_messages::client::{GetError, GetReply, TableRefusal};
+use slipring_messages::cluster::{View, WallClock};
+use slipring_messages::modify::{Modified, Modify, ModifyError, ReadSurely, WriteSequenced};
+use slipring_messages::together::ReplyTo;
+use slipring_util::calendar::millis_u32;
 use smallvec::SmallVec;
 use tokio::time::Instant;
 
 use super::leader_log::{AttachLeader, Basis, LeaderLog};
 use super::quorum_record::QuorumRecord;
-use crate::calendar::millis_u32;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::versions::context::Context;
-use crate::dynamo::versions::siblings::{Version, Versions};
-use crate::item::{
-    CodecError, Decision, Intent, Item, Key, Standing, Step, StepOutcome, StreamView, TableId, TableSchema,
-    TransactionId, TransactionRecord, Turn,
-};
-use crate::messages::TraceId;
-use crate::messages::client::{GetError, GetReply, TableRefusal};
-use crate::messages::cluster::{View, WallClock};
-use crate::messages::modify::{Modified, Modify, ModifyError, ReadSurely, WriteSequenced};
-use crate::messages::together::ReplyTo;
 
 /// The actors that the turns of one sequencer work with.
 pub(super) struct TurnLinks {

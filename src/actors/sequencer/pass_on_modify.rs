@@ -6,23 +6,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::Recipient;
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::ring::PartitionId;
+use slipring_item::{Key, Mode, TableSchema};
+use slipring_messages::LinkError;
+use slipring_messages::client::PutError;
+use slipring_messages::cluster::View;
+use slipring_messages::metadata::HeardOfRing;
+use slipring_messages::modify::{ChangeItem, Modified, Modify, ModifyError, SequenceModify};
+use slipring_messages::replica::StaleEpoch;
+use slipring_messages::together::{ReplyTo, Together};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::actors::batching::waves::Waves;
 use crate::actors::coordinator::coordination::ask;
 use crate::actors::views::Views;
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
-use crate::item::{Key, Mode, TableSchema};
-use crate::messages::LinkError;
-use crate::messages::client::PutError;
-use crate::messages::cluster::View;
-use crate::messages::metadata::HeardOfRing;
-use crate::messages::modify::{ChangeItem, Modified, Modify, ModifyError, SequenceModify};
-use crate::messages::replica::StaleEpoch;
-use crate::messages::together::{ReplyTo, Together};
 use crate::system::boxed_task::spawn_boxed;
 
 /// The pause before retrying a node that was unreachable or that sees another node as the
@@ -280,10 +280,11 @@ fn table<'a>(view: &'a View, modify: &Modify) -> Result<&'a TableSchema, ModifyE
 mod tests {
     use std::sync::Arc;
 
+    use slipring_dynamo::health::{Diagnosis, Symptom};
+    use slipring_dynamo::node_id::NodeId;
+    use slipring_messages::cluster::View;
+
     use super::next_hop;
-    use crate::dynamo::health::{Diagnosis, Symptom};
-    use crate::dynamo::node_id::NodeId;
-    use crate::messages::cluster::View;
 
     fn node(name: &str) -> NodeId {
         NodeId::new(name).unwrap()

@@ -3,14 +3,13 @@
 
 use actix::Recipient;
 use bytes::Bytes;
-
-use crate::dynamo::versions::context::Context;
-use crate::dynamo::versions::siblings::Version;
-use crate::item::Turn;
-use crate::messages::LinkError;
-use crate::messages::TraceId;
-use crate::messages::client::GetReply;
-use crate::messages::modify::{ModifyError, ReadSurely, WriteSequenced};
+use slipring_dynamo::versions::context::Context;
+use slipring_dynamo::versions::siblings::Version;
+use slipring_item::Turn;
+use slipring_messages::LinkError;
+use slipring_messages::TraceId;
+use slipring_messages::client::GetReply;
+use slipring_messages::modify::{ModifyError, ReadSurely, WriteSequenced};
 
 /// One record, for one request of a turn.
 pub(super) struct QuorumRecord<'a> {

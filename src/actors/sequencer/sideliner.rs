@@ -13,6 +13,18 @@ use actix::{
     Actor, ActorFutureExt as _, AsyncContext as _, Context, Handler, Recipient, ResponseFuture, WrapFuture as _,
 };
 use futures_util::future::join_all;
+use slipring_dynamo::health::Symptom;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::ring::sidelining::{Condition, Fitness, Sidelining, Wish, first_gone, has_successors, is_cut_off};
+use slipring_messages::cluster::{LinksChanged, View, ViewChanged};
+use slipring_messages::detection::SilenceChanged;
+use slipring_messages::hints::HintedPartitions;
+use slipring_messages::leaders::HandOverLeadership;
+use slipring_messages::metadata::DescribeMetadata;
+use slipring_messages::ring::ChangeRing;
+use slipring_messages::together::Together;
+use slipring_metadata::RingChange;
+use slipring_util::calendar::millis;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
@@ -22,18 +34,6 @@ use crate::actors::disk_usage::DiskUsage;
 use crate::actors::health::disk_health::DiskHealth;
 use crate::actors::leaders::substitutor::takes_substitutes;
 use crate::actors::recovery::unfilled::Unfilled;
-use crate::calendar::millis;
-use crate::dynamo::health::Symptom;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::sidelining::{Condition, Fitness, Sidelining, Wish, first_gone, has_successors, is_cut_off};
-use crate::messages::cluster::{LinksChanged, View, ViewChanged};
-use crate::messages::detection::SilenceChanged;
-use crate::messages::hints::HintedPartitions;
-use crate::messages::leaders::HandOverLeadership;
-use crate::messages::metadata::DescribeMetadata;
-use crate::messages::ring::ChangeRing;
-use crate::messages::together::Together;
-use crate::metadata::RingChange;
 use crate::metrics::Metrics;
 
 /// How often reachability is checked.

@@ -5,27 +5,27 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use actix::{Actor, Addr, Context, Handler, ResponseFuture};
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::replicas::copies::Quorum;
+use slipring_dynamo::ring::Member;
+use slipring_dynamo::ring::claim::claim;
+use slipring_dynamo::ring::topology::Topology;
+use slipring_dynamo::versions::context;
+use slipring_dynamo::versions::siblings::Versions;
+use slipring_dynamo::versions::version::VersionVector;
+use slipring_item::{Action, AttributeValue, Conflict, Item, Key, KeyValue, Modification, Step, TableId, TableSchema};
+use slipring_messages::client::{GetReply, PutError, PutReply};
+use slipring_messages::cluster::LinksChanged;
+use slipring_messages::cluster::{MemberAddress, View, ViewChanged};
+use slipring_messages::metadata::HeardOfRing;
+use slipring_messages::modify::{Modified, Modify, ModifyError, ReadSurely, SequenceModify, WriteSequenced};
+use slipring_messages::replica::StaleEpoch;
+use slipring_messages::together::{Answers, Together};
+use slipring_messages::{LinkError, TraceId};
 use tokio::sync::oneshot::Receiver;
 
 use super::pass_on_modify::Place;
 use super::write_sequencer::{Attach, SequencerParts, WriteSequencer};
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::replicas::copies::Quorum;
-use crate::dynamo::ring::Member;
-use crate::dynamo::ring::claim::claim;
-use crate::dynamo::ring::topology::Topology;
-use crate::dynamo::versions::context;
-use crate::dynamo::versions::siblings::Versions;
-use crate::dynamo::versions::version::VersionVector;
-use crate::item::{Action, AttributeValue, Conflict, Item, Key, KeyValue, Modification, Step, TableId, TableSchema};
-use crate::messages::client::{GetReply, PutError, PutReply};
-use crate::messages::cluster::LinksChanged;
-use crate::messages::cluster::{MemberAddress, View, ViewChanged};
-use crate::messages::metadata::HeardOfRing;
-use crate::messages::modify::{Modified, Modify, ModifyError, ReadSurely, SequenceModify, WriteSequenced};
-use crate::messages::replica::StaleEpoch;
-use crate::messages::together::{Answers, Together};
-use crate::messages::{LinkError, TraceId};
 use crate::metrics::Metrics;
 
 type Reads = Arc<Mutex<Vec<Answers<<ReadSurely as actix::Message>::Result>>>>;
@@ -268,7 +268,7 @@ fn a_checked_key_is_not_used_once_its_name_has_passed_to_another_table() {
 fn the_sequencer_refuses_an_expiry_that_the_table_does_not_have() {
     play(async {
         let stage = Stage::set();
-        let step = Step::Expire(crate::item::expiry::removal("until", &1_u64.into()));
+        let step = Step::Expire(slipring_item::expiry::removal("until", &1_u64.into()));
         let answer = stage.sequencer.send(Modify { step, ..put() }).await.unwrap();
         assert!(matches!(answer, Err(ModifyError::Refused { .. })), "{answer:?}");
     });

@@ -12,6 +12,20 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use actix::{Actor, AsyncContext as _, Context, Handler, Message, Recipient, ResponseFuture};
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_item::hold::{Hold, Holds};
+use slipring_item::{Action, Modification, Step, TableSchema, expiry};
+use slipring_messages::cluster::{LinksChanged, View, ViewChanged, WallClock};
+use slipring_messages::leaders::{CountKeys, TakeTurn, TakeTurns};
+use slipring_messages::metadata::HeardOfRing;
+use slipring_messages::modify::{
+    ChangeItem, Modified, Modify, ModifyError, ReadSurely, SequenceModify, WriteSequenced,
+};
+use slipring_messages::replica::StaleEpoch;
+use slipring_messages::together::{Answers, Together};
+use slipring_messages::{LinkError, Overloaded};
+use slipring_util::calendar::millis;
 use tokio::time::Instant;
 
 use super::leader_log::AttachLeader;
@@ -20,18 +34,6 @@ use super::modify_in_turn::{EndedTurn, ModifyReply, Queued, TurnContext, TurnLin
 use super::pass_on_modify::{Passing, Place, SequencerPaths, Sequencers, pass_on};
 use crate::actors::batching::gathering::Gathering;
 use crate::actors::views::Views;
-use crate::calendar::millis;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::item::hold::{Hold, Holds};
-use crate::item::{Action, Modification, Step, TableSchema, expiry};
-use crate::messages::cluster::{LinksChanged, View, ViewChanged, WallClock};
-use crate::messages::leaders::{CountKeys, TakeTurn, TakeTurns};
-use crate::messages::metadata::HeardOfRing;
-use crate::messages::modify::{ChangeItem, Modified, Modify, ModifyError, ReadSurely, SequenceModify, WriteSequenced};
-use crate::messages::replica::StaleEpoch;
-use crate::messages::together::{Answers, Together};
-use crate::messages::{LinkError, Overloaded};
 use crate::metrics::{Metrics, Outcome};
 use crate::system::boxed_task::spawn_boxed;
 
@@ -134,7 +136,7 @@ impl WriteSequencer {
             ended: Arc::default(),
             queues: BTreeMap::new(),
             waiting: 0,
-            holds: Holds::new(),
+            holds: Holds::default(),
             is_watching_holds: false,
             home_notice_at: None,
             started_at: Instant::now(),

@@ -10,6 +10,21 @@ use std::time::Duration;
 
 use actix::Recipient;
 use futures_util::future::try_join_all;
+use slipring_dynamo::leaders::log::Ballot;
+use slipring_dynamo::streams::block::{Block, HEAD_NUMBER, Stored};
+use slipring_dynamo::streams::periods::Division;
+use slipring_dynamo::streams::retention::Retention;
+use slipring_dynamo::streams::shard::Shard;
+use slipring_dynamo::versions::siblings::Change;
+use slipring_dynamo::versions::version::VersionVector;
+use slipring_messages::bulletins::Announce;
+use slipring_messages::client::Query;
+use slipring_messages::cluster::WallClock;
+use slipring_messages::leaders::{LeadError, LeaderRead, ProposeWrite, ReadAsLeader};
+use slipring_messages::metadata::ChangeTables;
+use slipring_messages::streams::{FeedError, FeedShard};
+use slipring_messages::together::Answers;
+use slipring_metadata::TableChange;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
@@ -17,21 +32,6 @@ use tracing::debug;
 
 use super::stored_shard::{Found, StoredShard};
 use crate::actors::sequencer::leader_log::AttachLeader;
-use crate::dynamo::leaders::log::Ballot;
-use crate::dynamo::streams::block::{Block, HEAD_NUMBER, Stored};
-use crate::dynamo::streams::periods::Division;
-use crate::dynamo::streams::retention::Retention;
-use crate::dynamo::streams::shard::Shard;
-use crate::dynamo::versions::siblings::Change;
-use crate::dynamo::versions::version::VersionVector;
-use crate::messages::bulletins::Announce;
-use crate::messages::client::Query;
-use crate::messages::cluster::WallClock;
-use crate::messages::leaders::{LeadError, LeaderRead, ProposeWrite, ReadAsLeader};
-use crate::messages::metadata::ChangeTables;
-use crate::messages::streams::{FeedError, FeedShard};
-use crate::messages::together::Answers;
-use crate::metadata::TableChange;
 use crate::metrics::Metrics;
 
 /// How many blocks are trimmed at once. Feeds go on in between.

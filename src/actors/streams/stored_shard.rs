@@ -3,19 +3,18 @@
 use std::ops::Bound;
 
 use actix::Recipient;
-
-use crate::dynamo::key_range::KeyRange;
-use crate::dynamo::leaders::log::LogId;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::streams::block::{Block, HEAD_NUMBER, Head, Stored};
-use crate::dynamo::streams::shard::Shard;
-use crate::dynamo::versions::siblings::Version;
-use crate::dynamo::versions::version::{Dot, Span, VersionVector};
-use crate::item::{TableId, TableSchema, shard_key};
-use crate::messages::TraceId;
-use crate::messages::client::{GetError, Query};
-use crate::messages::cluster::View;
+use slipring_dynamo::key_range::KeyRange;
+use slipring_dynamo::leaders::log::LogId;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::streams::block::{Block, HEAD_NUMBER, Head, Stored};
+use slipring_dynamo::streams::shard::Shard;
+use slipring_dynamo::versions::siblings::Version;
+use slipring_dynamo::versions::version::{Dot, Span, VersionVector};
+use slipring_item::{TableId, TableSchema, shard_key};
+use slipring_messages::TraceId;
+use slipring_messages::client::{GetError, Query};
+use slipring_messages::cluster::View;
 
 /// How many blocks are read at once while a shard is loaded.
 const LOADED_BLOCKS: u32 = 128;

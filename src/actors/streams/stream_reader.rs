@@ -8,25 +8,25 @@ use std::sync::Arc;
 
 use actix::{Actor, Context, Handler, Recipient, ResponseFuture};
 use futures_util::{StreamExt as _, stream};
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::ring::PartitionId;
+use slipring_dynamo::streams::block::Head;
+use slipring_dynamo::streams::page::{Absence, Filling};
+use slipring_item::{Stream, TableId, TableSchema};
+use slipring_messages::TraceId;
+use slipring_messages::client::{GetError, Query};
+use slipring_messages::cluster::View;
+use slipring_messages::health::WarningCode;
+use slipring_messages::streams::{
+    DescribeStreams, FeedShard, Gaps, ListGaps, ListPeriods, Period, ReadStream, ShardContents, ShardDescription,
+    StreamDescription, StreamError, StreamPage, StreamStart, UNDONE_PLACE,
+};
+use slipring_messages::together::Together;
 use tracing::warn;
 
 use super::stored_shard::StoredShard;
 use crate::actors::coordinator::coordination::ask;
 use crate::actors::current_tables::CurrentTables;
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::streams::block::Head;
-use crate::dynamo::streams::page::{Absence, Filling};
-use crate::item::{Stream, TableId, TableSchema};
-use crate::messages::TraceId;
-use crate::messages::client::{GetError, Query};
-use crate::messages::cluster::View;
-use crate::messages::health::WarningCode;
-use crate::messages::streams::{
-    DescribeStreams, FeedShard, Gaps, ListGaps, ListPeriods, Period, ReadStream, ShardContents, ShardDescription,
-    StreamDescription, StreamError, StreamPage, StreamStart, UNDONE_PLACE,
-};
-use crate::messages::together::Together;
 use crate::metrics::Metrics;
 
 /// A page begins with this many blocks. Each further read asks for as many times more, so that few

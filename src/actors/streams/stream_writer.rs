@@ -17,23 +17,24 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 pub(crate) use super::lead_shard::ShardContext;
+use slipring_dynamo::bulletins::{Announcement, ShardEnd};
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::leaders::log::LogId;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::ring::PartitionId;
+use slipring_dynamo::streams::periods::Division;
+use slipring_dynamo::streams::shard::shard_fed_by;
+use slipring_item::{TableId, TableSchema};
+use slipring_messages::bulletins::Announce;
+use slipring_messages::cluster::{LinksChanged, View, ViewChanged};
+use slipring_messages::streams::{DrainFeed, FeedError, FeedShard};
+use slipring_messages::together::{Answers, Together};
+use slipring_messages::triggers::AwaitRecord;
+
 use super::lead_shard::{Job, lead_shard};
 use super::stored_shard::StoredShard;
 use crate::actors::coordinator::coordination::ask;
 use crate::actors::sequencer::pass_on_modify::next_hop;
-use crate::dynamo::bulletins::{Announcement, ShardEnd};
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::leaders::log::LogId;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::streams::periods::Division;
-use crate::dynamo::streams::shard::shard_fed_by;
-use crate::item::{TableId, TableSchema};
-use crate::messages::bulletins::Announce;
-use crate::messages::cluster::{LinksChanged, View, ViewChanged};
-use crate::messages::streams::{DrainFeed, FeedError, FeedShard};
-use crate::messages::together::{Answers, Together};
-use crate::messages::triggers::AwaitRecord;
 use crate::system::boxed_task::spawn_boxed;
 
 /// The pace of trimming, and of asking the partitions of a closed stream.
@@ -247,16 +248,16 @@ mod tests {
 
     use actix::actors::mocker::Mocker;
     use actix::{Actor, Context, Handler, ResponseFuture, System};
+    use slipring_dynamo::streams::retention::Retention;
+    use slipring_item::{StreamSettings, StreamView, TableId, TableSchema};
+    use slipring_messages::cluster::{View, ViewChanged};
+    use slipring_messages::leaders::{LeadError, LeaderRead, ReadAsLeader};
     use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
     use tokio::sync::oneshot;
     use tokio::time::{pause, sleep};
 
     use super::{FeedRecipients, ShardContext, StoredShard, StreamWriter, TICK};
     use crate::actors::sequencer::leader_log::AttachLeader;
-    use crate::dynamo::streams::retention::Retention;
-    use crate::item::{StreamSettings, StreamView, TableId, TableSchema};
-    use crate::messages::cluster::{View, ViewChanged};
-    use crate::messages::leaders::{LeadError, LeaderRead, ReadAsLeader};
     use crate::metrics::Metrics;
 
     /// A log that passes each request for its ballot to the test, which refuses by dropping it.

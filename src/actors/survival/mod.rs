@@ -2,16 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::consensus::settled_voters;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::replicas::copies::Quorums;
-use crate::dynamo::ring::topology::Topology;
-use crate::dynamo::ring::{Ring, zone_numbers};
-use crate::dynamo::survival::{Layout, Survival, any_of};
-use crate::item::TableSchema;
-use crate::messages::cluster::View;
-use crate::messages::health::{PlannedSurvival, Warning, WarningCode};
-use crate::metadata::Metadata;
+use slipring_consensus::settled_voters;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::replicas::copies::Quorums;
+use slipring_dynamo::ring::topology::Topology;
+use slipring_dynamo::ring::{Ring, zone_numbers};
+use slipring_dynamo::survival::{Layout, Survival, any_of};
+use slipring_item::TableSchema;
+use slipring_messages::cluster::View;
+use slipring_messages::health::{PlannedSurvival, Warning, WarningCode};
+use slipring_metadata::Metadata;
 
 /// With fewer zones, one of them holds half of every quorum's nodes or more.
 const ZONES_MIN: usize = 3;
@@ -152,7 +152,7 @@ pub(super) fn after_plan(metadata: &Metadata, ring: Ring) -> PlannedSurvival {
     let topology = Topology::settled(ring);
     let planned = Outlook::settled(metadata, &topology);
     let before = Outlook::settled(metadata, metadata.topology()).survival();
-    PlannedSurvival { before, after: planned.survival(), warnings: planned.warnings() }
+    PlannedSurvival::new(before, planned.survival(), planned.warnings())
 }
 
 /// Warns if `node.zone` is not the zone with which this node became a member.

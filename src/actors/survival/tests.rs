@@ -3,19 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
+use slipring_consensus::{Candidate, Electorate, next_change};
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::replicas::copies::Quorum;
+use slipring_dynamo::ring::claim::claim;
+use slipring_dynamo::ring::topology::Topology;
+use slipring_dynamo::ring::{Member, Ring, zone_numbers};
+use slipring_dynamo::survival::Survival;
+use slipring_item::{TableName, TableSchema};
+use slipring_messages::health::WarningCode;
+use slipring_metadata::{Command, Enrolled, MemberAddress, Metadata, RingChange, StagedChange, TableChange};
 
 use super::{Outlook, after_plan};
-use crate::consensus::{Candidate, Electorate, next_change};
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::replicas::copies::Quorum;
-use crate::dynamo::ring::claim::claim;
-use crate::dynamo::ring::topology::Topology;
-use crate::dynamo::ring::{Member, Ring, zone_numbers};
-use crate::dynamo::survival::Survival;
-use crate::item::{TableName, TableSchema};
-use crate::messages::health::WarningCode;
-use crate::metadata::{Command, Enrolled, MemberAddress, Metadata, RingChange, StagedChange, TableChange};
 
 const USUAL: [u8; 3] = [3, 2, 2];
 

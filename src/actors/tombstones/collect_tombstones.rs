@@ -11,17 +11,17 @@ use actix::dev::ToEnvelope;
 use actix::{Actor, Addr, Handler, Recipient};
 use futures_util::future::join_all;
 use futures_util::{StreamExt as _, stream};
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::ring::PartitionId;
+use slipring_dynamo::tombstones::collection::{CopyState, Kept, KeptCounts, verdict};
+use slipring_messages::cluster::View;
+use slipring_messages::garbage::{CollectTombstones, DeadRecord, ProbeTombstones, Tombstone};
+use slipring_messages::metadata::ConfirmMetadata;
+use slipring_messages::together::Together;
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info};
 
 use crate::actors::coordinator::coordination::ask;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::tombstones::collection::{CopyState, Kept, KeptCounts, verdict};
-use crate::messages::cluster::View;
-use crate::messages::garbage::{CollectTombstones, DeadRecord, ProbeTombstones, Tombstone};
-use crate::messages::metadata::ConfirmMetadata;
-use crate::messages::together::Together;
 use crate::metrics::Metrics;
 
 /// The most tombstones of one partition in one message. A replica reads each from disk, and must
@@ -226,10 +226,10 @@ impl GarbageRecipients {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use slipring_dynamo::anti_entropy::merkle::Digest;
+    use slipring_dynamo::record_key::RecordKey;
 
     use super::*;
-    use crate::dynamo::anti_entropy::merkle::Digest;
-    use crate::dynamo::record_key::RecordKey;
 
     proptest! {
         /// Each candidate is in exactly one bundle, and the bundles of a partition are as full as

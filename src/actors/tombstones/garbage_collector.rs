@@ -14,6 +14,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, Context, Handler, Recipient};
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::tombstones::collection::{Kept, KeptCounts};
+use slipring_dynamo::tombstones::garbage_list::GarbageEntry;
+use slipring_item::TableSchema;
+use slipring_messages::admin::AdminError;
+use slipring_messages::cluster::{LinksChanged, View, ViewChanged, WallClock};
+use slipring_messages::garbage::{DeadRecord, DescribeTombstones, KeptRow, ReapExpired, SweepRecords, TombstoneReport};
+use slipring_messages::metadata::ConfirmMetadata;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use tracing::debug;
@@ -23,14 +31,6 @@ use super::sweeper::Sweeper;
 use crate::actors::backup::blocking::Blocking;
 use crate::actors::load::client_load::ClientLoad;
 use crate::actors::load::pacing::pause_after_slice;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::tombstones::collection::{Kept, KeptCounts};
-use crate::dynamo::tombstones::garbage_list::GarbageEntry;
-use crate::item::TableSchema;
-use crate::messages::admin::AdminError;
-use crate::messages::cluster::{LinksChanged, View, ViewChanged, WallClock};
-use crate::messages::garbage::{DeadRecord, DescribeTombstones, KeptRow, ReapExpired, SweepRecords, TombstoneReport};
-use crate::messages::metadata::ConfirmMetadata;
 use crate::metrics::Metrics;
 use crate::storage::Storage;
 use crate::system::boxed_task::spawn_boxed;
@@ -260,7 +260,7 @@ impl CollectorState {
 
     fn report(&self) -> TombstoneReport {
         let now_ms = (self.wall)();
-        let row = |(why, is_expired, count): (&Kept, bool, crate::dynamo::tombstones::collection::Count)| KeptRow {
+        let row = |(why, is_expired, count): (&Kept, bool, slipring_dynamo::tombstones::collection::Count)| KeptRow {
             why: why.clone(),
             is_expired,
             records: count.records,

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::Recipient;
+use slipring_messages::garbage::SweepRecords;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::debug;
@@ -16,7 +17,6 @@ use tracing::debug;
 use crate::actors::backup::blocking::Blocking;
 use crate::actors::load::client_load::ClientLoad;
 use crate::actors::load::pacing::pause_after_slice;
-use crate::messages::garbage::SweepRecords;
 use crate::storage::{Storage, Usage};
 use crate::system::boxed_task::spawn_boxed;
 

@@ -5,16 +5,16 @@
 use std::time::Duration;
 
 use actix::Recipient;
+use slipring_dynamo::ring::PartitionId;
+use slipring_item::TableSchema;
+use slipring_messages::TraceId;
+use slipring_messages::client::Scan;
+use slipring_messages::cluster::View;
+use slipring_messages::transaction::ReadRecords;
+use slipring_metadata::{TableChange, has_too_wide_transaction_table};
 use tokio::time::sleep;
 
 use super::record::TransactionContext;
-use crate::dynamo::ring::PartitionId;
-use crate::item::TableSchema;
-use crate::messages::TraceId;
-use crate::messages::client::Scan;
-use crate::messages::cluster::View;
-use crate::messages::transaction::ReadRecords;
-use crate::metadata::{TableChange, has_too_wide_transaction_table};
 
 /// The pause between two checks, in addition to the timeout of a request.
 const PAUSE: Duration = Duration::from_secs(20);

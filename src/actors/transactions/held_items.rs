@@ -2,12 +2,12 @@
 
 use std::rc::Rc;
 
+use slipring_item::hold::Hold;
+use slipring_item::{Part, TransactionId};
+use slipring_messages::transaction::TransactGet;
 use tokio::sync::oneshot;
 
 use super::record::TransactionContext;
-use crate::item::hold::Hold;
-use crate::item::{Part, TransactionId};
-use crate::messages::transaction::TransactGet;
 use crate::system::boxed_task::spawn_boxed;
 
 /// Dropping it releases the items.

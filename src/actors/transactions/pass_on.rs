@@ -5,16 +5,16 @@
 //! only a success is certain, because the other node may still be running it.
 
 use actix::Recipient;
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::node_id::NodeId;
+use slipring_messages::LinkError;
+use slipring_messages::cluster::View;
+use slipring_messages::together::Together;
+use slipring_messages::transaction::{PassTransaction, TransactError, TransactWrite, WriteItems};
 use tokio::time::timeout_at;
 
 use super::transact_write::{Outcome, WriteTransaction, healthy_sequencer};
 use crate::actors::coordinator::coordination::ask;
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::node_id::NodeId;
-use crate::messages::LinkError;
-use crate::messages::cluster::View;
-use crate::messages::together::Together;
-use crate::messages::transaction::{PassTransaction, TransactError, TransactWrite, WriteItems};
 
 /// A larger request stays here. Its items would cross the network twice, and the leader takes no
 /// permit for their memory.

@@ -9,6 +9,23 @@ use std::time::Duration;
 use actix::actors::mocker::Mocker;
 use actix::{Actor, Context, Handler};
 use bytes::Bytes;
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::health::{Diagnosis, Symptom};
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_item::expression::Condition;
+use slipring_item::{
+    Action, Decision, Key, Modification, Part, Step, StepOutcome, StreamSettings, StreamView, TableId, TableName,
+    TableSchema, Token, TransactionId, TransactionRecord, Turn,
+};
+use slipring_messages::cluster::View;
+use slipring_messages::metadata::{ChangeError, ChangeTables};
+use slipring_messages::modify::{ChangeItem, Modified, Modify, ModifyError};
+use slipring_messages::together::Together;
+use slipring_messages::transaction::{
+    PassTransaction, TransactError, TransactWrite, Transacted, TransactedWrite, WriteItems,
+};
+use slipring_messages::{LinkError, TraceId};
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
@@ -18,23 +35,6 @@ use super::transact_write::{Outcome, WriteTransaction};
 use super::transaction_coordinator::{TransactionCoordinator, TransactionParts};
 use crate::actors::batching::gathering::Gathering;
 use crate::actors::coordinator::coordination::ask;
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::health::{Diagnosis, Symptom};
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::item::expression::Condition;
-use crate::item::{
-    Action, Decision, Key, Modification, Part, Step, StepOutcome, StreamSettings, StreamView, TableId, TableName,
-    TableSchema, Token, TransactionId, TransactionRecord, Turn,
-};
-use crate::messages::cluster::View;
-use crate::messages::metadata::{ChangeError, ChangeTables};
-use crate::messages::modify::{ChangeItem, Modified, Modify, ModifyError};
-use crate::messages::together::Together;
-use crate::messages::transaction::{
-    PassTransaction, TransactError, TransactWrite, Transacted, TransactedWrite, WriteItems,
-};
-use crate::messages::{LinkError, TraceId};
 use crate::metrics::Metrics;
 
 const NOW_MS: u64 = 1_700_000_000_000;

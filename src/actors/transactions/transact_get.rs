@@ -13,16 +13,16 @@ use std::time::Duration;
 use actix::Recipient;
 use bytes::Bytes;
 use futures_util::future::join_all;
+use slipring_dynamo::versions::siblings::Versions;
+use slipring_item::{Decision, Intent, Standing, TableName, TransactionId, TransactionRecord};
+use slipring_messages::client::{GetError, GetReply};
+use slipring_messages::modify::ReadSurely;
+use slipring_messages::transaction::{TransactGet, TransactGetError};
+use slipring_messages::{LinkError, TraceId};
 use tokio::time::{Instant, sleep};
 
 use crate::actors::coordinator::settle_intents::{shown, standing_without_table};
 use crate::actors::sequencer::modify_in_turn::{newest, standing_in};
-use crate::dynamo::versions::siblings::Versions;
-use crate::item::{Decision, Intent, Standing, TableName, TransactionId, TransactionRecord};
-use crate::messages::client::{GetError, GetReply};
-use crate::messages::modify::ReadSurely;
-use crate::messages::transaction::{TransactGet, TransactGetError};
-use crate::messages::{LinkError, TraceId};
 
 /// The pause before items that changed are read again.
 const PAUSE: Duration = Duration::from_millis(5);
@@ -164,18 +164,18 @@ mod tests {
 
     use actix::{Actor, Context, Handler};
     use bytes::Bytes;
+    use slipring_dynamo::versions::context;
+    use slipring_dynamo::versions::hlc::HlcTime;
+    use slipring_dynamo::versions::siblings::{Version, Versions};
+    use slipring_dynamo::versions::version::{Dot, ReplicaId, Span, VersionVector};
+    use slipring_item::{Action, Decision, Intent, Item, Standing, TableSchema, TransactionId, TransactionRecord};
+    use slipring_messages::TraceId;
+    use slipring_messages::client::{GetError, GetReply};
+    use slipring_messages::modify::ReadSurely;
+    use slipring_messages::transaction::{TransactGet, TransactGetError};
     use tokio::time::Instant;
 
     use super::transact_get;
-    use crate::dynamo::versions::context;
-    use crate::dynamo::versions::hlc::HlcTime;
-    use crate::dynamo::versions::siblings::{Version, Versions};
-    use crate::dynamo::versions::version::{Dot, ReplicaId, Span, VersionVector};
-    use crate::item::{Action, Decision, Intent, Item, Standing, TableSchema, TransactionId, TransactionRecord};
-    use crate::messages::TraceId;
-    use crate::messages::client::{GetError, GetReply};
-    use crate::messages::modify::ReadSurely;
-    use crate::messages::transaction::{TransactGet, TransactGetError};
 
     const TRANSACTION: TransactionId = TransactionId(7);
 

@@ -9,16 +9,16 @@
 use std::pin::pin;
 
 use futures_util::future::join_all;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_item::{Decision, Item, Key, Part, Standing, Step, TableSchema, Token, TransactionId, TransactionRecord};
+use slipring_messages::cluster::View;
+use slipring_messages::modify::{Modified, Modify, ModifyError};
+use slipring_messages::transaction::{CancelReason, TransactError, TransactWrite, Transacted, WriteItems};
+use slipring_util::calendar::millis_u32;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::record::{RETRIES_MAX, RETRY_PAUSE, Record, StepReply, TOKEN_LIFE_MS, TransactionContext, is_interrupted};
-use crate::calendar::millis_u32;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::item::{Decision, Item, Key, Part, Standing, Step, TableSchema, Token, TransactionId, TransactionRecord};
-use crate::messages::cluster::View;
-use crate::messages::modify::{Modified, Modify, ModifyError};
-use crate::messages::transaction::{CancelReason, TransactError, TransactWrite, Transacted, WriteItems};
 
 /// Adding this to the random part of an id changes both its slot and its number of the attempt.
 const NEXT_DRAW: u128 = (1 << 64) + 1;

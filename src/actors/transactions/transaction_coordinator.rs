@@ -13,6 +13,17 @@ use std::time::Duration;
 use actix::{Actor, Context, Handler, Recipient, ResponseFuture};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
+use slipring_dynamo::node_id::NodeId;
+use slipring_item::TransactionId;
+use slipring_messages::Overloaded;
+use slipring_messages::cluster::{LinksChanged, View, WallClock};
+use slipring_messages::metadata::ChangeTables;
+use slipring_messages::modify::{ChangeItem, ReadSurely};
+use slipring_messages::together::Together;
+use slipring_messages::transaction::{
+    PassTransaction, TransactError, TransactGet, TransactGetError, TransactWrite, WriteItems,
+};
+use slipring_util::calendar::millis_u32;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
@@ -23,17 +34,6 @@ use super::transact_get::transact_get;
 use super::transact_write::{Outcome, WriteTransaction};
 use crate::actors::batching::gathering::Gathering;
 use crate::actors::coordinator::coordination::Permit;
-use crate::calendar::millis_u32;
-use crate::dynamo::node_id::NodeId;
-use crate::item::TransactionId;
-use crate::messages::Overloaded;
-use crate::messages::cluster::{LinksChanged, View, WallClock};
-use crate::messages::metadata::ChangeTables;
-use crate::messages::modify::{ChangeItem, ReadSurely};
-use crate::messages::together::Together;
-use crate::messages::transaction::{
-    PassTransaction, TransactError, TransactGet, TransactGetError, TransactWrite, WriteItems,
-};
 use crate::metrics::Metrics;
 use crate::system::boxed_task::spawn_boxed;
 

@@ -11,6 +11,17 @@ use std::time::Duration;
 use actix::{Actor, AsyncContext as _, Context, Recipient, WrapFuture as _};
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
+use slipring_dynamo::ring::PartitionId;
+use slipring_item::due_list::DueList;
+use slipring_item::{Item, Part, Step, TableSchema, Token, TransactionRecord};
+use slipring_messages::TraceId;
+use slipring_messages::cluster::{View, WallClock};
+use slipring_messages::index::ListDue;
+use slipring_messages::metadata::ChangeTables;
+use slipring_messages::modify::{ChangeItem, ReadSurely};
+use slipring_messages::together::Together;
+use slipring_messages::transaction::ReadRecords;
+use slipring_util::calendar::millis_u32;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -18,17 +29,6 @@ use super::former_tables::retire_former_tables;
 use super::record::{Record, TransactionContext};
 use crate::actors::batching::gathering::Gathering;
 use crate::actors::sequencer::modify_in_turn::newest;
-use crate::calendar::millis_u32;
-use crate::dynamo::ring::PartitionId;
-use crate::item::due_list::DueList;
-use crate::item::{Item, Part, Step, TableSchema, Token, TransactionRecord};
-use crate::messages::TraceId;
-use crate::messages::cluster::{View, WallClock};
-use crate::messages::index::ListDue;
-use crate::messages::metadata::ChangeTables;
-use crate::messages::modify::{ChangeItem, ReadSurely};
-use crate::messages::together::Together;
-use crate::messages::transaction::ReadRecords;
 use crate::metrics::Metrics;
 
 /// The pause between two rounds.

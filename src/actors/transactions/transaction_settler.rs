@@ -10,6 +10,16 @@ use std::time::Duration;
 use actix::{Actor, Context, Handler, Recipient, ResponseFuture};
 use futures_util::future::{join_all, try_join_all};
 use futures_util::{StreamExt as _, stream};
+use slipring_dynamo::ring::PartitionId;
+use slipring_item::{Item, Standing, TableName, TableSchema, TransactionRecord};
+use slipring_messages::TraceId;
+use slipring_messages::client::{Scan, ScanCursor};
+use slipring_messages::metadata::{ChangeError, ChangeTables};
+use slipring_messages::modify::ReadSurely;
+use slipring_messages::streams::{SETTLE_PATIENCE, SettleTransactions};
+use slipring_messages::transaction::ReadRecords;
+use slipring_metadata::TableChange;
+use slipring_util::calendar::millis_u32;
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 
@@ -17,16 +27,6 @@ use super::record::{Record, TransactionContext};
 use super::transaction_recovery::RecoveryParts;
 use crate::actors::batching::gathering::Gathering;
 use crate::actors::sequencer::modify_in_turn::{newest, standing_in};
-use crate::calendar::millis_u32;
-use crate::dynamo::ring::PartitionId;
-use crate::item::{Item, Standing, TableName, TableSchema, TransactionRecord};
-use crate::messages::TraceId;
-use crate::messages::client::{Scan, ScanCursor};
-use crate::messages::metadata::{ChangeError, ChangeTables};
-use crate::messages::modify::ReadSurely;
-use crate::messages::streams::{SETTLE_PATIENCE, SettleTransactions};
-use crate::messages::transaction::ReadRecords;
-use crate::metadata::TableChange;
 
 /// The pause before a partition or an undecided record is read again.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);

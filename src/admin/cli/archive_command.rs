@@ -1,8 +1,7 @@
 //! The arguments of `archive` and `restore`.
 
 use clap::{Args, Subcommand};
-
-use crate::item::Archiving;
+use slipring_item::Archiving;
 
 /// What to do with the archives of tables.
 #[derive(Clone, Debug, PartialEq, Subcommand)]

@@ -18,8 +18,9 @@ use super::statement_text::SqlArguments;
 use super::stream_command::{StreamArguments, StreamChoice};
 use super::sync_command::SyncCommand;
 pub use super::task_name::TaskName;
+use slipring_item::Mode;
+
 use super::vector_command::{CreateVectorArguments, SearchArguments};
-use crate::item::Mode;
 
 /// Manage a Slipring cluster: inspect its state, read and write items, import and export tables.
 ///
@@ -359,7 +360,7 @@ pub struct HomeArguments {
 }
 
 impl HomeArguments {
-    pub(crate) fn changes_home(&self) -> bool {
+    pub fn changes_home(&self) -> bool {
         self.none || !self.zones.is_empty()
     }
 }
@@ -710,7 +711,7 @@ pub struct PutArguments {
 }
 
 /// A hundred years, in seconds: more is a mistake, and would not fit the clock.
-pub(crate) const MAX_TTL_S: u64 = 100 * 366 * 24 * 3600;
+pub const MAX_TTL_S: u64 = 100 * 366 * 24 * 3600;
 
 /// The arguments of `get`.
 #[derive(Clone, Debug, PartialEq, Args)]

@@ -2,19 +2,19 @@
 //! script may rely on that.
 
 use serde_json::{Map, Value};
+use slipring_item::expression::{AttributeType, Comparator, Condition, Operand, SetOperand, SetValue, Source, Test};
+use slipring_item::partiql::{Statement, Verb};
+use slipring_item::{AttributeValue, value_from_dynamodb_json, value_from_json, value_to_json};
 
 use super::command::{Command, CreateArguments, IndexCommand, KeyArguments, PutArguments};
 use super::json_text;
 use super::parse::is_statement;
 use super::words::{Word, Words, printed_text, quoted};
-use crate::item::expression::{AttributeType, Comparator, Condition, Operand, SetOperand, SetValue, Source, Test};
-use crate::item::partiql::{Statement, Verb};
-use crate::item::{AttributeValue, value_from_dynamodb_json, value_from_json, value_to_json};
 
 const TYPES: [&str; 10] = ["S", "N", "B", "BOOL", "NULL", "SS", "NS", "BS", "L", "M"];
 
 /// Returns the notes on how a line was split into words.
-pub(crate) fn about_line(line: &str) -> Vec<String> {
+pub fn about_line(line: &str) -> Vec<String> {
     let words = match Words::of(line) {
         Ok(words) if !is_statement(line) => words.all,
         _ => return Vec::new(),
@@ -78,7 +78,7 @@ fn about_dashes(words: &[Word<'_>]) -> Option<String> {
 }
 
 /// Returns the notes on a command's arguments.
-pub(crate) fn about_command(command: &Command) -> Vec<String> {
+pub fn about_command(command: &Command) -> Vec<String> {
     let doubts = match command {
         Command::Put(put) => vec![about_key(&put.key), about_item(put)],
         Command::Get(get) => vec![about_key(&get.key)],

@@ -4,11 +4,11 @@
 //! and would name a table and a key here.
 
 use clap::Parser as _;
+use slipring_item::partiql::without_leading_comments;
 
 use super::command::Line;
 use super::usage::UsageError;
 use super::words::quoted;
-use crate::item::partiql::without_leading_comments;
 
 pub(super) const ONE_AT_A_TIME: &str = "nothing was run: enter one command or statement at a time";
 

@@ -2,8 +2,7 @@
 
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-
-use crate::dynamo::history::intervals::Period;
+use slipring_dynamo::history::intervals::Period;
 
 /// The arguments of `history`.
 #[derive(Clone, Debug, PartialEq, Args)]

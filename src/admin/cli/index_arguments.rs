@@ -3,8 +3,7 @@
 use std::str::FromStr;
 
 use clap::Args;
-
-use crate::item::KeyKind;
+use slipring_item::KeyKind;
 
 /// Which index.
 #[derive(Clone, Debug, PartialEq, Args)]

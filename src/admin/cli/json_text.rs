@@ -1,10 +1,9 @@
 //! Parses JSON that a user typed. Errors show an excerpt with a caret under the position.
 
 use serde_json::Value;
+use slipring_item::UniqueJson;
+use slipring_util::record_reader::Position;
 use thiserror::Error;
-
-use crate::item::UniqueJson;
-use crate::record_reader::Position;
 
 /// How much of a long line is shown on either side of the caret.
 const EXCERPT_CHARS: usize = 50;

@@ -2,7 +2,7 @@
 
 pub mod archive_command;
 pub mod command;
-pub(crate) mod doubts;
+pub mod doubts;
 mod file_command;
 pub(super) mod habits;
 pub(super) mod help_texts;

@@ -2,13 +2,13 @@
 
 use clap::Parser;
 use clap::error::ErrorKind;
+use slipring_item::partiql::without_leading_comments;
 
 use super::command::{Command, Line};
 use super::habits::{ONE_AT_A_TIME, advice, advised};
 use super::statement_text::{StatementEnd, begins_like_statement};
 use super::usage::UsageError;
 use super::words::{self, Words};
-use crate::item::partiql::without_leading_comments;
 
 /// A parsed line.
 #[derive(Clone, Debug, PartialEq)]
@@ -67,7 +67,7 @@ pub(crate) fn is_statement(line: &str) -> bool {
 }
 
 /// Splits a line into words. A statement becomes the argument of `sql`, with its quotes.
-pub(crate) fn words_of(line: &str) -> Result<Vec<String>, UsageError> {
+pub fn words_of(line: &str) -> Result<Vec<String>, UsageError> {
     if is_statement(line) {
         return Ok(vec!["sql".to_owned(), line.to_owned()]);
     }

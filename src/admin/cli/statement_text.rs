@@ -3,9 +3,8 @@
 use std::str::FromStr;
 
 use clap::Args;
+use slipring_item::partiql::{Statement, StatementError, without_leading_comments};
 use thiserror::Error;
-
-use crate::item::partiql::{Statement, StatementError, without_leading_comments};
 
 pub(super) const SQL_LIMIT: u32 = 20;
 
@@ -23,8 +22,8 @@ pub struct SqlArguments {
 /// A well-formed statement without parameters. The node gets the text, and parses it again.
 #[derive(Clone, Debug, PartialEq)]
 pub struct StatementText {
-    pub(crate) text: String,
-    pub(crate) parsed: Box<Statement>,
+    pub text: String,
+    pub parsed: Box<Statement>,
 }
 
 /// Says what is wrong with a statement, and where.
@@ -43,7 +42,7 @@ impl FromStr for StatementText {
 
 /// Whether the first words are those of a statement, in any letter case. No command begins with a
 /// block comment, and none is a `DELETE` in capitals.
-pub(crate) fn begins_like_statement(text: &str) -> bool {
+pub fn begins_like_statement(text: &str) -> bool {
     if text.trim_start().starts_with("/*") || text.trim() == "DELETE" {
         return true;
     }

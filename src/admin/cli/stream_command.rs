@@ -3,9 +3,9 @@
 use std::str::FromStr;
 
 use clap::{Args, ValueEnum};
+use slipring_item::{StreamSettings, StreamView};
 
 use crate::client::{StreamPlace, StreamPlaceError};
-use crate::item::{StreamSettings, StreamView};
 
 /// The arguments of `stream`.
 #[derive(Clone, Debug, PartialEq, Args)]
@@ -25,7 +25,7 @@ pub struct StreamArguments {
 
 impl StreamArguments {
     /// Whether the records are printed as they arrive, without a bound on their number.
-    pub(crate) fn is_unbounded(&self) -> bool {
+    pub fn is_unbounded(&self) -> bool {
         self.follow || self.from.is_some()
     }
 }

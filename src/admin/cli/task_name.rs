@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use crate::messages::ring::TaskRow;
+use slipring_messages::ring::TaskRow;
 
 /// Which task is meant.
 #[derive(Clone, Debug, PartialEq, Eq)]

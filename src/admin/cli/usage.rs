@@ -4,6 +4,10 @@ use std::error::Error as _;
 
 use clap::CommandFactory as _;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
+use slipring_dynamo::node_id::NodeIdError;
+use slipring_dynamo::versions::context::ContextError;
+use slipring_item::expression::PlainTextError;
+use slipring_item::{ItemError, JsonError, KeyError, Mode, OtherKey, TableNameError};
 use thiserror::Error;
 
 use super::command::Line;
@@ -11,10 +15,6 @@ use super::json_text::JsonTextError;
 use super::statement_text::MalformedStatement;
 use crate::admin::exit::Exit;
 use crate::admin::files::encoding::NotText;
-use crate::dynamo::node_id::NodeIdError;
-use crate::dynamo::versions::context::ContextError;
-use crate::item::expression::PlainTextError;
-use crate::item::{ItemError, JsonError, KeyError, Mode, OtherKey, TableNameError};
 
 /// Why a command line, an item or a key cannot be used. Nothing was sent.
 #[derive(Debug, PartialEq, Eq, Error)]

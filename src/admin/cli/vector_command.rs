@@ -3,10 +3,10 @@
 use std::str::FromStr;
 
 use clap::{Args, ValueEnum};
+use slipring_item::Distance;
+use slipring_item::vector::DIMENSIONS_MAX;
 
 use super::index_arguments::{IndexName, KeyAttributeArgument};
-use crate::item::Distance;
-use crate::item::vector::DIMENSIONS_MAX;
 
 /// The arguments of `index create-vector`.
 #[derive(Clone, Debug, PartialEq, Args)]

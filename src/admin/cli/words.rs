@@ -234,7 +234,7 @@ pub(crate) fn quoted_key(key: &str) -> String {
 }
 
 /// Quotes a word for a POSIX shell or the REPL, if it needs that.
-pub(crate) fn quoted(word: &str) -> String {
+pub fn quoted(word: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.:,/=@+".contains(c);
     if !word.is_empty() && word.chars().all(is_plain) {
         word.to_owned()

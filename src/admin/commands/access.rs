@@ -1,8 +1,10 @@
 //! `access` and `top access-keys`: what an access key may do, and what it has done.
 
 use futures_util::future::join_all;
+use slipring_access::{Action, Resource, Rule, Subject};
+use slipring_messages::access::{DescribeAccessKeys, ExplainAccess, Reach};
+use slipring_messages::admin::DescribeNodes;
 
-use crate::access::{Action, Resource, Rule, Subject};
 use crate::admin::answer::{Answer, Format};
 use crate::admin::cli::command::AccessArguments;
 use crate::admin::cli::usage::UsageError;
@@ -10,8 +12,6 @@ use crate::admin::connection::session::{Session, now_ms};
 use crate::admin::failure::Failure;
 use crate::admin::view::access::{AccessKeysView, VerdictView};
 use crate::config::nearest;
-use crate::messages::access::{DescribeAccessKeys, ExplainAccess, Reach};
-use crate::messages::admin::DescribeNodes;
 
 pub(super) async fn top(session: &Session, limit: usize, format: Format) -> Result<Answer, Failure> {
     let members = session.link.ask(&DescribeNodes).await?;
@@ -45,7 +45,7 @@ pub(super) async fn explain(session: &Session, arguments: &AccessArguments, form
     };
     let shown = resource.as_deref().map_or(Resource::Unnamed, Resource::named_by).to_string();
     let (key, role) = (arguments.key.clone(), action.role.to_string());
-    let asked = ExplainAccess { key, action: action.name.to_owned(), role, resource, reach };
+    let asked = ExplainAccess::new(key, action.name.to_owned(), role, resource, reach);
     let Some(verdict) = session.link.ask_if_known(&asked).await? else {
         let text = "this node runs a version without the command `access`".to_owned();
         return Err(UsageError::Arguments { text }.into());

@@ -1,5 +1,9 @@
 //! `archive …` and `restore`: point-in-time recovery of a table.
 
+use slipring_item::TableSchema;
+use slipring_messages::archive::{ArchiveSummary, ListArchives, ListForeignArchives};
+use slipring_messages::backup::{BackupTask, FailureKind};
+
 use super::backups::{unless_unknown, watch_task, with_expiry_notes};
 use crate::admin::answer::{Answer, Format};
 use crate::admin::cli::archive_command::{ArchiveCommand, RestoreArguments};
@@ -8,9 +12,6 @@ use crate::admin::exit::Exit;
 use crate::admin::failure::Failure;
 use crate::admin::view::archive::{ArchiveView, ArchivesView, RestoredView};
 use crate::admin::view::units;
-use crate::item::TableSchema;
-use crate::messages::archive::{ArchiveSummary, ListArchives, ListForeignArchives};
-use crate::messages::backup::{BackupTask, FailureKind};
 
 /// Runs an `archive` command, and shows the affected archives.
 pub(crate) async fn run(session: &Session, command: &ArchiveCommand, format: Format) -> Result<Answer, Failure> {
@@ -98,9 +99,10 @@ fn dropped_by(archives: &[ArchiveSummary], tables: &[TableSchema], at_ms: u64) -
 
 #[cfg(test)]
 mod tests {
+    use slipring_item::{TableId, TableSchema};
+    use slipring_messages::archive::ArchiveSummary;
+
     use super::dropped_by;
-    use crate::item::{TableId, TableSchema};
-    use crate::messages::archive::ArchiveSummary;
 
     #[test]
     fn a_drop_explains_only_the_times_from_its_archives_end_to_the_next_archive() {

@@ -4,6 +4,11 @@
 use std::io::{IsTerminal as _, Write as _};
 use std::time::Duration;
 
+use slipring_messages::backup::{
+    BackupProgress, BackupSummary, BackupTask, DescribeBackupTask, FailureKind, ListBackups, ListForeignBackups,
+    ListUsedKeys, StartBackupTask,
+};
+
 use crate::admin::answer::{Answer, Format};
 use crate::admin::cli::command::{BackupCommand, TableAs};
 use crate::admin::cli::usage::UsageError;
@@ -14,10 +19,6 @@ use crate::admin::failure::Failure;
 use crate::admin::view::backup::{BackupView, BackupsView};
 use crate::admin::view::units;
 use crate::client::CallError;
-use crate::messages::backup::{
-    BackupProgress, BackupSummary, BackupTask, DescribeBackupTask, FailureKind, ListBackups, ListForeignBackups,
-    ListUsedKeys, StartBackupTask,
-};
 
 /// How often the task's progress is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -118,7 +119,7 @@ pub(crate) async fn watch_task(session: &Session, task: BackupTask, format: Form
         let kind = progress.failure.unwrap_or(FailureKind::Internal);
         let mut summary = outcome.map_err(|reason| Failure::BackupTask { kind, reason })?;
         if is_verification {
-            summary.used_keys = session.link.ask_if_known(&ListUsedKeys { number }).await?.unwrap_or_default();
+            summary.used_keys = session.link.ask_if_known(&ListUsedKeys::new(number)).await?.unwrap_or_default();
         }
         return Ok(summary);
     }

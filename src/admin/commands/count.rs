@@ -1,6 +1,9 @@
 //! `count`: reads the items that match a condition, to count them and add up their sizes.
 
 use serde::Serialize;
+use slipring_dynamo::versions::siblings::Version;
+use slipring_item::{Item, TableSchema};
+use slipring_messages::counts::{CountItems, ItemCounts};
 
 use super::import::progress::Progress;
 use super::matches::Matches;
@@ -10,9 +13,6 @@ use crate::admin::cli::command::CountArguments;
 use crate::admin::connection::session::Session;
 use crate::admin::failure::Failure;
 use crate::admin::view::units::{bytes, count};
-use crate::dynamo::versions::siblings::Version;
-use crate::item::{Item, TableSchema};
-use crate::messages::counts::{CountItems, ItemCounts};
 
 #[derive(Clone, Copy, Default, Serialize)]
 struct CountView {
@@ -56,7 +56,7 @@ pub(super) async fn run(session: &Session, arguments: &CountArguments, format: F
 }
 
 /// Says how large a table is by the counts that its replicas keep, without reading it.
-pub(crate) async fn size_of_table(session: &Session, table: &TableSchema) -> Result<String, Failure> {
+pub async fn size_of_table(session: &Session, table: &TableSchema) -> Result<String, Failure> {
     let ItemCounts { counts, is_complete } =
         session.link.ask(&CountItems { table: table.id, awaits_logs: true }).await?;
     let size = CountView { items: counts.table.items, bytes: counts.table.bytes }.in_words();

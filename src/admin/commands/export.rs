@@ -7,6 +7,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde::Serialize;
+use slipring_dynamo::versions::siblings::Version;
+use slipring_item::{Item, TableSchema};
 
 use super::import::progress::Progress;
 use super::matches::Matches;
@@ -22,8 +24,6 @@ use crate::admin::files::formulas::Formulas;
 use crate::admin::files::output_file::OutputFile;
 use crate::admin::files::rename::rename;
 use crate::admin::view::units::count;
-use crate::dynamo::versions::siblings::Version;
-use crate::item::{Item, TableSchema};
 
 /// How many skipped items are reported individually.
 const REPORTED_MAX: u64 = 20;
@@ -85,7 +85,7 @@ pub async fn run(session: &Session, arguments: &ExportArguments, format: Format)
 }
 
 /// Writes a table to `out`, and awaits `drain` after each page so that a slow reader can catch up.
-pub(crate) async fn stream(
+pub async fn stream(
     session: &Session,
     arguments: &ExportArguments,
     out: impl Write,

@@ -1,15 +1,15 @@
 //! `history` and `events`: collects what the members remember.
 
 use futures_util::future::join_all;
+use slipring_dynamo::history::intervals::Period;
+use slipring_messages::admin::{DescribeNodes, DescribeStatus, NodeRow};
+use slipring_messages::history::{NodeHistory, ReadHistory};
 
 use crate::admin::answer::{Answer, Format};
 use crate::admin::cli::history_command::{EventsArguments, HistoryArguments};
 use crate::admin::connection::session::Session;
 use crate::admin::failure::Failure;
 use crate::admin::view::history::ClusterHistory;
-use crate::dynamo::history::intervals::Period;
-use crate::messages::admin::{DescribeNodes, DescribeStatus, NodeRow};
-use crate::messages::history::{NodeHistory, ReadHistory};
 
 pub(super) async fn run(session: &Session, arguments: &HistoryArguments, format: Format) -> Result<Answer, Failure> {
     let history = collect(session, arguments.last, arguments.table.as_deref()).await?;
@@ -21,7 +21,7 @@ pub(super) async fn events(session: &Session, arguments: &EventsArguments, forma
     Ok(history.silence().into_iter().fold(Answer::of(&history.events(), format), Answer::note))
 }
 
-pub(crate) async fn collect(session: &Session, period: Period, table: Option<&str>) -> Result<ClusterHistory, Failure> {
+pub async fn collect(session: &Session, period: Period, table: Option<&str>) -> Result<ClusterHistory, Failure> {
     let members = session.link.ask(&DescribeNodes).await?;
     let request = ReadHistory { period, table: table.map(str::to_owned) };
     let replies = join_all(members.iter().map(|member| of_member(session, member, &request))).await;

@@ -2,6 +2,14 @@
 
 use std::time::Duration;
 
+use slipring_item::{
+    Billing, FurtherKeys, IndexSchema, KeyAttribute, MAX_KEY_ATTRIBUTES, Projected, SettingChange, TableBinding,
+    TableSchema, VectorIndex,
+};
+use slipring_messages::index::{CheckIndex, DescribeIndexes};
+use slipring_messages::metadata::ChangeTables;
+use slipring_metadata::TableChange;
+
 use super::neighbours;
 use super::tables::{until, until_shown};
 use crate::admin::answer::{Answer, Format};
@@ -12,13 +20,6 @@ use crate::admin::connection::session::Session;
 use crate::admin::exit::Exit;
 use crate::admin::failure::Failure;
 use crate::admin::view::index::{CheckView, IndexesView};
-use crate::item::{
-    Billing, FurtherKeys, IndexSchema, KeyAttribute, MAX_KEY_ATTRIBUTES, Projected, SettingChange, TableBinding,
-    TableSchema, VectorIndex,
-};
-use crate::messages::index::{CheckIndex, DescribeIndexes};
-use crate::messages::metadata::ChangeTables;
-use crate::metadata::TableChange;
 
 /// How often a check's progress is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

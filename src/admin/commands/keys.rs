@@ -1,14 +1,14 @@
 //! Reads keys and items from arguments, in every form in which a command prints them.
 
 use serde_json::Value;
+use slipring_item::{
+    Item, Key, KeyError, KeyKind, TableSchema, item_from_dynamodb_json, item_from_json, value_from_json,
+};
 
 use super::import::dynamodb_json;
 use crate::admin::cli::command::{KeyArguments, PutArguments};
 use crate::admin::cli::json_text;
 use crate::admin::cli::usage::UsageError;
-use crate::item::{
-    Item, Key, KeyError, KeyKind, TableSchema, item_from_dynamodb_json, item_from_json, value_from_json,
-};
 
 /// Returns the text of a key's value. Bytes lose the `base64:` or `{"$binary": …}` around them.
 pub(super) fn bare_text(kind: KeyKind, text: &str) -> String {
@@ -112,15 +112,15 @@ pub fn with_key(mut item: Item, table: &TableSchema, arguments: &KeyArguments) -
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use slipring_item::{
+        Key, KeyAttribute, KeyValue, TableSchema, arbitrary, item_to_dynamodb_json, item_to_json, value_to_json,
+    };
 
     use super::{given_attributes, named_key, whole_item};
     use crate::admin::cli::command::Command;
     use crate::admin::cli::parse::{Request, parse_line};
     use crate::admin::view::index::key_json;
     use crate::admin::view::top::key_arguments;
-    use crate::item::{
-        Key, KeyAttribute, KeyValue, TableSchema, arbitrary, item_to_dynamodb_json, item_to_json, value_to_json,
-    };
 
     fn key() -> impl Strategy<Value = Key> {
         let value = || {

@@ -1,15 +1,15 @@
 //! `leaders`: who leads the partitions of the leader tables, and the state of their logs.
 
 use futures_util::future::join_all;
+use slipring_item::{Mode, TableSchema};
+use slipring_messages::admin::{DescribeHints, DescribeNodes};
+use slipring_messages::hints::HintsPending;
+use slipring_messages::leaders::{DescribeLeaders, LeaderRow};
 
 use crate::admin::answer::{Answer, Format};
 use crate::admin::connection::session::Session;
 use crate::admin::failure::Failure;
 use crate::admin::view::leaders::LeadersView;
-use crate::item::{Mode, TableSchema};
-use crate::messages::admin::{DescribeHints, DescribeNodes};
-use crate::messages::hints::HintsPending;
-use crate::messages::leaders::{DescribeLeaders, LeaderRow};
 
 /// Asks every reachable member, because only a leader knows its logs.
 pub(crate) async fn run(session: &Session, table: Option<&str>, format: Format) -> Result<Answer, Failure> {

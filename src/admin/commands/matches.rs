@@ -2,16 +2,17 @@
 
 use std::time::Duration;
 
+use slipring_dynamo::versions::siblings::Version;
+use slipring_item::TableSchema;
+use slipring_messages::index::QueryIndexError;
+use slipring_messages::search::{Found, Search, Slice};
+
 use super::query::plan;
 use crate::admin::cli::command::QueryArguments;
 use crate::admin::connection::retry::{persist, send};
 use crate::admin::connection::session::Session;
 use crate::admin::failure::Failure;
 use crate::client::CallError;
-use crate::dynamo::versions::siblings::Version;
-use crate::item::TableSchema;
-use crate::messages::index::QueryIndexError;
-use crate::messages::search::{Found, Search, Slice};
 
 /// How many items one request asks for.
 const SLICE_ITEMS: u32 = 500;

@@ -2,6 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use slipring_dynamo::node_id::NodeId;
+use slipring_messages::admin::{DescribeNodes, DescribeStatus, NodeRow};
+use slipring_messages::balancing::{Rebalance, Verdict};
+use slipring_messages::health::DescribePlannedSurvival;
+use slipring_messages::metadata::RecoverMetadata;
+use slipring_messages::ring::{ChangeRing, CommitPlan, DescribePlan, StageNode};
+use slipring_metadata::{RingChange, StagedChange};
+
 use super::home;
 use crate::admin::answer::{Answer, Format};
 use crate::admin::cli::command::{ClusterCommand, RecoverArguments, ReplaceArguments};
@@ -12,13 +20,6 @@ use crate::admin::view::loss::LossView;
 use crate::admin::view::plan::{NothingStagedView, PlanView, PlannedSurvivalView};
 use crate::admin::view::rebalance::RebalanceView;
 use crate::admin::view::recovery::RecoveryView;
-use crate::dynamo::node_id::NodeId;
-use crate::messages::admin::{DescribeNodes, DescribeStatus, NodeRow};
-use crate::messages::balancing::{Rebalance, Verdict};
-use crate::messages::health::DescribePlannedSurvival;
-use crate::messages::metadata::RecoverMetadata;
-use crate::messages::ring::{ChangeRing, CommitPlan, DescribePlan, StageNode};
-use crate::metadata::{RingChange, StagedChange};
 
 pub(crate) async fn run(session: &Session, command: &ClusterCommand, format: Format) -> Result<Answer, Failure> {
     match command {

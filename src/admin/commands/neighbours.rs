@@ -2,6 +2,12 @@
 
 use serde::Serialize;
 use serde_json::Value;
+use slipring_dynamo::versions::siblings::Version;
+use slipring_item::expression::{Comparator, Condition, DocumentPath, Test};
+use slipring_item::vector::vector_in;
+use slipring_item::{Item, Key, TableSchema, VectorIndex, item_to_json};
+use slipring_messages::client::Get;
+use slipring_messages::vectors::SearchVectors;
 
 use super::keys::key_from_texts;
 use crate::admin::answer::{Answer, Format, View};
@@ -12,12 +18,6 @@ use crate::admin::connection::session::Session;
 use crate::admin::exit::Exit;
 use crate::admin::failure::Failure;
 use crate::admin::view::units::shortened;
-use crate::dynamo::versions::siblings::Version;
-use crate::item::expression::{Comparator, Condition, DocumentPath, Test};
-use crate::item::vector::vector_in;
-use crate::item::{Item, Key, TableSchema, VectorIndex, item_to_json};
-use crate::messages::client::Get;
-use crate::messages::vectors::SearchVectors;
 
 /// The items of a result must fit into a reply, and into the console's memory.
 const RESULT_MAX_BYTES: u32 = 4 << 20;

@@ -5,24 +5,24 @@ use std::time::Instant;
 
 use serde::Serialize;
 use serde_json::Value;
+use slipring_dynamo::indexes::entry::EntryPlace;
+use slipring_dynamo::versions::siblings::Version;
+use slipring_item::expression::{Access, Condition, Considered};
+use slipring_item::{TableSchema, item_to_json};
+use slipring_messages::admin::DescribeStatus;
+use slipring_messages::index::{IndexCost, QueryIndex, QueryIndexError};
+use slipring_messages::search::{Found, Search, SearchPlace, Slice};
+use slipring_util::calendar::millis;
 
 use crate::admin::answer::{Answer, Format, Paint, View};
 use crate::admin::cli::command::QueryArguments;
 use crate::admin::cli::usage::UsageError;
 use crate::admin::connection::session::Session;
 use crate::admin::failure::Failure;
-use crate::calendar::millis;
 use crate::client::CallError;
-use crate::dynamo::indexes::entry::EntryPlace;
-use crate::dynamo::versions::siblings::Version;
-use crate::item::expression::{Access, Condition, Considered};
-use crate::item::{TableSchema, item_to_json};
-use crate::messages::admin::DescribeStatus;
-use crate::messages::index::{IndexCost, QueryIndex, QueryIndexError};
-use crate::messages::search::{Found, Search, SearchPlace, Slice};
 
 /// How many items one request reads.
-pub(crate) const SLICE: u32 = 300;
+pub const SLICE: u32 = 300;
 
 /// The result of a query.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -112,7 +112,7 @@ impl View for ExplainView {
         let considered: String =
             self.considered.iter().map(|considered| considered.line((self.by, self.index.as_ref()))).collect();
         let end = if self.more { ", and stopped at --limit" } else { "" };
-        let cost = self.first_page.map_or_else(String::new, |IndexCost { nodes_asked, items_loaded }| {
+        let cost = self.first_page.map_or_else(String::new, |IndexCost { nodes_asked, items_loaded, .. }| {
             format!("the first page asked {nodes_asked} node(s), which loaded {items_loaded} items\n")
         });
         format!(
@@ -183,7 +183,7 @@ async fn search(session: &Session, arguments: &QueryArguments) -> Result<(Search
 }
 
 /// Chooses the access path, and also returns those that were considered.
-pub(crate) fn plan(table: &TableSchema, arguments: &QueryArguments) -> Result<(Search, Vec<Considered>), Failure> {
+pub fn plan(table: &TableSchema, arguments: &QueryArguments) -> Result<(Search, Vec<Considered>), Failure> {
     let condition = match &arguments.condition {
         Some(text) => Condition::from_plain_text(text).map_err(UsageError::from)?,
         None => Condition::All(Vec::new()),
@@ -202,7 +202,7 @@ pub(crate) fn plan(table: &TableSchema, arguments: &QueryArguments) -> Result<(S
 
 /// Reads about `limit` more items. If the index is still being built, the search starts again as a
 /// scan, provided that it `is_fresh` and no order is expected.
-pub(crate) async fn read_slice(
+pub async fn read_slice(
     session: &Session,
     arguments: &QueryArguments,
     search: &mut Search,

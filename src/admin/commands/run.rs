@@ -4,6 +4,14 @@ use std::io::{self, IsTerminal as _};
 use std::time::Duration;
 
 use futures_util::future::{LocalBoxFuture, join_all};
+use slipring_dynamo::versions::context::Context;
+use slipring_item::{Key, TableSchema};
+use slipring_messages::admin::{DescribeHints, DescribeNodes, DescribeRing, DescribeStatus, ReadMetrics};
+use slipring_messages::client::{Delete, Get, Put, Where};
+use slipring_messages::detection::DescribeLinks;
+use slipring_messages::garbage::DescribeTombstones;
+use slipring_messages::leaders::DescribeLeaders;
+use slipring_messages::load::DescribeLoad;
 
 use super::{
     absence, access, archives, backups, count, export, history, import, indexes, keys, leaders, members, query, repair,
@@ -26,14 +34,6 @@ use crate::admin::view::links::LinksView;
 use crate::admin::view::metrics::MetricsView;
 use crate::admin::view::place::PlaceView;
 use crate::admin::view::tombstones::TombstonesView;
-use crate::dynamo::versions::context::Context;
-use crate::item::{Key, TableSchema};
-use crate::messages::admin::{DescribeHints, DescribeNodes, DescribeRing, DescribeStatus, ReadMetrics};
-use crate::messages::client::{Delete, Get, Put, Where};
-use crate::messages::detection::DescribeLinks;
-use crate::messages::garbage::DescribeTombstones;
-use crate::messages::leaders::DescribeLeaders;
-use crate::messages::load::DescribeLoad;
 
 /// Runs a command. The future is boxed, because each caller would otherwise compile all commands.
 pub fn run<'a>(
@@ -136,7 +136,7 @@ async fn dispatch(session: &Session, command: &Command, format: Format) -> Resul
     }
 }
 
-pub(crate) async fn nodes(session: &Session) -> Result<NodesView, Failure> {
+pub async fn nodes(session: &Session) -> Result<NodesView, Failure> {
     let rows = session.link.ask(&DescribeNodes).await?;
     let statuses = join_all(rows.iter().map(|row| session.ask_member(row, &DescribeStatus))).await;
     let mut nodes = NodesView::from(rows);
@@ -261,7 +261,7 @@ async fn delete(session: &Session, arguments: &DeleteArguments, format: Format) 
     })
 }
 
-pub(crate) async fn place(session: &Session, arguments: &KeyArguments) -> Result<PlaceView, Failure> {
+pub async fn place(session: &Session, arguments: &KeyArguments) -> Result<PlaceView, Failure> {
     let (table, key) = key_of(session, arguments).await?;
     let message = Where { trace: session.trace(), table: arguments.table.clone(), key: key.to_bytes() };
     let reply = session.link.ask(&message).await?;

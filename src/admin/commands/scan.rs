@@ -4,6 +4,10 @@ use std::ops::Bound;
 
 use serde::Serialize;
 use serde_json::Value;
+use slipring_dynamo::key_range::KeyRange;
+use slipring_dynamo::versions::siblings::Version;
+use slipring_item::{Item, Key, KeyError, KeyValue, TableSchema, item_to_json};
+use slipring_messages::client::{Query, Scan};
 
 use super::keys::bare_text;
 use crate::admin::answer::{Answer, Format, Paint, View};
@@ -11,10 +15,6 @@ use crate::admin::cli::command::ScanArguments;
 use crate::admin::cli::usage::UsageError;
 use crate::admin::connection::session::Session;
 use crate::admin::failure::Failure;
-use crate::dynamo::key_range::KeyRange;
-use crate::dynamo::versions::siblings::Version;
-use crate::item::{Item, Key, KeyError, KeyValue, TableSchema, item_to_json};
-use crate::messages::client::{Query, Scan};
 
 /// The first items of a table.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]

@@ -1,14 +1,14 @@
 //! `security`: the TLS and the access keys of every member, from its metrics.
 
 use futures_util::future::join_all;
+use slipring_item::TableSchema;
+use slipring_messages::admin::{DescribeNodes, NodeRow, ReadMetrics};
 
 use crate::admin::answer::{Answer, Format};
 use crate::admin::connection::session::Session;
 use crate::admin::failure::Failure;
 use crate::admin::view::metrics::MetricsView;
 use crate::admin::view::security::{MemberSecurity, Security, SecurityView};
-use crate::item::TableSchema;
-use crate::messages::admin::{DescribeNodes, NodeRow, ReadMetrics};
 
 pub(crate) async fn run(session: &Session, format: Format) -> Result<Answer, Failure> {
     let members = session.link.ask(&DescribeNodes).await?;

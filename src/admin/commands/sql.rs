@@ -2,6 +2,9 @@
 
 use serde::Serialize;
 use serde_json::Value;
+use slipring_item::partiql::{Statement, Verb, split_key};
+use slipring_item::{Item, item_to_json};
+use slipring_messages::statement::RunStatement;
 
 use super::absence;
 use super::query::SLICE;
@@ -9,9 +12,6 @@ use crate::admin::answer::{Answer, Format, Paint, View};
 use crate::admin::cli::statement_text::{SqlArguments, StatementText};
 use crate::admin::connection::session::Session;
 use crate::admin::failure::Failure;
-use crate::item::partiql::{Statement, Verb, split_key};
-use crate::item::{Item, item_to_json};
-use crate::messages::statement::RunStatement;
 
 #[derive(Serialize)]
 struct SqlView {
@@ -37,16 +37,16 @@ impl View for SqlView {
 
 /// What a statement has returned so far.
 #[derive(Default)]
-pub(crate) struct Rows {
-    pub(crate) items: Vec<Item>,
-    pub(crate) read: usize,
-    pub(crate) next_token: Option<String>,
+pub struct Rows {
+    pub items: Vec<Item>,
+    pub read: usize,
+    pub next_token: Option<String>,
 }
 
 impl Rows {
     /// Runs the statement from `next_token` on, until it ends or `is_enough` holds. Each request
     /// reads at most `slice` items. None is ever repeated, because a write may have been applied.
-    pub(crate) async fn fetch(
+    pub async fn fetch(
         session: &Session,
         statement: &StatementText,
         (next_token, slice): (Option<String>, u32),

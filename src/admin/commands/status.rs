@@ -2,6 +2,13 @@
 //! certificates.
 
 use futures_util::future::join_all;
+use slipring_dynamo::node_id::NodeId;
+use slipring_messages::admin::{DescribeNodes, DescribeStatus, NodeRow, ReadMetrics, Status};
+use slipring_messages::health::{
+    DescribeHealth, DescribeSickness, DescribeSurvival, HealthReport, Warning, WarningCode,
+};
+use slipring_messages::metadata::DescribeMetadata;
+use slipring_messages::repair::{DescribeRepair, RefillStatus};
 
 use super::triggers;
 use crate::admin::answer::{Answer, Format};
@@ -12,11 +19,6 @@ use crate::admin::view::sickness::SicknessView;
 use crate::admin::view::status::{DiskRow, StatusView, clocks, conversion_advice};
 use crate::admin::view::survival::SurvivalView;
 use crate::admin::view::triggers::{MemberTriggers, TriggersView};
-use crate::dynamo::node_id::NodeId;
-use crate::messages::admin::{DescribeNodes, DescribeStatus, NodeRow, ReadMetrics, Status};
-use crate::messages::health::{DescribeHealth, DescribeSickness, DescribeSurvival, HealthReport, Warning, WarningCode};
-use crate::messages::metadata::DescribeMetadata;
-use crate::messages::repair::{DescribeRepair, RefillStatus};
 
 pub(crate) async fn run(session: &Session, format: Format) -> Result<Answer, Failure> {
     Ok(Answer::of(&view(session).await?, format))
@@ -24,7 +26,7 @@ pub(crate) async fn run(session: &Session, format: Format) -> Result<Answer, Fai
 
 /// Clock offsets come from the node's metrics, because the status reply of an earlier version has
 /// no field for them.
-pub(crate) async fn view(session: &Session) -> Result<StatusView, Failure> {
+pub async fn view(session: &Session) -> Result<StatusView, Failure> {
     let status = session.link.ask(&DescribeStatus).await?;
     let health = if status.is_of_early_version() { None } else { session.link.ask_if_known(&DescribeHealth).await? };
     let metrics = MetricsView::new(&session.link.ask(&ReadMetrics).await?, Some("slipring_clock_"));
@@ -88,7 +90,7 @@ async fn survival(session: &Session, status: &Status, unfit: Vec<NodeId>) -> Res
     if !status.knows_zones() {
         return Ok(None);
     }
-    let survival = session.link.ask_if_known(&DescribeSurvival { unfit }).await?;
+    let survival = session.link.ask_if_known(&DescribeSurvival::new(unfit)).await?;
     Ok(survival.map(SurvivalView::from))
 }
 

@@ -3,6 +3,12 @@
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
+use slipring_item::{StreamSettings, TableSchema};
+use slipring_messages::client::GetError;
+use slipring_messages::streams::{
+    DescribeStreams, ReadStream, StreamDescription, StreamError, StreamRecord, StreamStart,
+};
+use slipring_metadata::TableChange;
 
 use crate::admin::answer::{Answer, Format, print};
 use crate::admin::cli::stream_command::{StreamArguments, StreamFrom};
@@ -12,12 +18,6 @@ use crate::admin::exit::Exit;
 use crate::admin::failure::Failure;
 use crate::admin::view::stream::{RecordView, RecordsView, StreamRow, StreamsView};
 use crate::client::{CallError, StreamPlace};
-use crate::item::{StreamSettings, TableSchema};
-use crate::messages::client::GetError;
-use crate::messages::streams::{
-    DescribeStreams, ReadStream, StreamDescription, StreamError, StreamRecord, StreamStart,
-};
-use crate::metadata::TableChange;
 
 /// The pause after all shards have had nothing new.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -37,7 +37,7 @@ pub(crate) async fn list(session: &Session, table: Option<&str>, format: Format)
 }
 
 /// Describes the streams of a table, the oldest first.
-pub(crate) async fn of_table(session: &Session, table: &TableSchema) -> Result<Vec<StreamDescription>, Failure> {
+pub async fn of_table(session: &Session, table: &TableSchema) -> Result<Vec<StreamDescription>, Failure> {
     if !table.has_leader() {
         return Ok(Vec::new());
     }
@@ -103,17 +103,13 @@ async fn newest_stream(session: &Session, table: &TableSchema) -> Result<StreamD
 }
 
 /// Returns the last records of a table's newest stream, the oldest of them first.
-pub(crate) async fn last_records(
-    session: &Session,
-    table: &TableSchema,
-    count: u32,
-) -> Result<Vec<RecordView>, Failure> {
+pub async fn last_records(session: &Session, table: &TableSchema, count: u32) -> Result<Vec<RecordView>, Failure> {
     let place = StreamPlace::before_last(&newest_stream(session, table).await?, count.into()).map_err(unavailable)?;
     Reader { session, table, place }.last(count as usize).await
 }
 
 /// Returns one record of a table's newest stream, if it is still there.
-pub(crate) async fn record(
+pub async fn record(
     session: &Session,
     table: &TableSchema,
     shard: u16,

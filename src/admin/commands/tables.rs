@@ -3,6 +3,17 @@
 
 use std::time::{Duration, Instant};
 
+use slipring_item::{
+    Conflict, KeyAttribute, Mode, SettingChange, TableBinding, TableId, TableName, TableSchema, TableSettings,
+};
+use slipring_messages::admin::ReadMetrics;
+use slipring_messages::admin::{DescribeStatus, Status};
+use slipring_messages::index::DescribeIndexes;
+use slipring_messages::leaders::DescribeLeaders;
+use slipring_messages::metadata::{ChangeError, ChangeTables, DescribeMetadata};
+use slipring_messages::ring::DescribeTasks;
+use slipring_metadata::{Alteration, CommandError, QuorumChoice, TableChange};
+
 use super::streams;
 use crate::admin::answer::{Answer, Format};
 use crate::admin::cli::command::{
@@ -15,16 +26,6 @@ use crate::admin::view::metadata::MetadataView;
 use crate::admin::view::metrics::MetricsView;
 use crate::admin::view::table::{TableView, TablesView};
 use crate::client::CallError;
-use crate::item::{
-    Conflict, KeyAttribute, Mode, SettingChange, TableBinding, TableId, TableName, TableSchema, TableSettings,
-};
-use crate::messages::admin::ReadMetrics;
-use crate::messages::admin::{DescribeStatus, Status};
-use crate::messages::index::DescribeIndexes;
-use crate::messages::leaders::DescribeLeaders;
-use crate::messages::metadata::{ChangeError, ChangeTables, DescribeMetadata};
-use crate::messages::ring::DescribeTasks;
-use crate::metadata::{Alteration, CommandError, QuorumChoice, TableChange};
 
 /// The longest wait for a committed change to become visible. It may never be, because another
 /// client may have changed the table again.
@@ -310,9 +311,10 @@ fn key(argument: &KeyAttributeArgument) -> KeyAttribute {
 
 #[cfg(test)]
 mod tests {
+    use slipring_item::TableSchema;
+    use slipring_metadata::QuorumChoice::{Exactly, Keep};
+
     use super::is_altered;
-    use crate::item::TableSchema;
-    use crate::metadata::QuorumChoice::{Exactly, Keep};
 
     #[test]
     fn a_majority_counts_as_shown_only_in_a_leader_table() {

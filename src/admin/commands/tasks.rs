@@ -1,17 +1,18 @@
 //! `tasks` and `task …`: list, show, cancel and retry partition moves.
 
+use slipring_dynamo::node_id::NodeId;
+use slipring_item::TableSchema;
+use slipring_messages::admin::DescribeNodes;
+use slipring_messages::backup::DescribeBackupTask;
+use slipring_messages::index::DescribeIndexes;
+use slipring_messages::ring::{ChangeRing, DescribeTasks, TaskRow};
+use slipring_metadata::RingChange;
+
 use crate::admin::answer::{Answer, Format};
 use crate::admin::cli::command::{TaskCommand, TaskName};
 use crate::admin::connection::session::Session;
 use crate::admin::failure::Failure;
 use crate::admin::view::tasks::{TaskDetailsView, TaskView, TasksView};
-use crate::dynamo::node_id::NodeId;
-use crate::item::TableSchema;
-use crate::messages::admin::DescribeNodes;
-use crate::messages::backup::DescribeBackupTask;
-use crate::messages::index::DescribeIndexes;
-use crate::messages::ring::{ChangeRing, DescribeTasks, TaskRow};
-use crate::metadata::RingChange;
 
 /// Lists partition moves, index builds, restores and conversions to leader tables.
 pub(crate) async fn list(session: &Session, format: Format) -> Result<Answer, Failure> {

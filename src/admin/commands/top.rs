@@ -1,13 +1,14 @@
 //! `top`: the keys, partitions, nodes and access keys with the most requests.
 
+use slipring_messages::balancing::{Rebalance, Verdict};
+use slipring_messages::load::DescribeLoad;
+
 use super::access;
 use crate::admin::answer::{Answer, Format};
 use crate::admin::cli::command::{TopArguments, TopSubject};
 use crate::admin::connection::session::Session;
 use crate::admin::failure::Failure;
 use crate::admin::view::top::{TopKeysView, TopNodesView, TopPartitionsView};
-use crate::messages::balancing::{Rebalance, Verdict};
-use crate::messages::load::DescribeLoad;
 
 pub async fn run(session: &Session, arguments: &TopArguments, format: Format) -> Result<Answer, Failure> {
     let limit = u32::from(arguments.limit);

@@ -1,13 +1,13 @@
 //! `triggers`: where each trigger runs, and how it fares.
 
 use futures_util::future::join_all;
+use slipring_messages::admin::{DescribeNodes, DescribeStatus, NodeRow, Status};
+use slipring_messages::triggers::DescribeTriggers;
 
 use crate::admin::answer::{Answer, Format};
 use crate::admin::connection::session::Session;
 use crate::admin::failure::Failure;
 use crate::admin::view::triggers::{MemberTriggers, TriggersView};
-use crate::messages::admin::{DescribeNodes, DescribeStatus, NodeRow, Status};
-use crate::messages::triggers::DescribeTriggers;
 
 /// Asks every reachable member, because only a trigger's own node knows its progress.
 pub(crate) async fn run(session: &Session, table: Option<&str>, format: Format) -> Result<Answer, Failure> {

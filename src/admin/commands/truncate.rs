@@ -3,6 +3,9 @@
 
 use futures_util::{TryStreamExt as _, stream};
 use serde::Serialize;
+use slipring_item::Item;
+use slipring_messages::access::AnnounceTruncate;
+use slipring_messages::client::Delete;
 
 use super::import::progress::Progress;
 use super::matches::{Matches, RETRY_FOR};
@@ -14,9 +17,6 @@ use crate::admin::connection::retry::{persist, send};
 use crate::admin::connection::session::Session;
 use crate::admin::failure::Failure;
 use crate::admin::view::units::count;
-use crate::item::Item;
-use crate::messages::access::AnnounceTruncate;
-use crate::messages::client::Delete;
 
 const CONCURRENCY: usize = 32;
 
@@ -43,7 +43,7 @@ pub(super) async fn run(session: &Session, arguments: &DropArguments, format: Fo
         return Err(refused(format!("`{name}` has deletion protection")));
     }
     // The audit log has no records of deletes.
-    session.link.ask_if_known(&AnnounceTruncate { table: name.clone() }).await?;
+    session.link.ask_if_known(&AnnounceTruncate::new(name.clone())).await?;
     let binding = session.bind(&table).await?;
     let delete = async |key| {
         let (trace, timeout_ms) = (session.trace(), session.timeout_ms);

@@ -3,25 +3,26 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use crate::admin::failure::Failure;
-use crate::item::footprint::Footprint;
+use slipring_item::footprint::Footprint;
 
-pub(crate) struct ItemRoom {
+use crate::admin::failure::Failure;
+
+pub struct ItemRoom {
     max_bytes: usize,
     used_bytes: AtomicUsize,
 }
 
 impl ItemRoom {
-    pub(crate) fn of(max_bytes: usize) -> Self {
+    pub fn of(max_bytes: usize) -> Self {
         Self { max_bytes, used_bytes: AtomicUsize::new(0) }
     }
 
-    pub(crate) fn is_full(&self) -> bool {
+    pub fn is_full(&self) -> bool {
         self.used_bytes.load(Ordering::Relaxed) > self.max_bytes
     }
 
     /// Counts an encoded item that will be kept. The first one always fits.
-    pub(crate) fn take(&self, item: &[u8]) -> Result<(), Failure> {
+    pub fn take(&self, item: &[u8]) -> Result<(), Failure> {
         if self.is_full() {
             return Err(Failure::TooManyItems);
         }

@@ -5,17 +5,17 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use slipring_messages::metadata::CHANGE_PATIENCE;
+use slipring_messages::ring::NEWCOMER_PATIENCE;
+use slipring_messages::streams::SETTLE_PATIENCE;
+use slipring_util::calendar::millis;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 use crate::admin::cli::command::ConnectionArguments;
 use crate::admin::failure::Failure;
-use crate::calendar::millis;
 use crate::client::{CallError, Client, ConnectError, ConnectOptions, Trust};
 use crate::config::Secret;
-use crate::messages::metadata::CHANGE_PATIENCE;
-use crate::messages::ring::NEWCOMER_PATIENCE;
-use crate::messages::streams::SETTLE_PATIENCE;
 use crate::wire::handshake::{self, HandshakeError, Role};
 use crate::wire::operation::BridgeRequest;
 use crate::wire::transport::LocalDialler;
@@ -80,7 +80,7 @@ impl Link {
     }
 
     /// Creates a link to the node of this process. Only connections to other members use `tls`.
-    pub(crate) fn local(dialler: LocalDialler, secret: Option<handshake::Secret>, tls: Option<Trust>) -> Self {
+    pub fn local(dialler: LocalDialler, secret: Option<handshake::Secret>, tls: Option<Trust>) -> Self {
         let options = ConnectOptions { role: Role::Admin, secret, tls, ..ConnectOptions::default() };
         Self {
             addresses: vec!["this node".to_owned()],

@@ -1,7 +1,7 @@
 //! The connection to the cluster, with reconnects and retries.
 
-pub(crate) mod item_room;
-pub(crate) mod link;
-pub(crate) mod report;
+pub mod item_room;
+pub mod link;
+pub mod report;
 pub(super) mod retry;
-pub(crate) mod session;
+pub mod session;

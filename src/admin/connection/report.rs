@@ -4,15 +4,15 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Collects what `slipring-admin` would write to standard error. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Report(Arc<Mutex<Reported>>);
+pub struct Report(Arc<Mutex<Reported>>);
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Reported {
+pub struct Reported {
     /// The latest progress, in words.
-    pub(crate) progress: String,
+    pub progress: String,
     /// How many steps are done and how many there are, if that is known.
-    pub(crate) steps: Option<(u64, u64)>,
-    pub(crate) remarks: Vec<String>,
+    pub steps: Option<(u64, u64)>,
+    pub remarks: Vec<String>,
 }
 
 impl Report {
@@ -21,11 +21,11 @@ impl Report {
         (reported.progress, reported.steps) = (progress, steps);
     }
 
-    pub(crate) fn say(&self, line: &str) {
+    pub fn say(&self, line: &str) {
         self.read().remarks.push(line.to_owned());
     }
 
-    pub(crate) fn read(&self) -> MutexGuard<'_, Reported> {
+    pub fn read(&self) -> MutexGuard<'_, Reported> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

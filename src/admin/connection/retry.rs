@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
+use slipring_util::backoff::Backoff;
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
 use super::link::Link;
 use crate::admin::failure::Failure;
-use crate::backoff::Backoff;
 use crate::client::{CallError, Client};
 use crate::wire::operation::BridgeRequest;
 

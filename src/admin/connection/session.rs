@@ -3,6 +3,14 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use slipring_dynamo::versions::context::Context;
+use slipring_item::{TableBinding, TableSchema, VectorIndexes};
+use slipring_messages::TraceId;
+use slipring_messages::admin::{NodeRow, ReadMetrics, TLS_WARNING};
+use slipring_messages::client::{DescribeTables, GetError, ListTables, Where};
+use slipring_messages::metadata::ConfirmMetadata;
+use slipring_messages::vectors::DescribeVectorIndexes;
+
 use super::item_room::ItemRoom;
 use super::link::Link;
 use super::report::Report;
@@ -10,13 +18,6 @@ use crate::admin::answer::say;
 use crate::admin::failure::Failure;
 use crate::client::{CallError, ConnectError};
 use crate::config::Rights;
-use crate::dynamo::versions::context::Context;
-use crate::item::{TableBinding, TableSchema, VectorIndexes};
-use crate::messages::TraceId;
-use crate::messages::admin::{NodeRow, ReadMetrics, TLS_WARNING};
-use crate::messages::client::{DescribeTables, GetError, ListTables, Where};
-use crate::messages::metadata::ConfirmMetadata;
-use crate::messages::vectors::DescribeVectorIndexes;
 use crate::wire::handshake::HandshakeError;
 use crate::wire::operation::BridgeRequest;
 use crate::wire::tls::TlsError;
@@ -35,10 +36,10 @@ pub struct Session {
     /// program.
     pub interactive: bool,
     /// Takes the progress and the remarks of a command, in place of standard error.
-    pub(crate) report: Option<Report>,
+    pub report: Option<Report>,
     /// The session sees only the tables that these rights cover.
-    pub(crate) rights: Rights,
-    pub(crate) item_room: ItemRoom,
+    pub rights: Rights,
+    pub item_room: ItemRoom,
     tables: TableNames,
     /// The definition that the running command has fetched.
     assumed: Mutex<Option<TableSchema>>,
@@ -54,7 +55,7 @@ impl TableNames {
     #[cfg(test)]
     pub fn of(names: &[&str]) -> Self {
         let named =
-            |name: &&str| TableSchema { name: crate::item::TableName::new(*name).unwrap(), ..TableSchema::kv() };
+            |name: &&str| TableSchema { name: slipring_item::TableName::new(*name).unwrap(), ..TableSchema::kv() };
         Self(Arc::new(Mutex::new(names.iter().map(named).collect())))
     }
 
@@ -157,7 +158,7 @@ impl Session {
     }
 
     /// The schema of a table that is not being restored.
-    pub(crate) async fn served_table(&self, name: &str) -> Result<TableSchema, Failure> {
+    pub async fn served_table(&self, name: &str) -> Result<TableSchema, Failure> {
         let table = self.table(name).await?;
         if table.settings.later.is_restoring {
             return Err(CallError::Refused(GetError::Restoring { table: name.to_owned() }).into());
@@ -198,12 +199,12 @@ impl Session {
     }
 
     /// Fetches the vector indexes of all tables. A node of an earlier version has none.
-    pub(crate) async fn vector_indexes(&self) -> Result<VectorIndexes, Failure> {
+    pub async fn vector_indexes(&self) -> Result<VectorIndexes, Failure> {
         Ok(self.link.ask_if_known(&DescribeVectorIndexes).await?.unwrap_or_default())
     }
 
     /// Sends a read-only request to one member. Returns `None` if it gives no answer in time.
-    pub(crate) async fn ask_member<M: BridgeRequest>(&self, member: &NodeRow, message: &M) -> Option<M::Reply> {
+    pub async fn ask_member<M: BridgeRequest>(&self, member: &NodeRow, message: &M) -> Option<M::Reply> {
         let asked = async {
             let client = match (member.this_node, member.reachable) {
                 (true, _) => self.link.client().await.ok()?,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
-use crate::item::{AttributeValue, KeyKind, TableSchema};
+use slipring_item::{AttributeValue, KeyKind, TableSchema};
 
 const NAMES: [(&str, ColumnType); 6] = [
     ("S", ColumnType::Text),

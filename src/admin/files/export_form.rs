@@ -12,9 +12,9 @@ use std::io::{self, BufWriter, Write};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use serde_json::{Map, Value, json};
+use slipring_item::{Item, item_to_dynamodb_json, item_to_json};
 
 use super::formulas::Formulas;
-use crate::item::{Item, item_to_dynamodb_json, item_to_json};
 
 /// The format of an export.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -101,7 +101,7 @@ impl<W: Write> Sink<W> {
 
 /// An absent value is an empty cell, and an empty text is `""`. A cell with any usual separator is
 /// quoted, because a spreadsheet may split at another one and so find a formula within the cell.
-pub(crate) fn row<'a>(separator: u8, cells: impl Iterator<Item = Option<Cow<'a, str>>>) -> Vec<u8> {
+pub fn row<'a>(separator: u8, cells: impl Iterator<Item = Option<Cow<'a, str>>>) -> Vec<u8> {
     let needs_quotes =
         |text: &str| text.trim_start().is_empty() || text.contains(['"', '\r', '\n', ',', '\t', ';', '|']);
     let mut line = Vec::new();
@@ -130,9 +130,9 @@ mod tests {
     use std::io::Read as _;
 
     use serde_json::json;
+    use slipring_item::item_from_json;
 
     use super::{Form, Formulas, Output};
-    use crate::item::item_from_json;
 
     fn written(form: Form, is_packed: bool) -> Vec<u8> {
         let mut file = Vec::new();

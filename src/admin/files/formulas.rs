@@ -8,7 +8,7 @@ use std::borrow::Cow;
 
 /// How a file holds texts that look like formulas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Formulas {
+pub enum Formulas {
     Escaped,
     Bare,
 }
@@ -19,7 +19,7 @@ impl Formulas {
         if bare_cells { Self::Bare } else { Self::Escaped }
     }
 
-    pub(crate) fn escape(self, text: &str) -> Cow<'_, str> {
+    pub fn escape(self, text: &str) -> Cow<'_, str> {
         if self.applies_to(text) { format!("'{text}").into() } else { text.into() }
     }
 

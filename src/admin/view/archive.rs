@@ -1,11 +1,11 @@
 //! `archive …` and `restore`.
 
 use serde::Serialize;
+use slipring_messages::archive::ArchiveSummary;
 
 use super::units;
 use crate::admin::answer::View;
 use crate::admin::blocks::{Block, Cell, Grid, alarming};
-use crate::messages::archive::ArchiveSummary;
 
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(transparent)]

@@ -1,11 +1,11 @@
 //! `backup …`.
 
 use serde::Serialize;
+use slipring_messages::backup::BackupSummary;
 
 use super::units;
 use crate::admin::answer::{Paint, View};
 use crate::admin::blocks::{Block, Cell, Grid, alarming};
-use crate::messages::backup::BackupSummary;
 
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(transparent)]

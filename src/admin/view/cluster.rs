@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
+use slipring_dynamo::load::NOISE_PER_S;
+use slipring_messages::admin::{NodeRow, RingDescription};
+use slipring_messages::load::ClusterLoad;
 
 use super::sickness::SicknessView;
 use crate::admin::answer::View;
 use crate::admin::blocks::{Block, Cell, Grid, alarming};
-use crate::dynamo::load::NOISE_PER_S;
-use crate::messages::admin::{NodeRow, RingDescription};
-use crate::messages::load::ClusterLoad;
 
 /// The members, as the connected node sees them.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -105,7 +105,7 @@ impl NodesView {
     }
 
     /// Marks the sick members.
-    pub(crate) fn diagnosed(mut self, sick: &[SicknessView]) -> Self {
+    pub fn diagnosed(mut self, sick: &[SicknessView]) -> Self {
         for node in &mut self.0 {
             node.sick = sick.iter().find(|sickness| sickness.is_of_node(&node.name)).cloned();
         }

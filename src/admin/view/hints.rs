@@ -1,11 +1,11 @@
 //! `hints`.
 
 use serde::Serialize;
+use slipring_messages::admin::{HintState, HintsRow};
 
 use super::units::{bytes, count, duration, grouped};
 use crate::admin::answer::View;
 use crate::admin::blocks::{Block, Cell, Grid, alarming};
-use crate::messages::admin::{HintState, HintsRow};
 
 /// The hints that the connected node holds, by target.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

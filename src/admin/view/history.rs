@@ -4,14 +4,14 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use serde::Serialize;
+use slipring_dynamo::history::counts::{Count, Ending, Series};
+use slipring_dynamo::history::events::merged;
+use slipring_dynamo::history::intervals::{Period, Point};
+use slipring_messages::history::NodeHistory;
 
 use super::units::{duration, grouped, utc};
 use crate::admin::answer::View;
 use crate::admin::blocks::{Block, Cell, Grid, alarming};
-use crate::dynamo::history::counts::{Count, Ending, Series};
-use crate::dynamo::history::events::merged;
-use crate::dynamo::history::intervals::{Period, Point};
-use crate::messages::history::NodeHistory;
 
 /// The text shows the course of the requests in at most this many rows. JSON has every point.
 const COURSE_ROWS_MAX: usize = 12;
@@ -19,8 +19,8 @@ const COURSE_ROWS_MAX: usize = 12;
 /// Nodes that have started within this time of each other have no gap worth mentioning.
 const SAME_START_MS: u64 = 10_000;
 
-pub(crate) struct ClusterHistory {
-    pub(crate) period: Period,
+pub struct ClusterHistory {
+    pub period: Period,
     /// The node that has run longest comes first.
     nodes: Vec<(String, NodeHistory)>,
     silent: Vec<String>,
@@ -45,7 +45,7 @@ impl ClusterHistory {
     }
 
     /// Says whose requests the figures lack.
-    pub(crate) fn gaps(&self) -> Vec<String> {
+    pub fn gaps(&self) -> Vec<String> {
         let reach_ms = self.nodes.first().map_or(0, |(_, oldest)| oldest.uptime_ms).min(self.period.length_ms());
         let young = self.nodes.iter().filter(|(_, history)| history.uptime_ms + SAME_START_MS < reach_ms);
         let gap = |(node, history): &(String, NodeHistory)| {
@@ -54,7 +54,7 @@ impl ClusterHistory {
         self.silence().into_iter().chain(young.map(gap)).collect()
     }
 
-    pub(crate) fn events(&self) -> EventsView {
+    pub fn events(&self) -> EventsView {
         let by_node: Vec<_> = self.nodes.iter().map(|(node, history)| (node.as_str(), &history.events[..])).collect();
         let mut rows = Vec::new();
         for (event, mut nodes) in merged(&by_node) {
@@ -70,7 +70,7 @@ impl ClusterHistory {
         EventsView(rows)
     }
 
-    pub(crate) fn requests(&self) -> RequestsView {
+    pub fn requests(&self) -> RequestsView {
         let mut totals: BTreeMap<&Series, Count> = BTreeMap::new();
         for (series, count) in self.nodes.iter().flat_map(|(_, history)| &history.totals) {
             *totals.entry(series).or_default() += *count;
@@ -106,16 +106,16 @@ impl ClusterHistory {
 /// The oldest event comes first.
 #[derive(Serialize)]
 #[serde(transparent)]
-pub(crate) struct EventsView(pub(crate) Vec<EventRow>);
+pub struct EventsView(pub Vec<EventRow>);
 
 #[derive(Serialize)]
-pub(crate) struct EventRow {
+pub struct EventRow {
     #[serde(skip)]
-    pub(crate) at_ms: u64,
-    pub(crate) time: String,
-    pub(crate) kind: &'static str,
-    pub(crate) event: String,
-    pub(crate) reported_by: Vec<String>,
+    pub at_ms: u64,
+    pub time: String,
+    pub kind: &'static str,
+    pub event: String,
+    pub reported_by: Vec<String>,
 }
 
 impl View for EventsView {
@@ -132,37 +132,37 @@ impl View for EventsView {
 }
 
 #[derive(Serialize)]
-pub(crate) struct RequestsView {
+pub struct RequestsView {
     last: &'static str,
     interval_s: u64,
-    pub(crate) points: Vec<PointRow>,
+    pub points: Vec<PointRow>,
     /// The most frequent first, as are the errors.
     operations: Vec<OperationRow>,
     errors: Vec<ErrorRow>,
-    pub(crate) nodes: Vec<NodeRow>,
+    pub nodes: Vec<NodeRow>,
     /// The members that did not answer.
-    pub(crate) silent: Vec<String>,
+    pub silent: Vec<String>,
 }
 
 #[derive(Serialize)]
-pub(crate) struct PointRow {
+pub struct PointRow {
     #[serde(skip)]
-    pub(crate) at_ms: u64,
+    pub at_ms: u64,
     /// When the interval begins.
     time: String,
-    pub(crate) reads_per_s: f64,
-    pub(crate) writes_per_s: f64,
-    pub(crate) rejected_per_s: f64,
-    pub(crate) failed_per_s: f64,
+    pub reads_per_s: f64,
+    pub writes_per_s: f64,
+    pub rejected_per_s: f64,
+    pub failed_per_s: f64,
     /// The percentiles are `null` for a single table.
-    pub(crate) p50_ms: Option<f64>,
-    pub(crate) p99_ms: Option<f64>,
-    pub(crate) mean_ms: Option<f64>,
-    pub(crate) slowest_ms: Option<f64>,
+    pub p50_ms: Option<f64>,
+    pub p99_ms: Option<f64>,
+    pub mean_ms: Option<f64>,
+    pub slowest_ms: Option<f64>,
 }
 
 impl PointRow {
-    pub(crate) fn new(at_ms: u64, point: &Point) -> Self {
+    pub fn new(at_ms: u64, point: &Point) -> Self {
         let rounded = |rate: f64| (rate * 1000.0).round() / 1000.0;
         Self {
             at_ms,
@@ -199,13 +199,13 @@ struct ErrorRow {
 }
 
 #[derive(Clone, Default, Serialize)]
-pub(crate) struct NodeRow {
-    pub(crate) node: String,
+pub struct NodeRow {
+    pub node: String,
     /// The requests that clients have sent to this node.
-    pub(crate) requests: u64,
+    pub requests: u64,
     /// Over the last five minutes. 100 is one core for each worker.
-    pub(crate) busy_percent: Option<u64>,
-    pub(crate) disk_growth_bytes_per_hour: Option<u64>,
+    pub busy_percent: Option<u64>,
+    pub disk_growth_bytes_per_hour: Option<u64>,
 }
 
 impl NodeRow {
@@ -256,11 +256,11 @@ fn errors(totals: &BTreeMap<&Series, Count>) -> Vec<ErrorRow> {
 }
 
 impl RequestsView {
-    pub(crate) fn has_errors(&self) -> bool {
+    pub fn has_errors(&self) -> bool {
         !self.errors.is_empty()
     }
 
-    pub(crate) fn rejected_and_failed(&self) -> [u64; 2] {
+    pub fn rejected_and_failed(&self) -> [u64; 2] {
         let total = |has_failed| {
             let rows = self.errors.iter().filter(|row| (row.outcome == Ending::Failed) == has_failed);
             rows.map(|row| row.requests).sum()
@@ -268,7 +268,7 @@ impl RequestsView {
         [total(false), total(true)]
     }
 
-    pub(crate) fn by_operation(&self) -> Block {
+    pub fn by_operation(&self) -> Block {
         if self.operations.is_empty() {
             return Block::line("no requests");
         }
@@ -287,7 +287,7 @@ impl RequestsView {
         grid.into()
     }
 
-    pub(crate) fn by_error(&self, rows_max: usize) -> Block {
+    pub fn by_error(&self, rows_max: usize) -> Block {
         if self.errors.is_empty() {
             return Block::line("no errors");
         }
@@ -305,7 +305,7 @@ impl RequestsView {
         grid.into()
     }
 
-    pub(crate) fn by_node(&self) -> Block {
+    pub fn by_node(&self) -> Block {
         let mut grid = Grid::new(&["NODE", "REQUESTS", "BUSY", "DISK GROWTH/H"]).numbers(&[1, 2, 3]);
         for row in &self.nodes {
             let busy = row.busy_percent.map(|percent| format!("{percent} %"));

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use serde::Serialize;
+use slipring_messages::admin::NodeRow;
+use slipring_messages::home::HomeDescription;
 
 use crate::admin::answer::View;
 use crate::admin::blocks::{Block, Cell, Grid, alarming};
-use crate::messages::admin::NodeRow;
-use crate::messages::home::HomeDescription;
 
 /// The home, and how many partitions each zone leads.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -28,7 +28,7 @@ struct ZoneView {
 }
 
 impl HomeView {
-    pub(crate) fn new(HomeDescription { zones: home, leaders }: HomeDescription, nodes: &[NodeRow]) -> Self {
+    pub(crate) fn new(HomeDescription { zones: home, leaders, .. }: HomeDescription, nodes: &[NodeRow]) -> Self {
         let view_of = |zone: &String| {
             let members: Vec<&NodeRow> = nodes.iter().filter(|row| row.zone.as_ref() == Some(zone)).collect();
             let led = leaders.iter().flatten().filter(|leader| members.iter().any(|row| row.name == **leader));
@@ -71,10 +71,10 @@ impl View for HomeView {
 #[cfg(test)]
 mod tests {
     use serde_json::json;
+    use slipring_dynamo::node_id::NodeId;
 
     use super::*;
     use crate::admin::answer::Paint;
-    use crate::dynamo::node_id::NodeId;
 
     #[test]
     fn the_home_zones_come_first_even_without_members() {
@@ -90,7 +90,7 @@ mod tests {
             reachable: zone == "b",
         });
         let leaders = vec![Some(nodes[1].name.clone()), None];
-        let view = HomeView::new(HomeDescription { zones: vec!["c".to_owned(), "b".to_owned()], leaders }, &nodes);
+        let view = HomeView::new(HomeDescription::new(vec!["c".to_owned(), "b".to_owned()], leaders), &nodes);
         let zones = json!([
             {"zone": "c", "members": 0, "reachable": 0, "leads": 0},
             {"zone": "b", "members": 1, "reachable": 1, "leads": 1},

@@ -2,14 +2,14 @@
 
 use serde::Serialize;
 use serde_json::Value;
+use slipring_dynamo::node_id::NodeId;
+use slipring_item::{IndexSchema, Item, Key, Projected, TableSchema, VectorIndex, VectorIndexes, item_to_json};
+use slipring_messages::index::{IndexFindings, IndexRow, NodeCheck, WrongKind};
 
 use super::units::duration;
 use crate::admin::answer::{Paint, View};
 use crate::admin::blocks::{Block, Cell, Grid, alarming};
 use crate::admin::cli::command::IndexName;
-use crate::dynamo::node_id::NodeId;
-use crate::item::{IndexSchema, Item, Key, Projected, TableSchema, VectorIndex, VectorIndexes, item_to_json};
-use crate::messages::index::{IndexFindings, IndexRow, NodeCheck, WrongKind};
 
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(transparent)]

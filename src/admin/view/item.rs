@@ -2,12 +2,12 @@
 
 use serde::Serialize;
 use serde_json::Value;
+use slipring_dynamo::versions::siblings::Version;
+use slipring_item::{CodecError, Item, item_to_json};
+use slipring_messages::client::{GetReply, PutReply};
 
 use super::units::{duration, utc};
 use crate::admin::answer::{Paint, View};
-use crate::dynamo::versions::siblings::Version;
-use crate::item::{CodecError, Item, item_to_json};
-use crate::messages::client::{GetReply, PutReply};
 
 /// A key's visible versions.
 #[derive(Clone, Debug, PartialEq, Serialize)]

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
+use slipring_dynamo::node_id::NodeId;
+use slipring_messages::hints::HintsPending;
+use slipring_messages::leaders::{LeaderRow, LogsSummary};
 
 use super::units::{count, grouped};
 use crate::admin::answer::View;
 use crate::admin::blocks::{Block, Cell, Grid, alarming};
-use crate::dynamo::node_id::NodeId;
-use crate::messages::hints::HintsPending;
-use crate::messages::leaders::{LeaderRow, LogsSummary};
 
 /// One row for each leader table and each of its leaders.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

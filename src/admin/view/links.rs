@@ -1,11 +1,11 @@
 //! `links`: which nodes can reach which.
 
 use serde::Serialize;
+use slipring_dynamo::failure_detection::link_matrix::LinkCell;
 
 use super::sickness::SicknessView;
 use crate::admin::answer::View;
 use crate::admin::blocks::{Block, Cell, Grid, alarming};
-use crate::dynamo::failure_detection::link_matrix::LinkCell;
 
 /// All directed links between members.
 #[derive(Clone, Debug, PartialEq, Serialize)]

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use serde::Serialize;
+use slipring_item::TableSchema;
+use slipring_messages::admin::NodeRow;
 
 use crate::admin::answer::View;
 use crate::admin::blocks::Block;
-use crate::item::TableSchema;
-use crate::messages::admin::NodeRow;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct LossView {

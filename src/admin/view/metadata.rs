@@ -1,10 +1,10 @@
 //! `metadata`.
 
 use serde::Serialize;
+use slipring_messages::metadata::MetadataStatus;
 
 use crate::admin::answer::View;
 use crate::admin::blocks::Block;
-use crate::messages::metadata::MetadataStatus;
 
 /// The state of the metadata log on the connected node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -34,7 +34,7 @@ pub struct MetadataView {
 
 impl From<MetadataStatus> for MetadataView {
     fn from(status: MetadataStatus) -> Self {
-        let names = |nodes: Vec<crate::dynamo::node_id::NodeId>| nodes.iter().map(ToString::to_string).collect();
+        let names = |nodes: Vec<slipring_dynamo::node_id::NodeId>| nodes.iter().map(ToString::to_string).collect();
         Self {
             epoch: status.epoch,
             digest: format!("{:016x}", status.digest),

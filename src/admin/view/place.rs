@@ -6,16 +6,16 @@
 
 use serde::Serialize;
 use serde_json::Value;
+use slipring_dynamo::ring::preference_list::Role;
+use slipring_dynamo::versions::siblings::{Siblings, Version};
+use slipring_item::{Conflict, Item, item_to_json};
+use slipring_messages::client::{WhereReplica, WhereReply};
+use slipring_messages::leaders::LeaderRow;
+use slipring_messages::replica::ReadReplicaError;
 
 use super::units::{duration, shortened, utc};
 use crate::admin::answer::View;
 use crate::admin::blocks::{Block, Cell, Grid, alarming};
-use crate::dynamo::ring::preference_list::Role;
-use crate::dynamo::versions::siblings::{Siblings, Version};
-use crate::item::{Conflict, Item, item_to_json};
-use crate::messages::client::{WhereReplica, WhereReply};
-use crate::messages::leaders::LeaderRow;
-use crate::messages::replica::ReadReplicaError;
 
 /// How much of a value is shown, in characters.
 const PREVIEW_CHARS: usize = 56;

@@ -1,14 +1,14 @@
 //! `cluster plan`.
 
 use serde::Serialize;
+use slipring_messages::health::{PlannedSurvival, Warning};
+use slipring_messages::ring::PlanDescription;
+use slipring_metadata::StagedChange;
 
 use super::survival::SurvivalView;
 use super::units::{bytes, duration};
 use crate::admin::answer::View;
 use crate::admin::blocks::{Block, Cell, Grid};
-use crate::messages::health::{PlannedSurvival, Warning};
-use crate::messages::ring::PlanDescription;
-use crate::metadata::StagedChange;
 
 /// What a commit would do.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -51,7 +51,7 @@ pub struct PlannedSurvivalView {
 }
 
 impl From<PlannedSurvival> for PlannedSurvivalView {
-    fn from(PlannedSurvival { before, after, warnings }: PlannedSurvival) -> Self {
+    fn from(PlannedSurvival { before, after, warnings, .. }: PlannedSurvival) -> Self {
         Self { lowered: after.is_less_than(&before), before: before.into(), after: after.into(), problems: warnings }
     }
 }

@@ -1,13 +1,13 @@
 //! `cluster rebalance`.
 
 use serde::Serialize;
+use slipring_dynamo::load::BAND;
+use slipring_messages::balancing::{BorneLoad, Rebalancing, Verdict};
+use slipring_messages::ring::PlanDescription;
 
 use super::plan::PlanView;
 use crate::admin::answer::View;
 use crate::admin::blocks::{Block, Cell, Grid, alarming};
-use crate::dynamo::load::BAND;
-use crate::messages::balancing::{BorneLoad, Rebalancing, Verdict};
-use crate::messages::ring::PlanDescription;
 
 /// The result of computing a rebalancing, and the plan if one was staged.
 #[derive(Clone, Debug, PartialEq, Serialize)]

@@ -1,11 +1,11 @@
 //! `cluster recover`.
 
 use serde::Serialize;
+use slipring_consensus::VoterState;
+use slipring_messages::metadata::Recovery;
 
 use crate::admin::answer::View;
 use crate::admin::blocks::{Block, Cell, Grid, alarming};
-use crate::consensus::VoterState;
-use crate::messages::metadata::Recovery;
 
 /// The state of the metadata voters, and whether one node continues without the others.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -31,7 +31,7 @@ pub struct VoterView {
 
 impl From<Recovery> for RecoveryView {
     fn from(told: Recovery) -> Self {
-        let voter = |(node, state): (Option<crate::dynamo::node_id::NodeId>, VoterState)| VoterView {
+        let voter = |(node, state): (Option<slipring_dynamo::node_id::NodeId>, VoterState)| VoterView {
             node: node.map(|node| node.to_string()),
             state: name(state),
         };

@@ -1,11 +1,11 @@
 //! `repair`: the progress of anti-entropy.
 
 use serde::Serialize;
+use slipring_messages::repair::{PeerRepair, RefillStatus, RepairRun, RepairStatus};
 
 use super::units::{bytes, count, duration, grouped};
 use crate::admin::answer::View;
 use crate::admin::blocks::{Block, Cell, Grid, alarming};
-use crate::messages::repair::{PeerRepair, RefillStatus, RepairRun, RepairStatus};
 
 /// Anti-entropy on the connected node.
 #[derive(Clone, Debug, PartialEq, Serialize)]

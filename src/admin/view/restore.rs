@@ -1,9 +1,9 @@
 //! The state of a restored or imported table, as `describe` shows it.
 
 use serde::Serialize;
+use slipring_item::TableSchema;
 
 use super::units;
-use crate::item::TableSchema;
 
 /// The restore or import that fills a table, or has filled it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

@@ -1,9 +1,9 @@
 //! Sick nodes and links, as `status`, `nodes` and `links` show them.
 
 use serde::Serialize;
+use slipring_messages::health::Sickness;
 
 use crate::admin::blocks::Block;
-use crate::messages::health::Sickness;
 
 /// A node or a link that works, but far worse than its peers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -61,14 +61,14 @@ impl SicknessView {
 #[cfg(test)]
 mod tests {
     use serde_json::{json, to_value};
+    use slipring_dynamo::failure_detection::link_matrix::LinkCell;
+    use slipring_dynamo::node_id::NodeId;
+    use slipring_messages::admin::NodeRow;
 
     use super::SicknessView;
     use crate::admin::answer::{Paint, View as _};
     use crate::admin::view::cluster::NodesView;
     use crate::admin::view::links::LinksView;
-    use crate::dynamo::failure_detection::link_matrix::LinkCell;
-    use crate::dynamo::node_id::NodeId;
-    use crate::messages::admin::NodeRow;
 
     fn sick(node: &str, peer: Option<&str>) -> SicknessView {
         SicknessView {

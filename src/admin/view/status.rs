@@ -3,6 +3,10 @@
 use std::collections::BTreeSet;
 
 use serde::Serialize;
+use slipring_item::{Mode, TableSchema};
+use slipring_messages::admin::Status;
+use slipring_messages::health::{MemoryReport, Warning};
+use slipring_messages::hints::HintsPending;
 
 use super::metrics::MetricsView;
 use super::sickness::SicknessView;
@@ -10,10 +14,6 @@ use super::survival::SurvivalView;
 use super::units::{bytes, count, duration};
 use crate::admin::answer::View;
 use crate::admin::blocks::{Block, Cell, alarming};
-use crate::item::{Mode, TableSchema};
-use crate::messages::admin::Status;
-use crate::messages::health::{MemoryReport, Warning};
-use crate::messages::hints::HintsPending;
 
 /// A one-screen summary of a node and its cluster.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -133,7 +133,7 @@ impl From<Status> for StatusView {
 
 impl StatusView {
     /// Summarizes the cluster's health in one sentence.
-    pub(crate) fn health(&self) -> Cell {
+    pub fn health(&self) -> Cell {
         let mut troubles = Vec::new();
         if self.reachable < self.members {
             troubles.push(format!("{} of {} unreachable", self.members - self.reachable, count_nodes(self.members)));
@@ -185,7 +185,7 @@ impl StatusView {
     }
 
     /// Returns the settings and figures, without any verdict.
-    pub(crate) fn facts(&self) -> Vec<(&'static str, String)> {
+    pub fn facts(&self) -> Vec<(&'static str, String)> {
         let QuorumView { n, r, w } = self.quorum;
         let rule = if self.sloppy { "sloppy" } else { "strict" };
         let mut quorum = format!("n {n}, r {r}, w {w}, {rule}");

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 use serde_json::Value;
+use slipring_item::{ChangeKind, CodecError, Key, TableSchema, item_to_json};
+use slipring_messages::streams::{ShardContents, ShardDescription, StreamDescription, StreamRecord};
 
 use super::units::{bytes, grouped, utc};
 use crate::admin::answer::{Paint, View, json_line};
 use crate::admin::blocks::{Block, Cell, Grid, alarming};
-use crate::item::{ChangeKind, CodecError, Key, TableSchema, item_to_json};
-use crate::messages::streams::{ShardContents, ShardDescription, StreamDescription, StreamRecord};
 
 /// All streams, by table and age.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -105,17 +105,17 @@ impl View for StreamsView {
 
 /// One record, with its items in plain JSON.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct RecordView {
-    pub(crate) shard: u16,
-    pub(crate) number: u64,
-    pub(crate) time: String,
+pub struct RecordView {
+    pub shard: u16,
+    pub number: u64,
+    pub time: String,
     /// `INSERT`, `MODIFY` or `REMOVE`.
     event: &'static str,
     /// Whether the item was removed because its time to live had ended.
     expired: bool,
-    pub(crate) key: Value,
-    pub(crate) old: Option<Value>,
-    pub(crate) new: Option<Value>,
+    pub key: Value,
+    pub old: Option<Value>,
+    pub new: Option<Value>,
     /// The value of `--from` that goes on after this record.
     place: String,
 }
@@ -130,11 +130,11 @@ impl RecordView {
         let key = table.key_attributes(&Key::from_bytes(&record.key).map_err(|_| CodecError::Truncated)?);
         let [old, new] = record.change.images()?.map(|image| image.as_ref().map(item_to_json));
         let (event, expired) = (record.change.kind.event_name(), record.change.kind == ChangeKind::Expire);
-        let (number, time, key) = (record.number, crate::calendar::utc(record.at_ms), item_to_json(&key));
+        let (number, time, key) = (record.number, slipring_util::calendar::utc(record.at_ms), item_to_json(&key));
         Ok(Self { shard, number, time, event, expired, key, old, new, place })
     }
 
-    pub(crate) fn event(&self) -> &'static str {
+    pub fn event(&self) -> &'static str {
         if self.expired { "REMOVE (expired)" } else { self.event }
     }
 

@@ -1,8 +1,7 @@
 //! What the cluster survives, in `status` and `cluster plan`.
 
 use serde::Serialize;
-
-use crate::dynamo::survival::Survival;
+use slipring_dynamo::survival::Survival;
 
 /// The losses that leave all quorums, in words and for programs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

@@ -3,6 +3,9 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
+use slipring_item::{Conflict, KeyAttribute, Mode, TableSchema, VectorIndex};
+use slipring_messages::index::IndexRow;
+use slipring_messages::leaders::LeaderRow;
 
 use super::index::DefinitionView;
 use super::restore::RestoreView;
@@ -11,9 +14,6 @@ use super::tasks::stage_of;
 use super::units::duration;
 use crate::admin::answer::View;
 use crate::admin::blocks::{Block, Grid};
-use crate::item::{Conflict, KeyAttribute, Mode, TableSchema, VectorIndex};
-use crate::messages::index::IndexRow;
-use crate::messages::leaders::LeaderRow;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct TableView {

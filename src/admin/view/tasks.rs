@@ -1,14 +1,14 @@
 //! `tasks` and `task`.
 
 use serde::Serialize;
+use slipring_dynamo::node_id::NodeId;
+use slipring_item::{Conversion, ConversionStage, TableSchema};
+use slipring_messages::index::{IndexRow, IndexState};
+use slipring_messages::ring::{MoveTended, TaskRow, TaskState};
 
 use super::units::duration;
 use crate::admin::answer::{Paint, View};
 use crate::admin::blocks::{Block, Cell, Grid, alarming};
-use crate::dynamo::node_id::NodeId;
-use crate::item::{Conversion, ConversionStage, TableSchema};
-use crate::messages::index::{IndexRow, IndexState};
-use crate::messages::ring::{MoveTended, TaskRow, TaskState};
 
 /// All running tasks.
 #[derive(Clone, Debug, PartialEq, Serialize)]

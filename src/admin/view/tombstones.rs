@@ -1,12 +1,12 @@
 //! `tombstones`.
 
 use serde::Serialize;
+use slipring_dynamo::tombstones::collection::Kept;
+use slipring_messages::garbage::{KeptRow, TombstoneReport};
 
 use super::units::{count, duration, grouped};
 use crate::admin::answer::View;
 use crate::admin::blocks::{Block, Cell, Grid};
-use crate::dynamo::tombstones::collection::Kept;
-use crate::messages::garbage::{KeptRow, TombstoneReport};
 
 /// The tombstones and expired values that the connected node still keeps, and why.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

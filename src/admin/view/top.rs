@@ -1,16 +1,16 @@
 //! `top keys`, `top partitions` and `top nodes`.
 
 use serde::Serialize;
+use slipring_dynamo::load::ranking::Ranked;
+use slipring_dynamo::load::{LoadRates, NOISE_PER_S};
+use slipring_dynamo::record_key::RecordKey;
+use slipring_item::{Key, KeyValue, TableSchema};
+use slipring_messages::load::{ClusterLoad, MemberLoad};
 
 use super::units::{bytes, shortened};
 use crate::admin::answer::View;
 use crate::admin::blocks::{Block, Cell, Grid, alarming};
 use crate::admin::cli::words::quoted_key;
-use crate::dynamo::load::ranking::Ranked;
-use crate::dynamo::load::{LoadRates, NOISE_PER_S};
-use crate::dynamo::record_key::RecordKey;
-use crate::item::{Key, KeyValue, TableSchema};
-use crate::messages::load::{ClusterLoad, MemberLoad};
 
 /// A longer key is shortened in the table, and printed whole below it.
 const KEY_CHARS_MAX: usize = 60;
@@ -156,7 +156,7 @@ pub(crate) fn key_arguments(partition: &str, sort: Option<&str>) -> String {
 impl From<ClusterLoad> for TopPartitionsView {
     fn from(load: ClusterLoad) -> Self {
         let total = total(&load.members).requests_per_s();
-        let row = |row: crate::messages::load::PartitionLoad| HotPartitionView {
+        let row = |row: slipring_messages::load::PartitionLoad| HotPartitionView {
             partition: row.partition.0,
             owner: row.owner.to_string(),
             requests_per_s: rounded(row.copies.requests_per_s()),
@@ -195,7 +195,7 @@ impl From<ClusterLoad> for TopNodesView {
 
 impl TopNodesView {
     /// Whether there is enough load for an imbalance to matter.
-    pub(crate) fn is_loaded(&self) -> bool {
+    pub fn is_loaded(&self) -> bool {
         self.0.iter().filter_map(|row| row.load.as_ref()).map(|load| load.requests_per_s).sum::<f64>() >= NOISE_PER_S
     }
 

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::triggers::checkpoint::Incident;
+use slipring_messages::triggers::{TriggerReport, TriggerState};
 
 use super::units::{duration, grouped, utc};
 use crate::admin::answer::View;
 use crate::admin::blocks::{Block, Cell, Grid, alarming};
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::triggers::checkpoint::Incident;
-use crate::messages::triggers::{TriggerReport, TriggerState};
 
 /// The state of a trigger whose node does not have it.
 const MISSING: &str = "missing";
@@ -81,7 +81,7 @@ impl TriggerRow {
         let report = best.1;
         let has_it = |node| reports.iter().any(|(member, report)| *member == node && is_enabled(report));
         let (state, problem) = match report.node.as_ref().filter(|_| !is_own(best)) {
-            None => (state_name(report.state), report.problem.clone()),
+            None => (report.state.name(), report.problem.clone()),
             Some(node) if answers.iter().any(|answer| answer.node == *node) && !has_it(node) => {
                 let problem = format!("{node} should run it, but its streams.triggers_file lacks it or disables it");
                 (MISSING, Some(problem))
@@ -115,15 +115,6 @@ impl TriggerRow {
         let loss = self.last_loss.as_ref();
         let loss = loss.map(|loss| format!("`{name}` last missed changes at {}: {}", loss.time, loss.what));
         [problem, error, loss].into_iter().flatten()
-    }
-}
-
-fn state_name(state: TriggerState) -> &'static str {
-    match state {
-        TriggerState::Disabled => "disabled",
-        TriggerState::Waiting => "waiting",
-        TriggerState::Running => "running",
-        TriggerState::Failing => "failing",
     }
 }
 

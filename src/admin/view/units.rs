@@ -4,7 +4,7 @@ const DAY_S: u64 = 86_400;
 
 /// Formats a time (ms since the Unix epoch) in UTC as in RFC 3339: `2026-01-31T12:00:00.123Z`.
 pub fn utc(unix_ms: u64) -> String {
-    crate::calendar::utc(unix_ms)
+    slipring_util::calendar::utc(unix_ms)
 }
 
 /// A duration in its two greatest units: `3 d 4 h`, `5 min 6 s`, `7 s`.

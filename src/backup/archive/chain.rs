@@ -2,11 +2,12 @@
 
 use std::io::ErrorKind;
 
+use slipring_messages::archive::LoggedChange;
+
 use super::segment::{Hash, Heading, MAX_SEGMENT_BYTES, Segment};
 use crate::backup::deleting::LEFT_OVER_AGE;
 use crate::backup::files::KeyStanding;
 use crate::backup::folder::{ARCHIVES, Finding, Folder, FolderError};
-use crate::messages::archive::LoggedChange;
 
 /// The files of an archive.
 #[derive(Debug)]
@@ -27,23 +28,23 @@ pub struct Head {
 
 /// What the keys of an archive's segments are to this node.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct KeysInUse {
+pub struct KeysInUse {
     /// That of the oldest segment that a restore may need.
-    pub(crate) oldest: KeyStanding,
+    pub oldest: KeyStanding,
     /// That of the first segment that a restore of the latest time needs.
-    pub(crate) of_newest_base: KeyStanding,
+    pub of_newest_base: KeyStanding,
 }
 
 /// The result of reading all segments.
 #[derive(Debug, Default)]
-pub(crate) struct Inspection {
-    pub(crate) bytes: u64,
+pub struct Inspection {
+    pub bytes: u64,
     /// Describes the first segments that are missing or damaged.
-    pub(crate) problems: Vec<String>,
+    pub problems: Vec<String>,
     /// The last segment that is missing or damaged.
-    pub(crate) last_damaged: Option<u64>,
+    pub last_damaged: Option<u64>,
     /// For each stretch of damage, the latest time before it that can be restored.
-    pub(crate) sound_until_ms: Vec<u64>,
+    pub sound_until_ms: Vec<u64>,
 }
 
 fn file_name(number: u64) -> String {
@@ -51,7 +52,7 @@ fn file_name(number: u64) -> String {
 }
 
 /// Whether the error proves that a segment is missing or corrupt.
-pub(crate) fn is_damage(error: &FolderError) -> bool {
+pub fn is_damage(error: &FolderError) -> bool {
     error.finding() != Finding::Unknown
 }
 
@@ -67,11 +68,11 @@ impl Chain {
     }
 
     /// Returns the ids of the keys that its segments have needed since it was opened.
-    pub(crate) fn used_keys(&self) -> Vec<String> {
+    pub fn used_keys(&self) -> Vec<String> {
         self.folder.used_keys()
     }
 
-    pub(crate) fn keys_in_use(&self, head: &Head) -> KeysInUse {
+    pub fn keys_in_use(&self, head: &Head) -> KeysInUse {
         let timeline = &head.heading.timeline;
         let standing = |segment| self.folder.key_standing(&file_name(segment));
         KeysInUse {
@@ -168,7 +169,7 @@ impl Chain {
 
     /// Like [`check`](Self::check), but fails if a segment cannot be fetched, because that does not
     /// prove damage.
-    pub(crate) fn inspect(&self, head: &Head) -> Result<Inspection, FolderError> {
+    pub fn inspect(&self, head: &Head) -> Result<Inspection, FolderError> {
         /// Bounds the report when many files are missing.
         const PROBLEMS_MAX: usize = 20;
         let (mut found, mut before, mut sound_until_ms) = (Inspection::default(), None, None);

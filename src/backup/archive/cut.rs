@@ -7,13 +7,14 @@
 
 use std::collections::BTreeMap;
 
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::versions::hlc::HlcTime;
+use slipring_dynamo::versions::siblings::Version;
+use slipring_dynamo::versions::version::ReplicaId;
+use slipring_item::{Decision, Intent, TransactionId};
+use slipring_messages::archive::LoggedChange;
+
 use crate::backup::visible::{Decisions, decided};
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::versions::hlc::HlcTime;
-use crate::dynamo::versions::siblings::Version;
-use crate::dynamo::versions::version::ReplicaId;
-use crate::item::{Decision, Intent, TransactionId};
-use crate::messages::archive::LoggedChange;
 
 /// Orders versions like [`Version::rank`].
 type Rank = (u64, HlcTime, ReplicaId);

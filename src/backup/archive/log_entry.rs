@@ -7,11 +7,10 @@
 //! ```
 
 use bytes::Bytes;
-
-use crate::dynamo::meta_keys;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::versions::siblings::Siblings;
-use crate::messages::archive::LoggedChange;
+use slipring_dynamo::meta_keys;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::versions::siblings::Siblings;
+use slipring_messages::archive::LoggedChange;
 
 /// The key prefix of all entries.
 pub const LOG_PREFIX: &[u8] = meta_keys::CHANGE_LOG;
@@ -55,7 +54,7 @@ pub fn of_gap(archive: u64, at_ms: u64) -> [Bytes; 2] {
 
 /// The key of the last entry of an archive that was turned off or replaced. Its value is empty, so
 /// it also reads as a gap.
-pub(crate) fn end_key(archive: u64) -> Bytes {
+pub fn end_key(archive: u64) -> Bytes {
     key_of(&[archive, u64::MAX])
 }
 

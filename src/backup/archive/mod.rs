@@ -35,8 +35,7 @@ mod spill;
 mod tests;
 mod timeline;
 
-pub use chain::{Chain, Head};
-pub(crate) use chain::{Inspection, KeysInUse, is_damage};
+pub use chain::{Chain, Head, Inspection, KeysInUse, is_damage};
 pub use replay::Replay;
 pub use segment::Heading;
 pub use timeline::{BaseCursor, BaseStep, Round, Timeline};

@@ -4,6 +4,11 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::versions::siblings::Siblings;
+use slipring_item::{Conflict, TableSchema};
+use slipring_util::calendar::utc;
+
 use super::chain::{Chain, Head};
 use super::cut::Cut;
 use super::spill::Spill;
@@ -11,10 +16,6 @@ use crate::backup::entries::Entries;
 use crate::backup::entry::Entry;
 use crate::backup::folder::FolderError;
 use crate::backup::visible::{Decisions, visible_entry};
-use crate::calendar::utc;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::versions::siblings::Siblings;
-use crate::item::{Conflict, TableSchema};
 
 /// Roughly how many bytes of changes are in memory at once.
 const MEMORY_BYTES: u64 = 32 * 1024 * 1024;

@@ -8,11 +8,11 @@ use flate2::read::DeflateDecoder;
 use flate2::write::DeflateEncoder;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
+use slipring_dynamo::node_id::NodeId;
+use slipring_item::{TableDefinition, TableSchema, VectorIndex};
+use slipring_messages::archive::LoggedChange;
 
 use super::timeline::Timeline;
-use crate::dynamo::node_id::NodeId;
-use crate::item::{TableDefinition, TableSchema, VectorIndex};
-use crate::messages::archive::LoggedChange;
 
 /// The first bytes of a segment, which name its format.
 const MARK: &[u8] = b"slipring changes 1\n";
@@ -41,26 +41,26 @@ pub struct Heading {
 }
 
 impl Heading {
-    pub(crate) fn new(cluster: String, table: TableDefinition, writer: NodeId, timeline: Timeline) -> Self {
+    pub fn new(cluster: String, table: TableDefinition, writer: NodeId, timeline: Timeline) -> Self {
         let TableDefinition { schema, vector_indexes } = table;
         Self { cluster, table: schema, writer, dropped_ms: None, timeline, vector_indexes }
     }
 
     /// The table as it was defined when the segment was written.
-    pub(crate) fn definition(&self) -> TableDefinition {
+    pub fn definition(&self) -> TableDefinition {
         TableDefinition { schema: self.table.clone(), vector_indexes: self.vector_indexes.clone() }
     }
 
     /// The times that can be restored. The timeline runs on after a drop until it has the last
     /// changes, but the table did not exist then.
-    pub(crate) fn spans(&self) -> Vec<[u64; 2]> {
+    pub fn spans(&self) -> Vec<[u64; 2]> {
         let end_ms = self.dropped_ms.unwrap_or(u64::MAX);
         self.timeline.spans().into_iter().map(|[from, until]| [from, until.min(end_ms).max(from)]).collect()
     }
 
     /// The time up to which a restore of `at_ms` replays changes. The time of the drop gets all of
     /// them, because a member's clock may have stamped the last ones later.
-    pub(crate) fn replayed_until(&self, at_ms: u64) -> u64 {
+    pub fn replayed_until(&self, at_ms: u64) -> u64 {
         let last_ms = self.timeline.latest_ms().filter(|_| self.dropped_ms == Some(at_ms));
         last_ms.map_or(at_ms, |last_ms| last_ms.max(at_ms))
     }

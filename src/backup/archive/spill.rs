@@ -5,9 +5,8 @@ use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
+use slipring_messages::archive::LoggedChange;
 use xxhash_rust::xxh3::xxh3_64;
-
-use crate::messages::archive::LoggedChange;
 
 /// Bounds the number of bins, however large an archive claims to be.
 const BINS_MAX: u64 = 4_096;

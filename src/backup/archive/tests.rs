@@ -6,18 +6,18 @@ use std::path::PathBuf;
 use bytes::Bytes;
 use proptest::prelude::*;
 use sha2::{Digest as _, Sha256};
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::ring::PartitionId;
+use slipring_dynamo::versions::hlc::HlcTime;
+use slipring_dynamo::versions::siblings::{Change, Mint, Siblings};
+use slipring_dynamo::versions::version::{Dot, ReplicaId, VersionVector};
+use slipring_item::{Archiving, AttributeValue, Conflict, Intent, Item, TableSchema, TransactionId};
+use slipring_messages::archive::LoggedChange;
 
 use super::*;
 use crate::backup::tests::let_days_pass;
 use crate::backup::{Entries as _, Folder};
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::versions::hlc::HlcTime;
-use crate::dynamo::versions::siblings::{Change, Mint, Siblings};
-use crate::dynamo::versions::version::{Dot, ReplicaId, VersionVector};
-use crate::item::{Archiving, AttributeValue, Conflict, Intent, Item, TableSchema, TransactionId};
-use crate::messages::archive::LoggedChange;
 
 const HOUR_MS: u64 = 3_600_000;
 

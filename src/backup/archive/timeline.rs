@@ -9,11 +9,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-
-use crate::dynamo::failure_detection::watermark::{PeerWatermarks, ProcessWatermarks};
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::messages::archive::LoggedChange;
+use slipring_dynamo::failure_detection::watermark::{PeerWatermarks, ProcessWatermarks};
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_messages::archive::LoggedChange;
 
 const DAY_MS: u64 = 86_400_000;
 
@@ -149,7 +148,7 @@ impl Round {
     }
 
     /// The members that do not count in this round.
-    pub(crate) fn absent(&self) -> impl Iterator<Item = &NodeId> {
+    pub fn absent(&self) -> impl Iterator<Item = &NodeId> {
         self.shown_ms.iter().filter(|(_, shown)| **shown == 0).map(|(member, _)| member)
     }
 }
@@ -213,7 +212,7 @@ impl Timeline {
     }
 
     /// Whether a base has to be copied, or the last segment was more than `interval` behind.
-    pub(crate) fn is_pressed(&self, interval: Duration, days: u16) -> bool {
+    pub fn is_pressed(&self, interval: Duration, days: u16) -> bool {
         let lag = Duration::from_millis(self.written_ms.saturating_sub(self.complete_ms));
         self.copying.is_some() || self.lacks_base(days) || lag > interval
     }
@@ -230,23 +229,23 @@ impl Timeline {
 
     /// Whether a member logged this change before a base that was copied without it. The base has
     /// the outcome, and the change could bring back an item that was deleted since.
-    pub(crate) fn has_superseded(&self, member: &NodeId, change: &LoggedChange) -> bool {
+    pub fn has_superseded(&self, member: &NodeId, change: &LoggedChange) -> bool {
         self.incidents.missed_base.get(member).is_some_and(|began_ms| change.at_ms < *began_ms)
     }
 
-    pub(crate) fn table_timeline(&self) -> u64 {
+    pub fn table_timeline(&self) -> u64 {
         self.incidents.source.as_ref().map_or(0, |source| source.table_timeline)
     }
 
     /// Records that the table has another timeline. Returns whether the archive needs a new base.
-    pub(crate) fn note_table_timeline(&mut self, number: u64) -> bool {
+    pub fn note_table_timeline(&mut self, number: u64) -> bool {
         self.incidents.source.get_or_insert_default().table_timeline = number;
         !self.bases.is_empty() || self.copying.is_some()
     }
 
     /// Records how far the members have written. Returns whether one of them has gone back without
     /// anybody noticing, so that the archive needs a new base.
-    pub(crate) fn note_watermarks(&mut self, processes: &BTreeMap<NodeId, ProcessWatermarks>) -> bool {
+    pub fn note_watermarks(&mut self, processes: &BTreeMap<NodeId, ProcessWatermarks>) -> bool {
         let known = &mut self.incidents.source.get_or_insert_default().watermarks;
         let is_rolled_back =
             processes.iter().any(|(node, process)| known.is_rolled_back(node, process.generation, process.at_start));
@@ -261,7 +260,7 @@ impl Timeline {
 
     /// Records that a segment cannot be read. Returns whether later times would depend on it, so
     /// that the archive needs a new base.
-    pub(crate) fn note_damage(&mut self, segment: u64) -> bool {
+    pub fn note_damage(&mut self, segment: u64) -> bool {
         if segment < self.first_needed() || self.incidents.damaged_segment >= Some(segment) {
             return false;
         }
@@ -271,7 +270,7 @@ impl Timeline {
     }
 
     /// The newest segment that was found damaged, unless retention has passed it.
-    pub(crate) fn damaged_segment(&self) -> Option<u64> {
+    pub fn damaged_segment(&self) -> Option<u64> {
         self.incidents.damaged_segment.filter(|segment| *segment >= self.first_needed())
     }
 
@@ -300,7 +299,7 @@ impl Timeline {
     }
 
     /// Like [`advance`](Self::advance), but keeps the bases outside the retention period.
-    pub(crate) fn record(&mut self, round: Round) -> Vec<LoggedChange> {
+    pub fn record(&mut self, round: Round) -> Vec<LoggedChange> {
         if self.is_broken_by(&round) {
             self.close(&round);
         }
@@ -389,14 +388,14 @@ impl Timeline {
     }
 
     /// Whether the oldest base is outside the retention period, and is not the last usable one.
-    pub(crate) fn is_trim_due(&self, days: u16) -> bool {
+    pub fn is_trim_due(&self, days: u16) -> bool {
         let [oldest, next, ..] = &self.bases[..] else { return false };
         let superseded_at = oldest.closed_at.unwrap_or(u64::MAX).min(next.end.age_ms);
         next.is_usable() && self.age_ms - superseded_at > u64::from(days) * DAY_MS
     }
 
     /// Forgets the bases outside the retention period.
-    pub(crate) fn trim(&mut self, days: u16) {
+    pub fn trim(&mut self, days: u16) {
         while self.is_trim_due(days) {
             self.bases.remove(0);
         }

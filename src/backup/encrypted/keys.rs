@@ -45,7 +45,7 @@ impl BackupKeys {
         self.all().iter().map(|key| key.id.to_string()).collect()
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.all().is_empty()
     }
 

@@ -41,11 +41,11 @@ const CIPHERS_KEPT: usize = 48;
 
 /// How a node encrypts its backup location.
 #[derive(Clone, Debug)]
-pub(crate) struct Encryption {
+pub struct Encryption {
     /// Without any, the location must be plain.
-    pub(crate) keys: BackupKeys,
+    pub keys: BackupKeys,
     /// Whether all members know the marker. Earlier versions would write plain files beside it.
-    pub(crate) may_begin: bool,
+    pub may_begin: bool,
 }
 
 /// What the folders of one location share.

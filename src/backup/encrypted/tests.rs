@@ -2,13 +2,13 @@ use std::fs;
 use std::path::Path;
 
 use proptest::prelude::*;
+use slipring_item::TableSchema;
 
 use super::{BackupKeys, Encryption, MARKER};
 use crate::backup::entry::tests::entry;
 use crate::backup::{
     BackupName, BackupWriter, Finding, Folder, FolderError, MemoryFolder, check, delete_backup, delete_left_over,
 };
-use crate::item::TableSchema;
 
 fn encryption(keys: &[u8]) -> Encryption {
     let encryption = Encryption { keys: BackupKeys::default(), may_begin: true };

@@ -18,14 +18,14 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use md5::{Digest as _, Md5};
 use serde_json::json;
+use slipring_item::{Item, item_to_dynamodb_json};
+use slipring_messages::transfer::{Transfer, TransferEnd};
+use slipring_util::calendar::utc;
 
 use crate::backup::entries::Entries;
 use crate::backup::entry::Entry;
 use crate::backup::folder::{Folder, FolderError};
 use crate::backup::piece::PACK_BYTES;
-use crate::calendar::utc;
-use crate::item::{Item, item_to_dynamodb_json};
-use crate::messages::transfer::{Transfer, TransferEnd};
 
 /// The files with the items.
 struct ItemFiles {

@@ -5,14 +5,15 @@
 
 use std::io;
 
+use slipring_item::{IndexKeyRules, Item, TableDefinition, TableSchema};
+use slipring_messages::transfer::{ImportForm, TransferEnd};
+
 use super::file_reader::open_text;
 use super::listing::{InputFile, find_files};
 use super::records::{RecordError, Records};
 use crate::backup::entries::Entries;
 use crate::backup::entry::{Entry, SavedValue};
 use crate::backup::folder::{Folder, FolderError};
-use crate::item::{IndexKeyRules, Item, TableDefinition, TableSchema};
-use crate::messages::transfer::{ImportForm, TransferEnd};
 
 /// The memory that one batch of entries takes.
 const BATCH_BYTES: usize = 4 * 1024 * 1024;
@@ -50,7 +51,7 @@ impl Import {
     }
 
     /// Like [`checked`](Self::checked), for a whole definition.
-    pub(crate) fn checked_with(
+    pub fn checked_with(
         bucket: Folder,
         prefix: &str,
         table: &TableDefinition,

@@ -9,8 +9,7 @@ use std::fmt;
 
 use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Value};
-
-use crate::item::{AttributeValue, Item, MAX_ITEM_BYTES, value_from_dynamodb_json};
+use slipring_item::{AttributeValue, Item, MAX_ITEM_BYTES, value_from_dynamodb_json};
 
 /// The bytes that the item may still take. Each part is charged at most its size, so
 /// [`Item::validate`] makes the exact check.

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::io::{self, BufReader, Read};
 
+use slipring_item::vector::VectorError;
+use slipring_item::{IndexKeyError, Item, ItemError, KeyAttribute, KeyError, KeyKind, MAX_NAME_BYTES, TableSchema};
+use slipring_messages::transfer::ImportForm;
+use slipring_util::record_reader::{BYTE_ORDER_MARK, CsvReader, JsonScanner, Row, has_too_many_values};
 use thiserror::Error;
 
 use super::item_parser::parse_item;
-use crate::item::vector::VectorError;
-use crate::item::{IndexKeyError, Item, ItemError, KeyAttribute, KeyError, KeyKind, MAX_NAME_BYTES, TableSchema};
-use crate::messages::transfer::ImportForm;
-use crate::record_reader::{BYTE_ORDER_MARK, CsvReader, JsonScanner, Row, has_too_many_values};
 
 type Text = Box<dyn Read + Send>;
 

@@ -2,8 +2,9 @@
 
 use std::io::ErrorKind;
 
+use slipring_messages::transfer::Transfer;
+
 use crate::backup::folder::{Folder, FolderError, TRANSFERS};
-use crate::messages::transfer::Transfer;
 
 const BEGUN: &str = ".begun";
 const ENDED: &str = ".ended";
@@ -26,7 +27,7 @@ impl Register {
     }
 
     /// Opens the register of one cluster, which does not show the transfers of other clusters.
-    pub(crate) fn of_cluster(place: &Folder, cluster: &str) -> Result<Self, FolderError> {
+    pub fn of_cluster(place: &Folder, cluster: &str) -> Result<Self, FolderError> {
         let unowned = Self::open(place)?;
         Ok(Self { folder: unowned.folder.create_within(cluster)?, unowned: Some(Box::new(unowned)) })
     }

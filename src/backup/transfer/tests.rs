@@ -4,12 +4,12 @@ use std::path::Path;
 
 use proptest::prelude::*;
 use serde_json::{Value, json};
+use slipring_dynamo::node_id::NodeId;
+use slipring_item::{Item, KeyAttribute, KeyKind, TableSchema, item_to_dynamodb_json};
+use slipring_messages::transfer::{Direction, ImportForm, Transfer, TransferEnd};
 
 use super::*;
 use crate::backup::{Entries as _, Folder};
-use crate::dynamo::node_id::NodeId;
-use crate::item::{Item, KeyAttribute, KeyKind, TableSchema, item_to_dynamodb_json};
-use crate::messages::transfer::{Direction, ImportForm, Transfer, TransferEnd};
 
 const GZIP: ImportForm = ImportForm { is_gzip: true, delimiter: None, header: None };
 
@@ -46,7 +46,7 @@ fn export_to(bucket: &Path, prefix: &str) -> Result<TransferEnd, String> {
 
 #[test]
 fn a_record_that_does_not_fit_an_index_is_refused() {
-    use crate::item::{Billing, Conflict, IndexSchema, Projected};
+    use slipring_item::{Billing, Conflict, IndexSchema, Projected};
     let bucket = tempfile::tempdir().unwrap();
     let cities = [json!({"S": "Oslo"}), json!({"N": "7"}), json!({"S": ""}), json!({"S": "x".repeat(2_049)})];
     let lines = cities.map(|city| json!({"Item": {"key": {"S": "k"}, "city": city}}).to_string());

@@ -13,6 +13,8 @@ use thiserror::Error;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::ParseError;
 
+use crate::log_filter::with_packages;
+
 /// How long an exiting process waits for its last lines to be written.
 const FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -31,7 +33,7 @@ pub struct Log(LogQueue);
 impl Log {
     /// Starts logging to the standard error. A panic is logged too, before it ends the process.
     pub fn start(config: &Config, is_verbose: bool, metrics: &ProcessMetrics) -> Result<Self, LogError> {
-        let mut filter: EnvFilter = config.log.filter.parse()?;
+        let mut filter: EnvFilter = with_packages(&config.log.filter).parse()?;
         if is_verbose {
             filter = filter.add_directive(format!("{}=info", RequestLog::TARGET).parse()?);
         }

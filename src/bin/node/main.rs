@@ -12,6 +12,7 @@ mod gate;
 mod key_files;
 mod listen;
 mod log;
+mod log_filter;
 mod peers;
 mod playground;
 mod ports;

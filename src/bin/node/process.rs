@@ -450,7 +450,7 @@ impl Opened {
         actix_rt::spawn(async move {
             peers.connected().await;
             // The process ends if the log has stopped.
-            let _ = catch_up.send(CatchUp::default()).await;
+            let _ = catch_up.send(CatchUp).await;
             health.set_connecting(false);
             peers.keep_announcing().await;
         });

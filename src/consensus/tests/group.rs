@@ -7,7 +7,7 @@ use bytes::Bytes;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
-use crate::consensus::{
+use crate::{
     Candidate, Change, Content, Effect, Electorate, Entry, Kind, LogGroup, LogRole, MemberChange, Message, Rank,
     StepRefusal, Stored, next_change,
 };
@@ -264,7 +264,7 @@ pub(crate) fn write(disk: &mut Stored, change: Change) {
 fn members_agree_whatever_is_lost_doubled_reordered_or_forgotten() {
     let mut busy = 0;
     for seed in 0..60 {
-        println!("seed {seed}: cargo test --lib members_agree_whatever -- --nocapture");
+        println!("seed {seed}: cargo test -p slipring-consensus members_agree_whatever -- --nocapture");
         let mut world = World::new(seed, 1 + seed % 5);
         for _ in 0..4_000 {
             world.step();

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::group::message;
-use crate::consensus::{Content, Effect, Electorate, Entry, HardState, Kind, LogGroup, Message, Stored};
+use crate::{Content, Effect, Electorate, Entry, HardState, Kind, LogGroup, Message, Stored};
 
 /// Starts voter 1 of three on a disk with entries up to `last`, all of term 1.
 fn started(term: u64, last: u64) -> LogGroup {

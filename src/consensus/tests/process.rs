@@ -5,7 +5,7 @@ use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-use crate::consensus::{
+use crate::{
     Change, Content, Effect, Electorate, Entry, Kind, LogGroup, LogRole, MemberChange, Message, ProposeRefusal, Rank,
     Snapshot, StepRefusal, Stored,
 };

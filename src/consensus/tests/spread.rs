@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 
-use crate::consensus::{Candidate, Electorate, next_change};
+use crate::{Candidate, Electorate, next_change};
 
 const LEADER: u64 = 0;
 

@@ -3,12 +3,12 @@
 use std::fmt::Write as _;
 
 use maud::{Markup, html};
+use slipring_dynamo::history::intervals::Period;
 
 use super::drawing::{SIZE, drawing, round_up};
 use super::parts::time_of_day;
 use crate::admin::view::history::{EventRow, PointRow};
 use crate::admin::view::units::{duration, grouped};
-use crate::dynamo::history::intervals::Period;
 
 /// A line breaks where more intervals than this are missing.
 const MISSING_MAX: u64 = 1;
@@ -142,8 +142,9 @@ fn figure(value: Option<f64>) -> String {
 
 #[cfg(test)]
 mod tests {
+    use slipring_dynamo::history::intervals::Point;
+
     use super::{Charts, Period, PointRow, Series};
-    use crate::dynamo::history::intervals::Point;
 
     const SERIES: [Series; 2] = [("rejected", |it| Some(it.rejected_per_s)), ("failed", |it| Some(it.failed_per_s))];
 

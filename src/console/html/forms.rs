@@ -1,10 +1,10 @@
 //! Buttons, fields and dialogs. `command_line` explains the names of the fields.
 
 use maud::{Markup, Render, html};
+use slipring_item::{TableBinding, TableSchema};
 
 use super::parts::phrase;
 use crate::console::command_line::CommandLine;
-use crate::item::{TableBinding, TableSchema};
 
 /// A button that runs a command at once.
 pub(crate) fn button(label: &str, command: &str, arguments: &[&str]) -> Markup {

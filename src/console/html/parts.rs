@@ -107,5 +107,5 @@ pub(crate) fn empty(why: &str, action: &Markup) -> Markup {
 
 /// Returns hours, minutes and seconds in UTC.
 pub(crate) fn time_of_day(unix_ms: u64) -> String {
-    crate::calendar::instant(unix_ms).format("%H:%M:%S").to_string()
+    slipring_util::calendar::instant(unix_ms).format("%H:%M:%S").to_string()
 }

@@ -2,8 +2,7 @@
 //! would look like noise. Instead each node has a track of its own, as on a slip ring.
 
 use maud::{Markup, html};
-
-use crate::dynamo::node_id::NodeId;
+use slipring_dynamo::node_id::NodeId;
 
 /// More tracks would be too thin to tell apart.
 pub(crate) const TRACKS_MAX: usize = 8;

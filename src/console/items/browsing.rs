@@ -3,6 +3,11 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize};
+use slipring_dynamo::ring::PartitionId;
+use slipring_item::expression::{Access, Considered};
+use slipring_item::{Item, Key, TableId, TableSchema};
+use slipring_messages::admin::DescribeRing;
+use slipring_messages::search::{Search, SearchPlace};
 
 use super::stored::tag_of;
 use crate::admin::command::QueryArguments;
@@ -12,11 +17,6 @@ use crate::admin::connection::session::Session;
 use crate::admin::failure::Failure;
 use crate::admin::statement_text::StatementText;
 use crate::console::visit::Problem;
-use crate::dynamo::ring::PartitionId;
-use crate::item::expression::{Access, Considered};
-use crate::item::{Item, Key, TableId, TableSchema};
-use crate::messages::admin::DescribeRing;
-use crate::messages::search::{Search, SearchPlace};
 
 /// A page ends after this many items were read, however few have matched.
 const READ_MAX: usize = 3_000;

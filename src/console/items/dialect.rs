@@ -1,9 +1,10 @@
 //! The text of an item in the editor.
 
+use slipring_item::{Item, item_from_dynamodb_json, item_from_json, item_to_dynamodb_json, item_to_json};
+use slipring_util::record_reader::has_too_many_values;
+
 use crate::admin::json_text;
 use crate::admin::usage::UsageError;
-use crate::item::{Item, item_from_dynamodb_json, item_from_json, item_to_dynamodb_json, item_to_json};
-use crate::record_reader::has_too_many_values;
 
 /// A longer text is not indented, because indenting deep values would multiply its size.
 const INDENTED_BYTES_MAX: usize = 64 << 10;
@@ -55,9 +56,9 @@ pub(crate) fn indented(json: &serde_json::Value) -> String {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use slipring_item::arbitrary;
 
     use super::Dialect;
-    use crate::item::arbitrary;
 
     proptest! {
         #[test]

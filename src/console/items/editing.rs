@@ -12,11 +12,12 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use maud::{Markup, html};
+use slipring_access::Action;
+use slipring_item::{AttributeValue, Item, Key, KeyValue, TableSchema, item_to_json};
 
 use super::dialect::Dialect;
 use super::item_address;
 use super::stored::{Stored, Written, bound};
-use crate::access::Action;
 use crate::admin::blocks::Block;
 use crate::admin::command::{KeyArguments, MAX_TTL_S};
 use crate::admin::connection::session::Session;
@@ -32,7 +33,6 @@ use crate::console::html::parts::{command, error};
 use crate::console::reply;
 use crate::console::visit::{Problem, Visit};
 use crate::http::relay::Reply;
-use crate::item::{AttributeValue, Item, Key, KeyValue, TableSchema, item_to_json};
 
 /// How many differences a conflict lists.
 const CHANGES_MAX: usize = 50;

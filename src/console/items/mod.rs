@@ -8,8 +8,9 @@ pub(super) mod editing;
 pub(super) mod query;
 pub(super) mod stored;
 
+use slipring_item::{Key, KeyValue, TableSchema};
+
 use super::fields::address;
-use crate::item::{Key, KeyValue, TableSchema};
 
 /// Returns the address of a page about one item.
 pub(super) fn item_address(page: &str, table: &TableSchema, key: &Key) -> String {

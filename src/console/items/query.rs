@@ -10,11 +10,12 @@
 //! | `column`, `by`, `reverse` | each chosen column; the one by which the page is sorted |
 //! | `after`, `read`, `found` | where the page begins, and the counts of the pages before it |
 
+use slipring_item::expression::{Condition, typed_name, typed_value};
+use slipring_item::{IndexKeys, KeyAttribute, TableSchema};
+
 use crate::admin::command::QueryArguments;
 use crate::admin::usage::UsageError;
 use crate::console::fields::{Fields, address};
-use crate::item::expression::{Condition, typed_name, typed_value};
-use crate::item::{IndexKeys, KeyAttribute, TableSchema};
 
 pub(crate) const PAGE_SIZES: [&str; 4] = ["10", "25", "50", "100"];
 
@@ -121,9 +122,9 @@ impl ItemQuery<'_> {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use slipring_item::{AttributeValue, Item, KeyKind};
 
     use super::{Condition, Fields, ItemQuery, KeyAttribute, TableSchema, address};
-    use crate::item::{AttributeValue, Item, KeyKind};
 
     proptest! {
         #[test]

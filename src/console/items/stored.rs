@@ -5,16 +5,17 @@
 //! | `leader`, `lww` | fails the write's condition on the item's fingerprint |
 //! | `siblings` | is not covered by the read's context, and stays as a sibling |
 
+use slipring_dynamo::versions::context::Context;
+use slipring_dynamo::versions::siblings::Version;
+use slipring_item::expression::{DocumentPath, Test};
+use slipring_item::{Action, Fingerprint, Item, Key, Mode, Modification, Step, TableBinding, TableSchema};
+use slipring_messages::client::{Delete, Get, Put};
+use slipring_messages::modify::{Modify, ModifyError};
+
 use crate::admin::connection::session::Session;
 use crate::admin::failure::Failure;
 use crate::client::CallError;
 use crate::console::visit::Problem;
-use crate::dynamo::versions::context::Context;
-use crate::dynamo::versions::siblings::Version;
-use crate::item::expression::{DocumentPath, Test};
-use crate::item::{Action, Fingerprint, Item, Key, Mode, Modification, Step, TableBinding, TableSchema};
-use crate::messages::client::{Delete, Get, Put};
-use crate::messages::modify::{Modify, ModifyError};
 
 pub(crate) struct Stored<'a> {
     session: &'a Session,

@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use maud::{Markup, html};
+use slipring_item::TableSchema;
+use slipring_messages::backup::ListBackups;
 
 use crate::admin::blocks::{Block, Cell};
 use crate::admin::view::units::{count, duration, utc};
@@ -15,8 +17,6 @@ use crate::console::reply;
 use crate::console::survey::Survey;
 use crate::console::visit::{Problem, Visit};
 use crate::http::relay::Reply;
-use crate::item::TableSchema;
-use crate::messages::backup::ListBackups;
 
 /// Listing backups and archives may take requests to a bucket.
 const REFRESH_S: u32 = 10;
@@ -156,7 +156,7 @@ fn archive_dialogs(tables: &[TableSchema], now: &str) -> Markup {
         (Dialog::new("archive", "Archive every change of a table", "archive on").around("Turn on", &html! {
             (select("Table", "argument", &names, ""))
             (field("Days that can be restored", "--days").number()
-                .placeholder(&crate::item::Archiving::DEFAULT_DAYS.to_string()))
+                .placeholder(&slipring_item::Archiving::DEFAULT_DAYS.to_string()))
         }))
         (Dialog::new("recover", "Restore a point in time", "restore").around("Restore", &html! {
             (subject("Table"))

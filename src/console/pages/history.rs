@@ -1,6 +1,7 @@
 //! The requests, errors and events of up to a day. The overview shows a part of this.
 
 use maud::{Markup, html};
+use slipring_dynamo::history::intervals::Period;
 
 use crate::admin::blocks::Block;
 use crate::admin::commands::history::collect;
@@ -14,7 +15,6 @@ use crate::console::html::layout::Page;
 use crate::console::html::panel::Panel;
 use crate::console::html::parts::{sentence, time_of_day};
 use crate::console::visit::{Problem, Visit};
-use crate::dynamo::history::intervals::Period;
 
 pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
     let period = Period::named(visit.query.text("last")).unwrap_or(Period::Hour);

@@ -1,9 +1,13 @@
 //! One item: its siblings, the editor, and its replicas. Without a key, the editor of a new item.
 
 use maud::{Markup, html};
+use slipring_access::Action;
+use slipring_dynamo::versions::siblings::Version;
+use slipring_item::expiry::attribute_expiry_ms;
+use slipring_item::vector::vector_in;
+use slipring_item::{Item, Key, KeyValue, TableSchema, VectorIndex};
 
 use super::frame;
-use crate::access::Action;
 use crate::admin::usage::UsageError;
 use crate::admin::view::units::{duration, shortened, utc};
 use crate::console::code::ApiRequest;
@@ -21,11 +25,7 @@ use crate::console::items::item_address;
 use crate::console::items::stored::Stored;
 use crate::console::reply;
 use crate::console::visit::{Problem, Visit};
-use crate::dynamo::versions::siblings::Version;
 use crate::http::relay::Reply;
-use crate::item::expiry::attribute_expiry_ms;
-use crate::item::vector::vector_in;
-use crate::item::{Item, Key, KeyValue, TableSchema, VectorIndex};
 
 pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
     let session = visit.session();

@@ -1,6 +1,8 @@
 //! The load of each node, the access keys, the hot keys and partitions, and balancing.
 
 use maud::{Markup, html};
+use slipring_dynamo::load::BAND;
+use slipring_messages::load::DescribeLoad;
 
 use super::moves;
 use crate::admin::answer::View as _;
@@ -12,8 +14,6 @@ use crate::console::html::forms::button;
 use crate::console::html::layout::Page;
 use crate::console::html::panel::Panel;
 use crate::console::visit::{Problem, Visit};
-use crate::dynamo::load::BAND;
-use crate::messages::load::DescribeLoad;
 
 /// As many as `top` lists.
 const LISTED: u32 = 10;

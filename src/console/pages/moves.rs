@@ -1,6 +1,8 @@
 //! The two panels that every change of the ring goes through: its plan, and then its progress.
 
 use maud::{Markup, html};
+use slipring_messages::metadata::ChangeError;
+use slipring_metadata::CommandError;
 
 use crate::admin::blocks::Cell;
 use crate::admin::failure::Failure;
@@ -10,8 +12,6 @@ use crate::console::html::forms::{Dialog, button, opener, subject};
 use crate::console::html::panel::Panel;
 use crate::console::html::parts::{error, sentence};
 use crate::console::visit::{Problem, Visit};
-use crate::messages::metadata::ChangeError;
-use crate::metadata::CommandError;
 
 pub(super) async fn panels(visit: &Visit) -> Markup {
     let (plan, tasks) = tokio::join!(plan(visit), tasks(visit));

@@ -3,6 +3,11 @@
 use std::time::Duration;
 
 use maud::{Markup, html};
+use slipring_dynamo::history::intervals::Period;
+use slipring_messages::admin::DescribeNodes;
+use slipring_messages::backup::ListBackups;
+use slipring_messages::health::WarningCode;
+use slipring_messages::load::DescribeLoad;
 
 use super::first_steps::FirstSteps;
 use super::history;
@@ -20,11 +25,6 @@ use crate::console::html::layout::Page;
 use crate::console::html::panel::Panel;
 use crate::console::html::parts::{command, sentence};
 use crate::console::visit::{Problem, Visit};
-use crate::dynamo::history::intervals::Period;
-use crate::messages::admin::DescribeNodes;
-use crate::messages::backup::ListBackups;
-use crate::messages::health::WarningCode;
-use crate::messages::load::DescribeLoad;
 
 /// The page History has the further events and errors.
 const ROWS_MAX: usize = 5;

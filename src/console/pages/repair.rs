@@ -2,6 +2,8 @@
 
 use futures_util::future::join_all;
 use maud::html;
+use slipring_messages::admin::{DescribeHints, DescribeNodes};
+use slipring_messages::repair::DescribeRepair;
 
 use crate::admin::answer::View as _;
 use crate::admin::view::hints::HintsView;
@@ -11,8 +13,6 @@ use crate::console::html::forms::button;
 use crate::console::html::layout::Page;
 use crate::console::html::panel::Panel;
 use crate::console::visit::{Problem, Visit};
-use crate::messages::admin::{DescribeHints, DescribeNodes};
-use crate::messages::repair::DescribeRepair;
 
 pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
     let session = visit.session();

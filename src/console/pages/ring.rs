@@ -1,6 +1,8 @@
 //! The ring, the place of a key, and the leaders.
 
 use maud::{Markup, html};
+use slipring_item::TableSchema;
+use slipring_messages::admin::{DescribeNodes, DescribeRing, NodeRow, RingDescription};
 
 use crate::admin::answer::View as _;
 use crate::admin::command::KeyArguments;
@@ -15,8 +17,6 @@ use crate::console::html::panel::Panel;
 use crate::console::html::parts::error;
 use crate::console::html::ring::{TRACKS_MAX, Track, ring};
 use crate::console::visit::{Problem, Visit};
-use crate::item::TableSchema;
-use crate::messages::admin::{DescribeNodes, DescribeRing, NodeRow, RingDescription};
 
 pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
     let session = visit.session();

@@ -2,6 +2,7 @@
 
 use maud::{Markup, html};
 use serde_json::Value;
+use slipring_item::{Mode, TableSchema};
 
 use crate::admin::commands::streams;
 use crate::admin::view::stream::RecordView;
@@ -17,7 +18,6 @@ use crate::console::items::dialect::indented;
 use crate::console::reply;
 use crate::console::visit::{Problem, Visit};
 use crate::http::relay::Reply;
-use crate::item::{Mode, TableSchema};
 
 /// As many as `stream` prints.
 const RECORDS: u32 = 20;

@@ -1,9 +1,11 @@
 //! The list of tables, and one table with its indexes, its expiry, its stream and its triggers.
 
 use maud::{Markup, html};
+use slipring_access::{Action, Resource};
+use slipring_item::{Mode, TableSchema};
+use slipring_messages::triggers::DescribeTriggers;
 
 use super::{sizes, stream};
-use crate::access::{Action, Resource};
 use crate::admin::blocks::Cell;
 use crate::console::command_line::CommandLine;
 use crate::console::fields::address;
@@ -13,8 +15,6 @@ use crate::console::html::layout::Page;
 use crate::console::html::panel::Panel;
 use crate::console::html::parts::sentence;
 use crate::console::visit::{Problem, Visit};
-use crate::item::{Mode, TableSchema};
-use crate::messages::triggers::DescribeTriggers;
 
 pub(crate) async fn list(visit: &Visit) -> Result<Page, Problem> {
     let is_admin = visit.is_offered(&Action::CREATE_TABLE.on(Resource::Unnamed));

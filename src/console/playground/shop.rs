@@ -4,10 +4,10 @@
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
+use slipring_item::{item_from_json, item_to_dynamodb_json};
 
 use super::api::Call;
 use super::ledger::Steps;
-use crate::item::{item_from_json, item_to_dynamodb_json};
 
 pub(crate) const PRODUCTS: &str = "shop-products";
 pub(crate) const ORDERS: &str = "shop-orders";

@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::worker::Report;
-use crate::chart::{Line, Panel};
 use crate::console::fields::Fields;
+use crate::sim::chart::{Line, Panel};
 use crate::sim::experiment::tables::{LATENCY, Table};
 
 /// More lines could not be told apart, so the earliest runs give way.

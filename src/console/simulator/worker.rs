@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::chart::Panel;
+use crate::sim::chart::Panel;
 use crate::sim::experiment::tables::Table;
 use crate::sim::experiment::timeline::Timeline;
 use crate::sim::experiment::{Experiment, Progress};

@@ -14,7 +14,7 @@ const BUDGET_S: f64 = 0.1;
 const TIME_MAX: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct BatchSize(pub(crate) u32);
+pub struct BatchSize(pub u32);
 
 impl Default for BatchSize {
     fn default() -> Self {
@@ -24,13 +24,13 @@ impl Default for BatchSize {
 
 impl BatchSize {
     /// Returns the size that follows a batch of this duration.
-    pub(crate) fn after(self, took: Duration, records_per_s: f64) -> Self {
+    pub fn after(self, took: Duration, records_per_s: f64) -> Self {
         let by_time = if took > TIME_MAX { (self.0 / 2).max(self.0.min(RECORDS_MIN)) } else { self.0 * 2 };
         let by_budget = ((records_per_s * BUDGET_S) as u32).clamp(RECORDS_MIN, RECORDS_MAX);
         Self(by_time.min(by_budget))
     }
 
-    pub(crate) fn after_failure(self) -> Self {
+    pub fn after_failure(self) -> Self {
         Self((self.0 / 4).clamp(1, RECORDS_MIN))
     }
 }

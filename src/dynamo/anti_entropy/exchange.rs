@@ -15,10 +15,10 @@
 use std::collections::BTreeMap;
 
 use super::merkle::{Digest, LeafSet};
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::ring::topology::{Phase, Topology};
+use crate::node_id::NodeId;
+use crate::record_key::RecordKey;
+use crate::ring::PartitionId;
+use crate::ring::topology::{Phase, Topology};
 
 /// The first wait after a comparison that failed, in ms; it doubles up to [`RETRY_MAX_MS`].
 const RETRY_MIN_MS: u64 = 1_000;
@@ -187,7 +187,7 @@ impl Schedule {
     /// Returns the [`due`](Self::due) partitions, and up to `limit` more that this node fetches.
     /// The fetches come last, in the order in which their logs move. So a partition that was copied
     /// ahead of its logs arrives as soon as they have, and not after all other partitions.
-    pub(crate) fn next_round(&self, peer: &NodeId, now_ms: u64, limit: usize) -> Vec<PartitionId> {
+    pub fn next_round(&self, peer: &NodeId, now_ms: u64, limit: usize) -> Vec<PartitionId> {
         let fetched = self.of(peer).filter(|(_, range)| range.mover == Mover::Local && range.due_ms <= now_ms);
         let mut fetched: Vec<_> = fetched.map(|(partition, _)| partition).collect();
         fetched.sort_unstable_by_key(|partition| partition.move_rank());
@@ -202,7 +202,7 @@ impl Schedule {
     }
 
     /// Whether the copies were equal so recently that only new writes explain a difference.
-    pub(crate) fn was_just_verified(&self, peer: &NodeId, partition: PartitionId, now_ms: u64) -> bool {
+    pub fn was_just_verified(&self, peer: &NodeId, partition: PartitionId, now_ms: u64) -> bool {
         let verified_ms = self.range(peer, partition).filter(|range| !range.dirty).and_then(|range| range.verified_ms);
         verified_ms.is_some_and(|verified_ms| now_ms < verified_ms + REPAIR_AGAIN_MS)
     }
@@ -409,12 +409,12 @@ mod tests {
         Differences, LOOK_AGAIN_MS, Listed, REPAIR_AGAIN_MS, RETRY_MAX_MS, Reading, Schedule, differences, drives,
         still_differing,
     };
-    use crate::dynamo::anti_entropy::merkle::{Digest, LEAVES};
-    use crate::dynamo::node_id::NodeId;
-    use crate::dynamo::record_key::RecordKey;
-    use crate::dynamo::ring::claim::claim;
-    use crate::dynamo::ring::topology::Topology;
-    use crate::dynamo::ring::{Member, PartitionId, Ring};
+    use crate::anti_entropy::merkle::{Digest, LEAVES};
+    use crate::node_id::NodeId;
+    use crate::record_key::RecordKey;
+    use crate::ring::claim::claim;
+    use crate::ring::topology::Topology;
+    use crate::ring::{Member, PartitionId, Ring};
 
     fn node(at: usize) -> NodeId {
         NodeId::new(&format!("n{at}")).unwrap()

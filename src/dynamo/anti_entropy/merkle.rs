@@ -23,8 +23,8 @@ use std::fmt;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
-use crate::dynamo::versions::siblings::Siblings;
-use crate::dynamo::words::{self, Words};
+use crate::versions::siblings::Siblings;
+use crate::words::{self, Words};
 
 /// How many leaves a tree has.
 pub const LEAVES: usize = 256;
@@ -218,9 +218,9 @@ mod tests {
     use proptest::prelude::*;
 
     use super::{Digest, LEAVES, LeafSet, Tree, leaf_of};
-    use crate::dynamo::versions::hlc::HlcTime;
-    use crate::dynamo::versions::siblings::{Change, Mint, Siblings};
-    use crate::dynamo::versions::version::{Dot, ReplicaId, VersionVector};
+    use crate::versions::hlc::HlcTime;
+    use crate::versions::siblings::{Change, Mint, Siblings};
+    use crate::versions::version::{Dot, ReplicaId, VersionVector};
 
     fn write(siblings: &mut Siblings, time: u64, expires_at_ms: Option<u64>) {
         let dot = Dot { replica: ReplicaId { directory: 1, epoch: 1 }, time: HlcTime::from_u64(time) };

@@ -1,6 +1,6 @@
 //! Comparing replicas: digests of their records, and the schedule of comparisons.
 
-pub(crate) mod batch_size;
+pub mod batch_size;
 pub mod exchange;
 pub mod merkle;
 pub mod pace;

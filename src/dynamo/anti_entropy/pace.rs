@@ -1,8 +1,8 @@
 //! Rate-limits background work. It has a budget per second, which shrinks while client requests are
 //! slower than usual.
 
-use crate::dynamo::baselines::Baselines;
-use crate::dynamo::latency::Latencies;
+use crate::baselines::Baselines;
+use crate::latency::Latencies;
 
 /// The minimum share of the budget, so that background work slows down but never stops.
 const LEAST_SHARE: f64 = 1.0 / 16.0;
@@ -70,7 +70,7 @@ impl<const K: usize> Pace<K> {
     }
 
     /// Returns what may be spent in a second now.
-    pub(crate) fn rates(&self, at_most: f64) -> [f64; K] {
+    pub fn rates(&self, at_most: f64) -> [f64; K] {
         self.per_s.map(|rate| rate * self.share_within(at_most))
     }
 
@@ -82,7 +82,7 @@ impl<const K: usize> Pace<K> {
 
     /// Like [`observe`](Self::observe). `serves_clients` tells of requests that have no latency
     /// here, such as queries, and those that another node coordinates.
-    pub(crate) fn adapt(&mut self, latencies_s: Latencies, serves_clients: bool) {
+    pub fn adapt(&mut self, latencies_s: Latencies, serves_clients: bool) {
         // If background work is nearly idle, slow requests have another cause.
         let undisturbed = !std::mem::take(&mut self.worked) || self.share <= LEAST_SHARE;
         self.baselines.assume(latencies_s);

@@ -12,9 +12,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::ring::topology::Topology;
+use crate::node_id::NodeId;
+use crate::ring::PartitionId;
+use crate::ring::topology::Topology;
 
 /// The replicas from which `local` has to fetch a partition, for tables of up to `widest` replicas.
 pub fn sources<'a>(topology: &'a Topology, local: &NodeId, partition: PartitionId, widest: usize) -> Vec<&'a NodeId> {
@@ -51,8 +51,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::dynamo::ring::Member;
-    use crate::dynamo::ring::claim::claim;
+    use crate::ring::Member;
+    use crate::ring::claim::claim;
 
     fn members(numbers: impl Iterator<Item = usize>) -> Vec<Member> {
         numbers.map(|at| Member { id: NodeId::new(&format!("n{at}")).unwrap(), zone: None, weight: 1 }).collect()

@@ -26,8 +26,8 @@ use bytes::Bytes;
 
 use super::merkle::{Digest, LEAVES, Tree, leaf_of};
 use super::tree_recovery::{LOG_PREFIX, OFF_KEY, PAGE_PREFIX, Recovered, WHOLE_KEY};
-use crate::dynamo::meta_keys;
-use crate::dynamo::ring::PartitionId;
+use crate::meta_keys;
+use crate::ring::PartitionId;
 
 /// The prefix of all tree keys in the meta keyspace.
 pub const TREE_PREFIX: &[u8] = meta_keys::TREES;
@@ -317,9 +317,9 @@ mod tests {
     use proptest::prelude::*;
 
     use super::{TreeLog, TreeWrite, trees_are_off};
-    use crate::dynamo::anti_entropy::merkle::{Digest, LEAVES, leaf_of};
-    use crate::dynamo::anti_entropy::tree_recovery::{Standing, recover};
-    use crate::dynamo::ring::PartitionId;
+    use crate::anti_entropy::merkle::{Digest, LEAVES, leaf_of};
+    use crate::anti_entropy::tree_recovery::{Standing, recover};
+    use crate::ring::PartitionId;
 
     const PARTITIONS: u32 = 4;
 

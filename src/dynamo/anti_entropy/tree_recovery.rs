@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use super::merkle::{Digest, LEAVES, Tree};
-use crate::dynamo::ring::PartitionId;
+use crate::ring::PartitionId;
 
 pub(crate) const LOG_PREFIX: &[u8] = b"tree/log/";
 pub(crate) const PAGE_PREFIX: &[u8] = b"tree/page/";

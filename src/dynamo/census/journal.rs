@@ -15,9 +15,9 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::tally::{Tallies, Tally};
-use crate::dynamo::meta_keys::{CENSUS_JOURNAL, CENSUS_TALLIES};
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
+use crate::meta_keys::{CENSUS_JOURNAL, CENSUS_TALLIES};
+use crate::record_key::RecordKey;
+use crate::ring::PartitionId;
 
 /// A checkpoint is due after this many batches, or once this many tallies have changed.
 pub(super) const SLOTS: u16 = 1_024;
@@ -49,7 +49,7 @@ pub(super) struct Journal {
 }
 
 /// Returns the prefixes of the keys that a shard loads, in the order in which it must.
-pub(crate) fn stored_prefixes(shard: usize) -> [Vec<u8>; 2] {
+pub fn stored_prefixes(shard: usize) -> [Vec<u8>; 2] {
     [CENSUS_TALLIES.to_vec(), slot_prefix(shard)]
 }
 

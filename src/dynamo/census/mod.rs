@@ -26,14 +26,14 @@ use super::record_key::RecordKey;
 use super::ring::PartitionId;
 use super::versions::siblings::Siblings;
 
-pub(crate) use journal::stored_prefixes;
+pub use journal::stored_prefixes;
 pub use sizes::RecordSizes;
-pub(crate) use tally::{Count, CountedIndex, CountedIndexes, Counts, Replacement};
+pub use tally::{Count, CountedIndex, CountedIndexes, Counts, Replacement};
 
 /// The indexes of the tables that have any, by the storage name of the table.
-pub(crate) type Definitions = BTreeMap<String, CountedIndexes>;
+pub type Definitions = BTreeMap<String, CountedIndexes>;
 
-pub(crate) struct Census {
+pub struct Census {
     tallies: Tallies,
     /// The sum of each partition's digests.
     sums: BTreeMap<PartitionId, Digest>,
@@ -83,12 +83,7 @@ fn apply(tallies: &mut Tallies, change: &Replacement<'_>, definitions: &Definiti
 
 impl Census {
     /// `stored` has the keys under the [`stored_prefixes`] of this shard, with their values.
-    pub(crate) fn load(
-        stored: impl Iterator<Item = (Bytes, Bytes)>,
-        shard: usize,
-        shards: usize,
-        generation: u64,
-    ) -> Self {
+    pub fn load(stored: impl Iterator<Item = (Bytes, Bytes)>, shard: usize, shards: usize, generation: u64) -> Self {
         let (journal, tallies) =
             Journal::load(stored, shard, generation, |partition| partition.shard_of(shards) == shard);
         let mut sums: BTreeMap<PartitionId, Digest> = BTreeMap::new();
@@ -100,7 +95,7 @@ impl Census {
         Self { tallies, sums, definitions: Definitions::new(), journal, outdated, recounted, recount: None }
     }
 
-    pub(crate) fn define(&mut self, definitions: Definitions) {
+    pub fn define(&mut self, definitions: Definitions) {
         let before = std::mem::replace(&mut self.definitions, definitions);
         let mut outdated = Vec::new();
         for (table, _) in self.definitions.iter().filter(|(table, indexes)| before.get(*table) != Some(indexes)) {
@@ -115,32 +110,29 @@ impl Census {
         known.is_some_and(|(tally, indexes)| !tally.covers(indexes))
     }
 
-    pub(crate) fn tally(&self, partition: PartitionId, table: &str) -> Option<&Tally> {
+    pub fn tally(&self, partition: PartitionId, table: &str) -> Option<&Tally> {
         self.tallies.get(&RecordKey::new(partition, table, &[]))
     }
 
     /// Returns the tallies whose prefixes are `first` or greater, with those prefixes.
-    pub(crate) fn starting_at<'a>(
-        &'a self,
-        first: &[u8],
-    ) -> impl Iterator<Item = (&'a RecordKey, &'a Tally)> + use<'a> {
+    pub fn starting_at<'a>(&'a self, first: &[u8]) -> impl Iterator<Item = (&'a RecordKey, &'a Tally)> + use<'a> {
         self.tallies.range::<[u8], _>((Bound::Included(first), Bound::Unbounded))
     }
 
-    pub(crate) fn sum(&self, partition: PartitionId) -> Digest {
+    pub fn sum(&self, partition: PartitionId) -> Digest {
         self.sums.get(&partition).copied().unwrap_or_default()
     }
 
-    pub(crate) fn is_recounted(&self, partition: PartitionId) -> bool {
+    pub fn is_recounted(&self, partition: PartitionId) -> bool {
         self.recounted.contains(&partition)
     }
 
     /// Lets the partition's tree judge the tallies again, because it has been audited.
-    pub(crate) fn doubt(&mut self, partition: PartitionId) {
+    pub fn doubt(&mut self, partition: PartitionId) {
         self.recounted.remove(&partition);
     }
 
-    pub(crate) fn replace(&mut self, change: &Replacement<'_>) {
+    pub fn replace(&mut self, change: &Replacement<'_>) {
         let prefix = apply(&mut self.tallies, change, &self.definitions);
         self.note(prefix, change.digests);
         let is_concerned = |recount: &&mut Recount| change.key.as_bytes().starts_with(&recount.prefix);
@@ -158,17 +150,17 @@ impl Census {
         self.journal.note(prefix);
     }
 
-    pub(crate) fn has_writes(&self) -> bool {
+    pub fn has_writes(&self) -> bool {
         self.journal.has_writes()
     }
 
     /// Returns the writes for the batch with this ticket.
-    pub(crate) fn take_writes(&mut self, ticket: u64) -> Vec<CensusWrite> {
+    pub fn take_writes(&mut self, ticket: u64) -> Vec<CensusWrite> {
         self.journal.take_writes(ticket, &self.tallies)
     }
 
     /// Takes the disk's report. The caller must take the refused changes back.
-    pub(crate) fn settle(&mut self, last: u64, is_refused: bool) {
+    pub fn settle(&mut self, last: u64, is_refused: bool) {
         self.journal.settle(last, is_refused);
     }
 
@@ -176,7 +168,7 @@ impl Census {
     /// recount is running, that of the `uncounted` partition begins, or else one for an index.
     ///
     /// `pending` returns the records with a prefix that are not on disk yet.
-    pub(crate) fn begin_slice(
+    pub fn begin_slice(
         &mut self,
         uncounted: Option<PartitionId>,
         pending: impl FnOnce(&[u8]) -> BTreeMap<RecordKey, Siblings>,
@@ -197,12 +189,12 @@ impl Census {
     }
 
     /// Gives up a recount whose records cannot be read.
-    pub(crate) fn abandon_recount(&mut self) {
+    pub fn abandon_recount(&mut self) {
         self.recount = None;
     }
 
     /// Takes the records that were read up to `last`, or up to the end.
-    pub(crate) fn end_slice(&mut self, mut records: BTreeMap<RecordKey, Siblings>, last: Option<Bytes>) {
+    pub fn end_slice(&mut self, mut records: BTreeMap<RecordKey, Siblings>, last: Option<Bytes>) {
         let mut recount = self.recount.take().expect("a slice was begun");
         let newer = recount.newer.take().into_iter().flatten();
         records.extend(newer.take_while(|(key, _)| last.as_ref().is_none_or(|last| key.as_bytes() <= last)));

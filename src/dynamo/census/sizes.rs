@@ -16,7 +16,7 @@ pub struct RecordSizes(Vec<i64>);
 
 impl RecordSizes {
     /// Adds records of this size, or takes them away.
-    pub(crate) fn count(&mut self, bytes: usize, records: i64) {
+    pub fn count(&mut self, bytes: usize, records: i64) {
         if bytes > SMALL_BYTES {
             self.add_to(((bytes - 1) / SMALL_BYTES).ilog2() as usize, records);
         }
@@ -29,7 +29,7 @@ impl RecordSizes {
     }
 
     /// Returns a bound for the total size of this many different records.
-    pub(crate) fn largest(&self, mut records: usize) -> usize {
+    pub fn largest(&self, mut records: usize) -> usize {
         let mut bytes = 0_usize;
         for (class, &stored) in self.0.iter().enumerate().rev() {
             let taken = records.min(usize::try_from(stored).unwrap_or(0));

@@ -5,21 +5,21 @@ use std::ops::{AddAssign, Sub};
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use slipring_item::vector::VectorLayout;
+use slipring_item::{IndexId, IndexKeys, Intent, Item};
 
 use super::sizes::RecordSizes;
-use crate::dynamo::anti_entropy::merkle::Digest;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::versions::siblings::Siblings;
-use crate::item::vector::VectorLayout;
-use crate::item::{IndexId, IndexKeys, Intent, Item};
+use crate::anti_entropy::merkle::Digest;
+use crate::record_key::RecordKey;
+use crate::versions::siblings::Siblings;
 
 /// A number of items, and their size by DynamoDB's rules. A key with siblings counts once.
 ///
 /// The sums wrap around, because a partition that is not counted yet can lose items too.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Count {
-    pub(crate) items: u64,
-    pub(crate) bytes: u64,
+pub struct Count {
+    pub items: u64,
+    pub bytes: u64,
 }
 
 impl Count {
@@ -57,19 +57,19 @@ impl Sub for Count {
 
 /// The counts of a table and its indexes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Counts {
-    pub(crate) table: Count,
+pub struct Counts {
+    pub table: Count,
     /// An index that is missing here has not been counted.
     indexes: Vec<(IndexId, Count)>,
-    pub(crate) sizes: RecordSizes,
+    pub sizes: RecordSizes,
 }
 
 impl Counts {
-    pub(crate) fn of_index(&self, index: IndexId) -> Option<Count> {
+    pub fn of_index(&self, index: IndexId) -> Option<Count> {
         self.indexes.iter().find(|(id, _)| *id == index).map(|(_, count)| *count)
     }
 
-    pub(crate) fn add(&mut self, other: &Self) {
+    pub fn add(&mut self, other: &Self) {
         self.table += other.table;
         self.sizes += &other.sizes;
         for &(index, count) in &other.indexes {
@@ -83,7 +83,7 @@ impl Counts {
 
 /// Says which items an index has.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum CountedIndex {
+pub enum CountedIndex {
     Ordered(IndexKeys),
     Vectors(VectorLayout),
 }
@@ -97,29 +97,29 @@ impl CountedIndex {
     }
 }
 
-pub(crate) type CountedIndexes = BTreeMap<IndexId, CountedIndex>;
+pub type CountedIndexes = BTreeMap<IndexId, CountedIndex>;
 
 /// A change of one record. Empty siblings stand for a missing record.
-pub(crate) struct Replacement<'a> {
-    pub(crate) key: &'a RecordKey,
+pub struct Replacement<'a> {
+    pub key: &'a RecordKey,
     pub(super) before: &'a Siblings,
     pub(super) after: &'a Siblings,
     /// Those of `before` and `after`.
-    pub(crate) digests: [Digest; 2],
+    pub digests: [Digest; 2],
 }
 
 impl<'a> Replacement<'a> {
-    pub(crate) fn new(key: &'a RecordKey, before: &'a Siblings, after: &'a Siblings) -> Self {
+    pub fn new(key: &'a RecordKey, before: &'a Siblings, after: &'a Siblings) -> Self {
         let digests = [before, after].map(|record| Digest::of_record(key.as_bytes(), record));
         Self { key, before, after, digests }
     }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Tally {
+pub struct Tally {
     /// It covers the tombstones too.
-    pub(crate) digest: Digest,
-    pub(crate) counts: Counts,
+    pub digest: Digest,
+    pub counts: Counts,
 }
 
 impl Tally {

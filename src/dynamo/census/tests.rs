@@ -1,13 +1,13 @@
 //! A census equals a plain count of the records, whatever happens in between.
 
 use proptest::prelude::*;
+use slipring_item::{AttributeValue, IndexKeys, Item, KeyAttribute, KeyKind};
 
 use super::*;
-use crate::dynamo::versions::hlc::HlcTime;
-use crate::dynamo::versions::minter::{Ground, Minter};
-use crate::dynamo::versions::siblings::Change;
-use crate::dynamo::versions::version::{ReplicaId, VersionVector};
-use crate::item::{AttributeValue, IndexKeys, Item, KeyAttribute, KeyKind};
+use crate::versions::hlc::HlcTime;
+use crate::versions::minter::{Ground, Minter};
+use crate::versions::siblings::Change;
+use crate::versions::version::{ReplicaId, VersionVector};
 
 const PARTITION: PartitionId = PartitionId(3);
 const TABLES: [&str; 2] = ["a#1", "ab#2"];

@@ -28,7 +28,7 @@ const ADDED_MAX: Duration = Duration::from_millis(300);
 
 /// The probes of one connection.
 #[derive(Clone, Debug)]
-pub(crate) struct BandwidthProbe {
+pub struct BandwidthProbe {
     padding_bytes: usize,
     /// The pings since the last padding.
     pings: u32,
@@ -53,7 +53,7 @@ impl Default for BandwidthProbe {
 impl BandwidthProbe {
     /// Takes the longest wait of a ping interval, and the cluster's time. Returns the padding that
     /// goes before the next ping.
-    pub(crate) fn next(&mut self, waited: Duration, now_ms: u64) -> Option<usize> {
+    pub fn next(&mut self, waited: Duration, now_ms: u64) -> Option<usize> {
         self.shortest = self.shortest.min(waited);
         self.pings += 1;
         if self.pings <= PINGS_PER_PROBE {

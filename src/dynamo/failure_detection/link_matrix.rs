@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::dynamo::node_id::NodeId;
+use crate::node_id::NodeId;
 
 /// How often a node publishes a new row.
 pub const ROW_INTERVAL: Duration = Duration::from_secs(1);

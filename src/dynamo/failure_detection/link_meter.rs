@@ -30,9 +30,9 @@ pub struct LinkQuality {
     /// Whether the peer has stopped answering or pinging, although the link is still open.
     pub is_silent: bool,
     /// The longest that a ping has waited in the last ping interval.
-    pub(crate) longest_wait: Duration,
+    pub longest_wait: Duration,
     /// The bytes that were sent and received in that interval.
-    pub(crate) bytes: u64,
+    pub bytes: u64,
 }
 
 /// Measures one connection.
@@ -99,12 +99,12 @@ impl LinkMeter {
     }
 
     /// Records a reply to a ping or to any request.
-    pub(crate) fn heard(&mut self) {
+    pub fn heard(&mut self) {
         self.unheard = 0;
     }
 
     /// Records how many pings the peer has sent so far over its own links to this node.
-    pub(crate) fn pinged_by_peer(&mut self, pings: u64) {
+    pub fn pinged_by_peer(&mut self, pings: u64) {
         if self.peer_pings.replace(pings).is_some_and(|before| before != pings) {
             self.unpinged = Some(0);
         }
@@ -112,12 +112,12 @@ impl LinkMeter {
 
     /// Returns how many pings were sent since the last reply. Pings are counted instead of elapsed
     /// time, so that a process that was suspended does not blame its peers.
-    pub(crate) fn unheard(&self) -> u32 {
+    pub fn unheard(&self) -> u32 {
         self.unheard
     }
 
     /// Returns the longest that a ping has waited since the last one was sent, answered or not.
-    pub(crate) fn longest_wait(&self, now: Duration) -> Duration {
+    pub fn longest_wait(&self, now: Duration) -> Duration {
         let oldest = self.late.values().chain(self.waiting.values()).next();
         oldest.map_or(Duration::ZERO, |sent| now.saturating_sub(*sent)).max(self.slowest)
     }

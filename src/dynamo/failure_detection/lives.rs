@@ -20,11 +20,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use slipring_util::calendar::millis;
 
 use super::watermark::Watermark;
-use crate::calendar::millis;
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::node_id::NodeId;
+use crate::feature_level::FeatureLevel;
+use crate::node_id::NodeId;
 
 /// A connected life that has been silent for this long gives way to the next one.
 pub const PATIENCE: Duration = Duration::from_millis(1_500);
@@ -73,11 +73,11 @@ pub struct Claim {
 
 impl Claim {
     /// Returns a claim that states only what this version understands.
-    pub(crate) fn of_this_version() -> Self {
+    pub fn of_this_version() -> Self {
         Self { knows_leader_tables: true, level: FeatureLevel::CURRENT, ..Self::default() }
     }
 
-    pub(crate) fn feature_level(&self) -> FeatureLevel {
+    pub fn feature_level(&self) -> FeatureLevel {
         if self.knows_leader_tables { self.level.max(FeatureLevel::LEADER_TABLES) } else { self.level }
     }
 }

@@ -1,6 +1,6 @@
 //! Which nodes are up, and which process is which node.
 
-pub(crate) mod bandwidth_probe;
+pub mod bandwidth_probe;
 pub mod link_matrix;
 pub mod link_meter;
 pub mod lives;

@@ -25,7 +25,7 @@ use super::link_matrix::LinkSight;
 use super::link_meter::LinkQuality;
 use super::steadiness::Steadiness;
 use super::swim::PeerState;
-use crate::dynamo::node_id::NodeId;
+use crate::node_id::NodeId;
 
 /// A peer that answers its pings stays reachable for this long after it was declared down.
 const APPEAL: Duration = Duration::from_secs(5);
@@ -140,12 +140,12 @@ impl Standings {
     }
 
     /// Whether the links of all threads are up.
-    pub(crate) fn is_connected(&self, node: &NodeId) -> bool {
+    pub fn is_connected(&self, node: &NodeId) -> bool {
         self.peers.get(node).is_some_and(|peer| peer.links.len() == self.links_per_peer)
     }
 
     /// Returns each peer with the cluster's verdict on it.
-    pub(crate) fn states(&self) -> impl Iterator<Item = (&NodeId, PeerState)> {
+    pub fn states(&self) -> impl Iterator<Item = (&NodeId, PeerState)> {
         self.peers.iter().map(|(node, peer)| (node, peer.state))
     }
 
@@ -163,7 +163,7 @@ impl Standings {
 
     /// Returns the peers that have stopped answering. None counts while all the others are late
     /// too, because a delay on all links shows on one of them first.
-    pub(crate) fn silent(&self) -> BTreeSet<NodeId> {
+    pub fn silent(&self) -> BTreeSet<NodeId> {
         let others = self.peers.values().filter(|peer| !peer.links.is_empty() && !peer.quality.is_silent);
         let shortest_wait = others.map(|peer| peer.quality.longest_wait).min();
         if shortest_wait.is_some_and(|wait| wait >= LATE) {
@@ -189,7 +189,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::dynamo::failure_detection::steadiness::HOLD_MAX;
+    use crate::failure_detection::steadiness::HOLD_MAX;
 
     const LINKS: usize = 3;
 

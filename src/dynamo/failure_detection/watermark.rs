@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::dynamo::node_id::NodeId;
+use crate::node_id::NodeId;
 
 /// How many superseded series are remembered for each node.
 const SUPERSEDED_KEPT: usize = 64;
@@ -29,16 +29,16 @@ pub struct Watermark {
 }
 
 impl Watermark {
-    pub(crate) fn first_of(series: u64) -> Self {
+    pub fn first_of(series: u64) -> Self {
         Self { series, count: 0 }
     }
 
-    pub(crate) fn next(self) -> Self {
+    pub fn next(self) -> Self {
         Self { count: self.count + 1, ..self }
     }
 
     /// Returns the other watermark if it is a later one of this series.
-    pub(crate) fn raised_to(self, other: Self) -> Self {
+    pub fn raised_to(self, other: Self) -> Self {
         if self.is_below(other) { other } else { self }
     }
 
@@ -49,7 +49,7 @@ impl Watermark {
 
 /// The highest watermark that each peer has announced.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct PeerWatermarks(BTreeMap<NodeId, Announced>);
+pub struct PeerWatermarks(BTreeMap<NodeId, Announced>);
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Announced {
@@ -69,15 +69,15 @@ impl Announced {
 
 /// The watermarks of a node's latest process.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ProcessWatermarks {
-    pub(crate) generation: u64,
-    pub(crate) at_start: Watermark,
-    pub(crate) latest: Watermark,
+pub struct ProcessWatermarks {
+    pub generation: u64,
+    pub at_start: Watermark,
+    pub latest: Watermark,
 }
 
 impl PeerWatermarks {
     /// Records an announcement. They may arrive in any order, because a peer has several links.
-    pub(crate) fn hear(&mut self, node: &NodeId, generation: u64, watermark: Watermark) {
+    pub fn hear(&mut self, node: &NodeId, generation: u64, watermark: Watermark) {
         let first = Announced { watermark, generation, superseded: Vec::new() };
         let known = self.0.entry(node.clone()).or_insert(first);
         if watermark == known.watermark || known.is_beyond(watermark) {
@@ -91,12 +91,12 @@ impl PeerWatermarks {
         known.generation = generation;
     }
 
-    pub(crate) fn of(&self, node: &NodeId) -> Option<Watermark> {
+    pub fn of(&self, node: &NodeId) -> Option<Watermark> {
         self.0.get(node).map(|known| known.watermark)
     }
 
     /// Whether a process has started from less than another process of its node had written.
-    pub(crate) fn is_rolled_back(&self, node: &NodeId, generation: u64, at_start: Watermark) -> bool {
+    pub fn is_rolled_back(&self, node: &NodeId, generation: u64, at_start: Watermark) -> bool {
         self.0.get(node).is_some_and(|known| known.generation != generation && known.is_beyond(at_start))
     }
 }

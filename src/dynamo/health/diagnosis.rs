@@ -2,11 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::dynamo::node_id::NodeId;
+use crate::node_id::NodeId;
 
 /// Why a node or a link counts as sick.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Symptom {
     DiskStalled,
     LittleCpu,
@@ -21,7 +20,7 @@ pub enum Symptom {
 
 impl Symptom {
     /// The name in JSON and in metrics, which never changes.
-    pub(crate) const fn name(self) -> &'static str {
+    pub const fn name(self) -> &'static str {
         match self {
             Self::DiskStalled => "disk_stalled",
             Self::LittleCpu => "little_cpu",
@@ -35,7 +34,7 @@ impl Symptom {
     }
 
     /// Says what is wrong with a node or a link.
-    pub(crate) const fn reason(self) -> &'static str {
+    pub const fn reason(self) -> &'static str {
         match self {
             Self::DiskStalled => "its disk hangs",
             Self::LittleCpu => "it gets far less CPU time than its peers",
@@ -54,19 +53,18 @@ pub(crate) type Link = (NodeId, NodeId);
 
 /// One node's judgement of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Diagnosis {
-    pub(crate) nodes: BTreeMap<NodeId, Symptom>,
+    pub nodes: BTreeMap<NodeId, Symptom>,
     /// The sick links between healthy nodes.
-    pub(crate) links: BTreeMap<Link, Symptom>,
+    pub links: BTreeMap<Link, Symptom>,
     /// The healthy nodes that a sick one has lost, although another healthy one reaches them.
-    pub(crate) vouched_for: BTreeSet<NodeId>,
+    pub vouched_for: BTreeSet<NodeId>,
     /// Set by `failure_detection.shed_sick_nodes = false`.
-    pub(crate) is_shedding_off: bool,
+    pub is_shedding_off: bool,
 }
 
 impl Diagnosis {
-    pub(crate) fn is_sick(&self, node: &NodeId) -> bool {
+    pub fn is_sick(&self, node: &NodeId) -> bool {
         self.nodes.contains_key(node)
     }
 
@@ -77,21 +75,21 @@ impl Diagnosis {
 
     /// Returns the symptom for which a node should give up its work, if others can do it. A node
     /// whose disk hangs can do none, whatever the setting says.
-    pub(crate) fn reason_to_shed(&self, node: &NodeId) -> Option<Symptom> {
+    pub fn reason_to_shed(&self, node: &NodeId) -> Option<Symptom> {
         let symptom = *self.nodes.get(node)?;
         (!self.is_shedding_off || symptom == Symptom::DiskStalled).then_some(symptom)
     }
 
     /// Whether another node should lead the metadata log, which needs good links to all members.
     /// A link that is down for good does no harm, because nothing waits for it.
-    pub(crate) fn bars_from_metadata_lead(&self, node: &NodeId) -> bool {
+    pub fn bars_from_metadata_lead(&self, node: &NodeId) -> bool {
         let mut working = self.links.iter().filter(|(_, symptom)| **symptom != Symptom::Down);
         let has_sick_link = working.any(|((first, second), _)| first == node || second == node);
         self.reason_to_shed(node).is_some() || (has_sick_link && !self.is_shedding_off)
     }
 
     /// Whether `to` is sick, or the link between the two nodes is.
-    pub(crate) fn avoids(&self, from: &NodeId, to: &NodeId) -> bool {
+    pub fn avoids(&self, from: &NodeId, to: &NodeId) -> bool {
         let joins_them = |(first, second): &Link| first == from.min(to) && second == from.max(to);
         self.is_sick(to) || self.links.keys().any(joins_them)
     }

@@ -10,10 +10,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::diagnosis::{Diagnosis, Link, Symptom};
 use super::link_history::LinkHistory;
 use super::vitals::{LinkVitals, Reading, Vitals};
-use crate::dynamo::node_id::NodeId;
+use crate::node_id::NodeId;
 
 /// A sync or a read is slow from this time on.
-pub(crate) const SLOW_DISK_MS: u32 = 200;
+pub const SLOW_DISK_MS: u32 = 200;
 
 /// A stalled disk is nothing special while most disks take this long.
 const CRAWLING_DISK_MS: u32 = 1_000;
@@ -54,7 +54,7 @@ const LINK_RULES: [Rule; 4] = [
 ];
 
 /// Whether these vitals have a delay that could make some node or link sick.
-pub(crate) fn needs_judging(vitals: &Vitals) -> bool {
+pub fn needs_judging(vitals: &Vitals) -> bool {
     let is_met = |rule: &Rule| {
         let of_links = vitals.links.values().filter_map(|link| link_reading(link, rule.symptom));
         of_links.chain(own_reading(vitals, rule.symptom)).any(|reading| reading.peak_ms >= rule.floor_ms)
@@ -63,7 +63,7 @@ pub(crate) fn needs_judging(vitals: &Vitals) -> bool {
 }
 
 /// Returns the diagnosis that follows `before`. `reports` has the recent vitals of any members.
-pub(crate) fn judge(
+pub fn judge(
     before: &Diagnosis,
     history: &LinkHistory,
     members: &BTreeSet<NodeId>,

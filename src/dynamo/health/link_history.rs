@@ -5,14 +5,14 @@
 use std::collections::BTreeMap;
 
 use super::diagnosis::{Diagnosis, Symptom};
-use crate::dynamo::node_id::NodeId;
+use crate::node_id::NodeId;
 
 /// A slow link is remembered for this many diagnoses. Each sample leads to one.
 const DIAGNOSES_KEPT: u32 = 30;
 
 /// The slow links that may be the fault of each node.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct LinkHistory {
+pub struct LinkHistory {
     /// For a node and a peer, the number of diagnoses since their link was last slow.
     ages: BTreeMap<(NodeId, NodeId), u32>,
 }
@@ -20,7 +20,7 @@ pub(crate) struct LinkHistory {
 impl LinkHistory {
     /// Takes the diagnosis that follows `before`. A slow link counts once it has lasted, or has
     /// made its node sick.
-    pub(crate) fn add(&mut self, before: &Diagnosis, diagnosis: &Diagnosis) {
+    pub fn add(&mut self, before: &Diagnosis, diagnosis: &Diagnosis) {
         self.ages.retain(|(_, peer), age| {
             *age += 1;
             *age < DIAGNOSES_KEPT && !diagnosis.is_sick(peer)

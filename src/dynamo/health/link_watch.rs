@@ -19,7 +19,7 @@ const GONE_AFTER_MS: u64 = 30_000;
 
 /// The recent history of the link to one peer. All times must be monotonic.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct LinkWatch {
+pub struct LinkWatch {
     /// The shortest round trip that this process has seen.
     shortest: Option<Duration>,
     sample: Sample,
@@ -45,7 +45,7 @@ struct Sample {
 }
 
 impl LinkWatch {
-    pub(crate) fn connected(&mut self, now_ms: u64) {
+    pub fn connected(&mut self, now_ms: u64) {
         self.is_connected = true;
         self.set_answers(true, now_ms);
         // The pings that a single outage has swallowed say nothing about the new connection.
@@ -56,7 +56,7 @@ impl LinkWatch {
     }
 
     /// `is_planned` says that the peer has taken leave, which is no outage.
-    pub(crate) fn disconnected(&mut self, is_planned: bool, now_ms: u64) {
+    pub fn disconnected(&mut self, is_planned: bool, now_ms: u64) {
         if is_planned {
             *self = Self { shortest: self.shortest, ..Self::default() };
         }
@@ -64,21 +64,21 @@ impl LinkWatch {
         self.set_answers(false, now_ms);
     }
 
-    pub(crate) fn control_pinged(&mut self, took: Duration, is_silent: bool, now_ms: u64) {
+    pub fn control_pinged(&mut self, took: Duration, is_silent: bool, now_ms: u64) {
         self.shortest = Some(self.shortest.unwrap_or(took).min(took));
         self.sample.slowest_of_control = self.sample.slowest_of_control.max(took);
         self.set_answers(self.is_connected && !is_silent, now_ms);
     }
 
     /// `bytes` is what the worker's connection has carried since its last ping.
-    pub(crate) fn worker_pinged(&mut self, took: Duration, bytes: u64) {
+    pub fn worker_pinged(&mut self, took: Duration, bytes: u64) {
         self.sample.slowest_of_workers = self.sample.slowest_of_workers.max(took);
         self.sample.bytes += bytes;
     }
 
     /// Ends a sample. `is_alive` is the cluster's verdict on the peer, without which a lost link
     /// says nothing.
-    pub(crate) fn report(&mut self, is_alive: bool, now_ms: u64) -> Option<LinkVitals> {
+    pub fn report(&mut self, is_alive: bool, now_ms: u64) -> Option<LinkVitals> {
         let usual = self.shortest.unwrap_or(DISTANCE_MAX).min(DISTANCE_MAX);
         let sample = std::mem::take(&mut self.sample);
         if self.is_connected {

@@ -18,9 +18,8 @@ mod tests;
 mod vitals;
 
 pub use diagnosis::{Diagnosis, Symptom};
-pub(crate) use judgement::{SLOW_DISK_MS, judge, needs_judging};
-pub(crate) use link_history::LinkHistory;
-pub(crate) use link_watch::LinkWatch;
+pub use judgement::{SLOW_DISK_MS, judge, needs_judging};
+pub use link_history::LinkHistory;
+pub use link_watch::LinkWatch;
 pub(crate) use relapses::{FIRST_WAIT_MS, Relapses};
-pub use vitals::Vitals;
-pub(crate) use vitals::{LinkVitals, SAMPLE_INTERVAL, Samples};
+pub use vitals::{LinkVitals, SAMPLE_INTERVAL, Samples, Vitals};

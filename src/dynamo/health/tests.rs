@@ -11,7 +11,7 @@ use super::link_history::LinkHistory;
 use super::link_watch::LinkWatch;
 use super::relapses::Relapses;
 use super::vitals::{LinkVitals, Reading, Samples, Vitals};
-use crate::dynamo::node_id::NodeId;
+use crate::node_id::NodeId;
 
 const DELAYS: [Symptom; 5] =
     [Symptom::LittleCpu, Symptom::SlowSyncs, Symptom::SlowReads, Symptom::SlowNetwork, Symptom::Congested];

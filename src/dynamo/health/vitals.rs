@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use slipring_util::calendar::millis_u32;
 
-use crate::calendar::millis_u32;
-use crate::dynamo::node_id::NodeId;
+use crate::node_id::NodeId;
 
 /// Each sample covers this much time.
-pub(crate) const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
+pub const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A reading covers this many periods. One hiccup does not reach into all of them.
 const PERIODS: usize = 3;
@@ -19,17 +19,16 @@ const SAMPLES_PER_PERIOD: usize = 2;
 
 /// One node's report.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Vitals {
     /// The time in each second for which the process was kept from running.
-    pub(crate) pauses: Reading,
-    pub(crate) syncs: Reading,
+    pub pauses: Reading,
+    pub syncs: Reading,
     /// The reads of single records, which take about as long on every sound disk.
-    pub(crate) reads: Reading,
+    pub reads: Reading,
     /// Whether a read or a write of the disk hangs.
-    pub(crate) is_stalled: bool,
+    pub is_stalled: bool,
     /// The links to the peers that are alive or flapping.
-    pub(crate) links: BTreeMap<NodeId, LinkVitals>,
+    pub links: BTreeMap<NodeId, LinkVitals>,
 }
 
 impl Vitals {
@@ -41,7 +40,7 @@ impl Vitals {
 
 /// One end's report on a link.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct LinkVitals {
+pub struct LinkVitals {
     /// How much longer than usual the pings of the control thread take.
     pub(crate) network: Reading,
     /// The same for the pings of the workers, which queue behind their requests.
@@ -53,7 +52,7 @@ pub(crate) struct LinkVitals {
 
 /// A delay over the last few seconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Reading {
+pub struct Reading {
     /// The delay that was reached in every period.
     pub(crate) recurring_ms: u32,
     /// The longest delay of any period.
@@ -64,20 +63,20 @@ pub(crate) struct Reading {
 
 /// The last samples of a delay, the newest first.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Samples {
+pub struct Samples {
     delays_ms: [u32; PERIODS * SAMPLES_PER_PERIOD],
     work: [u64; PERIODS * SAMPLES_PER_PERIOD],
 }
 
 impl Samples {
-    pub(crate) fn add(&mut self, delay: Duration, work: u64) {
+    pub fn add(&mut self, delay: Duration, work: u64) {
         self.delays_ms.rotate_right(1);
         self.delays_ms[0] = millis_u32(delay);
         self.work.rotate_right(1);
         self.work[0] = work;
     }
 
-    pub(crate) fn reading(&self) -> Reading {
+    pub fn reading(&self) -> Reading {
         let peaks = self.delays_ms.chunks(SAMPLES_PER_PERIOD).filter_map(|period| period.iter().copied().max());
         Reading {
             recurring_ms: peaks.clone().min().unwrap_or(0),

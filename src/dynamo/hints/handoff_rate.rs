@@ -12,11 +12,11 @@
 //! per tick. The floor guarantees that hints drain even if requests are slow for another reason. At
 //! the floor the baseline adapts, so that the rate recovers.
 
-use crate::dynamo::baselines::Baselines;
+use crate::baselines::Baselines;
 use std::time::Duration;
 
-pub use crate::dynamo::baselines::TOLERATED;
-use crate::dynamo::latency::Latencies;
+pub use crate::baselines::TOLERATED;
+use crate::latency::Latencies;
 
 /// One increase, as a share of the cap. Larger steps overshoot, because the measuring window of a
 /// few seconds shows their effect late.
@@ -72,7 +72,7 @@ impl HandoffRate {
     }
 
     /// Like [`observe`](Self::observe). `serves_clients` tells of requests without a latency.
-    pub(crate) fn adapt(&mut self, p99s_s: Latencies, serves_clients: bool, handing_over: bool) {
+    pub fn adapt(&mut self, p99s_s: Latencies, serves_clients: bool, handing_over: bool) {
         let p99s_s = p99s_s.map(|p99_s| p99_s.filter(|seconds| seconds.is_finite() && *seconds > 0.0));
         let undisturbed = !handing_over || self.rate <= self.bounds.floor;
         let is_slower = self.baselines.observe(p99s_s, undisturbed);
@@ -113,7 +113,7 @@ impl HandoffRate {
 
     /// Like [`batch`](Self::batch), but large enough to reach the rate with one batch in each round
     /// trip.
-    pub(crate) fn batch_across(&self, round_trip: Duration, max: usize) -> usize {
+    pub fn batch_across(&self, round_trip: Duration, max: usize) -> usize {
         let in_flight = (self.rate * round_trip.as_secs_f64()) as usize;
         in_flight.min(max).max(self.batch(max))
     }

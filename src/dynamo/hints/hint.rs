@@ -16,10 +16,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::ring::topology::Topology;
+use crate::node_id::NodeId;
+use crate::record_key::RecordKey;
+use crate::ring::PartitionId;
+use crate::ring::topology::Topology;
 
 /// Limits on the hints that a node keeps for one other node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -203,11 +203,11 @@ mod tests {
     use proptest::prelude::*;
 
     use super::{Destination, HintBounds, Waiting, destination, is_dispensable, others};
-    use crate::dynamo::node_id::NodeId;
-    use crate::dynamo::record_key::RecordKey;
-    use crate::dynamo::ring::claim::claim;
-    use crate::dynamo::ring::topology::Topology;
-    use crate::dynamo::ring::{Member, PartitionId, Ring};
+    use crate::node_id::NodeId;
+    use crate::record_key::RecordKey;
+    use crate::ring::claim::claim;
+    use crate::ring::topology::Topology;
+    use crate::ring::{Member, PartitionId, Ring};
 
     #[derive(Clone, Debug)]
     enum Step {

@@ -7,14 +7,14 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::dynamo::latency::{LatencyCounts, bucket_of};
+use crate::latency::{LatencyCounts, bucket_of};
 
 /// Stands for the tables and operations beyond a limit. No table can have this name.
-pub(crate) const OTHER: &str = "(other)";
+pub const OTHER: &str = "(other)";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Ending {
+pub enum Ending {
     Ok,
     /// The request was invalid or not allowed, or its condition did not hold.
     Rejected,
@@ -24,20 +24,20 @@ pub(crate) enum Ending {
 
 /// An operation, and how it has ended.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct RequestKind {
-    pub(crate) operation: Cow<'static, str>,
-    pub(crate) is_read: bool,
-    pub(crate) ending: Ending,
+pub struct RequestKind {
+    pub operation: Cow<'static, str>,
+    pub is_read: bool,
+    pub ending: Ending,
     /// The name of the error, as its client has got it. It is empty after a success.
-    pub(crate) error: Cow<'static, str>,
+    pub error: Cow<'static, str>,
 }
 
 /// The requests that are counted together.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct Series {
+pub struct Series {
     /// Empty if the requests name no table.
-    pub(crate) table: String,
-    pub(crate) kind: RequestKind,
+    pub table: String,
+    pub kind: RequestKind,
 }
 
 impl Series {
@@ -48,8 +48,8 @@ impl Series {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Count {
-    pub(crate) requests: u64,
+pub struct Count {
+    pub requests: u64,
     /// How many of them have a latency. A long poll has none.
     timed: u64,
     total_us: u64,
@@ -57,16 +57,16 @@ pub(crate) struct Count {
 }
 
 impl Count {
-    pub(crate) fn of_one(took: Option<Duration>) -> Self {
+    pub fn of_one(took: Option<Duration>) -> Self {
         let took_us = took.map_or(0, |took| u64::try_from(took.as_micros()).unwrap_or(u64::MAX));
         Self { requests: 1, timed: took.is_some().into(), total_us: took_us, slowest_us: took_us }
     }
 
-    pub(crate) fn mean_ms(&self) -> Option<f64> {
+    pub fn mean_ms(&self) -> Option<f64> {
         Some(self.total_us.checked_div(self.timed)? as f64 / 1000.0)
     }
 
-    pub(crate) fn slowest_ms(&self) -> Option<f64> {
+    pub fn slowest_ms(&self) -> Option<f64> {
         (self.timed > 0).then_some(self.slowest_us as f64 / 1000.0)
     }
 }
@@ -82,20 +82,20 @@ impl AddAssign for Count {
 
 /// The buckets of `latency` that are not empty. Unlike percentiles, buckets can be added up.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Histogram(BTreeMap<usize, u64>);
+pub struct Histogram(BTreeMap<usize, u64>);
 
 impl Histogram {
-    pub(crate) fn count(&mut self, took: Duration) {
+    pub fn count(&mut self, took: Duration) {
         *self.0.entry(bucket_of(took)).or_default() += 1;
     }
 
-    pub(crate) fn add(&mut self, other: &Self) {
+    pub fn add(&mut self, other: &Self) {
         for (bucket, count) in &other.0 {
             *self.0.entry(*bucket).or_default() += count;
         }
     }
 
-    pub(crate) fn quantile_ms(&self, quantile: f64) -> Option<f64> {
+    pub fn quantile_ms(&self, quantile: f64) -> Option<f64> {
         let counts = LatencyCounts::read(|bucket| self.0.get(&bucket).copied().unwrap_or(0));
         Some((counts.quantile_s(quantile)? * 1e6).round() / 1000.0)
     }

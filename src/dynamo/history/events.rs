@@ -14,7 +14,7 @@ const SAME_WITHIN_MS: u64 = 10_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum EventKind {
+pub enum EventKind {
     Node,
     Leader,
     Move,
@@ -23,7 +23,7 @@ pub(crate) enum EventKind {
 }
 
 impl EventKind {
-    pub(crate) const fn name(self) -> &'static str {
+    pub const fn name(self) -> &'static str {
         ["node", "leader", "move", "table", "backup"][self as usize]
     }
 
@@ -34,19 +34,19 @@ impl EventKind {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Event {
-    pub(crate) at_ms: u64,
-    pub(crate) kind: EventKind,
+pub struct Event {
+    pub at_ms: u64,
+    pub kind: EventKind,
     /// A sentence, in which names stand in backquotes.
-    pub(crate) text: String,
+    pub text: String,
 }
 
 /// The latest events of one node.
 #[derive(Default)]
-pub(crate) struct EventLog(BTreeMap<EventKind, VecDeque<Event>>);
+pub struct EventLog(BTreeMap<EventKind, VecDeque<Event>>);
 
 impl EventLog {
-    pub(crate) fn add(&mut self, mut event: Event) {
+    pub fn add(&mut self, mut event: Event) {
         if event.text.len() > TEXT_BYTES_MAX {
             event.text = format!("{}…", &event.text[..event.text.floor_char_boundary(TEXT_BYTES_MAX)]);
         }
@@ -57,7 +57,7 @@ impl EventLog {
         of_kind.push_back(event);
     }
 
-    pub(crate) fn since(&self, at_ms: u64) -> Vec<Event> {
+    pub fn since(&self, at_ms: u64) -> Vec<Event> {
         self.0.values().flatten().filter(|event| event.at_ms >= at_ms).cloned().collect()
     }
 }
@@ -66,7 +66,7 @@ impl EventLog {
 ///
 /// The node that has run longest must come first. Only its agreed events count, because a node that
 /// catches up after a restart takes old changes for news.
-pub(crate) fn merged<'a>(by_node: &[(&'a str, &'a [Event])]) -> Vec<(&'a Event, Vec<&'a str>)> {
+pub fn merged<'a>(by_node: &[(&'a str, &'a [Event])]) -> Vec<(&'a Event, Vec<&'a str>)> {
     let mut reports = Vec::new();
     for (at, (node, events)) in by_node.iter().enumerate() {
         reports.extend(events.iter().filter(|event| at == 0 || !event.kind.is_agreed()).map(|event| (event, *node)));

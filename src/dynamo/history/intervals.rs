@@ -25,7 +25,7 @@ const BUSY_MS_MIN: u64 = 20_000;
 
 /// How far a history reaches back.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Period {
+pub enum Period {
     #[default]
     FiveMinutes,
     Hour,
@@ -33,40 +33,40 @@ pub(crate) enum Period {
 }
 
 impl Period {
-    pub(crate) const ALL: [Self; 3] = [Self::FiveMinutes, Self::Hour, Self::Day];
+    pub const ALL: [Self; 3] = [Self::FiveMinutes, Self::Hour, Self::Day];
 
-    pub(crate) fn named(name: &str) -> Option<Self> {
+    pub fn named(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|period| period.name() == name)
     }
 
-    pub(crate) const fn name(self) -> &'static str {
+    pub const fn name(self) -> &'static str {
         ["5m", "1h", "24h"][self as usize]
     }
 
-    pub(crate) const fn in_words(self) -> &'static str {
+    pub const fn in_words(self) -> &'static str {
         ["5 minutes", "hour", "24 hours"][self as usize]
     }
 
-    pub(crate) const fn length_ms(self) -> u64 {
+    pub const fn length_ms(self) -> u64 {
         [300_000, HOUR_MS, 24 * HOUR_MS][self as usize]
     }
 
-    pub(crate) const fn interval_ms(self) -> u64 {
+    pub const fn interval_ms(self) -> u64 {
         [2_000, 20_000, 300_000][self as usize]
     }
 }
 
 /// What a node has measured since its previous reading.
 #[derive(Debug, Default)]
-pub(crate) struct Reading {
+pub struct Reading {
     /// A time of the wall clock within the measurement.
-    pub(crate) at_ms: u64,
-    pub(crate) measured_ms: u64,
-    pub(crate) counts: BTreeMap<Series, Count>,
-    pub(crate) latencies: Histogram,
+    pub at_ms: u64,
+    pub measured_ms: u64,
+    pub counts: BTreeMap<Series, Count>,
+    pub latencies: Histogram,
     /// The processor time of the process, divided by the number of its workers.
-    pub(crate) busy_ms: u64,
-    pub(crate) disk_used_bytes: u64,
+    pub busy_ms: u64,
+    pub disk_used_bytes: u64,
 }
 
 #[derive(Default)]
@@ -95,14 +95,14 @@ impl Interval {
 
 /// The requests of one interval, on one node or on several.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Point {
-    pub(crate) reads_per_s: f64,
-    pub(crate) writes_per_s: f64,
-    pub(crate) rejected_per_s: f64,
-    pub(crate) failed_per_s: f64,
-    pub(crate) count: Count,
+pub struct Point {
+    pub reads_per_s: f64,
+    pub writes_per_s: f64,
+    pub rejected_per_s: f64,
+    pub failed_per_s: f64,
+    pub count: Count,
     /// Empty for a single table.
-    pub(crate) latencies: Histogram,
+    pub latencies: Histogram,
 }
 
 impl Point {
@@ -128,7 +128,7 @@ impl Point {
     }
 
     /// Adds the same interval of another node.
-    pub(crate) fn add(&mut self, other: &Self) {
+    pub fn add(&mut self, other: &Self) {
         self.reads_per_s += other.reads_per_s;
         self.writes_per_s += other.writes_per_s;
         self.rejected_per_s += other.rejected_per_s;
@@ -140,10 +140,10 @@ impl Point {
 
 /// For each period, the intervals by their beginning.
 #[derive(Default)]
-pub(crate) struct Intervals([BTreeMap<u64, Interval>; Period::ALL.len()]);
+pub struct Intervals([BTreeMap<u64, Interval>; Period::ALL.len()]);
 
 impl Intervals {
-    pub(crate) fn record(&mut self, reading: Reading) {
+    pub fn record(&mut self, reading: Reading) {
         let mut counts: Vec<_> =
             reading.counts.into_iter().map(|(series, count)| (self.shared(series), count)).collect();
         counts.sort_by_key(|(_, count)| Reverse(count.requests));
@@ -181,11 +181,11 @@ impl Intervals {
     }
 
     /// Returns a point for each interval that was measured, by its beginning.
-    pub(crate) fn points(&self, period: Period, table: Option<&str>, now_ms: u64) -> BTreeMap<u64, Point> {
+    pub fn points(&self, period: Period, table: Option<&str>, now_ms: u64) -> BTreeMap<u64, Point> {
         self.within(period, now_ms).map(|(begins_ms, interval)| (*begins_ms, Point::of(interval, table))).collect()
     }
 
-    pub(crate) fn totals(&self, period: Period, table: Option<&str>, now_ms: u64) -> Vec<(Series, Count)> {
+    pub fn totals(&self, period: Period, table: Option<&str>, now_ms: u64) -> Vec<(Series, Count)> {
         let mut totals: BTreeMap<Series, Count> = BTreeMap::new();
         for (series, count) in self.within(period, now_ms).rev().flat_map(|(_, interval)| interval.counts_of(table)) {
             if let Some(total) = totals.get_mut(series) {
@@ -199,7 +199,7 @@ impl Intervals {
     }
 
     /// Returns the use of the processor in the last five minutes. 100 is one core for each worker.
-    pub(crate) fn busy_percent(&self, now_ms: u64) -> Option<u64> {
+    pub fn busy_percent(&self, now_ms: u64) -> Option<u64> {
         let recent = || self.within(Period::FiveMinutes, now_ms).map(|(_, interval)| interval);
         let measured_ms: u64 = recent().map(|interval| interval.measured_ms).sum();
         let busy_ms: u64 = recent().map(|interval| interval.busy_ms).sum();
@@ -208,7 +208,7 @@ impl Intervals {
 
     /// Returns the lesser growth of the two halves of the history, so that a single import does not
     /// count as a trend. Each half must have an hour.
-    pub(crate) fn disk_growth_per_hour(&self, now_ms: u64) -> Option<u64> {
+    pub fn disk_growth_per_hour(&self, now_ms: u64) -> Option<u64> {
         let day: Vec<&Interval> = self.within(Period::Day, now_ms).map(|(_, interval)| interval).collect();
         let growth = |half: &[&Interval]| {
             let (first, rest) = half.split_first()?;
@@ -226,7 +226,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::{Count, Ending, HOUR_MS, Intervals, Period, Reading, SERIES_MAX, Series};
-    use crate::dynamo::history::counts::RequestKind;
+    use crate::history::counts::RequestKind;
 
     const START_MS: u64 = 1_000 * HOUR_MS;
 

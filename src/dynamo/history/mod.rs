@@ -6,6 +6,6 @@
 //! | `intervals` | those counts over time, in three resolutions |
 //! | `events` | what has happened to nodes, leaders, tables and backups |
 
-pub(crate) mod counts;
-pub(crate) mod events;
-pub(crate) mod intervals;
+pub mod counts;
+pub mod events;
+pub mod intervals;

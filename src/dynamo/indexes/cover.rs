@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use super::partition_set::PartitionSet;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::PartitionId;
+use crate::node_id::NodeId;
+use crate::ring::PartitionId;
 
 /// Returns the partitions to query on each node. `holders` gives the available replicas of a
 /// partition. `nearest` is queried for every partition that it holds.

@@ -15,8 +15,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::partition_set::PartitionSet;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
+use crate::record_key::RecordKey;
+use crate::ring::PartitionId;
 
 /// The length of the prefix that identifies an entry's index.
 pub const OWNER_BYTES: usize = 12;
@@ -104,13 +104,13 @@ impl EntryPlace {
     }
 
     /// Returns a copy that does not keep a block of the storage engine in memory.
-    pub(crate) fn detached(&self) -> Self {
+    pub fn detached(&self) -> Self {
         Self(Bytes::copy_from_slice(&self.0))
     }
 
     /// Returns the position after which the next entry with this index key can lie in one of these
     /// partitions, or `None` if there is no such entry.
-    pub(crate) fn skipping_to(&self, partitions: &PartitionSet) -> Option<Bytes> {
+    pub fn skipping_to(&self, partitions: &PartitionSet) -> Option<Bytes> {
         let own = self.partition();
         if partitions.contains(own) {
             return Some(self.detached().0);

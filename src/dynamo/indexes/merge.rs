@@ -12,15 +12,15 @@ use bytes::Bytes;
 
 use super::entry::EntryPlace;
 use super::partition_set::PartitionSet;
-use crate::dynamo::key_range::KeyRange;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::PartitionId;
+use crate::key_range::KeyRange;
+use crate::node_id::NodeId;
+use crate::ring::PartitionId;
 
 /// The nodes that a query asks, each with its partitions.
-pub(crate) type Cover = Vec<(NodeId, PartitionSet)>;
+pub type Cover = Vec<(NodeId, PartitionSet)>;
 
 /// A merge of entries, each with its record `R`.
-pub(crate) struct Merge<R> {
+pub struct Merge<R> {
     sources: Vec<Source<R>>,
     /// All entries up to this position have been taken.
     taken: Option<Bytes>,
@@ -41,31 +41,33 @@ enum Reach {
 }
 
 /// A slice that the merge needs. It begins after the last position that was taken.
-pub(crate) struct Wanted {
-    pub(crate) node: NodeId,
-    pub(crate) partitions: PartitionSet,
-    pub(crate) limit: u32,
+pub struct Wanted {
+    pub node: NodeId,
+    pub partitions: PartitionSet,
+    pub limit: u32,
+}
+
+impl<R> Default for Merge<R> {
+    fn default() -> Self {
+        Self { sources: Vec::new(), taken: None }
+    }
 }
 
 impl<R> Merge<R> {
-    pub(crate) fn new() -> Self {
-        Self { sources: Vec::new(), taken: None }
-    }
-
-    pub(crate) fn has_sources(&self) -> bool {
+    pub fn has_sources(&self) -> bool {
         !self.sources.is_empty()
     }
 
-    pub(crate) fn cover(&self) -> Cover {
+    pub fn cover(&self) -> Cover {
         self.sources.iter().map(|source| (source.node.clone(), source.partitions.clone())).collect()
     }
 
     /// Returns how many sources a partition has.
-    pub(crate) fn copies(&self, partition: PartitionId) -> usize {
+    pub fn copies(&self, partition: PartitionId) -> usize {
         self.sources.iter().filter(|source| source.partitions.contains(partition)).count()
     }
 
-    pub(crate) fn add_sources(&mut self, cover: Cover) {
+    pub fn add_sources(&mut self, cover: Cover) {
         for (node, partitions) in cover {
             self.sources.push(Source { node, partitions, found: VecDeque::new(), reach: Reach::Nowhere });
         }
@@ -74,7 +76,7 @@ impl<R> Merge<R> {
     /// Removes the sources that hold the merge up, when `missing` entries are still needed. Each
     /// comes back with [`answered`](Self::answered), or else it must be replaced. The query has
     /// `all` partitions.
-    pub(crate) fn wanted(&mut self, missing: u32, all: u32) -> Vec<Wanted> {
+    pub fn wanted(&mut self, missing: u32, all: u32) -> Vec<Wanted> {
         let holds_up = |source: &mut Source<R>| match &source.reach {
             Reach::Nowhere => true,
             Reach::UpTo(last) => self.taken.as_ref() == Some(last),
@@ -87,7 +89,7 @@ impl<R> Merge<R> {
         wanted.collect()
     }
 
-    pub(crate) fn answered(
+    pub fn answered(
         &mut self,
         Wanted { node, partitions, .. }: Wanted,
         found: Vec<(EntryPlace, R)>,
@@ -99,7 +101,7 @@ impl<R> Merge<R> {
 
     /// Returns the next entries that all sources cover, and the position up to which they are
     /// complete. That is `None` at the end of the range.
-    pub(crate) fn take(&mut self, range: &KeyRange, limit: u32) -> (Vec<(EntryPlace, R)>, Option<Bytes>) {
+    pub fn take(&mut self, range: &KeyRange, limit: u32) -> (Vec<(EntryPlace, R)>, Option<Bytes>) {
         let reaches = self.sources.iter().filter_map(|source| match &source.reach {
             Reach::Nowhere => unreachable!("every wanted slice is answered first"),
             Reach::UpTo(last) => Some(last),
@@ -136,7 +138,7 @@ impl<R> Merge<R> {
 
 /// Returns the entries that these partitions are expected to have among the first `limit`, plus two
 /// standard deviations.
-pub(crate) fn share(limit: u32, partitions: u32, all: u32) -> u32 {
+pub fn share(limit: u32, partitions: u32, all: u32) -> u32 {
     let expected = f64::from(limit) * f64::from(partitions) / f64::from(all);
     limit.min((expected + 2.0 * expected.sqrt()).ceil() as u32)
 }
@@ -147,7 +149,7 @@ mod tests {
     use xxhash_rust::xxh3::xxh3_64;
 
     use super::*;
-    use crate::dynamo::record_key::RecordKey;
+    use crate::record_key::RecordKey;
 
     const PARTITIONS: u32 = 256;
 
@@ -161,7 +163,7 @@ mod tests {
 
     #[test]
     fn the_copies_of_an_entry_count_once_and_are_taken_together() {
-        let mut merge = Merge::new();
+        let mut merge = Merge::default();
         merge.add_sources(
             ["a", "b"].map(|node| (NodeId::new(node).unwrap(), PartitionSet::from_iter([PartitionId(0)]))).to_vec(),
         );
@@ -183,7 +185,7 @@ mod tests {
         mut faults: Vec<Option<usize>>,
     ) -> (Vec<EntryPlace>, usize) {
         let mut range = KeyRange { descends, ..KeyRange::default() };
-        let mut merge = Merge::new();
+        let mut merge = Merge::default();
         let mut page = Vec::new();
         let mut loaded = 0;
         while page.len() < limit as usize {

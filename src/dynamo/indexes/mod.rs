@@ -2,6 +2,6 @@
 
 pub mod cover;
 pub mod entry;
-pub(crate) mod merge;
+pub mod merge;
 pub mod partition_set;
 pub mod ranking;

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::dynamo::ring::PartitionId;
+use crate::ring::PartitionId;
 
 const BITS: u32 = u64::BITS;
 

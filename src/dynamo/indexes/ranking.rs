@@ -12,8 +12,8 @@ use super::entry::EntryPlace;
 /// An entry with the cost of its vector. The order is by cost, and then by position.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Candidate {
-    pub(crate) cost: f64,
-    pub(crate) place: EntryPlace,
+    pub cost: f64,
+    pub place: EntryPlace,
 }
 
 impl Ord for Candidate {
@@ -45,22 +45,22 @@ pub struct Ranking {
 }
 
 impl Ranking {
-    pub(crate) fn candidates(&self) -> &[Candidate] {
+    pub fn candidates(&self) -> &[Candidate] {
         &self.best
     }
 
     /// Returns the candidate after which others may be missing.
-    pub(crate) fn cut_at(&self) -> Option<&Candidate> {
+    pub fn cut_at(&self) -> Option<&Candidate> {
         self.best.last().filter(|_| self.is_cut)
     }
 
     /// Whether a candidate with this cost could still enter.
-    pub(crate) fn admits(&self, cost: f64) -> bool {
+    pub fn admits(&self, cost: f64) -> bool {
         self.cut_at().is_none_or(|last| cost <= last.cost)
     }
 
     /// Adds a candidate, and keeps the best `limit`.
-    pub(crate) fn offer(&mut self, candidate: Candidate, limit: usize) {
+    pub fn offer(&mut self, candidate: Candidate, limit: usize) {
         if self.cut_at().is_some_and(|last| *last < candidate) {
             return;
         }
@@ -71,14 +71,14 @@ impl Ranking {
     }
 
     /// Keeps at most `length` candidates, but never less than one.
-    pub(crate) fn cut_to(&mut self, length: usize) {
+    pub fn cut_to(&mut self, length: usize) {
         let length = length.max(1);
         self.is_cut |= self.best.len() > length;
         self.best.truncate(length);
     }
 
     /// Adds the ranking of other entries, as far as both have no gap.
-    pub(crate) fn join(&mut self, other: Self, limit: usize) {
+    pub fn join(&mut self, other: Self, limit: usize) {
         let cut_at = self.cut_at().into_iter().chain(other.cut_at()).min().cloned();
         self.best.extend(other.best);
         self.best.sort_unstable();
@@ -94,8 +94,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::dynamo::record_key::RecordKey;
-    use crate::dynamo::ring::PartitionId;
+    use crate::record_key::RecordKey;
+    use crate::ring::PartitionId;
 
     fn candidate((cost, key): (i8, u8)) -> Candidate {
         Candidate { cost: cost.into(), place: EntryPlace::new(&[], &RecordKey::new(PartitionId(0), "t#1", &[key])) }

@@ -3,8 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::dynamo::fair_share::is_within_share;
-use crate::item::TableId;
+use slipring_item::TableId;
+
+use crate::fair_share::is_within_share;
 
 /// A table with a stream gets no more than this on any machine, because its shard must be able to
 /// take the backlog of all leaders within a request's timeout.
@@ -12,14 +13,14 @@ const STREAMED_MAX_BYTES: usize = 8 << 20;
 
 /// The sizes of each table's logs, in bytes.
 #[derive(Debug, Default)]
-pub(crate) struct Backlog {
+pub struct Backlog {
     tables: BTreeMap<TableId, usize>,
     total: usize,
 }
 
 impl Backlog {
     /// Records that one of a table's logs has grown or shrunk.
-    pub(crate) fn resize(&mut self, table: TableId, before: usize, after: usize) {
+    pub fn resize(&mut self, table: TableId, before: usize, after: usize) {
         self.total = self.total + after - before;
         let held = self.tables.entry(table).or_default();
         *held = *held + after - before;
@@ -29,13 +30,13 @@ impl Backlog {
     }
 
     /// Whether the logs hold a good part of what a table may have.
-    pub(crate) fn is_filling(&self, capacity: usize) -> bool {
+    pub fn is_filling(&self, capacity: usize) -> bool {
         self.total > capacity.min(STREAMED_MAX_BYTES) / 4
     }
 
     /// Whether the table may add an entry. Its first one always fits, so that no table can block
     /// another. The error is the size of the table's backlog.
-    pub(crate) fn check(&self, table: TableId, has_stream: bool, bytes: usize, capacity: usize) -> Result<(), usize> {
+    pub fn check(&self, table: TableId, has_stream: bool, bytes: usize, capacity: usize) -> Result<(), usize> {
         let Some(&held) = self.tables.get(&table) else { return Ok(()) };
         let outruns_stream = has_stream && held + bytes > STREAMED_MAX_BYTES;
         let fits = !outruns_stream && is_within_share(held, bytes, capacity.saturating_sub(self.total));

@@ -2,7 +2,7 @@
 
 use super::log::{Accepted, Ballot, PartitionLog, Tail};
 use super::voters::Voters;
-use crate::dynamo::node_id::NodeId;
+use crate::node_id::NodeId;
 
 /// A takeover is abandoned after this many ticks. The next request begins another one.
 const PATIENCE_TICKS: u32 = 20;
@@ -12,7 +12,7 @@ const GRACE_TICKS: u32 = 6;
 
 /// A takeover in progress.
 #[derive(Clone, Debug)]
-pub(crate) struct Candidate {
+pub struct Candidate {
     ballot: Ballot,
     voters: Voters,
     /// This node's number among the voters.
@@ -33,7 +33,7 @@ enum Vote {
 impl Candidate {
     /// Begins a takeover with a ballot above all that this replica has seen. The replica's own
     /// promise counts once it is on disk.
-    pub(crate) fn begin(log: &mut PartitionLog, fence: u64, voters: Voters, local: usize) -> Self {
+    pub fn begin(log: &mut PartitionLog, fence: u64, voters: Voters, local: usize) -> Self {
         let seen = log.promised();
         assert!(seen.fence <= fence, "no takeover begins under an outdated fence");
         let ballot = Ballot { fence, attempt: if seen.fence == fence { seen.attempt.saturating_add(1) } else { 1 } };
@@ -42,12 +42,12 @@ impl Candidate {
         Self { ballot, votes: (0..voters.nodes().len()).map(vote).collect(), voters, local, ticks: 0 }
     }
 
-    pub(crate) fn ballot(&self) -> Ballot {
+    pub fn ballot(&self) -> Ballot {
         self.ballot
     }
 
     /// Returns the replicas that are to be asked for their promise now.
-    pub(crate) fn ask(&mut self) -> Vec<(usize, NodeId)> {
+    pub fn ask(&mut self) -> Vec<(usize, NodeId)> {
         let unasked = self.votes.iter_mut().enumerate().filter(|(_, vote)| **vote == Vote::Unasked);
         let ask = |(voter, vote): (usize, &mut Vote)| {
             *vote = Vote::Asked;
@@ -57,34 +57,34 @@ impl Candidate {
     }
 
     /// Counts a promise. `tail` is the replica's log, if that is more recent than this node's.
-    pub(crate) fn granted(&mut self, log: &mut PartitionLog, voter: usize, tail: Option<Tail>) -> Accepted {
+    pub fn granted(&mut self, log: &mut PartitionLog, voter: usize, tail: Option<Tail>) -> Accepted {
         self.votes[voter] = Vote::Granted;
         tail.map(|tail| log.adopt(tail)).unwrap_or_default()
     }
 
     /// Counts this node's own promise, if `promised` is this ballot.
-    pub(crate) fn stored(&mut self, promised: Ballot) {
+    pub fn stored(&mut self, promised: Ballot) {
         if promised == self.ballot {
             self.votes[self.local] = Vote::Granted;
         }
     }
 
-    pub(crate) fn failed(&mut self, voter: usize) {
+    pub fn failed(&mut self, voter: usize) {
         self.votes[voter] = Vote::Failed;
     }
 
-    pub(crate) fn has_won(&self) -> bool {
+    pub fn has_won(&self) -> bool {
         self.voters.is_majority(|voter| self.votes[voter] == Vote::Granted)
     }
 
     /// Whether every replica has answered, or has had the time to. Only the former leader may hold
     /// the writes that it acknowledged asynchronously, so a majority does not suffice to keep them.
-    pub(crate) fn has_heard_all(&self) -> bool {
+    pub fn has_heard_all(&self) -> bool {
         self.ticks >= GRACE_TICKS || self.votes.iter().all(|vote| *vote == Vote::Granted)
     }
 
     /// Returns whether the takeover goes on.
-    pub(crate) fn tick(&mut self) -> bool {
+    pub fn tick(&mut self) -> bool {
         self.ticks += 1;
         if self.ticks >= PATIENCE_TICKS {
             return self.voters.is_majority(|voter| self.votes[voter] != Vote::Failed);

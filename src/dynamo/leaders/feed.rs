@@ -3,9 +3,9 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use slipring_item::{ItemChange, TableId};
 
 use super::log::{Entry, PartitionLog, Position};
-use crate::item::{ItemChange, TableId};
 
 /// A feed takes entries up to this size, or one larger entry.
 const FEED_BYTES: usize = 256 << 10;
@@ -44,7 +44,7 @@ impl FedEntry {
 /// What a replica knows of its log's feed. It is not stored: after a restart, the leader sends all
 /// entries again that its log still holds.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Feed {
+pub struct Feed {
     /// No entry up to this index has changes that its shard lacks.
     taken: u64,
     state: State,
@@ -70,7 +70,7 @@ impl Feed {
     }
 
     /// Returns the last index that may be trimmed.
-    pub(crate) fn trimmable(&mut self, log: &PartitionLog) -> u64 {
+    pub fn trimmable(&mut self, log: &PartitionLog) -> u64 {
         let first_open = self.open(log).next().map_or(u64::MAX, |(index, ..)| index);
         self.taken = self.taken.max(log.committed().min(first_open - 1));
         self.taken
@@ -78,7 +78,7 @@ impl Feed {
 
     /// Returns the next entries for one stream, unless others are under way. `decided` is the last
     /// index whose entry can never be undone.
-    pub(crate) fn due(&mut self, log: &PartitionLog, decided: u64) -> Option<(TableId, Vec<FedEntry>)> {
+    pub fn due(&mut self, log: &PartitionLog, decided: u64) -> Option<(TableId, Vec<FedEntry>)> {
         assert!(decided <= log.committed(), "a stream shows only committed writes");
         if self.state != State::Idle {
             return None;
@@ -98,7 +98,7 @@ impl Feed {
     }
 
     /// Records that the shard has stored all changes up to `last`.
-    pub(crate) fn acknowledged(&mut self, log: &PartitionLog, last: Position) {
+    pub fn acknowledged(&mut self, log: &PartitionLog, last: Position) {
         let is_of_this_log = log.position(last.index) == Some(last);
         let taken = if is_of_this_log { self.taken.max(last.index) } else { self.taken };
         *self = Self { taken, ..Self::default() };
@@ -106,7 +106,7 @@ impl Feed {
 
     /// Gives up the changes for closed streams, if their shard has been away for long. Those
     /// streams then end early for this partition. Returns the number of entries.
-    pub(crate) fn abandon(&mut self, log: &PartitionLog, is_closed: impl Fn(TableId) -> bool) -> u64 {
+    pub fn abandon(&mut self, log: &PartitionLog, is_closed: impl Fn(TableId) -> bool) -> u64 {
         if self.waited_ticks < ABANDON_AFTER_TICKS {
             return 0;
         }
@@ -120,20 +120,20 @@ impl Feed {
         abandoned
     }
 
-    pub(crate) fn failed(&mut self) {
+    pub fn failed(&mut self) {
         self.failures = self.failures.saturating_add(1);
         self.state = State::Paused(self.failures.min(PAUSE_TICKS_MAX));
     }
 
-    pub(crate) fn failures(&self) -> u32 {
+    pub fn failures(&self) -> u32 {
         self.failures
     }
 
-    pub(crate) fn waited_ticks(&self) -> u32 {
+    pub fn waited_ticks(&self) -> u32 {
         self.waited_ticks
     }
 
-    pub(crate) fn tick(&mut self) {
+    pub fn tick(&mut self) {
         self.waited_ticks = if self.state == State::Idle { 0 } else { self.waited_ticks.saturating_add(1) };
         if let State::Paused(ticks) = self.state {
             self.state = if ticks > 1 { State::Paused(ticks - 1) } else { State::Idle };
@@ -141,17 +141,17 @@ impl Feed {
     }
 
     /// Whether a write should still wait for the entry with this index to reach the shard.
-    pub(crate) fn is_worth_waiting_for(&self, index: u64) -> bool {
+    pub fn is_worth_waiting_for(&self, index: u64) -> bool {
         index > self.taken && self.failures <= PASSING_FAILURES
     }
 
     /// Counts the entries whose changes may be missing from their stream.
-    pub(crate) fn backlog(&self, log: &PartitionLog) -> usize {
+    pub fn backlog(&self, log: &PartitionLog) -> usize {
         self.open(log).count()
     }
 
     /// Whether the log holds no change that this stream lacks.
-    pub(crate) fn is_drained(&self, log: &PartitionLog, stream: TableId) -> bool {
+    pub fn is_drained(&self, log: &PartitionLog, stream: TableId) -> bool {
         self.open(log).all(|(.., other)| other != stream)
     }
 }

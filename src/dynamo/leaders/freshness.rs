@@ -18,41 +18,40 @@ use serde::{Deserialize, Serialize};
 
 use super::log::Position;
 use super::voters::Voters;
-use crate::dynamo::node_id::NodeId;
+use crate::node_id::NodeId;
 
 /// A read from one replica misses no write that was committed this long before it.
-pub(crate) const STALENESS_MAX: Duration = Duration::from_secs(5);
+pub const STALENESS_MAX: Duration = Duration::from_secs(5);
 
 /// Two of these and a [`POLL_TIMEOUT`] fit into [`STALENESS_MAX`].
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// A poll does without the replicas that have not answered by then.
-pub(crate) const POLL_TIMEOUT: Duration = Duration::from_millis(800);
+pub const POLL_TIMEOUT: Duration = Duration::from_millis(800);
 
 /// For fewer reads than this, a poll costs more messages than it saves.
 const READS_PER_POLL_MIN: u32 = 4;
 
 /// How far one replica of a log has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ReplicaProgress {
-    pub(crate) last: Position,
+    pub last: Position,
     /// The records on its disk include every write up to here. `None` if they have gaps.
-    pub(crate) complete_through: Option<Position>,
+    pub complete_through: Option<Position>,
 }
 
 impl ReplicaProgress {
     /// Returns the progress of a replica that has never had an entry.
-    pub(crate) fn empty() -> Self {
+    pub fn empty() -> Self {
         Self { last: Position::default(), complete_through: Some(Position::default()) }
     }
 }
 
 /// The replies to one poll of a log.
 #[derive(Clone, Debug)]
-pub(crate) struct Poll {
-    pub(crate) voters: Voters,
-    pub(crate) replies: Vec<(NodeId, ReplicaProgress)>,
+pub struct Poll {
+    pub voters: Voters,
+    pub replies: Vec<(NodeId, ReplicaProgress)>,
 }
 
 impl Poll {
@@ -68,14 +67,14 @@ impl Poll {
 
 /// Decides when reads are worth a poll.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct PollPace {
+pub struct PollPace {
     polled_at: Option<Duration>,
     reads_since_poll: u32,
 }
 
 impl PollPace {
     /// Counts a read, and returns whether a poll is due.
-    pub(crate) fn count_read(&mut self, now: Duration) -> bool {
+    pub fn count_read(&mut self, now: Duration) -> bool {
         self.reads_since_poll = self.reads_since_poll.saturating_add(1);
         let is_too_soon = self.polled_at.is_some_and(|polled_at| now < polled_at + POLL_INTERVAL);
         if is_too_soon || self.reads_since_poll < READS_PER_POLL_MIN {
@@ -88,7 +87,7 @@ impl PollPace {
 
 /// What a coordinator knows of the replicas of one log.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Freshness {
+pub struct Freshness {
     /// The time until which each replica is current.
     current_until: Vec<(NodeId, Duration)>,
     /// The bound of the last poll that a majority answered, and when that poll began.
@@ -97,23 +96,23 @@ pub(crate) struct Freshness {
 
 impl Freshness {
     /// Returns the current replicas, each with the time when it ceases to be so.
-    pub(crate) fn current(&self, now: Duration) -> impl Iterator<Item = &(NodeId, Duration)> {
+    pub fn current(&self, now: Duration) -> impl Iterator<Item = &(NodeId, Duration)> {
         self.current_until.iter().filter(move |(_, until)| now < *until)
     }
 
     /// Whether a majority has answered the poll, and each replica that has answered is current.
-    pub(crate) fn is_settled_by(&self, poll: &Poll, now: Duration) -> bool {
+    pub fn is_settled_by(&self, poll: &Poll, now: Duration) -> bool {
         let is_current = |node: &NodeId| self.current(now).any(|(current, _)| current == node);
         poll.bound().is_some() && poll.replies.iter().all(|(node, _)| is_current(node))
     }
 
     /// Returns the entry that the replicas should have by now.
-    pub(crate) fn expected(&self) -> Position {
+    pub fn expected(&self) -> Position {
         self.target.unwrap_or_default().0
     }
 
     /// Takes the replies to the poll that `began` then.
-    pub(crate) fn polled(&mut self, began: Duration, poll: &Poll) {
+    pub fn polled(&mut self, began: Duration, poll: &Poll) {
         let newest = poll.bound().map(|bound| (bound, began));
         self.current_until.retain(|(_, until)| began < *until);
         for (node, progress) in &poll.replies {
@@ -132,10 +131,10 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::dynamo::quorum::Quorum;
-    use crate::dynamo::ring::claim::claim;
-    use crate::dynamo::ring::topology::Topology;
-    use crate::dynamo::ring::{Member, PartitionId};
+    use crate::quorum::Quorum;
+    use crate::ring::claim::claim;
+    use crate::ring::topology::Topology;
+    use crate::ring::{Member, PartitionId};
 
     fn progress(last: u64, complete_through: Option<u64>) -> ReplicaProgress {
         let at = |index| Position { index, ..Position::default() };

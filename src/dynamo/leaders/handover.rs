@@ -27,7 +27,7 @@ fn ranked(id: LogId) -> Ranked {
 
 /// The logs of one shard that a move waits for.
 #[derive(Default)]
-pub(crate) struct Handover {
+pub struct Handover {
     waiting: BTreeSet<Ranked>,
     /// Each with the ticks that it has left.
     running: BTreeMap<LogId, u32>,
@@ -35,23 +35,23 @@ pub(crate) struct Handover {
 }
 
 impl Handover {
-    pub(crate) fn add(&mut self, id: LogId) {
+    pub fn add(&mut self, id: LogId) {
         if !self.has_turn(id) {
             self.waiting.insert(ranked(id));
         }
     }
 
-    pub(crate) fn has_turn(&self, id: LogId) -> bool {
+    pub fn has_turn(&self, id: LogId) -> bool {
         self.running.contains_key(&id)
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.waiting.is_empty() && self.running.is_empty()
     }
 
     /// Ends the turns that are over, and returns the logs whose turn begins. A takeover costs as
     /// much as a write, so fewer begin while the node serves clients.
-    pub(crate) fn tick(&mut self, serves_clients: bool, is_awaited: impl Fn(LogId) -> bool) -> Vec<LogId> {
+    pub fn tick(&mut self, serves_clients: bool, is_awaited: impl Fn(LogId) -> bool) -> Vec<LogId> {
         self.running.retain(|id, _| is_awaited(*id));
         self.running.values_mut().for_each(|ticks| *ticks -= 1);
         self.waiting.extend(self.running.extract_if(.., |_, ticks| *ticks == 0).map(|(id, _)| ranked(id)));
@@ -80,10 +80,10 @@ impl Handover {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use slipring_item::TableId;
 
     use super::*;
-    use crate::dynamo::ring::PartitionId;
-    use crate::item::TableId;
+    use crate::ring::PartitionId;
 
     #[test]
     fn fewer_turns_begin_while_clients_are_served() {

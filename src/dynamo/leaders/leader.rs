@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use super::candidate::Candidate;
 use super::log::{Append, Ballot, Entry, Fate, PartitionLog, Position};
 use super::voters::Voters;
-use crate::dynamo::node_id::NodeId;
+use crate::node_id::NodeId;
 
 /// An entry is *overdue* after this many ticks. It is then trimmed without waiting for slow
 /// followers. If it is still uncommitted, the log is *stalled*.
@@ -21,7 +21,7 @@ const QUIET_AFTER_TICKS: usize = 4;
 
 /// The leader of one log for one ballot.
 #[derive(Clone, Debug)]
-pub(crate) struct Leader {
+pub struct Leader {
     ballot: Ballot,
     voters: Voters,
     /// This node's number among the voters.
@@ -49,16 +49,16 @@ struct Progress {
 }
 
 /// A message for a follower.
-pub(crate) struct DueAppend<'a> {
-    pub(crate) follower: &'a NodeId,
-    pub(crate) receipt: Receipt,
-    pub(crate) append: Append,
-    pub(crate) urgency: Urgency,
+pub struct DueAppend<'a> {
+    pub follower: &'a NodeId,
+    pub receipt: Receipt,
+    pub append: Append,
+    pub urgency: Urgency,
 }
 
 /// When a message has to be sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Urgency {
+pub enum Urgency {
     Now,
     /// No request waits for it, so it may wait for a tick to travel with another message.
     Soon,
@@ -66,7 +66,7 @@ pub(crate) enum Urgency {
 
 /// Whether a follower is taking entries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Link {
+pub enum Link {
     #[default]
     Open,
     /// It will probably take them after the next tick, so they are kept for it.
@@ -77,14 +77,14 @@ pub(crate) enum Link {
 
 /// Identifies an [`Append`] when its reply arrives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Receipt {
+pub struct Receipt {
     voter: usize,
     round: u64,
 }
 
 impl Leader {
     /// Ends a successful takeover, and appends the empty entry that will commit the adopted ones.
-    pub(crate) fn elected(candidate: Candidate, log: &mut PartitionLog) -> Self {
+    pub fn elected(candidate: Candidate, log: &mut PartitionLog) -> Self {
         assert!(candidate.has_won(), "a leader has the promises of a majority");
         let (ballot, (voters, local)) = (candidate.ballot(), candidate.into_voters());
         let awaited = log.push(Entry::empty(ballot)).index;
@@ -92,32 +92,32 @@ impl Leader {
         Self { ballot, voters, local, replicas, marks: VecDeque::new(), awaited }
     }
 
-    pub(crate) fn ballot(&self) -> Ballot {
+    pub fn ballot(&self) -> Ballot {
         self.ballot
     }
 
     /// Whether this node is the only replica.
-    pub(crate) fn is_alone(&self) -> bool {
+    pub fn is_alone(&self) -> bool {
         self.replicas.len() == 1
     }
 
-    pub(crate) fn propose(&self, log: &mut PartitionLog, entry: Entry) -> Position {
+    pub fn propose(&self, log: &mut PartitionLog, entry: Entry) -> Position {
         assert_eq!(log.last().ballot, self.ballot, "nobody else writes a leader's log");
         log.push(Entry { ballot: self.ballot, ..entry })
     }
 
     /// Has the entries up to `index` applied everywhere as soon as they are committed.
-    pub(crate) fn hurry(&mut self, index: u64) {
+    pub fn hurry(&mut self, index: u64) {
         self.awaited = self.awaited.max(index);
     }
 
     /// Whether a request waits for a committed entry that this node has not applied yet.
-    pub(crate) fn must_apply(&self, log: &PartitionLog) -> bool {
+    pub fn must_apply(&self, log: &PartitionLog) -> bool {
         log.applied().index < log.committed().min(self.awaited)
     }
 
     /// Answers a follower that is waiting for news.
-    pub(crate) fn prodded(&mut self, log: &PartitionLog, node: &NodeId) {
+    pub fn prodded(&mut self, log: &PartitionLog, node: &NodeId) {
         self.hurry(log.last().index);
         if let Some(voter) = self.voters.number(node) {
             (self.replicas[voter].link, self.replicas[voter].told) = (Link::Open, None);
@@ -126,7 +126,7 @@ impl Leader {
 
     /// Returns what decides the entries of a follower whose log ends at `last`. It brings no new
     /// ones, because that follower could not learn their fate either.
-    pub(crate) fn news_for(&self, log: &PartitionLog, last: Position) -> Append {
+    pub fn news_for(&self, log: &PartitionLog, last: Position) -> Append {
         let previous = match log.fate(last) {
             Fate::Committed => last,
             _ => log.position(last.index.min(log.committed())).unwrap_or(log.base()),
@@ -141,7 +141,7 @@ impl Leader {
     }
 
     /// Returns the messages that are due.
-    pub(crate) fn appends<'a>(&'a mut self, log: &'a PartitionLog) -> impl Iterator<Item = DueAppend<'a>> {
+    pub fn appends<'a>(&'a mut self, log: &'a PartitionLog) -> impl Iterator<Item = DueAppend<'a>> {
         let Self { ballot, voters, local, replicas, awaited, .. } = self;
         let (committed, base, last) = (log.committed(), log.base(), log.last().index);
         let followers = voters.nodes().iter().zip(replicas).enumerate().filter(|(voter, _)| *voter != *local);
@@ -162,12 +162,12 @@ impl Leader {
     }
 
     /// Counts a follower's reply.
-    pub(crate) fn acknowledged(&mut self, log: &mut PartitionLog, receipt: Receipt, stored: u64, applied: u64) {
+    pub fn acknowledged(&mut self, log: &mut PartitionLog, receipt: Receipt, stored: u64, applied: u64) {
         self.count(log, receipt.voter, stored, applied);
     }
 
     /// Counts this node's own disk, which holds the log up to `last`.
-    pub(crate) fn stored(&mut self, log: &mut PartitionLog, last: Position, applied: u64) {
+    pub fn stored(&mut self, log: &mut PartitionLog, last: Position, applied: u64) {
         if last.ballot == self.ballot {
             self.count(log, self.local, last.index, applied);
         }
@@ -182,7 +182,7 @@ impl Leader {
     }
 
     /// Sends the log to a follower again, from the base, as soon as `link` allows.
-    pub(crate) fn failed(&mut self, Receipt { voter, round }: Receipt, link: Link) {
+    pub fn failed(&mut self, Receipt { voter, round }: Receipt, link: Link) {
         let replica = &mut self.replicas[voter];
         if replica.round == round {
             *replica = Progress { link, round: round + 1, sent: 0, told: None, ..*replica };
@@ -190,7 +190,7 @@ impl Leader {
     }
 
     /// Returns the last index that is on this node's disk.
-    pub(crate) fn stored_here(&self) -> u64 {
+    pub fn stored_here(&self) -> u64 {
         self.replicas[self.local].stored
     }
 
@@ -199,7 +199,7 @@ impl Leader {
     }
 
     /// Returns the last index that is in the records of a majority.
-    pub(crate) fn applied_by_majority(&self) -> u64 {
+    pub fn applied_by_majority(&self) -> u64 {
         self.voters.agreed(|voter| self.replicas[voter].applied)
     }
 
@@ -209,26 +209,26 @@ impl Leader {
 
     /// Whether the followers are so far behind that a write is refused, or with asynchronous
     /// followers waits for them.
-    pub(crate) fn is_stalled(&self, log: &PartitionLog) -> bool {
+    pub fn is_stalled(&self, log: &PartitionLog) -> bool {
         log.committed() < self.overdue()
     }
 
     /// Returns the first entry of this ballot that is not committed, if the log is stalled. No read
     /// that has begun needs it or a later one.
-    pub(crate) fn first_stalled(&self, log: &PartitionLog) -> Option<Position> {
+    pub fn first_stalled(&self, log: &PartitionLog) -> Option<Position> {
         let (index, _) = log.after(log.committed()).find(|(_, entry)| entry.ballot == self.ballot)?;
         self.is_stalled(log).then_some(Position { ballot: self.ballot, index })
     }
 
     /// Returns the last index that may be trimmed. With `is_crowded`, no follower is waited for.
-    pub(crate) fn trimmable(&self, is_crowded: bool) -> u64 {
+    pub fn trimmable(&self, is_crowded: bool) -> u64 {
         let expected = self.replicas.iter().filter(|replica| replica.link != Link::Down && !is_crowded);
         let everywhere = expected.map(|replica| replica.stored).min().unwrap_or(u64::MAX);
         self.applied_by_majority().min(everywhere.max(self.overdue()))
     }
 
     /// Returns each follower with the last index that it has stored.
-    pub(crate) fn followers(&self) -> impl Iterator<Item = (&NodeId, u64)> {
+    pub fn followers(&self) -> impl Iterator<Item = (&NodeId, u64)> {
         let all = self.voters.nodes().iter().zip(&self.replicas).enumerate();
         all.filter(|(voter, _)| *voter != self.local).map(|(_, (node, replica))| (node, replica.stored))
     }
@@ -238,12 +238,12 @@ impl Leader {
     }
 
     /// Whether this node should apply or trim now, because no new entry has done it in passing.
-    pub(crate) fn should_tidy(&self, log: &PartitionLog, is_crowded: bool) -> bool {
+    pub fn should_tidy(&self, log: &PartitionLog, is_crowded: bool) -> bool {
         self.is_quiet(log) && (log.applied().index < log.committed() || log.base().index < self.trimmable(is_crowded))
     }
 
     /// Lets time pass. Returns whether anything remains to be done.
-    pub(crate) fn tick(&mut self, log: &PartitionLog) -> bool {
+    pub fn tick(&mut self, log: &PartitionLog) -> bool {
         let (news, last) = (Some((log.committed(), log.base().index)), log.last().index);
         let is_quiet = self.is_quiet(log);
         let mut is_busy = !log.is_empty();

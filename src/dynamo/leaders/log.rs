@@ -5,12 +5,12 @@ use std::fmt;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use slipring_item::{ItemChange, TableId, TableSchema};
 use smallvec::SmallVec;
 
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::versions::siblings::Siblings;
-use crate::item::{ItemChange, TableId, TableSchema};
+use crate::record_key::RecordKey;
+use crate::ring::PartitionId;
+use crate::versions::siblings::Siblings;
 
 /// An upper bound on the size of an entry without its key and its item, in bytes.
 const ENTRY_OVERHEAD_BYTES: usize = 128;
@@ -24,7 +24,7 @@ pub struct LogId {
 
 impl LogId {
     /// Returns the log that a record would belong to, if its table had logs.
-    pub(crate) fn of(key: &RecordKey) -> Option<Self> {
+    pub fn of(key: &RecordKey) -> Option<Self> {
         Some(Self { partition: key.partition(), table: TableSchema::stored_id(key.table())? })
     }
 }
@@ -75,7 +75,7 @@ pub struct Captured {
 
 impl Captured {
     /// Returns `None` if there are no changes. `value` is what the entry writes.
-    pub(crate) fn new(stream: TableId, mut changes: Vec<ItemChange>, value: Option<&Bytes>) -> Option<Box<Self>> {
+    pub fn new(stream: TableId, mut changes: Vec<ItemChange>, value: Option<&Bytes>) -> Option<Box<Self>> {
         let ends_in_value = changes.last_mut()?.new.take_if(|new| Some(&*new) == value).is_some();
         Some(Box::new(Self { stream, changes, ends_in_value }))
     }
@@ -83,12 +83,12 @@ impl Captured {
 
 impl Entry {
     /// Returns an entry that only confirms the leader.
-    pub(crate) fn empty(ballot: Ballot) -> Self {
+    pub fn empty(ballot: Ballot) -> Self {
         Self { ballot, write: None, captured: None }
     }
 
     /// Returns the stream for which the entry has changes.
-    pub(crate) fn stream(&self) -> Option<TableId> {
+    pub fn stream(&self) -> Option<TableId> {
         self.write.as_ref().and(self.captured.as_ref()).map(|captured| captured.stream)
     }
 
@@ -103,7 +103,7 @@ impl Entry {
     }
 
     /// Returns about how many bytes the entry takes in a message.
-    pub(crate) fn bytes(&self) -> usize {
+    pub fn bytes(&self) -> usize {
         let write = |(key, siblings): &(RecordKey, Siblings)| {
             key.as_bytes().len() + siblings.payload_bytes() + size_of_val(siblings.context().spans())
         };
@@ -121,7 +121,7 @@ pub struct Tail {
 }
 
 impl Tail {
-    pub(crate) fn last(&self) -> Position {
+    pub fn last(&self) -> Position {
         let index = self.base.index.saturating_add(self.entries.len() as u64);
         self.entries.last().map_or(self.base, |entry| Position { ballot: entry.ballot, index })
     }
@@ -153,19 +153,19 @@ pub enum Rejection {
 
 /// The result of taking over another replica's entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Accepted {
+pub struct Accepted {
     /// The log equals the sender's up to this index.
-    pub(crate) matched: u64,
+    pub matched: u64,
     /// Set if the replica skipped ahead, to the keys of the entries that it dropped unapplied. Some
     /// may have been committed with its vote, so it must fetch these keys before it serves them.
-    pub(crate) skipped: Option<Vec<RecordKey>>,
+    pub skipped: Option<Vec<RecordKey>>,
     /// Whether the sender contradicted a committed entry, so that acknowledged writes may be lost.
-    pub(crate) contradicts: bool,
+    pub contradicts: bool,
 }
 
 /// What has become of a proposed entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Fate {
+pub enum Fate {
     Undecided,
     Committed,
     /// Another entry was committed in its place, so it never will be.
@@ -176,7 +176,7 @@ pub(crate) enum Fate {
 
 /// The part of a replica's state that changes with its records, and is stored in the same batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Head {
+pub struct Head {
     pub(crate) base: Position,
     pub(crate) applied: u64,
     /// Whether the records include every entry up to `applied`.
@@ -191,17 +191,17 @@ impl Default for Head {
 
 /// Entries with their indexes. A batch usually has one entry of each log.
 pub(crate) type Entries = SmallVec<[(u64, Entry); 1]>;
-pub(crate) type Indexes = SmallVec<[u64; 2]>;
+pub type Indexes = SmallVec<[u64; 2]>;
 
 /// What must be written, in one batch, for the disk to equal the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Changes {
-    pub(crate) promised: Option<Ballot>,
-    pub(crate) head: Option<Head>,
-    pub(crate) added: Entries,
-    pub(crate) removed: Indexes,
+pub struct Changes {
+    pub promised: Option<Ballot>,
+    pub head: Option<Head>,
+    pub added: Entries,
+    pub removed: Indexes,
     /// Before these changes, the disk held no entry after this index.
-    pub(crate) previous_last: u64,
+    pub previous_last: u64,
 }
 
 /// The state of the disk once all [`Changes`] so far are written.
@@ -216,7 +216,7 @@ struct Saved {
 
 /// One replica's copy of a log.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct PartitionLog {
+pub struct PartitionLog {
     promised: Ballot,
     head: Head,
     /// The entries after the base.
@@ -232,7 +232,7 @@ pub(crate) struct PartitionLog {
 
 impl PartitionLog {
     /// Rebuilds a log from its disk. Returns `None` if the parts do not fit together.
-    pub(crate) fn load(promised: Ballot, head: Head, entries: Vec<(u64, Entry)>) -> Option<Self> {
+    pub fn load(promised: Ballot, head: Head, entries: Vec<(u64, Entry)>) -> Option<Self> {
         let last = head.base.index + entries.len() as u64;
         let is_contiguous = entries.iter().map(|(index, _)| *index).eq(head.base.index + 1..=last);
         (is_contiguous && (head.base.index..=last).contains(&head.applied)).then(|| Self {
@@ -248,52 +248,52 @@ impl PartitionLog {
     }
 
     /// Returns the log of a replica that has lost it, and so knows nothing about its records.
-    pub(crate) fn lost() -> Self {
+    pub fn lost() -> Self {
         Self { head: Head { is_complete: false, ..Head::default() }, ..Self::default() }
     }
 
-    pub(crate) fn promised(&self) -> Ballot {
+    pub fn promised(&self) -> Ballot {
         self.promised
     }
 
-    pub(crate) fn base(&self) -> Position {
+    pub fn base(&self) -> Position {
         self.head.base
     }
 
-    pub(crate) fn applied(&self) -> Position {
+    pub fn applied(&self) -> Position {
         self.position(self.head.applied).expect("the applied entry is in the log")
     }
 
-    pub(crate) fn committed(&self) -> u64 {
+    pub fn committed(&self) -> u64 {
         self.committed
     }
 
-    pub(crate) fn last(&self) -> Position {
+    pub fn last(&self) -> Position {
         self.position(self.head.base.index + self.entries.len() as u64).expect("the last entry is in the log")
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
-    pub(crate) fn bytes(&self) -> usize {
+    pub fn bytes(&self) -> usize {
         self.bytes
     }
 
     /// Returns the last entry up to which the records include every write, or `None` if the
     /// replica has skipped entries and not fetched their records since.
-    pub(crate) fn complete_through(&self) -> Option<Position> {
+    pub fn complete_through(&self) -> Option<Position> {
         self.head.is_complete.then(|| self.applied())
     }
 
     /// Records that the replica has fetched the records of a majority. It began at `base`, so they
     /// do not cover a later skip.
-    pub(crate) fn fetched(&mut self, base: Position) {
+    pub fn fetched(&mut self, base: Position) {
         self.head.is_complete |= self.skipped_to <= base;
     }
 
     /// Returns the position with this index, if it is the base or an entry of the log.
-    pub(crate) fn position(&self, index: u64) -> Option<Position> {
+    pub fn position(&self, index: u64) -> Option<Position> {
         match usize::try_from(index.checked_sub(self.head.base.index)?).ok()? {
             0 => Some(self.head.base),
             place => self.entries.get(place - 1).map(|entry| Position { ballot: entry.ballot, index }),
@@ -301,31 +301,31 @@ impl PartitionLog {
     }
 
     /// Whether the log has this entry at this index, or has trimmed that index.
-    pub(crate) fn holds(&self, index: u64, entry: &Entry) -> bool {
+    pub fn holds(&self, index: u64, entry: &Entry) -> bool {
         index <= self.head.base.index || self.position(index).is_some_and(|own| own.ballot == entry.ballot)
     }
 
     /// Returns the entries after `index`, each with its own index.
-    pub(crate) fn after(&self, index: u64) -> impl DoubleEndedIterator<Item = (u64, &Entry)> {
+    pub fn after(&self, index: u64) -> impl DoubleEndedIterator<Item = (u64, &Entry)> {
         let (base, count) = (self.head.base.index, self.entries.len());
         let skipped = usize::try_from(index.saturating_sub(base)).map_or(count, |skipped| skipped.min(count));
         (skipped..count).map(move |place| (base + 1 + place as u64, &self.entries[place]))
     }
 
     /// Returns the last write after `index` whose key is `wanted`.
-    pub(crate) fn last_write(&self, index: u64, wanted: impl Fn(&RecordKey) -> bool) -> Option<(Position, &Siblings)> {
+    pub fn last_write(&self, index: u64, wanted: impl Fn(&RecordKey) -> bool) -> Option<(Position, &Siblings)> {
         self.after(index).rev().find_map(|(index, entry)| {
             let (_, siblings) = entry.write.as_ref().filter(|(key, _)| wanted(key))?;
             Some((Position { ballot: entry.ballot, index }, siblings))
         })
     }
 
-    pub(crate) fn tail(&self) -> Tail {
+    pub fn tail(&self) -> Tail {
         Tail { base: self.head.base, entries: self.entries.iter().cloned().collect() }
     }
 
     /// Grants a ballot, unless it or a higher one has been granted before.
-    pub(crate) fn promise(&mut self, ballot: Ballot) -> Result<(), Rejection> {
+    pub fn promise(&mut self, ballot: Ballot) -> Result<(), Rejection> {
         if ballot <= self.promised {
             return Err(Rejection::Promised(self.promised));
         }
@@ -334,12 +334,12 @@ impl PartitionLog {
     }
 
     /// Refuses all ballots below this one from now on.
-    pub(crate) fn observe(&mut self, ballot: Ballot) {
+    pub fn observe(&mut self, ballot: Ballot) {
         self.promised = self.promised.max(ballot);
     }
 
     /// Follows a leader.
-    pub(crate) fn accept(&mut self, append: Append) -> Result<Accepted, Rejection> {
+    pub fn accept(&mut self, append: Append) -> Result<Accepted, Rejection> {
         let Append { ballot, previous, entries, committed, trimmed } = append;
         if ballot < self.promised {
             return Err(Rejection::Promised(self.promised));
@@ -357,7 +357,7 @@ impl PartitionLog {
     }
 
     /// Takes over another replica's log, if that is more recent.
-    pub(crate) fn adopt(&mut self, tail: Tail) -> Accepted {
+    pub fn adopt(&mut self, tail: Tail) -> Accepted {
         if tail.last() <= self.last() {
             return Accepted::default();
         }
@@ -425,24 +425,24 @@ impl PartitionLog {
     }
 
     /// Appends an entry.
-    pub(crate) fn push(&mut self, entry: Entry) -> Position {
+    pub fn push(&mut self, entry: Entry) -> Position {
         self.bytes += entry.bytes();
         self.entries.push_back(entry);
         self.last()
     }
 
     /// Records that the entries up to `index` are committed.
-    pub(crate) fn commit(&mut self, index: u64) {
+    pub fn commit(&mut self, index: u64) {
         self.committed = self.committed.max(index.min(self.last().index));
     }
 
     /// Allows the entries up to `index` to be trimmed. A majority must have applied them.
-    pub(crate) fn release(&mut self, index: u64) {
+    pub fn release(&mut self, index: u64) {
         self.released = self.released.max(index.min(self.committed));
     }
 
     /// Returns what has become of the entry that was proposed at this position.
-    pub(crate) fn fate(&self, proposed: Position) -> Fate {
+    pub fn fate(&self, proposed: Position) -> Fate {
         let decided = self.position(self.committed).expect("the committed entry is in the log");
         if proposed.index > decided.index {
             // Ballots never fall along a log.
@@ -458,7 +458,7 @@ impl PartitionLog {
 
     /// Passes the committed writes that are not applied yet to `merge`, until that returns `false`.
     /// They must be merged into the records in the same batch as the next [`Changes`].
-    pub(crate) fn apply(&mut self, mut merge: impl FnMut(&RecordKey, &Siblings) -> bool) {
+    pub fn apply(&mut self, mut merge: impl FnMut(&RecordKey, &Siblings) -> bool) {
         let mut applied = self.head.applied;
         for (index, entry) in self.after(applied).take_while(|(index, _)| *index <= self.committed) {
             if entry.write.as_ref().is_some_and(|(key, written)| !merge(key, written)) {
@@ -470,7 +470,7 @@ impl PartitionLog {
     }
 
     /// Removes the entries that are applied and released, and returns them with their indexes.
-    pub(crate) fn trim(&mut self) -> Entries {
+    pub fn trim(&mut self) -> Entries {
         let mut trimmed = Entries::new();
         while self.head.base.index < self.released.min(self.head.applied)
             && let Some(entry) = self.entries.pop_front()
@@ -486,18 +486,18 @@ impl PartitionLog {
     }
 
     /// Returns the indexes of the entries that are on the disk or on their way there.
-    pub(crate) fn saved_indexes(&self) -> impl Iterator<Item = u64> + use<> {
+    pub fn saved_indexes(&self) -> impl Iterator<Item = u64> + use<> {
         self.saved.head.base.index + 1..=self.saved.last
     }
 
     /// Returns the entries that are not on their way to the disk yet.
-    pub(crate) fn unsaved(&self) -> impl Iterator<Item = &Entry> {
+    pub fn unsaved(&self) -> impl Iterator<Item = &Entry> {
         self.after(self.saved.intact).map(|(_, entry)| entry)
     }
 
     /// Returns what has changed since the last call. If the disk refuses it, the log must be loaded
     /// again.
-    pub(crate) fn take_changes(&mut self) -> Changes {
+    pub fn take_changes(&mut self) -> Changes {
         self.assert_order();
         assert!(self.promised >= self.saved.promised, "a promise is never taken back");
         assert_eq!(self.bytes == 0, self.entries.is_empty(), "the size follows the entries");

@@ -71,16 +71,16 @@
 //! replicas. A replica that has lost its disk votes again once it has copied the most recent log,
 //! and the highest promise, of all the others.
 
-pub(crate) mod backlog;
+pub mod backlog;
 pub mod candidate;
 pub mod feed;
-pub(crate) mod freshness;
-pub(crate) mod handover;
+pub mod freshness;
+pub mod handover;
 pub mod leader;
 pub mod log;
-pub(crate) mod progress_board;
-pub(crate) mod progress_journal;
-pub(crate) mod substitutes;
+pub mod progress_board;
+pub mod progress_journal;
+pub mod substitutes;
 #[cfg(test)]
 mod tests;
 pub mod voters;

@@ -11,19 +11,20 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use slipring_item::TableId;
+
 use super::freshness::{Poll, ReplicaProgress};
 use super::log::{LogId, Position};
 use super::progress_journal::{Cursor, ProgressReport};
 use super::voters::Voters;
-use crate::dynamo::indexes::partition_set::PartitionSet;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::replicas::copies::Quorums;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::ring::topology::Topology;
-use crate::item::TableId;
+use crate::indexes::partition_set::PartitionSet;
+use crate::node_id::NodeId;
+use crate::replicas::copies::Quorums;
+use crate::ring::PartitionId;
+use crate::ring::topology::Topology;
 
 /// At this pace, the replicas of a busy log stay current although two rounds in a row fail.
-pub(crate) const ROUND_INTERVAL: Duration = Duration::from_secs(1);
+pub const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Earlier rounds are too old to make a replica current.
 const ROUNDS_KEPT: usize = 5;
@@ -34,13 +35,13 @@ const CATCH_UPS_MAX: usize = 16;
 
 /// The logs that a round polls. Only members with the same epoch of the ring answer it.
 #[derive(Debug)]
-pub(crate) struct Scope {
-    pub(crate) topology: Arc<Topology>,
-    pub(crate) tables: BTreeMap<TableId, Quorums>,
+pub struct Scope {
+    pub topology: Arc<Topology>,
+    pub tables: BTreeMap<TableId, Quorums>,
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct ProgressBoard {
+pub struct ProgressBoard {
     members: BTreeMap<NodeId, Member>,
     /// The oldest comes first.
     rounds: VecDeque<Round>,
@@ -94,12 +95,12 @@ impl Member {
 
 impl ProgressBoard {
     /// Returns what the next round sends to this member.
-    pub(crate) fn cursor(&self, node: &NodeId) -> Cursor {
+    pub fn cursor(&self, node: &NodeId) -> Cursor {
         self.members.get(node).map(|member| member.cursor.clone()).unwrap_or_default()
     }
 
     /// Takes the replies to the round that `began` then. Rounds must not overlap.
-    pub(crate) fn record(&mut self, began: Duration, scope: Arc<Scope>, reports: Vec<(NodeId, ProgressReport)>) {
+    pub fn record(&mut self, began: Duration, scope: Arc<Scope>, reports: Vec<(NodeId, ProgressReport)>) {
         let mut answers = BTreeMap::new();
         for (node, report) in reports {
             if self.members.get(&node).is_some_and(|member| member.cursor.process != report.process) {
@@ -140,7 +141,7 @@ impl ProgressBoard {
 
     /// Returns the last `count` rounds as polls of one log, the oldest first, each with the time
     /// when it began.
-    pub(crate) fn polls(&self, id: LogId, count: usize) -> impl Iterator<Item = (Duration, Poll)> {
+    pub fn polls(&self, id: LogId, count: usize) -> impl Iterator<Item = (Duration, Poll)> {
         // A dropped table is forgotten, so earlier rounds would take all its logs for empty.
         let is_known = self.rounds.back().is_some_and(|round| round.scope.tables.contains_key(&id.table));
         let end = if is_known { self.rounds.len() } else { 0 };
@@ -167,7 +168,7 @@ impl ProgressBoard {
 
     /// Returns a few logs in which this node lacks what a majority held a round ago, each with that
     /// entry. An idle leader would never tell it.
-    pub(crate) fn due_catch_ups(&mut self, local: &NodeId) -> Vec<(LogId, Position)> {
+    pub fn due_catch_ups(&mut self, local: &NodeId) -> Vec<(LogId, Position)> {
         let mut due = Vec::new();
         let mut settled = Vec::new();
         let mut unknown = 0;
@@ -220,9 +221,9 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::dynamo::leaders::progress_journal::ProgressJournal;
-    use crate::dynamo::quorum::Quorum;
-    use crate::dynamo::ring::{self, claim::claim};
+    use crate::leaders::progress_journal::ProgressJournal;
+    use crate::quorum::Quorum;
+    use crate::ring::{self, claim::claim};
 
     const TABLE: TableId = TableId(7);
 

@@ -7,11 +7,11 @@ use serde::{Deserialize, Serialize};
 
 use super::freshness::ReplicaProgress;
 use super::log::LogId;
-use crate::dynamo::indexes::partition_set::PartitionSet;
+use crate::indexes::partition_set::PartitionSet;
 
 /// How much of a node's journals a poller has seen.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Cursor {
+pub struct Cursor {
     /// Journals are kept in memory, so their numbers mean nothing to another process.
     pub(crate) process: u64,
     /// The last number from each shard.
@@ -19,41 +19,40 @@ pub(crate) struct Cursor {
 }
 
 impl Cursor {
-    pub(crate) fn seen_of(&self, process: u64, shard: usize) -> u64 {
+    pub fn seen_of(&self, process: u64, shard: usize) -> u64 {
         self.shards.get(shard).copied().filter(|_| self.process == process).unwrap_or(0)
     }
 }
 
 /// The logs of a node that have changed since the last poll.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ProgressReport {
-    pub(crate) process: u64,
-    pub(crate) shards: Vec<ShardReport>,
+    pub process: u64,
+    pub shards: Vec<ShardReport>,
 }
 
 /// One shard's part of a report. A log that no report has named is empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ShardReport {
+pub struct ShardReport {
     pub(crate) changes: Vec<(LogId, ReplicaProgress)>,
     /// The number of the last change that the poller now has.
     pub(crate) through: u64,
     /// Whether changes are left for the next poll. The report then proves nothing.
-    pub(crate) has_more: bool,
+    pub has_more: bool,
     /// The partitions that the node has lost. It vouches for none of their logs.
-    pub(crate) unfilled: PartitionSet,
+    pub unfilled: PartitionSet,
 }
 
 /// The latest progress of each log, in the order of the changes.
 #[derive(Debug, Default)]
-pub(crate) struct ProgressJournal {
+pub struct ProgressJournal {
     changes: BTreeMap<u64, (LogId, ReplicaProgress)>,
     numbers: BTreeMap<LogId, u64>,
     last_number: u64,
 }
 
 impl ProgressJournal {
-    pub(crate) fn record(&mut self, id: LogId, progress: ReplicaProgress) {
+    pub fn record(&mut self, id: LogId, progress: ReplicaProgress) {
         let known = self.numbers.get(&id).map_or_else(ReplicaProgress::empty, |number| self.changes[number].1);
         if progress == known {
             return;
@@ -65,14 +64,14 @@ impl ProgressJournal {
     }
 
     /// Drops a log without telling the pollers.
-    pub(crate) fn forget(&mut self, id: LogId) {
+    pub fn forget(&mut self, id: LogId) {
         if let Some(number) = self.numbers.remove(&id) {
             self.changes.remove(&number);
         }
     }
 
     /// Returns at most `limit` changes after the one with the number `seen`.
-    pub(crate) fn report(&self, seen: u64, limit: usize) -> ShardReport {
+    pub fn report(&self, seen: u64, limit: usize) -> ShardReport {
         let mut report = ShardReport { through: seen, ..ShardReport::default() };
         let mut later = self.changes.range((Bound::Excluded(seen), Bound::Unbounded));
         for (number, change) in later.by_ref().take(limit) {

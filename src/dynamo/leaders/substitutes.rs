@@ -12,11 +12,11 @@
 use std::collections::BTreeMap;
 
 use super::voters::Voters;
-use crate::dynamo::failure_detection::link_matrix::LinkCell;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::quorum::Quorums;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::ring::topology::{Substitutes, Topology};
+use crate::failure_detection::link_matrix::LinkCell;
+use crate::node_id::NodeId;
+use crate::quorum::Quorums;
+use crate::ring::PartitionId;
+use crate::ring::topology::{Substitutes, Topology};
 
 /// Whether each link works, by its two ends. It lacks the links that have no recent report.
 struct Links<'a>(BTreeMap<(&'a NodeId, &'a NodeId), bool>);
@@ -33,7 +33,7 @@ impl Links<'_> {
 }
 
 /// Returns the substitutes that leader tables with these quorums need.
-pub(crate) fn needed_substitutes(topology: &Topology, tables: &[Quorums], cells: &[LinkCell]) -> Substitutes {
+pub fn needed_substitutes(topology: &Topology, tables: &[Quorums], cells: &[LinkCell]) -> Substitutes {
     let mut substitutes = Substitutes::new();
     let links = Links(cells.iter().filter_map(|cell| Some(((&cell.from, &cell.to), cell.up?))).collect());
     if topology.sidelined().is_empty() && links.0.values().all(|is_up| *is_up) {
@@ -75,9 +75,9 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::dynamo::quorum::Quorum;
-    use crate::dynamo::ring::Member;
-    use crate::dynamo::ring::claim::claim;
+    use crate::quorum::Quorum;
+    use crate::ring::Member;
+    use crate::ring::claim::claim;
 
     proptest! {
         #[test]

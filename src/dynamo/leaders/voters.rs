@@ -2,14 +2,14 @@
 
 use smallvec::SmallVec;
 
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::replicas::copies::{Quorum, Quorums};
-use crate::dynamo::ring::topology::{Phase, Topology};
-use crate::dynamo::ring::{PartitionId, Ring};
+use crate::node_id::NodeId;
+use crate::replicas::copies::{Quorum, Quorums};
+use crate::ring::topology::{Phase, Topology};
+use crate::ring::{PartitionId, Ring};
 
 /// The replicas of a log under one fence. They are numbered in the order of [`nodes`](Self::nodes).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Voters {
+pub struct Voters {
     nodes: Vec<NodeId>,
     /// The replicas in the ring that serves reads and, during a move, those in the other ring.
     rings: Vec<Majority>,
@@ -23,7 +23,7 @@ struct Majority {
 }
 
 impl Voters {
-    pub(crate) fn of(topology: &Topology, partition: PartitionId, Quorums { before, now }: Quorums) -> Self {
+    pub fn of(topology: &Topology, partition: PartitionId, Quorums { before, now }: Quorums) -> Self {
         let (of_reading, of_other) =
             if topology.phase(partition) == Phase::Copying { (before, now) } else { (now, before) };
         let mut voters = Self { nodes: Vec::new(), rings: Vec::new() };
@@ -48,11 +48,11 @@ impl Voters {
         })
     }
 
-    pub(crate) fn nodes(&self) -> &[NodeId] {
+    pub fn nodes(&self) -> &[NodeId] {
         &self.nodes
     }
 
-    pub(crate) fn number(&self, node: &NodeId) -> Option<usize> {
+    pub fn number(&self, node: &NodeId) -> Option<usize> {
         self.nodes.iter().position(|known| known == node)
     }
 
@@ -67,7 +67,7 @@ impl Voters {
     }
 
     /// Whether the replicas for which `agrees` holds are a majority of each ring.
-    pub(crate) fn is_majority(&self, agrees: impl Fn(usize) -> bool) -> bool {
+    pub fn is_majority(&self, agrees: impl Fn(usize) -> bool) -> bool {
         self.agreed(|member| u64::from(agrees(member))) > 0
     }
 }

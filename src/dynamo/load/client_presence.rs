@@ -7,7 +7,7 @@ const OPERATIONS_MIN: u64 = 15;
 const QUIET_OBSERVATIONS: u32 = 2;
 
 #[derive(Debug, Default)]
-pub(crate) struct ClientPresence {
+pub struct ClientPresence {
     operations: u64,
     /// For how many more observations the clients count as present.
     lasts: u32,
@@ -16,7 +16,7 @@ pub(crate) struct ClientPresence {
 impl ClientPresence {
     /// Takes the number of operations so far, about once a second. Returns whether clients are
     /// present.
-    pub(crate) fn observe(&mut self, operations: u64) -> bool {
+    pub fn observe(&mut self, operations: u64) -> bool {
         let added = operations.saturating_sub(self.operations);
         self.operations = operations;
         self.lasts = if added >= OPERATIONS_MIN { QUIET_OBSERVATIONS } else { self.lasts.saturating_sub(1) };

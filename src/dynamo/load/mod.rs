@@ -5,7 +5,7 @@
 //!   loads and weights of members ──▶ balance ──▶ share, part of the mean, in or outside the band
 //! ```
 
-pub(crate) mod client_presence;
+pub mod client_presence;
 pub mod decay;
 pub mod key_index;
 pub mod patience;
@@ -20,14 +20,14 @@ use std::ops::AddAssign;
 use serde::{Deserialize, Serialize};
 
 use super::ring::PartitionId;
-use crate::dynamo::load::decay::Decay;
+use crate::load::decay::Decay;
 
 /// A node is out of balance when its load is further from the mean than this part of it (Dynamo
 /// paper, section 6.2 and figure 6).
 pub const BAND: f64 = 0.15;
 
 /// Below this many replica requests per second in the whole cluster, an imbalance is just noise.
-pub(crate) const NOISE_PER_S: f64 = 100.0;
+pub const NOISE_PER_S: f64 = 100.0;
 
 /// Partitions with a lower request rate are dropped from the meter.
 const FORGOTTEN_PER_S: f64 = 1e-3;

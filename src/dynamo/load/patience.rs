@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::dynamo::node_id::NodeId;
+use crate::node_id::NodeId;
 
 /// Tracks since when nodes have been outside the band. Times are ms of any monotonic clock.
 #[derive(Clone, Debug)]

@@ -19,9 +19,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::dynamo::load::BAND;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::{Member, PartitionId, Ring, zone_numbers};
+use crate::load::BAND;
+use crate::node_id::NodeId;
+use crate::ring::{Member, PartitionId, Ring, zone_numbers};
 
 /// The search aims to bring every node this near the mean. It is well inside the band, so that
 /// noise does not push a node out again.
@@ -402,9 +402,9 @@ mod tests {
     use rand::seq::SliceRandom as _;
 
     use super::{BAND, Placement, objection, place};
-    use crate::dynamo::node_id::NodeId;
-    use crate::dynamo::ring::claim::claim;
-    use crate::dynamo::ring::{Member, PartitionId, Ring};
+    use crate::node_id::NodeId;
+    use crate::ring::claim::claim;
+    use crate::ring::{Member, PartitionId, Ring};
 
     type Loads = BTreeMap<PartitionId, f64>;
 

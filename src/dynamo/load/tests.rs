@@ -1,7 +1,7 @@
 use proptest::prelude::*;
 
 use super::{BAND, Decay, LoadCount, LoadMeter, LoadRates, balance};
-use crate::dynamo::ring::PartitionId;
+use crate::ring::PartitionId;
 
 fn decay() -> Decay {
     Decay::with_half_life_ms(10_000)

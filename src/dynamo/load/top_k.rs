@@ -163,7 +163,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::{Decay, TopK};
-    use crate::dynamo::load::ranking::{Ranked, Ranking};
+    use crate::load::ranking::{Ranked, Ranking};
 
     type Key = [u8; 2];
 

@@ -16,9 +16,9 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::dynamo::load::LoadRates;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::{PartitionId, Ring};
+use crate::load::LoadRates;
+use crate::node_id::NodeId;
+use crate::ring::{PartitionId, Ring};
 
 /// How much each measure counts, relative to the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -126,11 +126,11 @@ mod tests {
     use proptest::prelude::*;
 
     use super::{LoadWeights, Measures, weighed, weighed_partitions};
-    use crate::dynamo::load::LoadRates;
-    use crate::dynamo::load::placement::place;
-    use crate::dynamo::node_id::NodeId;
-    use crate::dynamo::ring::claim::claim;
-    use crate::dynamo::ring::{Member, PartitionId, Ring};
+    use crate::load::LoadRates;
+    use crate::load::placement::place;
+    use crate::node_id::NodeId;
+    use crate::ring::claim::claim;
+    use crate::ring::{Member, PartitionId, Ring};
 
     fn ring(nodes: usize, n: usize) -> Ring {
         let member =

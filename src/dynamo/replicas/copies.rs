@@ -47,7 +47,7 @@ impl Quorum {
     }
 
     /// Returns N, R and W.
-    pub(crate) const fn numbers(self) -> [u8; 3] {
+    pub const fn numbers(self) -> [u8; 3] {
         [self.n, self.r, self.w]
     }
 

@@ -6,26 +6,26 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::preference::Preference;
-use crate::dynamo::indexes::cover::cover;
-use crate::dynamo::indexes::merge::Cover;
-use crate::dynamo::indexes::partition_set::PartitionSet;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::PartitionId;
+use crate::indexes::cover::cover;
+use crate::indexes::merge::Cover;
+use crate::indexes::partition_set::PartitionSet;
+use crate::node_id::NodeId;
+use crate::ring::PartitionId;
 
 /// A reachable primary of a partition.
 #[derive(Clone, Debug)]
-pub(crate) struct Holder {
-    pub(crate) node: NodeId,
+pub struct Holder {
+    pub node: NodeId,
     /// Whether it may answer alone.
-    pub(crate) suffices: bool,
-    pub(crate) preference: Preference,
+    pub suffices: bool,
+    pub preference: Preference,
 }
 
 /// What a read needs of one partition.
 #[derive(Clone, Debug)]
-pub(crate) struct Need {
-    pub(crate) holders: Vec<Holder>,
-    pub(crate) quorum: usize,
+pub struct Need {
+    pub holders: Vec<Holder>,
+    pub quorum: usize,
 }
 
 impl Need {
@@ -53,21 +53,21 @@ impl Need {
 
 /// What a read needs of all its partitions.
 #[derive(Clone, Debug)]
-pub(crate) struct CoverPlan {
-    pub(crate) needs: BTreeMap<PartitionId, Need>,
-    pub(crate) local: NodeId,
+pub struct CoverPlan {
+    pub needs: BTreeMap<PartitionId, Need>,
+    pub local: NodeId,
     /// The nodes in the zone of the local one.
-    pub(crate) zone: BTreeSet<NodeId>,
+    pub zone: BTreeSet<NodeId>,
 }
 
 impl CoverPlan {
-    pub(crate) fn is_met_by(&self, counted: &Cover) -> bool {
+    pub fn is_met_by(&self, counted: &Cover) -> bool {
         self.needs.iter().all(|(partition, need)| need.is_met(|holder| includes(counted, &holder.node, *partition)))
     }
 
     /// Returns few nodes to ask besides the `counted` ones, from the local zone if possible. It
     /// leaves out the partitions that have too few replicas left.
-    pub(crate) fn additions(&self, counted: &Cover, is_barred: impl Fn(&NodeId, PartitionId) -> bool) -> Cover {
+    pub fn additions(&self, counted: &Cover, is_barred: impl Fn(&NodeId, PartitionId) -> bool) -> Cover {
         let mut added: BTreeMap<NodeId, PartitionSet> = BTreeMap::new();
         loop {
             let mut choices = BTreeMap::new();
@@ -100,7 +100,7 @@ impl CoverPlan {
 }
 
 /// Whether the cover reads this partition from this node.
-pub(crate) fn includes(cover: &Cover, node: &NodeId, partition: PartitionId) -> bool {
+pub fn includes(cover: &Cover, node: &NodeId, partition: PartitionId) -> bool {
     cover.iter().any(|(asked, partitions)| asked == node && partitions.contains(partition))
 }
 
@@ -109,8 +109,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::dynamo::ring::Member;
-    use crate::dynamo::ring::claim::claim;
+    use crate::ring::Member;
+    use crate::ring::claim::claim;
 
     fn node(at: usize) -> NodeId {
         NodeId::new(&format!("n{at:02}")).unwrap()

@@ -11,17 +11,17 @@ use std::time::Duration;
 
 /// The times of one read. All count from its beginning.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct HedgeSchedule {
+pub struct HedgeSchedule {
     /// Nearly all reads of this kind are answered within this time.
-    pub(crate) usual: Duration,
+    pub usual: Duration,
     /// The time until the deadline.
-    pub(crate) allowed: Duration,
+    pub allowed: Duration,
 }
 
 impl HedgeSchedule {
     /// Returns when a read that has `waited` is late again. The intervals grow, because reads in an
     /// overload should not wake often.
-    pub(crate) fn next_after(self, waited: Duration) -> Duration {
+    pub fn next_after(self, waited: Duration) -> Duration {
         let shortest = self.usual.min(self.allowed / 2);
         let grown = waited.min(self.allowed / 8);
         waited + shortest.max(grown)
@@ -29,7 +29,7 @@ impl HedgeSchedule {
 
     /// Whether a spare replica is asked although the budget is empty. Its `backlog` is the time
     /// that it takes to answer, or zero if it is idle.
-    pub(crate) fn rescues(self, waited: Duration, backlog: Duration) -> bool {
+    pub fn rescues(self, waited: Duration, backlog: Duration) -> bool {
         waited >= self.allowed / 4 && backlog < waited / 2
     }
 }

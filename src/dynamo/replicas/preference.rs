@@ -2,7 +2,7 @@
 
 /// A read asks a replica only if those of the earlier classes are too few, or late.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Preference {
+pub enum Preference {
     Sound,
     /// Its link to the partition's leader is sick, so it learns late which entries are committed.
     FarFromLeader,
@@ -17,7 +17,7 @@ pub(crate) enum Preference {
 
 impl Preference {
     /// Adds what the coordinator has measured to what the view says.
-    pub(crate) fn or_slow(self, is_slow: bool) -> Self {
+    pub fn or_slow(self, is_slow: bool) -> Self {
         if is_slow { self.max(Self::Slow) } else { self }
     }
 }

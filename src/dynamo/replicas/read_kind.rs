@@ -4,7 +4,7 @@
 //! must not pay for hedges of searches. So each kind has its own ranking, latency and budget.
 
 use super::hedge_budget::HedgeBudget;
-use crate::dynamo::quantile::Quantile;
+use crate::quantile::Quantile;
 
 /// Hedges per read in the long run. This bounds the load that hedging adds to replicas.
 const HEDGE_SHARE: f64 = 0.05;
@@ -13,7 +13,7 @@ const HEDGE_SHARE: f64 = 0.05;
 const SHORT_PAGE_MAX: u32 = 100;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ReadKind {
+pub enum ReadKind {
     Item,
     ShortPage,
     LongPage,
@@ -21,16 +21,16 @@ pub(crate) enum ReadKind {
 }
 
 impl ReadKind {
-    pub(crate) const ALL: [Self; 4] = [Self::Item, Self::ShortPage, Self::LongPage, Self::VectorSearch];
+    pub const ALL: [Self; 4] = [Self::Item, Self::ShortPage, Self::LongPage, Self::VectorSearch];
 
     /// Returns the kind of a read of at most `limit` records from a table, an index or a stream.
-    pub(crate) fn page(limit: u32) -> Self {
+    pub fn page(limit: u32) -> Self {
         if limit <= SHORT_PAGE_MAX { Self::ShortPage } else { Self::LongPage }
     }
 
     /// Returns the first estimate of the seconds after which a read is late. Pages and searches are
     /// rarer than gets and differ far more, so each slow one about doubles their estimate.
-    pub(crate) fn latency(self) -> Quantile {
+    pub fn latency(self) -> Quantile {
         match self {
             Self::Item => Quantile::new(0.95, 0.02, 0.002),
             _ => Quantile::new(0.99, 0.05, 0.01).with_step(1.0),
@@ -38,7 +38,7 @@ impl ReadKind {
     }
 
     /// Returns a full budget. Its savings cover the reads that meet a replica which has just hung.
-    pub(crate) fn budget(self) -> HedgeBudget {
+    pub fn budget(self) -> HedgeBudget {
         let saved = match self {
             Self::Item => 1_000.0,
             Self::ShortPage | Self::LongPage => 100.0,

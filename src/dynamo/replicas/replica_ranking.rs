@@ -24,8 +24,8 @@ use std::time::Duration;
 
 use rand::{Rng, RngExt as _};
 
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::preference_list::Replica;
+use crate::node_id::NodeId;
+use crate::ring::preference_list::Replica;
 
 /// A latency estimate halves after this time without an answer, if the replica was also passed over
 /// often enough.
@@ -52,7 +52,7 @@ const SIGNIFICANT_RATIO: f64 = 1.25;
 const USUAL_WEIGHT: f64 = 1.0 / 32.0;
 
 /// A smaller delay is no reason to give up a cheaper replica, such as the local one.
-pub(crate) const NOTICEABLE_DELAY: Duration = Duration::from_millis(20);
+pub const NOTICEABLE_DELAY: Duration = Duration::from_millis(20);
 
 fn is_far_longer(time_s: f64, than_s: f64) -> bool {
     time_s > 2.0 * than_s + NOTICEABLE_DELAY.as_secs_f64()
@@ -147,19 +147,14 @@ impl ReplicaRanking {
     }
 
     /// Records that a read has chosen other replicas.
-    pub(crate) fn pass_over(&mut self, node: &NodeId) {
+    pub fn pass_over(&mut self, node: &NodeId) {
         if let Some(peer) = self.peers.get_mut(node) {
             peer.passed_over = peer.passed_over.saturating_add(1);
         }
     }
 
     /// Whether the node is expected to take far longer than the median of the `peers`.
-    pub(crate) fn is_far_slower<'a>(
-        &self,
-        node: &NodeId,
-        peers: impl Iterator<Item = &'a NodeId>,
-        now: Duration,
-    ) -> bool {
+    pub fn is_far_slower<'a>(&self, node: &NodeId, peers: impl Iterator<Item = &'a NodeId>, now: Duration) -> bool {
         let expected_s = |node: &NodeId| self.expected_s(node, now).unwrap_or(LEAST_S);
         let own_s = expected_s(node);
         if !is_far_longer(own_s, 0.0) {
@@ -172,7 +167,7 @@ impl ReplicaRanking {
     }
 
     /// Whether the node took longer than `usual`, and looks better only because of decay.
-    pub(crate) fn is_on_trial(&self, node: &NodeId, usual: Duration, now: Duration) -> bool {
+    pub fn is_on_trial(&self, node: &NodeId, usual: Duration, now: Duration) -> bool {
         self.peers.get(node).is_some_and(|peer| peer.took_s > usual.as_secs_f64() && peer.staleness(now) >= 0.5)
     }
 
@@ -215,7 +210,7 @@ impl ReplicaRanking {
     }
 
     /// Like [`Self::begin`] for the coordinator's own node, whose queue is unlike those of peers.
-    pub(crate) fn begin_locally(&mut self, node: &NodeId, count: usize, now: Duration) {
+    pub fn begin_locally(&mut self, node: &NodeId, count: usize, now: Duration) {
         self.peers.entry(node.clone()).or_default().begin(count, now);
     }
 
@@ -260,8 +255,8 @@ mod tests {
     use rand::rngs::StdRng;
 
     use super::{Ending, ReplicaRanking};
-    use crate::dynamo::node_id::NodeId;
-    use crate::dynamo::ring::preference_list::{Replica, Role};
+    use crate::node_id::NodeId;
+    use crate::ring::preference_list::{Replica, Role};
 
     fn node(at: usize) -> NodeId {
         NodeId::new(&format!("n{at}")).expect("a name")

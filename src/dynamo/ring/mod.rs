@@ -9,13 +9,13 @@
 //!
 //! The *walk* of a partition lists every owner once, in the order in which they follow around the
 //! ring. Its first N are the primaries, and the others are the fallbacks (Dynamo, sections 4.2, 4.3
-//! and 6.2, strategy 3). A ring is immutable, and [`claim`](crate::dynamo::ring::claim::claim)
+//! and 6.2, strategy 3). A ring is immutable, and [`claim`](crate::ring::claim::claim)
 //! makes the next one.
 
 pub mod claim;
 pub mod preference_list;
 pub mod sidelining;
-pub(crate) mod table_fences;
+pub mod table_fences;
 pub mod topology;
 pub mod transfer;
 
@@ -26,7 +26,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::node_id::NodeId;
-use crate::dynamo::ring::preference_list::PreferenceList;
+use crate::ring::preference_list::PreferenceList;
 
 /// The maximum number of partitions. A claim of this many takes seconds.
 pub const MAX_PARTITIONS: u32 = 1 << 14;
@@ -42,19 +42,19 @@ pub struct PartitionId(pub u32);
 
 impl PartitionId {
     /// Like [`Ring::partition_of`], in any ring with this many partitions.
-    pub(crate) fn of_key(key_bytes: &[u8], partitions: usize) -> Self {
+    pub fn of_key(key_bytes: &[u8], partitions: usize) -> Self {
         let slice = xxh3_64(key_bytes).checked_shr(u64::BITS - partitions.trailing_zeros()).unwrap_or(0);
         Self(slice as u32)
     }
 
     /// Returns the partition's place in the order of a move. Neighbours often go to the same node,
     /// so they are far apart in it, and all new owners make progress at once.
-    pub(crate) fn move_rank(self) -> u32 {
+    pub fn move_rank(self) -> u32 {
         self.0.reverse_bits()
     }
 
     /// Returns which of a node's `shards` stores this partition.
-    pub(crate) fn shard_of(self, shards: usize) -> usize {
+    pub fn shard_of(self, shards: usize) -> usize {
         self.0 as usize % shards
     }
 }
@@ -312,7 +312,7 @@ fn all_walks(members: &[Member], owners: &[u16]) -> (Vec<u16>, usize) {
 }
 
 /// The zone of each member as a number from 0; a member without a zone is a zone of its own.
-pub(crate) fn zone_numbers(members: &[Member]) -> Vec<usize> {
+pub fn zone_numbers(members: &[Member]) -> Vec<usize> {
     let mut numbers = BTreeMap::new();
     let mut next = 0..members.len();
     members

@@ -18,9 +18,9 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::topology::{Phase, Topology};
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::replicas::copies::{Quorum, Quorums};
-use crate::dynamo::ring::{PartitionId, Ring};
+use crate::node_id::NodeId;
+use crate::replicas::copies::{Quorum, Quorums};
+use crate::ring::{PartitionId, Ring};
 
 /// The role of a node in a request.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -68,7 +68,7 @@ pub struct WritingToo {
 
 impl PreferenceList {
     /// The list of a partition whose primaries are all reachable.
-    pub(crate) fn of_primaries<'a>(primaries: impl Iterator<Item = &'a NodeId>) -> Self {
+    pub fn of_primaries<'a>(primaries: impl Iterator<Item = &'a NodeId>) -> Self {
         let primaries: Vec<NodeId> = primaries.cloned().collect();
         let replicas: Vec<Replica> = primaries.iter().map(Replica::primary).collect();
         Self::of(ListParts::of_one_ring(primaries, replicas, Vec::new(), Vec::new()))
@@ -239,7 +239,7 @@ mod tests {
 
     use super::super::claim::claim;
     use super::*;
-    use crate::dynamo::ring::Member;
+    use crate::ring::Member;
 
     fn ring(count: usize, n: usize) -> Ring {
         let members: Vec<Member> = (0..count)

@@ -14,8 +14,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::topology::Topology;
-use crate::dynamo::health::{FIRST_WAIT_MS, Relapses};
-use crate::dynamo::node_id::NodeId;
+use crate::health::{FIRST_WAIT_MS, Relapses};
+use crate::node_id::NodeId;
 
 /// A node must be reachable for at least this long before it is a sequencer again.
 pub const RETURN_AFTER_MS: u64 = FIRST_WAIT_MS;
@@ -31,7 +31,7 @@ pub struct Sidelining {
 
 impl Sidelining {
     /// Records that a sidelined node is too slow to return.
-    pub(crate) fn note_slowness(&mut self, node: &NodeId, now_ms: u64) {
+    pub fn note_slowness(&mut self, node: &NodeId, now_ms: u64) {
         self.relapses.entry(node.clone()).or_default().failed(now_ms);
     }
 
@@ -56,12 +56,12 @@ impl Sidelining {
 }
 
 /// Returns an unreachable node of either ring that is not sidelined yet.
-pub(crate) fn first_gone<'a>(topology: &'a Topology, reachable: &BTreeSet<NodeId>) -> Option<&'a NodeId> {
+pub fn first_gone<'a>(topology: &'a Topology, reachable: &BTreeSet<NodeId>) -> Option<&'a NodeId> {
     topology.nodes().into_iter().find(|node| !reachable.contains(*node) && !topology.sidelined().contains(*node))
 }
 
 /// Whether each of a node's partitions has another replica that may lead it, in tables with this N.
-pub(crate) fn has_successors(topology: &Topology, node: &NodeId, n: usize) -> bool {
+pub fn has_successors(topology: &Topology, node: &NodeId, n: usize) -> bool {
     topology.ring().partition_ids().all(|partition| {
         let replicas: Vec<&NodeId> = topology.rings(partition).reading.primaries(partition, n).collect();
         let may_lead = |other: &&NodeId| *other != node && !topology.sidelined().contains(*other);
@@ -82,7 +82,7 @@ const RETURN_SOON_MS: u64 = 1_000;
 
 /// A node's own judgement of whether it should lead.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Fitness {
+pub struct Fitness {
     /// Whether it is able to lead, and since when, in ms.
     state: Option<(bool, u64)>,
     was_sidelined: bool,
@@ -91,18 +91,18 @@ pub(crate) struct Fitness {
 
 /// What a node knows of itself.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Condition {
+pub struct Condition {
     /// Whether it can do a leader's work.
-    pub(crate) is_fit: bool,
+    pub is_fit: bool,
     /// Whether some partitions have no leader without it.
-    pub(crate) is_needed: bool,
+    pub is_needed: bool,
     /// It resigns only if the tables with this N keep a leader for every partition.
-    pub(crate) n: usize,
+    pub n: usize,
 }
 
 /// What a node proposes for itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Wish {
+pub enum Wish {
     Resign,
     /// It has been fit for long enough. It should still wait for its hints.
     Return,
@@ -112,7 +112,7 @@ pub(crate) enum Wish {
 
 impl Fitness {
     /// `now_ms` must be monotonic.
-    pub(crate) fn next(
+    pub fn next(
         &mut self,
         topology: &Topology,
         local: &NodeId,
@@ -153,7 +153,7 @@ fn is_short_of_leaders(topology: &Topology, local: &NodeId, n: usize) -> bool {
 
 /// Whether this node cannot reach a majority of some partition's replicas, although the cluster
 /// takes a majority for alive.
-pub(crate) fn is_cut_off(topology: &Topology, local: &NodeId, reachable: &BTreeSet<NodeId>) -> bool {
+pub fn is_cut_off(topology: &Topology, local: &NodeId, reachable: &BTreeSet<NodeId>) -> bool {
     let (ring, sidelined) = (topology.ring(), topology.sidelined());
     let is_alive = |node: &NodeId| reachable.contains(node) || !sidelined.contains(node);
     let is_hidden = |node: &NodeId| is_alive(node) && !reachable.contains(node);
@@ -175,10 +175,10 @@ mod tests {
     use proptest::prelude::*;
 
     use super::{Condition, Fitness, RESIGN_AFTER_MS, RETURN_AFTER_MS, RETURN_SOON_MS, Sidelining, Wish, is_cut_off};
-    use crate::dynamo::node_id::NodeId;
-    use crate::dynamo::ring::Member;
-    use crate::dynamo::ring::claim::claim;
-    use crate::dynamo::ring::topology::Topology;
+    use crate::node_id::NodeId;
+    use crate::ring::Member;
+    use crate::ring::claim::claim;
+    use crate::ring::topology::Topology;
 
     fn node(number: usize) -> NodeId {
         NodeId::new(["a", "b", "c", "d"][number]).expect("a name")

@@ -17,42 +17,42 @@ const DROPPED_MAX: usize = 256;
 
 /// The last change of a table on which requests rely.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct TableFence {
-    pub(crate) epoch: u64,
+pub struct TableFence {
+    pub epoch: u64,
     /// The table's number of replicas before the change.
-    pub(crate) n: u8,
+    pub n: u8,
 }
 
 /// The fences, by the names of their tables.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub(crate) struct TableFences(BTreeMap<String, TableFence>);
+pub struct TableFences(BTreeMap<String, TableFence>);
 
 impl TableFences {
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    pub(crate) fn get(&self, table: &str) -> Option<TableFence> {
+    pub fn get(&self, table: &str) -> Option<TableFence> {
         self.0.get(table).copied()
     }
 
     /// Returns the least epoch that a request for this table must assume.
-    pub(crate) fn epoch_of(&self, table: &str) -> u64 {
+    pub fn epoch_of(&self, table: &str) -> u64 {
         self.get(table).map_or(0, |fence| fence.epoch)
     }
 
     /// Returns the epoch of the last change of any table.
-    pub(crate) fn newest(&self) -> u64 {
+    pub fn newest(&self) -> u64 {
         self.0.values().map(|fence| fence.epoch).max().unwrap_or(0)
     }
 
-    pub(crate) fn raise(&mut self, table: &str, fence: TableFence) {
+    pub fn raise(&mut self, table: &str, fence: TableFence) {
         self.0.insert(table.to_owned(), fence);
     }
 
     /// Forgets the oldest fences of the names that no table has.
-    pub(crate) fn trim(&mut self, exists: impl Fn(&str) -> bool) {
+    pub fn trim(&mut self, exists: impl Fn(&str) -> bool) {
         let dropped = self.0.iter().filter(|(name, _)| !exists(name));
         let mut epochs: Vec<u64> = dropped.map(|(_, fence)| fence.epoch).collect();
         epochs.sort_unstable();

@@ -15,9 +15,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::topology::{Phase, Topology};
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::replicas::copies::Quorum;
-use crate::dynamo::ring::PartitionId;
+use crate::node_id::NodeId;
+use crate::replicas::copies::Quorum;
+use crate::ring::PartitionId;
 
 /// A table's N, R and W under the old ring, and its N under the new one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -142,14 +142,14 @@ mod tests {
     use proptest::strategy::ValueTree as _;
 
     use super::{MovingQuorum, Transfers};
-    use crate::dynamo::feature_level::FeatureLevel;
-    use crate::dynamo::node_id::NodeId;
-    use crate::dynamo::quorum::{Verdict, WriteTally};
-    use crate::dynamo::replicas::copies::{Quorum, Quorums};
-    use crate::dynamo::ring::claim::claim;
-    use crate::dynamo::ring::preference_list::replicas_of;
-    use crate::dynamo::ring::topology::{CancelError, Level, Phase, Topology, same_nodes, with_shrinking};
-    use crate::dynamo::ring::{Member, PartitionId, Ring};
+    use crate::feature_level::FeatureLevel;
+    use crate::node_id::NodeId;
+    use crate::quorum::{Verdict, WriteTally};
+    use crate::replicas::copies::{Quorum, Quorums};
+    use crate::ring::claim::claim;
+    use crate::ring::preference_list::replicas_of;
+    use crate::ring::topology::{CancelError, Level, Phase, Topology, same_nodes, with_shrinking};
+    use crate::ring::{Member, PartitionId, Ring};
 
     const PARTITIONS: u32 = 8;
 

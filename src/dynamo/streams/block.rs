@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use slipring_item::ItemChange;
 
 use super::gaps::Gaps;
 use super::periods::Periods;
-use crate::dynamo::leaders::log::Position;
-use crate::dynamo::ring::PartitionId;
-use crate::item::ItemChange;
+use crate::leaders::log::Position;
+use crate::ring::PartitionId;
 
 /// The number under which the head is stored, after all blocks.
-pub(crate) const HEAD_NUMBER: u64 = u64::MAX;
+pub const HEAD_NUMBER: u64 = u64::MAX;
 
 /// An upper bound on what a block takes on disk besides its records, in bytes.
 const BLOCK_OVERHEAD_BYTES: usize = 256;
@@ -22,7 +22,7 @@ pub(super) type Taken = BTreeMap<PartitionId, Position>;
 
 /// Records with consecutive numbers, which are written and trimmed together.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Block {
+pub struct Block {
     /// The number of the first record.
     pub(crate) first: u64,
     /// The size of all earlier blocks, in bytes.
@@ -32,18 +32,18 @@ pub(crate) struct Block {
     /// The partitions that these records came from.
     pub(super) taken: Taken,
     /// Each item's encoded key and its change. There is at least one.
-    pub(crate) records: Vec<(Bytes, ItemChange)>,
+    pub records: Vec<(Bytes, ItemChange)>,
 }
 
 impl Block {
     /// Returns the number after the last record.
-    pub(crate) fn end(&self) -> u64 {
+    pub fn end(&self) -> u64 {
         self.first + self.records.len() as u64
     }
 
     /// Returns the number under which the block is stored. It is that of its last record, so that a
     /// scan from any number begins with the block that holds it.
-    pub(crate) fn number(&self) -> u64 {
+    pub fn number(&self) -> u64 {
         self.end() - 1
     }
 
@@ -58,24 +58,24 @@ impl Block {
 
 /// The state of a shard. The stored copy is a checkpoint, which the blocks from `next` on update.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Head {
+pub struct Head {
     /// The number of the oldest record that is kept.
-    pub(crate) first: u64,
+    pub first: u64,
     /// The number of the next record.
-    pub(crate) next: u64,
+    pub next: u64,
     /// All blocks before this number are deleted.
-    pub(crate) swept: u64,
+    pub swept: u64,
     pub(super) first_offset: u64,
     pub(super) next_offset: u64,
     /// No kept block was written before this time, in ms since the Unix epoch.
-    pub(crate) oldest_ms: Option<u64>,
+    pub oldest_ms: Option<u64>,
     /// When the shard of a closed stream had taken its last change.
-    pub(crate) ended_ms: Option<u64>,
+    pub ended_ms: Option<u64>,
     pub(super) taken: Taken,
     #[serde(default, skip_serializing_if = "Periods::is_undivided")]
-    pub(crate) periods: Periods,
+    pub periods: Periods,
     #[serde(default, skip_serializing_if = "Gaps::is_empty")]
-    pub(crate) gaps: Gaps,
+    pub gaps: Gaps,
 }
 
 impl Default for Head {
@@ -104,30 +104,30 @@ impl Head {
     }
 
     /// Returns the place of the oldest record after which none is lost.
-    pub(crate) fn oldest(&self) -> u64 {
+    pub fn oldest(&self) -> u64 {
         self.gaps.run_from(self.first.max(self.gaps.lost_before)).start
     }
 
     /// Returns the number after that of the last record.
-    pub(crate) fn end(&self) -> u64 {
+    pub fn end(&self) -> u64 {
         self.gaps.rewind(self.next)
     }
 
     /// Returns the size of the kept blocks.
-    pub(crate) fn bytes(&self) -> u64 {
+    pub fn bytes(&self) -> u64 {
         self.next_offset.saturating_sub(self.first_offset)
     }
 }
 
 /// The value of one record of a stream's table.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Stored {
+pub enum Stored {
     Block(Block),
     Head(Head),
 }
 
 impl Stored {
-    pub(crate) fn number(&self) -> u64 {
+    pub fn number(&self) -> u64 {
         match self {
             Self::Block(block) => block.number(),
             Self::Head(_) => HEAD_NUMBER,
@@ -135,7 +135,7 @@ impl Stored {
     }
 
     /// The first byte begins a map, so the value is never mistaken for an item or an intent.
-    pub(crate) fn to_bytes(&self) -> Bytes {
+    pub fn to_bytes(&self) -> Bytes {
         let mut bytes = Vec::with_capacity(if let Self::Block(block) = self { block.bytes() } else { 0 });
         let written = match self {
             // Without names, the gaps would be taken for the periods if those are left out.
@@ -146,7 +146,7 @@ impl Stored {
         bytes.into()
     }
 
-    pub(crate) fn from_bytes(bytes: &[u8]) -> Option<Self> {
+    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         rmp_serde::from_slice(bytes).ok()
     }
 }

@@ -30,17 +30,17 @@ impl Gaps {
     }
 
     /// Returns the first number after the last leap, or 0.
-    pub(crate) fn timeline(&self) -> u64 {
+    pub fn timeline(&self) -> u64 {
         self.leaps.last().map_or(0, |leap| leap.end)
     }
 
     /// Whether a reader at this place has read a record that a recovery has undone.
-    pub(crate) fn is_undone(&self, place: u64) -> bool {
+    pub fn is_undone(&self, place: u64) -> bool {
         self.leaps.iter().any(|leap| leap.start < place && place < leap.end)
     }
 
     /// Returns the consecutive numbers that follow at a place.
-    pub(crate) fn run_from(&self, mut place: u64) -> Range<u64> {
+    pub fn run_from(&self, mut place: u64) -> Range<u64> {
         for leap in &self.leaps {
             if place < leap.start {
                 return place..leap.start;
@@ -51,12 +51,12 @@ impl Gaps {
     }
 
     /// Returns the place right after the last record before this one.
-    pub(crate) fn rewind(&self, place: u64) -> u64 {
+    pub fn rewind(&self, place: u64) -> u64 {
         self.leaps.iter().rfold(place, |place, leap| if place == leap.end { leap.start } else { place })
     }
 
     /// Counts those of the numbers that were not left out.
-    pub(crate) fn count(&self, numbers: Range<u64>) -> u64 {
+    pub fn count(&self, numbers: Range<u64>) -> u64 {
         let overlap = |leap: &Range<u64>| leap.end.min(numbers.end).saturating_sub(leap.start.max(numbers.start));
         numbers.end - numbers.start - self.leaps.iter().map(overlap).sum::<u64>()
     }

@@ -25,11 +25,11 @@
 //!    or used twice.
 //! 5. If the replicas may have lost blocks, the numbers leap to a new timeline (`gaps`).
 
-pub(crate) mod block;
-pub(crate) mod gaps;
-pub(crate) mod page;
-pub(crate) mod periods;
-pub(crate) mod retention;
-pub(crate) mod shard;
+pub mod block;
+pub mod gaps;
+pub mod page;
+pub mod periods;
+pub mod retention;
+pub mod shard;
 #[cfg(test)]
 mod tests;

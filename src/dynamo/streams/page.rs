@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use slipring_item::ItemChange;
 
 use super::block::{Block, Head};
-use crate::item::ItemChange;
 
 /// The most records of a page, and its size in bytes, as in DynamoDB.
 pub(crate) const PAGE_RECORDS_MAX: u32 = 1_000;
@@ -37,7 +37,7 @@ pub struct StreamPage {
 
 /// Why the record at which a page begins is not there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Absence {
+pub enum Absence {
     /// The oldest record that is kept has this number.
     Trimmed { first: u64 },
     /// A new timeline has left its number out.
@@ -47,7 +47,7 @@ pub(crate) enum Absence {
 }
 
 /// A page that is being filled.
-pub(crate) struct Filling {
+pub struct Filling {
     page: StreamPage,
     limit: usize,
     bytes: usize,
@@ -57,20 +57,20 @@ pub(crate) struct Filling {
 }
 
 impl Filling {
-    pub(crate) fn new(from: u64, limit: u32) -> Self {
+    pub fn new(from: u64, limit: u32) -> Self {
         let page = StreamPage { records: Vec::new(), next: from, has_ended: false };
         Self { page, limit: limit.clamp(1, PAGE_RECORDS_MAX) as usize, bytes: 0, is_full: false, gap_end: None }
     }
 
-    pub(crate) fn next(&self) -> u64 {
+    pub fn next(&self) -> u64 {
         self.page.next
     }
 
-    pub(crate) fn wants_more(&self) -> bool {
+    pub fn wants_more(&self) -> bool {
         !self.is_full && self.gap_end.is_none()
     }
 
-    pub(crate) fn add(&mut self, block: Block) {
+    pub fn add(&mut self, block: Block) {
         if block.first > self.page.next {
             self.gap_end.get_or_insert(block.first);
         }
@@ -87,12 +87,12 @@ impl Filling {
     }
 
     /// Returns the page if it has records. Otherwise the head must tell why it has none.
-    pub(crate) fn into_records(self) -> Result<StreamPage, Self> {
+    pub fn into_records(self) -> Result<StreamPage, Self> {
         if self.page.records.is_empty() { Err(self) } else { Ok(self.page) }
     }
 
     /// Explains an empty page by the stored head.
-    pub(crate) fn explain(self, head: &Head) -> Result<StreamPage, Absence> {
+    pub fn explain(self, head: &Head) -> Result<StreamPage, Absence> {
         match self.page.next {
             next if head.gaps.run_from(next).start != next => Err(Absence::LeftOut),
             next if next < head.oldest() => Err(Absence::Trimmed { first: head.oldest() }),

@@ -7,40 +7,40 @@
 use serde::{Deserialize, Serialize};
 
 use super::retention::Retention;
-use crate::dynamo::timelines::seconds_of;
+use crate::timelines::seconds_of;
 
 /// How the leader of a shard divides it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Division {
+pub struct Division {
     /// When the stream was turned on, in ms since the Unix epoch.
-    pub(crate) created_ms: u64,
+    pub created_ms: u64,
     /// How long a period stays open. `None` means that it does not close.
-    pub(crate) lifetime_ms: Option<u64>,
+    pub lifetime_ms: Option<u64>,
 }
 
 /// A run of consecutive records in a shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Period {
     /// Counts the periods before it, and leaps with a new timeline.
-    pub(crate) number: u64,
+    pub number: u64,
     /// The time in its id, which is later than its parent's even if a clock is wrong.
-    pub(crate) id_ms: u64,
-    pub(crate) parent_id_ms: Option<u64>,
+    pub id_ms: u64,
+    pub parent_id_ms: Option<u64>,
     /// When it was opened, by the clock of the leader at that time.
     opened_ms: u64,
     /// The number of its first record.
-    pub(crate) first: u64,
+    pub first: u64,
     /// The number after its last record, once it is closed.
-    pub(crate) end: Option<u64>,
+    pub end: Option<u64>,
 }
 
 impl Period {
-    pub(crate) fn initial(created_ms: u64) -> Self {
+    pub fn initial(created_ms: u64) -> Self {
         Self { number: 0, id_ms: created_ms, parent_id_ms: None, opened_ms: created_ms, first: 1, end: None }
     }
 
     /// Whether the period is closed, and has no record from this number on.
-    pub(crate) fn ends_before(&self, number: u64) -> bool {
+    pub fn ends_before(&self, number: u64) -> bool {
         self.end.is_some_and(|end| end <= number)
     }
 }
@@ -48,7 +48,7 @@ impl Period {
 /// The periods that a shard remembers, the oldest first. It is empty until one has closed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub(crate) struct Periods(Vec<Period>);
+pub struct Periods(Vec<Period>);
 
 impl Periods {
     pub(super) fn is_undivided(&self) -> bool {
@@ -56,7 +56,7 @@ impl Periods {
     }
 
     /// Lists them. `end` is the number after the shard's last record, if its stream has ended.
-    pub(crate) fn list(&self, created_ms: u64, end: Option<u64>) -> Vec<Period> {
+    pub fn list(&self, created_ms: u64, end: Option<u64>) -> Vec<Period> {
         let mut periods = self.0.clone();
         let last = periods.pop().unwrap_or(Period::initial(created_ms));
         periods.push(Period { end, ..last });

@@ -2,13 +2,13 @@
 
 /// How much a shard keeps.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Retention {
-    pub(crate) max_age_ms: u64,
-    pub(crate) max_bytes: u64,
+pub struct Retention {
+    pub max_age_ms: u64,
+    pub max_bytes: u64,
 }
 
 impl Retention {
-    pub(crate) fn has_expired(&self, since_ms: u64, now_ms: u64) -> bool {
+    pub fn has_expired(&self, since_ms: u64, now_ms: u64) -> bool {
         now_ms.saturating_sub(since_ms) >= self.max_age_ms
     }
 }

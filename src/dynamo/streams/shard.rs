@@ -4,8 +4,8 @@
 use super::block::{Block, Head, Taken};
 use super::periods::Division;
 use super::retention::Retention;
-use crate::dynamo::leaders::feed::FedEntry;
-use crate::dynamo::ring::PartitionId;
+use crate::leaders::feed::FedEntry;
+use crate::ring::PartitionId;
 
 /// A block takes entries up to this size, or one larger entry.
 const BLOCK_BYTES: usize = 256 << 10;
@@ -20,7 +20,7 @@ const SLACK_DIVISOR: u64 = 16;
 
 /// A shard as its leader knows it. If a write fails, it must be loaded again.
 #[derive(Clone, Debug)]
-pub(crate) struct Shard {
+pub struct Shard {
     head: Head,
     /// The number and the size of the blocks since the stored head.
     unsaved: (usize, usize),
@@ -28,13 +28,13 @@ pub(crate) struct Shard {
 
 impl Shard {
     /// Rebuilds a shard from its stored head and the blocks after it.
-    pub(crate) fn load<'a>(head: Head, blocks: impl IntoIterator<Item = &'a Block>) -> Self {
+    pub fn load<'a>(head: Head, blocks: impl IntoIterator<Item = &'a Block>) -> Self {
         let mut shard = Self { head, unsaved: (0, 0) };
         blocks.into_iter().for_each(|block| shard.follow(block));
         shard
     }
 
-    pub(crate) fn head(&self) -> &Head {
+    pub fn head(&self) -> &Head {
         &self.head
     }
 
@@ -45,7 +45,7 @@ impl Shard {
 
     /// Numbers the changes of those entries that are new, as far as they fit into one block.
     /// Returns `None` if the shard has taken all of them.
-    pub(crate) fn next_block<'a>(
+    pub fn next_block<'a>(
         &mut self,
         entries: impl IntoIterator<Item = (PartitionId, &'a FedEntry)>,
         now_ms: u64,
@@ -71,7 +71,7 @@ impl Shard {
 
     /// Goes on with the numbers of this timeline. Returns whether they leap. The head must then be
     /// stored before any further block.
-    pub(crate) fn enter_timeline(&mut self, timeline: u64, division: Division, now_ms: u64) -> bool {
+    pub fn enter_timeline(&mut self, timeline: u64, division: Division, now_ms: u64) -> bool {
         let head = &mut self.head;
         if head.next >= timeline {
             return false;
@@ -86,7 +86,7 @@ impl Shard {
     }
 
     /// Records that all replicas lack the record before this number. Returns whether that is news.
-    pub(crate) fn note_loss(&mut self, before: u64) -> bool {
+    pub fn note_loss(&mut self, before: u64) -> bool {
         let is_news = self.head.gaps.lost_before < before && before <= self.head.next;
         if is_news {
             self.head.gaps.lost_before = before;
@@ -94,30 +94,30 @@ impl Shard {
         is_news
     }
 
-    pub(crate) fn needs_checkpoint(&self) -> bool {
+    pub fn needs_checkpoint(&self) -> bool {
         self.unsaved.0 >= CHECKPOINT_BLOCKS || self.unsaved.1 >= CHECKPOINT_BYTES
     }
 
     /// Returns the head to store.
-    pub(crate) fn checkpoint(&mut self) -> Head {
+    pub fn checkpoint(&mut self) -> Head {
         self.unsaved = (0, 0);
         self.head.clone()
     }
 
     /// Whether the shard has outgrown its bound.
-    pub(crate) fn is_too_large(&self, retention: Retention) -> bool {
+    pub fn is_too_large(&self, retention: Retention) -> bool {
         self.head.bytes() > retention.max_bytes
     }
 
     /// Whether there may be blocks to trim or to delete.
-    pub(crate) fn needs_trim(&self, retention: Retention, now_ms: u64) -> bool {
+    pub fn needs_trim(&self, retention: Retention, now_ms: u64) -> bool {
         let has_expired = self.head.oldest_ms.is_some_and(|oldest_ms| retention.has_expired(oldest_ms, now_ms));
         has_expired || self.is_too_large(retention) || self.head.swept < self.head.first
     }
 
     /// Trims the oldest blocks, which are those from `swept` on. Returns how many of them are to be
     /// deleted once the head is stored. [`swept`](Self::swept) must follow.
-    pub(crate) fn trim(&mut self, oldest: &[Block], retention: Retention, now_ms: u64) -> usize {
+    pub fn trim(&mut self, oldest: &[Block], retention: Retention, now_ms: u64) -> usize {
         let slack = if self.is_too_large(retention) { retention.max_bytes / SLACK_DIVISOR } else { 0 };
         let head = &mut self.head;
         let is_due = |block: &&Block| {
@@ -138,29 +138,29 @@ impl Shard {
     }
 
     /// Records that the blocks which [`trim`](Self::trim) has counted are deleted.
-    pub(crate) fn swept(&mut self, deleted: &[Block]) {
+    pub fn swept(&mut self, deleted: &[Block]) {
         // A block from a disk that was rolled back can overlap the first one that is kept.
         self.head.swept = deleted.last().map_or(self.head.first, |last| last.end().min(self.head.first));
     }
 
     /// Closes the open period if it is due. The head must then be stored before any further block.
-    pub(crate) fn close_period(&mut self, division: Division, now_ms: u64) -> bool {
+    pub fn close_period(&mut self, division: Division, now_ms: u64) -> bool {
         let (end, timeline) = (self.head.end(), self.head.gaps.timeline());
         self.head.ended_ms.is_none() && self.head.periods.close(end, timeline, division, now_ms)
     }
 
     /// Forgets the periods that have expired, and returns whether there were any.
-    pub(crate) fn forget_periods(&mut self, retention: Retention, now_ms: u64) -> bool {
+    pub fn forget_periods(&mut self, retention: Retention, now_ms: u64) -> bool {
         self.head.periods.forget(self.head.first, retention, now_ms)
     }
 
     /// Records that all partitions have fed their last change.
-    pub(crate) fn end(&mut self, now_ms: u64) {
+    pub fn end(&mut self, now_ms: u64) {
         self.head.ended_ms.get_or_insert(now_ms);
     }
 }
 
 /// Returns the shard that a partition feeds.
-pub(crate) fn shard_fed_by(partition: PartitionId, shards: u16) -> u16 {
+pub fn shard_fed_by(partition: PartitionId, shards: u16) -> u16 {
     u16::try_from(partition.0 % u32::from(shards.max(1))).unwrap_or_default()
 }

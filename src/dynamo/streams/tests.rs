@@ -4,18 +4,18 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use proptest::prelude::*;
+use slipring_item::{ChangeKind, Intent, ItemChange, TableId};
 
 use super::block::{Block, Head, Stored};
 use super::page::{Absence, Filling, StreamPage};
 use super::periods::{Division, Periods};
 use super::retention::Retention;
 use super::shard::Shard;
-use crate::dynamo::leaders::feed::Feed;
-use crate::dynamo::leaders::log::{Ballot, Captured, Entry, PartitionLog};
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::versions::siblings::Siblings;
-use crate::item::{ChangeKind, Intent, ItemChange, TableId};
+use crate::leaders::feed::Feed;
+use crate::leaders::log::{Ballot, Captured, Entry, PartitionLog};
+use crate::record_key::RecordKey;
+use crate::ring::PartitionId;
+use crate::versions::siblings::Siblings;
 
 const STREAM: TableId = TableId(2);
 const PARTITIONS: usize = 3;

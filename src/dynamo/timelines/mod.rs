@@ -34,9 +34,9 @@ mod tests;
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use slipring_item::TableId;
 
 use super::node_id::NodeId;
-use crate::item::TableId;
 
 /// A timeline's number is its time in microseconds.
 const NUMBERS_PER_MS: u64 = 1_000;
@@ -55,20 +55,20 @@ const LEAPT_TABLE_ID_MAX: u32 = 4_000_000_000;
 const LOSSES_KEPT: usize = 256;
 
 /// The nodes that may have forgotten writes, each with a number that identifies its loss.
-pub(crate) type Losses = BTreeMap<NodeId, u64>;
+pub type Losses = BTreeMap<NodeId, u64>;
 
 /// The numbers of the metadata that must never be used twice. All grow along one history. Of two
 /// histories, the greater is the one that has created more tables.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct Counters {
-    pub(crate) next_table: u32,
-    pub(crate) revision: u64,
-    pub(crate) epoch: u64,
+pub struct Counters {
+    pub next_table: u32,
+    pub revision: u64,
+    pub epoch: u64,
 }
 
 impl Counters {
     /// Returns the greater value of each counter.
-    pub(crate) fn join(self, other: Self) -> Self {
+    pub fn join(self, other: Self) -> Self {
         Self {
             next_table: self.next_table.max(other.next_table),
             revision: self.revision.max(other.revision),
@@ -77,7 +77,7 @@ impl Counters {
     }
 
     /// Returns counters that no history has reached, not even one that all disks have forgotten.
-    pub(crate) fn leap(self, now_ms: u64) -> Self {
+    pub fn leap(self, now_ms: u64) -> Self {
         let used = self.revision.max(self.epoch);
         let is_clock_behind = now_ms.saturating_add(CLOCK_BEHIND_MAX_MS) < used / NUMBERS_PER_MS;
         let by_clock = if is_clock_behind { used + now_ms } else { now_ms.saturating_mul(NUMBERS_PER_MS) };
@@ -93,19 +93,19 @@ pub(crate) fn seconds_of(timeline: u64) -> u64 {
 }
 
 /// Whether a number is too large to have been reached by counting.
-pub(crate) fn has_leapt(number: u64) -> bool {
+pub fn has_leapt(number: u64) -> bool {
     number > 1 << 48
 }
 
 /// The timelines of all tables.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Timelines {
+pub struct Timelines {
     /// The number of the newest timeline, or 0.
-    pub(crate) newest: u64,
+    pub newest: u64,
     /// When it began, in ms since the Unix epoch.
-    pub(crate) began_ms: u64,
+    pub began_ms: u64,
     /// The nodes whose losses began it.
-    pub(crate) nodes: Vec<NodeId>,
+    pub nodes: Vec<NodeId>,
     /// The tables that have left timeline 0.
     tables: BTreeMap<TableId, u64>,
     /// The losses that have begun a timeline, the oldest first.
@@ -113,21 +113,21 @@ pub(crate) struct Timelines {
 }
 
 impl Timelines {
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.newest == 0
     }
 
     /// Returns the number of the table's timeline.
-    pub(crate) fn of(&self, table: TableId) -> u64 {
+    pub fn of(&self, table: TableId) -> u64 {
         self.tables.get(&table).copied().unwrap_or(0)
     }
 
     /// Whether a timeline has begun after each of these losses.
-    pub(crate) fn follow(&self, losses: &Losses) -> bool {
+    pub fn follow(&self, losses: &Losses) -> bool {
         losses.values().all(|loss| self.losses.contains(loss))
     }
 
-    pub(crate) fn begin(&mut self, number: u64, now_ms: u64, tables: &[TableId], losses: &Losses) {
+    pub fn begin(&mut self, number: u64, now_ms: u64, tables: &[TableId], losses: &Losses) {
         assert!(number > self.newest, "a timeline outranks the earlier ones");
         self.newest = number;
         self.began_ms = now_ms;
@@ -137,7 +137,7 @@ impl Timelines {
         self.losses.extend(losses.values());
     }
 
-    pub(crate) fn forget_tables(&mut self, is_dropped: impl Fn(TableId) -> bool) {
+    pub fn forget_tables(&mut self, is_dropped: impl Fn(TableId) -> bool) {
         self.tables.retain(|table, _| !is_dropped(*table));
     }
 }

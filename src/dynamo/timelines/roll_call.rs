@@ -9,11 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::{Counters, Losses};
-use crate::dynamo::node_id::NodeId;
+use crate::node_id::NodeId;
 
 /// Why a disk may lack writes that its node has acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum LossKind {
+pub enum LossKind {
     /// It comes from a snapshot, and the cluster has not admitted it yet.
     Restored,
     /// It is new, or restored and admitted, and has not been refilled yet.
@@ -23,30 +23,29 @@ pub(crate) enum LossKind {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Loss {
-    pub(crate) kind: LossKind,
+pub struct Loss {
+    pub kind: LossKind,
     /// A random number. For a restored node, it is also its next id in the metadata log.
-    pub(crate) id: u64,
+    pub id: u64,
 }
 
 /// A member's answer to a roll call.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct DiskReport {
-    pub(crate) loss: Option<Loss>,
+    pub loss: Option<Loss>,
     /// Empty until the member has caught up. Then these are the nodes that it has heard, itself
     /// among them. What they lose from now on, it has not lost too.
-    pub(crate) caught_up_with: BTreeSet<NodeId>,
+    pub caught_up_with: BTreeSet<NodeId>,
     /// The counters of the metadata that the member uses.
-    pub(crate) counters: Counters,
+    pub counters: Counters,
     /// The newest epoch that its shards had stored when it started.
-    pub(crate) stored_epoch: u64,
+    pub stored_epoch: u64,
     /// Its id in the metadata log, unless it has lost its vote by being restored.
-    pub(crate) log_id: Option<u64>,
+    pub log_id: Option<u64>,
     /// The last entry that its log has applied, and the voters as of that entry.
-    pub(crate) applied: u64,
-    pub(crate) voters: Vec<u64>,
-    pub(crate) leads: bool,
+    pub applied: u64,
+    pub voters: Vec<u64>,
+    pub leads: bool,
 }
 
 impl DiskReport {
@@ -57,7 +56,7 @@ impl DiskReport {
 
 /// How a recovery gets into the metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum NextStep {
+pub enum NextStep {
     /// This leader takes it as a proposal.
     Propose(NodeId),
     /// This restored node restarts the log.
@@ -71,11 +70,11 @@ pub(crate) enum NextStep {
 
 /// The answers to one roll call, with that of the asking node.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Reports(pub(crate) BTreeMap<NodeId, DiskReport>);
+pub struct Reports(pub BTreeMap<NodeId, DiskReport>);
 
 impl Reports {
     /// Returns the loss of this node, and those that may have taken the same writes.
-    pub(crate) fn losses_beside(&self, local: &NodeId) -> Losses {
+    pub fn losses_beside(&self, local: &NodeId) -> Losses {
         let has_caught_up = |one, other| self.0.get(one).is_some_and(|report| report.caught_up_with.contains(other));
         let overlaps = |node| node == local || !(has_caught_up(local, node) || has_caught_up(node, local));
         let reports = self.0.iter().filter(|(node, _)| overlaps(*node));
@@ -83,12 +82,12 @@ impl Reports {
     }
 
     /// Returns the restored nodes, each with its next id in the metadata log.
-    pub(crate) fn restored(&self) -> BTreeMap<NodeId, u64> {
+    pub fn restored(&self) -> BTreeMap<NodeId, u64> {
         self.0.iter().filter_map(|(node, report)| Some((node.clone(), report.restored_id()?))).collect()
     }
 
     /// Returns the highest numbers that any of the disks has seen.
-    pub(crate) fn used(&self) -> Counters {
+    pub fn used(&self) -> Counters {
         let mut used = Counters::default();
         for report in self.0.values() {
             used = used.join(report.counters);
@@ -98,7 +97,7 @@ impl Reports {
     }
 
     /// Returns the member with the newest metadata, if that is newer than `known`.
-    pub(crate) fn newest_beyond(&self, known: Counters) -> Option<&NodeId> {
+    pub fn newest_beyond(&self, known: Counters) -> Option<&NodeId> {
         let (node, report) = self.0.iter().max_by_key(|(_, report)| report.counters)?;
         (report.counters > known).then_some(node)
     }
@@ -112,7 +111,7 @@ impl Reports {
     }
 
     /// `members` are those of the newest metadata, without the ones that were given up.
-    pub(crate) fn next_step<'a>(&self, members: impl Iterator<Item = &'a NodeId>) -> NextStep {
+    pub fn next_step<'a>(&self, members: impl Iterator<Item = &'a NodeId>) -> NextStep {
         if self.has_majority() {
             let leader = self.0.iter().find(|(_, report)| report.leads);
             return leader.map_or(NextStep::AwaitElection, |(node, _)| NextStep::Propose(node.clone()));

@@ -2,7 +2,7 @@ use proptest::prelude::*;
 
 use super::Counters;
 use super::roll_call::{DiskReport, Loss, LossKind, NextStep, Reports};
-use crate::dynamo::node_id::NodeId;
+use crate::node_id::NodeId;
 
 const NOW_MS: u64 = 1_800_000_000_000;
 

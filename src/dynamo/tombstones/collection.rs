@@ -23,10 +23,10 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::ring::topology::Topology;
-use crate::dynamo::versions::siblings::Siblings;
+use crate::node_id::NodeId;
+use crate::ring::PartitionId;
+use crate::ring::topology::Topology;
+use crate::versions::siblings::Siblings;
 
 /// How long bytes may be in flight on a connection before it is closed.
 pub const UNDER_WAY_MAX: Duration = Duration::from_secs(10);
@@ -149,7 +149,7 @@ impl KeptCounts {
         }
     }
 
-    pub(crate) fn take_young(&mut self) -> Self {
+    pub fn take_young(&mut self) -> Self {
         Self(self.0.extract_if(.., |(why, _), _| *why == Kept::Young).collect())
     }
 
@@ -168,10 +168,10 @@ mod tests {
     use proptest::prelude::*;
 
     use super::{CopyState, Kept, KeptCounts, dead_since_ms, verdict};
-    use crate::dynamo::node_id::NodeId;
-    use crate::dynamo::versions::hlc::HlcTime;
-    use crate::dynamo::versions::siblings::{Change, Mint, Siblings};
-    use crate::dynamo::versions::version::{Dot, ReplicaId, VersionVector};
+    use crate::node_id::NodeId;
+    use crate::versions::hlc::HlcTime;
+    use crate::versions::siblings::{Change, Mint, Siblings};
+    use crate::versions::version::{Dot, ReplicaId, VersionVector};
 
     fn node(at: usize) -> NodeId {
         NodeId::new(&format!("n{at}")).unwrap()

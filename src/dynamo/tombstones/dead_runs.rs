@@ -12,25 +12,25 @@ const TOMBSTONES_MIN: usize = 64;
 const RUNS_MAX: usize = 1_024;
 
 /// Storage keys from the start up to, but without, the end.
-pub(crate) type KeySpan = Range<Vec<u8>>;
+pub type KeySpan = Range<Vec<u8>>;
 
 /// Returns the span that has only this key.
-pub(crate) fn span_of(key: &[u8]) -> KeySpan {
+pub fn span_of(key: &[u8]) -> KeySpan {
     key.to_vec()..[key, &[0]].concat()
 }
 
 /// The runs of one shard.
 #[derive(Default)]
-pub(crate) struct DeadRuns(RangeSet<Vec<u8>>);
+pub struct DeadRuns(RangeSet<Vec<u8>>);
 
 impl DeadRuns {
     /// Returns the parts of a span that may hold values, in ascending order.
-    pub(crate) fn unknown(&self, span: &KeySpan) -> Vec<KeySpan> {
+    pub fn unknown(&self, span: &KeySpan) -> Vec<KeySpan> {
         self.0.gaps(span).collect()
     }
 
     /// Records that a span has no value, as the reading of this many tombstones has shown.
-    pub(crate) fn learn(&mut self, span: KeySpan, tombstones: usize) {
+    pub fn learn(&mut self, span: KeySpan, tombstones: usize) {
         if tombstones >= TOMBSTONES_MIN || self.0.overlaps(&span) {
             self.0.insert(span.clone());
             self.make_room(&span.end);
@@ -38,7 +38,7 @@ impl DeadRuns {
     }
 
     /// Records that a key may have a value now.
-    pub(crate) fn revive(&mut self, key: &[u8]) {
+    pub fn revive(&mut self, key: &[u8]) {
         if !self.0.is_empty() {
             self.0.remove(span_of(key));
             self.make_room(key);

@@ -15,8 +15,8 @@ use std::time::Duration;
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::collection::dead_since_ms;
-use crate::dynamo::meta_keys;
-use crate::dynamo::versions::siblings::Siblings;
+use crate::meta_keys;
+use crate::versions::siblings::Siblings;
 
 /// The prefix of every entry's key.
 pub const GARBAGE_PREFIX: &[u8] = meta_keys::GARBAGE;
@@ -79,7 +79,7 @@ impl GarbageEntry {
     }
 
     /// Whether this is a tombstone below the minimum age. All later ones of its fate are too.
-    pub(crate) fn is_young(&self, now_ms: u64, min_age: Duration) -> bool {
+    pub fn is_young(&self, now_ms: u64, min_age: Duration) -> bool {
         self.fate != Fate::Expires && Duration::from_millis(now_ms.saturating_sub(self.at_ms)) < min_age
     }
 
@@ -109,9 +109,9 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::dynamo::versions::hlc::HlcTime;
-    use crate::dynamo::versions::siblings::{Change, Mint};
-    use crate::dynamo::versions::version::{Dot, ReplicaId, VersionVector};
+    use crate::versions::hlc::HlcTime;
+    use crate::versions::siblings::{Change, Mint};
+    use crate::versions::version::{Dot, ReplicaId, VersionVector};
 
     fn fate() -> impl Strategy<Value = Fate> {
         prop::sample::select(Fate::ALL.to_vec())

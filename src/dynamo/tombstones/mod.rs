@@ -1,6 +1,6 @@
 //! Garbage collection of deleted and expired items.
 
 pub mod collection;
-pub(crate) mod dead_runs;
+pub mod dead_runs;
 pub mod garbage_list;
 pub mod sweep_mark;

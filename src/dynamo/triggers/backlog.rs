@@ -5,21 +5,21 @@
 use std::collections::VecDeque;
 
 use super::verdict::Verdict;
-use crate::dynamo::streams::page::PAGE_RECORDS_MAX;
+use crate::streams::page::PAGE_RECORDS_MAX;
 
 /// The records of a call take at most this many bytes, as in Lambda.
 const BATCH_BYTES_MAX: usize = 6_000_000;
 
 /// How a trigger forms its batches, and when it gives one up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Policy {
-    pub(crate) batch_size: u32,
+pub struct Policy {
+    pub batch_size: u32,
     /// The number of lanes.
-    pub(crate) parallel: u32,
-    pub(crate) retries: Option<u32>,
-    pub(crate) max_age_ms: Option<u64>,
+    pub parallel: u32,
+    pub retries: Option<u32>,
+    pub max_age_ms: Option<u64>,
     /// Whether a batch that fails is halved.
-    pub(crate) bisects: bool,
+    pub bisects: bool,
 }
 
 impl Default for Policy {
@@ -30,13 +30,13 @@ impl Default for Policy {
 
 impl Policy {
     /// Returns how many records are delivered between two checkpoints.
-    pub(crate) fn page_records(&self) -> u32 {
+    pub fn page_records(&self) -> u32 {
         PAGE_RECORDS_MAX.min(self.batch_size * self.parallel)
     }
 
     /// Returns how many records to read for the next page, if the filters pass as many as they
     /// have of the last one.
-    pub(crate) fn records_to_read(&self, examined: usize, passed: usize) -> u32 {
+    pub fn records_to_read(&self, examined: usize, passed: usize) -> u32 {
         let needed = (self.page_records() as usize * examined).checked_div(passed).unwrap_or(usize::MAX);
         u32::try_from(needed).unwrap_or(u32::MAX).clamp(self.page_records(), PAGE_RECORDS_MAX)
     }
@@ -44,24 +44,24 @@ impl Policy {
 
 /// A record that has passed the filters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Pending {
-    pub(crate) number: u64,
-    pub(crate) at_ms: u64,
+pub struct Pending {
+    pub number: u64,
+    pub at_ms: u64,
     /// The size of its JSON.
-    pub(crate) bytes: usize,
+    pub bytes: usize,
     /// A hash of its partition key.
-    pub(crate) key_hash: u64,
+    pub key_hash: u64,
 }
 
 #[derive(Debug)]
-pub(crate) struct Backlog {
-    pub(crate) lanes: Vec<Lane>,
+pub struct Backlog {
+    pub lanes: Vec<Lane>,
     /// The number after the page's last record.
-    pub(crate) end: u64,
+    pub end: u64,
 }
 
 impl Backlog {
-    pub(crate) fn new(records: impl IntoIterator<Item = Pending>, end: u64, policy: Policy) -> Self {
+    pub fn new(records: impl IntoIterator<Item = Pending>, end: u64, policy: Policy) -> Self {
         let mut lanes = Vec::from_iter((0..policy.parallel).map(|_| Lane::new(policy)));
         for record in records {
             lanes[(record.key_hash % u64::from(policy.parallel)) as usize].push(record);
@@ -70,7 +70,7 @@ impl Backlog {
     }
 
     /// Whether it is what remains of this page. A rollback may have given its numbers to others.
-    pub(crate) fn is_rest_of(&self, page: &[Pending], end: u64) -> bool {
+    pub fn is_rest_of(&self, page: &[Pending], end: u64) -> bool {
         let mut records = self.lanes.iter().flat_map(|lane| &lane.batches).flat_map(|batch| &batch.records);
         let is_in_page = |record: &Pending| {
             page.binary_search_by_key(&record.number, |read| read.number).is_ok_and(|at| page[at] == *record)
@@ -78,24 +78,24 @@ impl Backlog {
         self.end == end && records.all(is_in_page)
     }
 
-    pub(crate) fn oldest(&self) -> Option<Pending> {
+    pub fn oldest(&self) -> Option<Pending> {
         self.lanes.iter().filter_map(|lane| lane.batch().first().copied()).min_by_key(|record| record.number)
     }
 
     /// Returns the number before which all records are done.
-    pub(crate) fn place(&self) -> u64 {
+    pub fn place(&self) -> u64 {
         self.oldest().map_or(self.end, |record| record.number)
     }
 
     /// Whether the lanes must take turns. A crash may break the calls of all lanes, and only the
     /// one that has caused it should lose a retry.
-    pub(crate) fn suspects_crash(&self) -> bool {
+    pub fn suspects_crash(&self) -> bool {
         self.lanes.iter().any(|lane| lane.suspicion != Suspicion::None && !lane.batches.is_empty())
     }
 
     /// Returns the next time at which a record becomes too old. A pause must end then, or the
     /// records behind that one would grow too old without a call.
-    pub(crate) fn next_expiry_ms(&self, now_ms: u64) -> Option<u64> {
+    pub fn next_expiry_ms(&self, now_ms: u64) -> Option<u64> {
         let expiry_of = |lane: &Lane| Some(lane.batch().first()?.at_ms + lane.policy.max_age_ms? + 1);
         self.lanes.iter().filter_map(expiry_of).filter(|expiry_ms| *expiry_ms > now_ms).min()
     }
@@ -103,7 +103,7 @@ impl Backlog {
 
 /// What happens next to the first batch of a lane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Step {
+pub enum Step {
     Call,
     /// A call without records, which shows whether a server answers at all.
     Probe,
@@ -113,12 +113,12 @@ pub(crate) enum Step {
 
 /// Batches that are sent one after the other. None is empty.
 #[derive(Debug)]
-pub(crate) struct Lane {
+pub struct Lane {
     batches: VecDeque<Batch>,
     policy: Policy,
     suspicion: Suspicion,
     /// While this is unset, the lane repeats its batches whatever the policy says.
-    pub(crate) may_give_up: bool,
+    pub may_give_up: bool,
 }
 
 /// Whether the lane's calls may be crashing the handler.
@@ -154,12 +154,12 @@ impl Lane {
     }
 
     /// Returns the records that the next step concerns.
-    pub(crate) fn batch(&self) -> &[Pending] {
+    pub fn batch(&self) -> &[Pending] {
         self.batches.front().map_or(&[], |batch| &batch.records)
     }
 
     /// Returns `None` if the lane is done.
-    pub(crate) fn next_step(&mut self, now_ms: u64) -> Option<Step> {
+    pub fn next_step(&mut self, now_ms: u64) -> Option<Step> {
         let is_too_old = |record: &&Pending| {
             self.policy.max_age_ms.is_some_and(|max_age_ms| now_ms.saturating_sub(record.at_ms) > max_age_ms)
         };
@@ -175,12 +175,12 @@ impl Lane {
     }
 
     /// Ends a [`Step::Probe`] that was answered.
-    pub(crate) fn probed(&mut self) {
+    pub fn probed(&mut self) {
         self.suspicion = Suspicion::Probed;
     }
 
     /// Takes the verdict on a [`Step::Call`]. Returns whether the next step needs no pause.
-    pub(crate) fn settle(&mut self, verdict: &Verdict) -> bool {
+    pub fn settle(&mut self, verdict: &Verdict) -> bool {
         let was_probed = self.suspicion == Suspicion::Probed;
         let is_unanswered = matches!(verdict, Verdict::BrokenOff(_) | Verdict::GatewayTimeout);
         self.suspicion = if is_unanswered { Suspicion::Raised } else { Suspicion::None };
@@ -208,12 +208,12 @@ impl Lane {
     }
 
     /// Ends a [`Step::GiveUp`].
-    pub(crate) fn skip(&mut self) {
+    pub fn skip(&mut self) {
         self.batches.pop_front();
     }
 
     /// Splits the first batch. Returns `false` if it has only one record.
-    pub(crate) fn halve(&mut self) -> bool {
+    pub fn halve(&mut self) -> bool {
         let records = self.batch().len();
         self.split((records / 2).max(1));
         records > 1

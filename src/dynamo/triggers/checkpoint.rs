@@ -13,39 +13,39 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use slipring_item::expression::{Comparator, Condition, DocumentPath, Operand, Source, Test};
+use slipring_item::{Action, AttributeValue, Item, Key, KeyValue, Modification, Number, TableId, shard_key};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::dynamo::node_id::NodeId;
-use crate::item::expression::{Comparator, Condition, DocumentPath, Operand, Source, Test};
-use crate::item::{Action, AttributeValue, Item, Key, KeyValue, Modification, Number, TableId, shard_key};
+use crate::node_id::NodeId;
 
 /// How long an owner has to let go, or to say that it has a call under way.
-pub(crate) const HANDOVER_MAX: Duration = Duration::from_secs(10);
+pub const HANDOVER_MAX: Duration = Duration::from_secs(10);
 
 const TERM: &str = "term";
 const JSON: &str = "checkpoint";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Checkpoint {
+pub struct Checkpoint {
     /// Counts the takeovers.
-    pub(crate) term: u64,
+    pub term: u64,
     /// `None` once the owner has let go, and has no call under way.
-    pub(crate) owner: Option<NodeId>,
+    pub owner: Option<NodeId>,
     /// The stream that is being delivered, which need not be the newest.
-    pub(crate) stream: TableId,
+    pub stream: TableId,
     /// For each shard, the number before which all records are done.
-    pub(crate) next: Vec<u64>,
+    pub next: Vec<u64>,
     /// Whether that stream is closed and done.
-    pub(crate) has_ended: bool,
-    pub(crate) totals: Totals,
+    pub has_ended: bool,
+    pub totals: Totals,
     /// How long the last calls of a stopping owner may still take. Version 0.5.0 ignores this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) busy_ms: Option<u64>,
+    pub busy_ms: Option<u64>,
 }
 
 /// What a trigger had not done when its stream was deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Remainder {
+pub enum Remainder {
     Nothing,
     /// At most this many records.
     Records(u64),
@@ -54,7 +54,7 @@ pub(crate) enum Remainder {
 
 impl Remainder {
     /// `ends` has the number after the last record of each shard, where that is known.
-    pub(crate) fn of(reached: Option<&Checkpoint>, stream: TableId, ends: &[Option<u64>]) -> Self {
+    pub fn of(reached: Option<&Checkpoint>, stream: TableId, ends: &[Option<u64>]) -> Self {
         let Some(reached) = reached else {
             let was_empty = ends.iter().all(|end| *end == Some(1));
             return if was_empty { Self::Nothing } else { Self::Unknown };
@@ -76,42 +76,42 @@ impl Remainder {
 
 /// What a trigger has done on all nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Totals {
-    pub(crate) delivered: u64,
+pub struct Totals {
+    pub delivered: u64,
     /// The records that were given up after their retries or for their age.
-    pub(crate) skipped: u64,
+    pub skipped: u64,
     /// How often records were gone before their delivery, or were undone after it.
-    pub(crate) gaps: u64,
-    pub(crate) last_error: Option<Incident>,
+    pub gaps: u64,
+    pub last_error: Option<Incident>,
     /// The last skip or gap.
-    pub(crate) last_loss: Option<Incident>,
+    pub last_loss: Option<Incident>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct Incident {
-    pub(crate) at_ms: u64,
-    pub(crate) what: String,
+pub struct Incident {
+    pub at_ms: u64,
+    pub what: String,
 }
 
 impl Checkpoint {
-    pub(crate) fn new(stream: TableId, next: Vec<u64>) -> Self {
+    pub fn new(stream: TableId, next: Vec<u64>) -> Self {
         Self { term: 0, owner: None, stream, next, has_ended: false, totals: Totals::default(), busy_ms: None }
     }
 
     /// Returns the key of a trigger's checkpoint in the table of this stream.
-    pub(crate) fn key(stream: TableId, trigger: &str) -> Key {
+    pub fn key(stream: TableId, trigger: &str) -> Key {
         let number = -1 - (xxh3_64(trigger.as_bytes()) >> 1).cast_signed();
         Key { sort: Some(KeyValue::N(Number::from(number))), ..shard_key(stream.0, 0, 0) }
     }
 
-    pub(crate) fn from_item(bytes: &[u8]) -> Option<Self> {
+    pub fn from_item(bytes: &[u8]) -> Option<Self> {
         let item = Item::from_bytes(bytes).ok()?;
         let AttributeValue::S(json) = item.get(JSON)? else { return None };
         serde_json::from_str(json).ok()
     }
 
     /// Returns the write of this checkpoint over one of the term `replaced`, or over none.
-    pub(crate) fn write_over(&self, replaced: Option<u64>, mut key_attributes: Item) -> Modification {
+    pub fn write_over(&self, replaced: Option<u64>, mut key_attributes: Item) -> Modification {
         let term = |term: u64| AttributeValue::N(Number::from(term));
         let path = DocumentPath::attribute(TERM);
         let test = match replaced {
@@ -129,7 +129,7 @@ impl Checkpoint {
     }
 
     /// Returns how long a node waits for this checkpoint to change before it takes the trigger.
-    pub(crate) fn patience(&self, local: &NodeId, may_be_running: impl Fn(&NodeId) -> bool) -> Duration {
+    pub fn patience(&self, local: &NodeId, may_be_running: impl Fn(&NodeId) -> bool) -> Duration {
         match (&self.owner, self.busy_ms) {
             (_, Some(busy_ms)) => Duration::from_millis(busy_ms),
             (Some(owner), None) if owner != local && may_be_running(owner) => HANDOVER_MAX,
@@ -138,7 +138,7 @@ impl Checkpoint {
     }
 
     /// Goes on with the first records of a later stream.
-    pub(crate) fn enter(&mut self, stream: TableId, shards: u16) {
+    pub fn enter(&mut self, stream: TableId, shards: u16) {
         assert!(self.stream < stream, "streams are delivered in the order of their creation");
         self.stream = stream;
         self.next = vec![1; shards.into()];
@@ -149,9 +149,9 @@ impl Checkpoint {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use slipring_item::Refused;
 
     use super::*;
-    use crate::item::Refused;
 
     #[test]
     fn a_former_owner_cannot_write() {

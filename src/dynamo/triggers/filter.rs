@@ -6,9 +6,9 @@
 use std::cmp::Ordering;
 
 use serde_json::{Map, Number, Value};
+use slipring_item::Raw;
 
 use super::record_shape;
-use crate::item::Raw;
 
 const OPERATORS: &str = "prefix, suffix, anything-but, equals-ignore-case, numeric and exists";
 
@@ -16,7 +16,7 @@ const NUMERIC_FORM: &str = r#"`numeric` takes one or two comparisons, such as ["
 
 /// A pattern for a whole record.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Filter {
+pub struct Filter {
     pattern: Pattern,
     /// The pattern as compact JSON.
     text: String,
@@ -62,7 +62,7 @@ enum Comparison {
 }
 
 impl Filter {
-    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, String> {
         let pattern = serde_json::from_str(text).map_err(|error| format!("it is not JSON: {error}"))?;
         match pattern {
             Value::Object(fields) if fields.contains_key("Pattern") || fields.contains_key("Filters") => {
@@ -77,11 +77,11 @@ impl Filter {
         }
     }
 
-    pub(crate) fn text(&self) -> &str {
+    pub fn text(&self) -> &str {
         &self.text
     }
 
-    pub(crate) fn matches(&self, record: &Raw) -> bool {
+    pub fn matches(&self, record: &Raw) -> bool {
         self.pattern.matches_at(Some(record))
     }
 }
@@ -253,9 +253,9 @@ fn one_or_many(value: &Value) -> Result<&[Value], String> {
 mod tests {
     use proptest::prelude::*;
     use serde_json::{Value, json};
+    use slipring_item::{Raw, arbitrary, item_to_dynamodb_json};
 
     use super::{Filter, Pattern};
-    use crate::item::{Raw, arbitrary, item_to_dynamodb_json};
 
     fn matches(pattern: &Value, record: &Value) -> bool {
         Pattern::of(pattern).unwrap().matches_at(Some(&Raw::of(record)))

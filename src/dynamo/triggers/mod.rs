@@ -18,9 +18,9 @@
 //! 3. Any node begins at a checkpoint. So even two that both take themselves for the owner only
 //!    repeat records. The terms of `checkpoint` keep that rare and short.
 
-pub(crate) mod backlog;
-pub(crate) mod checkpoint;
-pub(crate) mod filter;
-pub(crate) mod reach;
+pub mod backlog;
+pub mod checkpoint;
+pub mod filter;
+pub mod reach;
 mod record_shape;
-pub(crate) mod verdict;
+pub mod verdict;

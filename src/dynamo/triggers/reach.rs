@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::dynamo::node_id::NodeId;
+use crate::node_id::NodeId;
 
 /// A node acts only after this many attempts in a row have had the same result. So the leader
 /// notices the return of a receiver before any member offers to stand in.
@@ -16,7 +16,7 @@ const ATTEMPTS: u32 = 3;
 
 /// What a member announces about a trigger's receiver. Usually that is nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Reach {
+pub enum Reach {
     /// The leader cannot connect.
     Lost { stand_in: Option<NodeId> },
     /// This member can.
@@ -27,7 +27,7 @@ pub(crate) enum Reach {
 pub(crate) type Reaches = BTreeMap<NodeId, Reach>;
 
 /// Returns the node that should run a trigger.
-pub(crate) fn runner<'a>(leader: &'a NodeId, reaches: &'a Reaches) -> &'a NodeId {
+pub fn runner<'a>(leader: &'a NodeId, reaches: &'a Reaches) -> &'a NodeId {
     match reaches.get(leader) {
         Some(Reach::Lost { stand_in: Some(stand_in) }) => stand_in,
         _ => leader,
@@ -36,19 +36,19 @@ pub(crate) fn runner<'a>(leader: &'a NodeId, reaches: &'a Reaches) -> &'a NodeId
 
 /// The latest attempts of one node to connect.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Attempts {
+pub struct Attempts {
     has_connected: bool,
     in_a_row: u32,
 }
 
 impl Attempts {
-    pub(crate) fn record(&mut self, has_connected: bool) {
+    pub fn record(&mut self, has_connected: bool) {
         let before = if has_connected == self.has_connected { self.in_a_row } else { 0 };
         *self = Self { has_connected, in_a_row: before.saturating_add(1) };
     }
 
     /// Returns the leader's announcement. It keeps its stand-in for as long as that one offers.
-    pub(crate) fn of_leader(self, leader: &NodeId, reaches: &Reaches, may_hand_over: bool) -> Option<Reach> {
+    pub fn of_leader(self, leader: &NodeId, reaches: &Reaches, may_hand_over: bool) -> Option<Reach> {
         if self.has_connected || self.in_a_row < ATTEMPTS {
             return None;
         }
@@ -59,7 +59,7 @@ impl Attempts {
     }
 
     /// Returns the announcement of another member.
-    pub(crate) fn of_member(self) -> Option<Reach> {
+    pub fn of_member(self) -> Option<Reach> {
         (self.has_connected && self.in_a_row >= ATTEMPTS).then_some(Reach::Offered)
     }
 }

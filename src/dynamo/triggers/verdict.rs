@@ -12,24 +12,24 @@ const ERROR_TYPE_BYTES_MAX: usize = 64;
 
 /// What a receiver has answered.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Reply {
-    pub(crate) status: u16,
+pub struct Reply {
+    pub status: u16,
     /// Whether it has the header `X-Amz-Function-Error`.
-    pub(crate) has_function_error: bool,
+    pub has_function_error: bool,
     /// The beginning of the body.
-    pub(crate) body: Vec<u8>,
+    pub body: Vec<u8>,
 }
 
 impl Reply {
     /// Whether it names records that have failed, in any spelling.
-    pub(crate) fn lists_failures(&self) -> bool {
+    pub fn lists_failures(&self) -> bool {
         serde_json::from_slice(&self.body).is_ok_and(|report| lists_failures(&report))
     }
 }
 
 /// What has become of a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Verdict {
+pub enum Verdict {
     Accepted,
     /// The handler has accepted only this many records at the front.
     Failed {
@@ -49,11 +49,11 @@ pub(crate) enum Verdict {
 }
 
 impl Verdict {
-    pub(crate) fn failed(reason: impl Into<String>) -> Self {
+    pub fn failed(reason: impl Into<String>) -> Self {
         Self::Failed { accepted: 0, reason: reason.into() }
     }
 
-    pub(crate) fn reason(&self) -> Option<&str> {
+    pub fn reason(&self) -> Option<&str> {
         match self {
             Self::Accepted => None,
             Self::Failed { reason, .. }
@@ -66,7 +66,7 @@ impl Verdict {
     }
 
     /// `sequence_numbers` are those of the batch, if the handler reports partial failures.
-    pub(crate) fn of(reply: &Reply, sequence_numbers: Option<&[&str]>) -> Self {
+    pub fn of(reply: &Reply, sequence_numbers: Option<&[&str]>) -> Self {
         let status = reply.status;
         let fields = Fields::read(&reply.body);
         let error_type = fields.shown_error_type();

@@ -122,7 +122,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::{Context, ContextError, Dot, HlcTime, ReplicaId, Span, span};
-    use crate::dynamo::versions::siblings::{Change, Mint, Siblings};
+    use crate::versions::siblings::{Change, Mint, Siblings};
 
     proptest! {
         #[test]

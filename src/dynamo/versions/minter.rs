@@ -28,7 +28,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::hlc::{Hlc, HlcTime};
 use super::siblings::Mint;
 use super::version::{Dot, ReplicaId};
-use crate::dynamo::node_id::NodeId;
+use crate::node_id::NodeId;
 
 /// The facts about a write's record that its dot depends on.
 #[derive(Clone, Copy, Debug)]
@@ -131,10 +131,10 @@ mod tests {
     use proptest::prelude::*;
 
     use super::{Ground, Minter};
-    use crate::dynamo::node_id::NodeId;
-    use crate::dynamo::versions::hlc::HlcTime;
-    use crate::dynamo::versions::siblings::{Change, Siblings};
-    use crate::dynamo::versions::version::{Dot, ReplicaId};
+    use crate::node_id::NodeId;
+    use crate::versions::hlc::HlcTime;
+    use crate::versions::siblings::{Change, Siblings};
+    use crate::versions::version::{Dot, ReplicaId};
 
     const REACH_MS: u64 = 500;
     const HOUR_MS: u64 = 3_600_000;

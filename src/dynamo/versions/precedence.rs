@@ -90,9 +90,9 @@ mod tests {
     use proptest::sample::subsequence;
 
     use super::{Insistence, Objection, later_tenure, objection, tombstone_of};
-    use crate::dynamo::versions::hlc::{Hlc, HlcTime};
-    use crate::dynamo::versions::siblings::{Change, Mint, Siblings};
-    use crate::dynamo::versions::version::{Dot, ReplicaId};
+    use crate::versions::hlc::{Hlc, HlcTime};
+    use crate::versions::siblings::{Change, Mint, Siblings};
+    use crate::versions::version::{Dot, ReplicaId};
 
     const N: usize = 5;
     const W: usize = 3;

@@ -19,7 +19,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::hlc::HlcTime;
 use super::version::{Dot, Span, VersionVector};
-use crate::dynamo::words::Words as _;
+use crate::words::Words as _;
 
 /// The bytes by which states are compared. One version and its key fit on the stack.
 type Compared = SmallVec<[u8; 256]>;
@@ -34,7 +34,7 @@ pub struct Version {
     /// From this instant on (ms since the Unix epoch) the value is hidden. Part of the version, so
     /// replicas need not agree on it.
     pub expires_at_ms: Option<u64>,
-    /// The [tenure](crate::dynamo::ring::topology::Topology::tenure) in which it was written. Under
+    /// The [tenure](crate::ring::topology::Topology::tenure) in which it was written. Under
     /// last-write-wins the later tenure wins.
     #[serde(default)]
     pub tenure: u64,
@@ -81,7 +81,7 @@ pub struct Change {
     pub value: Option<Bytes>,
     /// From this instant on (ms since the Unix epoch) the value is hidden.
     pub expires_at_ms: Option<u64>,
-    /// The [tenure](crate::dynamo::ring::topology::Topology::tenure) in which it is written.
+    /// The [tenure](crate::ring::topology::Topology::tenure) in which it is written.
     #[serde(default)]
     pub tenure: u64,
 }
@@ -259,8 +259,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::{Change, Mint, Siblings, Version, Versions};
-    use crate::dynamo::versions::hlc::{Hlc, HlcTime};
-    use crate::dynamo::versions::version::{Dot, ReplicaId, VersionVector};
+    use crate::versions::hlc::{Hlc, HlcTime};
+    use crate::versions::version::{Dot, ReplicaId, VersionVector};
 
     /// One replica's memory of the key: what it stores, and since when it has held it without a
     /// gap.

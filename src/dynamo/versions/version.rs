@@ -22,8 +22,8 @@ use smallvec::{SmallVec, smallvec};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::hlc::HlcTime;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::words::{self, Words};
+use crate::node_id::NodeId;
+use crate::words::{self, Words};
 
 /// Identifies a minter of dots: one copy of a key, in one generation of a data directory.
 ///

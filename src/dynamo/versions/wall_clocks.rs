@@ -18,7 +18,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::dynamo::node_id::NodeId;
+use crate::node_id::NodeId;
 
 /// How long a reading of a peer's clock stays valid. A node that has been alone for longer uses its
 /// own clock.
@@ -114,7 +114,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::{READING_VALID_MS, WallClocks, corrected, offset};
-    use crate::dynamo::node_id::NodeId;
+    use crate::node_id::NodeId;
 
     const TOLERANCE_MS: u64 = 500;
     const TRUE_MS: u64 = 1_700_000_000_000;

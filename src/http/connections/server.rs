@@ -28,6 +28,7 @@ use actix_service::{IntoServiceFactory as _, Service, ServiceFactory as _, Servi
 use actix_web::dev::{AppConfig, ServiceResponse};
 use actix_web::http::ConnectionType;
 use actix_web::{App, Error};
+use slipring_messages::Overloaded;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -40,10 +41,12 @@ use super::closing_listener::ignore_attempts;
 use super::connection_slots::{CURRENT, Current, Occupant, Slots};
 use crate::http::held_reply::hold;
 use crate::http::{Closed, Door, Site, Worker};
-use crate::messages::Overloaded;
 use crate::metrics::ProcessMetrics;
 use crate::wire::tls::{Accepted, TlsPort};
 use crate::wire::transport::ByteStream;
+
+/// The name by which released log filters select this file's lines.
+const TARGET: &str = "slipring::http::server";
 
 /// An idle connection is closed after this time. Client libraries keep idle connections for a
 /// while. The shorter this timeout, the more often a request races with the close.
@@ -245,7 +248,7 @@ impl Acceptor {
     async fn accept_from(mut self, listener: TcpListener) {
         let listener = match tokio::net::TcpListener::from_std(listener) {
             Ok(listener) => listener,
-            Err(error) => return error!(%error, "the HTTP listener could not be started"),
+            Err(error) => return error!(target: TARGET, %error, "the HTTP listener could not be started"),
         };
         let traffic = Arc::clone(&self.traffic);
         let mut closing = pin!(traffic.reaches(Phase::Closing));
@@ -266,7 +269,7 @@ impl Acceptor {
                 Err(error) => {
                     // The error repeats until a file descriptor is free, so log it only once.
                     if !std::mem::replace(&mut is_failing, true) {
-                        warn!(%error, "an HTTP connection could not be accepted");
+                        warn!(target: TARGET, %error, "an HTTP connection could not be accepted");
                     }
                     sleep(ACCEPT_RETRY).await;
                 }
@@ -274,7 +277,7 @@ impl Acceptor {
         }
         if let Ok(listener) = listener.into_std() {
             if let Err(error) = ignore_attempts(&listener) {
-                warn!(%error, "HTTP connections that arrive during shutdown may be reset");
+                warn!(target: TARGET, %error, "HTTP connections that arrive during shutdown may be reset");
             }
             sleep(HANDSHAKE_MAX).await;
             // The kernel has accepted these connections, and their clients may already have sent
@@ -310,7 +313,7 @@ async fn receive(mut arriving: UnboundedReceiver<Arrival>, (site, door, traffic)
     let full = dispatcher(&site, spare_door, KeepAlive::Disabled, &traffic).await;
     let plain = dispatcher(&site, Door::shut(Closed::LacksTls), KeepAlive::Disabled, &traffic).await;
     let (Ok(served), Ok(full), Ok(plain)) = (served, full, plain) else {
-        return error!("an HTTP worker did not start");
+        return error!(target: TARGET, "an HTTP worker did not start");
     };
     let shared = Rc::new((site, [served, full, plain]));
     while let Some(Arrival { stream, slot }) = arriving.recv().await {

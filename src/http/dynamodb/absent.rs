@@ -3,8 +3,9 @@
 //! Tools such as Terraform ask every table about them, and stop at an unknown operation. So each
 //! has DynamoDB's answer for an account that does not use the feature (`operations/absent.rs`).
 
+use slipring_access::{Action, Rule};
+
 use super::shapes::{Structure, absent as shapes};
-use crate::access::{Action, Rule};
 
 macro_rules! absent_operations {
     ($($name:ident: $shape:ident;)+) => {

@@ -15,10 +15,11 @@
 use std::borrow::Cow;
 use std::fmt;
 
+use slipring_item::Item;
+
 use super::json_out::JsonWriter;
 use super::stored_item::StoredItem;
 use crate::config::Dialect;
-use crate::item::Item;
 
 /// An error message for the client.
 pub type Message = Cow<'static, str>;
@@ -472,8 +473,9 @@ fn cancellation_message(reasons: &[CancellationReason]) -> String {
 mod tests {
     use std::borrow::Cow;
 
+    use slipring_item::{AttributeValue, Item};
+
     use super::{ApiError, CancellationReason};
-    use crate::item::{AttributeValue, Item};
 
     fn item() -> Item {
         [("a", AttributeValue::S("x".to_owned()))].into_iter().collect()

@@ -8,14 +8,13 @@
 //! ```
 //!
 //! The writer inserts a comma before each value or name, except after `{`, `[` or `:`. Items have
-//! the same form as in [`crate::item::item_to_dynamodb_json`].
+//! the same form as in [`slipring_item::item_to_dynamodb_json`].
 
 use std::io::Write as _;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-
-use crate::item::{AttributeValue, CodecError, Compound, Item, Listener, Number, Scalar, walk};
+use slipring_item::{AttributeValue, CodecError, Compound, Item, Listener, Number, Scalar, walk};
 
 /// JSON under construction.
 #[derive(Debug, Default)]
@@ -284,9 +283,9 @@ fn escape_byte(byte: u8, out: &mut Vec<u8>) {
 mod tests {
     use proptest::prelude::*;
     use serde_json::{Value, json};
+    use slipring_item::{Item, arbitrary, item_to_dynamodb_json, value_to_dynamodb_json};
 
     use super::JsonWriter;
-    use crate::item::{Item, arbitrary, item_to_dynamodb_json, value_to_dynamodb_json};
 
     fn written(write: impl FnOnce(&mut JsonWriter)) -> String {
         let mut out = JsonWriter::default();

@@ -1,10 +1,11 @@
 //! The operations of the API, and the header that names one.
 
+use slipring_access::{Action, Role, Rule};
+
 use super::absent::AbsentOperation;
 use super::error::ApiError;
 use super::shapes::conform::conform;
 use super::shapes::{self, Shape, Structure};
-use crate::access::{Action, Role, Rule};
 
 /// Declares each operation once: its name, and the shape of its parameters.
 macro_rules! operations {
@@ -122,12 +123,12 @@ impl Operation {
         self.action().role
     }
 
-    pub(in crate::http) fn runs_statements(self) -> bool {
+    pub(crate) fn runs_statements(self) -> bool {
         matches!(self, Self::ExecuteStatement | Self::BatchExecuteStatement | Self::ExecuteTransaction)
     }
 
     /// Fits hand-written parameters to this operation, and returns those that it would ignore.
-    pub(crate) fn conform(self, parameters: &mut serde_json::Value) -> Vec<String> {
+    pub fn conform(self, parameters: &mut serde_json::Value) -> Vec<String> {
         let mut unknown = Vec::new();
         conform(parameters, Shape::Structure(self.shape()), "", &mut unknown);
         unknown

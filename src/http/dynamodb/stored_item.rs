@@ -2,10 +2,10 @@
 //! hundred times as large.
 
 use bytes::Bytes;
+use slipring_item::expression::{Projection, Update};
+use slipring_item::{CodecError, Item};
 
 use super::json_out::JsonWriter;
-use crate::item::expression::{Projection, Update};
-use crate::item::{CodecError, Item};
 
 /// The bytes of an item, which are known to be valid.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -15,9 +15,9 @@
 use base64::Engine as _;
 use base64::alphabet;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
+use slipring_item::{Key, KeyAttribute, KeyError, KeyKind, KeyValue, TableSchema};
 
 use super::failure::KvError;
-use crate::item::{Key, KeyAttribute, KeyError, KeyKind, KeyValue, TableSchema};
 
 /// The prefix of all paths of this API.
 const ROOT: &str = "/kv/";
@@ -129,9 +129,9 @@ pub(super) fn percent_decoded(text: &str) -> Result<String, String> {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use slipring_item::{Key, KeyAttribute, KeyKind, KeyValue, TableSchema};
 
     use super::{Address, AddressedItems, BASE64URL, percent_decoded};
-    use crate::item::{Key, KeyAttribute, KeyKind, KeyValue, TableSchema};
     use base64::Engine as _;
 
     fn table(partition: KeyKind, sort: Option<KeyKind>) -> TableSchema {

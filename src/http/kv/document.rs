@@ -5,13 +5,13 @@
 use std::fmt::Display;
 
 use serde_json::json;
+use slipring_dynamo::versions::context::Context;
+use slipring_dynamo::versions::siblings::Version;
+use slipring_item::{Item, UniqueJson, item_from_dynamodb_json, item_from_json};
+use slipring_util::record_reader::has_too_many_values;
 
 use super::failure::KvError;
-use crate::dynamo::versions::context::Context;
-use crate::dynamo::versions::siblings::Version;
 use crate::http::dynamodb::JsonWriter;
-use crate::item::{Item, UniqueJson, item_from_dynamodb_json, item_from_json};
-use crate::record_reader::has_too_many_values;
 
 /// A dialect of JSON for items.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -19,6 +19,8 @@ use actix_web::dev::Payload;
 use actix_web::http::{Method, StatusCode, header};
 use actix_web::{HttpRequest, HttpResponse, HttpResponseBuilder, web};
 use bytes::Bytes;
+use slipring_dynamo::versions::context::{Context, ContextError};
+use slipring_messages::TraceId;
 
 use super::address;
 use super::allowance::Allowance;
@@ -27,7 +29,6 @@ use super::long_poll::Waiters;
 use super::operations::{KvReply, KvRequest};
 use super::permit::Permit;
 use super::precondition::Precondition;
-use crate::dynamo::versions::context::{Context, ContextError};
 use crate::http::body::{self, BODY_DEADLINE, Body, Unread};
 use crate::http::dynamodb::Api as _;
 use crate::http::dynamodb::signature::AccessKey;
@@ -38,7 +39,6 @@ use crate::http::store::Store;
 use crate::http::surface::{self, Surface};
 use crate::http::tracked::{Arrival, Ending, Tracked};
 use crate::http::{Closed, Door, assumptions, held_reply, request_scope};
-use crate::messages::TraceId;
 use crate::metrics::KvMetrics;
 
 /// The header with a key's context, in requests and replies. `slipring-admin get` prints the same
@@ -381,14 +381,14 @@ mod tests {
     use proptest::prelude::*;
     use proptest::test_runner::{Config, TestRunner};
     use serde_json::{Value, json};
+    use slipring_messages::Overloaded;
+    use slipring_messages::client::{GetError, PutError, WriteOutcome};
 
     use super::KvEndpoint;
     use crate::http::Door;
     use crate::http::dynamodb::signature::AccessKey;
     use crate::http::kv::fake_store::{Shared, open};
     use crate::http::origins::Origins;
-    use crate::messages::Overloaded;
-    use crate::messages::client::{GetError, PutError, WriteOutcome};
     use crate::metrics::Metrics;
 
     /// A replica, and endpoints in front of it.

@@ -10,19 +10,19 @@
 //! been applied. After a 503 it was not, and after a 504 the outcome is unknown.
 
 use serde_json::{Map, Value, json};
+use slipring_access::Denial;
+use slipring_dynamo::versions::context::{Context, ContextError};
+use slipring_item::{CodecError, ItemError, KeyError};
+use slipring_messages::client::{GetError, PutError, ReplicaFailure, WriteOutcome};
+use slipring_messages::index::QueryIndexError;
+use slipring_messages::modify::ModifyError;
+use slipring_messages::replica::{CoordinateWriteError, StorageRefusal};
+use slipring_messages::{LinkError, Overloaded};
 
-use crate::access::Denial;
-use crate::dynamo::versions::context::{Context, ContextError};
 use crate::http::TLS_REQUIRED;
 use crate::http::body::BodyError;
 use crate::http::dynamodb::ApiError;
 use crate::http::pages::ForeignPage;
-use crate::item::{CodecError, ItemError, KeyError};
-use crate::messages::client::{GetError, PutError, ReplicaFailure, WriteOutcome};
-use crate::messages::index::QueryIndexError;
-use crate::messages::modify::ModifyError;
-use crate::messages::replica::{CoordinateWriteError, StorageRefusal};
-use crate::messages::{LinkError, Overloaded};
 
 /// Why a request was refused or failed. Nothing was written, unless a variant says otherwise.
 #[derive(Clone, Debug, PartialEq)]
@@ -415,7 +415,7 @@ impl KvError {
     /// If every reachable replica finds the context's timestamps to be in the future, blame the
     /// context instead of the quorum.
     fn of_not_applied(reason: String, needed: Option<u32>, got: Option<u32>, failures: Vec<ReplicaFailure>) -> Self {
-        use crate::messages::client::FailureReason::{Coordinate, Down};
+        use slipring_messages::client::FailureReason::{Coordinate, Down};
         let ahead =
             |failure: &ReplicaFailure| matches!(failure.reason, Coordinate(CoordinateWriteError::ClockTooFarAhead(_)));
         let is_down = |failure: &ReplicaFailure| failure.reason == Down;
@@ -429,14 +429,15 @@ impl KvError {
 /// Every error of the actors maps to a status and a code.
 #[cfg(test)]
 mod tests {
+    use slipring_dynamo::node_id::NodeId;
+    use slipring_dynamo::replicas::copies::QuorumError;
+    use slipring_dynamo::versions::context::{Context, ContextError};
+    use slipring_dynamo::versions::hlc::TooFarAhead;
+    use slipring_messages::client::{FailureReason, GetError, PutError, ReplicaFailure, WriteOutcome};
+    use slipring_messages::replica::{CoordinateWriteError, ReadReplicaError, StaleEpoch, StorageRefusal};
+    use slipring_messages::{LinkError, Overloaded};
+
     use super::{KvError, lost};
-    use crate::dynamo::node_id::NodeId;
-    use crate::dynamo::replicas::copies::QuorumError;
-    use crate::dynamo::versions::context::{Context, ContextError};
-    use crate::dynamo::versions::hlc::TooFarAhead;
-    use crate::messages::client::{FailureReason, GetError, PutError, ReplicaFailure, WriteOutcome};
-    use crate::messages::replica::{CoordinateWriteError, ReadReplicaError, StaleEpoch, StorageRefusal};
-    use crate::messages::{LinkError, Overloaded};
 
     fn overloaded() -> Overloaded {
         Overloaded { limit: "limits.inflight_requests".to_owned(), max: 7 }

@@ -7,49 +7,49 @@ use std::sync::{Arc, Mutex};
 
 use actix::{Actor, Context, Handler};
 use bytes::Bytes;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::replicas::copies::Quorum;
+use slipring_dynamo::ring::Member;
+use slipring_dynamo::ring::claim::claim;
+use slipring_dynamo::ring::topology::Topology;
+use slipring_dynamo::versions::context;
+use slipring_dynamo::versions::hlc::HlcTime;
+use slipring_dynamo::versions::siblings::{Change, Mint, Siblings};
+use slipring_dynamo::versions::version::{Dot, ReplicaId, VersionVector};
+use slipring_item::{Conflict, Item, Key, KeyAttribute, KeyKind, TableName, TableSchema};
+use slipring_messages::admin::AdminError;
+use slipring_messages::archive::{ArchiveSummary, ListArchives};
+use slipring_messages::backup::{
+    BackupProgress, BackupRecipients, BackupSummary, DescribeBackupTask, ListBackups, ShowBackup, ShownBackup,
+    StartBackupTask,
+};
+use slipring_messages::client::{
+    Delete, EventualQuery, EventualScan, Get, GetError, GetFromPrimaries, GetReply, Put, PutError, PutReply, Query,
+    QueryRanges, QueryReply, Scan, ScanReply,
+};
+use slipring_messages::cluster::{MemberAddress, View};
+use slipring_messages::counts::{CountItems, ItemCounts};
+use slipring_messages::index::{
+    DescribeIndexes, EventualIndexQuery, IndexRow, QueryIndex, QueryIndexError, QueryIndexReply,
+};
+use slipring_messages::metadata::{ChangeError, ChangeTables, ConfirmMetadata};
+use slipring_messages::modify::{ChangeItem, Modified, Modify, ModifyError, ReadSurely};
+use slipring_messages::streams::{
+    DescribeStreams, Gaps, ListGaps, ListPeriods, Period, ReadStream, SettleTransactions, StreamDescription,
+    StreamError, StreamPage, StreamRecipients,
+};
+use slipring_messages::together::Together;
+use slipring_messages::transaction::{TransactError, TransactGet, TransactGetError, WriteItems};
+use slipring_messages::transfer::{AskTransfers, Transfer};
+use slipring_messages::vectors::{Neighbours, SearchError, SearchVectors};
 use tokio::sync::watch;
 
 use crate::actors::batching::gathering::Gathering;
 use crate::config::{Config, Dialect};
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::replicas::copies::Quorum;
-use crate::dynamo::ring::Member;
-use crate::dynamo::ring::claim::claim;
-use crate::dynamo::ring::topology::Topology;
-use crate::dynamo::versions::context;
-use crate::dynamo::versions::hlc::HlcTime;
-use crate::dynamo::versions::siblings::{Change, Mint, Siblings};
-use crate::dynamo::versions::version::{Dot, ReplicaId, VersionVector};
 use crate::http::Door;
 use crate::http::item_counts::Census;
 use crate::http::large_reads::LargeReads;
 use crate::http::store::{Store, Traces};
-use crate::item::{Conflict, Item, Key, KeyAttribute, KeyKind, TableName, TableSchema};
-use crate::messages::admin::AdminError;
-use crate::messages::archive::{ArchiveSummary, ListArchives};
-use crate::messages::backup::{
-    BackupProgress, BackupRecipients, BackupSummary, DescribeBackupTask, ListBackups, ShowBackup, ShownBackup,
-    StartBackupTask,
-};
-use crate::messages::client::{
-    Delete, EventualQuery, EventualScan, Get, GetError, GetFromPrimaries, GetReply, Put, PutError, PutReply, Query,
-    QueryRanges, QueryReply, Scan, ScanReply,
-};
-use crate::messages::cluster::{MemberAddress, View};
-use crate::messages::counts::{CountItems, ItemCounts};
-use crate::messages::index::{
-    DescribeIndexes, EventualIndexQuery, IndexRow, QueryIndex, QueryIndexError, QueryIndexReply,
-};
-use crate::messages::metadata::{ChangeError, ChangeTables, ConfirmMetadata};
-use crate::messages::modify::{ChangeItem, Modified, Modify, ModifyError, ReadSurely};
-use crate::messages::streams::{
-    DescribeStreams, Gaps, ListGaps, ListPeriods, Period, ReadStream, SettleTransactions, StreamDescription,
-    StreamError, StreamPage, StreamRecipients,
-};
-use crate::messages::together::Together;
-use crate::messages::transaction::{TransactError, TransactGet, TransactGetError, WriteItems};
-use crate::messages::transfer::{AskTransfers, Transfer};
-use crate::messages::vectors::{Neighbours, SearchError, SearchVectors};
 use crate::metrics::Metrics;
 
 /// The replica's records, and the requests that it has received.

@@ -10,10 +10,11 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use slipring_dynamo::fair_share::is_within_share;
+use slipring_messages::Overloaded;
+
 use super::failure::KvError;
-use crate::dynamo::fair_share::is_within_share;
 use crate::memory::Tenant;
-use crate::messages::Overloaded;
 use crate::metrics::KvMetrics;
 
 /// The pause after the first read.

@@ -15,6 +15,12 @@ use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use slipring_dynamo::versions::context::Context;
+use slipring_item::{Action, Conflict, Item, Key, KeyError, KeyValue, Mode, Modification, Step, TableSchema};
+use slipring_messages::TraceId;
+use slipring_messages::client::{Delete, Get, GetReply, Put, PutError, PutReply, Query};
+use slipring_messages::cluster::View;
+use slipring_messages::modify::Modify;
 use tokio::time::{Instant, sleep};
 
 use super::address::{self, Address, AddressedItems};
@@ -29,17 +35,10 @@ use super::permit::Permit;
 use super::precondition::{Precondition, entity_tag};
 use super::range::Range;
 use super::{cursor, failure, search};
-use crate::access;
-use crate::dynamo::versions::context::Context;
 use crate::http::large_reads::LargeRead;
 use crate::http::request_scope;
 use crate::http::store::Store;
-use crate::item::{Action, Conflict, Item, Key, KeyError, KeyValue, Mode, Modification, Step, TableSchema};
 use crate::memory::{ITEM_RESERVE, PAGE_RESERVE};
-use crate::messages::TraceId;
-use crate::messages::client::{Delete, Get, GetReply, Put, PutError, PutReply, Query};
-use crate::messages::cluster::View;
-use crate::messages::modify::Modify;
 
 /// The result of a successful request.
 #[derive(Debug, PartialEq)]
@@ -228,7 +227,7 @@ impl KvRequest<'_> {
 
     async fn look(&self, get: &Get) -> Result<GetReply, KvError> {
         self.allowance.reserve(ITEM_RESERVE).await?;
-        self.permit.confirm(access::Action::GET_ITEM)?;
+        self.permit.confirm(slipring_access::Action::GET_ITEM)?;
         let answer = self.store.get.ask(get.clone());
         Ok(answer.await.map_err(|_| KvError::NotServing)??)
     }
@@ -239,7 +238,7 @@ impl KvRequest<'_> {
         partition: KeyValue,
         asked: &RangeParameters,
     ) -> Result<KvReply, KvError> {
-        self.permit.confirm(access::Action::QUERY)?;
+        self.permit.confirm(slipring_access::Action::QUERY)?;
         let range = Range::of(table, partition, asked)?;
         let query = Query {
             trace: self.trace,
@@ -292,7 +291,7 @@ fn whole_key(address: &Address, table: &TableSchema) -> Result<Key, KvError> {
 
 /// Adds the key from the path to the item. If the item already has key attributes, they must match.
 fn with_key(mut item: Item, table: &TableSchema, key: Key) -> Result<Item, KvError> {
-    let other = |error: crate::item::OtherKey| KvError::InvalidKey { reason: error.to_string() };
+    let other = |error: slipring_item::OtherKey| KvError::InvalidKey { reason: error.to_string() };
     table.partition_key.fill(&mut item, key.partition).map_err(other)?;
     if let (Some(attribute), Some(value)) = (&table.sort_key, key.sort) {
         attribute.fill(&mut item, value).map_err(other)?;

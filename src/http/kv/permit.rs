@@ -1,10 +1,10 @@
 //! What a request of the KV API needs of its access key: the action of DynamoDB that does the same.
 
 use actix_web::HttpRequest;
+use slipring_access::{Action, Need};
 
 use super::address::{self, Address};
 use super::failure::KvError;
-use crate::access::{Action, Need};
 use crate::actors::access::{AccessCheck, Attempt, Details, Refusal};
 use crate::http::dynamodb::signature::AccessKey;
 use crate::http::entrance::client_address;

@@ -4,10 +4,10 @@
 //! item sends the tag back to replace exactly that version.
 
 use actix_web::http::header::{HeaderMap, HeaderName, IF_MATCH, IF_NONE_MATCH};
+use slipring_item::expression::{Condition, DocumentPath, Test};
+use slipring_item::{Fingerprint, Item, Mode, TableSchema};
 
 use super::failure::KvError;
-use crate::item::expression::{Condition, DocumentPath, Test};
-use crate::item::{Fingerprint, Item, Mode, TableSchema};
 
 /// The condition of a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,9 +72,9 @@ pub(super) fn entity_tag(item: &Item) -> String {
 #[cfg(test)]
 mod tests {
     use actix_web::http::header::{HeaderMap, HeaderName, HeaderValue};
+    use slipring_item::{Conflict, TableSchema, item_from_json};
 
     use super::{Precondition, entity_tag};
-    use crate::item::{Conflict, TableSchema, item_from_json};
 
     fn of(headers: &[(&'static str, &str)]) -> Result<Option<Precondition>, &'static str> {
         let mut map = HeaderMap::new();
@@ -106,7 +106,7 @@ mod tests {
         let condition = Precondition::Is(known.fingerprint()).in_table(&table).unwrap();
         assert!(condition.holds(&known));
         assert!(!condition.holds(&item(serde_json::json!({"key": "a", "n": 1, "more": true}))));
-        assert!(!condition.holds(&crate::item::Item::new()));
+        assert!(!condition.holds(&slipring_item::Item::new()));
         assert!(Precondition::Exists.in_table(&TableSchema::kv()).is_err(), "it keeps siblings");
     }
 }

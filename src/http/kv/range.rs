@@ -3,13 +3,13 @@
 use std::ops::{Bound, RangeBounds as _};
 
 use bytes::Bytes;
+use slipring_dynamo::key_range::KeyRange;
+use slipring_item::{Key, KeyAttribute, KeyValue, TableSchema};
 
 use super::address::key_value;
 use super::cursor;
 use super::failure::KvError;
 use super::parameters::RangeParameters;
-use crate::dynamo::key_range::KeyRange;
-use crate::item::{Key, KeyAttribute, KeyValue, TableSchema};
 
 /// Items of one partition key, in the order of their sort keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,9 +62,9 @@ fn bound(attribute: Option<&KeyAttribute>, partition: &KeyValue, text: Option<&s
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use slipring_item::KeyKind;
 
     use super::{Bound, Key, KeyAttribute, KeyValue, Range, RangeParameters, TableSchema, cursor};
-    use crate::item::KeyKind;
     use std::ops::RangeBounds as _;
 
     fn table() -> TableSchema {

@@ -1,19 +1,19 @@
 //! Finds the items of a table that match a condition, page by page.
 
 use serde::{Deserialize, Serialize};
+use slipring_dynamo::versions::siblings::Version;
+use slipring_item::expression::{Access, Condition};
+use slipring_item::{Item, Key, TableSchema};
+use slipring_messages::TraceId;
+use slipring_messages::cluster::View;
+use slipring_messages::index::QueryIndexError;
+use slipring_messages::search::{Found, Search, SearchPlace, Slice};
 
 use super::failure::KvError;
 use super::parameters::SearchParameters;
 use super::{cursor, document};
-use crate::dynamo::versions::siblings::Version;
 use crate::http::large_reads::LargeRead;
 use crate::http::store::Store;
-use crate::item::expression::{Access, Condition};
-use crate::item::{Item, Key, TableSchema};
-use crate::messages::TraceId;
-use crate::messages::cluster::View;
-use crate::messages::index::QueryIndexError;
-use crate::messages::search::{Found, Search, SearchPlace, Slice};
 
 /// The maximum number of items in one read from the replicas.
 const SLICE: u32 = 300;

@@ -3,15 +3,15 @@
 use std::error::Error;
 use std::sync::Arc;
 
+use slipring_item::{Item, SettingChange, TableId, TableSchema};
+use slipring_messages::client::{Delete, Scan};
+use slipring_messages::metadata::ChangeTables;
+use slipring_metadata::TableChange;
 use tokio::sync::{RwLock, RwLockReadGuard};
 
 use crate::http::dynamodb::ApiError;
 use crate::http::store::Store;
 use crate::http::triggers::Triggers;
-use crate::item::{Item, SettingChange, TableId, TableSchema};
-use crate::messages::client::{Delete, Scan};
-use crate::messages::metadata::ChangeTables;
-use crate::metadata::TableChange;
 use crate::wire::transport::LocalDialler;
 
 /// The number of items in one scan request.

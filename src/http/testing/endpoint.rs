@@ -8,9 +8,9 @@ use actix_web::{HttpRequest, HttpResponse, web};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
+use slipring_access::{Action, Resource};
 
 use super::Testing;
-use crate::access::{Action, Resource};
 use crate::actors::access::{Attempt, Details};
 use crate::http::Door;
 use crate::http::body::{self, BODY_DEADLINE};
@@ -43,14 +43,14 @@ struct DeliveryWait {
     timeout_ms: Option<u32>,
 }
 
-pub(in crate::http) struct TestingEndpoint {
-    pub(in crate::http) door: Door,
-    pub(in crate::http) entrance: Entrance,
-    pub(in crate::http) pages: Pages,
+pub(crate) struct TestingEndpoint {
+    pub(crate) door: Door,
+    pub(crate) entrance: Entrance,
+    pub(crate) pages: Pages,
 }
 
 impl TestingEndpoint {
-    pub(in crate::http) fn register(self, config: &mut web::ServiceConfig) {
+    pub(crate) fn register(self, config: &mut web::ServiceConfig) {
         surface::register(self, web::service("/testing/{route}"), config);
     }
 

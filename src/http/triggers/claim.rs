@@ -5,21 +5,21 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::shared_files::SharedFile;
+use slipring_dynamo::triggers::checkpoint::{Checkpoint, HANDOVER_MAX};
+use slipring_item::{Action, Item, Modification, Step, TableId};
+use slipring_messages::LinkError;
+use slipring_messages::modify::{Modified, Modify, ModifyError};
+use slipring_messages::streams::StreamStart;
+use slipring_util::backoff::Backoff;
+use slipring_util::calendar::{millis, utc};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::calls::Calls;
 use super::context::Context;
 use super::progress::{Part, Progress};
-use crate::backoff::Backoff;
-use crate::calendar::{millis, utc};
 use crate::config::{Start, Trigger};
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::shared_files::SharedFile;
-use crate::dynamo::triggers::checkpoint::{Checkpoint, HANDOVER_MAX};
-use crate::item::{Action, Item, Modification, Step, TableId};
-use crate::messages::LinkError;
-use crate::messages::modify::{Modified, Modify, ModifyError};
-use crate::messages::streams::StreamStart;
 
 /// The pauses between two looks at a checkpoint that is still in use.
 const HANDOVER_POLLS: Backoff = Backoff::between(Duration::from_millis(20), Duration::from_millis(500));

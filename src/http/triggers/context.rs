@@ -7,23 +7,23 @@ use std::time::Duration;
 
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
+use slipring_dynamo::bulletins::{Announcement, Findings};
+use slipring_dynamo::ring::PartitionId;
+use slipring_item::{TableId, shard_key};
+use slipring_messages::TraceId;
+use slipring_messages::bulletins::Announce;
+use slipring_messages::client::GetError;
+use slipring_messages::cluster::View;
+use slipring_messages::streams::{ReadStream, StreamError, StreamPage, StreamStart};
+use slipring_messages::triggers::TriggerRecipients;
+use slipring_util::backoff::Backoff;
 use tokio::sync::Mutex;
 
 use super::courier::Courier;
 use crate::actors::blueprint::Blueprint;
-use crate::backoff::Backoff;
 use crate::config::Trigger;
-use crate::dynamo::bulletins::{Announcement, Findings};
-use crate::dynamo::ring::PartitionId;
 use crate::http::store::Store;
-use crate::item::{TableId, shard_key};
 use crate::memory::{Memory, PAGE_RESERVE, Permit, Tenant};
-use crate::messages::TraceId;
-use crate::messages::bulletins::Announce;
-use crate::messages::client::GetError;
-use crate::messages::cluster::View;
-use crate::messages::streams::{ReadStream, StreamError, StreamPage, StreamStart};
-use crate::messages::triggers::TriggerRecipients;
 use crate::metrics::Metrics;
 
 /// What triggers need of their node.

@@ -9,11 +9,11 @@ use std::time::{Duration, SystemTime};
 use futures_util::future::LocalBoxFuture;
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{Client, Url};
+use slipring_dynamo::triggers::verdict::{Reply, Verdict};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
 use crate::config::Trigger;
-use crate::dynamo::triggers::verdict::{Reply, Verdict};
 use crate::system::https_client::{direct_client, innermost_cause};
 
 const CONNECT_TIMEOUT_MAX: Duration = Duration::from_secs(5);
@@ -28,18 +28,18 @@ const AUTHORITIES_INTERVAL: Duration = Duration::from_secs(1);
 const REPLY_BYTES_MAX: usize = 6 << 20;
 
 /// One call.
-pub(crate) struct Post<'a> {
+pub struct Post<'a> {
     pub(crate) trigger: &'a Trigger,
     pub(crate) url: &'a Url,
     /// Why the batch was given up, if it goes to the `failure_url`.
-    pub(crate) failure: Option<&'static str>,
-    pub(crate) body: Vec<u8>,
+    pub failure: Option<&'static str>,
+    pub body: Vec<u8>,
     /// How much of the reply is kept.
     pub(crate) kept_bytes: usize,
 }
 
 /// Carries calls to their receivers. The simulator has its own.
-pub(crate) trait Courier {
+pub trait Courier {
     /// Returns the reply, or else the verdict on a call that has got none.
     fn post<'a>(&'a self, post: Post<'a>) -> LocalBoxFuture<'a, Result<Reply, Verdict>>;
 

@@ -3,12 +3,12 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use slipring_dynamo::triggers::checkpoint::{Checkpoint, Remainder};
+use slipring_item::TableId;
 use tokio::time::{Instant, sleep};
 
 use super::context::Context;
 use super::progress::Progress;
-use crate::dynamo::triggers::checkpoint::{Checkpoint, Remainder};
-use crate::item::TableId;
 
 /// How long the leaders of the shards have to announce where those have ended.
 const ENDS_WAIT: Duration = Duration::from_secs(5);

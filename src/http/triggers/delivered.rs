@@ -6,15 +6,15 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use slipring_dynamo::leaders::log::LogId;
+use slipring_item::TableId;
+use slipring_messages::leaders::SurveyLogs;
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 
 use super::context::Context;
 use super::progress::Progress;
 use crate::config::{Start, Trigger};
-use crate::dynamo::leaders::log::LogId;
-use crate::item::TableId;
-use crate::messages::leaders::SurveyLogs;
 
 const POLL: Duration = Duration::from_millis(5);
 

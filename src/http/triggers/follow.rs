@@ -8,6 +8,11 @@ use std::future::pending;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
+use slipring_dynamo::triggers::checkpoint::Checkpoint;
+use slipring_item::TableId;
+use slipring_messages::streams::StreamStart;
+use slipring_messages::triggers::AwaitRecord;
+use slipring_util::backoff::Backoff;
 use tokio::sync::{Mutex, oneshot};
 use tokio::time::sleep;
 use tracing::info;
@@ -15,11 +20,6 @@ use tracing::info;
 use super::claim::{Deposed, Job};
 use super::page::{Carry, Outcome};
 use super::progress::Part;
-use crate::backoff::Backoff;
-use crate::dynamo::triggers::checkpoint::Checkpoint;
-use crate::item::TableId;
-use crate::messages::streams::StreamStart;
-use crate::messages::triggers::AwaitRecord;
 
 /// The pause after a page that was not full. It gathers the records of a busy table into batches,
 /// because each page costs a call and a write.

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use slipring_dynamo::triggers::backlog::{Lane, Step};
+use slipring_dynamo::triggers::verdict::{Reply, Verdict};
 use tokio::time::sleep_until;
 
 use super::claim::Job;
 use super::courier::Post;
-use crate::dynamo::triggers::backlog::{Lane, Step};
-use crate::dynamo::triggers::verdict::{Reply, Verdict};
 use crate::http::dynamodb::LambdaRecord;
 
 /// This much of a reply is kept, and more for each record that it may report as failed.

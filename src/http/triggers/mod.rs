@@ -42,7 +42,7 @@ use tokio::sync::oneshot;
 use self::context::Context;
 pub use self::context::TriggerParts;
 use self::courier::HttpCourier;
-pub(crate) use self::courier::{Courier, Post};
+pub use self::courier::{Courier, Post};
 use self::supervisor::{Command, Supervisor};
 use crate::config::{Start, Trigger};
 
@@ -116,7 +116,7 @@ impl TriggerRunner {
     }
 
     /// Runs them on this thread, until they are stopped or their handles are dropped.
-    pub(crate) async fn run(self, parts: TriggerParts, courier: Box<dyn Courier>) {
+    pub async fn run(self, parts: TriggerParts, courier: Box<dyn Courier>) {
         Supervisor::new(Context::new(parts, courier)).run(self.0).await;
     }
 }

@@ -1,18 +1,18 @@
 //! Reads one page of a shard, posts its records, and saves how far that has got.
 
 use futures_util::future::join_all;
+use slipring_dynamo::bulletins::ShardId;
+use slipring_dynamo::triggers::backlog::{Backlog, Pending};
+use slipring_dynamo::triggers::checkpoint::Checkpoint;
+use slipring_item::Key;
+use slipring_messages::client::GetError;
+use slipring_messages::streams::{ListGaps, StreamError, StreamPage, StreamRecord, StreamStart};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::claim::{Deposed, Job};
 use super::context::PagePermit;
 use super::lane::{Events, Halt, REPLY_BYTES, REPLY_BYTES_PER_RECORD};
 use super::progress::Part;
-use crate::dynamo::bulletins::ShardId;
-use crate::dynamo::triggers::backlog::{Backlog, Pending};
-use crate::dynamo::triggers::checkpoint::Checkpoint;
-use crate::item::Key;
-use crate::messages::client::GetError;
-use crate::messages::streams::{ListGaps, StreamError, StreamPage, StreamRecord, StreamStart};
 
 const UNDONE: &str = "a recovery may have lost changes, or undone some that were delivered";
 

@@ -3,15 +3,15 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::triggers::checkpoint::{Checkpoint, Incident, Totals};
+use slipring_item::TableId;
+use slipring_messages::cluster::WallClock;
+use slipring_messages::triggers::{TriggerReport, TriggerState};
 use tracing::{info, warn};
 
 use super::context::Context;
 use crate::config::Trigger;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::triggers::checkpoint::{Checkpoint, Incident, Totals};
-use crate::item::TableId;
-use crate::messages::cluster::WallClock;
-use crate::messages::triggers::{TriggerReport, TriggerState};
 use crate::metrics::{TriggerCounters, TriggerMetrics};
 
 /// The part of a trigger that can fail by itself.
@@ -60,16 +60,14 @@ impl Progress {
             Err(reason) => (TriggerState::Waiting, None, Some(reason)),
         };
         self.update(|known| {
-            let report = TriggerReport {
-                name: self.name.clone(),
-                table: trigger.table.to_string(),
-                receiver: trigger.url.origin().ascii_serialization(),
-                state,
-                node,
-                problem,
-                delay_ms: 0,
-                totals: Totals { last_loss: known.report.totals.last_loss.take(), ..Totals::default() },
-            };
+            let mut report = TriggerReport::default();
+            report.name = self.name.clone();
+            report.table = trigger.table.to_string();
+            report.receiver = trigger.url.origin().ascii_serialization();
+            report.state = state;
+            report.node = node;
+            report.problem = problem;
+            report.totals = Totals { last_loss: known.report.totals.last_loss.take(), ..Totals::default() };
             *known = Known { report, ..Known::default() };
         });
     }

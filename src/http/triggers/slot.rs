@@ -2,6 +2,12 @@
 
 use std::rc::Rc;
 
+use slipring_dynamo::bulletins::Announcement;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::triggers::checkpoint::HANDOVER_MAX;
+use slipring_dynamo::triggers::reach::Reach;
+use slipring_item::TableId;
+use slipring_messages::cluster::View;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -13,12 +19,6 @@ use super::deleted::report_remainder;
 use super::progress::Progress;
 use super::stand_in::watch_receiver;
 use crate::config::Trigger;
-use crate::dynamo::bulletins::Announcement;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::triggers::checkpoint::HANDOVER_MAX;
-use crate::dynamo::triggers::reach::Reach;
-use crate::item::TableId;
-use crate::messages::cluster::View;
 use crate::system::boxed_task::spawn_boxed;
 
 /// Who should run a trigger, and on what.

@@ -3,14 +3,14 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use slipring_dynamo::bulletins::Announcement;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::shared_files::SharedFile;
+use slipring_dynamo::triggers::reach::{Attempts, Reach};
 use tokio::time::sleep;
 
 use super::context::Context;
 use crate::config::Trigger;
-use crate::dynamo::bulletins::Announcement;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::shared_files::SharedFile;
-use crate::dynamo::triggers::reach::{Attempts, Reach};
 
 const ATTEMPT_INTERVAL: Duration = Duration::from_secs(2);
 

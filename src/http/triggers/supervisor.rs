@@ -5,6 +5,12 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use slipring_dynamo::bulletins::Announcement;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::shared_files::SharedFile;
+use slipring_dynamo::triggers::reach;
+use slipring_item::{TableId, TableSchema};
+use slipring_messages::cluster::View;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
@@ -13,12 +19,6 @@ use super::context::{Context, partition_of};
 use super::delivered::{await_delivery, seed_ends};
 use super::slot::{Assignment, Slot};
 use crate::config::Trigger;
-use crate::dynamo::bulletins::Announcement;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::shared_files::SharedFile;
-use crate::dynamo::triggers::reach;
-use crate::item::{TableId, TableSchema};
-use crate::messages::cluster::View;
 use crate::system::boxed_task::spawn_boxed;
 
 /// How often the view and the ending tasks are looked at.

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::{CodecError, VERSION};
-use crate::item::number::Number;
+use crate::number::Number;
 
 /// The unread bytes. The reader allocates nothing for a length or count before it has checked that
 /// they fit.

@@ -10,12 +10,13 @@ use super::{
     CodecError, TAG_B, TAG_BS, TAG_FALSE, TAG_L, TAG_M, TAG_N, TAG_NS, TAG_NULL, TAG_S, TAG_SS, TAG_TRUE, VERSION,
     put_varint, take_value,
 };
-use crate::item::size::{DOCUMENT_BYTES, ELEMENT_BYTES};
-use crate::item::value::{AttributeValue, Item, MAX_DEPTH};
+use crate::size::{DOCUMENT_BYTES, ELEMENT_BYTES};
+use crate::value::{AttributeValue, Item, MAX_DEPTH};
 
 impl Item {
     /// Returns the [size](Self::size) of an encoded item.
-    pub(crate) fn size_of_encoded(bytes: &[u8]) -> Result<usize, CodecError> {
+    #[doc(hidden)]
+    pub fn size_of_encoded(bytes: &[u8]) -> Result<usize, CodecError> {
         skip_all(&mut Reader::open(bytes)?, |reader| skip_entry(reader, 1))
     }
 
@@ -44,7 +45,8 @@ impl Item {
     }
 
     /// Returns an encoded item with only the attributes whose names are wanted.
-    pub(crate) fn select_encoded(bytes: &[u8], is_wanted: impl Fn(&str) -> bool) -> Result<Bytes, CodecError> {
+    #[doc(hidden)]
+    pub fn select_encoded(bytes: &[u8], is_wanted: impl Fn(&str) -> bool) -> Result<Bytes, CodecError> {
         let mut reader = Reader::open(bytes)?;
         let mut entries = Vec::new();
         for _ in 0..reader.count()? {
@@ -96,7 +98,7 @@ fn skip_value(reader: &mut Reader<'_>, level: usize) -> Skipped {
 mod tests {
     use proptest::prelude::*;
 
-    use crate::item::{Item, arbitrary};
+    use crate::{Item, arbitrary};
 
     proptest! {
         #[test]

@@ -4,7 +4,7 @@ use proptest::prelude::*;
 use serde_json::json;
 
 use super::{CodecError, Item};
-use crate::item::{AttributeValue, arbitrary, item_from_dynamodb_json};
+use crate::{AttributeValue, arbitrary, item_from_dynamodb_json};
 
 /// Encodes an item with one attribute `a`, whose encoded value is `value`.
 fn with_value(value: &[u8]) -> Vec<u8> {

@@ -10,8 +10,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 
 use super::reader::Reader;
 use super::{CodecError, VERSION, put_value, take_value};
-use crate::item::number::{Number, NumberBytesError};
-use crate::item::value::{AttributeValue, Item};
+use crate::number::{Number, NumberBytesError};
+use crate::value::{AttributeValue, Item};
 
 impl AttributeValue {
     /// Encodes the value. Equal values have equal bytes.
@@ -89,7 +89,7 @@ impl<'de> Deserialize<'de> for Number {
 mod tests {
     use proptest::prelude::*;
 
-    use crate::item::{AttributeValue, CodecError, Number, arbitrary};
+    use crate::{AttributeValue, CodecError, Number, arbitrary};
 
     proptest! {
         #[test]

@@ -11,9 +11,9 @@
 
 use super::reader::Reader;
 use super::{CodecError, TAG_B, TAG_BS, TAG_FALSE, TAG_L, TAG_M, TAG_N, TAG_NS, TAG_NULL, TAG_S, TAG_SS, TAG_TRUE};
-use crate::item::Item;
-use crate::item::number::Number;
-use crate::item::value::MAX_DEPTH;
+use crate::Item;
+use crate::number::Number;
+use crate::value::MAX_DEPTH;
 
 /// A value that has no parts.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -145,13 +145,14 @@ fn walk_set<'a, T: Copy + Ord>(
 }
 
 /// Like [`walk`], for a value that is encoded without an item.
-pub(in crate::item) fn walk_alone(bytes: &[u8], listener: &mut impl Listener) -> Result<(), CodecError> {
+pub(crate) fn walk_alone(bytes: &[u8], listener: &mut impl Listener) -> Result<(), CodecError> {
     walk_value(&mut Reader::open(bytes)?, 1, listener)
 }
 
 impl Item {
     /// Fails like [`from_bytes`](Self::from_bytes), but builds nothing.
-    pub(crate) fn check_encoded(bytes: &[u8]) -> Result<(), CodecError> {
+    #[doc(hidden)]
+    pub fn check_encoded(bytes: &[u8]) -> Result<(), CodecError> {
         walk(bytes, &mut Ignored)
     }
 }

@@ -11,7 +11,7 @@ use super::{
     Addend, AttributeType, Comparator, Condition, DocumentPath, Members, Operand, PathStep, Projection, SetOperand,
     SetValue, Source, Test, Update, UpdateStyle,
 };
-use crate::item::{AttributeValue, Item, arbitrary};
+use crate::{AttributeValue, Item, arbitrary};
 
 const LEFT: [&str; 5] = ["a", "b", "name", "my name", "AND"];
 const RIGHT: [&str; 4] = ["c", "remove", "#c", "size"];

@@ -21,10 +21,10 @@ use serde::{Deserialize, Serialize};
 use super::document_path::DocumentPath;
 use super::parser::MAX_OPERATORS;
 pub use super::syntax::Comparator;
-use crate::item::fingerprint::Fingerprint;
-use crate::item::key::KeyKind;
-use crate::item::number::Number;
-use crate::item::value::AttributeValue;
+use crate::fingerprint::Fingerprint;
+use crate::key::KeyKind;
+use crate::number::Number;
+use crate::value::AttributeValue;
 
 /// The deepest possible nesting of a condition. Each level needs an operator of its own.
 pub const MAX_CONDITION_DEPTH: usize = MAX_OPERATORS + 1;

@@ -10,8 +10,8 @@ use std::borrow::Cow;
 use std::cmp::Ordering;
 
 use super::ast::{Comparator, Condition, Operand, Source, Test};
-use crate::item::number::Number;
-use crate::item::value::{AttributeValue, Item};
+use crate::number::Number;
+use crate::value::{AttributeValue, Item};
 
 impl Condition {
     /// Returns whether the condition holds. Pass an empty item for one that does not exist.
@@ -172,10 +172,10 @@ mod tests {
     use proptest::prelude::*;
     use serde_json::{Value, json};
 
-    use crate::item::expression::{
+    use crate::expression::{
         Comparator, Condition, DocumentPath, ExpressionKind, Operand, PathStep, Placeholders, Source, Test, arbitrary,
     };
-    use crate::item::{
+    use crate::{
         Item, Number, item_from_dynamodb_json, item_to_dynamodb_json, value_from_dynamodb_json, value_to_dynamodb_json,
     };
 

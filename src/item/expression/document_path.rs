@@ -10,7 +10,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::item::value::{AttributeValue, Item};
+use crate::value::{AttributeValue, Item};
 
 /// The maximum number of elements in a path, including the attribute name.
 pub const MAX_PATH_ELEMENTS: usize = 32;

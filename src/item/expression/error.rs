@@ -15,7 +15,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
 use super::document_path::DocumentPath;
-use crate::item::value::AttributeValue;
+use crate::value::AttributeValue;
 
 /// The request parameter that holds an expression.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -405,8 +405,8 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::ExpressionError;
-    use crate::item::expression::{Condition, ExpressionKind, Parameters, Placeholders, Projection, Update};
-    use crate::item::{AttributeValue, Item};
+    use crate::expression::{Condition, ExpressionKind, Parameters, Placeholders, Projection, Update};
+    use crate::{AttributeValue, Item};
 
     fn map<T: Clone>(entries: &[(&str, T)]) -> BTreeMap<String, T> {
         entries.iter().map(|(key, value)| ((*key).to_owned(), value.clone())).collect()

@@ -4,9 +4,9 @@
 
 use super::key_condition::{KeyConditionError, KeyTerm, KeyTerms, KeyTest, SortTest, key_value};
 use super::key_span::KeySpan;
-use crate::item::index_keys::IndexKeys;
-use crate::item::key::KeyValue;
-use crate::item::key_attribute::KeyAttribute;
+use crate::index_keys::IndexKeys;
+use crate::key::KeyValue;
+use crate::key_attribute::KeyAttribute;
 
 /// The keys of an index that a query reads.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,7 +62,7 @@ impl KeyTerms {
     }
 }
 
-fn take(terms: &mut Vec<KeyTerm>, attribute: &KeyAttribute) -> Option<KeyTest<crate::item::AttributeValue>> {
+fn take(terms: &mut Vec<KeyTerm>, attribute: &KeyAttribute) -> Option<KeyTest<crate::AttributeValue>> {
     let at = terms.iter().position(|term| term.attribute == attribute.name)?;
     Some(terms.remove(at).test)
 }

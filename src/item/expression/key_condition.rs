@@ -15,9 +15,9 @@ use super::ast::{Comparator, Condition, Operand, Source, Test};
 use super::document_path::DocumentPath;
 use super::error::{ExpressionError, ExpressionKind};
 use super::placeholders::Placeholders;
-use crate::item::key::KeyValue;
-use crate::item::key_attribute::KeyAttribute;
-use crate::item::value::AttributeValue;
+use crate::key::KeyValue;
+use crate::key_attribute::KeyAttribute;
+use crate::value::AttributeValue;
 
 /// The key of a table has a partition key and at most one sort key.
 pub(super) const TABLE_KEY_ATTRIBUTES_MAX: usize = 2;
@@ -467,8 +467,8 @@ mod tests {
         KeyCondition, KeyConditionError, KeyTerms, SortTest, check_not_within_key, check_old_query_filter,
         check_query_filter,
     };
-    use crate::item::expression::{ComparisonOperator, Condition, ExpressionKind, LegacyCondition, Placeholders};
-    use crate::item::{AttributeValue, KeyAttribute, KeyKind, KeyValue};
+    use crate::expression::{ComparisonOperator, Condition, ExpressionKind, LegacyCondition, Placeholders};
+    use crate::{AttributeValue, KeyAttribute, KeyKind, KeyValue};
 
     fn text(text: &str) -> AttributeValue {
         AttributeValue::S(text.to_owned())

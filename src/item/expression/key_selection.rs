@@ -11,10 +11,10 @@ use bytes::Bytes;
 use super::ast::{Comparator, Condition, Test};
 use super::key_condition::{KeyConditionError, KeyTerm, KeyTest, SortTest, key_value, term_of};
 use super::key_span::{KeySpan, prefix_successor};
-use crate::item::index_keys::IndexKeys;
-use crate::item::key::{Key, KeyError, KeyValue};
-use crate::item::key_attribute::KeyAttribute;
-use crate::item::value::{AttributeValue, Item};
+use crate::index_keys::IndexKeys;
+use crate::key::{Key, KeyError, KeyValue};
+use crate::key_attribute::KeyAttribute;
+use crate::value::{AttributeValue, Item};
 
 /// DynamoDB's limit on the partition keys of one statement.
 const PARTITIONS_MAX: usize = 50;
@@ -27,7 +27,8 @@ const END_OF_VALUES: u8 = u8::MAX;
 
 /// Why a condition cannot be used to read by key.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum SelectionError {
+#[doc(hidden)]
+pub enum SelectionError {
     #[error(transparent)]
     Value(#[from] KeyConditionError),
     #[error(transparent)]
@@ -38,15 +39,16 @@ pub(crate) enum SelectionError {
 
 /// A condition, applied to the keys of a table or an index.
 #[derive(Clone, Copy)]
-pub(crate) struct KeySelection<'a> {
-    pub(crate) condition: &'a Condition,
-    pub(crate) keys: &'a IndexKeys,
+#[doc(hidden)]
+pub struct KeySelection<'a> {
+    pub condition: &'a Condition,
+    pub keys: &'a IndexKeys,
 }
 
 impl KeySelection<'_> {
     /// Returns the partition keys that matching items can have, in ascending order. Returns `None`
     /// if the condition does not name them, so that only a scan finds all such items.
-    pub(crate) fn partitions(self) -> Result<Option<Vec<Vec<KeyValue>>>, SelectionError> {
+    pub fn partitions(self) -> Result<Option<Vec<Vec<KeyValue>>>, SelectionError> {
         let mut partitions = vec![Vec::new()];
         for _ in &self.keys.partition {
             let mut longer = Vec::new();
@@ -65,7 +67,7 @@ impl KeySelection<'_> {
     }
 
     /// Returns disjoint ranges in ascending order, which hold all matching keys of a partition.
-    pub(crate) fn spans(self, partition: &[KeyValue]) -> Result<Vec<KeySpan>, SelectionError> {
+    pub fn spans(self, partition: &[KeyValue]) -> Result<Vec<KeySpan>, SelectionError> {
         let mut parts = vec![Part::Values(partition.to_vec())];
         for _ in &self.keys.sort {
             match self.narrowed(&parts)? {

@@ -9,7 +9,7 @@ use std::ops::Bound;
 use bytes::Bytes;
 
 use super::key_condition::SortTest;
-use crate::item::key::KeyValue;
+use crate::key::KeyValue;
 
 /// A range of encoded keys, given as a common prefix and two bounds.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -87,7 +87,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::{KeySpan, KeyValue, SortTest};
-    use crate::item::arbitrary;
+    use crate::arbitrary;
 
     fn admits(test: &SortTest<KeyValue>, value: &KeyValue) -> bool {
         match test {

@@ -22,7 +22,7 @@ use super::document_path::DocumentPath;
 use super::key_condition::{KeyConditionError, KeyTerm, KeyTerms, KeyTest, SortTest, TABLE_KEY_ATTRIBUTES_MAX};
 use super::legacy_error::LegacyError;
 use super::projection::Projection;
-use crate::item::value::AttributeValue;
+use crate::value::AttributeValue;
 
 /// How the conditions of several attributes are combined (`ConditionalOperator`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -238,7 +238,8 @@ impl KeyTerms {
     }
 
     /// The terms of `KeyConditions` on an index, whose key may have more than two attributes.
-    pub(crate) fn of_index_key_conditions(conditions: BTreeMap<String, LegacyCondition>) -> Result<Self, LegacyError> {
+    #[doc(hidden)]
+    pub fn of_index_key_conditions(conditions: BTreeMap<String, LegacyCondition>) -> Result<Self, LegacyError> {
         if conditions.is_empty() {
             return Err(KeyConditionError::Count.into());
         }
@@ -322,7 +323,7 @@ mod tests {
         AttributeUpdate, ComparisonOperator, Condition, ConditionalOperator, ExpectedAttribute, KeyTerms,
         LegacyCondition, Projection, Update, UpdateAction,
     };
-    use crate::item::{AttributeValue, Item, item_from_dynamodb_json, value_from_dynamodb_json};
+    use crate::{AttributeValue, Item, item_from_dynamodb_json, value_from_dynamodb_json};
 
     const INVALID: &str = "One or more parameter values were invalid: ";
 

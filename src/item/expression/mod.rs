@@ -66,7 +66,8 @@ pub use key_condition::{
     KeyCondition, KeyConditionError, KeyTerms, SortTest, check_not_within_key, check_old_query_filter,
     check_query_filter,
 };
-pub(crate) use key_selection::{KeySelection, SelectionError};
+#[doc(hidden)]
+pub use key_selection::{KeySelection, SelectionError};
 pub use key_span::KeySpan;
 pub use legacy::{
     AttributeUpdate, ComparisonOperator, ConditionalOperator, ExpectedAttribute, LegacyCondition, UpdateAction,
@@ -77,7 +78,8 @@ pub use placeholders::{
     MAX_PLACEHOLDER_BYTES, MAX_PLACEHOLDER_MAP_BYTES, MAX_SUBSTITUTED_BYTES, Parameters, Placeholders,
 };
 pub use plain_text::PlainTextError;
-pub(crate) use plain_text::{typed_name, typed_value};
+#[doc(hidden)]
+pub use plain_text::{typed_name, typed_value};
 pub use print::Printed;
 pub use projection::Projection;
 pub use query_plan::{Access, Considered, QueryPlan};

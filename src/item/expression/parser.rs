@@ -228,13 +228,13 @@ mod tests {
 
     use proptest::prelude::*;
 
-    use crate::item::expression::{Condition, ExpressionKind, KeyTerms, Placeholders, Projection, Update};
+    use crate::expression::{Condition, ExpressionKind, KeyTerms, Placeholders, Projection, Update};
 
     /// Parses a text as every kind of expression.
     fn parse(text: &str) {
         let mut placeholders = Placeholders::none();
         let condition = Condition::parse(ExpressionKind::Condition, text, &mut placeholders);
-        let _ = condition.map(|condition| condition.holds(&crate::item::Item::new()));
+        let _ = condition.map(|condition| condition.holds(&crate::Item::new()));
         let _ = Update::parse(text, &mut placeholders);
         let _ = Projection::parse(text, &mut placeholders);
         let _ = KeyTerms::parse(text, &mut placeholders);

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::error::{ExpressionError, PlaceholderMap, Problem};
-use crate::item::value::{AttributeValue, MAX_NAME_BYTES};
+use crate::value::{AttributeValue, MAX_NAME_BYTES};
 
 /// The most bytes that a placeholder may have, including its `#` or `:` (DynamoDB developer guide,
 /// "Quotas", expression parameters).

@@ -14,9 +14,9 @@ use base64::engine::general_purpose::STANDARD;
 use super::ast::Condition;
 use super::error::{ExpressionError, ExpressionKind, Problem};
 use super::placeholders::Placeholders;
-use crate::item::json::value_from_json;
-use crate::item::key::{KeyKind, KeyValue};
-use crate::item::value::AttributeValue;
+use crate::json::value_from_json;
+use crate::key::{KeyKind, KeyValue};
+use crate::value::AttributeValue;
 
 /// Words of the language itself.
 const KEYWORDS: [&str; 5] = ["and", "or", "not", "in", "between"];
@@ -163,14 +163,16 @@ fn binary<'a>(rest: &'a str, replaced: &mut Replaced) -> Result<&'a str, PlainTe
 }
 
 /// Writes the name of an attribute as a condition takes it.
-pub(crate) fn typed_name(name: &str) -> String {
+#[doc(hidden)]
+pub fn typed_name(name: &str) -> String {
     let is_word = name.starts_with(char::is_alphabetic) && name.chars().all(|it| it.is_alphanumeric() || it == '_');
     let is_reserved = KEYWORDS.contains(&name.to_lowercase().as_str()) || ["true", "false", "null"].contains(&name);
     if is_word && !is_reserved { name.to_owned() } else { format!("`{}`", name.replace('`', "\\`")) }
 }
 
 /// Writes the value of a key as a condition takes it.
-pub(crate) fn typed_value(value: &KeyValue) -> String {
+#[doc(hidden)]
+pub fn typed_value(value: &KeyValue) -> String {
     let text = value.to_text();
     match value.kind() {
         KeyKind::S => format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")),
@@ -231,7 +233,7 @@ fn word<'a>(rest: &'a str, replaced: &mut Replaced) -> &'a str {
 #[cfg(test)]
 mod tests {
     use super::{Condition, PlainTextError};
-    use crate::item::{Item, item_from_json};
+    use crate::{Item, item_from_json};
 
     fn item(json: &str) -> Item {
         item_from_json(&serde_json::from_str(json).unwrap()).unwrap()

@@ -17,8 +17,8 @@ use super::lexer::is_plain_name;
 use super::placeholders::Placeholders;
 use super::projection::Projection;
 use super::reserved::is_reserved;
-use crate::item::key::KeyValue;
-use crate::item::value::AttributeValue;
+use crate::key::KeyValue;
+use crate::value::AttributeValue;
 
 /// An expression as text.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -324,8 +324,8 @@ impl SortTest<KeyValue> {
 mod tests {
     use proptest::prelude::*;
 
-    use crate::item::expression::{Condition, ExpressionKind, KeyTerms, Projection, SortTest, Update, arbitrary};
-    use crate::item::{KeyAttribute, KeyValue, arbitrary as values};
+    use crate::expression::{Condition, ExpressionKind, KeyTerms, Projection, SortTest, Update, arbitrary};
+    use crate::{KeyAttribute, KeyValue, arbitrary as values};
 
     /// Cases that print longer than an expression may be are skipped.
     const FITS: usize = 4096;
@@ -366,7 +366,7 @@ mod tests {
             let partition = KeyAttribute { name: "my id".to_owned(), kind: key.partition.kind() };
             let sort = key.sort.map(|value| (KeyAttribute { name: "at".to_owned(), kind: value.kind() }, value));
             let test = sort.as_ref().map(|(sort, value)| (sort.name.clone(), sort_test(form, value.clone(), other)));
-            let condition = crate::item::expression::KeyCondition {
+            let condition = crate::expression::KeyCondition {
                 partition_name: partition.name.clone(), partition: key.partition, sort: test,
             };
             let printed = condition.print();
@@ -418,10 +418,9 @@ mod tests {
         let text = "#a.#b[3] = :x AND NOT (size(#c) < :y OR attribute_exists(plain.plain2))";
         let names =
             [("#a", "Name"), ("#b", "x.y"), ("#c", "remove")].map(|(key, name)| (key.to_owned(), name.to_owned()));
-        let value = |number: i64| crate::item::AttributeValue::N(number.into());
+        let value = |number: i64| crate::AttributeValue::N(number.into());
         let values = [(":x", 1), (":y", 2)].map(|(key, number)| (key.to_owned(), value(number)));
-        let mut placeholders =
-            crate::item::expression::Placeholders::new(Some(names.into()), Some(values.into())).unwrap();
+        let mut placeholders = crate::expression::Placeholders::new(Some(names.into()), Some(values.into())).unwrap();
         let condition = Condition::parse(ExpressionKind::Filter, text, &mut placeholders).unwrap();
         let printed = condition.to_string();
         assert_eq!(printed, "#n0.#n1[3] = :v0 AND NOT (size(#n2) < :v1 OR attribute_exists(plain.plain2))");

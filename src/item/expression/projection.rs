@@ -16,8 +16,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::document_path::{DocumentPath, PathStep};
-use crate::item::CodecError;
-use crate::item::value::{AttributeValue, Item};
+use crate::CodecError;
+use crate::value::{AttributeValue, Item};
 
 /// Which parts of items to return.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -60,7 +60,8 @@ impl Projection {
 
     /// Like [`apply`](Self::apply), from and to encoded items. Nothing is decoded unless a path is
     /// nested.
-    pub(crate) fn apply_to_encoded(&self, item: &[u8]) -> Result<Bytes, CodecError> {
+    #[doc(hidden)]
+    pub fn apply_to_encoded(&self, item: &[u8]) -> Result<Bytes, CodecError> {
         let named = Item::select_encoded(item, |name| self.tree.0.contains_key(name))?;
         if self.paths.iter().all(|path| path.steps().is_empty()) {
             return Ok(named);
@@ -163,8 +164,8 @@ mod tests {
     use proptest::prelude::*;
     use serde_json::{Value, json};
 
-    use crate::item::expression::{DocumentPath, PathStep, Placeholders, Projection, arbitrary};
-    use crate::item::{Item, item_from_dynamodb_json};
+    use crate::expression::{DocumentPath, PathStep, Placeholders, Projection, arbitrary};
+    use crate::{Item, item_from_dynamodb_json};
 
     fn item(json: &Value) -> Item {
         item_from_dynamodb_json(json).unwrap()
@@ -224,8 +225,8 @@ mod tests {
         DocumentPath::new(path.root(), steps).unwrap()
     }
 
-    fn leaves(value: &crate::item::AttributeValue) -> usize {
-        use crate::item::AttributeValue;
+    fn leaves(value: &crate::AttributeValue) -> usize {
+        use crate::AttributeValue;
         match value {
             AttributeValue::L(values) if !values.is_empty() => values.iter().map(leaves).sum(),
             AttributeValue::M(entries) if !entries.is_empty() => entries.values().map(leaves).sum(),

@@ -16,10 +16,10 @@
 use super::ast::Condition;
 use super::index_condition::IndexCondition;
 use super::key_condition::{KeyTerm, KeyTest, SortTest, term_of};
-use crate::item::index_keys::IndexKeys;
-use crate::item::key_attribute::KeyAttribute;
-use crate::item::schema::TableSchema;
-use crate::item::value::AttributeValue;
+use crate::index_keys::IndexKeys;
+use crate::key_attribute::KeyAttribute;
+use crate::schema::TableSchema;
+use crate::value::AttributeValue;
 
 /// The access path of a query.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -142,7 +142,7 @@ fn narrowed(terms: &[KeyTerm], keys: &IndexKeys) -> (Option<IndexCondition>, Vec
 #[cfg(test)]
 mod tests {
     use super::{Access, Condition, QueryPlan};
-    use crate::item::{Billing, IndexSchema, KeyAttribute, KeyKind, Projected, TableSchema, TableSettings};
+    use crate::{Billing, IndexSchema, KeyAttribute, KeyKind, Projected, TableSchema, TableSettings};
 
     fn table() -> TableSchema {
         let attribute = |name: &str, kind| KeyAttribute { name: name.to_owned(), kind };

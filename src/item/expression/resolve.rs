@@ -20,7 +20,7 @@ use super::placeholders::Placeholders;
 use super::projection::Projection;
 use super::survey::{Function, parse_index, survey_condition, survey_path};
 use super::syntax::{Comparator, RawCall, RawCondition, RawPath, RawStep, RawTerm, RawTest};
-use crate::item::value::AttributeValue;
+use crate::value::AttributeValue;
 
 /// The most alternatives that an IN may have: DynamoDB developer guide, "Quotas", expression
 /// parameters.

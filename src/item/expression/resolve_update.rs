@@ -8,7 +8,7 @@ use super::placeholders::Placeholders;
 use super::resolve::Resolver;
 use super::survey::{Function, survey_action};
 use super::syntax::{RawAction, RawChange, RawSection, RawSetValue, RawStep, RawTerm};
-use crate::item::value::AttributeValue;
+use crate::value::AttributeValue;
 
 impl Update {
     /// Parses an update.

@@ -15,8 +15,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::ast::{Addend, Members, SetOperand, SetValue, Source, Update, UpdateStyle};
 use super::document_path::{DocumentPath, PathStep};
 use super::projection::Tree;
-use crate::item::number::{Number, NumberError};
-use crate::item::value::{AttributeValue, Item, ItemError, MAX_ITEM_BYTES};
+use crate::number::{Number, NumberError};
+use crate::value::{AttributeValue, Item, ItemError, MAX_ITEM_BYTES};
 
 /// Why an update cannot be applied. Nothing was stored. Correct the request, or read the item and
 /// try again.
@@ -463,10 +463,10 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::UpdateError;
-    use crate::item::expression::{
+    use crate::expression::{
         Addend, DocumentPath, Members, PathStep, Placeholders, SetOperand, SetValue, Source, Update, arbitrary,
     };
-    use crate::item::{
+    use crate::{
         AttributeValue, Item, KeyKind, Number, item_from_dynamodb_json, item_to_dynamodb_json,
         value_from_dynamodb_json, value_to_dynamodb_json,
     };

@@ -109,7 +109,7 @@ impl<'de> Deserialize<'de> for Condition {
 #[cfg(test)]
 mod tests {
     use super::{Condition, MAX_CONDITION_DEPTH, Part, PartsError, Test, assemble};
-    use crate::item::expression::DocumentPath;
+    use crate::expression::DocumentPath;
 
     fn test() -> Condition {
         Test::Exists(DocumentPath::attribute("a")).into()

@@ -4,8 +4,8 @@
 use serde_json::{Map, Value};
 
 use super::{JsonError, parts};
-use crate::item::path::Path;
-use crate::item::value::{AttributeValue, Item};
+use crate::path::Path;
+use crate::value::{AttributeValue, Item};
 
 /// Reads an item from DynamoDB JSON.
 ///

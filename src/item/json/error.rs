@@ -1,7 +1,7 @@
 //! Errors in converting JSON to items.
 
-use crate::item::number::NumberError;
-use crate::item::value::MAX_DEPTH;
+use crate::number::NumberError;
+use crate::value::MAX_DEPTH;
 
 /// Why a JSON document is not an item or value. Nothing was stored. Each variant has the path of
 /// the fault from the root of the document, such as `$.a.b[3]`.

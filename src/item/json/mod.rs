@@ -36,7 +36,8 @@ mod unique;
 pub use dynamodb::{item_from_dynamodb_json, item_to_dynamodb_json, value_from_dynamodb_json, value_to_dynamodb_json};
 pub use error::JsonError;
 pub use plain::{item_from_json, item_to_json, value_from_json, value_to_json};
-pub(crate) use raw::Raw;
+#[doc(hidden)]
+pub use raw::Raw;
 pub use unique::UniqueJson;
 
 #[cfg(test)]

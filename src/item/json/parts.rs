@@ -8,9 +8,9 @@ use bytes::Bytes;
 use serde_json::{Map, Value};
 
 use super::JsonError;
-use crate::item::number::Number;
-use crate::item::path::Path;
-use crate::item::value::{AttributeValue, MAX_DEPTH};
+use crate::number::Number;
+use crate::path::Path;
+use crate::value::{AttributeValue, MAX_DEPTH};
 
 pub(super) fn object<'a>(json: &'a Value, path: &Path<'_>) -> Result<&'a Map<String, Value>, JsonError> {
     json.as_object().ok_or_else(|| wrong_kind("an object", json, path))

@@ -7,9 +7,9 @@ use serde::{Serialize, Serializer};
 use serde_json::{Map, Value};
 
 use super::{JsonError, parts};
-use crate::item::number::Number;
-use crate::item::path::Path;
-use crate::item::value::{AttributeValue, Item};
+use crate::number::Number;
+use crate::path::Path;
+use crate::value::{AttributeValue, Item};
 
 const BINARY: &str = "$binary";
 const STRING_SET: &str = "$stringSet";
@@ -119,7 +119,8 @@ fn number_to_json(number: &Number) -> Value {
 impl Item {
     /// Returns the text of [`item_to_json`] without building its tree, which is as large as the
     /// decoded item.
-    pub(crate) fn to_plain_json(&self) -> String {
+    #[doc(hidden)]
+    pub fn to_plain_json(&self) -> String {
         serde_json::to_string(&PlainEntries(self.iter())).expect("all names are strings")
     }
 }

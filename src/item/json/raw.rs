@@ -9,58 +9,59 @@ use serde_json::{Deserializer, Value};
 
 /// One valid JSON value, without white space around it. Its parts share its memory.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Raw(Bytes);
+#[doc(hidden)]
+pub struct Raw(Bytes);
 
 impl Raw {
-    pub(crate) fn parse(text: &Bytes) -> Option<Self> {
+    pub fn parse(text: &Bytes) -> Option<Self> {
         serde_json::from_slice::<IgnoredAny>(text).ok()?;
         Some(Self(text.slice_ref(text.trim_ascii())))
     }
 
     /// Takes JSON that this program has written, without checking it.
-    pub(crate) fn trusted(text: Bytes) -> Self {
+    pub fn trusted(text: Bytes) -> Self {
         Self(text)
     }
 
-    pub(crate) fn of(value: &Value) -> Self {
+    pub fn of(value: &Value) -> Self {
         Self(value.to_string().into())
     }
 
-    pub(crate) fn as_bytes(&self) -> &[u8] {
+    pub fn as_bytes(&self) -> &[u8] {
         &self.0
     }
 
     /// Builds the tree of a small value. One that is nested too deeply becomes null.
-    pub(crate) fn to_value(&self) -> Value {
+    pub fn to_value(&self) -> Value {
         serde_json::from_slice(&self.0).unwrap_or_default()
     }
 
-    pub(crate) fn to_text(&self) -> Option<String> {
+    pub fn to_text(&self) -> Option<String> {
         serde_json::from_slice(&self.0).ok()
     }
 
-    pub(crate) fn is_object(&self) -> bool {
+    pub fn is_object(&self) -> bool {
         self.0.starts_with(b"{")
     }
 
     /// Follows the names of members, from the outside in.
-    pub(crate) fn at(&self, path: &[&str]) -> Option<Self> {
+    pub fn at(&self, path: &[&str]) -> Option<Self> {
         let member = |object: Self, wanted: &&str| Some(object.members().find(|(name, _)| name == wanted)?.1);
         path.iter().try_fold(self.clone(), member)
     }
 
     /// Returns the tree of a small member, or null if there is none.
-    pub(crate) fn value_at(&self, path: &[&str]) -> Value {
+    pub fn value_at(&self, path: &[&str]) -> Value {
         self.at(path).map(|member| member.to_value()).unwrap_or_default()
     }
 
     /// Returns `None` if there is no array.
-    pub(crate) fn elements_at(&self, path: &[&str]) -> Option<impl Iterator<Item = Self> + use<>> {
+    pub fn elements_at(&self, path: &[&str]) -> Option<impl Iterator<Item = Self> + use<>> {
         self.at(path)?.parts(b"[")
     }
 
     /// Anything but an object has no members.
-    pub(crate) fn members(&self) -> impl Iterator<Item = (String, Self)> + use<> {
+    pub fn members(&self) -> impl Iterator<Item = (String, Self)> + use<> {
         let mut parts = self.parts(b"{").into_iter().flatten();
         std::iter::from_fn(move || {
             let name = parts.next()?;
@@ -89,7 +90,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::item::{arbitrary, item_to_dynamodb_json};
+    use crate::{arbitrary, item_to_dynamodb_json};
 
     fn rebuilt(raw: &Raw) -> Value {
         match raw.elements_at(&[]) {

@@ -69,7 +69,7 @@ impl Number {
 mod tests {
     use proptest::prelude::*;
 
-    use crate::item::{Number, NumberError, arbitrary};
+    use crate::{Number, NumberError, arbitrary};
 
     fn number(text: &str) -> Number {
         text.parse().unwrap()

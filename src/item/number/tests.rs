@@ -5,7 +5,7 @@ use std::hash::{BuildHasher, RandomState};
 use proptest::prelude::*;
 
 use super::{Number, NumberBytesError, NumberError};
-use crate::item::arbitrary;
+use crate::arbitrary;
 
 fn number(text: &str) -> Number {
     text.parse().unwrap()

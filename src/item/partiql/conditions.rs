@@ -1,8 +1,8 @@
 //! The grammar of `WHERE`. `NOT` binds tighter than `AND`, and `AND` tighter than `OR`.
 
 use super::tokens::{Cursor, Parsed};
-use crate::item::expression::{AttributeType, Comparator, Condition, ExpressionKind, Operand, Source, Test};
-use crate::item::value::AttributeValue;
+use crate::expression::{AttributeType, Comparator, Condition, ExpressionKind, Operand, Source, Test};
+use crate::value::AttributeValue;
 
 const COMPARATORS: [(&str, Comparator); 7] = [
     ("=", Comparator::Equal),

@@ -1,7 +1,7 @@
 //! The key of the one item that a `WHERE` names.
 
-use crate::item::expression::{Comparator, Condition, Operand, Source, Test};
-use crate::item::value::{AttributeValue, Item};
+use crate::expression::{Comparator, Condition, Operand, Source, Test};
+use crate::value::{AttributeValue, Item};
 
 fn is_attribute(operand: &Operand, name: &str) -> bool {
     matches!(operand, Operand::Of(Source::Path(path)) if path.root() == name && path.steps().is_empty())
@@ -23,7 +23,7 @@ fn conjuncts(condition: &Condition) -> &[Condition] {
 }
 
 /// Splits a condition into the whole key that it requires, and its other parts.
-pub(crate) fn split_key<'a>(
+pub fn split_key<'a>(
     condition: &Condition,
     key_names: impl Iterator<Item = &'a str>,
 ) -> Option<(Item, Vec<Condition>)> {

@@ -19,23 +19,23 @@ mod tests;
 mod tokens;
 mod values;
 
-pub(crate) use keys::split_key;
-pub(crate) use tokens::{CHARS_MAX, StatementError, possible_tables, value_bytes, without_leading_comments};
+pub use keys::split_key;
+pub use tokens::{CHARS_MAX, StatementError, possible_tables, value_bytes, without_leading_comments};
 
 use super::expression::{Condition, DocumentPath, PathStep, Update};
 use super::value::Item;
 
 /// A statement whose parameters have been filled in.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Statement {
-    pub(crate) table: String,
+pub struct Statement {
+    pub table: String,
     /// The `WHERE`.
-    pub(crate) condition: Option<Condition>,
-    pub(crate) verb: Verb,
+    pub condition: Option<Condition>,
+    pub verb: Verb,
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Verb {
+pub enum Verb {
     Select(Select),
     Insert(Item),
     Update(Update, Option<Returning>),
@@ -45,30 +45,30 @@ pub(crate) enum Verb {
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Select {
-    pub(crate) index: Option<String>,
+pub struct Select {
+    pub index: Option<String>,
     /// Empty for `*`.
-    pub(crate) columns: Vec<DocumentPath>,
+    pub columns: Vec<DocumentPath>,
     /// Each attribute of `ORDER BY`, and whether it descends.
-    pub(crate) order: Vec<(String, bool)>,
+    pub order: Vec<(String, bool)>,
 }
 
 /// `RETURNING ALL OLD *` and its relatives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Returning {
-    pub(crate) only_modified: bool,
-    pub(crate) is_new: bool,
+pub struct Returning {
+    pub only_modified: bool,
+    pub is_new: bool,
 }
 
 impl Statement {
-    pub(crate) fn is_read(&self) -> bool {
+    pub fn is_read(&self) -> bool {
         matches!(self.verb, Verb::Select(_))
     }
 }
 
 impl Select {
     /// Returns the columns of an item, encoded.
-    pub(crate) fn row(&self, item: &Item) -> bytes::Bytes {
+    pub fn row(&self, item: &Item) -> bytes::Bytes {
         if self.columns.is_empty() {
             return item.to_bytes();
         }

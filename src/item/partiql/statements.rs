@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use super::tokens::{Cursor, Parsed, StatementError, Token};
 use super::{Returning, Select, Statement, Verb, column_name};
-use crate::item::expression::{Addend, DocumentPath, Members, SetOperand, SetValue, Update, UpdateStyle};
-use crate::item::value::AttributeValue;
+use crate::expression::{Addend, DocumentPath, Members, SetOperand, SetValue, Update, UpdateStyle};
+use crate::value::AttributeValue;
 
 impl Statement {
     /// Parses a statement, in which each `?` stands for the next of the parameters.
-    pub(crate) fn parse(text: &str, parameters: &[AttributeValue]) -> Parsed<Self> {
+    pub fn parse(text: &str, parameters: &[AttributeValue]) -> Parsed<Self> {
         let mut cursor = Cursor::new(text, parameters)?;
         let statement = cursor.statement()?;
         cursor.take(";");

@@ -3,8 +3,8 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 
 use super::{Statement, StatementError, Verb, split_key};
-use crate::item::expression::{Condition, ExpressionKind, KeySelection, KeySpan, Placeholders, Update};
-use crate::item::{AttributeValue, IndexKeys, Item, KeyAttribute, KeyKind};
+use crate::expression::{Condition, ExpressionKind, KeySelection, KeySpan, Placeholders, Update};
+use crate::{AttributeValue, IndexKeys, Item, KeyAttribute, KeyKind};
 
 fn number(number: i64) -> AttributeValue {
     AttributeValue::N(number.into())

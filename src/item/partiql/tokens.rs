@@ -2,10 +2,10 @@
 
 use std::slice;
 
-use crate::item::value::AttributeValue;
+use crate::value::AttributeValue;
 
 /// DynamoDB's limit on the length of a statement.
-pub(crate) const CHARS_MAX: usize = 8_192;
+pub const CHARS_MAX: usize = 8_192;
 
 /// Deeper parentheses, negations or values are refused, so that no statement exhausts the stack.
 const DEPTH_MAX: usize = 40;
@@ -18,7 +18,7 @@ const SIGNS: [&str; 23] = [
 
 /// Why a statement was refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum StatementError {
+pub enum StatementError {
     #[error("Statement wasn't well formed, can't be processed: {what} at line {line}, column {column}")]
     Malformed { what: String, line: usize, column: usize },
     #[error("Number of parameters in request and statement don't match.")]
@@ -53,7 +53,7 @@ pub(super) type Parsed<T> = Result<T, StatementError>;
 
 /// Returns the size of a valid statement's parameters and literals. A number in the text counts as
 /// one byte, which is the least that it can have.
-pub(crate) fn value_bytes(text: &str, parameters: &[AttributeValue]) -> usize {
+pub fn value_bytes(text: &str, parameters: &[AttributeValue]) -> usize {
     let tokens = Cursor::new(text, parameters).map(|cursor| cursor.tokens).unwrap_or_default();
     let literals = tokens.iter().map(|(_, token)| match token {
         Token::Text(literal) => literal.len(),
@@ -159,7 +159,7 @@ fn malformed(text: &str, offset: usize, what: &str) -> StatementError {
 }
 
 /// Skips white space and comments, except for a comment that is never closed.
-pub(crate) fn without_leading_comments(text: &str) -> &str {
+pub fn without_leading_comments(text: &str) -> &str {
     let mut rest = text.trim_start();
     loop {
         if rest.starts_with("--") {
@@ -174,7 +174,7 @@ pub(crate) fn without_leading_comments(text: &str) -> &str {
 
 /// Returns the names that stand where a table can, without building any value. If the statement is
 /// valid, its table is among them.
-pub(crate) fn possible_tables(text: &str) -> Vec<String> {
+pub fn possible_tables(text: &str) -> Vec<String> {
     let mut tables = Vec::new();
     let mut rest = without_leading_comments(&text[..text.floor_char_boundary(4 * CHARS_MAX)]);
     let mut expects_table = false;

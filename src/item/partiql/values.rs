@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::tokens::{Cursor, Parsed, Token};
-use crate::item::expression::{DocumentPath, PathStep, Source};
-use crate::item::value::AttributeValue;
+use crate::expression::{DocumentPath, PathStep, Source};
+use crate::value::AttributeValue;
 
 /// These are names only in double quotes.
 const KEYWORDS: [&str; 20] = [

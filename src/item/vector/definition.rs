@@ -9,15 +9,15 @@ use serde::{Deserialize, Serialize};
 use super::distance::Distance;
 use super::layout::VectorLayout;
 use super::values::{elements, floats_of, rounded};
-use crate::item::codec::CodecError;
-use crate::item::expression::Projection;
-use crate::item::key_attribute::KeyAttribute;
-use crate::item::schema::{Conflict, MAX_KEY_NAME_BYTES, TableId, TableSchema};
-use crate::item::table_settings::{Billing, Projected};
-use crate::item::value::Item;
+use crate::codec::CodecError;
+use crate::expression::Projection;
+use crate::key_attribute::KeyAttribute;
+use crate::schema::{Conflict, MAX_KEY_NAME_BYTES, TableId, TableSchema};
+use crate::table_settings::{Billing, Projected};
+use crate::value::Item;
 
 /// DynamoDB's limits on the dimensions of a vector, the indexes of a table, and their filters.
-pub(crate) const DIMENSIONS_MAX: u16 = 4_096;
+pub const DIMENSIONS_MAX: u16 = 4_096;
 const INDEXES_MAX: usize = 5;
 const FILTERS_MAX: usize = 18;
 
@@ -50,11 +50,11 @@ impl VectorIndex {
     }
 
     /// Returns the attributes of DynamoDB's `SearchSchema`.
-    pub(crate) fn search_attributes(&self) -> impl Iterator<Item = &KeyAttribute> {
+    pub fn search_attributes(&self) -> impl Iterator<Item = &KeyAttribute> {
         self.partition_key.iter().chain(&self.filters)
     }
 
-    pub(crate) fn layout(&self) -> VectorLayout {
+    pub fn layout(&self) -> VectorLayout {
         VectorLayout {
             attribute: self.attribute.clone(),
             dimensions: self.dimensions,
@@ -65,12 +65,7 @@ impl VectorIndex {
 
     /// Returns what a search shows of an encoded item. The vector is left out unless `wanted` names
     /// it, and is then rounded as in the index.
-    pub(crate) fn shown(
-        &self,
-        table: &TableSchema,
-        item: &[u8],
-        wanted: Option<&Projection>,
-    ) -> Result<Bytes, CodecError> {
+    pub fn shown(&self, table: &TableSchema, item: &[u8], wanted: Option<&Projection>) -> Result<Bytes, CodecError> {
         let is_projected = |name: &str| {
             let mut keys = [&table.partition_key].into_iter().chain(&table.sort_key).chain(self.search_attributes());
             match &self.projection {
@@ -93,7 +88,7 @@ impl VectorIndex {
 }
 
 /// Returns the vector that an item has for an index, if it is valid.
-pub(crate) fn vector_in(item: &Item, index: &VectorIndex) -> Option<Vec<f32>> {
+pub fn vector_in(item: &Item, index: &VectorIndex) -> Option<Vec<f32>> {
     elements(item.get(&index.attribute)?, index.dimensions).and_then(floats_of).ok()
 }
 
@@ -109,15 +104,15 @@ impl VectorIndexes {
         self.0.get(&table).map_or(&[], Vec::as_slice)
     }
 
-    pub(crate) fn named(&self, table: TableId, name: &str) -> Option<&VectorIndex> {
+    pub fn named(&self, table: TableId, name: &str) -> Option<&VectorIndex> {
         self.of(table).iter().find(|index| index.name == name)
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    pub(crate) fn set(&mut self, table: TableId, indexes: Vec<VectorIndex>) {
+    pub fn set(&mut self, table: TableId, indexes: Vec<VectorIndex>) {
         if indexes.is_empty() {
             self.0.remove(&table);
         } else {
@@ -128,7 +123,7 @@ impl VectorIndexes {
 
 /// Why a table cannot have some vector indexes.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum DefinitionError {
+pub enum DefinitionError {
     #[error("A table that keeps siblings cannot have a vector index")]
     Siblings,
     #[error("A table with a vector index must have the BillingMode PAY_PER_REQUEST")]
@@ -154,7 +149,7 @@ pub(crate) enum DefinitionError {
 }
 
 /// Checks that a table can have all of these indexes together.
-pub(crate) fn check_definitions(table: &TableSchema, indexes: &[VectorIndex]) -> Result<(), DefinitionError> {
+pub fn check_definitions(table: &TableSchema, indexes: &[VectorIndex]) -> Result<(), DefinitionError> {
     match indexes.len() {
         0 => return Ok(()),
         _ if table.conflict == Conflict::Siblings => return Err(DefinitionError::Siblings),

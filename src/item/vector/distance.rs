@@ -37,7 +37,7 @@ impl fmt::Display for Distance {
 
 impl Distance {
     /// Converts a cost, of which the lowest always comes first, to the score that a client sees.
-    pub(crate) fn score(self, cost: f64) -> f64 {
+    pub fn score(self, cost: f64) -> f64 {
         if self == Self::DotProduct { 0.0 - cost } else { cost }
     }
 }

@@ -11,16 +11,16 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::values::{elements, floats_of};
-use crate::item::index_keys::{IndexId, IndexKeys};
-use crate::item::key_attribute::KeyAttribute;
-use crate::item::value::Item;
+use crate::index_keys::{IndexId, IndexKeys};
+use crate::key_attribute::KeyAttribute;
+use crate::value::Item;
 
 /// The expiry of an item that does not expire.
 const NEVER: u64 = u64::MAX;
 
 /// The parts of a definition on which the entries depend. Indexes with equal layouts share them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct VectorLayout {
+pub struct VectorLayout {
     pub(super) attribute: String,
     pub(super) dimensions: u16,
     pub(super) partition_key: Option<KeyAttribute>,
@@ -28,7 +28,7 @@ pub(crate) struct VectorLayout {
 }
 
 impl VectorLayout {
-    pub(crate) fn id(&self) -> IndexId {
+    pub fn id(&self) -> IndexId {
         let mut bytes = b"vector".to_vec();
         bytes.extend(self.dimensions.to_be_bytes());
         bytes.extend(IndexKeys { sort: self.filters.clone(), ..self.keys() }.id().0.to_be_bytes());
@@ -36,20 +36,20 @@ impl VectorLayout {
         IndexId(xxh3_64(&bytes))
     }
 
-    pub(crate) fn keys(&self) -> IndexKeys {
+    pub fn keys(&self) -> IndexKeys {
         IndexKeys { partition: Vec::from_iter(self.partition_key.clone()), sort: Vec::new() }
     }
 
     /// Returns the index key that an encoded item has if its vector is valid. That is not checked,
     /// because it takes much longer.
-    pub(crate) fn key_of(&self, item: &[u8]) -> Option<Bytes> {
+    pub fn key_of(&self, item: &[u8]) -> Option<Bytes> {
         let keys = self.keys();
         let is_indexed = keys.has_valid_key(item) && Item::encoded_has(item, &self.attribute).ok()?;
         is_indexed.then(|| keys.of_encoded(item))?
     }
 
     /// Returns the index key and the encoded point of an item, or `None` if it is not indexed.
-    pub(crate) fn entry_of(&self, item: &[u8], expires_at_ms: Option<u64>) -> Option<(Bytes, Vec<u8>)> {
+    pub fn entry_of(&self, item: &[u8], expires_at_ms: Option<u64>) -> Option<(Bytes, Vec<u8>)> {
         let key = self.key_of(item)?;
         let list = Item::attribute_of_encoded(item, &self.attribute).ok()??;
         let vector = floats_of(elements(&list, self.dimensions).ok()?).ok()?;
@@ -65,7 +65,7 @@ impl VectorLayout {
 
 /// One version of an item in an index.
 #[derive(Clone, Copy)]
-pub(crate) struct Point<'a> {
+pub struct Point<'a> {
     pub(super) expires_at_ms: u64,
     pub(super) filters: &'a [u8],
     pub(super) vector: &'a [u8],
@@ -73,7 +73,7 @@ pub(crate) struct Point<'a> {
 
 impl<'a> Point<'a> {
     /// Returns the first point of an entry's value and the rest, or `None` if it is cut short.
-    pub(crate) fn first_of(value: &'a [u8], dimensions: usize) -> Option<(Self, &'a [u8])> {
+    pub fn first_of(value: &'a [u8], dimensions: usize) -> Option<(Self, &'a [u8])> {
         let (expiry, rest) = value.split_first_chunk()?;
         let (length, rest) = rest.split_first_chunk()?;
         let (filters, rest) = rest.split_at_checked(u32::from_le_bytes(*length) as usize)?;

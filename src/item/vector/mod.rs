@@ -21,9 +21,9 @@ mod query;
 mod tests;
 mod values;
 
-pub(crate) use definition::{DIMENSIONS_MAX, check_definitions, vector_in};
-pub use definition::{VectorIndex, VectorIndexes};
+pub use definition::{DIMENSIONS_MAX, VectorIndex, VectorIndexes, check_definitions, vector_in};
 pub use distance::Distance;
-pub(crate) use layout::{Point, VectorLayout};
+pub use layout::{Point, VectorLayout};
 pub use query::VectorQuery;
-pub(crate) use values::{VectorError, VectorRule, floats_of};
+pub(crate) use values::VectorRule;
+pub use values::{VectorError, floats_of};

@@ -6,13 +6,13 @@ use serde::{Deserialize, Serialize};
 use super::definition::VectorIndex;
 use super::distance::{Distance, Ruler};
 use super::layout::{Point, VectorLayout};
-use crate::item::expression::Condition;
-use crate::item::partiql::split_key;
-use crate::item::value::Item;
+use crate::expression::Condition;
+use crate::partiql::split_key;
+use crate::value::Item;
 
 /// Why a search does not fit its index, in DynamoDB's words where they are known.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum QueryError {
+pub enum QueryError {
     #[error("Input search vector dimension {found} does not match vector index dimension {expected}")]
     Dimensions { found: usize, expected: u16 },
     #[error("The search vector has an element that is not a finite number")]
@@ -40,7 +40,7 @@ pub struct VectorQuery {
 }
 
 impl VectorQuery {
-    pub(crate) fn new(index: &VectorIndex, vector: &[f32], condition: Option<&Condition>) -> Result<Self, QueryError> {
+    pub fn new(index: &VectorIndex, vector: &[f32], condition: Option<&Condition>) -> Result<Self, QueryError> {
         if vector.len() != usize::from(index.dimensions) {
             return Err(QueryError::Dimensions { found: vector.len(), expected: index.dimensions });
         }
@@ -74,22 +74,22 @@ impl VectorQuery {
         Ok(Self { vector, distance: index.distance, index_key, filter })
     }
 
-    pub(crate) fn index_key(&self) -> &Bytes {
+    pub fn index_key(&self) -> &Bytes {
         &self.index_key
     }
 
-    pub(crate) fn dimensions(&self) -> usize {
+    pub fn dimensions(&self) -> usize {
         self.vector.len() / size_of::<f32>()
     }
 
     /// Prepares the query for many comparisons. Items that have expired by `now_ms` do not match.
-    pub(crate) fn rater(&self, now_ms: u64) -> Rater<'_> {
+    pub fn rater(&self, now_ms: u64) -> Rater<'_> {
         Rater { query: self, ruler: Ruler::new(self.distance, &self.vector), now_ms }
     }
 }
 
 /// Compares points with one query.
-pub(crate) struct Rater<'a> {
+pub struct Rater<'a> {
     query: &'a VectorQuery,
     ruler: Ruler,
     now_ms: u64,
@@ -97,17 +97,17 @@ pub(crate) struct Rater<'a> {
 
 impl Rater<'_> {
     /// Returns a number that is lower for a point that comes earlier.
-    pub(crate) fn cost(&self, point: Point<'_>) -> f64 {
+    pub fn cost(&self, point: Point<'_>) -> f64 {
         self.ruler.cost(point.vector)
     }
 
-    pub(crate) fn matches(&self, point: Point<'_>) -> bool {
+    pub fn matches(&self, point: Point<'_>) -> bool {
         let holds = |filter: &Condition| Item::from_bytes(point.filters).is_ok_and(|item| filter.holds(&item));
         self.now_ms < point.expires_at_ms && self.query.filter.as_ref().is_none_or(holds)
     }
 
     /// Returns the cost of an encoded item, if it is in the index and matches.
-    pub(crate) fn rate(&self, layout: &VectorLayout, item: &[u8]) -> Option<f64> {
+    pub fn rate(&self, layout: &VectorLayout, item: &[u8]) -> Option<f64> {
         let (index_key, encoded) = layout.entry_of(item, None)?;
         let (point, _) = Point::first_of(&encoded, self.query.dimensions())?;
         (index_key == self.query.index_key && self.matches(point)).then(|| self.cost(point))

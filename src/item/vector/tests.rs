@@ -5,8 +5,8 @@ use super::definition::DefinitionError;
 use super::distance::Ruler;
 use super::query::QueryError;
 use super::{Distance, VectorIndex, VectorQuery, check_definitions, floats_of};
-use crate::item::expression::Condition;
-use crate::item::{AttributeValue, Item, KeyAttribute, KeyKind, TableSchema};
+use crate::expression::Condition;
+use crate::{AttributeValue, Item, KeyAttribute, KeyKind, TableSchema};
 
 fn bytes(vector: &[f32]) -> Vec<u8> {
     vector.iter().flat_map(|element| element.to_le_bytes()).collect()

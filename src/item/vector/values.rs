@@ -1,11 +1,11 @@
 //! An item holds a vector as a list of exact numbers. Only an index rounds them to `f32`.
 
-use crate::item::number::Number;
-use crate::item::value::{AttributeValue, Item};
+use crate::number::Number;
+use crate::value::{AttributeValue, Item};
 
 /// Why values are not a vector.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum VectorFault {
+pub enum VectorFault {
     #[error("it has the type {0}, and must be a list of numbers")]
     NotAList(&'static str),
     #[error("its element {position} has the type {found}, and must be a number")]
@@ -19,7 +19,7 @@ pub(crate) enum VectorFault {
 /// Why a vector index refuses an item. Nothing was written.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("One or more parameter values were invalid: Invalid vector {attribute}: {fault}. IndexName: {index}")]
-pub(crate) struct VectorError {
+pub struct VectorError {
     index: String,
     attribute: String,
     fault: VectorFault,
@@ -28,14 +28,14 @@ pub(crate) struct VectorError {
 /// What one index requires of the attribute that holds its vectors.
 #[derive(Clone, Debug)]
 pub(crate) struct VectorRule {
-    pub(in crate::item) index: String,
-    pub(in crate::item) attribute: String,
-    pub(in crate::item) dimensions: u16,
+    pub(crate) index: String,
+    pub(crate) attribute: String,
+    pub(crate) dimensions: u16,
 }
 
 impl VectorRule {
     /// Passes a vector that is absent, or that a write leaves as it was in `old`.
-    pub(in crate::item) fn check(&self, old: Option<&Item>, new: &Item) -> Result<(), VectorError> {
+    pub(crate) fn check(&self, old: Option<&Item>, new: &Item) -> Result<(), VectorError> {
         let before = old.and_then(|old| old.get(&self.attribute));
         let Some(value) = new.get(&self.attribute).filter(|value| before != Some(*value)) else { return Ok(()) };
         let checked = elements(value, self.dimensions).and_then(|list| numbers(list).try_for_each(|it| it.map(drop)));
@@ -61,7 +61,7 @@ fn numbers(list: &[AttributeValue]) -> impl Iterator<Item = Result<Number, Vecto
 }
 
 /// Rounds the elements of a list to finite floats.
-pub(crate) fn floats_of(list: &[AttributeValue]) -> Result<Vec<f32>, VectorFault> {
+pub fn floats_of(list: &[AttributeValue]) -> Result<Vec<f32>, VectorFault> {
     numbers(list).map(|number| number.map(Number::to_f32)).collect()
 }
 

@@ -4,10 +4,10 @@ use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
 use serde_json::Value;
+use slipring_item::TableName;
 
 use super::arns::{self, StandIns};
 use super::settings::{Settings, Spelling};
-use crate::item::TableName;
 use crate::seed::allowance::Allowance;
 use crate::seed::intrinsics::Resolver;
 use crate::seed::serverless::{ServiceFunction, ServiceFunctions};

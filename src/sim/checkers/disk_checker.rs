@@ -14,13 +14,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
+use slipring_dynamo::tombstones::collection::dead_since_ms;
+use slipring_dynamo::versions::hlc::HlcTime;
+use slipring_dynamo::versions::siblings::{Siblings, Version};
+use slipring_messages::replica::StoredRecord;
 use tokio::time::sleep;
 
 use super::indexes;
-use crate::dynamo::tombstones::collection::dead_since_ms;
-use crate::dynamo::versions::hlc::HlcTime;
-use crate::dynamo::versions::siblings::{Siblings, Version};
-use crate::messages::replica::StoredRecord;
 use crate::sim::history::operations::History;
 use crate::sim::workloads::session::name_of;
 use crate::sim::world::cluster::{Cluster, hints};

@@ -11,13 +11,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::versions::siblings::Version;
+use slipring_item::TableSchema;
+use slipring_messages::replica::StoredRecord;
 use tokio::time::sleep;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::versions::siblings::Version;
-use crate::item::TableSchema;
-use crate::messages::replica::StoredRecord;
 use crate::sim::workloads::stage::Stage;
 use crate::sim::world::clock::BEGINNING_MS;
 use crate::sim::world::cluster::Cluster;

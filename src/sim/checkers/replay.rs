@@ -10,8 +10,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value as Json;
-
-use crate::item::TableId;
+use slipring_item::TableId;
 
 /// The digits at the end of a sequence number that count the records of its shard.
 const NUMBER_DIGITS: usize = 20;

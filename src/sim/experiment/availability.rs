@@ -8,12 +8,12 @@ use std::collections::BTreeSet;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 use serde::Serialize;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::ring::claim::{ClaimError, claim};
+use slipring_dynamo::ring::{Member, Ring};
 
 use super::movement::newcomer;
 use super::plan::Availability;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::claim::{ClaimError, claim};
-use crate::dynamo::ring::{Member, Ring};
 
 /// How many failures one ring survives.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]

@@ -15,13 +15,13 @@ use rand::RngExt as _;
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom as _;
 use serde::Serialize;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::ring::claim::{ClaimError, claim};
+use slipring_dynamo::ring::{Member, Ring};
 
 use super::keys::{KeyChoice, KeyPicker};
 use super::plan::Balance;
 use super::statistics::Sample;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::claim::{ClaimError, claim};
-use crate::dynamo::ring::{Member, Ring};
 
 /// How often random tokens are drawn.
 const TOKEN_DRAWS: usize = 20;

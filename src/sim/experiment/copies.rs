@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::versions::siblings::Siblings;
+use slipring_messages::replica::StoredRecord;
+use slipring_util::calendar::millis;
 use tokio::time::{Instant, sleep};
 
 use super::known_key::KnownKey;
 use super::value;
 use crate::actors::node::hint_key;
-use crate::calendar::millis;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::versions::siblings::Siblings;
-use crate::messages::replica::StoredRecord;
 use crate::sim::world::cluster::Cluster;
 use crate::storage::{MemoryStorage, Space, Storage as _};
 

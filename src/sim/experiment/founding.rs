@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use rand::RngExt as _;
 use rand::rngs::StdRng;
+use slipring_item::{Conflict, TableName, TableSchema};
+use slipring_messages::metadata::ChangeTables;
+use slipring_metadata::TableChange;
 use tokio::time::{sleep, timeout};
 
 use super::machines::{Machines, MessageCounts};
 use super::plan::{Mode, Order, Setup};
 use crate::client::{Client, ConnectOptions};
 use crate::config::Config;
-use crate::item::{Conflict, TableName, TableSchema};
-use crate::messages::metadata::ChangeTables;
-use crate::metadata::TableChange;
 use crate::sim::world::cluster::{Cluster, SimError, fork_rng};
 use crate::sim::world::delay::Delay;
 use crate::sim::world::disk::DiskHabits;

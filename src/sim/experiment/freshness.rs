@@ -5,10 +5,10 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::versions::siblings::Siblings;
+use slipring_messages::replica::{CompareReplica, ReadReplica, ReadReplicaError};
 
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::versions::siblings::Siblings;
-use crate::messages::replica::{CompareReplica, ReadReplica, ReadReplicaError};
 use crate::sim::world::wiretap::{Heard, Listener};
 use crate::wire::frame::FrameKind;
 use crate::wire::operation::Operation;

@@ -8,17 +8,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
 use bytes::Bytes;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::versions::context::Context;
+use slipring_dynamo::versions::version::VersionVector;
+use slipring_item::TableSchema;
+use slipring_messages::TraceId;
+use slipring_messages::client::{Get, Put};
 
 use super::ledger::Ledger;
 use super::plan::{Mode, Setup};
 use super::value;
 use crate::client::{CallError, Client};
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::versions::context::Context;
-use crate::dynamo::versions::version::VersionVector;
-use crate::item::TableSchema;
-use crate::messages::TraceId;
-use crate::messages::client::{Get, Put};
 use crate::sim::world::cluster::{Cluster, SimError};
 
 pub(super) struct KnownKey {

@@ -14,6 +14,7 @@ use futures_util::future::{join_all, try_join_all};
 use rand::rngs::StdRng;
 use rand::seq::{IteratorRandom as _, SliceRandom as _};
 use rand::{RngExt as _, SeedableRng as _};
+use slipring_messages::TraceId;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::floor::floor_ms;
@@ -24,7 +25,6 @@ use super::progress::Progress;
 use super::recorder::Recorder;
 use super::timeline::StepKind;
 use crate::client::{Client, ConnectOptions};
-use crate::messages::TraceId;
 use crate::sim::world::cluster::fork_rng;
 use crate::sim::world::network::Network;
 

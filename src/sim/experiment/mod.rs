@@ -40,14 +40,14 @@ mod read_setup;
 mod recorder;
 mod schedule;
 mod statistics;
-pub(crate) mod tables;
+pub mod tables;
 pub mod timeline;
 mod trial;
 mod value;
 
 use std::sync::Arc;
 
-pub use crate::chart::DrawingError;
+pub use crate::sim::chart::DrawingError;
 pub use availability::Tolerance;
 pub use balance::{Efficiency, Imbalance};
 pub use copies::Convergence;
@@ -62,12 +62,13 @@ pub use plan::{
     LinkTime, Loss, Mode, Observe, Operation, Order, Panel, PlannedFault, Plot, Published, Relocation, Routing,
     ScriptedRequest, Setup, Shape, SlowNode, Spread, Subject, Workload,
 };
-pub(crate) use progress::Progress;
+pub use progress::Progress;
 pub use statistics::{Sample, Summary};
 
+use slipring_dynamo::ring::claim::ClaimError;
+
 use super::world::cluster::SimError;
-use crate::chart::Chart;
-use crate::dynamo::ring::claim::ClaimError;
+use crate::sim::chart::Chart;
 
 impl Experiment {
     /// Runs the experiment. An error means that the setup failed, not that the database did.
@@ -75,7 +76,7 @@ impl Experiment {
         self.run_with_progress(seed, &Arc::default())
     }
 
-    pub(crate) fn run_with_progress(&self, seed: u64, progress: &Arc<Progress>) -> Result<Outcome, SimError> {
+    pub fn run_with_progress(&self, seed: u64, progress: &Arc<Progress>) -> Result<Outcome, SimError> {
         let (rng, no_ring) = (&mut load::seeded_rng(seed), |error: ClaimError| SimError::Plan(error.to_string()));
         let findings = match &self.subject {
             Subject::Cluster { cases, .. } => {
@@ -99,7 +100,7 @@ impl Experiment {
         self.chart(outcome).to_svg()
     }
 
-    pub(crate) fn chart(&self, outcome: &Outcome) -> Chart {
+    pub fn chart(&self, outcome: &Outcome) -> Chart {
         figure::figure(self, outcome)
     }
 }

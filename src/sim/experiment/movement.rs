@@ -8,11 +8,11 @@
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use serde::Serialize;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::ring::claim::{ClaimError, Movement, claim};
+use slipring_dynamo::ring::{Member, Ring};
 
 use super::plan::Relocation;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::claim::{ClaimError, Movement, claim};
-use crate::dynamo::ring::{Member, Ring};
 
 /// What one join or leave moves.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]

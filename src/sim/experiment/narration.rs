@@ -3,16 +3,17 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
+use slipring_dynamo::leaders::log::{Append, LogId};
+use slipring_dynamo::record_key::RecordKey;
+use slipring_item::Item;
+use slipring_messages::client::{Get, Put};
+use slipring_messages::leaders::{LogReply, LogStep, StepPartitionLog};
+use slipring_messages::modify::SequenceModify;
+use slipring_messages::replica::{CompareReplica, ConfirmWrite, CoordinateWrite, ReadReplica, Slot, WriteReplica};
+
 use super::plan::{FaultKind, PlannedFault, SICK_DELAY_MS};
 use super::schedule::Struck;
 use super::value::{attribute, label, labels};
-use crate::dynamo::leaders::log::{Append, LogId};
-use crate::dynamo::record_key::RecordKey;
-use crate::item::Item;
-use crate::messages::client::{Get, Put};
-use crate::messages::leaders::{LogReply, LogStep, StepPartitionLog};
-use crate::messages::modify::SequenceModify;
-use crate::messages::replica::{CompareReplica, ConfirmWrite, CoordinateWrite, ReadReplica, Slot, WriteReplica};
 use crate::sim::world::wiretap::Heard;
 use crate::wire::frame::{Frame, FrameKind};
 use crate::wire::operation::{BridgeRequest, Operation};

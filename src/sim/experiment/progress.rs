@@ -8,7 +8,7 @@ const THREADS_MAX: usize = 4;
 
 /// Counts finished steps, such as requests, for a reader on another thread.
 #[derive(Debug, Default)]
-pub(crate) struct Progress {
+pub struct Progress {
     done: AtomicUsize,
     total: AtomicUsize,
 }
@@ -23,7 +23,7 @@ impl Progress {
     }
 
     /// Returns `None` if the number of steps is not known.
-    pub(crate) fn percent(&self) -> Option<usize> {
+    pub fn percent(&self) -> Option<usize> {
         (self.done.load(Ordering::Relaxed) * 100).checked_div(self.total.load(Ordering::Relaxed))
     }
 }

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use slipring_dynamo::record_key::RecordKey;
+use slipring_util::calendar::millis;
 use tokio::time::{Instant, sleep};
 
 use super::copies::Disks;
@@ -14,8 +16,6 @@ use super::schedule::{Schedule, Struck};
 use super::statistics::Sample;
 use super::timeline::{Aspect, Step, StepKind, Timeline, UP};
 use super::value::labels;
-use crate::calendar::millis;
-use crate::dynamo::record_key::RecordKey;
 use crate::sim::world::network::Network;
 use crate::sim::world::roster::Roster;
 use crate::sim::world::wiretap::{Heard, Listener};

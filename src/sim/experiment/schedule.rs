@@ -7,10 +7,10 @@ use std::time::Duration;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom as _;
+use slipring_util::calendar::millis;
 use tokio::time::Instant;
 
 use super::plan::{Failures, FaultKind, PlannedFault, SICK_DELAY_MS, Setup};
-use crate::calendar::millis;
 use crate::sim::world::cluster::Cluster;
 use crate::sim::world::network::{Impairment, Network};
 

@@ -17,19 +17,19 @@ use super::outcome::{Figures, Findings, Outcome, Trial};
 use super::timeline::Timeline;
 
 /// The title of the table with the answers, the stale reads and the lost writes.
-pub(crate) const CONSISTENCY: &str = "Consistency";
+pub const CONSISTENCY: &str = "Consistency";
 
-pub(crate) const LATENCY: &str = "Latency";
+pub const LATENCY: &str = "Latency";
 
-pub(crate) const PUBLISHED: &str = "Beside the published means";
+pub const PUBLISHED: &str = "Beside the published means";
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Table {
-    pub(crate) title: String,
-    pub(crate) header: Vec<String>,
+pub struct Table {
+    pub title: String,
+    pub header: Vec<String>,
     /// How many columns hold text. All further ones hold numbers.
-    pub(crate) texts: usize,
-    pub(crate) rows: Vec<Vec<String>>,
+    pub texts: usize,
+    pub rows: Vec<Vec<String>>,
 }
 
 impl fmt::Display for Table {
@@ -53,7 +53,7 @@ impl Outcome {
         format!("{} (seed {})\n\n{}", self.title, self.seed, tables.join("\n\n"))
     }
 
-    pub(crate) fn tables(&self) -> Vec<Table> {
+    pub fn tables(&self) -> Vec<Table> {
         let tables = match &self.findings {
             Findings::Trials(trials) => {
                 vec![latencies(trials), consistency(trials), errors(trials), freshness(trials), published(trials)]
@@ -66,7 +66,7 @@ impl Outcome {
         tables.into_iter().filter(|table| !table.rows.is_empty()).collect()
     }
 
-    pub(crate) fn timelines(&self) -> impl Iterator<Item = &Timeline> {
+    pub fn timelines(&self) -> impl Iterator<Item = &Timeline> {
         let trials = if let Findings::Trials(trials) = &self.findings { trials.as_slice() } else { &[] };
         trials.iter().filter_map(|trial| trial.timeline.as_ref())
     }

@@ -66,4 +66,4 @@ pub enum Aspect {
 }
 
 /// The state of a node without a fault.
-pub(crate) const UP: &str = "up";
+pub const UP: &str = "up";

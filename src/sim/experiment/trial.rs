@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use rand::rngs::StdRng;
+use slipring_util::calendar::millis;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::copies::{Convergence, Disks};
@@ -21,7 +22,6 @@ use super::progress::Progress;
 use super::recorder::Recorder;
 use super::schedule::Schedule;
 use super::statistics::Sample;
-use crate::calendar::millis;
 use crate::metrics::Metrics;
 use crate::sim::world::cluster::{Cluster, SimError, fork_rng};
 use crate::sim::world::network::Network;

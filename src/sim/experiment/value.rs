@@ -1,7 +1,7 @@
 //! The items that an experiment writes. Each carries the number of its write, counted for each key.
 
-use crate::dynamo::versions::siblings::Version;
-use crate::item::{AttributeValue, Item};
+use slipring_dynamo::versions::siblings::Version;
+use slipring_item::{AttributeValue, Item};
 
 /// Longer texts and further siblings would make a sentence hard to read.
 const LABEL_CHARS_MAX: usize = 40;

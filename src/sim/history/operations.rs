@@ -162,9 +162,10 @@ impl History {
 mod tests {
     use std::collections::BTreeSet;
 
+    use slipring_dynamo::versions::hlc::HlcTime;
+    use slipring_dynamo::versions::version::{Dot, ReplicaId};
+
     use super::{History, Intent, Outcome, Promises, Shown};
-    use crate::dynamo::versions::hlc::HlcTime;
-    use crate::dynamo::versions::version::{Dot, ReplicaId};
 
     use Outcome::{Acknowledged, NotApplied, Unknown};
 

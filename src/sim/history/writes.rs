@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use slipring_dynamo::versions::version::Dot;
+
 use super::bits::Bits;
-use crate::dynamo::versions::version::Dot;
 
 /// The outcome of a write, as its client saw it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

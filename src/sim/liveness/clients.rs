@@ -8,13 +8,13 @@ use futures_util::future::join_all;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use serde_json::{Value as Json, json};
+use slipring_item::{AttributeValue, Item, Key, KeyValue, TableSchema};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::comparison::Attempt;
 use super::requests::{GLOBAL_INDEX, Kind, LOCAL_INDEX, Slot, consistent};
 use crate::client::requests;
 use crate::http::dynamodb::Operation;
-use crate::item::{AttributeValue, Item, Key, KeyValue, TableSchema};
 use crate::sim::workloads::stage::Stage;
 use crate::sim::workloads::streams::arn;
 use crate::sim::world::api_port::ApiPorts;

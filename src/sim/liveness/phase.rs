@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use futures_util::future::{join, join3};
 use rand::RngExt as _;
+use slipring_messages::health::{Warning, WarningCode};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::comparison::{Attempt, Comparison, failures};
 use super::ward::Ward;
-use crate::messages::health::{Warning, WarningCode};
 use crate::sim::world::sickness::{Ailment, Sickness};
 
 /// Requests may fail for this long after a node or a link has fallen sick.

@@ -1,11 +1,10 @@
 //! The tables of the liveness phase, and its kinds of request.
 
+pub(super) use crate::sim::world::receiver::TABLE as LED;
 use serde_json::{Value as Json, json};
-
-use crate::item::{
+use slipring_item::{
     Billing, Conflict, IndexSchema, KeyAttribute, KeyKind, Projected, TableName, TableSchema, TableSettings,
 };
-pub(super) use crate::sim::world::receiver::TABLE as LED;
 
 pub(super) const LEADERLESS: &str = "leaderless";
 pub(super) const SIBLINGS: &str = "kv";

@@ -6,18 +6,18 @@ use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
+use slipring_item::{AttributeValue, Item, StreamSettings, StreamView};
+use slipring_messages::backup::BackupTask;
+use slipring_messages::cluster::View;
+use slipring_messages::health::{DescribeHealth, Warning};
+use slipring_messages::metadata::{ChangeTables, DescribeMetadata};
+use slipring_metadata::TableChange;
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 
 use super::clients::Clients;
 use super::requests::{Kind, LEADERLESS, LED, SIBLINGS, schema};
 use crate::config::Config;
-use crate::item::{AttributeValue, Item, StreamSettings, StreamView};
-use crate::messages::backup::BackupTask;
-use crate::messages::cluster::View;
-use crate::messages::health::{DescribeHealth, Warning};
-use crate::messages::metadata::{ChangeTables, DescribeMetadata};
-use crate::metadata::TableChange;
 use crate::sim::workloads::backup_tasks::{run_task, scan_table};
 use crate::sim::workloads::backups;
 use crate::sim::workloads::stage::Stage;

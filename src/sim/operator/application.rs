@@ -16,9 +16,9 @@ use rand::RngExt as _;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use serde_json::{Value as Json, json};
+use slipring_dynamo::leaders::freshness::STALENESS_MAX;
 use tokio::time::{Instant, sleep};
 
-use crate::dynamo::leaders::freshness::STALENESS_MAX;
 use crate::http::dynamodb::Operation;
 use crate::sim::workloads::stage::Stage;
 use crate::sim::world::api_port::ApiPorts;

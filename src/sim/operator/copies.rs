@@ -3,17 +3,17 @@
 use std::collections::BTreeSet;
 
 use rand::RngExt as _;
+use slipring_item::{Item, StreamSettings, StreamView};
+use slipring_messages::TraceId;
+use slipring_messages::archive::ListArchives;
+use slipring_messages::backup::BackupTask;
+use slipring_messages::client::GetError;
+use slipring_messages::streams::{ReadStream, StreamError, StreamPage, StreamStart};
+use slipring_metadata::TableChange;
 
 use super::application::TABLES;
 use super::procedures::{COPYING_MAX, Operator, Progress, REACTION_MAX, ensure, table_name, within};
 use crate::client::CallError;
-use crate::item::{Item, StreamSettings, StreamView};
-use crate::messages::TraceId;
-use crate::messages::archive::ListArchives;
-use crate::messages::backup::BackupTask;
-use crate::messages::client::GetError;
-use crate::messages::streams::{ReadStream, StreamError, StreamPage, StreamStart};
-use crate::metadata::TableChange;
 use crate::sim::workloads::backup_tasks::{run_task, scan_table};
 use crate::sim::world::clock::BEGINNING_MS;
 

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use rand::RngExt as _;
+use slipring_metadata::TableChange;
 use tokio::time::sleep;
 
 use super::procedures::{Operator, Progress, REACTION_MAX, ensure, table_name, within};
-use crate::metadata::TableChange;
 
 /// A table that no snapshot knows, and its N.
 const NEWER: &str = "newer";

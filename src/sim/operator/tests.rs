@@ -5,13 +5,13 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use slipring_dynamo::meta_keys;
+use slipring_messages::metadata::DescribeMetadata;
 use tokio::time::sleep;
 
 use super::application::{Application, TABLES};
 use super::conclude;
 use super::procedures::{Operator, Progress};
-use crate::dynamo::meta_keys;
-use crate::messages::metadata::DescribeMetadata;
 use crate::sim::tests::{self, assert_holds, keys, provokes};
 use crate::sim::{Defect, Plan, Scene};
 use crate::storage::{Batch, Persist, Space, Storage as _};

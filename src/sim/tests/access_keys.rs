@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use slipring_access::Rights;
+use slipring_messages::health::{DescribeHealth, WarningCode};
+
 use super::{assert_holds, plan};
-use crate::access::Rights;
 use crate::config::AccessKeyPair;
-use crate::messages::health::{DescribeHealth, WarningCode};
 use crate::sim::Scene;
 
 const NOTICED_WITHIN: Duration = Duration::from_secs(20);

@@ -4,11 +4,11 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use slipring_item::{Mode, TableName};
 use tokio::time::{Instant, sleep};
 
 use super::backups::restart_with_a_backup_folder;
 use super::{assert_holds, plan};
-use crate::item::{Mode, TableName};
 use crate::sim::Scene;
 use crate::sim::workloads::table_client::{TableClient, retry_until};
 use crate::sim::workloads::table_requests::Read;

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use serde_json::json;
+use slipring_item::{Mode, TableName};
+use slipring_messages::backup::BackupTask;
 use tokio::time::Instant;
 
 use super::backups::restart_with_a_backup_folder;
 use super::{assert_holds, plan};
 use crate::http::dynamodb::Operation;
-use crate::item::{Mode, TableName};
-use crate::messages::backup::BackupTask;
 use crate::sim::workloads::backup_tasks::{restored, run_task};
 use crate::sim::workloads::streams::{StreamWorkload, TABLE};
 use crate::sim::workloads::table_client::TableClient;

@@ -4,16 +4,16 @@ use std::time::Duration;
 
 use futures_util::future::{join_all, select_ok};
 use serde_json::{Value as Json, json};
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_item::TableName;
+use slipring_messages::admin::DescribeHints;
+use slipring_messages::home::{ChangeHome, DescribeHome, HomeError};
+use slipring_metadata::{Alteration, QuorumChoice, TableChange};
 use tokio::time::{Instant, sleep};
 
 use super::{assert_holds, keys, plan, seed};
 use crate::client::CallError;
-use crate::dynamo::feature_level::FeatureLevel;
 use crate::http::dynamodb::Operation;
-use crate::item::TableName;
-use crate::messages::admin::DescribeHints;
-use crate::messages::home::{ChangeHome, DescribeHome, HomeError};
-use crate::metadata::{Alteration, QuorumChoice, TableChange};
 use crate::sim::checkers::linearizability::{Effect, Precondition, Value};
 use crate::sim::scene::play_at_level;
 use crate::sim::workloads::api_clients::ApiClients;

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use slipring_item::{SettingChange, TableName};
+use slipring_metadata::TableChange;
+
 use super::{SLOW_DISK, assert_holds, plan, provokes};
 use crate::actors::node::built_on;
-use crate::item::{SettingChange, TableName};
-use crate::metadata::TableChange;
 use crate::sim::workloads::index_changes::addition;
 use crate::sim::workloads::last_write_wins::{INDEX, TABLE};
 use crate::sim::{Defect, Plan, Scene};

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use slipring_messages::ring::ChangeRing;
+use slipring_metadata::{RingChange, TableChange};
 use tokio::time::sleep;
 
 use super::{KEY, SLOW_DISK, keys, plan, provokes};
-use crate::messages::ring::ChangeRing;
-use crate::metadata::{RingChange, TableChange};
 use crate::sim::checkers::linearizability::Effect::{Add, Keep as Read, Put};
 use crate::sim::workloads::api_clients::ApiClients;
 use crate::sim::workloads::api_request::table_schema;

@@ -24,15 +24,15 @@ mod zone_runs;
 use std::rc::Rc;
 
 use rand::rngs::StdRng;
+use slipring_item::TableName;
+use slipring_messages::metadata::{ChangeTables, DescribeMetadata};
+use slipring_metadata::TableChange;
 
 use super::workloads::last_write_wins::{self, PageClient};
 use super::world::cluster::fork_rng;
 use super::world::disk::DiskHabits;
 use super::world::swarm::TOMBSTONES_KEPT_S;
 use super::{Defect, Delay, Ending, Plan, Scene, Seen, Workload, play_with_seed};
-use crate::item::TableName;
-use crate::messages::metadata::{ChangeTables, DescribeMetadata};
-use crate::metadata::TableChange;
 
 const KEY: &str = "basket";
 

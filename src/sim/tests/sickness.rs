@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use futures_util::future::join;
+use slipring_item::{TableName, TableSchema};
+use slipring_metadata::TableChange;
 use tokio::time::{Instant, sleep};
 
 use super::seed;
 use crate::config::Config;
-use crate::item::{TableName, TableSchema};
-use crate::metadata::TableChange;
 use crate::sim::liveness::clients::Load;
 use crate::sim::liveness::phase::{compare, expect_warnings};
 use crate::sim::liveness::{Ward, steady_plan};

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use serde_json::json;
+use slipring_item::{Conflict, TableName, TableSchema};
+use slipring_messages::health::DescribeHealth;
+use slipring_metadata::TableChange;
 
 use super::{assert_holds, plan};
 use crate::http::dynamodb::Operation;
-use crate::item::{Conflict, TableName, TableSchema};
-use crate::messages::health::DescribeHealth;
-use crate::metadata::TableChange;
 use crate::sim::world::disk::DiskHabits;
 use crate::sim::{Plan, Scene};
 

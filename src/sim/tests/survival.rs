@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_item::{Mode, TableName};
+use slipring_messages::health::{DescribeHealth, DescribePlannedSurvival, DescribeSurvival, WarningCode};
+use slipring_messages::metadata::DescribeMetadata;
+use slipring_messages::ring::{ChangeRing, CommitPlan, DescribePlan};
+use slipring_metadata::{RingChange, StagedChange};
+
 use super::{assert_holds, plan, seed, timeline};
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::item::{Mode, TableName};
-use crate::messages::health::{DescribeHealth, DescribePlannedSurvival, DescribeSurvival, WarningCode};
-use crate::messages::metadata::DescribeMetadata;
-use crate::messages::ring::{ChangeRing, CommitPlan, DescribePlan};
-use crate::metadata::{RingChange, StagedChange};
 use crate::sim::scene::play_at_level;
 use crate::sim::workloads::table_client::TableClient;
 use crate::sim::{Plan, Scene};

@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde_json::json;
+use slipring_item::TableName;
+use slipring_messages::metadata::ChangeTables;
+use slipring_messages::triggers::TriggerState;
+use slipring_metadata::TableChange;
 use tokio::time::sleep;
 
 use super::{assert_holds, plan, seed};
 use crate::http::dynamodb::Operation;
-use crate::item::TableName;
-use crate::messages::metadata::ChangeTables;
-use crate::messages::triggers::TriggerState;
-use crate::metadata::TableChange;
 use crate::sim::checkers::replay::Replay;
 use crate::sim::workloads::streams::{StreamWorkload, TABLE};
 use crate::sim::world::receiver::Outage;

@@ -4,10 +4,10 @@
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
+use slipring_dynamo::feature_level::FeatureLevel;
 use tokio::time::{Instant, sleep};
 
 use super::{keys, plan, seed, timeline};
-use crate::dynamo::feature_level::FeatureLevel;
 use crate::http::dynamodb::Operation;
 use crate::sim::scene::play_at_level;
 use crate::sim::{Delay, Ending, Plan, Scene, Spread};

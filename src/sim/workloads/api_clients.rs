@@ -12,14 +12,14 @@ use futures_util::future::join_all;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
+use slipring_item::TableSchema;
+use slipring_messages::TraceId;
+use slipring_messages::metadata::ChangeTables;
+use slipring_metadata::TableChange;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::api_request::{ItemRequest, RequestOutcome, TABLE, native_delete, native_failure, native_put, table_schema};
 use super::stage::Stage;
-use crate::item::TableSchema;
-use crate::messages::TraceId;
-use crate::messages::metadata::ChangeTables;
-use crate::metadata::TableChange;
 use crate::sim::checkers::linearizability::{
     self, Effect, NotLinearizable, OPERATIONS_MAX, Operation, Precondition, State,
 };

@@ -6,12 +6,12 @@
 use std::fmt;
 
 use serde_json::{Value as Json, json};
+use slipring_item::{AttributeValue, Conflict, Item, Key, KeyAttribute, KeyKind, KeyValue, TableName, TableSchema};
+use slipring_messages::TraceId;
+use slipring_messages::client::{Delete, Put, PutError, WriteOutcome};
 
 use crate::client::CallError;
 use crate::http::dynamodb::{ApiError, Operation, Reply};
-use crate::item::{AttributeValue, Conflict, Item, Key, KeyAttribute, KeyKind, KeyValue, TableName, TableSchema};
-use crate::messages::TraceId;
-use crate::messages::client::{Delete, Put, PutError, WriteOutcome};
 use crate::sim::checkers::linearizability::{Effect, Precondition, State, Value};
 
 /// The table of the items.

@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use rand::RngExt as _;
 use rand::rngs::StdRng;
+use slipring_item::Item;
+use slipring_messages::TraceId;
+use slipring_messages::backup::{BackupProgress, BackupSummary, BackupTask, DescribeBackupTask, StartBackupTask};
+use slipring_messages::client::Scan;
 use tokio::time::{Instant, sleep};
 
 use super::stage::Stage;
 use crate::backup::{Entries, Entry, FolderError};
-use crate::item::Item;
-use crate::messages::TraceId;
-use crate::messages::backup::{BackupProgress, BackupSummary, BackupTask, DescribeBackupTask, StartBackupTask};
-use crate::messages::client::Scan;
 
 /// A task that has not finished within this time never will, because its node is gone.
 const TASK_TIMEOUT: Duration = Duration::from_secs(90);

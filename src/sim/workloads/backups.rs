@@ -16,6 +16,10 @@ use std::time::Duration;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
+use slipring_item::{AttributeValue, Item};
+use slipring_messages::TraceId;
+use slipring_messages::backup::BackupTask;
+use slipring_messages::client::Put;
 use tokio::time::{Instant, sleep};
 
 use super::backup_tasks::{items_of, restored, run_task};
@@ -23,10 +27,6 @@ use super::bank;
 use super::stage::Stage;
 use super::table_model::{self, TableModel};
 use crate::backup::{BackupName, Folder, FolderError, TableReader, check};
-use crate::item::{AttributeValue, Item};
-use crate::messages::TraceId;
-use crate::messages::backup::BackupTask;
-use crate::messages::client::Put;
 use crate::sim::world::swarm::Plan;
 
 /// The time between two backups, in ms.

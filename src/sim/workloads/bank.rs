@@ -14,23 +14,23 @@ use std::time::Duration;
 use bytes::Bytes;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
+use slipring_dynamo::versions::siblings::Version;
+use slipring_item::expression::{
+    Comparator, Condition, DocumentPath, Operand, SetOperand, SetValue, Source, Test, Update, UpdateStyle,
+};
+use slipring_item::{
+    Action, AttributeValue, Conflict, Item, Key, KeyValue, Modification, TableName, TableSchema, Token,
+    TransactionRecord, TransactionTables,
+};
+use slipring_messages::TraceId;
+use slipring_messages::client::{Put, Scan};
+use slipring_messages::metadata::{ChangeError, ChangeTables};
+use slipring_messages::transaction::{TransactError, TransactGet, TransactWrite, TransactedWrite};
+use slipring_metadata::{CommandError, TableChange};
 use tokio::time::{Instant, sleep};
 
 use super::stage::Stage;
 use crate::client::CallError;
-use crate::dynamo::versions::siblings::Version;
-use crate::item::expression::{
-    Comparator, Condition, DocumentPath, Operand, SetOperand, SetValue, Source, Test, Update, UpdateStyle,
-};
-use crate::item::{
-    Action, AttributeValue, Conflict, Item, Key, KeyValue, Modification, TableName, TableSchema, Token,
-    TransactionRecord, TransactionTables,
-};
-use crate::messages::TraceId;
-use crate::messages::client::{Put, Scan};
-use crate::messages::metadata::{ChangeError, ChangeTables};
-use crate::messages::transaction::{TransactError, TransactGet, TransactWrite, TransactedWrite};
-use crate::metadata::{CommandError, TableChange};
 use crate::sim::world::cluster::fork_rng;
 use crate::sim::world::swarm::{Plan, TableMode};
 use crate::wire::operation::BridgeRequest;

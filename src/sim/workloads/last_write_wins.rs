@@ -15,20 +15,20 @@ use std::time::Duration;
 
 use rand::RngExt as _;
 use rand::rngs::StdRng;
+use slipring_item::{
+    Action, AttributeValue, Billing, Conflict, IndexSchema, Item, Key, KeyAttribute, KeyKind, KeyValue, Modification,
+    Projected, Step, TableName, TableSchema, TableSettings,
+};
+use slipring_messages::TraceId;
+use slipring_messages::client::{Get, Put};
+use slipring_messages::metadata::ChangeTables;
+use slipring_messages::modify::Modify;
+use slipring_metadata::TableChange;
 use tokio::time::sleep;
 
 use super::stage::Stage;
 use super::{index_changes, session};
 use crate::client::CallError;
-use crate::item::{
-    Action, AttributeValue, Billing, Conflict, IndexSchema, Item, Key, KeyAttribute, KeyKind, KeyValue, Modification,
-    Projected, Step, TableName, TableSchema, TableSettings,
-};
-use crate::messages::TraceId;
-use crate::messages::client::{Get, Put};
-use crate::messages::metadata::ChangeTables;
-use crate::messages::modify::Modify;
-use crate::metadata::TableChange;
 use crate::sim::history::writes::Outcome;
 use crate::sim::world::cluster::fork_rng;
 use crate::sim::world::swarm::Plan;

@@ -10,13 +10,13 @@ use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
+use slipring_item::TableSchema;
+use slipring_messages::metadata::ChangeTables;
+use slipring_metadata::{Alteration, QuorumChoice, TableChange};
 use tokio::time::{Instant, sleep};
 
 use super::stage::Stage;
 use super::{api_request, bank};
-use crate::item::TableSchema;
-use crate::messages::metadata::ChangeTables;
-use crate::metadata::{Alteration, QuorumChoice, TableChange};
 use crate::sim::world::fault::Fault;
 use crate::sim::world::roster::described;
 use crate::sim::world::swarm::{Plan, TableMode};

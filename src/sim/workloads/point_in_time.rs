@@ -13,6 +13,9 @@ use std::time::Duration;
 
 use rand::RngExt as _;
 use rand::rngs::StdRng;
+use slipring_item::{Item, TableSchema};
+use slipring_messages::archive::ListArchives;
+use slipring_messages::backup::BackupTask;
 use tokio::time::{Instant, sleep};
 
 use super::backup_tasks::{items_of, restored, run_task};
@@ -21,9 +24,6 @@ use super::stage::Stage;
 use super::table_model::{self, TableModel};
 use crate::backup::archive::{Chain, Replay};
 use crate::backup::{Folder, FolderError};
-use crate::item::{Item, TableSchema};
-use crate::messages::archive::ListArchives;
-use crate::messages::backup::BackupTask;
 use crate::sim::world::clock::BEGINNING_MS;
 use crate::sim::world::swarm::Plan;
 

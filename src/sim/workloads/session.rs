@@ -7,15 +7,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
+use slipring_dynamo::versions::context::Context;
+use slipring_dynamo::versions::version::VersionVector;
+use slipring_item::{AttributeValue, Item, TableSchema};
+use slipring_messages::TraceId;
+use slipring_messages::client::{Delete, Get, GetReply, Put, PutError, PutReply, WriteOutcome};
 use tokio::time::timeout;
 
 use super::stage::Stage;
 use crate::client::{CallError, Client, ConnectOptions};
-use crate::dynamo::versions::context::Context;
-use crate::dynamo::versions::version::VersionVector;
-use crate::item::{AttributeValue, Item, TableSchema};
-use crate::messages::TraceId;
-use crate::messages::client::{Delete, Get, GetReply, Put, PutError, PutReply, WriteOutcome};
 use crate::sim::history::writes::{Intent, Outcome, Reading, Shown};
 use crate::sim::world::cluster::record_key;
 use crate::sim::world::frames::READ_TRACE;
@@ -269,7 +269,7 @@ fn elements_of(value: Option<&Bytes>) -> BTreeSet<String> {
 }
 
 fn shown(reply: &GetReply) -> Vec<Shown> {
-    let one = |version: &crate::dynamo::versions::siblings::Version| {
+    let one = |version: &slipring_dynamo::versions::siblings::Version| {
         let (value, dot) = (version.value.as_ref(), version.dot);
         Some(Shown { name: name_of(value)?, dot, elements: elements_of(value) })
     };

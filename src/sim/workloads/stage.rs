@@ -5,11 +5,11 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use slipring_dynamo::ring::Ring;
+use slipring_item::TableSchema;
 use tokio::time::timeout;
 
 use crate::client::{CallError, Client, ConnectOptions};
-use crate::dynamo::ring::Ring;
-use crate::item::TableSchema;
 use crate::sim::history::operations::History;
 use crate::sim::world::cluster::Cluster;
 use crate::sim::world::network::Network;

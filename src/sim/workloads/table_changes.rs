@@ -15,14 +15,14 @@ use std::time::Duration;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom as _;
+use slipring_item::{TableName, TableSchema};
+use slipring_messages::client::ListTables;
+use slipring_messages::metadata::{ChangeError, ChangeTables, DescribeMetadata};
+use slipring_metadata::{Alteration, QuorumChoice, TableChange};
 use tokio::time::{Instant, sleep};
 
 use super::stage::Stage;
 use crate::client::CallError;
-use crate::item::{TableName, TableSchema};
-use crate::messages::client::ListTables;
-use crate::messages::metadata::{ChangeError, ChangeTables, DescribeMetadata};
-use crate::metadata::{Alteration, QuorumChoice, TableChange};
 use crate::sim::world::fault::Fault;
 use crate::sim::world::swarm::Plan;
 use crate::wire::operation::BridgeRequest;

@@ -11,16 +11,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
+use slipring_dynamo::versions::context::Context;
+use slipring_item::{AttributeValue, Item, Key, KeyValue, Number, TableName, TableSchema};
+use slipring_messages::TraceId;
+use slipring_messages::client::{Delete, Put};
+use slipring_messages::metadata::ChangeTables;
+use slipring_metadata::TableChange;
 use tokio::time::sleep;
 
 use super::stage::Stage;
 use crate::backup::{ContentDigest, Entry, SavedValue};
-use crate::dynamo::versions::context::Context;
-use crate::item::{AttributeValue, Item, Key, KeyValue, Number, TableName, TableSchema};
-use crate::messages::TraceId;
-use crate::messages::client::{Delete, Put};
-use crate::messages::metadata::ChangeTables;
-use crate::metadata::TableChange;
 
 pub(crate) const TABLE: &str = "chronicle";
 
@@ -105,7 +105,7 @@ impl TableModel {
         let [shown, expected] = [&shown, &expected].map(|table| {
             let items =
                 key.and_then(|key| table.get(key)).into_iter().flatten().flat_map(|item| Item::from_bytes(item));
-            serde_json::Value::from_iter(items.map(|item| crate::item::item_to_json(&item)))
+            serde_json::Value::from_iter(items.map(|item| slipring_item::item_to_json(&item)))
         });
         Err(format!("has {shown} where the model has {expected} between {from_ms} and {until_ms} ms"))
     }

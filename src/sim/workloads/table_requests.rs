@@ -5,13 +5,13 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Value as Json, json};
+use slipring_item::{AttributeValue, Distance, Item, SettingChange, TableName, VectorIndex};
+use slipring_messages::client::{GetError, GetReply, PutError, PutReply};
+use slipring_metadata::TableChange;
 
 use super::index_changes::addition;
 use crate::client::CallError;
 use crate::http::dynamodb::{ApiError, Operation, Reply};
-use crate::item::{AttributeValue, Distance, Item, SettingChange, TableName, VectorIndex};
-use crate::messages::client::{GetError, GetReply, PutError, PutReply};
-use crate::metadata::TableChange;
 use crate::sim::checkers::table_history::{Answer, Scope};
 
 pub(crate) const TTL_ATTRIBUTE: &str = "expiry";

@@ -8,6 +8,10 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use slipring_item::TableId;
+use slipring_messages::TraceId;
+use slipring_messages::client::Put;
+use slipring_messages::cluster::View;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::sync::{oneshot, watch};
 
@@ -18,10 +22,6 @@ use crate::actors::blueprint::Blueprint;
 use crate::http::dynamodb::requests::PutItem;
 use crate::http::dynamodb::{Api as _, ApiError, Caller, Operation, Reply, Request};
 use crate::http::store::Store;
-use crate::item::TableId;
-use crate::messages::TraceId;
-use crate::messages::client::Put;
-use crate::messages::cluster::View;
 use crate::system::boxed_task::spawn_boxed;
 
 /// The ports of all workers of all nodes. Clones share them.

@@ -3,10 +3,9 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
+use slipring_messages::cluster::WallClock;
+use slipring_util::calendar::millis;
 use tokio::time::Instant;
-
-use crate::calendar::millis;
-use crate::messages::cluster::WallClock;
 
 /// The true time at the start of every run, in ms since the Unix epoch.
 pub(crate) const BEGINNING_MS: i64 = 1_700_000_000_000;

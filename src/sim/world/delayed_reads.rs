@@ -7,17 +7,17 @@ use std::time::Duration;
 use actix::{Actor, Context, Handler, Recipient, ResponseFuture};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
+use slipring_dynamo::versions::context;
+use slipring_dynamo::versions::version::VersionVector;
+use slipring_messages::client::{GetError, GetReply};
+use slipring_messages::modify::ReadSurely;
+use slipring_messages::transaction::TransactGet;
 use tokio::time::sleep;
 
 use super::defect::Defect;
 use crate::actors::blueprint::Blueprint;
 use crate::actors::transactions::transaction_coordinator::{TransactionCoordinator, TransactionParts};
-use crate::dynamo::versions::context;
-use crate::dynamo::versions::version::VersionVector;
 use crate::http::store::Store;
-use crate::messages::client::{GetError, GetReply};
-use crate::messages::modify::ReadSurely;
-use crate::messages::transaction::TransactGet;
 
 /// Every second read is delayed by this much, on average.
 const DELAY: Duration = Duration::from_millis(500);

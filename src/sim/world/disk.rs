@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
+use slipring_dynamo::anti_entropy::tree_log::TREE_PREFIX;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::sleep;
 
@@ -20,7 +21,6 @@ use super::delay::Delay;
 use super::device::{Device, DiskFaults};
 use super::log_keys;
 use super::readers::SimulatedReaders;
-use crate::dynamo::anti_entropy::tree_log::TREE_PREFIX;
 use crate::storage::{
     Batch, CommitError, CommitOutcome, Committer, CommitterSource, MemoryStorage, OutcomeSink, Persist, Readers, Space,
     Storage, Write,

@@ -4,19 +4,20 @@
 //! their operation. The list serves nodes from `FAILURE_RECOVERY` on, and omits some older fields.
 //! It also omits a topology's home and table fences: `Metadata` sets them only at their levels.
 
-use crate::consensus::Content;
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::messages::archive::ReadChanges;
-use crate::messages::backup::HoldInstant;
-use crate::messages::index::ReadIndex;
-use crate::messages::leaders::{LogReply, LogStep, StepPartitionLog};
-use crate::messages::metadata::{Propose, StepLog};
-use crate::messages::modify::SequenceModify;
-use crate::messages::repair::ListBuckets;
-use crate::messages::replica::ScanReplica;
-use crate::messages::streams::FeedShard;
-use crate::messages::vectors::RankEntries;
-use crate::metadata::Command;
+use slipring_consensus::Content;
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_messages::archive::ReadChanges;
+use slipring_messages::backup::HoldInstant;
+use slipring_messages::index::ReadIndex;
+use slipring_messages::leaders::{LogReply, LogStep, StepPartitionLog};
+use slipring_messages::metadata::{Propose, StepLog};
+use slipring_messages::modify::SequenceModify;
+use slipring_messages::repair::ListBuckets;
+use slipring_messages::replica::ScanReplica;
+use slipring_messages::streams::FeedShard;
+use slipring_messages::vectors::RankEntries;
+use slipring_metadata::Command;
+
 use crate::wire::frame::{Frame, FrameKind};
 use crate::wire::operation::{BridgeRequest, Operation};
 

@@ -1,6 +1,6 @@
 //! Recognizes the keys of the logs of leader tables in the keyspace `meta`.
 
-use crate::dynamo::meta_keys;
+use slipring_dynamo::meta_keys;
 
 /// The prefix of the segments, which hold the latest changes of many logs.
 pub(crate) const SEGMENT_PREFIX: &[u8] = meta_keys::LOG_SEGMENTS;

@@ -13,13 +13,13 @@ use rand::RngExt as _;
 use rand::rngs::StdRng;
 use reqwest::Url;
 use serde_json::{Value as Json, json};
+use slipring_dynamo::triggers::backlog::Policy;
+use slipring_dynamo::triggers::verdict::{Reply, Verdict};
+use slipring_item::TableName;
 use tokio::time::{Instant, sleep};
 
 use crate::config::Trigger;
-use crate::dynamo::triggers::backlog::Policy;
-use crate::dynamo::triggers::verdict::{Reply, Verdict};
 use crate::http::triggers::{Courier, Post, TriggerParts, Triggers};
-use crate::item::TableName;
 use crate::sim::checkers::overlap::{Caller, Overlaps};
 use crate::sim::checkers::replay::Replay;
 use crate::system::boxed_task::spawn_boxed;

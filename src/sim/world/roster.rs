@@ -11,10 +11,11 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::ring::topology::{Phase, Topology};
+use slipring_metadata::Metadata;
+
 use super::trace::Trace;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::topology::{Phase, Topology};
-use crate::metadata::Metadata;
 
 /// The membership as the cluster, the nemesis and the workloads share it. Clones share it too.
 #[derive(Clone)]

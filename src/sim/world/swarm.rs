@@ -7,13 +7,13 @@
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
+use slipring_item::TableSchema;
 
 use super::defect::Defect;
 use super::delay::{Delay, Spread};
 use super::disk::DiskHabits;
 use super::fault::Fault;
 use super::zone_layout::ZoneLayout;
-use crate::item::TableSchema;
 use crate::sim::history::writes::Promises;
 
 /// The ring has few partitions, so that a run touches all of them.

@@ -5,10 +5,10 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::BytesMut;
+use slipring_util::calendar::millis;
 use tokio::time::Instant;
 use xxhash_rust::xxh3::Xxh3;
 
-use crate::calendar::millis;
 use crate::wire::frame::{Frame, FrameKind, PADDING, count_frames};
 
 /// Marks a node's report of its memory. It has the size of the real process, so it is not hashed.

@@ -8,12 +8,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use slipring_dynamo::anti_entropy::merkle::{Digest, LEAVES, leaf_of};
+use slipring_dynamo::anti_entropy::tree_log::TreeLog;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::ring::PartitionId;
+use slipring_messages::replica::StoredRecord;
+
 use crate::actors::node::node_trees::recover_from;
-use crate::dynamo::anti_entropy::merkle::{Digest, LEAVES, leaf_of};
-use crate::dynamo::anti_entropy::tree_log::TreeLog;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
-use crate::messages::replica::StoredRecord;
 use crate::storage::{MemoryStorage, ReadError, ScanRange, Space, Storage as _};
 
 /// The bucket digests of each partition that has records.

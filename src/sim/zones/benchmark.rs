@@ -10,11 +10,11 @@ use futures_util::future::{join_all, select_ok};
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use serde_json::{Value as Json, json};
+use slipring_item::{Mode, TableName};
 use tokio::time::{Instant, sleep};
 
 use super::requests::{keys_of_all_partitions, put, set_home};
 use crate::http::dynamodb::Operation;
-use crate::item::{Mode, TableName};
 use crate::sim::liveness::{Ward, steady_plan};
 use crate::sim::workloads::table_client::TableClient;
 use crate::sim::workloads::table_requests::{Read, api_item};

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use slipring_item::{AttributeValue, Item, Key, KeyValue, TableSchema};
+use slipring_messages::home::ChangeHome;
+
 use crate::client::requests;
-use crate::item::{AttributeValue, Item, Key, KeyValue, TableSchema};
-use crate::messages::home::ChangeHome;
 use crate::sim::workloads::stage::Stage;
 use crate::wire::operation::BridgeRequest;
 

@@ -7,13 +7,13 @@ use futures_util::future::join_all;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
+use slipring_item::{TableName, TableSchema};
+use slipring_messages::health::{DescribeHealth, Warning, WarningCode};
+use slipring_messages::metadata::{ChangeTables, DescribeMetadata};
+use slipring_metadata::TableChange;
 use tokio::time::{Instant, sleep};
 
 use super::requests::{ask, get, keys_of_all_partitions, put};
-use crate::item::{TableName, TableSchema};
-use crate::messages::health::{DescribeHealth, Warning, WarningCode};
-use crate::messages::metadata::{ChangeTables, DescribeMetadata};
-use crate::metadata::TableChange;
 use crate::sim::workloads::api_request;
 use crate::sim::workloads::stage::Stage;
 use crate::sim::world::cluster::Cluster;

@@ -11,10 +11,10 @@ use futures_util::future::{join, join_all};
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
+use slipring_item::{Mode, TableName};
 use tokio::time::sleep;
 
 use super::requests::set_home;
-use crate::item::{Mode, TableName};
 use crate::sim::workloads::api_clients::ApiClients;
 use crate::sim::workloads::bank::BankWorkload;
 use crate::sim::workloads::stage::Stage;

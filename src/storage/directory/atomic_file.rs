@@ -56,7 +56,7 @@ pub(crate) fn write_even_if_disk_full(path: &Path, bytes: &[u8]) -> io::Result<(
 }
 
 /// Makes the names in `directory` durable.
-pub(crate) fn sync_directory(directory: &Path) -> io::Result<()> {
+pub fn sync_directory(directory: &Path) -> io::Result<()> {
     let directory = if directory.as_os_str().is_empty() { Path::new(".") } else { directory };
     File::open(directory)?.sync_all()
 }

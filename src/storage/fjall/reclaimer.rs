@@ -22,6 +22,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use fjall::{AbstractTree, Database, Keyspace};
+use slipring_util::calendar::millis;
 
 use super::garbage::{CollectionSchedule, Contents, Rounds};
 use super::journal_tail::journal_bytes;
@@ -29,7 +30,6 @@ use super::merge_down::merge_down;
 use super::options::MAX_SEALED_BUFFERS;
 use super::reclaim::{ReclaimSchedule, Situation, ValueFile, has_room, room_needed};
 use super::rests::Rests;
-use crate::calendar::millis;
 use crate::storage::space_gate::{SpaceProbe, SpaceReading};
 
 /// An unused key. Writing it gives a keyspace something to flush.

@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use fjall::{AbstractTree, Keyspace, PersistMode, Readable as _, Slice};
 use lsm_tree::Guard as _;
+use slipring_util::calendar::millis;
 
 use super::engine::Engine;
 use super::errors::{EngineOpenError, commit_error, is_damage, is_disk_full, read_error};
@@ -28,7 +29,6 @@ use super::reclaimer::Compaction;
 use super::rests::Rests;
 use super::snapshot::Snapshot;
 use super::write_buffer_size::WriteBufferSize;
-use crate::calendar::millis;
 use crate::storage::space_gate::{SpaceGate, SpaceRequest};
 use crate::storage::traits::{KeyBounds, PageBuilder};
 use crate::storage::{
@@ -114,8 +114,7 @@ impl FjallStorage {
     }
 
     /// Whether a collection of garbage would rest now.
-    #[cfg(test)]
-    pub(crate) fn yields_to_clients(&self) -> bool {
+    pub fn yields_to_clients(&self) -> bool {
         self.rests.are_wanted()
     }
 

@@ -35,7 +35,7 @@ pub trait Readers: Send + Sync {
 
 impl dyn Readers {
     /// Queues `read`, and passes its result to `deliver` on the reader's thread.
-    pub(crate) fn read<T: Send + 'static>(
+    pub fn read<T: Send + 'static>(
         &self,
         priority: Priority,
         read: impl FnOnce(&dyn Storage) -> T + Send + 'static,
@@ -49,7 +49,7 @@ impl dyn Readers {
     }
 
     /// Waits for a background read. Returns `None` if the readers have stopped.
-    pub(crate) async fn in_background<T: Send + 'static>(
+    pub async fn in_background<T: Send + 'static>(
         &self,
         read: impl FnOnce(&dyn Storage) -> T + Send + 'static,
     ) -> Option<T> {

@@ -8,12 +8,12 @@ use bytes::Bytes;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
+use slipring_dynamo::anti_entropy::merkle::{Digest, LEAVES, leaf_of};
+use slipring_dynamo::anti_entropy::tree_log::{TREE_PREFIX, TreeLog};
+use slipring_dynamo::anti_entropy::tree_recovery::{Standing, recover};
+use slipring_dynamo::ring::PartitionId;
 
 use super::disks::Disk;
-use crate::dynamo::anti_entropy::merkle::{Digest, LEAVES, leaf_of};
-use crate::dynamo::anti_entropy::tree_log::{TREE_PREFIX, TreeLog};
-use crate::dynamo::anti_entropy::tree_recovery::{Standing, recover};
-use crate::dynamo::ring::PartitionId;
 use crate::storage::{Batch, Persist, ScanRange, Space, Storage};
 
 const PARTITIONS: u8 = 4;

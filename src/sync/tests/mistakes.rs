@@ -10,11 +10,11 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
 use serde_json::{Value, json};
+use slipring_item::Raw;
 use tokio::time::Instant;
 
 use super::fake_network::Server;
 use super::fake_table::{TABLE, id_of};
-use crate::item::Raw;
 use crate::sync::endpoint::{Endpoint, Fault, Reply};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use futures_util::future::join;
 use serde_json::{Value, json};
+use slipring_item::Raw;
 use tokio::time::{Instant, sleep, timeout};
 
 use self::fake_network::{LATE_WRITE_S, Server, Steps};
@@ -20,7 +21,6 @@ use self::mistakes::{Mistake, Mistaken};
 use super::saved_items::Vault;
 use super::state::{CutOver, TableState};
 use super::{Ending, Job, Settings, Start, State, SyncError};
-use crate::item::Raw;
 
 const KEYS: usize = 40;
 

@@ -24,7 +24,7 @@ pub struct Credentials {
     valid_until: UnixTime,
     pub(super) server: Arc<ServerConfig>,
     /// `None` on a node that uses TLS only for HTTP.
-    pub(crate) trust: Option<Trust>,
+    pub trust: Option<Trust>,
 }
 
 impl Credentials {

@@ -69,7 +69,7 @@ pub enum TlsError {
 }
 
 fn utc(time: UnixTime) -> String {
-    crate::calendar::utc(time.as_secs().saturating_mul(1000))
+    slipring_util::calendar::utc(time.as_secs().saturating_mul(1000))
 }
 
 impl From<rustls::Error> for TlsError {
@@ -112,7 +112,8 @@ impl TlsError {
     }
 
     /// Returns the cause of a failed dial, if that was TLS and not the network.
-    pub(crate) fn within(error: &io::Error) -> Option<&Self> {
+    #[doc(hidden)]
+    pub fn within(error: &io::Error) -> Option<&Self> {
         error.get_ref()?.downcast_ref()
     }
 }

@@ -27,16 +27,16 @@ pub struct TlsPort {
 }
 
 /// A connection that is ready for its protocol.
-pub(crate) struct Accepted {
-    pub(crate) stream: Box<dyn ByteStream>,
+pub struct Accepted {
+    pub stream: Box<dyn ByteStream>,
     /// Whether the protocol must refuse it, in words that its clients understand.
-    pub(crate) lacks_tls: bool,
+    pub lacks_tls: bool,
 }
 
 impl TlsPort {
     /// Waits for the first byte, and performs the handshake if it begins one. The caller bounds the
     /// time.
-    pub(crate) async fn accept(&self, stream: TcpStream) -> io::Result<Accepted> {
+    pub async fn accept(&self, stream: TcpStream) -> io::Result<Accepted> {
         let mut first = [0];
         if stream.peek(&mut first).await? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());

@@ -21,6 +21,5 @@ mod trust;
 pub use bridge::{TlsAcceptor, TlsConnector};
 pub use credentials::{Credentials, CurrentCredentials};
 pub use error::TlsError;
-pub(crate) use listener::Accepted;
-pub use listener::TlsPort;
+pub use listener::{Accepted, TlsPort};
 pub use trust::Trust;

@@ -43,7 +43,8 @@ impl Trust {
     }
 
     /// Performs the handshake on a connection to `address`, a "host:port".
-    pub(crate) async fn connect<S: ByteStream>(&self, address: &str, stream: S) -> io::Result<TlsStream<S>> {
+    #[doc(hidden)]
+    pub async fn connect<S: ByteStream>(&self, address: &str, stream: S) -> io::Result<TlsStream<S>> {
         let host = host_of(address).map_err(io::Error::other)?;
         TlsConnector::from(Arc::clone(&self.client)).connect(host, stream).await.map_err(TlsError::explain)
     }

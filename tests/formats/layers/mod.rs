@@ -1,9 +1,10 @@
-//! Keeps the architecture true: who may import whom, what core code must not touch, and how files
-//! look.
+//! Keeps the architecture true: which files may import each other, what core code must not touch,
+//! and how files look. `packages` checks the manifests.
 //!
 //! Every rule reads `src/`. A violation says where it is and what to do. What has a good reason to
 //! break a rule stands in [`EXCEPTIONS`]. An exception that nothing needs any more fails the test.
 
+mod packages;
 mod source;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,37 +12,6 @@ use std::fmt;
 use std::path::Path;
 
 use source::{Source, listed_modules, read_all, word};
-
-/// The layer of each top-level module: the code map of `ARCHITECTURE.md`.
-const LAYERS: &[(&str, u8)] = &[
-    ("dynamo", 0),
-    ("item", 0),
-    ("access", 0),
-    ("consensus", 0),
-    ("metadata", 0),
-    ("chart", 0),
-    ("backoff", 0),
-    ("calendar", 0),
-    ("message_pack", 0),
-    ("record_reader", 0),
-    ("messages", 1),
-    ("storage", 2),
-    ("wire", 2),
-    ("backup", 2),
-    ("config", 2),
-    ("memory", 2),
-    ("metrics", 2),
-    ("system", 2),
-    ("actors", 3),
-    ("client", 4),
-    ("http", 4),
-    ("admin", 4),
-    ("console", 4),
-    ("seed", 4),
-    ("sim", 4),
-    ("sync", 4),
-    ("bin", 5),
-];
 
 /// Modules that a simulation runs in virtual time, with chance from a seed.
 const CORE: &[&str] =
@@ -87,7 +57,6 @@ const EXCEPTIONS: &[Exception] = &[
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Rule {
-    Layers,
     ValuesArePure,
     CoreIsRepeatable,
     ActorsKnowNoActors,
@@ -200,17 +169,6 @@ fn the_modules_of_the_console_form_no_circle() {
     assert_eq!(imports, []);
 }
 
-/// The code map that a reader sees is the one that is checked.
-#[test]
-fn the_code_map_has_every_module_in_its_layer() {
-    let page = include_str!("../../../ARCHITECTURE.md");
-    for (module, layer) in LAYERS {
-        let names_it = |row: &str| row.split('|').nth(2).is_some_and(|cell| cell.contains(&format!("`{module}`")));
-        let is_there = page.lines().any(|row| row.starts_with(&format!("| {layer} |")) && names_it(row));
-        assert!(is_there, "ARCHITECTURE.md lacks `{module}` in layer {layer}");
-    }
-}
-
 fn violations(sources: &[Source]) -> Vec<Violation> {
     let mut violations = Vec::new();
     let (actors, listed) = (actor_types(sources), listed_files(sources));
@@ -224,7 +182,6 @@ fn violations(sources: &[Source]) -> Vec<Violation> {
         if source.is_test {
             continue;
         }
-        check(Rule::Layers, &layers);
         check(Rule::FileLength, &file_length);
         check(Rule::NoCircles, &|source, report| no_circles(source, sources, report));
         if PURE.contains(&source.top()) {
@@ -239,39 +196,6 @@ fn violations(sources: &[Source]) -> Vec<Violation> {
         }
     }
     violations
-}
-
-fn layer_of(module: &str) -> Option<u8> {
-    LAYERS.iter().find(|(name, _)| *name == module).map(|(_, layer)| *layer)
-}
-
-/// Imports go downward. Modules of layers 0 and 4 may also use their neighbours; those of layer 2
-/// stand alone.
-fn layers(source: &Source, report: &mut Report<'_>) {
-    let own = source.top();
-    if own == "lib" {
-        return;
-    }
-    let Some(own_layer) = layer_of(own) else {
-        let remedy = "give the module a row in LAYERS (tests/formats/layers) and in ARCHITECTURE.md";
-        return report.at_line(1, format!("the module `{own}` has no layer"), remedy);
-    };
-    let prefix = if own == "bin" { "slipring::" } else { "crate::" };
-    for (at, target) in source.names_after(prefix) {
-        let allowed = layer_of(&target).is_some_and(|layer| {
-            layer < own_layer || target == own || (layer == own_layer && matches!(own_layer, 0 | 4))
-        });
-        if !allowed {
-            let remedy = "imports go to lower layers only: move the type down, or pass the value in";
-            report.at(at, format!("`{own}` (layer {own_layer}) uses `{prefix}{target}`"), remedy);
-        }
-    }
-    let up = "super::".repeat(source.module_path().len());
-    if own != "bin" {
-        for at in source.places(&up) {
-            report.at(at, format!("`{up}` climbs to the crate's root"), "write crate::module, so that the layer shows");
-        }
-    }
 }
 
 fn values_are_pure(_: &Source, report: &mut Report<'_>) {
@@ -367,7 +291,7 @@ fn no_circles(source: &Source, sources: &[Source], report: &mut Report<'_>) {
 fn are_siblings(one: &Source, other: &Source) -> bool {
     let (one, other) = (one.module_path(), other.module_path());
     let parent = |path: &[&str]| path.split_last().map(|(_, parent)| parent.join("::"));
-    !one.is_empty() && one != other && parent(&one) == parent(&other)
+    one.len() > 1 && one != other && parent(&one) == parent(&other)
 }
 
 /// Where `source` names something of its `sibling`: by its module, or by what their parent passes
@@ -379,7 +303,10 @@ fn place_of_use(source: &Source, sibling: &Source, sources: &[Source]) -> Option
     if let Some(parent) = sources.iter().find(|other| other.module_path() == parent) {
         names.extend(parent.names_after(&format!("pub use {name}::")).into_iter().map(|(_, name)| name));
     }
-    let absolute = ["crate"].iter().chain(parent).map(|part| format!("{part}::")).collect::<String>();
+    let package_root = format!("src/{}/lib.rs", source.top());
+    let is_in_package = sources.iter().any(|other| other.path == package_root);
+    let in_crate = if is_in_package { &parent[1..] } else { parent };
+    let absolute = ["crate"].iter().chain(in_crate).map(|part| format!("{part}::")).collect::<String>();
     let found = ["super::", &absolute].into_iter().flat_map(|prefix| source.names_after(prefix));
     let is_further_up = |at: usize| source.code[..at].ends_with("super::");
     found.into_iter().find(|(at, found)| names.contains(found) && !is_further_up(*at)).map(|(at, _)| at)
@@ -408,7 +335,8 @@ fn listed_files(sources: &[Source]) -> BTreeSet<String> {
     let manifest = include_str!("../../../Cargo.toml");
     let programs = manifest.lines().filter_map(|line| line.strip_prefix("path = \"")?.strip_suffix('"'));
     let modules = sources.iter().flat_map(listed_modules).flat_map(|listed| listed.candidates);
-    programs.chain(["src/lib.rs"]).map(str::to_owned).chain(modules).collect()
+    let libraries = sources.iter().map(|source| source.path.as_str()).filter(|path| path.ends_with("/lib.rs"));
+    programs.chain(libraries).map(str::to_owned).chain(modules).collect()
 }
 
 fn every_file_is_listed(source: &Source, listed: &BTreeSet<String>, report: &mut Report<'_>) {
@@ -496,16 +424,7 @@ mod the_rules_can_fail {
         let long = "fn f() {}\n".repeat(FILE_LINES_MAX + 1);
         let comment = |columns: usize| format!("//{}", "─".repeat(columns - 2));
         let (fitting, wide) = (comment(COMMENT_COLUMNS_MAX), comment(COMMENT_COLUMNS_MAX + 1));
-        let table: [(&str, &str, &[Rule]); 26] = [
-            ("src/dynamo/a.rs", "use crate::item::Key;", &[]),
-            ("src/dynamo/a.rs", "use crate::messages::X;", &[Rule::Layers]),
-            ("src/messages/a.rs", "use crate::{storage::X, item::Y};", &[Rule::Layers]),
-            ("src/wire/a.rs", "use crate::messages::{X, Y};", &[]),
-            ("src/wire/a.rs", "use crate::storage::X;", &[Rule::Layers]),
-            ("src/wire/a.rs", "use super::super::storage::X;", &[Rule::Layers]),
-            ("src/actors/a.rs", "use crate::client::X;", &[Rule::Layers]),
-            ("src/client/a.rs", "use crate::http::X;", &[]),
-            ("src/nowhere/a.rs", "fn f() {}", &[Rule::Layers]),
+        let table: [(&str, &str, &[Rule]); 17] = [
             ("src/dynamo/a.rs", "use std::time::Instant;", &[Rule::ValuesArePure, Rule::CoreIsRepeatable]),
             ("src/item/a.rs", "use std::fs::File;", &[Rule::ValuesArePure]),
             ("src/item/a.rs", "use tokio::time::sleep;", &[Rule::ValuesArePure]),
@@ -516,7 +435,7 @@ mod the_rules_can_fail {
             ("src/http/a.rs", "tokio::select! { x = y => {} }", &[Rule::CoreIsRepeatable]),
             ("src/http/a.rs", "tokio::select! {\n biased; x = y => {} }", &[]),
             ("src/actors/a.rs", "use super::node::{WallClock, Node};", &[Rule::ActorsKnowNoActors]),
-            ("src/actors/bridge/a.rs", "use crate::actors::node::Node;", &[Rule::ActorsKnowNoActors]),
+            ("src/actors/bridge/a.rs", "use crate::node::Node;", &[Rule::ActorsKnowNoActors]),
             ("src/actors/a.rs", "use super::node::WallClock;", &[]),
             ("src/http/a.rs", &long, &[Rule::FileLength]),
             ("src/http/a.rs", &fitting, &[]),
@@ -539,16 +458,15 @@ mod the_rules_can_fail {
         };
         let table = [
             ("use super::b::B;", "use super::a::A;", true),
-            ("use super::{b::B, c::C};", "fn f(a: crate::client::a::A) {}", true),
+            ("use super::{b::B, c::C};", "fn f(a: crate::a::A) {}", true),
             ("use super::{B, C};", "use super::a::A;", true),
             ("use super::b::B;", "use super::c::C;", false),
             ("use super::b::B;", "use super::super::a::A;", false),
-            ("use super::b::B;", "use crate::http::a::A;", false),
+            ("use super::b::B;", "use slipring_http::a::A;", false),
         ];
         for (a, b, is_circle) in table {
             let all = [
-                source("src/lib.rs", "pub mod client;"),
-                source("src/client/mod.rs", "mod a; mod b;\npub use b::{B, D};"),
+                source("src/client/lib.rs", "mod a; mod b;\npub use b::{B, D};"),
                 source("src/client/a.rs", a),
                 source("src/client/b.rs", b),
             ];
@@ -565,8 +483,7 @@ mod the_rules_can_fail {
             code: text.to_owned(),
             is_test: false,
         };
-        let all =
-            [source("src/lib.rs", "pub mod wire;"), source("src/wire/mod.rs", "mod a;"), source("src/wire/b.rs", "")];
+        let all = [source("src/wire/lib.rs", "mod a;"), source("src/wire/b.rs", "")];
         let found: Vec<_> = violations(&all).into_iter().map(|found| (found.rule, found.path)).collect();
         assert_eq!(found, [(Rule::EveryFileIsListed, "src/wire/b.rs".to_owned())]);
     }

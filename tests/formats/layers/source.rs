@@ -22,18 +22,18 @@ impl Source {
         1 + self.code.as_bytes()[..offset].iter().filter(|byte| **byte == b'\n').count()
     }
 
-    /// The parts of the module's path: `["actors", "node"]` for `src/actors/node/mod.rs`, nothing for
-    /// `src/lib.rs`.
+    /// The parts of the module's path: `["actors", "node"]` for `src/actors/node/mod.rs`,
+    /// `["actors"]` for `src/actors/lib.rs`, and nothing for `src/lib.rs`.
     pub fn module_path(&self) -> Vec<&str> {
         let inside = self.path.strip_prefix("src/").unwrap_or(&self.path).trim_end_matches(".rs");
         let mut parts: Vec<&str> = inside.split('/').collect();
-        if matches!(parts[..], [.., "mod"] | ["lib"]) {
+        if matches!(parts[..], [.., "mod" | "lib"]) {
             parts.pop();
         }
         parts
     }
 
-    /// The top-level module it belongs to; `bin` for programs.
+    /// The folder of `src` that it belongs to.
     pub fn top(&self) -> &str {
         self.module_path().first().copied().unwrap_or("lib")
     }

@@ -12,7 +12,7 @@ pub fn operations(records: &mut Records) {
         "key": "shop", "role": "write", "rate": 500, "requests": 1, "denied": 2, "throttled": 3,
         "received_bytes": 4, "sent_bytes": 5, "connections": 6, "idle_s": 7,
     }]);
-    records.operation(&DescribeAccessKeys::default(), &from_value(usage).expect("a reply"), &[AdminError::Stopping]);
+    records.operation(&DescribeAccessKeys, &from_value(usage).expect("a reply"), &[AdminError::Stopping]);
 
     let asked = json!({"key": "shop", "action": "PutItem", "role": "write", "resource": "orders", "reach": "Resource"});
     let asked: ExplainAccess = from_value(asked).expect("a request");

@@ -11,7 +11,7 @@ use slipring::messages::metadata::{
 use super::Records;
 
 pub fn operations(records: &mut Records) {
-    records.operation(&ConfirmMetadata::default(), &(), &[GetError::Unavailable { reason: "no leader".to_owned() }]);
+    records.operation(&ConfirmMetadata, &(), &[GetError::Unavailable { reason: "no leader".to_owned() }]);
 
     let read: ReadCommitted = from_value(json!({"known": 41, "is_relayed": true})).expect("a read");
     let newer = FetchedMetadata { index: 57, state: Bytes::from_static(b"state") };

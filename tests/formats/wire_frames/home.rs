@@ -20,7 +20,7 @@ pub fn operations(records: &mut Records) {
     records.operation(&ChangeHome::to(&zones), &(), &errors);
 
     let home = from_value(json!({"zones": zones, "leaders": ["n1", null]})).expect("a reply");
-    records.operation(&DescribeHome::default(), &home, &[AdminError::Stopping]);
+    records.operation(&DescribeHome, &home, &[AdminError::Stopping]);
 
     records.another("announce-home", &Propose { number: 5, command: Command::AnnounceHome });
     records.another("set-home", &Propose { number: 5, command: Command::SetHome { zones } });

@@ -30,7 +30,7 @@ fn report(kind: &str) -> DiskReport {
 }
 
 pub fn operations(records: &mut Records) {
-    let describe = DescribeDisk::default();
+    let describe = DescribeDisk;
     records.operation(&describe, &DiskReport::default(), &[LinkError::Stopped]);
     for kind in ["Restored", "Refilling", "Unsynced"] {
         records.another_answer(&describe, &kind.to_lowercase(), &report(kind));

@@ -52,6 +52,18 @@ fn log_lines_say_what_happened_without_rust_syntax() {
 }
 
 #[test]
+fn a_filter_names_a_module_by_its_path_in_the_crate_slipring() {
+    let filter = "off,slipring::actors=info,slipring::actors::metadata_log=off";
+    let cluster = Cluster::start_with(1, &[("log.filter", filter)]);
+    let node = &cluster.nodes[0];
+    create_table(&node.http, "orders");
+    ask(node, &["repair", "pause"]);
+    node.wait_until("logs the pause", || node.log_text().contains("anti-entropy"));
+    let log = node.log_text();
+    assert!(!log.contains("table created"), "{log}");
+}
+
+#[test]
 fn a_log_that_is_closed_ends_nothing() {
     let (cluster, mut log) = start();
     let mut first = String::new();

@@ -4,16 +4,16 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::leaders::freshness::{Poll, ReplicaProgress};
+use slipring_dynamo::leaders::log::{LogId, Position};
+use slipring_dynamo::node_id::NodeId;
+use slipring_messages::leaders::{FetchRecords, LogError, LogStep, PollReplicas, StepPartitionLog};
 use tokio::time::Instant;
 
 use super::Logs;
 use super::effect::{Effect, Fetching};
 use super::replica::Fetch;
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::leaders::freshness::{Poll, ReplicaProgress};
-use crate::dynamo::leaders::log::{LogId, Position};
-use crate::dynamo::node_id::NodeId;
-use crate::messages::leaders::{FetchRecords, LogError, LogStep, PollReplicas, StepPartitionLog};
 
 /// The pause before a replica tries again to complete its records.
 const FETCH_PAUSE: Duration = Duration::from_secs(5);

@@ -10,11 +10,11 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use serde::Serialize;
+use slipring_dynamo::leaders::log::{Ballot, Changes, Entry, Head, LogId, PartitionLog};
+use slipring_dynamo::meta_keys;
+use slipring_dynamo::ring::PartitionId;
+use slipring_item::TableId;
 
-use crate::dynamo::leaders::log::{Ballot, Changes, Entry, Head, LogId, PartitionLog};
-use crate::dynamo::meta_keys;
-use crate::dynamo::ring::PartitionId;
-use crate::item::TableId;
 use crate::storage::{Batch, ReadError, ScanRange, Space, Storage};
 
 const PREFIX: &[u8] = meta_keys::PARTITION_LOGS;
@@ -164,12 +164,13 @@ impl Parts {
 
 #[cfg(test)]
 mod tests {
+    use slipring_dynamo::leaders::log::{Append, Ballot, Entry, LogId, PartitionLog, Position, Tail};
+    use slipring_dynamo::record_key::RecordKey;
+    use slipring_dynamo::ring::PartitionId;
+    use slipring_dynamo::versions::siblings::Siblings;
+    use slipring_item::TableId;
+
     use super::{HEAD, PROMISE, delete_damaged, entry_key, key, load, load_all, write};
-    use crate::dynamo::leaders::log::{Append, Ballot, Entry, LogId, PartitionLog, Position, Tail};
-    use crate::dynamo::record_key::RecordKey;
-    use crate::dynamo::ring::PartitionId;
-    use crate::dynamo::versions::siblings::Siblings;
-    use crate::item::TableId;
     use crate::storage::{Batch, MemoryStorage, Persist, Space, Storage as _};
 
     const ID: LogId = LogId { partition: PartitionId(1), table: TableId(7) };

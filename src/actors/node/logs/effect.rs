@@ -1,15 +1,15 @@
 //! What the logs ask their shard to do, and the receipts with which the results come back.
 
-use crate::dynamo::leaders::leader::Receipt;
-use crate::dynamo::leaders::log::{Ballot, LogId, Position};
-use crate::dynamo::leaders::voters::Voters;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::versions::siblings::Siblings;
-use crate::messages::leaders::{DrainLogs, FetchRecords, LogError, LogReply, StepPartitionLog, TakeTurn};
-use crate::messages::replica::{CompareReplica, ReadReplica, ReadReplicaError, ScanReplica, ScanSlice};
-use crate::messages::streams::FeedShard;
-use crate::messages::together::{Answers, ReplyTo};
+use slipring_dynamo::leaders::leader::Receipt;
+use slipring_dynamo::leaders::log::{Ballot, LogId, Position};
+use slipring_dynamo::leaders::voters::Voters;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::versions::siblings::Siblings;
+use slipring_messages::leaders::{DrainLogs, FetchRecords, LogError, LogReply, StepPartitionLog, TakeTurn};
+use slipring_messages::replica::{CompareReplica, ReadReplica, ReadReplicaError, ScanReplica, ScanSlice};
+use slipring_messages::streams::FeedShard;
+use slipring_messages::together::{Answers, ReplyTo};
 
 /// Work that needs another actor, a reader or another part of the shard.
 pub(crate) enum Effect {

@@ -1,14 +1,14 @@
 //! A leader sends the changes of its committed entries to their stream. `dynamo::leaders::feed`
 //! says which ones.
 
+use slipring_dynamo::leaders::log::{LogId, Position};
+use slipring_dynamo::streams::shard::shard_fed_by;
+use slipring_item::{TableId, shard_key};
+use slipring_messages::streams::{DrainFeed, FeedError, FeedShard};
 use tracing::warn;
 
 use super::Logs;
 use super::replica::{Log, Role};
-use crate::dynamo::leaders::log::{LogId, Position};
-use crate::dynamo::streams::shard::shard_fed_by;
-use crate::item::{TableId, shard_key};
-use crate::messages::streams::{DrainFeed, FeedError, FeedShard};
 
 impl Logs {
     /// Takes a shard's reply to the entries up to `last`.

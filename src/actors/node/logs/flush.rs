@@ -1,5 +1,12 @@
 //! Applies and trims a log as it joins a batch, and acts on the disk's answer.
 
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::leaders::log::{Entry, LogId};
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_messages::leaders::LeadError;
+use slipring_messages::replica::{Slot, StorageRefusal};
+
 use super::Logs;
 use super::effect::Effect;
 use super::replica::{Log, Role};
@@ -7,12 +14,6 @@ use super::reserve::may_use_reserve;
 use super::writer::{Flushed, OpenBatch};
 use crate::actors::node::node_parts::{Found, StorageKey};
 use crate::actors::node::record_store::RecordStore;
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::leaders::log::{Entry, LogId};
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::messages::leaders::LeadError;
-use crate::messages::replica::{Slot, StorageRefusal};
 
 impl Logs {
     /// Finds the records that the log's entries will replace, or asks for them.

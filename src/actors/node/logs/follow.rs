@@ -1,19 +1,20 @@
 //! A replica's side of a log: it answers leaders, prods them, and copies logs for a node that has
 //! lost its own.
 
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::leaders::leader::Urgency;
+use slipring_dynamo::leaders::log::{Append, Ballot, Entry, LogId, Position, Tail};
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::ring::PartitionId;
+use slipring_item::TableId;
+use slipring_messages::leaders::{LogCopy, LogError, LogReply, LogStep, StepPartitionLog};
+use slipring_messages::replica::StaleEpoch;
+use slipring_messages::together::Answers;
+
 use super::Logs;
 use super::effect::{Effect, Sent};
 use super::replica::{Log, Reply, Role, StepReply};
 use super::reserve::may_use_reserve;
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::leaders::leader::Urgency;
-use crate::dynamo::leaders::log::{Append, Ballot, Entry, LogId, Position, Tail};
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::PartitionId;
-use crate::item::TableId;
-use crate::messages::leaders::{LogCopy, LogError, LogReply, LogStep, StepPartitionLog};
-use crate::messages::replica::StaleEpoch;
-use crate::messages::together::Answers;
 
 /// The size of a [`LogCopy`] without entries, in bytes.
 const COPY_OVERHEAD_BYTES: usize = 64;

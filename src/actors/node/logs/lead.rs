@@ -1,15 +1,16 @@
 //! A leader's side of a log: it takes the log over, and exchanges messages with the followers.
 
+use slipring_dynamo::leaders::candidate::Candidate;
+use slipring_dynamo::leaders::leader::{DueAppend, Leader, Link, Urgency};
+use slipring_dynamo::leaders::log::{Ballot, LogId, Rejection};
+use slipring_dynamo::leaders::voters::Voters;
+use slipring_dynamo::node_id::NodeId;
+use slipring_messages::LinkError;
+use slipring_messages::leaders::{LedLog, LogError, LogReply, LogStep, StepPartitionLog};
+
 use super::effect::{Request, Sent};
 use super::replica::{Log, Role};
 use super::{Logs, TICK};
-use crate::dynamo::leaders::candidate::Candidate;
-use crate::dynamo::leaders::leader::{DueAppend, Leader, Link, Urgency};
-use crate::dynamo::leaders::log::{Ballot, LogId, Rejection};
-use crate::dynamo::leaders::voters::Voters;
-use crate::dynamo::node_id::NodeId;
-use crate::messages::LinkError;
-use crate::messages::leaders::{LedLog, LogError, LogReply, LogStep, StepPartitionLog};
 
 impl Logs {
     /// Returns the node that the metadata appoints as the log's leader, and the partition's fence.

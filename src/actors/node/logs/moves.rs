@@ -4,16 +4,17 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use slipring_dynamo::leaders::log::LogId;
+use slipring_dynamo::leaders::voters::Voters;
+use slipring_dynamo::ring::PartitionId;
+use slipring_dynamo::ring::topology::{Phase, Topology};
+use slipring_item::TableId;
+use slipring_messages::replica::StorageRefusal;
+use slipring_metadata::Metadata;
+
 use super::replica::{Log, Role, Waiter};
 use super::{LeaderTable, Logs};
 use crate::actors::node::record_store::RecordStore;
-use crate::dynamo::leaders::log::LogId;
-use crate::dynamo::leaders::voters::Voters;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::ring::topology::{Phase, Topology};
-use crate::item::TableId;
-use crate::messages::replica::StorageRefusal;
-use crate::metadata::Metadata;
 use crate::storage::Storage;
 
 /// About this many idle logs follow a new ring at once. A shard can have hundreds of thousands, and

@@ -5,10 +5,11 @@
 
 use std::collections::BTreeMap;
 
+use slipring_dynamo::leaders::leader::Urgency;
+use slipring_dynamo::node_id::NodeId;
+use slipring_messages::leaders::StepPartitionLog;
+
 use super::effect::{Effect, Sent};
-use crate::dynamo::leaders::leader::Urgency;
-use crate::dynamo::node_id::NodeId;
-use crate::messages::leaders::StepPartitionLog;
 
 /// The steps that have not been sent yet. Those for one peer keep their order.
 #[derive(Default)]

@@ -1,11 +1,12 @@
 //! A shard's side of the `ProgressPoller`'s rounds: it reports the logs that have changed, and acts
 //! on what its own node has found.
 
+use slipring_dynamo::leaders::freshness::ReplicaProgress;
+use slipring_dynamo::leaders::log::LogId;
+use slipring_dynamo::leaders::progress_journal::ShardReport;
+use slipring_messages::leaders::{LogError, ProgressPolled, ReportProgress};
+
 use super::Logs;
-use crate::dynamo::leaders::freshness::ReplicaProgress;
-use crate::dynamo::leaders::log::LogId;
-use crate::dynamo::leaders::progress_journal::ShardReport;
-use crate::messages::leaders::{LogError, ProgressPolled, ReportProgress};
 
 impl Logs {
     /// The epochs must be equal, so that both nodes agree on the replicas of every log.

@@ -1,5 +1,15 @@
 //! The read and the write of a turn, at the leader of its log.
 
+use slipring_dynamo::leaders::log::{Entry, LogId};
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::versions::hlc::HlcTime;
+use slipring_dynamo::versions::minter::Ground;
+use slipring_dynamo::versions::siblings::{Change, Mint, Siblings};
+use slipring_dynamo::versions::version::VersionVector;
+use slipring_item::TableId;
+use slipring_messages::Overloaded;
+use slipring_messages::leaders::{LeadError, LeaderRead, Proposal, ProposeWrite, TakeTurn};
+use slipring_messages::replica::Slot;
 use tokio::time::Instant;
 
 use super::Logs;
@@ -7,16 +17,6 @@ use super::replica::{Log, Role, Then, Until, Waiter};
 use super::reserve::may_use_reserve;
 use crate::actors::node::node_parts::Found;
 use crate::actors::node::record_store::RecordStore;
-use crate::dynamo::leaders::log::{Entry, LogId};
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::versions::hlc::HlcTime;
-use crate::dynamo::versions::minter::Ground;
-use crate::dynamo::versions::siblings::{Change, Mint, Siblings};
-use crate::dynamo::versions::version::VersionVector;
-use crate::item::TableId;
-use crate::messages::Overloaded;
-use crate::messages::leaders::{LeadError, LeaderRead, Proposal, ProposeWrite, TakeTurn};
-use crate::messages::replica::Slot;
 use crate::wire::frame::PEER_FRAME_MIN_BYTES;
 
 impl Logs {

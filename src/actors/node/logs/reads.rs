@@ -5,6 +5,12 @@
 
 use std::time::Duration;
 
+use slipring_dynamo::leaders::log::{LogId, Position};
+use slipring_dynamo::record_key::RecordKey;
+use slipring_item::TableSchema;
+use slipring_messages::LinkError;
+use slipring_messages::leaders::{DrainLogs, Drained};
+use slipring_messages::replica::{CompareReplica, ReadReplica, ScanReplica, Slot};
 use tokio::time::Instant;
 
 use super::Logs;
@@ -12,12 +18,6 @@ use super::effect::{Effect, Read};
 use super::replica::{Then, Until, Waiter};
 use crate::actors::node::node_parts::StorageKey;
 use crate::actors::node::record_store::RecordStore;
-use crate::dynamo::leaders::log::{LogId, Position};
-use crate::dynamo::record_key::RecordKey;
-use crate::item::TableSchema;
-use crate::messages::LinkError;
-use crate::messages::leaders::{DrainLogs, Drained};
-use crate::messages::replica::{CompareReplica, ReadReplica, ScanReplica, Slot};
 
 /// An eventually consistent read waits this long, which is enough for a healthy leader.
 const BRIEF_WAIT: Duration = Duration::from_millis(100);

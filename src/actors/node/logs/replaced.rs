@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use slipring_dynamo::leaders::log::PartitionLog;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_messages::replica::StoredRecord;
 use smallvec::SmallVec;
 
 use crate::actors::node::node_parts::Found;
-use crate::dynamo::leaders::log::PartitionLog;
-use crate::dynamo::record_key::RecordKey;
-use crate::messages::replica::StoredRecord;
 
 /// The committed records of the keys that one log is about to write.
 #[derive(Default)]

@@ -1,19 +1,19 @@
 //! One log in memory: its entries, this node's role in it, and the requests that wait for it.
 
+use slipring_dynamo::leaders::candidate::Candidate;
+use slipring_dynamo::leaders::feed::Feed;
+use slipring_dynamo::leaders::leader::Leader;
+use slipring_dynamo::leaders::log::{Ballot, Fate, PartitionLog, Position, Tail};
+use slipring_messages::leaders::{LeadError, LogError, LogReply, TakeTurn, WriteReply};
+use slipring_messages::replica::StorageRefusal;
+use slipring_messages::together::{Answers, ReplyTo};
 use smallvec::SmallVec;
 use tokio::time::Instant;
 
 use super::LeaderTable;
 use super::replaced::Replaced;
 use crate::actors::indexes::upcoming::Announcement;
-use crate::dynamo::leaders::candidate::Candidate;
-use crate::dynamo::leaders::feed::Feed;
-use crate::dynamo::leaders::leader::Leader;
-use crate::dynamo::leaders::log::{Ballot, Fate, PartitionLog, Position, Tail};
 use crate::memory::Holding;
-use crate::messages::leaders::{LeadError, LogError, LogReply, TakeTurn, WriteReply};
-use crate::messages::replica::StorageRefusal;
-use crate::messages::together::{Answers, ReplyTo};
 
 /// This node's replica of one log.
 #[derive(Default)]

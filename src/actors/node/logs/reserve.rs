@@ -1,8 +1,8 @@
 //! Decides which entries a full disk still takes, out of its reserve.
 
-use crate::dynamo::leaders::log::{Ballot, Entry};
-use crate::dynamo::streams::block::HEAD_NUMBER;
-use crate::item::{Key, KeyValue};
+use slipring_dynamo::leaders::log::{Ballot, Entry};
+use slipring_dynamo::streams::block::HEAD_NUMBER;
+use slipring_item::{Key, KeyValue};
 
 /// Whether an entry of a log that is led under `ballot` may use the reserve.
 pub(super) fn may_use_reserve(entry: &Entry, ballot: Ballot, stores_stream: bool) -> bool {

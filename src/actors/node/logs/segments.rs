@@ -13,10 +13,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use bytes::Bytes;
+use slipring_dynamo::leaders::log::{Changes, Entry, Head, LogId, PartitionLog};
+use slipring_dynamo::meta_keys;
 
 use super::disk;
-use crate::dynamo::leaders::log::{Changes, Entry, Head, LogId, PartitionLog};
-use crate::dynamo::meta_keys;
 use crate::storage::{Batch, Persist, ReadError, ScanRange, Space, Storage};
 
 const PREFIX: &[u8] = meta_keys::LOG_SEGMENTS;
@@ -235,11 +235,11 @@ pub fn regroup_logs(storage: &dyn Storage, shards: usize) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use slipring_dynamo::leaders::log::{Append, Ballot, Position, Tail};
+    use slipring_dynamo::ring::PartitionId;
+    use slipring_item::TableId;
 
     use super::*;
-    use crate::dynamo::leaders::log::{Append, Ballot, Position, Tail};
-    use crate::dynamo::ring::PartitionId;
-    use crate::item::TableId;
     use crate::storage::MemoryStorage;
 
     const LOGS: u32 = 3;

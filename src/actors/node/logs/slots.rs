@@ -6,10 +6,11 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
+use slipring_dynamo::leaders::log::LogId;
+use slipring_dynamo::ring::PartitionId;
+use slipring_item::TableId;
+
 use super::replica::Log;
-use crate::dynamo::leaders::log::LogId;
-use crate::dynamo::ring::PartitionId;
-use crate::item::TableId;
 
 /// No ring has more partitions. A greater number, as from a damaged key, shares a row.
 const ROWS_MAX: usize = 16_384;

@@ -5,6 +5,25 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::leaders::log::{Ballot, Entry, LogId, PartitionLog};
+use slipring_dynamo::meta_keys::LOG_SEGMENTS;
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::replicas::copies::Quorum;
+use slipring_dynamo::ring::claim::claim;
+use slipring_dynamo::ring::{Member, PartitionId};
+use slipring_dynamo::versions::siblings::Change;
+use slipring_dynamo::versions::version::ReplicaId;
+use slipring_item::{Archiving, Billing, IndexSchema, Projected, TableId, TableName, TableSchema};
+use slipring_messages::cluster::MemberAddress;
+use slipring_messages::leaders::{
+    LeadError, LeaderRead, LogError, LogReply, Proposal, ProposeWrite, ReadAsLeader, TakeTurn,
+};
+use slipring_messages::replica::Slot;
+use slipring_messages::together::Answers;
+use slipring_metadata::{Command, Enrolled, Metadata, RingChange, TableChange};
+
 use super::effect::{Effect, Sent};
 use super::moves::REVIEWED_AT_ONCE;
 use super::writer::{LogWriter, Replies};
@@ -17,24 +36,6 @@ use crate::actors::node::record_store::{RecordStore, StoreParts, refusal_of};
 use crate::actors::node::tests::{HeldCommitter, HeldDisk, LIMITS};
 use crate::actors::node::votes::Votes;
 use crate::backup::archive::log_entry::LOG_PREFIX;
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::leaders::log::{Ballot, Entry, LogId, PartitionLog};
-use crate::dynamo::meta_keys::LOG_SEGMENTS;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::replicas::copies::Quorum;
-use crate::dynamo::ring::claim::claim;
-use crate::dynamo::ring::{Member, PartitionId};
-use crate::dynamo::versions::siblings::Change;
-use crate::dynamo::versions::version::ReplicaId;
-use crate::item::{Archiving, Billing, IndexSchema, Projected, TableId, TableName, TableSchema};
-use crate::messages::cluster::MemberAddress;
-use crate::messages::leaders::{
-    LeadError, LeaderRead, LogError, LogReply, Proposal, ProposeWrite, ReadAsLeader, TakeTurn,
-};
-use crate::messages::replica::Slot;
-use crate::messages::together::Answers;
-use crate::metadata::{Command, Enrolled, Metadata, RingChange, TableChange};
 use crate::metrics::Metrics;
 use crate::storage::{CommitError, CommitOutcome, EngineOptions, FjallStorage, Persist, ScanRange, Space, Storage};
 

@@ -1,14 +1,15 @@
 //! Keeps indexes and archives from missing the writes that are acknowledged but not yet applied.
 //! Both are written with the records, so their readers wait for the logs.
 
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::leaders::log::LogId;
+use slipring_dynamo::versions::siblings::Siblings;
+use slipring_item::TableId;
+use slipring_metadata::Metadata;
+
 use super::Logs;
 use super::replica::{Log, Role};
 use crate::actors::node::record_store::RecordStore;
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::leaders::log::LogId;
-use crate::dynamo::versions::siblings::Siblings;
-use crate::item::TableId;
-use crate::metadata::Metadata;
 
 impl Logs {
     /// Whether the readers of all members wait for the logs. Those of version 0.3.0 do not.

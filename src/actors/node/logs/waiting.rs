@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use slipring_dynamo::leaders::log::LogId;
+use slipring_messages::leaders::LeadError;
 use tokio::time::Instant;
 
 use super::effect::Effect;
 use super::replica::{Then, Until, Waiter};
 use super::{Logs, TICK};
-use crate::dynamo::leaders::log::LogId;
-use crate::messages::leaders::LeadError;
 
 /// The longest that the acknowledgement of a write waits for its stream. A healthy stream thus
 /// shows a write at once, after the client's earlier ones. A stream that is down only delays it.

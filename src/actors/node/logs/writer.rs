@@ -8,6 +8,8 @@
 
 use std::time::Duration;
 
+use slipring_dynamo::leaders::log::{Ballot, Indexes, LogId, PartitionLog, Position};
+use slipring_messages::replica::StorageRefusal;
 use smallvec::SmallVec;
 use tokio::time::Instant;
 
@@ -15,8 +17,6 @@ use super::disk;
 use super::replica::{Log, Reply};
 use super::segments::{Loaded, Segments, Unsettled, Updates};
 use crate::actors::node::record_store::RecordStore;
-use crate::dynamo::leaders::log::{Ballot, Indexes, LogId, PartitionLog, Position};
-use crate::messages::replica::StorageRefusal;
 use crate::storage::{Batch, ReadError, Storage};
 
 /// After a full disk has refused a batch, new writes are turned away for this long. The batches

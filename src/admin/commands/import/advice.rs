@@ -1,8 +1,7 @@
 //! Suggests what to type when the records of a file do not fit the table.
 
 use serde_json::{Map, Value};
-
-use crate::item::{AttributeValue, Item, KeyAttribute};
+use slipring_item::{AttributeValue, Item, KeyAttribute};
 
 /// The most attributes that a suggestion lists.
 const NAMED_MAX: usize = 5;

@@ -7,14 +7,14 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use slipring_item::{AttributeValue, Item, MAX_ITEM_BYTES, TableSchema, value_from_json};
+use slipring_util::record_reader::has_too_many_values;
 use thiserror::Error;
 
 use super::decimal_mark::DecimalMark;
 use super::dynamodb_json::console_cell;
 use crate::admin::cli::json_text;
 use crate::admin::files::column_type::{ColumnType, TypedColumn};
-use crate::item::{AttributeValue, Item, MAX_ITEM_BYTES, TableSchema, value_from_json};
-use crate::record_reader::has_too_many_values;
 
 /// A cell that does not have the type of its column.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]

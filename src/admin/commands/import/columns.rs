@@ -9,13 +9,13 @@ use std::collections::BTreeSet;
 use std::io::{self, Cursor, Read};
 
 use serde_json::{Map, Value};
+use slipring_item::MAX_NAME_BYTES;
+use slipring_util::record_reader::{Cell, CsvReader, Row};
 
 use super::prefix::Prefix;
 use super::record::{FileError, Place, Record, RecordError};
 use crate::admin::files::encoding::Checked;
 use crate::admin::files::formulas::Formulas;
-use crate::item::MAX_NAME_BYTES;
-use crate::record_reader::{Cell, CsvReader, Row};
 
 const SEPARATORS: [u8; 4] = [b',', b'\t', b';', b'|'];
 

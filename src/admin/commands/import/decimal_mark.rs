@@ -4,7 +4,7 @@
 //! between cells where the comma is the decimal mark, so in such a file that number is refused
 //! until the command names the mark.
 
-use crate::item::Number;
+use slipring_item::Number;
 
 /// The characters between thousands, besides the mark that is not the decimal one.
 const GROUP_MARKS: [char; 4] = [' ', '\u{a0}', '\u{202f}', '\''];

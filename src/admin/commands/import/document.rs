@@ -14,11 +14,11 @@ use std::io::BufRead;
 
 use serde::de::IgnoredAny;
 use serde_json::Value;
+use slipring_util::record_reader::{End, JsonScanner, JsonText, has_too_many_values};
 
 use super::record::{FileError, RecordError};
 use crate::admin::cli::json_text::{self, JsonTextError};
 use crate::admin::files::encoding::{Checked, NotText};
-use crate::record_reader::{End, JsonScanner, JsonText, has_too_many_values};
 
 pub(super) struct Document<R> {
     scanner: JsonScanner<R>,

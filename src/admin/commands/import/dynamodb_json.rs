@@ -11,10 +11,10 @@
 //! record matches that.
 
 use serde_json::{Map, Value, json};
+use slipring_item::{AttributeValue, value_from_dynamodb_json};
+use slipring_util::record_reader::has_too_many_values;
 
 use crate::admin::cli::json_text;
-use crate::item::{AttributeValue, value_from_dynamodb_json};
-use crate::record_reader::has_too_many_values;
 
 /// Reads a cell of the AWS console's CSV, which has no tag for the cell's own type: a list such as
 /// `[{"S":"a"}]`, a map such as `{"n":{"N":"1"}}`, or a set such as `{"a","b"}`. An empty list or

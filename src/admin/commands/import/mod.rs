@@ -48,7 +48,7 @@ use crate::admin::failure::Failure;
 pub use crate::admin::files::encoding;
 use crate::admin::files::formulas::Formulas;
 
-pub(crate) const RUN_AGAIN: &str = "run the import again once the cause is gone: what is written already is left alone";
+pub const RUN_AGAIN: &str = "run the import again once the cause is gone: what is written already is left alone";
 
 /// How many items are prepared ahead. Each has at most 400 KB.
 const READ_AHEAD: usize = 256;
@@ -66,14 +66,14 @@ pub async fn run(session: &Session, arguments: &ImportArguments, format: Format)
 }
 
 /// A file that the console has received. The arguments' path is then only its name in messages.
-pub(crate) struct Upload {
-    pub(crate) file: File,
+pub struct Upload {
+    pub file: File,
     /// The import stops after this many records, because each key takes memory until the end.
-    pub(crate) records_max: usize,
+    pub records_max: usize,
 }
 
 /// Imports the `upload`, or else the file that the arguments name.
-pub(crate) async fn load(
+pub async fn load(
     session: &Session,
     arguments: &ImportArguments,
     upload: Option<Upload>,

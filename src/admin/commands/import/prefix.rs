@@ -2,7 +2,7 @@
 
 use std::io::{self, BufRead, Read as _};
 
-use crate::record_reader::{BYTE_ORDER_MARK, RECORD_MAX_BYTES};
+use slipring_util::record_reader::{BYTE_ORDER_MARK, RECORD_MAX_BYTES};
 
 /// How much more is read if the first lines do not determine the format.
 const LOOKAHEAD_BYTES: u64 = 1 << 20;

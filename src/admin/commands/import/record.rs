@@ -4,11 +4,11 @@ use std::fmt;
 use std::io;
 
 use serde_json::{Map, Value};
+use slipring_util::record_reader::RECORD_MAX_BYTES;
 use thiserror::Error;
 
 use crate::admin::cli::json_text::JsonTextError;
 use crate::admin::files::encoding::NotText;
-use crate::record_reader::RECORD_MAX_BYTES;
 
 /// One record of a file, or the error in its place.
 #[derive(Clone, Debug, PartialEq)]

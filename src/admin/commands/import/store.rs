@@ -8,6 +8,11 @@ use std::cell::{Cell, RefCell};
 use std::io;
 use std::time::{Duration, Instant};
 
+use slipring_dynamo::versions::siblings::Version;
+use slipring_item::TableName;
+use slipring_messages::admin::DescribeStatus;
+use slipring_messages::client::{Get, GetReply, Put, PutReply};
+
 use super::progress::Progress;
 use super::record::Record;
 use super::summary::{FailureRow, ImportView, Prepared, Preparer};
@@ -15,10 +20,6 @@ use crate::admin::connection::retry::{RetryTimer, send};
 use crate::admin::connection::session::Session;
 use crate::admin::exit::Exit;
 use crate::admin::failure::Failure;
-use crate::dynamo::versions::siblings::Version;
-use crate::item::TableName;
-use crate::messages::admin::DescribeStatus;
-use crate::messages::client::{Get, GetReply, Put, PutReply};
 
 /// How many failures are reported individually on standard error.
 const REPORTED_MAX: u64 = 20;

@@ -5,6 +5,7 @@ use std::collections::hash_map::Entry;
 
 use bytes::Bytes;
 use serde::Serialize;
+use slipring_item::{ItemError, JsonError, KeyError, TableSchema, item_from_dynamodb_json, item_from_json};
 use thiserror::Error;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
@@ -19,7 +20,6 @@ use crate::admin::exit::Exit;
 use crate::admin::files::column_type::TypedColumn;
 use crate::admin::files::rename::{RenameError, rename};
 use crate::admin::view::units::{count, grouped};
-use crate::item::{ItemError, JsonError, KeyError, TableSchema, item_from_dynamodb_json, item_from_json};
 
 /// A record that can be stored.
 #[derive(Clone, Debug, PartialEq, Eq)]

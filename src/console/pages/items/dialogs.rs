@@ -1,8 +1,9 @@
 //! The dialogs that import, export and delete many items.
 
 use maud::{Markup, html};
+use slipring_access::Action;
+use slipring_item::TableSchema;
 
-use crate::access::Action;
 use crate::admin::command::QueryArguments;
 use crate::console::command_line::CommandLine;
 use crate::console::fields::address;
@@ -10,7 +11,6 @@ use crate::console::html::forms::{Dialog, field, hidden, select, subject};
 use crate::console::items::stored::bound;
 use crate::console::transfers::UPLOAD_BYTES_MAX;
 use crate::console::visit::Visit;
-use crate::item::TableSchema;
 
 pub(super) fn all(visit: &Visit, table: &TableSchema) -> Markup {
     let may = |action| visit.may(action, table.name.as_str());

@@ -1,11 +1,11 @@
 //! The query form. It begins with the table or index, and asks for the keys that this one has.
 
 use maud::{Markup, html};
+use slipring_item::{KeyKind, TableSchema};
 
 use super::grid::Columns;
 use crate::console::html::forms::{field, hidden, select};
 use crate::console::items::query::{ItemQuery, KeyField, PAGE_SIZES, SORT_OPERATORS};
-use crate::item::{KeyKind, TableSchema};
 
 pub(super) fn choosers(tables: &[TableSchema], query: &ItemQuery<'_>, tools: &Markup) -> Markup {
     let (name, settings) = (query.table.name.as_str(), &query.table.settings);

@@ -4,6 +4,7 @@ use std::cmp::{Ordering, Reverse};
 use std::collections::BTreeMap;
 
 use maud::{Markup, html};
+use slipring_item::{AttributeValue, TableSchema, value_to_json};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::admin::view::units::{bytes, count, shortened};
@@ -13,7 +14,6 @@ use crate::console::items::dialect::indented;
 use crate::console::items::editing::selection;
 use crate::console::items::item_address;
 use crate::console::items::query::{ItemQuery, keys_of};
-use crate::item::{AttributeValue, TableSchema, value_to_json};
 
 /// Unless the visitor chooses, this many of the most frequent attributes follow the keys.
 const USUAL_COLUMNS: usize = 12;

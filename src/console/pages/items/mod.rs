@@ -7,10 +7,12 @@ mod paging;
 mod statement;
 
 use maud::{Markup, html};
+use slipring_access::Action;
+use slipring_item::expression::Access;
+use slipring_item::{Projected, TableSchema};
 
 use self::grid::Columns;
 use self::statement::{allowed_statement, confirmation, is_statement, sql_line};
-use crate::access::Action;
 use crate::admin::command::{Command, QueryArguments};
 use crate::admin::doubts;
 use crate::admin::statement_text::{SqlArguments, StatementText};
@@ -26,8 +28,6 @@ use crate::console::items::api_request::{is_served, of_query};
 use crate::console::items::browsing::{ItemPage, browse, selected};
 use crate::console::items::query::ItemQuery;
 use crate::console::visit::{Problem, Visit};
-use crate::item::expression::Access;
-use crate::item::{Projected, TableSchema};
 
 /// The result that is shown below the query form.
 enum Shown {

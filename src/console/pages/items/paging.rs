@@ -1,6 +1,7 @@
 //! Says how far a query has come, and leads on: to the next page, or to an index.
 
 use maud::{Markup, html};
+use slipring_item::expression::Access;
 
 use crate::admin::command::QueryArguments;
 use crate::admin::view::units::{count, grouped};
@@ -8,7 +9,6 @@ use crate::console::fields::address;
 use crate::console::html::parts::empty;
 use crate::console::items::browsing::ItemPage;
 use crate::console::items::query::{ItemQuery, PAGING};
-use crate::item::expression::Access;
 
 /// The planner leaves these indexes to the visitor, because they change the result.
 pub(super) fn index_offers(query: &ItemQuery<'_>, page: &ItemPage, arguments: &QueryArguments) -> Markup {

@@ -1,6 +1,8 @@
 //! A PartiQL statement in the query field of the page Items.
 
 use maud::{Markup, html};
+use slipring_item::expression::Condition;
+use slipring_item::{TableBinding, TableSchema};
 
 use crate::admin::command::Command;
 use crate::admin::statement_text::{MalformedStatement, SqlArguments, StatementText, begins_like_statement};
@@ -8,8 +10,6 @@ use crate::console::command_line::CommandLine;
 use crate::console::html::forms::hidden;
 use crate::console::permissions::needs;
 use crate::console::visit::{Problem, Visit};
-use crate::item::expression::Condition;
-use crate::item::{TableBinding, TableSchema};
 
 /// `update > 3` is a condition on the attribute `update`.
 pub(super) fn is_statement(text: &str) -> bool {

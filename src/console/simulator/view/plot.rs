@@ -2,8 +2,8 @@
 
 use maud::{Markup, html};
 
-use crate::chart::{Panel, number};
 use crate::console::html::drawing::{Axis, SIZE, drawing};
+use crate::sim::chart::{Panel, number};
 
 /// The stylesheet has this many colours. Further lines are dashed.
 const COLOURS: usize = 8;

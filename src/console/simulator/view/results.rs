@@ -4,12 +4,12 @@ use maud::{Markup, html};
 
 use super::plot::plot;
 use crate::admin::blocks::{Block, Grid};
-use crate::chart;
 use crate::console::html::blocks::{Rows, blocks};
 use crate::console::html::panel::Panel;
 use crate::console::simulator::curves::{Curve, comparison, overlay};
 use crate::console::simulator::link::{Link, Source};
 use crate::console::simulator::worker::Report;
+use crate::sim::chart;
 use crate::sim::experiment::tables::{CONSISTENCY, PUBLISHED, Table};
 
 pub(super) fn all(link: &Link, report: &Report) -> Markup {

@@ -13,7 +13,7 @@ use foca::{Codec, Header, Identity, Member, Message};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::dynamo::node_id::NodeId;
+use crate::node_id::NodeId;
 
 /// One life of a member. SWIM's verdict "down" is final for a life, so a process that is declared
 /// down begins a new one.

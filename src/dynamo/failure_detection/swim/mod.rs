@@ -34,7 +34,7 @@ use serde::{Deserialize, Serialize};
 
 pub use codec::{Life, RumourError};
 
-use crate::dynamo::node_id::NodeId;
+use crate::node_id::NodeId;
 use codec::MemberCodec;
 
 /// How often this node announces itself to members that are down. Without it, both halves of a

@@ -7,9 +7,9 @@ use rand::{RngExt as _, SeedableRng as _};
 use super::history::{Checked, History, KEYS, Records, ensure, merged};
 use super::replica::Replica;
 use super::voters::settled_voters;
-use crate::dynamo::leaders::leader::{Link, Receipt};
-use crate::dynamo::leaders::log::{Append, Ballot, Position, Rejection, Tail};
-use crate::dynamo::leaders::voters::Voters;
+use crate::leaders::leader::{Link, Receipt};
+use crate::leaders::log::{Append, Ballot, Position, Rejection, Tail};
+use crate::leaders::voters::Voters;
 
 /// The number of steps with faults in one run.
 const STEPS: usize = 1_500;

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use crate::dynamo::leaders::log::{Ballot, Entry, PartitionLog, Position};
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::versions::hlc::HlcTime;
-use crate::dynamo::versions::siblings::{Change, Mint, Siblings};
-use crate::dynamo::versions::version::{Dot, ReplicaId, VersionVector};
+use crate::leaders::log::{Ballot, Entry, PartitionLog, Position};
+use crate::record_key::RecordKey;
+use crate::ring::PartitionId;
+use crate::versions::hlc::HlcTime;
+use crate::versions::siblings::{Change, Mint, Siblings};
+use crate::versions::version::{Dot, ReplicaId, VersionVector};
 
 pub(super) const KEYS: usize = 3;
 

@@ -5,9 +5,9 @@ use std::mem::{replace, take};
 
 use super::cluster::{Message, Mistake, Reply, Sent, World};
 use super::history::{Checked, KEYS, Records, ensure, merged, record_key, siblings, version, written};
-use crate::dynamo::leaders::candidate::Candidate;
-use crate::dynamo::leaders::leader::{DueAppend, Leader, Link};
-use crate::dynamo::leaders::log::{
+use crate::leaders::candidate::Candidate;
+use crate::leaders::leader::{DueAppend, Leader, Link};
+use crate::leaders::log::{
     Accepted, Append, Ballot, Changes, Entry, Fate, Head, PartitionLog, Position, Rejection, Tail,
 };
 

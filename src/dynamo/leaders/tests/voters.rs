@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::dynamo::leaders::voters::Voters;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::replicas::copies::{Quorum, Quorums};
-use crate::dynamo::ring::topology::{Level, Topology};
-use crate::dynamo::ring::{Member, PartitionId, Ring};
+use crate::leaders::voters::Voters;
+use crate::node_id::NodeId;
+use crate::replicas::copies::{Quorum, Quorums};
+use crate::ring::topology::{Level, Topology};
+use crate::ring::{Member, PartitionId, Ring};
 
 const PARTITION: PartitionId = PartitionId(0);
 

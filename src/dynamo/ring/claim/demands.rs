@@ -7,7 +7,7 @@
 //! ```
 
 use super::shares::{ONE, Share, ZoneLimit, shares};
-use crate::dynamo::ring::{Member, zone_numbers};
+use crate::ring::{Member, zone_numbers};
 
 /// Which members may own a slot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -84,8 +84,8 @@ mod repair;
 mod sequence;
 mod shares;
 
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::{MAX_MEMBERS, MAX_PARTITIONS, Member, Ring, RingError};
+use crate::node_id::NodeId;
+use crate::ring::{MAX_MEMBERS, MAX_PARTITIONS, Member, Ring, RingError};
 use assignment::Assignment;
 use demands::Demands;
 pub use movement::Movement;

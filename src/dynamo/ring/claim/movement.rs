@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use super::demands::Demands;
 use super::previous_owners;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::Ring;
+use crate::node_id::NodeId;
+use crate::ring::Ring;
 
 /// The movement from one ring to the next. The [claim module](super) defines the minimum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,9 +55,9 @@ mod tests {
     use rand::{RngExt as _, SeedableRng as _};
 
     use super::*;
-    use crate::dynamo::ring::claim::claim;
-    use crate::dynamo::ring::claim::shares::Share;
-    use crate::dynamo::ring::{Member, PartitionId};
+    use crate::ring::claim::claim;
+    use crate::ring::claim::shares::Share;
+    use crate::ring::{Member, PartitionId};
 
     /// The maximum cluster size in a history.
     const NODES_MAX: usize = 30;

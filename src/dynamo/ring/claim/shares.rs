@@ -75,7 +75,7 @@ fn lowest_level(wanted: u128, volume_at: impl Fn(u128) -> u128) -> u128 {
 /// Rounds down and up. A volume very near a whole number counts as that number, because the level
 /// is not exact.
 ///
-/// The slack is so small that even for [`MAX_MEMBERS`](crate::dynamo::ring::MAX_MEMBERS) it adds up
+/// The slack is so small that even for [`MAX_MEMBERS`](crate::ring::MAX_MEMBERS) it adds up
 /// to less than one.
 fn rounded(volume: u128) -> Share {
     let slack = ONE / 4096;

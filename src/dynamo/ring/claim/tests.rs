@@ -3,7 +3,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use proptest::prelude::*;
 
 use super::*;
-use crate::dynamo::ring::PartitionId;
+use crate::ring::PartitionId;
 
 /// A change of the cluster; indexes are taken modulo the number of members.
 #[derive(Debug, Clone)]

@@ -13,8 +13,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Level, Phase, Topology};
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::PartitionId;
+use crate::node_id::NodeId;
+use crate::ring::PartitionId;
 
 /// The stored part of the home.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,24 +36,24 @@ pub(super) type SequencersByN = Vec<(usize, NodeId)>;
 
 impl Topology {
     /// Returns the zones that are preferred for sequencers, the best first.
-    pub(crate) fn home(&self) -> &[String] {
+    pub fn home(&self) -> &[String] {
         &self.home.zones
     }
 
     /// Returns the epoch of a notice that the home is about to change.
-    pub(crate) fn home_notice(&self) -> Option<u64> {
+    pub fn home_notice(&self) -> Option<u64> {
         self.home.notice
     }
 
     /// Gives notice that the home is about to change. Returns `true`, because each notice is new.
-    pub(crate) fn announce_home(&mut self) -> bool {
+    pub fn announce_home(&mut self) -> bool {
         self.epoch += 1;
         self.home.notice = Some(self.epoch);
         true
     }
 
     /// Replaces the home, and ends a notice. Returns whether anything changed.
-    pub(crate) fn set_home(&mut self, zones: &[String]) -> bool {
+    pub fn set_home(&mut self, zones: &[String]) -> bool {
         let home = Home { zones: zones.to_vec(), notice: None };
         if home == self.home {
             return false;
@@ -88,7 +88,7 @@ impl Topology {
     }
 
     /// Counts the partitions that the first home zone does not lead. Without a home, that is none.
-    pub(crate) fn partitions_away_from_home(&self, n: usize) -> usize {
+    pub fn partitions_away_from_home(&self, n: usize) -> usize {
         let Some(first) = self.home().first() else { return 0 };
         self.ring.partitions() as usize - self.partitions_led_in(first, n)
     }
@@ -148,9 +148,9 @@ mod tests {
     use proptest::sample::subsequence;
 
     use super::*;
-    use crate::dynamo::ring::claim::claim;
-    use crate::dynamo::ring::table_fences::TableFence;
-    use crate::dynamo::ring::{Member, Ring};
+    use crate::ring::claim::claim;
+    use crate::ring::table_fences::TableFence;
+    use crate::ring::{Member, Ring};
 
     /// The first letter of a name is the node's zone.
     const NAMES: [&str; 6] = ["a1", "a2", "b1", "b2", "c1", "c2"];

@@ -11,17 +11,17 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::{Level, Topology};
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::{PartitionId, Ring};
+use crate::node_id::NodeId;
+use crate::ring::{PartitionId, Ring};
 
 impl Topology {
     /// Whether the running move does without this node's copies.
-    pub(crate) fn is_lost(&self, node: &NodeId) -> bool {
+    pub fn is_lost(&self, node: &NodeId) -> bool {
         self.transition.as_ref().is_some_and(|moving| moving.lost.contains(node))
     }
 
     /// Stops the running move from waiting for these nodes. Returns whether anything changed.
-    pub(crate) fn declare_lost(&mut self, nodes: &BTreeSet<NodeId>) -> bool {
+    pub fn declare_lost(&mut self, nodes: &BTreeSet<NodeId>) -> bool {
         let Some(moving) = self.transition.as_mut().filter(|moving| !nodes.is_subset(&moving.lost)) else {
             return false;
         };
@@ -62,9 +62,9 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::dynamo::ring::Member;
-    use crate::dynamo::ring::claim::claim;
-    use crate::dynamo::ring::topology::Phase;
+    use crate::ring::Member;
+    use crate::ring::claim::claim;
+    use crate::ring::topology::Phase;
 
     proptest! {
         #[test]

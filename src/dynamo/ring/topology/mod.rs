@@ -49,10 +49,10 @@ use serde::{Deserialize, Serialize};
 use self::home::{Home, SequencersByN};
 use self::record::TopologyRecord;
 use super::table_fences::TableFences;
-use crate::dynamo::feature_level::FeatureLevel;
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::{PartitionId, Ring};
-use crate::dynamo::timelines::Timelines;
+use crate::feature_level::FeatureLevel;
+use crate::node_id::NodeId;
+use crate::ring::{PartitionId, Ring};
+use crate::timelines::Timelines;
 
 /// How far a partition has come from the old ring to the new one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -91,8 +91,8 @@ pub struct Topology {
     tenures: Vec<u64>,
     substitutes: Substitutes,
     /// A timeline begins with a leap of the epoch.
-    pub(crate) timelines: Timelines,
-    pub(crate) table_fences: TableFences,
+    pub timelines: Timelines,
+    pub table_fences: TableFences,
     home: Home,
 }
 
@@ -135,7 +135,7 @@ impl Level {
 }
 
 /// Adds a level that makes every replica copy, for each table that loses replicas in a move.
-pub(crate) fn with_shrinking(mut levels: Vec<Level>, from: &Ring, to: &Ring, features: FeatureLevel) -> Vec<Level> {
+pub fn with_shrinking(mut levels: Vec<Level>, from: &Ring, to: &Ring, features: FeatureLevel) -> Vec<Level> {
     if features >= FeatureLevel::SAFE_SHRINKING {
         let shrinking = levels.iter().filter(|level| level.shrinks(from, to));
         let copying: Vec<Level> = shrinking.map(|level| Level { raises_w: true, ..*level }).collect();
@@ -217,7 +217,7 @@ impl Topology {
     }
 
     /// Returns the epoch of the last step of any partition. A change of a table is no such step.
-    pub(crate) fn last_step(&self) -> u64 {
+    pub fn last_step(&self) -> u64 {
         self.fences.iter().copied().fold(self.ring.epoch(), u64::max)
     }
 
@@ -259,7 +259,7 @@ impl Topology {
 
     /// Like [`sideline`](Self::sideline), but also for a node that is leaving. It leads its
     /// partitions until they have moved, and they cannot move without a leader.
-    pub(crate) fn sideline_any(&mut self, node: &NodeId, sidelined: bool) -> bool {
+    pub fn sideline_any(&mut self, node: &NodeId, sidelined: bool) -> bool {
         if !self.nodes().contains(node) || self.sidelined.contains(node) == sidelined {
             return false;
         }
@@ -279,12 +279,12 @@ impl Topology {
         true
     }
 
-    pub(crate) fn substitutes(&self) -> &Substitutes {
+    pub fn substitutes(&self) -> &Substitutes {
         &self.substitutes
     }
 
     /// Replaces all substitutes. Returns whether anything changed.
-    pub(crate) fn substitute(&mut self, substitutes: &Substitutes) -> bool {
+    pub fn substitute(&mut self, substitutes: &Substitutes) -> bool {
         let changes = *substitutes != self.substitutes;
         if changes {
             self.epoch += 1;
@@ -308,7 +308,7 @@ impl Topology {
 
     /// Whether every partition with `n` replicas would still have a sequencer if this node were
     /// sidelined.
-    pub(crate) fn can_spare(&self, node: &NodeId, n: usize) -> bool {
+    pub fn can_spare(&self, node: &NodeId, n: usize) -> bool {
         let has_another = |partition| {
             let mut primaries = self.rings(partition).reading.primaries(partition, n);
             primaries.any(|other| other != node && !self.sidelined.contains(other))
@@ -326,7 +326,7 @@ impl Topology {
     }
 
     /// Begins an epoch in which no partition takes a step.
-    pub(crate) fn next_epoch(&mut self) {
+    pub fn next_epoch(&mut self) {
         self.epoch += 1;
     }
 
@@ -458,13 +458,13 @@ impl Topology {
     }
 
     /// Whether cancelling the move would leave some table with fewer replicas for lack of nodes.
-    pub(crate) fn shrinks_if_cancelled(&self) -> bool {
+    pub fn shrinks_if_cancelled(&self) -> bool {
         let Some(moving) = self.transition.as_ref().filter(|moving| !moving.returns) else { return false };
         moving.levels.iter().any(|level| level.shrinks(&self.ring, &moving.from))
     }
 
     /// Like [`cancel`](Self::cancel), in a cluster with this feature level.
-    pub(crate) fn cancel_at(
+    pub fn cancel_at(
         &mut self,
         features: FeatureLevel,
         began: u64,
@@ -676,9 +676,9 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::{MoveError, Phase, Topology};
-    use crate::dynamo::node_id::NodeId;
-    use crate::dynamo::ring::claim::claim;
-    use crate::dynamo::ring::{Member, PartitionId, Ring};
+    use crate::node_id::NodeId;
+    use crate::ring::claim::claim;
+    use crate::ring::{Member, PartitionId, Ring};
 
     fn node(name: &str) -> NodeId {
         NodeId::new(name).expect("a name")

@@ -7,10 +7,10 @@ use serde::{Deserialize, Serialize};
 
 use super::home::Home;
 use super::{Level, Phase, Topology, Transition, unsettled};
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::table_fences::TableFences;
-use crate::dynamo::ring::{PartitionId, Ring};
-use crate::dynamo::timelines::Timelines;
+use crate::node_id::NodeId;
+use crate::ring::table_fences::TableFences;
+use crate::ring::{PartitionId, Ring};
+use crate::timelines::Timelines;
 
 /// The serialized form of a topology.
 #[derive(Clone, Serialize, Deserialize)]

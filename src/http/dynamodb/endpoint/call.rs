@@ -5,11 +5,13 @@ use std::collections::BTreeSet;
 use actix_web::HttpRequest;
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
+use slipring_access::Role;
+use slipring_dynamo::census::RecordSizes;
+use slipring_item::footprint::{Footprint, SLOT_BYTES};
+use slipring_item::partiql::without_leading_comments;
 
 use super::{Api, Caller, Reply};
-use crate::access::Role;
 use crate::actors::access::{Attempt, Authorized, Details, Refusal};
-use crate::dynamo::census::RecordSizes;
 use crate::http::body::{self, Body};
 use crate::http::dynamodb::demand::{self, first_table};
 use crate::http::dynamodb::json::Json;
@@ -20,8 +22,6 @@ use crate::http::entrance::{Entrance, client_address};
 use crate::http::held_reply;
 use crate::http::request_scope::{self, waiting_for_memory};
 use crate::http::tracked::Tracked;
-use crate::item::footprint::{Footprint, SLOT_BYTES};
-use crate::item::partiql::without_leading_comments;
 use crate::memory::{Demand, Grant, Memory, Shortage};
 
 /// The longest name of a table.

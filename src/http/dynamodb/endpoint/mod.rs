@@ -29,6 +29,7 @@ use actix_web::http::header::{self, HeaderName, HeaderValue};
 use actix_web::{HttpRequest, HttpResponse, web};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
+use slipring_dynamo::census::RecordSizes;
 
 use self::call::Call;
 use self::request_id::RequestId;
@@ -38,7 +39,6 @@ use super::operation::Operation;
 use super::requests::Request;
 use super::signature::{self, AccessKey};
 use crate::config::{Dialect, Role};
-use crate::dynamo::census::RecordSizes;
 use crate::http::Health;
 use crate::http::body::{self, BODY_DEADLINE, Body, BodyError};
 use crate::http::entrance::Entrance;
@@ -90,7 +90,7 @@ pub struct Caller<'a> {
 
 impl Caller<'_> {
     /// Returns the id of the access key. A node without access keys takes the client's word for it.
-    pub(in crate::http) fn key_id(&self) -> Option<&str> {
+    pub(crate) fn key_id(&self) -> Option<&str> {
         self.key.map(AccessKey::id).or_else(|| signature::claimed_key_id(self.authorization?))
     }
 }

@@ -4,8 +4,7 @@ use std::fmt;
 
 use actix_web::http::header::HeaderValue;
 use rand::Rng;
-
-use crate::messages::TraceId;
+use slipring_messages::TraceId;
 
 const ALPHABET: &[u8; 32] = b"0123456789ABCDEFGHIJKLMNOPQRSTUV";
 

@@ -4,17 +4,18 @@
 //! A rule must read a table's name exactly as its operation does. Otherwise one ARN could name an
 //! allowed table here and another one there.
 
+use slipring_access::{Action, Need, Resource, table_of};
+use slipring_item::AttributeValue;
+use slipring_item::partiql::Statement;
+
 use super::describe::table_of_arn;
 use super::stream_names::ShardIterator;
-use crate::access::{Action, Need, Resource, table_of};
 use crate::http::dynamodb::requests::{ParameterizedStatement, Request, TransactWriteItem};
-use crate::item::AttributeValue;
-use crate::item::partiql::Statement;
 
 impl Request {
     /// No arm is a wildcard, so that a new operation does not compile without a rule. A transaction
     /// has one need for each of its elements.
-    pub(in crate::http) fn needs(&self) -> Vec<Need<'_>> {
+    pub(crate) fn needs(&self) -> Vec<Need<'_>> {
         let action = self.operation().action();
         let resource = match self {
             Self::GetItem(it) => table(&it.table_name),
@@ -91,7 +92,7 @@ impl Request {
     }
 
     /// Returns what the request takes of its key's rate.
-    pub(in crate::http) fn item_count(&self) -> u32 {
+    pub(crate) fn item_count(&self) -> u32 {
         let items = match self {
             Self::BatchGetItem(it) => it.request_items.values().map(|asked| asked.keys.len()).sum(),
             Self::BatchWriteItem(it) => it.request_items.values().map(Vec::len).sum(),
@@ -105,7 +106,7 @@ impl Request {
     }
 
     /// Returns the backup and the new table that an audit record names.
-    pub(in crate::http) fn backup_and_new_table(&self) -> (Option<&str>, Option<&str>) {
+    pub(crate) fn backup_and_new_table(&self) -> (Option<&str>, Option<&str>) {
         match self {
             Self::CreateBackup(it) => (Some(&it.backup_name), None),
             Self::DeleteBackup(it) => (Some(&it.backup_arn), None),

@@ -1,16 +1,17 @@
 //! The statements that `slipring-admin` and the console send over the bridge. They need no access
 //! key here, because an admin's connection may do everything, and the console checks its visitors.
 
+use slipring_item::partiql::Statement;
+use slipring_messages::statement::{RunStatement, StatementFailure, StatementFailureKind, StatementPage};
+
 use super::Store;
 use crate::http::assumptions;
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::requests::ExecuteStatement;
 use crate::http::dynamodb::stored_item::StoredItem;
-use crate::item::partiql::Statement;
-use crate::messages::statement::{RunStatement, StatementFailure, StatementFailureKind, StatementPage};
 
 impl Store {
-    pub(in crate::http) async fn run_statement(&self, asked: RunStatement) -> Result<StatementPage, ApiError> {
+    pub(crate) async fn run_statement(&self, asked: RunStatement) -> Result<StatementPage, ApiError> {
         let statement = Statement::parse(&asked.text, &[])?;
         let request = ExecuteStatement {
             statement: asked.text,

@@ -1,9 +1,13 @@
 //! Continuous backups (point-in-time recovery), which the rest of this crate calls archives.
 
+use slipring_item::{Archiving, Mode, TableSchema};
+use slipring_messages::archive::{ArchiveSummary, ListArchives};
+use slipring_messages::backup::BackupTask;
+use slipring_util::calendar::utc;
+
 use super::backups::{from_backup_location, no_such_table};
 use super::overrides::overrides;
 use super::table::refuse_siblings;
-use crate::calendar::utc;
 use crate::http::dynamodb::endpoint::{Caller, Reply};
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::requests::{
@@ -11,9 +15,6 @@ use crate::http::dynamodb::requests::{
 };
 use crate::http::dynamodb::shapes::table_of;
 use crate::http::store::Store;
-use crate::item::{Archiving, Mode, TableSchema};
-use crate::messages::archive::{ArchiveSummary, ListArchives};
-use crate::messages::backup::BackupTask;
 
 impl Store {
     pub(super) async fn update_continuous_backups(&self, update: UpdateContinuousBackups) -> Result<Reply, ApiError> {

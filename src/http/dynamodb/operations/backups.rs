@@ -6,6 +6,11 @@
 
 use std::time::Duration;
 
+use slipring_item::{Billing, TableDefinition, TableSchema};
+use slipring_messages::admin::AdminError;
+use slipring_messages::backup::{
+    BackupSummary, BackupTask, DescribeBackupTask, FailureKind, ListBackups, ShowBackup, StartBackupTask,
+};
 use tokio::time::{Instant, sleep};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -21,11 +26,6 @@ use crate::http::dynamodb::requests::{
 };
 use crate::http::dynamodb::shapes::table_of;
 use crate::http::store::Store;
-use crate::item::{Billing, TableDefinition, TableSchema};
-use crate::messages::admin::AdminError;
-use crate::messages::backup::{
-    BackupSummary, BackupTask, DescribeBackupTask, FailureKind, ListBackups, ShowBackup, StartBackupTask,
-};
 
 /// How long a request waits for a task. After that, the task continues in the background.
 const TASK_WAIT: Duration = Duration::from_secs(10);

@@ -4,6 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
+use slipring_item::expression::Projection;
+use slipring_item::{Action, Key};
 
 use super::capacity::Cost;
 use super::collections::Collections;
@@ -17,8 +19,6 @@ use crate::http::dynamodb::requests::{BatchGetItem, BatchWriteItem, KeysAndAttri
 use crate::http::dynamodb::stored_item::StoredItem;
 use crate::http::large_reads::LargeRead;
 use crate::http::request_scope;
-use crate::item::expression::Projection;
-use crate::item::{Action, Key};
 
 /// The maximum number of keys in a `BatchGetItem`.
 const GETS_MAX: usize = 100;
@@ -35,10 +35,10 @@ pub(super) const JSON_MAX_BYTES: usize = REPLY_MAX_BYTES / 2 * 3;
 
 /// How many items of a batch are attempted. Only an injected fault limits them.
 #[derive(Debug, PartialEq)]
-pub(in crate::http) struct Quota {
+pub(crate) struct Quota {
     /// The only table that is limited, or `None` for all of them together.
-    pub(in crate::http) table: Option<String>,
-    pub(in crate::http) items: usize,
+    pub(crate) table: Option<String>,
+    pub(crate) items: usize,
 }
 
 impl Quota {

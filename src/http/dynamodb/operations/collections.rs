@@ -6,10 +6,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use slipring_item::{Key, KeyValue};
+
 use super::table::{Table, attribute};
 use crate::http::dynamodb::json_out::JsonWriter;
 use crate::http::dynamodb::requests::ReturnItemCollectionMetrics;
-use crate::item::{Key, KeyValue};
 
 /// The size range that is always reported.
 const SIZE_GB: [f64; 2] = [0.0, 1.0];

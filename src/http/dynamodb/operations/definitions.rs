@@ -2,15 +2,16 @@
 
 use std::collections::BTreeSet;
 
+use slipring_item::{
+    Billing, Echoed, FurtherKeys, IndexLimits, IndexSchema, KeyAttribute, KeyKind, MAX_KEY_ATTRIBUTES, MAX_TAGS,
+    Projected, SettingError, StreamView, TableSettings, VectorIndex,
+};
+
 use super::throughput;
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::requests::{
     AttributeDefinition, GlobalSecondaryIndex, KeySchemaElement, KeyType, LocalSecondaryIndex, OnDemandThroughput,
     Projection, ProjectionType, ScalarType, SseSpecification, StreamSpecification, StreamViewType,
-};
-use crate::item::{
-    Billing, Echoed, FurtherKeys, IndexLimits, IndexSchema, KeyAttribute, KeyKind, MAX_KEY_ATTRIBUTES, MAX_TAGS,
-    Projected, SettingError, StreamView, TableSettings, VectorIndex,
 };
 
 /// The maximum number of local indexes of a table, from DynamoDB's quotas.
@@ -205,7 +206,7 @@ pub(super) fn check_definitions(
     if settings.local_indexes.len() > MAX_LOCAL_INDEXES {
         return invalid("Number of LocalSecondaryIndexes exceeds per-table limit of 5".to_owned());
     }
-    if settings.global_indexes.len() > crate::item::MAX_GLOBAL_INDEXES {
+    if settings.global_indexes.len() > slipring_item::MAX_GLOBAL_INDEXES {
         return invalid("Number of GlobalSecondaryIndexes exceeds per-table limit of 20".to_owned());
     }
     let mut names = Vec::new();

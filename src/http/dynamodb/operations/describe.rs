@@ -2,15 +2,16 @@
 
 use std::collections::BTreeSet;
 
+use slipring_dynamo::census::Count;
+use slipring_item::{
+    Billing, IndexSchema, Projected, RestoreSource, Stream, TableDefinition, TableSchema, TableSettings, VectorIndex,
+};
+
 use super::stream_names;
 use super::throughput::{UNLIMITED, Units, in_mode_of, limits_in_force, on_demand_in_force};
-use crate::dynamo::census::Count;
 use crate::http::dynamodb::endpoint::Caller;
 use crate::http::dynamodb::json_out::JsonWriter;
 use crate::http::item_counts::Counts;
-use crate::item::{
-    Billing, IndexSchema, Projected, RestoreSource, Stream, TableDefinition, TableSchema, TableSettings, VectorIndex,
-};
 
 /// The account that all tables belong to.
 const ACCOUNT: &str = "000000000000";

@@ -1,19 +1,19 @@
 //! Converts the errors of the actors to API errors.
 
 use actix::MailboxError;
+use slipring_item::SettingError;
+use slipring_messages::LinkError;
+use slipring_messages::client::{GetError, PutError};
+use slipring_messages::index::QueryIndexError;
+use slipring_messages::metadata::ChangeError;
+use slipring_messages::modify::ModifyError;
+use slipring_messages::streams::StreamError;
+use slipring_messages::transaction::TransactGetError;
+use slipring_messages::vectors::SearchError;
+use slipring_metadata::CommandError;
 
 use crate::http::dynamodb::error::{ApiError, CancellationCode, CancellationReason};
 use crate::http::dynamodb::stored_item::StoredItem;
-use crate::item::SettingError;
-use crate::messages::LinkError;
-use crate::messages::client::{GetError, PutError};
-use crate::messages::index::QueryIndexError;
-use crate::messages::metadata::ChangeError;
-use crate::messages::modify::ModifyError;
-use crate::messages::streams::StreamError;
-use crate::messages::transaction::TransactGetError;
-use crate::messages::vectors::SearchError;
-use crate::metadata::CommandError;
 
 /// Returns the error for a node that is shutting down.
 pub(super) fn stopped<E>(_: E) -> ApiError {
@@ -76,6 +76,7 @@ pub(super) fn of_search(error: SearchError) -> ApiError {
             ApiError::validation(format!("Cannot search backfilling vector index: {index}"))
         }
         SearchError::Index(error) => of_index_query(error),
+        other => ApiError::validation(other.to_string()),
     }
 }
 

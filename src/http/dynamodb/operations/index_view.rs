@@ -3,16 +3,16 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use slipring_dynamo::indexes::entry::EntryPlace;
+use slipring_dynamo::key_range::KeyRange;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::ring::PartitionId;
+use slipring_item::expression::{Condition, DocumentPath, IndexCondition, KeySpan, KeyTerms, Projection};
+use slipring_item::{IndexKeys, IndexSchema, Item, Key, KeyValue, Projected};
 
 use super::table::{Table, check_size};
-use crate::dynamo::indexes::entry::EntryPlace;
-use crate::dynamo::key_range::KeyRange;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::requests::{Select, StartKey};
-use crate::item::expression::{Condition, DocumentPath, IndexCondition, KeySpan, KeyTerms, Projection};
-use crate::item::{IndexKeys, IndexSchema, Item, Key, KeyValue, Projected};
 
 /// An index that a request names.
 pub(super) struct IndexView<'a> {

@@ -3,6 +3,10 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use slipring_item::expression::{Condition, ExpressionKind, Update, UpdateStyle};
+use slipring_item::{Action, CodecError, Key, Modification, Step};
+use slipring_messages::client::{Get, GetFromPrimaries};
+use slipring_messages::modify::{ChangeItem, Modified, Modify, ReadSurely};
 
 use super::capacity::Cost;
 use super::table::Table;
@@ -16,10 +20,6 @@ use crate::http::dynamodb::requests::{
     ReturnConsumedCapacity, ReturnValues, ReturnValuesOnConditionCheckFailure, UpdateItem,
 };
 use crate::http::dynamodb::stored_item::StoredItem;
-use crate::item::expression::{Condition, ExpressionKind, Update, UpdateStyle};
-use crate::item::{Action, CodecError, Key, Modification, Step};
-use crate::messages::client::{Get, GetFromPrimaries};
-use crate::messages::modify::{ChangeItem, Modified, Modify, ReadSurely};
 
 /// The item before and after a write.
 pub(super) struct Returned {

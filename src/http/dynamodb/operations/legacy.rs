@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use crate::http::dynamodb::error::ApiError;
-use crate::http::dynamodb::requests;
-use crate::http::dynamodb::requests::{AttributeAction, AttributeValueUpdate, ExpectedAttributeValue};
-use crate::item::expression::{
+use slipring_item::expression::{
     AttributeUpdate, ComparisonOperator, Condition, ConditionalOperator, ExpectedAttribute, KeyTerms, LegacyCondition,
     LegacyError, Projection, Update, UpdateAction,
 };
+
+use crate::http::dynamodb::error::ApiError;
+use crate::http::dynamodb::requests;
+use crate::http::dynamodb::requests::{AttributeAction, AttributeValueUpdate, ExpectedAttributeValue};
 
 /// Converts `Expected` to a condition.
 pub(super) fn expected(

@@ -73,9 +73,9 @@ use super::requests::Request;
 use super::shapes::table_named_by;
 use crate::http::assumptions;
 use crate::http::store::Store;
-pub(in crate::http) use batches::Quota;
-pub(in crate::http) use reach::Reach;
-pub(in crate::http) use stream_record::LambdaRecord;
+pub(crate) use batches::Quota;
+pub(crate) use reach::Reach;
+pub(crate) use stream_record::LambdaRecord;
 use table::Table;
 
 impl Api for Store {
@@ -95,7 +95,7 @@ impl Api for Store {
 
 impl Store {
     /// Like [`Api::run`], but a batch returns the items beyond `quota` as unprocessed.
-    pub(in crate::http) async fn run_part_of_batch(
+    pub(crate) async fn run_part_of_batch(
         &self,
         request: Request,
         quota: Quota,

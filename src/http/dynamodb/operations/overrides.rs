@@ -1,12 +1,13 @@
 //! Applies the overrides of a restore request to a table's settings.
 
+use slipring_item::{Billing, IndexSchema, KeyAttribute, TableDefinition, TableSchema, TableSettings};
+
 use super::definitions::{check_definitions, echoed, set_global_indexes, set_local_indexes};
 use super::quotas::check_projections;
 use super::throughput::{index_billing, provisioned};
 use super::vector_definitions::left_out;
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::requests::{BillingMode, RestoreTableFromBackup};
-use crate::item::{Billing, IndexSchema, KeyAttribute, TableDefinition, TableSchema, TableSettings};
 
 /// Returns the settings of the restored table, and the names of the vector indexes that it does not
 /// get.
@@ -80,9 +81,10 @@ fn are_known<'a>(known: &[IndexSchema], mut asked: impl Iterator<Item = &'a Stri
 
 #[cfg(test)]
 mod tests {
+    use slipring_item::{KeyKind, Projected};
+
     use super::*;
     use crate::http::dynamodb::requests::{KeySchemaElement, KeyType, LocalSecondaryIndex, Projection, ProjectionType};
-    use crate::item::{KeyKind, Projected};
 
     fn request(local: Option<Vec<LocalSecondaryIndex>>) -> RestoreTableFromBackup {
         RestoreTableFromBackup {

@@ -4,20 +4,20 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use slipring_dynamo::versions::siblings::Version;
+use slipring_item::expression::{Condition, Projection};
+use slipring_item::{CodecError, Item, Key, Projected};
 use tokio::time::Instant;
 
 use super::capacity::Cost;
 use super::index_view::IndexView;
 use super::table::Table;
 use super::{capacity, failures};
-use crate::dynamo::versions::siblings::Version;
 use crate::http::dynamodb::endpoint::Reply;
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::json_out::JsonWriter;
 use crate::http::dynamodb::requests::ReturnConsumedCapacity;
 use crate::http::request_scope;
-use crate::item::expression::{Condition, Projection};
-use crate::item::{CodecError, Item, Key, Projected};
 use crate::memory::SLICE_ITEMS;
 
 /// The size limit of a page, measured by `Item::size`.

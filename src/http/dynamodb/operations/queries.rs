@@ -3,25 +3,25 @@
 use std::ops::Bound;
 
 use bytes::Bytes;
+use slipring_dynamo::key_range::KeyRange;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::ring::PartitionId;
+use slipring_item::expression::{
+    Condition, ExpressionKind, KeyCondition, KeyTerms, SortTest, check_old_query_filter, check_query_filter,
+};
+use slipring_item::{Key, KeyValue};
+use slipring_messages::client;
+use slipring_messages::client::ScanCursor;
+use slipring_messages::index::{EventualIndexQuery, QueryIndex};
 
 use super::index_view::IndexView;
 use super::page::{Found, Page, PageSpec};
 use super::table::{Table, check_size};
 use super::{Store, expressions, failures, legacy};
-use crate::dynamo::key_range::KeyRange;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
 use crate::http::dynamodb::endpoint::Reply;
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::requests::{Query, Scan, Select, StartKey};
 use crate::http::large_reads::LargeRead;
-use crate::item::expression::{
-    Condition, ExpressionKind, KeyCondition, KeyTerms, SortTest, check_old_query_filter, check_query_filter,
-};
-use crate::item::{Key, KeyValue};
-use crate::messages::client;
-use crate::messages::client::ScanCursor;
-use crate::messages::index::{EventualIndexQuery, QueryIndex};
 
 impl Store {
     pub(super) async fn run_query(&self, query: Query) -> Result<Reply, ApiError> {
@@ -394,9 +394,9 @@ mod tests {
     use std::ops::RangeBounds as _;
 
     use proptest::prelude::*;
+    use slipring_item::Key;
 
     use super::{KeyCondition, KeyValue, Segment, SortTest, admits, range_of};
-    use crate::item::Key;
 
     fn text(text: &str) -> KeyValue {
         KeyValue::S(text.to_owned())

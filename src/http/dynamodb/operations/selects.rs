@@ -8,6 +8,11 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use slipring_dynamo::key_range::KeyRange;
+use slipring_item::expression::{Condition, KeySelection, KeySpan};
+use slipring_item::partiql::{CHARS_MAX, Select};
+use slipring_item::{IndexKeys, Item, Key, KeyValue};
+use slipring_messages::client::{QueryRanges, QueryReply};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::capacity::Cost;
@@ -16,15 +21,10 @@ use super::page::{Page, PageSpec};
 use super::queries::Segment;
 use super::table::Table;
 use super::{Store, failures};
-use crate::dynamo::key_range::KeyRange;
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::requests::{self, ExecuteStatement, StartKey};
 use crate::http::dynamodb::stored_item::StoredItem;
 use crate::http::large_reads::LargeRead;
-use crate::item::expression::{Condition, KeySelection, KeySpan};
-use crate::item::partiql::{CHARS_MAX, Select};
-use crate::item::{IndexKeys, Item, Key, KeyValue};
-use crate::messages::client::{QueryRanges, QueryReply};
 
 /// A page begins no further partition key after this many reads, even if they have found nothing.
 const READS_MAX: usize = 500;

@@ -1,13 +1,14 @@
 //! Tags, TTL, `DescribeLimits` and `DescribeEndpoints`.
 
+use slipring_item::{SettingChange, TableSettings};
+use slipring_metadata::TableChange;
+
 use super::{Store, describe, quotas};
 use crate::http::dynamodb::endpoint::{Caller, Reply};
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::requests::{
     DescribeTimeToLive, ListTagsOfResource, Tag, TagResource, UntagResource, UpdateTimeToLive,
 };
-use crate::item::{SettingChange, TableSettings};
-use crate::metadata::TableChange;
 
 /// DynamoDB's capacity quotas for an account and for a table.
 const UNITS_OF_ACCOUNT: u32 = 80_000;

@@ -4,6 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
+use slipring_item::expression::{Condition, DocumentPath, Test};
+use slipring_item::partiql::{Statement, StatementError, Verb, split_key, value_bytes};
+use slipring_item::{Action, Key, Modification};
 
 use super::batches::{JSON_MAX_BYTES, check_progress, note_failures};
 use super::capacity::{self, Cost, Kind};
@@ -20,9 +23,6 @@ use crate::http::dynamodb::requests::{
     BatchExecuteStatement, ExecuteStatement, ExecuteTransaction, ParameterizedStatement, ReturnConsumedCapacity,
 };
 use crate::http::dynamodb::stored_item::StoredItem;
-use crate::item::expression::{Condition, DocumentPath, Test};
-use crate::item::partiql::{Statement, StatementError, Verb, split_key, value_bytes};
-use crate::item::{Action, Key, Modification};
 
 /// A statement on a single item.
 struct Single<'a> {

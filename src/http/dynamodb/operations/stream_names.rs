@@ -13,12 +13,12 @@
 
 use std::fmt;
 
+use slipring_item::StreamSettings;
+use slipring_messages::streams::StreamRecord;
+use slipring_util::calendar::utc;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::calendar::utc;
 use crate::http::dynamodb::shapes::table_of;
-use crate::item::StreamSettings;
-use crate::messages::streams::StreamRecord;
 
 /// An iterator is valid for 15 minutes, as in DynamoDB.
 const ITERATOR_LIFE_MS: u64 = 15 * 60_000;
@@ -139,9 +139,9 @@ impl fmt::Display for ShardIterator<'_> {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use slipring_item::StreamView;
 
     use super::*;
-    use crate::item::StreamView;
 
     const TABLE: &str = "arn:aws:dynamodb:us-east-1:000000000000:table/orders";
     const SETTINGS: StreamSettings = StreamSettings {

@@ -1,5 +1,7 @@
 //! A record of a stream as JSON, for `GetRecords` and for the events of triggers.
 
+use slipring_item::{ChangeKind, Item, Key, Raw, StreamSettings, TableId, TableSchema};
+use slipring_messages::streams::{ListPeriods, StreamError, StreamRecord};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::stream_names::{self as names, ShardName};
@@ -8,8 +10,6 @@ use crate::http::dynamodb::endpoint::Caller;
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::json_out::JsonWriter;
 use crate::http::dynamodb::stored_item::StoredItem;
-use crate::item::{ChangeKind, Item, Key, Raw, StreamSettings, TableId, TableSchema};
-use crate::messages::streams::{ListPeriods, StreamError, StreamRecord};
 
 /// What the records of one reply or event share.
 pub(super) struct Source<'a> {
@@ -74,14 +74,14 @@ impl<'a> Decoded<'a> {
 }
 
 /// A record as a Lambda function gets it.
-pub(in crate::http) struct LambdaRecord {
-    pub(in crate::http) sequence_number: String,
-    pub(in crate::http) json: Raw,
+pub(crate) struct LambdaRecord {
+    pub(crate) sequence_number: String,
+    pub(crate) json: Raw,
 }
 
 impl Store {
     /// Encodes records that have just been read from a shard.
-    pub(in crate::http) async fn lambda_records(
+    pub(crate) async fn lambda_records(
         &self,
         stream: TableId,
         shard: u16,

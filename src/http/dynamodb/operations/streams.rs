@@ -3,22 +3,22 @@
 use std::cmp::Reverse;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_item::{Stream, TableId, TableSchema};
+use slipring_messages::TraceId;
+use slipring_messages::cluster::View;
+use slipring_messages::streams::{
+    Gaps, ListGaps, ListPeriods, Period, ReadStream, StreamError, StreamPage, StreamStart, UNDONE_PLACE,
+};
 
 use super::stream_names::{self as names, ShardIterator, ShardName, Witness};
 use super::stream_record::{Decoded, Source};
 use super::{Store, describe, failures};
-use crate::dynamo::feature_level::FeatureLevel;
 use crate::http::dynamodb::endpoint::{Caller, Reply};
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::json_out::JsonWriter;
 use crate::http::dynamodb::requests::{
     DescribeStream, GetRecords, GetShardIterator, ListStreams, ShardIteratorType, Timestamp,
-};
-use crate::item::{Stream, TableId, TableSchema};
-use crate::messages::TraceId;
-use crate::messages::cluster::View;
-use crate::messages::streams::{
-    Gaps, ListGaps, ListPeriods, Period, ReadStream, StreamError, StreamPage, StreamStart, UNDONE_PLACE,
 };
 
 /// The most streams or shards in one reply.
@@ -280,7 +280,7 @@ impl Store {
 
     /// Returns the number of a stored shard's first record from a time on, or `None` if that is its
     /// oldest one.
-    pub(in crate::http) async fn first_record_since(
+    pub(crate) async fn first_record_since(
         &self,
         id: TableId,
         stored: u16,

@@ -3,14 +3,15 @@
 use std::ops::Deref;
 use std::sync::Arc;
 
-use crate::dynamo::record_key::RecordKey;
-use crate::http::dynamodb::error::ApiError;
-use crate::item::expression::{SelectionError, Update, UpdateStyle};
-use crate::item::{
+use slipring_dynamo::record_key::RecordKey;
+use slipring_item::expression::{SelectionError, Update, UpdateStyle};
+use slipring_item::{
     AttributeValue, Conflict, IndexKeyError, IndexKeyRules, Item, Key, KeyAttribute, KeyError, KeyPart, KeyValue,
     TableBinding, TableDefinition, TableSchema, VectorIndex,
 };
-use crate::messages::cluster::View;
+use slipring_messages::cluster::View;
+
+use crate::http::dynamodb::error::ApiError;
 
 /// A table, with the cluster view in which it was found.
 pub(super) struct Table {
@@ -63,7 +64,7 @@ impl Table {
     }
 
     /// Returns the table's newest stream, which may be closed.
-    pub(super) fn latest_stream(&self) -> Option<crate::item::Stream> {
+    pub(super) fn latest_stream(&self) -> Option<slipring_item::Stream> {
         self.view.streams_of(self.id).pop().map(|(_, stream)| stream)
     }
 
@@ -86,7 +87,7 @@ impl Table {
     }
 
     /// Returns the ring partition of a key.
-    pub(super) fn partition_of(&self, key: &Key) -> crate::dynamo::ring::PartitionId {
+    pub(super) fn partition_of(&self, key: &Key) -> slipring_dynamo::ring::PartitionId {
         self.view.ring().partition_of(&key.partition_bytes())
     }
 

@@ -5,6 +5,12 @@
 
 use std::collections::BTreeSet;
 
+use slipring_item::{
+    Billing, Echoed, IndexLimits, IndexSchema, KeyAttribute, SettingChange, Stream, StreamSettings, TableSchema,
+    TableSettings,
+};
+use slipring_metadata::TableChange;
+
 use super::definitions::{
     check_defined_once, echoed, first_of_parts, index_schema, key_attribute, stream_view, undefined,
 };
@@ -14,11 +20,6 @@ use crate::http::dynamodb::requests::{
     BillingMode, CreateGlobalSecondaryIndex, GlobalSecondaryIndexUpdate, TableClass, UpdateGlobalSecondaryIndex,
     UpdateTable,
 };
-use crate::item::{
-    Billing, Echoed, IndexLimits, IndexSchema, KeyAttribute, SettingChange, Stream, StreamSettings, TableSchema,
-    TableSettings,
-};
-use crate::metadata::TableChange;
 
 /// The changes that a request asks for. There are none if the table is already as it asks.
 pub(super) fn changes(table: &TableSchema, update: &UpdateTable, now_ms: u64) -> Result<Vec<SettingChange>, ApiError> {

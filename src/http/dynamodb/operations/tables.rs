@@ -2,6 +2,16 @@
 
 use std::collections::BTreeSet;
 
+use slipring_item::{
+    Billing, Conflict, Echoed, Mode, SettingChange, Stream, StreamSettings, TableBinding, TableDefinition, TableId,
+    TableName, TableSchema, TableSettings, VectorIndex,
+};
+use slipring_messages::counts::CountItems;
+use slipring_messages::index::DescribeIndexes;
+use slipring_messages::metadata::ChangeTables;
+use slipring_messages::streams::{SettleTransactions, TRANSACTIONS_SETTLED};
+use slipring_metadata::TableChange;
+
 use super::definitions::{
     check_definitions, echoed, key_attribute, keys, set_global_indexes, set_local_indexes, stream_view, undefined,
 };
@@ -14,15 +24,6 @@ use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::requests::{
     CreateTable, DeleteTable, DescribeTable, GlobalSecondaryIndex, ListTables, TableClass, Tag, UpdateTable,
 };
-use crate::item::{
-    Billing, Conflict, Echoed, Mode, SettingChange, Stream, StreamSettings, TableBinding, TableDefinition, TableId,
-    TableName, TableSchema, TableSettings, VectorIndex,
-};
-use crate::messages::counts::CountItems;
-use crate::messages::index::DescribeIndexes;
-use crate::messages::metadata::ChangeTables;
-use crate::messages::streams::{SettleTransactions, TRANSACTIONS_SETTLED};
-use crate::metadata::TableChange;
 
 /// The maximum number of names in one `ListTables` reply.
 const NAMES_MAX: usize = 100;

@@ -4,9 +4,10 @@
 //! description with what they asked for, and ask again while the two differ. So a request sets the
 //! units that it names, keeps the others, and drops those of the other billing mode.
 
+use slipring_item::{Billing, IndexLimits, IndexSchema, TableSettings};
+
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::requests::{BillingMode, OnDemandThroughput, ProvisionedThroughput, WarmThroughput};
-use crate::item::{Billing, IndexLimits, IndexSchema, TableSettings};
 
 /// Reads and writes per second. `None` means that no request has named them.
 pub(super) type Units = Option<[Option<i64>; 2]>;

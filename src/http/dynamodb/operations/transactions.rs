@@ -5,6 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use sha2::{Digest as _, Sha256};
+use slipring_item::expression::{Condition, ExpressionKind, Projection, Update, UpdateError};
+use slipring_item::{Action, IndexKeyError, Item, Key, Modification, Token};
+use slipring_messages::transaction::{
+    CancelReason, TransactError, TransactGet, TransactWrite, TransactedWrite, WriteItems,
+};
 
 use super::capacity::Cost;
 use super::collections::Collections;
@@ -20,11 +25,6 @@ use crate::http::dynamodb::requests::{
 };
 use crate::http::dynamodb::stored_item::StoredItem;
 use crate::http::large_reads::LargeRead;
-use crate::item::expression::{Condition, ExpressionKind, Projection, Update, UpdateError};
-use crate::item::{Action, IndexKeyError, Item, Key, Modification, Token};
-use crate::messages::transaction::{
-    CancelReason, TransactError, TransactGet, TransactWrite, TransactedWrite, WriteItems,
-};
 
 /// A transactional read or write consumes twice the usual capacity.
 const CAPACITY_FACTOR: f64 = 2.0;

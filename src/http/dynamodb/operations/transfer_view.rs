@@ -1,9 +1,10 @@
 //! Writes the descriptions of exports and imports.
 
+use slipring_messages::transfer::{Direction, ImportForm, Transfer};
+
 use super::describe;
 use crate::http::dynamodb::endpoint::Caller;
 use crate::http::dynamodb::json_out::JsonWriter;
-use crate::messages::transfer::{Direction, ImportForm, Transfer};
 
 /// The members of an `ExportSummary` or an `ImportSummary`.
 pub(super) fn write_summary(out: &mut JsonWriter, transfer: &Transfer) {

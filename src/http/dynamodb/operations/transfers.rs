@@ -2,6 +2,8 @@
 
 use std::fmt::Debug;
 
+use slipring_item::TableDefinition;
+use slipring_messages::transfer::{AskTransfers, Direction, ImportForm, Transfer};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::backups::from_backup_location;
@@ -14,8 +16,6 @@ use crate::http::dynamodb::requests::{
 };
 use crate::http::dynamodb::shapes::{is_name, table_of};
 use crate::http::store::Store;
-use crate::item::TableDefinition;
-use crate::messages::transfer::{AskTransfers, Direction, ImportForm, Transfer};
 
 /// The maximum number of transfers in one page.
 const LISTED_MAX: u32 = 25;

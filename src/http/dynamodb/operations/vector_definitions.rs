@@ -1,13 +1,14 @@
 //! Validates the vector indexes that a request defines, adds, deletes or restores.
 
+use slipring_item::vector::check_definitions;
+use slipring_item::{Distance, KeyAttribute, TableDefinition, TableSchema, VectorIndex};
+use slipring_metadata::TableChange;
+
 use super::definitions::{check_defined_once, key_attribute, projected, undefined};
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::requests::{
     self, DistanceFunction, SearchSchemaElementType, UpdateTable, VectorIndexUpdate,
 };
-use crate::item::vector::check_definitions;
-use crate::item::{Distance, KeyAttribute, TableDefinition, TableSchema, VectorIndex};
-use crate::metadata::TableChange;
 
 /// `defined` must have the attributes of the index's search schema.
 pub(super) fn vector_index(asked: &requests::VectorIndex, defined: &[KeyAttribute]) -> Result<VectorIndex, ApiError> {

@@ -1,5 +1,9 @@
 //! `SearchVectors`.
 
+use slipring_item::expression::{Condition, ExpressionKind};
+use slipring_item::vector::floats_of;
+use slipring_messages::vectors::SearchVectors;
+
 use super::{Store, capacity, expressions, failures};
 use crate::http::dynamodb::endpoint::Reply;
 use crate::http::dynamodb::error::ApiError;
@@ -7,9 +11,6 @@ use crate::http::dynamodb::requests;
 use crate::http::dynamodb::stored_item::StoredItem;
 use crate::http::large_reads::LargeRead;
 use crate::http::request_scope;
-use crate::item::expression::{Condition, ExpressionKind};
-use crate::item::vector::floats_of;
-use crate::messages::vectors::SearchVectors;
 
 impl Store {
     pub(super) async fn run_search(&self, asked: requests::SearchVectors) -> Result<Reply, ApiError> {
@@ -38,9 +39,11 @@ impl Store {
         }
         request_scope::note_index(&name);
         let (vector_bytes, limit) = (size_of_val(&vector[..]) as u64, u8::try_from(asked.top_k).unwrap_or(u8::MAX));
-        let search = SearchVectors::new(self.traces.current(), table.binding(), name, vector, limit);
+        let mut search = SearchVectors::new(self.traces.current(), table.binding(), name, vector, limit);
+        search.condition = condition;
+        search.projection = projection;
         let _turn = self.large_reads.admit(LargeRead::Search).await.map_err(failures::of_get)?;
-        let found = self.search_vectors.send(SearchVectors { condition, projection, ..search }).await?;
+        let found = self.search_vectors.send(search).await?;
         let found = found.map_err(failures::of_search)?;
 
         let results = found.items.into_iter().map(|(item, score)| StoredItem::new(item).map(|item| (item, score)));

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use slipring_item::Item;
+
 use super::decode::structure;
 use super::items::{ReturnConsumedCapacity, ReturnItemCollectionMetrics};
 use super::values::ExpressionNames;
-use crate::item::Item;
 
 structure! {
     /// Reads items by their keys.

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use slipring_item::{AttributeValue, Item};
+
 use super::decode::{enumeration, structure};
 use super::values::{ExpressionNames, ExpressionValues};
-use crate::item::{AttributeValue, Item};
 
 enumeration! {
     /// How much detail about consumed capacity the reply includes.

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use slipring_item::{AttributeValue, Item};
+
 use super::decode::{Decode, Wording, enumeration, structure};
 use super::items::{ComparisonOperator, ConditionalOperator, ReturnConsumedCapacity};
 use super::values::{ExpressionNames, ExpressionValues};
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::json::Json;
-use crate::item::{AttributeValue, Item};
 
 enumeration! {
     /// The attributes that a query or scan returns.

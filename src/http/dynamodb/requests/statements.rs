@@ -1,8 +1,9 @@
 //! The parameters of PartiQL's operations.
 
+use slipring_item::AttributeValue;
+
 use super::decode::structure;
 use super::items::{ReturnConsumedCapacity, ReturnValuesOnConditionCheckFailure};
-use crate::item::AttributeValue;
 
 structure! {
     /// Runs one statement.

@@ -1,9 +1,10 @@
 //! The parameters of transactions.
 
+use slipring_item::Item;
+
 use super::decode::structure;
 use super::items::{ReturnConsumedCapacity, ReturnItemCollectionMetrics, ReturnValuesOnConditionCheckFailure};
 use super::values::{ExpressionNames, ExpressionValues};
-use crate::item::Item;
 
 structure! {
     /// Reads several items as of one instant.

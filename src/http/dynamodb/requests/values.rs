@@ -15,11 +15,11 @@ use std::fmt::Display;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use slipring_item::{AttributeValue, Item, ItemError, MAX_DEPTH, MAX_ITEM_BYTES, Number, NumberError};
 
 use super::decode::{Decode, Wording, misfit};
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::json::Json;
-use crate::item::{AttributeValue, Item, ItemError, MAX_DEPTH, MAX_ITEM_BYTES, Number, NumberError};
 
 /// Names that stand for placeholders in expressions (`#a`).
 pub type ExpressionNames = BTreeMap<String, String>;

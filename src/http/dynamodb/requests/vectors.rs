@@ -1,9 +1,10 @@
 //! The parameters of `SearchVectors`.
 
+use slipring_item::AttributeValue;
+
 use super::decode::structure;
 use super::items::ReturnConsumedCapacity;
 use super::values::{ExpressionNames, ExpressionValues};
-use crate::item::AttributeValue;
 
 structure! {
     /// Finds the items whose vectors are nearest to this one.

@@ -179,7 +179,7 @@ pub(super) fn is_name(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'.' | b'-'))
 }
 
-pub(crate) use crate::access::table_of;
+pub(crate) use slipring_access::table_of;
 
 /// Like [`table_of`], but leaves any other ARN whole, so that it fails as a name. Otherwise
 /// `DeleteTable` with the ARN of an index or a backup would delete their table.

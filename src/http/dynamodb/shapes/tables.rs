@@ -1,5 +1,7 @@
 //! The shapes of requests on tables, tags and TTL.
 
+use slipring_messages::index::IS_COPY;
+
 use super::indexes::{NEW_INDEX, PROJECTION};
 use super::vectors::{VECTOR_INDEX_UPDATES, VECTOR_INDEXES};
 use super::words::{
@@ -7,7 +9,6 @@ use super::words::{
     table_name, text,
 };
 use super::{Kind, List, Member, Shape, Structure};
-use crate::messages::index::IS_COPY;
 
 pub(super) const BILLING_MODE: Shape = one_of(&["PROVISIONED", "PAY_PER_REQUEST"]);
 const TABLE_CLASS: Shape = one_of(&["STANDARD", "STANDARD_INFREQUENT_ACCESS"]);

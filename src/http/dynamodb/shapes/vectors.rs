@@ -1,5 +1,7 @@
 //! The shapes of `SearchVectors`, and of the definitions of vector indexes.
 
+use slipring_item::vector::DIMENSIONS_MAX;
+
 use super::indexes::{NEW_INDEX, PROJECTION};
 use super::items::{CONSUMED_CAPACITY, NAMES};
 use super::words::{
@@ -7,7 +9,6 @@ use super::words::{
     text,
 };
 use super::{List, Shape, Structure};
-use crate::item::vector::DIMENSIONS_MAX;
 
 pub(super) const VECTOR_INDEXES: Shape = list(&VECTOR_INDEX_LIST);
 static VECTOR_INDEX_LIST: List = list_of(structure(&VECTOR_INDEX), 0, usize::MAX);

@@ -33,7 +33,7 @@ impl AccessKey {
         &self.rights
     }
 
-    pub(in crate::http) fn holder(&self) -> Holder<'_> {
+    pub(crate) fn holder(&self) -> Holder<'_> {
         Holder { id: &self.id, secret: &self.secret, rights: &self.rights }
     }
 

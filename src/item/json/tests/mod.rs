@@ -9,7 +9,7 @@ use super::{
     item_from_dynamodb_json, item_from_json, item_to_dynamodb_json, item_to_json, value_from_dynamodb_json,
     value_from_json, value_to_dynamodb_json, value_to_json,
 };
-use crate::item::arbitrary;
+use crate::arbitrary;
 
 /// Pairs of the same value in plain JSON and in DynamoDB JSON.
 fn table() -> Vec<(Value, Value)> {

@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use crate::item::NumberError;
-use crate::item::json::{JsonError, item_from_dynamodb_json, item_from_json};
+use crate::NumberError;
+use crate::json::{JsonError, item_from_dynamodb_json, item_from_json};
 
 fn wrong_kind(path: &str, expected: &'static str, found: &'static str) -> JsonError {
     let path = path.to_owned();

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use slipring_messages::client::Put;
+use slipring_messages::repair::{ControlRepair, ControlRepairError, DescribeRepair, RepairAction};
+
 use super::{key, put, run, strict_cluster};
 use crate::client::CallError;
-use crate::messages::client::Put;
-use crate::messages::repair::{ControlRepair, ControlRepairError, DescribeRepair, RepairAction};
 use crate::sim::{Plan, Scene};
 use crate::storage::Space;
 

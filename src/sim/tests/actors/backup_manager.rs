@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use proptest::prelude::*;
-use tempfile::TempDir;
-
-use super::{cluster, run};
-use crate::item::{
+use slipring_item::{
     Archiving, Billing, Conflict, Distance, Echoed, FurtherKeys, IndexLimits, IndexSchema, KeyAttribute, KeyKind,
     LaterSettings, Leadership, Projected, StreamSettings, StreamView, TableDefinition, TableId, TableName, TableSchema,
     TableSettings, VectorIndex,
 };
-use crate::messages::backup::{BackupSummary, BackupTask, DescribeBackupTask, ListBackups, StartBackupTask};
-use crate::metadata::TableChange;
+use slipring_messages::backup::{BackupSummary, BackupTask, DescribeBackupTask, ListBackups, StartBackupTask};
+use slipring_metadata::TableChange;
+use tempfile::TempDir;
+
+use super::{cluster, run};
 use crate::sim::Scene;
 
 const ORIGINAL: &str = "original";
@@ -101,15 +101,10 @@ fn definition(mut has: impl FnMut() -> bool) -> TableDefinition {
             stream: None,
         },
     };
-    let vector_index = VectorIndex {
-        name: "similar".to_owned(),
-        attribute: "embedding".to_owned(),
-        dimensions: 3,
-        distance: Distance::Cosine,
-        projection: Projected::Include(vec!["title".to_owned()]),
-        partition_key: has().then(|| attribute("shop", KeyKind::S)),
-        filters: Vec::from_iter(has().then(|| attribute("price", KeyKind::N))),
-    };
+    let mut vector_index = VectorIndex::new("similar".to_owned(), "embedding".to_owned(), 3, Distance::Cosine);
+    vector_index.projection = Projected::Include(vec!["title".to_owned()]);
+    vector_index.partition_key = has().then(|| attribute("shop", KeyKind::S));
+    vector_index.filters = Vec::from_iter(has().then(|| attribute("price", KeyKind::N)));
     let schema = TableSchema {
         name: TableName::new(ORIGINAL).unwrap(),
         id: TableId::default(),

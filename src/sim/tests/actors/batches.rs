@@ -1,11 +1,11 @@
 //! Requests that arrive together share their messages, and nothing else. Each has its own answer,
 //! as soon as its own replicas allow it.
 
+use slipring_messages::client::{Get, GetError, Put, PutError, WriteOutcome};
+use slipring_messages::together::{Answers, Together};
 use tokio::time::{Instant, sleep};
 
 use super::{KEY, LINK_DELAY, REQUEST_TIMEOUT, cluster, get, key, put, run};
-use crate::messages::client::{Get, GetError, Put, PutError, WriteOutcome};
-use crate::messages::together::{Answers, Together};
 use crate::sim::{Plan, Scene};
 
 const KEYS: usize = 40;

@@ -6,16 +6,16 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::ring::PartitionId;
+use slipring_dynamo::ring::preference_list::Role;
+use slipring_messages::TraceId;
+use slipring_messages::client::{FailureReason, Put, PutError, ReplicaFailure, Where, WriteOutcome};
+use slipring_messages::repair::DescribeRepair;
+use slipring_messages::replica::{CoordinateWriteError, Slot, WriteReplicaError};
 use tokio::time::sleep;
 
 use super::{KEY, cluster, encoded, get, item, key, name, put, run};
-use crate::dynamo::node_id::NodeId;
-use crate::dynamo::ring::PartitionId;
-use crate::dynamo::ring::preference_list::Role;
-use crate::messages::TraceId;
-use crate::messages::client::{FailureReason, Put, PutError, ReplicaFailure, Where, WriteOutcome};
-use crate::messages::repair::DescribeRepair;
-use crate::messages::replica::{CoordinateWriteError, Slot, WriteReplicaError};
 use crate::metrics::{HintLoss, Outcome};
 use crate::sim::{Plan, Scene};
 

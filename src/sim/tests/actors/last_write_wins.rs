@@ -4,18 +4,18 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::versions::version::ReplicaId;
+use slipring_item::{Action, Conflict, Modification, Step, TableName, TableSchema};
+use slipring_messages::TraceId;
+use slipring_messages::client::{Delete, Get, Put, PutError, WriteOutcome};
+use slipring_messages::modify::Modify;
+use slipring_messages::replica::{ReadReplica, Slot, StoredRecord};
+use slipring_messages::ring::ChangeRing;
+use slipring_metadata::{RingChange, TableChange};
 use tokio::time::sleep;
 
 use super::{KEY, delete, encoded, get, item, name, put, run, strict_cluster};
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::versions::version::ReplicaId;
-use crate::item::{Action, Conflict, Modification, Step, TableName, TableSchema};
-use crate::messages::TraceId;
-use crate::messages::client::{Delete, Get, Put, PutError, WriteOutcome};
-use crate::messages::modify::Modify;
-use crate::messages::replica::{ReadReplica, Slot, StoredRecord};
-use crate::messages::ring::ChangeRing;
-use crate::metadata::{RingChange, TableChange};
 use crate::sim::Scene;
 use crate::storage::{Space, Storage as _};
 

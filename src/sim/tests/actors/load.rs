@@ -3,8 +3,9 @@
 
 use std::time::Duration;
 
+use slipring_messages::load::{ClusterLoad, DescribeLoad, LoadTotals};
+
 use super::{KEY, cluster, delete, get, key, name, put, run};
-use crate::messages::load::{ClusterLoad, DescribeLoad, LoadTotals};
 use crate::sim::Scene;
 
 /// Returns the load as a node sees it, once the monitors have collected the latest counts.

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use slipring_messages::client::Put;
+use slipring_messages::repair::DescribeRepair;
+
 use super::{key, name, put, run, strict_cluster};
-use crate::messages::client::Put;
-use crate::messages::repair::DescribeRepair;
 use crate::sim::{Plan, Scene};
 
 const NEW: usize = 3;

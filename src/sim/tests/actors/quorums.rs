@@ -1,10 +1,10 @@
 //! What the coordinator makes of replicas that are slow, silent, gone or forgetful.
 
+use slipring_messages::client::{GetError, Put, PutError, WriteOutcome};
+use slipring_messages::hints::CountHints;
 use tokio::time::{Instant, sleep};
 
 use super::{KEY, LINK_DELAY, REQUEST_TIMEOUT, cluster, get, name, put, run};
-use crate::messages::client::{GetError, Put, PutError, WriteOutcome};
-use crate::messages::hints::CountHints;
 use crate::sim::Plan;
 use crate::sim::tests::SLOW_DISK;
 use crate::storage::{Batch, Persist, Space, Storage as _};

@@ -2,17 +2,18 @@
 
 use std::time::Duration;
 
+use slipring_item::{Archiving, ChangeKind, SettingChange, StreamSettings, StreamView, TableName, TableSchema};
+use slipring_messages::TraceId;
+use slipring_messages::backup::{BackupTask, StartBackupTask};
+use slipring_messages::client::Put;
+use slipring_messages::garbage::DescribeTombstones;
+use slipring_messages::metadata::ChangeTables;
+use slipring_messages::streams::{DescribeStreams, ReadStream, StreamStart};
+use slipring_metadata::TableChange;
+
 use super::{cluster, key, put, run};
 use crate::backup::Folder;
 use crate::backup::archive::Chain;
-use crate::item::{Archiving, ChangeKind, SettingChange, StreamSettings, StreamView, TableName, TableSchema};
-use crate::messages::TraceId;
-use crate::messages::backup::{BackupTask, StartBackupTask};
-use crate::messages::client::Put;
-use crate::messages::garbage::DescribeTombstones;
-use crate::messages::metadata::ChangeTables;
-use crate::messages::streams::{DescribeStreams, ReadStream, StreamStart};
-use crate::metadata::TableChange;
 use crate::sim::Scene;
 
 #[test]

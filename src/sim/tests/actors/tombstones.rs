@@ -3,17 +3,17 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use slipring_dynamo::meta_keys::SWEEP_MARKS;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::tombstones::collection::Kept;
+use slipring_dynamo::tombstones::garbage_list::GARBAGE_PREFIX;
+use slipring_item::{TableName, TableSchema};
+use slipring_messages::backup::DeleteNothing;
+use slipring_messages::garbage::DescribeTombstones;
+use slipring_messages::replica::Slot;
+use slipring_metadata::TableChange;
 
 use super::{KEY, cluster, delete, encoded, get, item, name, put, run};
-use crate::dynamo::meta_keys::SWEEP_MARKS;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::tombstones::collection::Kept;
-use crate::dynamo::tombstones::garbage_list::GARBAGE_PREFIX;
-use crate::item::{TableName, TableSchema};
-use crate::messages::backup::DeleteNothing;
-use crate::messages::garbage::DescribeTombstones;
-use crate::messages::replica::Slot;
-use crate::metadata::TableChange;
 use crate::sim::{Plan, Scene};
 use crate::storage::{Batch, Persist, ScanRange, Space, Storage as _};
 

@@ -3,17 +3,19 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use slipring_item::expression::{Placeholders, Update};
+use slipring_item::hold::Hold;
+use slipring_item::{
+    Action, AttributeValue, Conflict, Item, Modification, TableName, TableSchema, Token, TransactionId,
+};
+use slipring_messages::TraceId;
+use slipring_messages::client::{Get, Put};
+use slipring_messages::modify::Modify;
+use slipring_messages::transaction::{TransactError, TransactGet, TransactWrite, TransactedWrite, WriteItems};
+use slipring_metadata::TableChange;
 use tokio::time::{Instant, sleep};
 
 use super::{REQUEST_TIMEOUT, cluster, encoded, get, key, put, run};
-use crate::item::expression::{Placeholders, Update};
-use crate::item::hold::Hold;
-use crate::item::{Action, AttributeValue, Conflict, Item, Modification, TableName, TableSchema, Token, TransactionId};
-use crate::messages::TraceId;
-use crate::messages::client::{Get, Put};
-use crate::messages::modify::Modify;
-use crate::messages::transaction::{TransactError, TransactGet, TransactWrite, TransactedWrite, WriteItems};
-use crate::metadata::TableChange;
 use crate::sim::{Delay, Plan, Scene};
 
 const TABLE: &str = "accounts";

@@ -6,12 +6,12 @@ use std::time::Duration;
 use futures_util::future::{join_all, select};
 use futures_util::{StreamExt as _, stream};
 use serde_json::{Value as Json, json};
+use slipring_dynamo::ring::topology::Phase;
+use slipring_messages::ring::{CommitPlan, DescribePlan, StageNode};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{TABLE, key, measure, plan, rest, spread, with};
-use crate::dynamo::ring::topology::Phase;
 use crate::http::dynamodb::Operation;
-use crate::messages::ring::{CommitPlan, DescribePlan, StageNode};
 use crate::metrics::Metrics;
 use crate::sim::{Plan, Scene};
 use crate::storage::{ScanRange, Space, Storage as _};

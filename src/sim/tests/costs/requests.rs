@@ -2,11 +2,11 @@
 
 use futures_util::future::join_all;
 use serde_json::{Value as Json, json};
+use slipring_item::TableName;
+use slipring_metadata::{Alteration, QuorumChoice, TableChange};
 
 use super::{TABLE, key, measure, new_index, plan, rest, spread, vector_index, with};
 use crate::http::dynamodb::Operation;
-use crate::item::TableName;
-use crate::metadata::{Alteration, QuorumChoice, TableChange};
 use crate::sim::{Delay, Plan, Scene};
 
 const ITEMS: u32 = 10;

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use serde_json::{Value as Json, json};
+use slipring_dynamo::ring::PartitionId;
+use slipring_messages::TraceId;
+use slipring_messages::client::Scan;
 use tokio::time::{Instant, sleep};
 
 use super::{TABLE, key, measure, plan, rest, spread, vector_index, with};
-use crate::dynamo::ring::PartitionId;
 use crate::http::dynamodb::Operation;
-use crate::messages::TraceId;
-use crate::messages::client::Scan;
 use crate::sim::{Delay, Plan, Scene};
 
 const INDEXED: &str = "indexed";

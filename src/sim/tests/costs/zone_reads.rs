@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use serde_json::{Value as Json, json};
+use slipring_dynamo::leaders::freshness::STALENESS_MAX;
 use tokio::time::{Instant, sleep};
 
 use super::{key, measure, plan, rest, spread, with};
-use crate::dynamo::leaders::freshness::STALENESS_MAX;
 use crate::http::dynamodb::Operation;
 use crate::sim::{Delay, Plan, Scene};
 

@@ -5,9 +5,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use rand::RngExt as _;
+use slipring_dynamo::versions::version::ReplicaId;
 
 use super::Cluster;
-use crate::dynamo::versions::version::ReplicaId;
 use crate::sim::world::disk::Disk;
 use crate::sim::world::process::{Process, ProcessSetup};
 

@@ -7,11 +7,11 @@ use std::rc::Rc;
 use bytes::Bytes;
 use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::ring::PartitionId;
+use slipring_messages::cluster::FoundedCluster;
 
 use super::Cluster;
-use crate::dynamo::record_key::RecordKey;
-use crate::dynamo::ring::PartitionId;
-use crate::messages::cluster::FoundedCluster;
 use crate::sim::world::disk::Disk;
 use crate::sim::world::process::ClusterFile;
 use crate::storage::{Batch, MemoryStorage, Persist, ScanRange, Space, Storage as _};

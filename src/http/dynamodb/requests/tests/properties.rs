@@ -3,12 +3,12 @@
 use proptest::collection::{btree_map, vec};
 use proptest::prelude::*;
 use serde_json::{Map, Value};
+use slipring_item::{arbitrary, value_to_dynamodb_json};
 
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::operation::Operation;
 use crate::http::dynamodb::requests::Request;
 use crate::http::dynamodb::shapes::{Kind, Lengths, Presence, Range, Shape, Structure};
-use crate::item::{arbitrary, value_to_dynamodb_json};
 
 /// Generates valid parameters for an operation.
 pub(crate) fn valid(operation: Operation) -> BoxedStrategy<Value> {

@@ -51,7 +51,7 @@ pub struct TraceId(pub u64);
 impl TraceId {
     /// Marks work that no client waits for, whose reads yield to requests at the disk. It is an id
     /// and not a field of its own, because released nodes refuse additional fields.
-    pub(crate) const BACKGROUND: Self = Self(0xBAC6);
+    pub const BACKGROUND: Self = Self(0xBAC6);
 }
 
 impl fmt::Display for TraceId {

@@ -40,15 +40,21 @@
 //! Nothing here blocks, reads a clock or draws a random number. Functions that check external input
 //! return errors. None of them panics or recurses beyond the 32 levels of an item.
 
-#[cfg(test)]
-pub(crate) mod arbitrary;
+#![deny(missing_docs)]
+
+#[cfg(any(test, feature = "arbitrary"))]
+#[doc(hidden)]
+pub mod arbitrary;
 mod codec;
-pub(crate) mod due_list;
+#[doc(hidden)]
+pub mod due_list;
 pub mod expiry;
 pub mod expression;
 mod fingerprint;
-pub(crate) mod footprint;
-pub(crate) mod hold;
+#[doc(hidden)]
+pub mod footprint;
+#[doc(hidden)]
+pub mod hold;
 mod index_key_rules;
 mod index_keys;
 mod json;
@@ -59,7 +65,8 @@ mod leadership;
 mod mode;
 mod modification;
 mod number;
-pub(crate) mod partiql;
+#[doc(hidden)]
+pub mod partiql;
 mod path;
 mod restore;
 mod schema;
@@ -73,13 +80,15 @@ mod transaction;
 mod transaction_table;
 mod turn;
 mod value;
-pub(crate) mod vector;
+#[doc(hidden)]
+pub mod vector;
 
 pub use codec::{CodecError, Compound, Listener, Scalar, walk};
 pub use fingerprint::Fingerprint;
 pub use index_key_rules::{IndexKeyError, IndexKeyRules};
 pub use index_keys::{IndexId, IndexKeys};
-pub(crate) use json::Raw;
+#[doc(hidden)]
+pub use json::Raw;
 pub use json::{
     JsonError, UniqueJson, item_from_dynamodb_json, item_from_json, item_to_dynamodb_json, item_to_json,
     value_from_dynamodb_json, value_from_json, value_to_dynamodb_json, value_to_json,
@@ -93,17 +102,20 @@ pub use modification::{Action, Modification, Refused};
 pub use number::{MAX_DIGITS, Number, NumberBytesError, NumberError};
 pub use restore::{Restore, RestoreOrigin, RestoreSource};
 pub use schema::{Conflict, MAX_KEY_NAME_BYTES, SchemaError, TableId, TableSchema};
-pub(crate) use stream::shard_key;
+#[doc(hidden)]
+pub use stream::shard_key;
 pub use stream::{ChangeKind, ItemChange, Stream, StreamSettings, StreamView};
 pub use table_binding::TableBinding;
-pub(crate) use table_definition::TableDefinition;
+#[doc(hidden)]
+pub use table_definition::TableDefinition;
 pub use table_name::{TableName, TableNameError};
 pub use table_settings::{
     Archiving, Billing, Echoed, FurtherKeys, IndexLimits, IndexSchema, LaterSettings, MAX_GLOBAL_INDEXES,
     MAX_KEY_ATTRIBUTES, MAX_TAGS, Projected, SettingChange, SettingError, TableSettings,
 };
 pub use transaction::{Decision, Intent, Part, Standing, Token, TransactionId, TransactionRecord};
-pub(crate) use transaction_table::TransactionTables;
+#[doc(hidden)]
+pub use transaction_table::TransactionTables;
 pub use turn::{Held, Step, StepOutcome, Turn};
 pub use value::{AttributeValue, Item, ItemError, MAX_DEPTH, MAX_ITEM_BYTES, MAX_NAME_BYTES};
 pub use vector::{Distance, VectorIndex, VectorIndexes, VectorQuery};

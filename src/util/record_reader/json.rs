@@ -10,35 +10,35 @@ use super::limits::{RECORD_MAX_BYTES, RECORD_MAX_VALUES, Unreadable};
 
 /// A position in a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Position {
+pub struct Position {
     /// The line, counted from 1.
-    pub(crate) line: u64,
+    pub line: u64,
     /// The number of characters before the position in its line.
-    pub(crate) column: usize,
+    pub column: usize,
     /// The number of bytes before the position in its line.
-    pub(crate) column_bytes: usize,
+    pub column_bytes: usize,
     /// The number of bytes before the position in the file.
-    pub(crate) offset: u64,
+    pub offset: u64,
 }
 
 /// A piece of a file that has not been parsed yet.
 #[derive(Debug)]
-pub(crate) struct JsonText {
-    pub(crate) start: Position,
-    pub(crate) bytes: Vec<u8>,
-    pub(crate) end: End,
+pub struct JsonText {
+    pub start: Position,
+    pub bytes: Vec<u8>,
+    pub end: End,
 }
 
 /// Why a [`JsonText`] ends where it does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum End {
+pub enum End {
     Complete,
     Truncated,
     /// The text has outgrown [`RECORD_MAX_BYTES`], and its rest is still unread.
     TooLong,
 }
 
-pub(crate) struct JsonScanner<R> {
+pub struct JsonScanner<R> {
     /// Bytes that come before those of `input`.
     unread: VecDeque<u8>,
     input: R,
@@ -63,16 +63,16 @@ struct Nesting {
 
 impl<R: BufRead> JsonScanner<R> {
     /// Scans `prefix`, which was read from `input` before, and then the rest of `input`.
-    pub(crate) fn new(prefix: Vec<u8>, input: R) -> Self {
+    pub fn new(prefix: Vec<u8>, input: R) -> Self {
         Self { unread: prefix.into(), input, position: Position { line: 1, column: 0, column_bytes: 0, offset: 0 } }
     }
 
-    pub(crate) fn position(&self) -> Position {
+    pub fn position(&self) -> Position {
         self.position
     }
 
     /// Skips white space, and returns the next byte without consuming it.
-    pub(crate) fn peek(&mut self) -> io::Result<Option<u8>> {
+    pub fn peek(&mut self) -> io::Result<Option<u8>> {
         let mut next = None;
         let space = self.scan(|byte| {
             next = Some(byte).filter(|byte| !byte.is_ascii_whitespace());
@@ -83,7 +83,7 @@ impl<R: BufRead> JsonScanner<R> {
     }
 
     /// Consumes `count` bytes, at least one.
-    pub(crate) fn skip(&mut self, mut count: usize) -> io::Result<()> {
+    pub fn skip(&mut self, mut count: usize) -> io::Result<()> {
         let skipped = self.scan(|_| {
             count = count.saturating_sub(1);
             if count == 0 { Step::TakeLast } else { Step::Take }
@@ -92,12 +92,12 @@ impl<R: BufRead> JsonScanner<R> {
     }
 
     /// The rest of the current line, with its line break.
-    pub(crate) fn line(&mut self) -> io::Result<JsonText> {
+    pub fn line(&mut self) -> io::Result<JsonText> {
         self.scan(|byte| if byte == b'\n' { Step::TakeLast } else { Step::Take })
     }
 
     /// The value that begins at the next byte. It may span lines.
-    pub(crate) fn value(&mut self) -> io::Result<JsonText> {
+    pub fn value(&mut self) -> io::Result<JsonText> {
         let (mut nesting, mut is_first) = (Nesting::default(), true);
         self.scan(|byte| {
             let in_scalar = !std::mem::take(&mut is_first) && nesting.is_outside();
@@ -111,7 +111,7 @@ impl<R: BufRead> JsonScanner<R> {
 
     /// Returns the next object or array, or the rest of the line if none ends in that line. So a
     /// damaged line does not affect the next one.
-    pub(crate) fn value_within_line(&mut self) -> io::Result<JsonText> {
+    pub fn value_within_line(&mut self) -> io::Result<JsonText> {
         let mut nesting = Nesting::default();
         self.scan(|byte| {
             nesting.follow(byte);
@@ -120,7 +120,7 @@ impl<R: BufRead> JsonScanner<R> {
     }
 
     /// The rest of the object that the scanner is in, with its closing brace.
-    pub(crate) fn rest_of_object(&mut self) -> io::Result<JsonText> {
+    pub fn rest_of_object(&mut self) -> io::Result<JsonText> {
         let mut nesting = Nesting { depth: 1, ..Nesting::default() };
         self.scan(|byte| {
             nesting.follow(byte);
@@ -129,7 +129,7 @@ impl<R: BufRead> JsonScanner<R> {
     }
 
     /// Puts back the text that was scanned last.
-    pub(crate) fn unread(&mut self, text: JsonText) {
+    pub fn unread(&mut self, text: JsonText) {
         self.unread.extend(&text.bytes);
         self.unread.rotate_right(text.bytes.len());
         self.position = text.start;
@@ -165,7 +165,7 @@ impl<R: BufRead> JsonScanner<R> {
 }
 
 impl JsonText {
-    pub(crate) fn check_length(&self) -> Result<(), Unreadable> {
+    pub fn check_length(&self) -> Result<(), Unreadable> {
         if self.end == End::TooLong { Err(Unreadable::TooLong { line: self.start.line }) } else { Ok(()) }
     }
 }
@@ -207,7 +207,7 @@ impl Nesting {
 
 /// Returns whether a JSON text has more values than any item can. Call this before parsing, because
 /// a parsed value can take a hundred times the memory of its text.
-pub(crate) fn has_too_many_values(text: &[u8]) -> bool {
+pub fn has_too_many_values(text: &[u8]) -> bool {
     if text.len() <= RECORD_MAX_VALUES {
         return false;
     }

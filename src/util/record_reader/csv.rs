@@ -13,21 +13,21 @@ use super::limits::{BYTE_ORDER_MARK, RECORD_MAX_BYTES, RECORD_MAX_VALUES, Unread
 const CONTROL_Z: u8 = 0x1A;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Cell {
-    pub(crate) text: Vec<u8>,
-    pub(crate) is_quoted: bool,
+pub struct Cell {
+    pub text: Vec<u8>,
+    pub is_quoted: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Row {
+pub struct Row {
     /// The line in which the row begins, counted from 1.
-    pub(crate) line: u64,
-    pub(crate) cells: Vec<Cell>,
+    pub line: u64,
+    pub cells: Vec<Cell>,
     /// Text follows the closing quote of a cell, so the cells may not be the intended ones.
-    pub(crate) has_stray_quote: bool,
+    pub has_stray_quote: bool,
 }
 
-pub(crate) struct CsvReader<R> {
+pub struct CsvReader<R> {
     input: io::Bytes<BufReader<R>>,
     delimiter: u8,
     skips_leading_spaces: bool,
@@ -51,26 +51,26 @@ enum State {
 
 impl<R: Read> CsvReader<R> {
     /// Creates a reader. A first line `sep=X` overrides `delimiter`.
-    pub(crate) fn new(input: R, delimiter: u8) -> Self {
+    pub fn new(input: R, delimiter: u8) -> Self {
         let input = BufReader::new(input).bytes();
         Self { input, delimiter, skips_leading_spaces: false, is_first_row: true, line: 1, previous: 0, read_bytes: 0 }
     }
 
     /// From now on, spaces after a delimiter are not part of the cell.
-    pub(crate) fn skip_leading_spaces(&mut self) {
+    pub fn skip_leading_spaces(&mut self) {
         self.skips_leading_spaces = true;
     }
 
-    pub(crate) fn delimiter(&self) -> u8 {
+    pub fn delimiter(&self) -> u8 {
         self.delimiter
     }
 
-    pub(crate) fn read_bytes(&self) -> u64 {
+    pub fn read_bytes(&self) -> u64 {
         self.read_bytes
     }
 
     /// Returns the next row that has a value. After an error, the rest of the file cannot be read.
-    pub(crate) fn next_row(&mut self) -> io::Result<Option<Row>> {
+    pub fn next_row(&mut self) -> io::Result<Option<Row>> {
         while let Some(row) = self.read_row()? {
             if row.is_blank() {
                 continue;
@@ -136,7 +136,7 @@ impl Cell {
         next
     }
 
-    pub(crate) fn is_blank(&self) -> bool {
+    pub fn is_blank(&self) -> bool {
         self.text.iter().all(|byte| byte.is_ascii_whitespace() || *byte == CONTROL_Z)
     }
 }

@@ -23,10 +23,10 @@ mod vector_indexes;
 
 pub use command::{Alteration, Command, DiskRecovery, QuorumChoice, RingChange, StageReport, TableChange};
 pub use command_error::{CommandError, TABLES_MAX};
-pub(crate) use log_ids::{is_log_id_of, next_log_id};
+pub use log_ids::{is_log_id_of, next_log_id};
 pub use membership::{Enrolled, MemberAddress, Plan, Share, StagedChange};
 pub use state::{LiveTables, Metadata};
-pub(crate) use transaction_tables::has_too_wide_transaction_table;
+pub use transaction_tables::has_too_wide_transaction_table;
 
 #[cfg(test)]
 mod tests;

@@ -14,10 +14,8 @@ mod rights;
 mod rules;
 mod token_bucket;
 
-pub use need::Role;
-pub(crate) use need::{Action, Need, Part, Resource, table_of};
-pub(crate) use policy::{POLICY_BYTES_MAX, Policies, Policy};
-pub use rights::Rights;
-pub(crate) use rights::{Denial, Reason};
-pub(crate) use rules::{Rule, Subject};
-pub(crate) use token_bucket::TokenBucket;
+pub use need::{Action, Need, Part, Resource, Role, table_of};
+pub use policy::{POLICY_BYTES_MAX, Policies, Policy};
+pub use rights::{Denial, Reason, Rights};
+pub use rules::{Rule, Subject};
+pub use token_bucket::TokenBucket;

@@ -13,6 +13,6 @@ mod csv;
 mod json;
 mod limits;
 
-pub(crate) use csv::{Cell, CsvReader, Row};
-pub(crate) use json::{End, JsonScanner, JsonText, Position, has_too_many_values};
-pub(crate) use limits::{BYTE_ORDER_MARK, RECORD_MAX_BYTES};
+pub use csv::{Cell, CsvReader, Row};
+pub use json::{End, JsonScanner, JsonText, Position, has_too_many_values};
+pub use limits::{BYTE_ORDER_MARK, RECORD_MAX_BYTES};

@@ -2,24 +2,23 @@
 
 use std::io;
 
+use slipring_item::MAX_ITEM_BYTES;
 use thiserror::Error;
-
-use crate::item::MAX_ITEM_BYTES;
 
 /// The maximum size of one record's text. It leaves room for the escapes and type names of a 400 KB
 /// item.
-pub(crate) const RECORD_MAX_BYTES: usize = 16 << 20;
+pub const RECORD_MAX_BYTES: usize = 16 << 20;
 
 /// The maximum number of cells or JSON values in one record. Each value adds at least a byte to an
 /// item, and a few more values may enclose the item.
 pub(super) const RECORD_MAX_VALUES: usize = MAX_ITEM_BYTES + 16;
 
 /// Editors on Windows put these bytes before the first line of UTF-8.
-pub(crate) const BYTE_ORDER_MARK: &[u8] = b"\xEF\xBB\xBF";
+pub const BYTE_ORDER_MARK: &[u8] = b"\xEF\xBB\xBF";
 
 /// Why the rest of a file cannot be read. Readers return it as [`io::ErrorKind::InvalidData`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-pub(crate) enum Unreadable {
+pub enum Unreadable {
     #[error("line {line}: a record is longer than {} MiB", RECORD_MAX_BYTES >> 20)]
     TooLong { line: u64 },
     #[error("line {line}: a row is longer than {RECORD_MAX_VALUES} cells")]

@@ -33,8 +33,7 @@ pub use candidate::Candidate;
 pub use forms::{Content, Electorate, Entry, HardState, Kind, MemberChange, Message, Rank, Snapshot};
 pub use group::{Change, Effect, LogGroup, LogRole, ProposeRefusal, StepRefusal, Stored};
 pub use recovery::{LEAP, Majority, VoterState, may_begin_anew};
-pub use voters::{VOTERS_MAX, next_change};
-pub(crate) use voters::{demotion, settled_voters};
+pub use voters::{VOTERS_MAX, demotion, next_change, settled_voters};
 
 #[cfg(test)]
 mod tests;

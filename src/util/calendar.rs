@@ -11,17 +11,17 @@ pub fn utc(unix_ms: u64) -> String {
 }
 
 /// A time that lies beyond the calendar, as a damaged file may hold, becomes the calendar's end.
-pub(crate) fn instant(unix_ms: u64) -> DateTime<Utc> {
+pub fn instant(unix_ms: u64) -> DateTime<Utc> {
     i64::try_from(unix_ms).ok().and_then(DateTime::from_timestamp_millis).unwrap_or(DateTime::<Utc>::MAX_UTC)
 }
 
 /// The whole milliseconds of a duration, or `u64::MAX` if they do not fit.
-pub(crate) fn millis(duration: Duration) -> u64 {
+pub fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// Like [`millis`], for the 32-bit timeouts of requests.
-pub(crate) fn millis_u32(duration: Duration) -> u32 {
+pub fn millis_u32(duration: Duration) -> u32 {
     u32::try_from(duration.as_millis()).unwrap_or(u32::MAX)
 }
 
