@@ -21,7 +21,8 @@ pub mod message_pack;
 #[doc(hidden)]
 pub mod seed;
 
-pub mod client;
+#[doc(inline)]
+pub use slipring_client as client;
 #[doc(inline)]
 pub use slipring_item as item;
 
@@ -30,9 +31,9 @@ pub mod actors;
 #[doc(hidden)]
 pub mod admin;
 #[doc(hidden)]
-pub mod backup;
+pub use slipring_backup as backup;
 #[doc(hidden)]
-pub mod config;
+pub use slipring_config as config;
 #[doc(hidden)]
 pub use slipring_consensus as consensus;
 #[doc(hidden)]
@@ -40,24 +41,24 @@ pub use slipring_dynamo as dynamo;
 #[doc(hidden)]
 pub mod http;
 #[doc(hidden)]
-pub mod memory;
+pub use slipring_memory as memory;
 #[doc(hidden)]
 pub use slipring_messages as messages;
 #[doc(hidden)]
 pub use slipring_metadata as metadata;
 #[doc(hidden)]
-pub mod metrics;
+pub use slipring_metrics as metrics;
 #[doc(hidden)]
 pub mod sim;
 #[doc(hidden)]
 pub use sim::chart;
 #[doc(hidden)]
-pub mod storage;
+pub use slipring_storage as storage;
 #[doc(hidden)]
 pub mod sync;
 #[doc(hidden)]
-pub mod system;
+pub use slipring_system as system;
 #[doc(hidden)]
 pub use slipring_util::calendar;
 #[doc(hidden)]
-pub mod wire;
+pub use slipring_wire as wire;

@@ -10,6 +10,7 @@ use std::time::Duration;
 use actix::{Actor, AsyncContext, Context, Handler, Recipient, ResponseFuture};
 use slipring_dynamo::replicas::copies::Quorum;
 use slipring_dynamo::survival::Survival;
+use slipring_memory::Memory;
 use slipring_messages::admin::{AdminError, DescribeHints, DescribeStatus, ReadMetrics, Status};
 use slipring_messages::bulletins::LatestFindings;
 use slipring_messages::cluster::{ReadView, View};
@@ -19,6 +20,10 @@ use slipring_messages::load::DescribeImbalance;
 use slipring_messages::metadata::DescribeMetadata;
 use slipring_messages::repair::DescribeRepair;
 use slipring_messages::triggers::{DescribeTriggers, TriggerReport};
+use slipring_metrics::Metrics;
+use slipring_storage::Storage;
+use slipring_system::boxed_task::spawn_boxed;
+use slipring_system::resident_bytes;
 use tokio::time::Instant;
 use tracing::warn;
 
@@ -29,11 +34,6 @@ use super::survival::changed_zone;
 use crate::actors::backup::blocking::Blocking;
 use crate::actors::bridge::peer_register::PeerRegister;
 use crate::actors::disk_usage::DiskUsage;
-use crate::memory::Memory;
-use crate::metrics::Metrics;
-use crate::storage::Storage;
-use crate::system::boxed_task::spawn_boxed;
-use crate::system::resident_bytes;
 
 /// How often the polled gauges are refreshed.
 const GAUGE_INTERVAL: Duration = Duration::from_secs(2);

@@ -4,8 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use prometheus_client::metrics::gauge::Gauge;
-
-use crate::metrics::Metrics;
+use slipring_metrics::Metrics;
 
 /// All clones share one count.
 #[derive(Clone, Default)]

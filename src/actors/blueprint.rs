@@ -5,14 +5,20 @@ use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 use actix::Recipient;
+use slipring_backup::BackupKeys;
+use slipring_config::Config;
 use slipring_dynamo::failure_detection::swim::DetectionSpeed;
 use slipring_dynamo::hints::hint::HintBounds;
 use slipring_dynamo::replicas::copies::{Quorum, QuorumError};
 use slipring_dynamo::ring::RingError;
 use slipring_dynamo::versions::version::ReplicaId;
+use slipring_memory::{Memory, Shares};
 use slipring_messages::cluster::{FoundedCluster, LeftCluster, View, WallClock};
 use slipring_messages::lives::RunsTwice;
 use slipring_messages::storage::StorageFailed;
+use slipring_metrics::Metrics;
+use slipring_storage::{CommitterSource, ReadError, Readers, Storage};
+use slipring_wire::handshake::Secret;
 
 use super::access::AccessCheck;
 use super::cluster_time::ClusterTime;
@@ -27,12 +33,6 @@ use crate::actors::load::load_monitor::CpuClock;
 use crate::actors::membership::founding::LocalIdentity;
 use crate::actors::metadata_log::log_on_disk::stored_metadata;
 use crate::actors::recovery::unfilled::Unfilled;
-use crate::backup::BackupKeys;
-use crate::config::Config;
-use crate::memory::{Memory, Shares};
-use crate::metrics::Metrics;
-use crate::storage::{CommitterSource, ReadError, Readers, Storage};
-use crate::wire::handshake::Secret;
 
 /// What all parts of a node share. Cheap to clone, and may cross threads.
 #[derive(Clone)]

@@ -20,11 +20,10 @@ use std::time::Duration;
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::versions::wall_clocks::{ClockError, WallClocks, corrected};
 use slipring_messages::cluster::WallClock;
+use slipring_metrics::Metrics;
 use slipring_util::calendar::millis;
 use tokio::time::Instant;
 use tracing::{info, warn};
-
-use crate::metrics::Metrics;
 
 /// The value of `middle` while no other clock is known.
 const ALONE: i64 = i64::MIN;

@@ -6,11 +6,11 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use slipring_storage::{Storage, Usage};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use super::backup::blocking::Blocking;
-use crate::storage::{Storage, Usage};
 
 /// A reader gets the previous figures if new ones take longer than this.
 const PATIENCE: Duration = Duration::from_millis(500);

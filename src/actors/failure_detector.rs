@@ -27,13 +27,12 @@ use slipring_messages::detection::{
     StandingChanged,
 };
 use slipring_messages::together::{Answers, Together};
+use slipring_metrics::Metrics;
 use slipring_util::calendar::millis;
+use slipring_wire::frame::{FrameKind, encode};
+use slipring_wire::operation::Operation;
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
-
-use crate::metrics::Metrics;
-use crate::wire::frame::{FrameKind, encode};
-use crate::wire::operation::Operation;
 
 /// The dependencies and settings of a [`FailureDetector`].
 pub struct DetectorParts {

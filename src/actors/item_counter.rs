@@ -19,6 +19,7 @@ use slipring_messages::cluster::{LinksChanged, View};
 use slipring_messages::counts::{CountItems, ItemCounts, PartialCounts, ReadCounts, RecountRecords};
 use slipring_messages::leaders::{DrainLogs, Drained};
 use slipring_messages::together::Together;
+use slipring_system::boxed_task::spawn_boxed;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::debug;
@@ -26,7 +27,6 @@ use tracing::debug;
 use super::coordinator::coordination::ask;
 use super::load::pacing::pause_after_slice;
 use crate::actors::load::client_load::ClientLoad;
-use crate::system::boxed_task::spawn_boxed;
 
 /// How long a count waits for the writes in the logs, and for a peer.
 const DRAIN_PATIENCE: Duration = Duration::from_millis(200);

@@ -2,6 +2,8 @@
 
 use std::io;
 
+use slipring_client::{CallError, ConnectError, TlsError};
+use slipring_config::SecretError;
 use slipring_dynamo::versions::context::ContextError;
 use slipring_item::CodecError;
 use slipring_messages::LinkError;
@@ -19,14 +21,12 @@ use slipring_messages::statement::{StatementFailure, StatementFailureKind};
 use slipring_messages::streams::StreamError;
 use slipring_messages::vectors::SearchError;
 use slipring_metadata::CommandError;
+use slipring_wire::handshake::{HandshakeError, Refusal};
 use thiserror::Error;
 
 use super::cli::usage::UsageError;
 use super::exit::Exit;
-use crate::client::{CallError, ConnectError, TlsError};
-use crate::config::SecretError;
 use crate::sync::SyncError;
-use crate::wire::handshake::{HandshakeError, Refusal};
 
 /// Why a command failed. Each message says what happened to the data.
 #[derive(Debug, Error)]
@@ -517,14 +517,14 @@ fn get_exit(error: &GetError) -> Exit {
 
 #[cfg(test)]
 mod tests {
+    use slipring_client::{CallError, ConnectError};
     use slipring_dynamo::versions::context::ContextError;
     use slipring_messages::Overloaded;
     use slipring_messages::client::{GetError, PutError, WriteOutcome};
     use slipring_messages::replica::CoordinateWriteError;
+    use slipring_wire::handshake::{HandshakeError, Refusal};
 
     use super::{Exit, Failure};
-    use crate::client::{CallError, ConnectError};
-    use crate::wire::handshake::{HandshakeError, Refusal};
 
     #[test]
     fn only_a_wrong_secret_names_the_option_for_it() {

@@ -131,7 +131,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::{FileError, Files, MemoryFolder};
-    use crate::backup::disk::Disk;
+    use crate::disk::Disk;
 
     /// Returns what a step has found, or the kind of its error.
     fn step(root: &dyn Files, action: u8, path: &str, name: &str) -> String {

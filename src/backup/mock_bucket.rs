@@ -6,7 +6,7 @@ use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use crate::backup::BucketSettings;
+use crate::BucketSettings;
 
 /// A listing has at most this many names on a page.
 const PAGE_NAMES: usize = 3;

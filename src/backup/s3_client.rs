@@ -21,12 +21,12 @@ use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use reqwest::header::{CONTENT_LENGTH, HeaderMap, HeaderName};
 use reqwest::{Method, StatusCode, Url};
+use slipring_system::https_client::{innermost_cause, install_tls_provider};
 use slipring_util::backoff::Backoff;
 use tokio::runtime::{Builder, Runtime};
 use tracing::info;
 
 use super::files::is_outage;
-use crate::system::https_client::{innermost_cause, install_tls_provider};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 

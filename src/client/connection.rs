@@ -8,6 +8,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use slipring_util::calendar::millis;
+use slipring_wire::bundle::PartId;
+use slipring_wire::frame::{Frame, FrameKind, Payload};
+use slipring_wire::handshake::{Hello, Role, Secret, Welcome, greet};
+use slipring_wire::operation::{BridgeRequest, Operation};
+use slipring_wire::outbox::{Outbox, read_replies};
+use slipring_wire::tls::Trust;
+use slipring_wire::transport::ByteStream;
 use tokio::net::TcpStream;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::error::Elapsed;
@@ -15,13 +22,6 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 use super::{CallError, ConnectError};
-use crate::wire::bundle::PartId;
-use crate::wire::frame::{Frame, FrameKind, Payload};
-use crate::wire::handshake::{Hello, Role, Secret, Welcome, greet};
-use crate::wire::operation::{BridgeRequest, Operation};
-use crate::wire::outbox::{Outbox, read_replies};
-use crate::wire::tls::Trust;
-use crate::wire::transport::ByteStream;
 
 /// How to connect, and how long to wait.
 #[derive(Clone, Debug)]

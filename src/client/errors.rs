@@ -5,10 +5,10 @@ use std::io;
 use slipring_dynamo::node_id::NodeId;
 use slipring_messages::admin::AdminError;
 use slipring_messages::client::{PutError, WriteOutcome};
+use slipring_wire::handshake::HandshakeError;
 use thiserror::Error;
 
 use super::route_map::RouteMapError;
-use crate::wire::handshake::HandshakeError;
 
 /// Why connecting failed. No request was sent.
 #[derive(Debug, Error)]

@@ -17,15 +17,15 @@ use slipring_messages::client::{Delete, Get, GetError, GetReply, Put, PutError, 
 use slipring_messages::cluster::{ClusterIdentity, FoundedCluster, MemberAddress};
 use slipring_messages::health::{HealthReport, MemoryReport, Sickness, WarningCode};
 use slipring_messages::modify::{Modified, Modify, ModifyError};
+use slipring_wire::frame::{Frame, FrameKind, encode};
+use slipring_wire::handshake::{Role, Welcome, accept};
+use slipring_wire::operation::Operation;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{JoinHandle, spawn_local};
 
 use super::route_map::Description;
 use super::routed::Routed;
-use crate::wire::frame::{Frame, FrameKind, encode};
-use crate::wire::handshake::{Role, Welcome, accept};
-use crate::wire::operation::Operation;
 
 const FRAME_MAX_BYTES: usize = 1 << 20;
 

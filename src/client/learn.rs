@@ -19,12 +19,12 @@ use slipring_messages::admin::{DescribeNodes, DescribeRing, DescribeStatus};
 use slipring_messages::client::ListTables;
 use slipring_messages::health::{DescribeHealth, DescribeSickness, WarningCode};
 use slipring_messages::home::DescribeHome;
+use slipring_wire::handshake::Role;
 use uuid::Uuid;
 
 use super::connection::{Client, ConnectOptions};
 use super::errors::{LearnError, RouterError};
 use super::route_map::{Description, RouteMap};
-use crate::wire::handshake::Role;
 
 /// The result of fetching the route map from one node.
 #[derive(Clone, Debug)]

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use slipring_wire::handshake::{Role, Secret};
+use slipring_wire::tls::Trust;
+
 use super::connection::ConnectOptions;
-use crate::wire::handshake::{Role, Secret};
-use crate::wire::tls::Trust;
 
 /// The options of a [`Router`](super::Router).
 #[derive(Clone, Debug)]

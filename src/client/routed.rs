@@ -6,10 +6,10 @@ use slipring_dynamo::ring::PartitionId;
 use slipring_messages::client::{Delete, Get, GetError, Put, PutError, WriteOutcome};
 use slipring_messages::modify::{Modify, ModifyError};
 use slipring_util::calendar::millis_u32;
+use slipring_wire::operation::BridgeRequest;
 
 use super::attempts::Effect;
 use super::route_map::RouteMap;
-use crate::wire::operation::BridgeRequest;
 
 /// A request that is routed by its key.
 pub(super) trait Routed: BridgeRequest<Error: std::error::Error> {

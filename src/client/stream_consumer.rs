@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use slipring_messages::client::GetError;
 use slipring_messages::streams::{DescribeStreams, StreamDescription, StreamError, StreamRecord};
+use slipring_wire::operation::BridgeRequest;
 use tokio::time::sleep;
 
 use super::errors::{CallError, RouteError};
 use super::router::Router;
 use super::stream_place::StreamPlace;
-use crate::wire::operation::BridgeRequest;
 
 /// The pause after all shards have had nothing new.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -23,7 +23,7 @@ pub type ConsumeError = RouteError<StreamError>;
 /// exactly the records that follow.
 ///
 /// ```no_run
-/// use slipring::client::{Router, RouterOptions, StreamConsumer, StreamPlace};
+/// use slipring_client::{Router, RouterOptions, StreamConsumer, StreamPlace};
 ///
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {

@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use maud::html;
+use slipring_config::Role;
 use slipring_messages::admin::DescribeNodes;
 
 use super::command_line::{CommandLine, typed_line};
@@ -20,7 +21,6 @@ use crate::admin::command::Command;
 use crate::admin::parse::Request;
 use crate::admin::view::cluster::NodesView;
 use crate::admin::{commands, doubts};
-use crate::config::Role;
 use crate::http::relay::Reply;
 
 pub(super) async fn run(visit: &Visit) -> Result<Reply, Problem> {

@@ -1,9 +1,9 @@
 //! Keeps other web pages and, without access keys, other machines away from the console.
 
 use actix_web::http::Method;
+use slipring_config::Config;
 use thiserror::Error;
 
-use crate::config::Config;
 use crate::http::relay::Request;
 use crate::http::{Hosts, is_loopback};
 

@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use actix_web::http::header;
 use bytes::Bytes;
+use slipring_client::Client;
 use slipring_messages::admin::DescribeNodes;
 use slipring_messages::console::{JobPart, JobQuestion, JobReply, ReadJob};
+use slipring_system::boxed_task::spawn_boxed;
 use tokio::sync::mpsc::{Sender, UnboundedReceiver};
 use tokio::time::timeout;
 
@@ -16,9 +18,7 @@ use super::jobs::Jobs;
 use super::reply::HTML;
 use super::state::State;
 use super::visit::{Problem, Visit};
-use crate::client::Client;
 use crate::http::relay::{Chunks, Reply, ReplyBody};
-use crate::system::boxed_task::spawn_boxed;
 
 /// A request for a chunk is answered without one after this time, well before it times out.
 const CHUNK_WAIT: Duration = Duration::from_millis(500);

@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures_util::future::LocalBoxFuture;
 use slipring_access::Denial;
 use slipring_dynamo::fair_share::is_within_share;
+use slipring_system::boxed_task::spawn_boxed;
 use tokio::time::timeout;
 
 use super::command_line::CommandLine;
@@ -16,7 +17,6 @@ use crate::admin::connection::report::Report;
 use crate::admin::connection::session::Session;
 use crate::admin::failure::Failure;
 use crate::http::relay::Chunks;
-use crate::system::boxed_task::spawn_boxed;
 
 const RUNNING_MAX: usize = 8;
 

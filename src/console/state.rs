@@ -5,7 +5,14 @@ use std::rc::Rc;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use slipring_config::{AccessKeyPair, Config};
+use slipring_memory::Memory;
 use slipring_messages::backup::BackupSummary;
+use slipring_metrics::Metrics;
+use slipring_system::boxed_task::spawn_boxed;
+use slipring_wire::handshake::Secret;
+use slipring_wire::tls::CurrentCredentials;
+use slipring_wire::transport::LocalDialler;
 use tokio::sync::watch;
 
 use super::jobs::Jobs;
@@ -16,14 +23,7 @@ use super::survey::Survey;
 use crate::actors::access::AccessCheck;
 use crate::admin::connection::link::Link;
 use crate::admin::connection::session::{Session, now_ms};
-use crate::config::{AccessKeyPair, Config};
 use crate::http::Health;
-use crate::memory::Memory;
-use crate::metrics::Metrics;
-use crate::system::boxed_task::spawn_boxed;
-use crate::wire::handshake::Secret;
-use crate::wire::tls::CurrentCredentials;
-use crate::wire::transport::LocalDialler;
 
 /// Connections are given up after this time. So a closed page costs nothing, and an open one picks
 /// up a renewed CA file.

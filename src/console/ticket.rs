@@ -11,8 +11,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use sha2::Sha256;
-
-use crate::config::AccessKeyPair;
+use slipring_config::AccessKeyPair;
 
 /// How long a visitor stays signed in.
 pub(crate) const LIFETIME_S: u64 = 12 * 3600;
@@ -65,7 +64,7 @@ mod tests {
         ["ops", "shop"].map(|id| AccessKeyPair {
             id: id.to_owned(),
             secret: format!("the secret of {id}"),
-            rights: crate::config::Rights::default(),
+            rights: slipring_config::Rights::default(),
         })
     }
 

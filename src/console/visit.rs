@@ -8,8 +8,10 @@ use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use slipring_access::{Action, Denial, Need};
+use slipring_config::{AccessKeyPair, Rights};
 use slipring_item::TableBinding;
 use slipring_item::footprint::{Footprint, NODE_BYTES};
+use slipring_memory::{Permit, Tenant};
 use thiserror::Error;
 
 use super::code::Endpoint;
@@ -26,9 +28,7 @@ use crate::admin::connection::item_room::ItemRoom;
 use crate::admin::connection::session::Session;
 use crate::admin::failure::Failure;
 use crate::admin::usage::UsageError;
-use crate::config::{AccessKeyPair, Rights};
 use crate::http::relay::{Chunks, Request};
-use crate::memory::{Permit, Tenant};
 
 /// The largest item fits several times, even as indented and percent-encoded JSON.
 const FORM_BYTES_MAX: usize = 16 << 20;

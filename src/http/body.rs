@@ -15,12 +15,12 @@ use actix_web::http::header::{CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE};
 use bytes::{Bytes, BytesMut};
 use flate2::read::{MultiGzDecoder, ZlibDecoder};
 use futures_util::{StreamExt, poll};
+use slipring_memory::{Permit, Pool, SMALL_BYTES, STALL_MAX};
 use slipring_messages::Overloaded;
 use tokio::time::timeout;
 
 use super::entrance::{Entrance, claimed_key};
 use super::request_scope::waiting_for_memory;
-use crate::memory::{Permit, Pool, SMALL_BYTES, STALL_MAX};
 
 /// The size limit of a body, both as sent and after decompression.
 const BODY_BYTES_MAX: usize = 16 * 1024 * 1024;

@@ -7,7 +7,11 @@ use std::time::{Duration, Instant, SystemTime};
 
 use actix_web::HttpRequest;
 use prometheus_client::metrics::counter::Counter;
+use slipring_config::AccessKeyPair;
 use slipring_dynamo::history::counts::{Ending, RequestKind};
+use slipring_memory::{Memory, Permit, Tenant};
+use slipring_metrics::{Metrics, RequestMeter, SecurityMetrics, TableMetrics};
+use slipring_system::AUDIT;
 use tokio::sync::watch;
 use tracing::warn;
 
@@ -16,10 +20,6 @@ use super::dynamodb::ApiError;
 use super::dynamodb::signature::{AccessKey, Identity, SignedRequest, verify};
 use super::request_log::{LinePace, RequestLog};
 use crate::actors::access::AccessCheck;
-use crate::config::AccessKeyPair;
-use crate::memory::{Memory, Permit, Tenant};
-use crate::metrics::{Metrics, RequestMeter, SecurityMetrics, TableMetrics};
-use crate::system::AUDIT;
 
 /// A worker logs this many refused signatures in a second, and counts all.
 const REFUSALS_PER_SECOND: u32 = 1;

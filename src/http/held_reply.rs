@@ -10,10 +10,9 @@ use actix_web::body::{BodySize, BoxBody, MessageBody};
 use actix_web::dev::ServiceResponse;
 use actix_web::{HttpMessage, HttpRequest};
 use bytes::Bytes;
+use slipring_memory::{Permit, Pool, STALL_MAX, Tenant};
 use slipring_messages::Overloaded;
 use tokio::time::sleep;
-
-use crate::memory::{Permit, Pool, STALL_MAX, Tenant};
 
 /// A larger reply is sent in chunks of this size, because actix-http copies each chunk into a
 /// buffer that the connection keeps.

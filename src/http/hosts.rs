@@ -13,7 +13,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use crate::config::Config;
+use slipring_config::Config;
 
 /// Suffixes that the public DNS never assigns. They are reserved (RFC 2606, 6761, 6762, 8375, and
 /// `internal`), or widely used in private networks and containers.

@@ -6,13 +6,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use slipring_config::Config;
+use slipring_memory::{Permit, Pool};
 use slipring_messages::Overloaded;
 use slipring_messages::client::GetError;
+use slipring_metrics::Metrics;
 
 use super::request_scope;
-use crate::config::Config;
-use crate::memory::{Permit, Pool};
-use crate::metrics::Metrics;
 
 /// Each kind has its own queue, so that a parallel scan does not hold up an application's queries.
 #[derive(Clone, Copy)]

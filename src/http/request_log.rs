@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
-use crate::config::{Config, LoggedRequests};
+use slipring_config::{Config, LoggedRequests};
 
 /// A worker logs this many problems in a second, because a flood of lines would add to an overload.
 const PROBLEMS_PER_SECOND: u32 = 10;

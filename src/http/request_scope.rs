@@ -5,9 +5,8 @@
 use std::cell::{Cell, RefCell};
 use std::time::{Duration, Instant};
 
+use slipring_memory::Tenant;
 use slipring_messages::TraceId;
-
-use crate::memory::Tenant;
 
 tokio::task_local! {
     static SCOPE: Scope;

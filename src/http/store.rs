@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
 
 use actix::Recipient;
+use slipring_config::Dialect;
 use slipring_dynamo::census::RecordSizes;
 use slipring_messages::TraceId;
 use slipring_messages::backup::BackupRecipients;
@@ -32,7 +33,6 @@ use crate::actors::batching::gathering::Gathering;
 use crate::actors::blueprint::Blueprint;
 use crate::actors::client_recipients::WorkerDoors;
 use crate::actors::current_tables::{CurrentTables, check_refusal};
-use crate::config::Dialect;
 
 /// How long a worker waits to see a metadata change that its own node has just made. The update
 /// comes from another thread, which may be slow.

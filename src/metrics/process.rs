@@ -113,7 +113,7 @@ impl ProcessMetrics {
 
 #[cfg(test)]
 mod tests {
-    use crate::metrics::Metrics;
+    use crate::Metrics;
 
     #[test]
     fn warnings_appear_only_for_resources_that_are_short() {

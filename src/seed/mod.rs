@@ -35,6 +35,9 @@ use error::without_options;
 use folder::{Folder, SeedTable};
 use handlers::Handlers;
 pub use handlers::{LambdaEndpoint, LambdaEndpointError, SeedTriggers, SeedTriggersError};
+use slipring_config::Trigger;
+use slipring_wire::handshake::Secret;
+use slipring_wire::transport::LocalDialler;
 use tracing::{info, warn};
 use unknown::Supplied;
 
@@ -45,12 +48,9 @@ use crate::admin::connection::report::Report;
 use crate::admin::connection::session::Session;
 use crate::admin::exit::Exit;
 use crate::admin::import;
-use crate::config::Trigger;
 use crate::http::Health;
 use crate::http::dynamodb::{Api as _, Caller};
 use crate::http::store::Store;
-use crate::wire::handshake::Secret;
-use crate::wire::transport::LocalDialler;
 
 /// The tables of a seed folder, with the paths of their items and the handlers of their streams.
 pub struct Seed {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
+use slipring_client::{CallError, Client, ConnectOptions};
 use slipring_dynamo::failure_detection::link_matrix::LinkCell;
 use slipring_dynamo::failure_detection::swim::DetectionSpeed;
 use slipring_messages::admin::{DescribeNodes, NodeRow, ReadMetrics};
@@ -14,6 +15,8 @@ use slipring_messages::metadata::{
 };
 use slipring_metadata::TableChange;
 use slipring_util::calendar::millis;
+use slipring_wire::handshake::Role;
+use slipring_wire::operation::BridgeRequest;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::world::cluster::{Cluster, SimError, fork_rng};
@@ -21,10 +24,7 @@ use super::world::delay::Delay;
 use super::world::network::Network;
 use super::world::swarm::Plan;
 use super::world::trace::Trace;
-use crate::client::{CallError, Client, ConnectOptions};
 use crate::sim::world::virtual_time::in_virtual_time;
-use crate::wire::handshake::Role;
-use crate::wire::operation::BridgeRequest;
 
 /// The observer's address. Faults on links between nodes do not affect it.
 const OBSERVER: &str = "observer";

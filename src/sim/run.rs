@@ -9,6 +9,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use slipring_dynamo::tombstones::collection::dead_since_ms;
 use slipring_dynamo::versions::siblings::Siblings;
+use slipring_system::boxed_task::spawn_boxed;
 use tokio::sync::mpsc::unbounded_channel;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
@@ -42,7 +43,6 @@ use super::world::trace::{Line, Trace};
 use super::zones::survival;
 use super::zones::workload::ZoneWorkload;
 use crate::sim::world::virtual_time::in_virtual_time;
-use crate::system::boxed_task::spawn_boxed;
 
 /// Before the first fault the nodes have this long to find each other.
 const SETTLING: Duration = Duration::from_secs(2);

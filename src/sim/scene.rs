@@ -6,9 +6,12 @@ use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
+use slipring_client::{CallError, Client};
 use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_messages::ring::{ChangeRing, CommitPlan, DescribePlan, StageNode};
 use slipring_metadata::{RingChange, StagedChange};
+use slipring_system::boxed_task::spawn_boxed;
+use slipring_wire::operation::BridgeRequest;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
@@ -23,10 +26,7 @@ use super::world::defect::Defect;
 use super::world::network::Network;
 use super::world::swarm::Plan;
 use super::world::trace::{Line, Trace};
-use crate::client::{CallError, Client};
 use crate::sim::world::virtual_time::in_virtual_time;
-use crate::system::boxed_task::spawn_boxed;
-use crate::wire::operation::BridgeRequest;
 
 /// The time for nodes to notice a cut, or to reconnect and deliver hints after it is healed.
 const SETTLING: Duration = Duration::from_secs(15);

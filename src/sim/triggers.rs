@@ -18,11 +18,13 @@ use std::time::Duration;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use serde_json::json;
+use slipring_config::Trigger;
 use slipring_dynamo::triggers::filter::Filter;
 use slipring_item::TableName;
 use slipring_messages::health::{DescribeHealth, WarningCode};
 use slipring_messages::metadata::ChangeTables;
 use slipring_metadata::TableChange;
+use slipring_system::boxed_task::spawn_boxed;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::liveness::steady_plan;
@@ -33,9 +35,7 @@ use super::world::api_port::ApiPorts;
 use super::world::cluster::{SimError, fork_rng};
 use super::world::receiver::{Outage, POISON, Receiver, TABLE};
 use super::world::swarm::{Plan, StreamPlan};
-use crate::config::Trigger;
 use crate::http::dynamodb::Operation;
-use crate::system::boxed_task::spawn_boxed;
 
 const NODES: usize = 3;
 

@@ -429,7 +429,7 @@ mod tests {
 
     use bytes::Bytes;
 
-    use crate::storage::{
+    use crate::{
         Batch, CommitError, CommitOutcome, Committer, CommitterSource, Durability, GroupCommit, MemoryStorage, Persist,
         ReadError, ScanPage, ScanRange, Space, Storage, Usage,
     };

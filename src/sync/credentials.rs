@@ -10,13 +10,13 @@ use std::time::Duration;
 use chrono::DateTime;
 use object_store::aws::AwsCredential;
 use serde::Deserialize;
+use slipring_config::BucketKey;
+use slipring_system::now_ms;
 use tokio::process::Command;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
 use super::settings::SideSettings;
-use crate::config::BucketKey;
-use crate::system::now_ms;
 
 /// A key file is read again after this time. No key is fetched more often than this, unless it
 /// was refused.

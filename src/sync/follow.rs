@@ -5,6 +5,7 @@ use std::time::Duration;
 use futures_util::future::try_join;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use slipring_messages::streams::UNDONE_PLACE;
+use slipring_system::now_ms;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
@@ -18,7 +19,6 @@ use super::side::Interruptions;
 use super::state::CutOver;
 use super::stream::{Record, Records, Stream};
 use super::tip::Tip;
-use crate::system::now_ms;
 
 /// A shard is read this often, unless its last page had at least [`BUSY_RECORDS`].
 const POLL_EVERY: Duration = Duration::from_millis(250);

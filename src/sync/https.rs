@@ -12,14 +12,14 @@ use object_store::client::HttpRequest;
 use reqwest::header::{CONTENT_TYPE, DATE, HeaderMap};
 use reqwest::{Certificate, Client, Method, Response, StatusCode, Url};
 use serde_json::Value;
+use slipring_config::read_text;
 use slipring_item::Raw;
+use slipring_system::https_client::{direct_client, innermost_cause};
 
 use super::credentials::Credentials;
 use super::endpoint::{Endpoint, FOREIGN_CODE, Fault, Reply};
 use super::error::SyncError;
 use super::settings::{SideSettings, aws_region, parse_endpoint};
-use crate::config::read_text;
-use crate::system::https_client::{direct_client, innermost_cause};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::{join_all, try_join_all};
 use reqwest::Url;
+use slipring_system::now_ms;
 use tokio::time::{sleep, timeout};
 
 use super::catch_up::{alongside, catch_up};
@@ -29,7 +30,6 @@ use super::status::Status;
 use super::stream::Iterators;
 use super::table::Table;
 use super::verify::{Findings, verify};
-use crate::system::now_ms;
 
 const CHECKPOINT_EVERY: Duration = Duration::from_secs(1);
 

@@ -7,11 +7,11 @@ use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use slipring_item::Raw;
+use slipring_storage::sync_directory;
+use slipring_system::now_ms;
 use slipring_util::calendar::utc;
 
 use super::error::SyncError;
-use crate::storage::sync_directory;
-use crate::system::now_ms;
 
 /// Where items are saved. Tests put a fake behind it.
 pub(super) trait Vault {

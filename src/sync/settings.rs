@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use reqwest::Url;
 use serde::Deserialize;
+use slipring_config::read_text;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::error::SyncError;
-use crate::config::read_text;
 
 /// The ending of the state files that the job names itself.
 const STATE_SUFFIX: &str = ".sync.json";

@@ -10,6 +10,7 @@ use rand::rngs::StdRng;
 use serde_json::Value;
 use slipring_item::Raw;
 use slipring_messages::index::{IS_COPY, TOO_MANY_PROJECTED};
+use slipring_system::now_ms;
 use slipring_util::backoff::Backoff;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -17,7 +18,6 @@ use super::endpoint::{Endpoint, Fault, Reply};
 use super::error::SyncError;
 use super::rate::{Lane, Rate};
 use super::room::{REPLY_MAX_BYTES, Room};
-use crate::system::now_ms;
 
 /// A request that waits for the rate looks this often whether that has grown.
 const RATE_POLL: Duration = Duration::from_millis(250);

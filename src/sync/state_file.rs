@@ -6,11 +6,11 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use slipring_storage::atomic_write;
 use tokio::time::{Instant, sleep};
 
 use super::error::SyncError;
 use super::state::{FORMAT, State};
-use crate::storage::atomic_write;
 
 /// How often a lock is looked at.
 const LOCK_POLL: Duration = Duration::from_millis(100);

@@ -7,6 +7,7 @@ use futures_util::future::try_join_all;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde_json::{Value, json};
 use slipring_item::Raw;
+use slipring_system::now_ms;
 use tokio::time::sleep;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -15,7 +16,6 @@ use super::items::Key;
 use super::lineage::{Lineage, Listed, Place, Shard};
 use super::numbering::{counter_of_iterator, is_counted, number_in};
 use super::side::{Call, Side};
-use crate::system::now_ms;
 
 /// AWS allows ten calls of `DescribeStream` a second.
 const LISTING_PAUSE: Duration = Duration::from_millis(200);

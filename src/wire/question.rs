@@ -38,7 +38,7 @@ mod tests {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, duplex};
 
     use super::ask;
-    use crate::wire::frame::{Frame, FrameKind, encode};
+    use crate::frame::{Frame, FrameKind, encode};
 
     #[tokio::test]
     async fn the_answer_is_found_behind_pings() {

@@ -4,9 +4,8 @@ use std::num::NonZeroU32;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use slipring_access::TokenBucket;
+use slipring_metrics::KeyCounters;
 use tokio::time::Instant;
-
-use crate::metrics::KeyCounters;
 
 /// The audit log takes this many denials of a key in a second, and as many of its administrative
 /// actions, so that a flood of the former hides none of the latter.

@@ -4,9 +4,8 @@
 //! quote and escape.
 
 use slipring_access::{Denial, Need};
+use slipring_system::AUDIT;
 use tracing::info;
-
-use crate::system::AUDIT;
 
 /// A command line, or the list of a request's resources, is cut off after this many characters.
 const LONG_CHARS_MAX: usize = 2_000;

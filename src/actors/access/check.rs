@@ -6,13 +6,13 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use prometheus_client::metrics::counter::Counter;
 use slipring_access::{Denial, Need, Reason, Rights, Role};
+use slipring_config::{AccessKeyPair, Config};
 use slipring_messages::Overloaded;
+use slipring_metrics::{KeyMetrics, Metrics};
 use tokio::sync::watch;
 
 use super::account::Account;
 use super::audit::{Details, Record};
-use crate::config::{AccessKeyPair, Config};
-use crate::metrics::{KeyMetrics, Metrics};
 
 /// A verified access key.
 #[derive(Clone, Copy)]

@@ -10,6 +10,8 @@ use actix::{Actor, AsyncContext as _, Context, Handler, Recipient};
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use sha2::Sha256;
 use slipring_access::{Resource, Role};
+use slipring_backup::BackupKeys;
+use slipring_config::AccessKeyPair;
 use slipring_dynamo::bulletins::Announcement;
 use slipring_dynamo::shared_files::{Digest, Entries, SharedFile};
 use slipring_messages::access::{AccessVerdict, AnnounceTruncate, DescribeAccessKeys, ExplainAccess, KeyUsage, Reach};
@@ -20,8 +22,6 @@ use uuid::Uuid;
 
 use super::audit;
 use super::check::AccessCheck;
-use crate::backup::BackupKeys;
-use crate::config::AccessKeyPair;
 
 const TICK: Duration = Duration::from_millis(500);
 

@@ -40,6 +40,9 @@ use slipring_messages::repair::{
 };
 use slipring_messages::ring::{MoveTended, RangeCompared, SeeToTries};
 use slipring_messages::together::Together;
+use slipring_metrics::Metrics;
+use slipring_storage::{Committer, ReadError, Storage};
+use slipring_system::boxed_task::spawn_boxed;
 use slipring_util::calendar::millis;
 use tokio::time::{Instant, sleep};
 use tracing::info;
@@ -52,9 +55,6 @@ use crate::actors::anti_entropy::repair_marks::{
 use crate::actors::anti_entropy::repair_recipients::{RepairPeer, RepairRecipients};
 use crate::actors::bridge::peer_register::PeerRegister;
 use crate::actors::load::client_load::ClientLoad;
-use crate::metrics::Metrics;
-use crate::storage::{Committer, ReadError, Storage};
-use crate::system::boxed_task::spawn_boxed;
 use leader_tables::LogSources;
 
 /// How often the schedule is checked for due ranges.

@@ -19,10 +19,10 @@ use slipring_dynamo::meta_keys;
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::ring::PartitionId;
+use slipring_storage::{Batch, CommitError, CommitOutcome, Committer, ReadError, ScanRange, Space, Storage};
 use tokio::sync::oneshot;
 
 use crate::actors::recovery::unfilled::{RECORD_MARK_PREFIX, record_mark};
-use crate::storage::{Batch, CommitError, CommitOutcome, Committer, ReadError, ScanRange, Space, Storage};
 
 const DIRTY_PREFIX: &[u8] = meta_keys::DIRTY_RANGES;
 const VERIFIED_PREFIX: &[u8] = meta_keys::VERIFIED_RANGES;

@@ -8,6 +8,7 @@ use std::time::Duration;
 use actix::{Actor, Addr, AsyncContext as _, Context, Recipient};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
+use slipring_config::Durability;
 use slipring_dynamo::bulletins::Announcement;
 use slipring_dynamo::failure_detection::swim::Life;
 use slipring_dynamo::hints::handoff_rate::RateBounds;
@@ -22,6 +23,8 @@ use slipring_messages::health::DescribeHealth;
 use slipring_messages::hints::HintedPartitions;
 use slipring_messages::leaders::{CopyLogs, HandOverLeadership, PollProgress};
 use slipring_messages::metadata::{AwaitViewOf, CatchUp, DescribeDisk, FollowMetadata, MetadataChanged};
+use slipring_storage::ReadError;
+use slipring_wire::transport::Connector;
 
 use super::{Shard, link, start_links};
 use crate::actors::access::key_monitor::KeyMonitor;
@@ -62,9 +65,6 @@ use crate::actors::metadata_log::{MetadataLog, MetadataLogParts};
 use crate::actors::sequencer::sideliner::Sideliner;
 use crate::actors::shared_progress::SharedProgress;
 use crate::actors::tombstones::garbage_collector::{GarbageCollector, GarbageParts, GarbageRecipients};
-use crate::config::Durability;
-use crate::storage::ReadError;
-use crate::wire::transport::Connector;
 
 /// The actors that exist once per node.
 #[derive(Clone)]

@@ -29,6 +29,10 @@ use slipring_messages::LinkError;
 use slipring_messages::cluster::{PeerDown, PeerUp, View};
 use slipring_messages::detection::LinkMeasured;
 use slipring_messages::together::Together;
+use slipring_storage::ReadError;
+use slipring_wire::frame::PEER_FRAME_MIN_BYTES;
+use slipring_wire::operation::BridgeRequest;
+use slipring_wire::transport::Connector;
 
 use crate::actors::blueprint::Blueprint;
 use crate::actors::bridge::links::{Links, LinksParts};
@@ -36,10 +40,6 @@ use crate::actors::bridge::peer::Peer;
 use crate::actors::failure_detector::FailureDetector;
 use crate::actors::node::{Committed, Node, NodeLimits, NodeParts, ShardReaders};
 use crate::actors::sequencer::write_sequencer::{SequencerParts, WriteSequencer};
-use crate::storage::ReadError;
-use crate::wire::frame::PEER_FRAME_MIN_BYTES;
-use crate::wire::operation::BridgeRequest;
-use crate::wire::transport::Connector;
 
 pub use control::{Control, start_control};
 pub use worker::start_worker;

@@ -42,6 +42,7 @@ use slipring_messages::together::Together;
 use slipring_messages::transaction::{PassTransaction, TransactGet, TransactWrite};
 use slipring_messages::triggers::DescribeTriggers;
 use slipring_messages::vectors::{DescribeVectorIndexes, RankEntries, SearchVectors};
+use slipring_metrics::{Outcome, RequestMeter};
 
 use super::Foundation;
 use super::control::Control;
@@ -53,7 +54,6 @@ use crate::actors::coordinator::coordination::any_shard;
 use crate::actors::coordinator::replication_coordinator::ReplicationCoordinator;
 use crate::actors::item_counter::ItemCounter;
 use crate::actors::transactions::transaction_settler::TransactionSettler;
-use crate::metrics::{Outcome, RequestMeter};
 
 pub(super) fn routes(
     foundation: &Foundation,

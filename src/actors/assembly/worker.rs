@@ -19,6 +19,7 @@ use slipring_messages::replica::ScanRanges;
 use slipring_messages::streams::StreamRecipients;
 use slipring_messages::transaction::PassTransaction;
 use slipring_messages::triggers::TriggerRecipients;
+use slipring_wire::transport::{Acceptor, Connector};
 use tokio::sync::watch;
 
 use super::control::Control;
@@ -46,7 +47,6 @@ use crate::actors::streams::stream_writer::{FeedRecipients, ShardContext, Stream
 use crate::actors::transactions::transaction_coordinator::{TransactionCoordinator, TransactionParts};
 use crate::actors::transactions::transaction_recovery::{RecoveryParts, TransactionRecovery};
 use crate::actors::transactions::transaction_settler::TransactionSettler;
-use crate::wire::transport::{Acceptor, Connector};
 
 /// Starts the rest of a worker on the current thread, and begins to accept connections.
 pub fn start_worker(

@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use actix::{Message, Recipient};
 use futures_util::future::join_all;
+use slipring_backup::archive::{BaseCursor, BaseStep, Chain, Head, Heading, Round, log_entry};
+use slipring_backup::{FolderError, KeyStanding, decided};
 use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::record_key::RecordKey;
@@ -26,8 +28,6 @@ use super::error::{ArchiveError, BackupError};
 use super::own_log::{self, PAGE};
 use super::read_ahead::ReadAhead;
 use crate::actors::coordinator::coordination::ask;
-use crate::backup::archive::{BaseCursor, BaseStep, Chain, Head, Heading, Round, log_entry};
-use crate::backup::{FolderError, KeyStanding, decided};
 
 /// A member that has not answered by then is missing in this round.
 const PEER_TIMEOUT: Duration = Duration::from_secs(10);

@@ -4,6 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use slipring_backup::Entries;
+use slipring_backup::archive::{Inspection, Replay, is_damage};
 use slipring_item::{Archiving, RestoreOrigin, RestoreSource, TableName, TableSettings};
 use slipring_messages::archive::ListArchives;
 use slipring_messages::backup::BackupSummary;
@@ -17,8 +19,6 @@ use super::lost_archives::{is_lost, replace};
 use super::restore_plan::Target;
 use super::restore_tables::{plan_restore, restore_tables};
 use super::tasks::Progress;
-use crate::backup::Entries;
-use crate::backup::archive::{Inspection, Replay, is_damage};
 
 /// The wait for the first base ends after this long without progress.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);

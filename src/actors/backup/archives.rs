@@ -8,6 +8,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use slipring_backup::archive::{Chain, Head, Heading, Timeline};
+use slipring_backup::{BackupName, Folder, FolderError};
 use slipring_item::{Archiving, RestoreSource, SettingChange, TableId, TableSchema};
 use slipring_messages::archive::{ArchiveSummary, ListArchives};
 use slipring_messages::metadata::ChangeTables;
@@ -22,8 +24,6 @@ use super::context::{Backups, KnownArchive};
 use super::error::{ArchiveError, BackupError};
 use super::mount_guard::open_to_write;
 use super::own_log;
-use crate::backup::archive::{Chain, Head, Heading, Timeline};
-use crate::backup::{BackupName, Folder, FolderError};
 
 /// The interval between two checks for archives that have ended.
 const TIDY_INTERVAL: Duration = Duration::from_secs(600);
@@ -417,16 +417,16 @@ fn flaw(Heading { dropped_ms, timeline, .. }: &Heading) -> Option<String> {
 mod tests {
     use std::sync::atomic::{AtomicU64, Ordering};
 
+    use slipring_backup::archive::log_entry;
     use slipring_dynamo::record_key::RecordKey;
     use slipring_dynamo::ring::PartitionId;
     use slipring_dynamo::versions::siblings::Siblings;
     use slipring_messages::cluster::View;
+    use slipring_storage::{Batch, Space};
 
     use super::super::archive_tasks::holding;
     use super::super::scheduled::tests::node;
     use super::*;
-    use crate::backup::archive::log_entry;
-    use crate::storage::{Batch, Space};
 
     const ARCHIVE: u64 = 7;
     const DAY_MS: u64 = 86_400_000;

@@ -35,6 +35,7 @@ use slipring_messages::backup::{
 use slipring_messages::cluster::{LinksChanged, ReadView, View, ViewChanged};
 use slipring_messages::together::Together;
 use slipring_messages::transfer::{AskTransfers, Transfer};
+use slipring_system::boxed_task::spawn_boxed;
 
 use super::error::BackupError;
 use super::peer_tasks::peer_tasks;
@@ -46,7 +47,6 @@ use super::take_backup::Origin;
 use super::tasks::Progress;
 use super::transfers::{in_register, show_transfers};
 use super::{archives, health, lost_archives, mount_guard, own_log};
-use crate::system::boxed_task::spawn_boxed;
 
 /// Finished tasks are forgotten once this many tasks are known.
 const TASKS_MAX: usize = 32;

@@ -11,6 +11,8 @@ use std::time::Duration;
 use actix::{Actor, Addr, Context, Handler, Message, Recipient};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
+use slipring_backup::archive::{Head, KeysInUse};
+use slipring_backup::{BackupKeys, Encryption, KeyStanding, Schedule};
 use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_dynamo::node_id::NodeId;
 use slipring_item::TableName;
@@ -21,6 +23,8 @@ use slipring_messages::cluster::{View, WallClock};
 use slipring_messages::leaders::DrainLogs;
 use slipring_messages::metadata::{ChangeTables, ConfirmMetadata};
 use slipring_messages::together::Together;
+use slipring_metrics::Metrics;
+use slipring_storage::{Batch, CommitOutcome, Committer, CommitterSource, Readers, Storage};
 use slipring_util::backoff::Backoff;
 use tokio::sync::{Mutex, Semaphore, mpsc};
 use tokio::time::Instant;
@@ -39,10 +43,6 @@ use crate::actors::bridge::peer_register::PeerRegister;
 use crate::actors::coordinator::write_gate::WriteGate;
 use crate::actors::load::client_load::ClientLoad;
 use crate::actors::recovery::unfilled::Unfilled;
-use crate::backup::archive::{Head, KeysInUse};
-use crate::backup::{BackupKeys, Encryption, KeyStanding, Schedule};
-use crate::metrics::Metrics;
-use crate::storage::{Batch, CommitOutcome, Committer, CommitterSource, Readers, Storage};
 
 /// How many exports and imports work at a time. Each may take about 100 MB for its largest record.
 const TRANSFERS_AT_ONCE: usize = 2;

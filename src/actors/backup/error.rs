@@ -1,6 +1,8 @@
 //! The errors of backup tasks, and the `FailureKind` that each is reported as.
 
 use actix::MailboxError;
+use slipring_backup::coverage::Shortfall;
+use slipring_backup::{BackupName, BackupNameError, Finding, FolderError, ManifestError};
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::record_key::RecordKey;
 use slipring_item::{TableName, TableNameError};
@@ -9,12 +11,9 @@ use slipring_messages::backup::{FailureKind, HeldError};
 use slipring_messages::client::{GetError, PutError};
 use slipring_messages::metadata::ChangeError;
 use slipring_metadata::CommandError;
+use slipring_storage::{CommitError, ReadError};
 use slipring_util::calendar::utc;
 use thiserror::Error;
-
-use crate::backup::coverage::Shortfall;
-use crate::backup::{BackupName, BackupNameError, Finding, FolderError, ManifestError};
-use crate::storage::{CommitError, ReadError};
 
 /// Why a backup, an archive, a restore, an export or an import has failed.
 #[derive(Debug, Error)]

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use object_store::aws::AwsCredential;
+use slipring_backup::{BucketAccess, BucketSettings, Encryption, Folder, FolderError, MemoryFolder};
+use slipring_config::{BACKUPS_IN_MEMORY, BucketKey, Config};
 use slipring_dynamo::meta_keys;
+use slipring_storage::{Batch, Persist, Space, Storage};
 
 use super::error::BackupError;
-use crate::backup::{BucketAccess, BucketSettings, Encryption, Folder, FolderError, MemoryFolder};
-use crate::config::{BACKUPS_IN_MEMORY, BucketKey, Config};
-use crate::storage::{Batch, Persist, Space, Storage};
 
 /// A client is waiting for the answer, so a request to a bucket is repeated only for this long.
 const BRIEF_RETRY_TIME: Duration = Duration::from_secs(3);

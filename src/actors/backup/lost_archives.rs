@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use slipring_backup::archive::Chain;
 use slipring_dynamo::node_id::NodeId;
 use slipring_item::{Archiving, TableSchema};
 use slipring_messages::archive::{ArchivePresence, ChangeLogError, FindArchive};
@@ -22,7 +23,6 @@ use super::context::Backups;
 use super::error::BackupError;
 use super::mount_guard::open_to_write;
 use crate::actors::coordinator::coordination::ask;
-use crate::backup::archive::Chain;
 
 /// An archive is unattended after this many intervals. A node that shares the location takes over
 /// sooner.

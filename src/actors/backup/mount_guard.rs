@@ -9,6 +9,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use slipring_backup::Folder;
 use slipring_messages::LinkError;
 use slipring_messages::backup::ShareBackupFolder;
 use tokio::time::timeout;
@@ -17,7 +18,6 @@ use tracing::warn;
 use super::context::Backups;
 use super::error::BackupError;
 use crate::actors::coordinator::coordination::ask;
-use crate::backup::Folder;
 
 /// A member that has not replied by then counts as not knowing the folder.
 const PEER_TIMEOUT: Duration = Duration::from_secs(5);

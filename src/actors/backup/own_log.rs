@@ -6,18 +6,18 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
+use slipring_backup::archive::log_entry::{self, LOG_PREFIX};
 use slipring_dynamo::meta_keys;
 use slipring_item::TableSchema;
 use slipring_messages::archive::{ChangeLogError, ChangePage, ConfirmLogging, ForgetChanges, ReadChanges};
 use slipring_messages::backup::{HeldSlice, ReadBase, held_prefix};
 use slipring_messages::leaders::Drained;
+use slipring_storage::{Batch, ScanRange, Space, Storage};
 use tokio::time::Instant;
 use tracing::warn;
 
 use super::context::Backups;
 use super::snapshots::read_records;
-use crate::backup::archive::log_entry::{self, LOG_PREFIX};
-use crate::storage::{Batch, ScanRange, Space, Storage};
 
 /// How many entries are read, or deleted, at once.
 pub(super) const PAGE: usize = 1_024;

@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use slipring_backup::pending::PendingBackup;
 use slipring_messages::backup::{BackupSummary, BackupTask, FailureKind};
 use slipring_util::backoff::Backoff;
 use tokio::time::{Instant, sleep};
@@ -19,7 +20,6 @@ use super::run_task::run_task;
 use super::snapshot_barrier::check_reachable;
 use super::take_backup::Origin;
 use super::tasks::Progress;
-use crate::backup::pending::PendingBackup;
 
 /// A failure within this time is final. It is shorter than the time for which `CreateBackup` waits,
 /// so the client gets the error.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use slipring_backup::{BackupName, Entries, Folder, FolderError, Manifest, TableBackup, TableReader, check_tables};
 use slipring_item::{RestoreOrigin, RestoreSource, TableName, TableSettings};
 use slipring_messages::backup::BackupSummary;
 use slipring_messages::cluster::View;
@@ -11,7 +12,6 @@ use super::error::{BackupError, RestoreError};
 use super::restore_plan::{PlannedTable, Target};
 use super::restore_tables::{Sources, plan_restore, restore_tables};
 use super::tasks::{Progress, summary};
-use crate::backup::{BackupName, Entries, Folder, FolderError, Manifest, TableBackup, TableReader, check_tables};
 
 /// A request to restore tables from a backup.
 pub(super) struct RestoreRequest<'a> {

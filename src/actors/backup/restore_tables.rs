@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use slipring_backup::Entries;
 use slipring_item::{TableBinding, TableDefinition, TableSchema};
 use slipring_messages::backup::{BackupTask, FailureKind};
 use slipring_messages::cluster::View;
@@ -20,7 +21,6 @@ use super::peer_tasks::peer_tasks;
 use super::restore_plan::{self, Found, PlannedTable, Run, Target};
 use super::table_filler::{PAUSES, TableFiller};
 use super::tasks::Progress;
-use crate::backup::Entries;
 
 /// How long this node may take to hear of a change that it has proposed.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(10);

@@ -2,6 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use slipring_backup::{
+    BackupName, Catalog, Folder, FolderError, Manifest, TableBackup, check, delete_backup, delete_own_left_over,
+    layers_of,
+};
 use slipring_dynamo::history::events::{Event, EventKind};
 use slipring_item::{RestoreSource, TableSchema};
 use slipring_messages::admin::AdminError;
@@ -18,10 +22,6 @@ use super::resume_restore::resume_restore;
 use super::take_backup::{BackupRequest, Origin, take_backup};
 use super::tasks::{Progress, summary};
 use super::transfers::run_transfer;
-use crate::backup::{
-    BackupName, Catalog, Folder, FolderError, Manifest, TableBackup, check, delete_backup, delete_own_left_over,
-    layers_of,
-};
 
 /// Runs a task and records its outcome in the log, the metrics and `status`. Backups and restores
 /// are serialized.

@@ -5,6 +5,7 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
+use slipring_backup::{BackupName, Catalog, Schedule, scheduled_at_s, scheduled_name};
 use slipring_messages::backup::BackupTask;
 use tokio::time::Instant;
 
@@ -13,7 +14,6 @@ use super::error::BackupError;
 use super::run_task::run_task;
 use super::take_backup::Origin;
 use super::tasks::Progress;
-use crate::backup::{BackupName, Catalog, Schedule, scheduled_at_s, scheduled_name};
 
 /// The interval between two checks whether a backup is due.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -99,8 +99,11 @@ pub(super) mod tests {
     use std::sync::atomic::{AtomicU64, Ordering};
 
     use actix::{Actor, Context, Handler};
+    use slipring_backup::{Folder, check};
     use slipring_messages::cluster::View;
     use slipring_messages::metadata::{ChangeError, ChangeTables};
+    use slipring_metrics::Metrics;
+    use slipring_storage::{Durability, GroupCommit, MemoryStorage};
 
     use super::*;
     use crate::actors::archive_backlog::ArchiveBacklog;
@@ -108,9 +111,6 @@ pub(super) mod tests {
     use crate::actors::backup::context::BackupParts;
     use crate::actors::backup::location::BackupLocation;
     use crate::actors::load::client_load::ClientLoad;
-    use crate::backup::{Folder, check};
-    use crate::metrics::Metrics;
-    use crate::storage::{Durability, GroupCommit, MemoryStorage};
 
     /// Monday, 2026-12-28, 00:00.
     const MONDAY_MS: u64 = 1_798_416_000_000;

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use slipring_backup::coverage::Coverage;
 use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_dynamo::node_id::NodeId;
 use slipring_item::{TableDefinition, TableSchema};
@@ -26,7 +27,6 @@ use super::backup_peer::BackupPeer;
 use super::context::Backups;
 use super::error::BarrierError;
 use crate::actors::coordinator::coordination::ask;
-use crate::backup::coverage::Coverage;
 
 /// A try fails if a member has not answered by then.
 const PEER_TIMEOUT: Duration = Duration::from_millis(800);

@@ -23,6 +23,8 @@ use slipring_messages::LinkError;
 use slipring_messages::backup::{DeleteNothing, HeldError, HeldSlice, HoldInstant, ReadHeld, held_prefix};
 use slipring_messages::leaders::{DrainLogs, Drained};
 use slipring_messages::replica::StoredRecord;
+use slipring_storage::{ReadError, Readers, ScanPage, ScanRange, Space, Storage};
+use slipring_system::boxed_task::spawn_boxed;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
@@ -30,8 +32,6 @@ use super::blocking::Blocking;
 use crate::actors::coordinator::write_gate::WriteGate;
 use crate::actors::node::node_parts::{hint_key, hint_parts};
 use crate::actors::recovery::unfilled::Unfilled;
-use crate::storage::{ReadError, Readers, ScanPage, ScanRange, Space, Storage};
-use crate::system::boxed_task::spawn_boxed;
 
 /// A node resumes writes by itself after this time, because the node that takes the backup may be
 /// gone.
@@ -298,9 +298,9 @@ fn unreadable(error: ReadError) -> HeldError {
 mod tests {
     use slipring_dynamo::versions::hlc::HlcTime;
     use slipring_dynamo::versions::siblings::Siblings;
+    use slipring_storage::{Batch, MemoryStorage, Persist};
 
     use super::*;
-    use crate::storage::{Batch, MemoryStorage, Persist};
 
     #[test]
     fn hints_are_read_with_the_records_of_their_partition() {

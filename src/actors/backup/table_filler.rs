@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use slipring_backup::{ContentDigest, Entries, Entry, FolderError, SavedValue};
 use slipring_dynamo::versions::siblings::Version;
 use slipring_item::expiry::is_hidden_by;
 use slipring_item::footprint::Footprint;
@@ -18,7 +19,6 @@ use tokio::time::sleep;
 use super::context::{Backups, RestoreClients};
 use super::error::{BackupError, RestoreError};
 use super::tasks::Progress;
-use crate::backup::{ContentDigest, Entries, Entry, FolderError, SavedValue};
 
 /// How many entries are put together.
 const BATCH_ENTRIES: usize = 256;

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use slipring_backup::{BackupName, BackupWriter, Decisions, decided, visible_entry};
 use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::versions::siblings::Siblings;
 use slipring_item::{Intent, TableId, TableSchema};
@@ -17,7 +18,6 @@ use super::mount_guard::open_to_write;
 use super::snapshot_barrier::{ClusterSnapshot, release, take_snapshot};
 use super::snapshot_reader::{SnapshotReader, SnapshotWalk};
 use super::tasks::{Progress, summary};
-use crate::backup::{BackupName, BackupWriter, Decisions, decided, visible_entry};
 
 /// What has started a task.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -2,10 +2,10 @@
 
 use std::cell::RefCell;
 
+use slipring_backup::Manifest;
 use slipring_messages::backup::{BackupProgress, BackupSummary};
 
 use super::error::BackupError;
-use crate::backup::Manifest;
 
 /// The progress that a task writes and an operator reads.
 #[derive(Default)]

@@ -5,11 +5,11 @@ use std::time::Duration;
 use slipring_dynamo::anti_entropy::pace::Pace;
 use slipring_dynamo::latency::Served;
 use slipring_messages::backup::HeldSlice;
+use slipring_metrics::Metrics;
 use slipring_util::calendar::millis;
 use tokio::time::{Instant, sleep};
 
 use crate::actors::load::client_load::ClientLoad;
-use crate::metrics::Metrics;
 
 /// How often the throttle samples the client load.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -61,8 +61,9 @@ impl<'a> Throttle<'a> {
 
 #[cfg(test)]
 mod tests {
+    use slipring_metrics::Outcome;
+
     use super::*;
-    use crate::metrics::Outcome;
 
     /// The seconds that 100 seconds' worth of the budget take.
     async fn seconds(has_clients: bool) -> u64 {

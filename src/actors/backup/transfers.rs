@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use slipring_backup::transfer::{Import, Register, export};
+use slipring_backup::{Entries, FolderError};
 use slipring_item::{Restore, RestoreOrigin, RestoreSource};
 use slipring_messages::backup::{BackupSummary, FailureKind};
 use slipring_messages::transfer::{Direction, ImportForm, Transfer, TransferEnd};
@@ -14,8 +16,6 @@ use super::peer_tasks::is_running_on;
 use super::restore_plan::{PlannedTable, Target};
 use super::restore_tables::{import_into, run_of};
 use super::tasks::Progress;
-use crate::backup::transfer::{Import, Register, export};
-use crate::backup::{Entries, FolderError};
 
 pub(super) async fn in_register<T: Send + 'static>(
     backups: &Backups,

@@ -13,10 +13,10 @@ use slipring_messages::index::CheckIndex;
 use slipring_messages::metadata::{ChangeTables, RecoverMetadata};
 use slipring_messages::repair::ControlRepair;
 use slipring_messages::ring::{ChangeRing, CommitPlan, StageNode};
+use slipring_wire::frame::Frame;
+use slipring_wire::operation::Operation;
 
 use crate::actors::access::{AccessCheck, Attempt, Details};
-use crate::wire::frame::Frame;
-use crate::wire::operation::Operation;
 
 /// Does nothing for other requests. The bridge has no access keys, so only the address is known.
 pub(super) fn log_action(check: &AccessCheck, operation: Operation, frame: &Frame, address: &str) {

@@ -23,6 +23,11 @@ use slipring_dynamo::tombstones::collection::UNDER_WAY_MAX;
 use slipring_messages::cluster::{FoundedCluster, MemberAddress, MemberMoved, TakeLeave, View, ViewChanged};
 use slipring_messages::metadata::MetadataChanged;
 use slipring_metadata::Metadata;
+use slipring_metrics::Metrics;
+use slipring_system::boxed_task::spawn_boxed;
+use slipring_wire::handshake::{Dialler, HandshakeError, Hello, Refusal, Role, Secret, accept_as, accept_warily};
+use slipring_wire::outbox::{Outbox, ReadStopped, read_frames};
+use slipring_wire::transport::{Acceptor, ByteStream};
 use tokio::io::AsyncWriteExt as _;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -35,11 +40,6 @@ use super::link::FramesArrived;
 use super::old_diallers;
 use super::peer_register::{Dialled, Entry, PeerRegister};
 use crate::actors::membership::founding::{LocalIdentity, Membership, admit, knows};
-use crate::metrics::Metrics;
-use crate::system::boxed_task::spawn_boxed;
-use crate::wire::handshake::{Dialler, HandshakeError, Hello, Refusal, Role, Secret, accept_as, accept_warily};
-use crate::wire::outbox::{Outbox, ReadStopped, read_frames};
-use crate::wire::transport::{Acceptor, ByteStream};
 
 /// A node that has left still coordinates requests until its clients have noticed. It keeps its
 /// connections for this time, which covers the default notice of a stop and a request after it.
@@ -248,7 +248,7 @@ impl ListenerState {
         }
     }
 
-    fn admit(&self, hello: &Hello, number: usize) -> Result<crate::wire::handshake::Welcome, Refusal> {
+    fn admit(&self, hello: &Hello, number: usize) -> Result<slipring_wire::handshake::Welcome, Refusal> {
         let parts = &self.parts;
         if number > parts.connections_max && hello.role == Role::Client {
             return Err(Refusal::TooManyConnections { max: parts.connections_max as u64 });

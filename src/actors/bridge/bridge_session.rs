@@ -19,15 +19,16 @@ use super::routes::{Misbehaviour, Requests, Routes, operation_of};
 #[doc(hidden)]
 #[expect(deprecated, reason = "it was released")]
 pub use super::session_recipients::SessionRecipients;
+use slipring_memory::{Grant, Memory, Shortage};
+use slipring_system::boxed_task::spawn_boxed;
+use slipring_wire::bundle::{Part, PartId};
+use slipring_wire::frame::{Frame, FrameKind, PADDING, UNSENT_REPLY};
+use slipring_wire::handshake::Role;
+use slipring_wire::operation::Operation;
+use slipring_wire::outbox::Outbox;
+
 use crate::actors::access::AccessCheck;
 use crate::actors::cluster_time::ClusterTime;
-use crate::memory::{Grant, Memory, Shortage};
-use crate::system::boxed_task::spawn_boxed;
-use crate::wire::bundle::{Part, PartId};
-use crate::wire::frame::{Frame, FrameKind, PADDING, UNSENT_REPLY};
-use crate::wire::handshake::Role;
-use crate::wire::operation::Operation;
-use crate::wire::outbox::Outbox;
 
 /// What all connections of a worker share.
 pub struct Surroundings {

@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use slipring_dynamo::history::counts::{Ending, RequestKind};
 use slipring_messages::transaction::{TransactError, TransactGetError};
-
-use crate::metrics::{Outcome, RequestMeter};
-use crate::wire::operation::{BridgeRequest, Operation};
+use slipring_metrics::{Outcome, RequestMeter};
+use slipring_wire::operation::{BridgeRequest, Operation};
 
 /// How to read the table of a request, and the outcome of its reply.
 pub(crate) struct Counting<M: BridgeRequest> {

@@ -1,6 +1,7 @@
 //! The memory that each operation of the bridge needs, and its reply when there is none.
 
 use slipring_item::MAX_ITEM_BYTES;
+use slipring_memory::{Demand, Grant, ITEM_RESERVE, Memory, PAGE_RESERVE, SMALL_BYTES, Shortage, Tenant};
 use slipring_messages::client::{GetError, PutError};
 use slipring_messages::index::{QueryIndexError, ReadIndexError};
 use slipring_messages::modify::ModifyError;
@@ -10,12 +11,10 @@ use slipring_messages::streams::StreamError;
 use slipring_messages::transaction::{TransactError, TransactGetError};
 use slipring_messages::vectors::SearchError;
 use slipring_messages::{LinkError, TraceId};
-
-use crate::memory::{Demand, Grant, ITEM_RESERVE, Memory, PAGE_RESERVE, SMALL_BYTES, Shortage, Tenant};
-use crate::wire::frame::Payload;
-use crate::wire::handshake::Role;
-use crate::wire::operation::Operation;
-use crate::wire::outline::Outline;
+use slipring_wire::frame::Payload;
+use slipring_wire::handshake::Role;
+use slipring_wire::operation::Operation;
+use slipring_wire::outline::Outline;
 
 /// The most items of a transaction in DynamoDB. Native clients may send more, if the node is large
 /// enough for their worst case.

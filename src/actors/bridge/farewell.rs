@@ -12,11 +12,10 @@
 use std::cell::Cell;
 use std::time::Duration;
 
+use slipring_wire::frame::{FAREWELL, Frame, FrameKind};
+use slipring_wire::outbox::Outbox;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
-
-use crate::wire::frame::{FAREWELL, Frame, FrameKind};
-use crate::wire::outbox::Outbox;
 
 /// Requests sent before the farewell was received arrive within this time. It is longer than a
 /// round trip between continents.

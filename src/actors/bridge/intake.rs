@@ -4,12 +4,11 @@
 use std::cell::{Cell, RefCell};
 
 use bytes::Bytes;
+use slipring_memory::{Memory, Permit, STALL_MAX, Tenant};
+use slipring_wire::frame::Frame;
+use slipring_wire::outbox::Outbox;
 use tokio::sync::Notify;
 use tokio::time::sleep;
-
-use crate::memory::{Memory, Permit, STALL_MAX, Tenant};
-use crate::wire::frame::Frame;
-use crate::wire::outbox::Outbox;
 
 /// A frame up to this size fits into the connection's own buffer.
 const SMALL_FRAME_BYTES: usize = 64 << 10;

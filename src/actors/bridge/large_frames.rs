@@ -4,11 +4,11 @@
 use std::cell::Cell;
 use std::time::Duration;
 
+use slipring_wire::frame::FrameKind;
+use slipring_wire::outbox::Outbox;
 use tokio::time::Instant;
 
 use super::peer_register::Entry;
-use crate::wire::frame::FrameKind;
-use crate::wire::outbox::Outbox;
 
 /// A longer frame may arrive in several packets, and is no ping.
 pub(super) const SMALL_FRAME_BYTES: usize = 1_024;

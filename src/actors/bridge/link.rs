@@ -27,6 +27,11 @@ use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_dynamo::node_id::NodeId;
 use slipring_messages::cluster::{ClusterIdentity, MemberAddress};
 use slipring_util::backoff::Backoff;
+use slipring_wire::frame::{Frame, FrameKind, PADDING};
+use slipring_wire::handshake::{HandshakeError, Hello, Refusal, Role, Secret, greet};
+use slipring_wire::outbox::{Outbox, ReadStopped, read_frames};
+use slipring_wire::tls::TlsError;
+use slipring_wire::transport::{ByteStream, Connector};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 use uuid::Uuid;
@@ -34,11 +39,6 @@ use uuid::Uuid;
 use super::large_frames::SMALL_FRAME_BYTES;
 use super::peer_register::{Dialled, Entry, PeerRegister};
 use crate::actors::cluster_time::ClusterTime;
-use crate::wire::frame::{Frame, FrameKind, PADDING};
-use crate::wire::handshake::{HandshakeError, Hello, Refusal, Role, Secret, greet};
-use crate::wire::outbox::{Outbox, ReadStopped, read_frames};
-use crate::wire::tls::TlsError;
-use crate::wire::transport::{ByteStream, Connector};
 
 /// Dial and handshake take no longer than this, or the peer counts as unreachable.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(3);

@@ -18,19 +18,18 @@ use actix::{Actor, Addr, Context, Handler, Message, Recipient};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use slipring_dynamo::node_id::NodeId;
+use slipring_memory::Shares;
 use tracing::info;
 
 use super::peer::{EndLink, Peer, PeerParts};
 use super::peer_register::PeerRegister;
 use crate::actors::cluster_time::ClusterTime;
-use crate::memory::Shares;
 pub use slipring_messages::cluster::LinksChanged;
 use slipring_messages::cluster::{ClusterIdentity, MemberAddress, PeerDown, PeerUp, ViewChanged};
 use slipring_messages::detection::LinkMeasured;
-
-use crate::metrics::Metrics;
-use crate::wire::handshake::Secret;
-use crate::wire::transport::Connector;
+use slipring_metrics::Metrics;
+use slipring_wire::handshake::Secret;
+use slipring_wire::transport::Connector;
 
 /// The dependencies and settings of [`Links`].
 pub struct LinksParts {
@@ -229,6 +228,7 @@ mod tests {
     use slipring_messages::detection::{Gossip, Rumours};
     use slipring_messages::repair::{ReadRoot, RepairError, RootState};
     use slipring_messages::together::Together;
+    use slipring_wire::transport::{Accepting, Acceptor, ByteStream, Connecting};
     use tokio::io::{DuplexStream, duplex};
     use tokio::sync::Mutex;
     use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -243,7 +243,6 @@ mod tests {
     use crate::actors::cluster_time::ClusterTime;
     use crate::actors::coordinator::coordination::ask;
     use crate::actors::membership::founding::LocalIdentity;
-    use crate::wire::transport::{Accepting, Acceptor, ByteStream, Connecting};
 
     fn node(name: &str) -> NodeId {
         NodeId::new(name).unwrap()

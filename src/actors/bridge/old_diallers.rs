@@ -4,8 +4,7 @@
 use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_dynamo::node_id::NodeId;
 use slipring_messages::cluster::FoundedCluster;
-
-use crate::wire::handshake::{Hello, Refusal, Role, Welcome};
+use slipring_wire::handshake::{Hello, Refusal, Role, Welcome};
 
 /// `level` is the cluster's, and `accepts_clients` is `bridge.accept_old_clients`.
 pub(super) fn restrict(

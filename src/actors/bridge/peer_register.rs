@@ -17,12 +17,11 @@ use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_dynamo::node_id::NodeId;
 use slipring_messages::lives::RunsTwice;
 use slipring_util::calendar::millis;
+use slipring_wire::frame::{Frame, FrameKind};
+use slipring_wire::handshake::Refusal;
+use slipring_wire::outbox::Outbox;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
-
-use crate::wire::frame::{Frame, FrameKind};
-use crate::wire::handshake::Refusal;
-use crate::wire::outbox::Outbox;
 
 /// A ping whose id has this bit is a liveness probe. The rest of the id is the time of sending, in
 /// ms. No other ping has so large an id.

@@ -7,8 +7,17 @@ use actix::Recipient;
 use actix::dev::RecipientRequest;
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::ring::PartitionId;
+use slipring_memory::Grant;
 use slipring_messages::cluster::View;
 use slipring_messages::together::{Answers, Together};
+use slipring_metrics::{Outcome, RequestMeter};
+use slipring_system::boxed_task::spawn_boxed;
+use slipring_wire::bundle::{Part, PartId};
+use slipring_wire::frame::{Frame, FrameKind, Payload, PayloadError, UNSENT_REPLY, decode};
+use slipring_wire::handshake::Role;
+use slipring_wire::operation::{BridgeRequest, Operation};
+use slipring_wire::outbox::Outbox;
+use slipring_wire::outline::Outline;
 use tokio::time::Instant;
 use tracing::warn;
 
@@ -16,15 +25,6 @@ use super::counting::{Counting, count};
 use super::refusals::{Refusal, Refusals};
 use crate::actors::coordinator::write_gate::WriteGate;
 use crate::actors::current_tables::CurrentTables;
-use crate::memory::Grant;
-use crate::metrics::{Outcome, RequestMeter};
-use crate::system::boxed_task::spawn_boxed;
-use crate::wire::bundle::{Part, PartId};
-use crate::wire::frame::{Frame, FrameKind, Payload, PayloadError, UNSENT_REPLY, decode};
-use crate::wire::handshake::Role;
-use crate::wire::operation::{BridgeRequest, Operation};
-use crate::wire::outbox::Outbox;
-use crate::wire::outline::Outline;
 
 /// Why a connection is closed. Nothing of the frame was acted on.
 #[derive(Debug, thiserror::Error)]

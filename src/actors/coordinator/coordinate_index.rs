@@ -34,6 +34,7 @@ use slipring_messages::client::{FailureReason, GetError, ReplicaFailure};
 use slipring_messages::index::{
     IndexCost, IndexSlice, IndexedItem, QueryIndex, QueryIndexError, QueryIndexReply, ReadIndex, ReadIndexError,
 };
+use slipring_wire::budget::PageBudget;
 use tokio::time::{Instant, sleep};
 
 use super::coordinate_get::coordinate_get;
@@ -43,7 +44,6 @@ use super::read_routing::newest_ring;
 use super::replicas::{KeyRead, page_order, resolved};
 use super::settle_intents::{holds_intent, settle};
 use super::sources::{Alone, Sources};
-use crate::wire::budget::PageBudget;
 
 /// The most records requested from a replica at once.
 const SLICE_MAX: u32 = 256;

@@ -11,12 +11,12 @@ use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::ring::PartitionId;
 use slipring_dynamo::versions::siblings::Version;
 use slipring_messages::client::{GetError, Query, QueryRanges, QueryReply, Scan, ScanCursor, ScanReply};
+use slipring_wire::budget::PageBudget;
 use tokio::time::Instant;
 
 use super::coordination::Coordination;
 use super::range_reads::{Merged, Range, RangePeers, RangeReader};
 use super::settle_intents::{holds_intent, settle};
-use crate::wire::budget::PageBudget;
 
 /// The most records requested from a replica at once.
 const SLICE_MAX: usize = 2_000;

@@ -19,6 +19,7 @@ use slipring_dynamo::ring::PartitionId;
 use slipring_dynamo::ring::preference_list::{PreferenceList, replicas_of};
 use slipring_dynamo::ring::topology::Phase;
 use slipring_item::TableSchema;
+use slipring_memory::Meter;
 use slipring_messages::cluster::{View, WallClock};
 use slipring_messages::index::ReadIndex;
 use slipring_messages::metadata::HeardOfRing;
@@ -29,6 +30,7 @@ use slipring_messages::replica::{
 use slipring_messages::together::Together;
 use slipring_messages::vectors::RankEntries;
 use slipring_messages::{LinkError, TraceId};
+use slipring_metrics::Metrics;
 use tokio::time::{Instant, timeout_at};
 
 use super::covers::Covers;
@@ -36,8 +38,6 @@ use super::follower_reads::FollowerReads;
 use super::read_routing::ReadRouting;
 use super::write_gate::WriteGate;
 use crate::actors::views::Views;
-use crate::memory::Meter;
-use crate::metrics::Metrics;
 
 /// Where the messages of one replica go: a `Node` of this process or a `Peer`.
 #[derive(Clone)]

@@ -21,11 +21,11 @@ use slipring_dynamo::ring::PartitionId;
 use slipring_item::TableId;
 use slipring_messages::cluster::View;
 use slipring_messages::leaders::PollReplicas;
+use slipring_system::boxed_task::spawn_boxed;
 use smallvec::SmallVec;
 
 use super::covers::Covers;
 use crate::actors::shared_progress::SharedProgress;
-use crate::system::boxed_task::spawn_boxed;
 
 pub(crate) struct FollowerReads {
     /// This node's shards, in order.

@@ -18,13 +18,13 @@ use slipring_dynamo::replicas::cover_plan::includes;
 use slipring_dynamo::replicas::read_kind::ReadKind;
 use slipring_messages::LinkError;
 use slipring_messages::together::Together;
+use slipring_system::boxed_task::spawn_boxed;
 use tokio::time::Instant;
 
 use super::coordination::{Coordination, ask};
 use super::hedging::{Hedging, Next};
 use super::read_routing::ReadFailure;
 use super::sources::Sources;
-use crate::system::boxed_task::spawn_boxed;
 
 /// Runs one request to a node, and tells the routing how it went. It has a task of its own, because
 /// the latency of a reply that comes too late decides whether later reads ask that node.

@@ -25,6 +25,7 @@ use slipring_messages::TraceId;
 use slipring_messages::client::{FailureReason, GetError, ReplicaFailure};
 use slipring_messages::replica::{ReadReplicaError, ScanRanges, ScanReplica, ScanSlice};
 use slipring_messages::together::Together;
+use slipring_wire::budget::PageBudget;
 use tokio::time::{Instant, timeout_at};
 
 use super::coordination::{Coordination, Terms};
@@ -34,7 +35,6 @@ use super::read_routing::newest_ring;
 use super::replicas::{page_order, resolved};
 use super::scan_ranges::scan_ranges;
 use super::sources::{Alone, Sources};
-use crate::wire::budget::PageBudget;
 
 /// How many leaders of asynchronous followers are asked at once. Each may answer with one record.
 const LEADERS_AT_ONCE: usize = 16;

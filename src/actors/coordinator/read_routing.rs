@@ -12,6 +12,7 @@ use std::time::Duration;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
+use slipring_config::ReadOrder;
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::quantile::Quantile;
 use slipring_dynamo::replicas::hedge_budget::HedgeBudget;
@@ -22,12 +23,10 @@ use slipring_dynamo::ring::preference_list::Replica;
 use slipring_messages::cluster::View;
 use slipring_messages::index::ReadIndexError;
 use slipring_messages::replica::{ReadReplicaError, StaleEpoch};
+use slipring_metrics::{Metrics, PeerRouting};
 use smallvec::SmallVec;
 use tokio::time::Instant;
 use tracing::debug;
-
-use crate::config::ReadOrder;
-use crate::metrics::{Metrics, PeerRouting};
 
 /// The routing state that a coordinator's reads share.
 pub struct ReadRouting {

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, Context, Handler, MessageResult, Recipient, ResponseFuture};
+use slipring_config::ReadOrder;
 use slipring_dynamo::load::ranking::Ranking;
 use slipring_dynamo::load::top_k::TopK;
 use slipring_dynamo::record_key::RecordKey;
@@ -21,6 +22,7 @@ use slipring_dynamo::versions::siblings::Change;
 use slipring_dynamo::versions::version::VersionVector;
 use slipring_item::expiry::{self, hidden_from_ms};
 use slipring_item::{Conflict, Item, Key, TableSchema};
+use slipring_memory::Meter;
 use slipring_messages::Overloaded;
 use slipring_messages::admin::AdminError;
 use slipring_messages::client::{
@@ -38,7 +40,10 @@ use slipring_messages::replica::{ScanRanges, StaleEpoch};
 use slipring_messages::together::{Answers, Together};
 use slipring_messages::transaction::ReadRecords;
 use slipring_messages::vectors::{Neighbours, SearchError, SearchVectors};
+use slipring_metrics::{Metrics, Outcome, ReadReply};
+use slipring_system::boxed_task::spawn_boxed;
 use slipring_util::calendar::millis;
+use slipring_wire::budget::PageBudget;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -65,11 +70,6 @@ use crate::actors::load::load_monitor::{KEYS_MAX, LOAD_DECAY};
 use crate::actors::recovery::unfilled::Unfilled;
 use crate::actors::shared_progress::SharedProgress;
 use crate::actors::views::Views;
-use crate::config::ReadOrder;
-use crate::memory::Meter;
-use crate::metrics::{Metrics, Outcome, ReadReply};
-use crate::system::boxed_task::spawn_boxed;
-use crate::wire::budget::PageBudget;
 
 /// The dependencies and settings of a [`ReplicationCoordinator`].
 pub struct CoordinatorParts {

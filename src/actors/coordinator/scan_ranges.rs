@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use slipring_messages::LinkError;
 use slipring_messages::replica::{ReadReplicaError, ScanRanges, ScanReplica, ScanSlice};
+use slipring_wire::budget::PageBudget;
 use tokio::time::{Instant, timeout_at};
 
 use super::coordination::{Replicas, ask};
-use crate::wire::budget::PageBudget;
 
 /// Returns the slice of the first range, and of those that follow within the `time_slice`. It fails
 /// only if the first range does.

@@ -26,13 +26,13 @@ use slipring_messages::cluster::{View, WallClock};
 use slipring_messages::index::ListDue;
 use slipring_messages::metadata::ConfirmMetadata;
 use slipring_messages::modify::Modify;
+use slipring_metrics::Metrics;
+use slipring_system::boxed_task::spawn_boxed;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tracing::debug;
 
 use super::pace;
-use crate::metrics::Metrics;
-use crate::system::boxed_task::spawn_boxed;
 
 /// The dependencies and settings of an [`ItemExpirer`].
 pub struct ExpirerParts {

@@ -8,6 +8,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use slipring_dynamo::health::{SLOW_DISK_MS, Samples, Vitals};
 use slipring_dynamo::meta_keys::DISK_PROBE;
+use slipring_metrics::Metrics;
+use slipring_storage::{Batch, CommitterSource, Readers, Space};
+use slipring_system::boxed_task::spawn_boxed;
 use slipring_util::calendar::millis_u32;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -15,9 +18,6 @@ use tracing::{info, warn};
 
 use super::disk_health::DiskHealth;
 use crate::actors::recovery::disk_marks;
-use crate::metrics::Metrics;
-use crate::storage::{Batch, CommitterSource, Readers, Space};
-use crate::system::boxed_task::spawn_boxed;
 
 /// A disk counts as stalled while a read or a write has taken this long.
 pub(crate) const STALLED_AFTER: Duration = Duration::from_secs(5);

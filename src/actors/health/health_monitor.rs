@@ -20,11 +20,11 @@ use slipring_messages::cluster::{LinksChanged, View, ViewChanged};
 use slipring_messages::detection::{DiagnosisChanged, SampleLinks, ShareVitals};
 use slipring_messages::health::{DescribeSickness, Sickness};
 use slipring_messages::together::Together;
+use slipring_metrics::Metrics;
 use tokio::time::Instant;
 
 use super::disk_watch::DiskWatch;
 use super::sickness;
-use crate::metrics::Metrics;
 
 /// A peer's vitals count for this long, because a sick peer's next ones may be late.
 const REPORT_VALID: Duration = Duration::from_secs(8);

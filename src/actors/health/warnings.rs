@@ -20,12 +20,12 @@ use slipring_messages::health::{Warning, WarningCode};
 use slipring_messages::hints::HintsPending;
 use slipring_messages::metadata::MetadataStatus;
 use slipring_messages::repair::RepairStatus;
+use slipring_metrics::{LOSS_SHOWN, Metrics};
+use slipring_storage::Usage;
 use slipring_util::calendar::{millis, utc};
 
 use super::sickness;
 use crate::actors::survival::{Outlook, changed_zone};
-use crate::metrics::{LOSS_SHOWN, Metrics};
-use crate::storage::Usage;
 
 /// The state of a node at one moment.
 pub(crate) struct Observations {

@@ -32,11 +32,11 @@ use slipring_messages::hints::{
 use slipring_messages::replica::{Slot, WriteReplica, WriteReplicaError};
 use slipring_messages::together::Together;
 use slipring_messages::{LinkError, TraceId};
+use slipring_wire::frame::FRAME_LIMIT;
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info};
 
 use crate::actors::coordinator::coordination::ask_all;
-use crate::wire::frame::FRAME_LIMIT;
 
 /// How many hints travel to one target at once.
 const BATCH_MAX: usize = 256;

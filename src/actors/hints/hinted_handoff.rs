@@ -30,14 +30,14 @@ use slipring_messages::hints::{
 use slipring_messages::repair::MarkDirty;
 use slipring_messages::replica::WriteReplica;
 use slipring_messages::together::Together;
+use slipring_metrics::Metrics;
+use slipring_system::boxed_task::spawn_boxed;
 use tokio::time::Instant;
 use tracing::warn;
 
 use super::hand_over::{Handover, HintShard, Pacing};
 use crate::actors::indexes::index_lag::IndexLag;
 use crate::actors::load::client_load::ClientLoad;
-use crate::metrics::Metrics;
-use crate::system::boxed_task::spawn_boxed;
 
 /// How often hints are surveyed and request latency is sampled. A failed handover is retried after
 /// this time.

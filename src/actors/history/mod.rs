@@ -14,13 +14,13 @@ use slipring_dynamo::history::intervals::{Intervals, Period};
 use slipring_messages::admin::AdminError;
 use slipring_messages::cluster::{View, ViewChanged, WallClock};
 use slipring_messages::history::{NodeHistory, ReadHistory};
+use slipring_metrics::Metrics;
 use slipring_util::calendar::millis;
 use tokio::time::Instant;
 
 use self::changes::Changes;
 use super::blueprint::Blueprint;
 use super::load::load_monitor::CpuClock;
-use crate::metrics::Metrics;
 
 const READING_INTERVAL_MS: u64 = Period::FiveMinutes.interval_ms();
 

@@ -32,6 +32,8 @@ use slipring_messages::index::{
 };
 use slipring_messages::together::Together;
 use slipring_messages::vectors::DescribeVectorIndexes;
+use slipring_metrics::Metrics;
+use slipring_system::boxed_task::spawn_boxed;
 use slipring_util::calendar::millis;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
@@ -41,8 +43,6 @@ use super::index_register::IndexRegister;
 use crate::actors::coordinator::coordination::ask;
 use crate::actors::load::client_load::ClientLoad;
 use crate::actors::load::pacing::pause_after_slice;
-use crate::metrics::Metrics;
-use crate::system::boxed_task::spawn_boxed;
 
 /// How many records are processed at once. They block a shard for about a millisecond.
 const SLICE: usize = 64;

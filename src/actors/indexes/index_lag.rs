@@ -8,9 +8,9 @@ use std::sync::Arc;
 use slipring_item::{TableId, TableSchema};
 use slipring_messages::cluster::View;
 use slipring_messages::hints::HintsWaiting;
+use slipring_metrics::{IndexLabels, IndexMetrics};
 
 use super::index_register::IndexRegister;
-use crate::metrics::{IndexLabels, IndexMetrics};
 
 /// Publishes the lag in the metrics and in the state of each index.
 pub struct IndexLag {

@@ -16,9 +16,8 @@ use slipring_messages::admin::AdminError;
 use slipring_messages::cluster::{View, ViewChanged};
 use slipring_messages::home::{DescribeHome, HomeDescription};
 use slipring_messages::leaders::{DescribeLeaders, LeaderRow, LedLog, LogsSummary, SurveyLogs};
-
-use crate::metrics::Metrics;
-use crate::system::boxed_task::spawn_boxed;
+use slipring_metrics::Metrics;
+use slipring_system::boxed_task::spawn_boxed;
 
 /// How often the gauges of the logs are set.
 const GAUGE_INTERVAL: Duration = Duration::from_secs(1);

@@ -5,8 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 
 use prometheus_client::metrics::gauge::Gauge;
-
-use crate::metrics::Metrics;
+use slipring_metrics::Metrics;
 
 /// All clones share one state.
 #[derive(Clone, Default)]

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, Context, Handler, Recipient, ResponseFuture};
+use slipring_config::Placement as PlacementMode;
 use slipring_dynamo::load::LoadRates;
 use slipring_dynamo::load::patience::Patience;
 use slipring_dynamo::load::placement::{Placement, place};
@@ -24,14 +25,13 @@ use slipring_messages::load::{ClusterLoad, DescribeLoad};
 use slipring_messages::metadata::{ChangeError, DescribeMetadata, MetadataChanged};
 use slipring_messages::ring::{ChangeRing, CommitPlan, DescribePlan};
 use slipring_metadata::{CommandError, Metadata, RingChange, StagedChange};
+use slipring_metrics::Metrics;
+use slipring_system::boxed_task::spawn_boxed;
 use slipring_util::calendar::millis;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use super::load_monitor::{LOAD_DECAY, LOGGED_PER_S, SETTLING_HALF_LIVES};
-use crate::config::Placement as PlacementMode;
-use crate::metrics::Metrics;
-use crate::system::boxed_task::spawn_boxed;
 
 /// How often the balance is checked.
 const LOOK_INTERVAL: Duration = Duration::from_secs(5);

@@ -30,15 +30,15 @@ use slipring_messages::load::{
     ReadLoad, TakeCounts,
 };
 use slipring_messages::together::Together;
+use slipring_metrics::Metrics;
+use slipring_storage::Storage;
+use slipring_system::boxed_task::spawn_boxed;
 use slipring_util::calendar::millis;
 use tokio::time::{Instant, sleep};
 use tracing::info;
 
 use crate::actors::coordinator::coordination::ask;
 use crate::actors::load::client_load::ClientLoad;
-use crate::metrics::Metrics;
-use crate::storage::Storage;
-use crate::system::boxed_task::spawn_boxed;
 
 /// The half-life of load measurements: short enough to see a hot spot within seconds, and long
 /// enough to smooth bursts.
@@ -364,10 +364,10 @@ impl Handler<DescribeLoad> for LoadMonitor {
 
 #[cfg(test)]
 mod tests {
+    use slipring_storage::{EngineOptions, FjallStorage, MemoryStorage};
     use tokio::task::LocalSet;
 
     use super::*;
-    use crate::storage::{EngineOptions, FjallStorage, MemoryStorage};
 
     fn parts() -> LoadParts {
         LoadParts {

@@ -25,12 +25,11 @@ use slipring_messages::cluster::{ClusterIdentity, LeftCluster, MemberAddress, Vi
 use slipring_messages::metadata::{DescribeMetadata, MetadataChanged};
 use slipring_messages::ring::ChangeRing;
 use slipring_metadata::RingChange;
+use slipring_wire::handshake::{Hello, Role, Secret, Welcome, greet};
+use slipring_wire::question;
+use slipring_wire::transport::{ByteStream, Connector};
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
-
-use crate::wire::handshake::{Hello, Role, Secret, Welcome, greet};
-use crate::wire::question;
-use crate::wire::transport::{ByteStream, Connector};
 
 /// How often a node that reaches no other asks the next member.
 const ASK_INTERVAL: Duration = Duration::from_secs(1);

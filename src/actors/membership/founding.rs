@@ -31,14 +31,13 @@ use slipring_dynamo::ring::claim::{ClaimError, claim};
 use slipring_messages::admin::DescribeStatus;
 use slipring_messages::cluster::{ClusterIdentity, FoundedCluster, MemberAddress};
 use slipring_metadata::{Metadata, is_log_id_of};
+use slipring_wire::handshake::{HandshakeError, Hello, Refusal, Role, Secret, Welcome, greet};
+use slipring_wire::question;
+use slipring_wire::transport::Connector;
 use thiserror::Error;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 use uuid::Uuid;
-
-use crate::wire::handshake::{HandshakeError, Hello, Refusal, Role, Secret, Welcome, greet};
-use crate::wire::question;
-use crate::wire::transport::Connector;
 
 /// The pause between two rounds of asking the seeds or founders.
 const ROUND_INTERVAL: Duration = Duration::from_millis(200);
@@ -433,9 +432,9 @@ mod tests {
     use slipring_dynamo::node_id::NodeId;
     use slipring_dynamo::ring::Member;
     use slipring_messages::cluster::{FoundedCluster, MemberAddress};
+    use slipring_wire::handshake::{Hello, Refusal, Role, Welcome};
 
     use super::{Decision, Founder, FoundingError, LocalIdentity, Membership, admit, check_founded, decide, found};
-    use crate::wire::handshake::{Hello, Refusal, Role, Welcome};
 
     fn member(name: &str) -> MemberAddress {
         let member = Member { id: NodeId::new(name).unwrap(), zone: None, weight: 1 };

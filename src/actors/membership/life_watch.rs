@@ -19,10 +19,10 @@ use slipring_messages::LinkError;
 use slipring_messages::cluster::LinksChanged;
 use slipring_messages::lives::{KnownLives, ReadLives};
 use slipring_messages::together::{Answers, Together};
+use slipring_metrics::Metrics;
 use tracing::warn;
 
 use crate::actors::bridge::peer_register::PeerRegister;
-use crate::metrics::Metrics;
 
 /// How often the next member is asked.
 const ASK_INTERVAL: Duration = Duration::from_secs(1);

@@ -27,12 +27,12 @@ use slipring_messages::ring::{
 };
 use slipring_messages::together::Together;
 use slipring_metadata::RingChange;
+use slipring_metrics::Metrics;
+use slipring_system::boxed_task::spawn_boxed;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
 use crate::actors::coordinator::coordination::ask;
-use crate::metrics::Metrics;
-use crate::system::boxed_task::spawn_boxed;
 
 /// How often partitions are checked for their next step. All that are ready go into one proposal.
 const LOOK_INTERVAL: Duration = Duration::from_millis(250);

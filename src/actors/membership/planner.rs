@@ -26,6 +26,9 @@ use slipring_messages::ring::{
     ChangeRing, CommitPlan, DescribePlan, NEWCOMER_PATIENCE, PlanDescription, PlannedNode, StageError, StageNode,
 };
 use slipring_metadata::{CommandError, Enrolled, Metadata, Plan, RingChange, StagedChange};
+use slipring_storage::Storage;
+use slipring_wire::handshake::Secret;
+use slipring_wire::transport::Connector;
 use tokio::time::timeout;
 use tracing::info;
 
@@ -33,9 +36,6 @@ use super::founding::{LocalIdentity, ask_node};
 use crate::actors::backup::blocking::Blocking;
 use crate::actors::disk_usage::DiskUsage;
 use crate::actors::survival::after_plan;
-use crate::storage::Storage;
-use crate::wire::handshake::Secret;
-use crate::wire::transport::Connector;
 
 /// The dependencies and settings of a [`Planner`].
 pub struct PlannerParts {

@@ -16,9 +16,8 @@ use slipring_messages::admin::{AdminError, DescribeNodes, DescribeRing, NodeRow,
 use slipring_messages::cluster::{LeftCluster, MemberAddress, MemberMoved, ReadView, Subscribe, View, ViewChanged};
 use slipring_messages::detection::{DiagnosisChanged, StandingChanged};
 use slipring_messages::metadata::MetadataChanged;
+use slipring_metrics::Metrics;
 use tracing::{info, warn};
-
-use crate::metrics::Metrics;
 
 /// The actor that owns and publishes the view.
 pub struct RingManager {

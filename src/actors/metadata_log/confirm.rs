@@ -18,6 +18,7 @@ use slipring_consensus::LogRole;
 use slipring_messages::client::GetError;
 use slipring_messages::metadata::{ConfirmMetadata, FetchedMetadata, ProposeError, ReadCommitted};
 use slipring_messages::together::{ReplyTo, Together};
+use slipring_system::boxed_task::spawn_boxed;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
@@ -25,7 +26,6 @@ use super::MetadataLog;
 use super::catch_up::{Adopt, catch_up_with};
 use super::change_metadata::Proposer;
 use crate::actors::coordinator::coordination::ask;
-use crate::system::boxed_task::spawn_boxed;
 
 /// The least time from the start of a node's round to the start of its next one.
 const ROUND_INTERVAL: Duration = Duration::from_millis(10);

@@ -9,8 +9,7 @@ use std::rc::Rc;
 
 use actix::Recipient;
 use slipring_messages::cluster::ReadView;
-
-use crate::system::boxed_task::spawn_boxed;
+use slipring_system::boxed_task::spawn_boxed;
 
 /// Follows changes on their way to the workers.
 pub(super) struct InForce {

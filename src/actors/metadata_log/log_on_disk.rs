@@ -19,11 +19,11 @@ use slipring_dynamo::meta_keys;
 use slipring_dynamo::node_id::NodeId;
 use slipring_messages::cluster::FoundedCluster;
 use slipring_metadata::{Enrolled, Metadata};
+use slipring_storage::{Batch, CommitOutcome, Committer, ReadError, ScanRange, Space, Storage};
 use tokio::time::Instant;
 
 use crate::actors::health::disk_watch::STALLED_AFTER;
 use crate::actors::recovery::disk_marks;
-use crate::storage::{Batch, CommitOutcome, Committer, ReadError, ScanRange, Space, Storage};
 
 const ID_KEY: &[u8] = meta_keys::METADATA_LOG_ID;
 const HARD_KEY: &[u8] = meta_keys::METADATA_HARD_STATE;
@@ -326,9 +326,9 @@ mod tests {
 
     use slipring_consensus::{Content, HardState};
     use slipring_messages::cluster::ClusterIdentity;
+    use slipring_storage::{MemoryStorage, Persist};
 
     use super::*;
-    use crate::storage::{MemoryStorage, Persist};
 
     /// A committer that writes at once and collects the outcomes.
     struct AtOnce {

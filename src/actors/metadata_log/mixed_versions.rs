@@ -135,11 +135,11 @@ mod tests {
     use slipring_metadata::{
         Command, CommandError, Enrolled, MemberAddress, Metadata, RingChange, StagedChange, TableChange,
     };
+    use slipring_wire::handshake::Refusal;
+    use slipring_wire::outbox::Outbox;
 
     use super::{check_ring_change, due_raise, understood_by_all};
     use crate::actors::bridge::peer_register::{Dialled, PeerRegister};
-    use crate::wire::handshake::Refusal;
-    use crate::wire::outbox::Outbox;
 
     fn node(name: &str) -> NodeId {
         NodeId::new(name).unwrap()

@@ -48,6 +48,8 @@ use slipring_messages::ring::ChangeRing;
 use slipring_messages::storage::StorageFailed;
 use slipring_messages::together::{Answers, Together};
 use slipring_metadata::{Command, CommandError, Metadata, RingChange, next_log_id};
+use slipring_metrics::Metrics;
+use slipring_storage::{Committer, ReadError, Space, Storage};
 use tokio::time::Instant;
 use tracing::{error, info, warn};
 
@@ -61,8 +63,6 @@ use crate::actors::metadata_log::log_on_disk::{LoadedLog, LogOnDisk, LogWritten,
 use crate::actors::metadata_log::log_recipients::LogRecipients;
 use crate::actors::metadata_log::roll_call::RollCall;
 use crate::actors::sequencer::sideliner::shed_for;
-use crate::metrics::Metrics;
-use crate::storage::{Committer, ReadError, Space, Storage};
 
 /// One tick of the log's clock. A leader sends a heartbeat every 5 ticks, and an election starts
 /// after 20 to 40 ticks without one. If the leader seems down, one missed heartbeat is enough.

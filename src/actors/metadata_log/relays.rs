@@ -5,10 +5,10 @@ use actix::Handler;
 use slipring_messages::LinkError;
 use slipring_messages::metadata::{MetadataProgress, ProbeMetadata, ReadEnforcedEpoch, RelayProposal};
 use slipring_messages::together::Together;
+use slipring_system::boxed_task::spawn_boxed;
 
 use super::MetadataLog;
 use crate::actors::coordinator::coordination::ask;
-use crate::system::boxed_task::spawn_boxed;
 
 impl Handler<Together<RelayProposal>> for MetadataLog {
     type Result = ();

@@ -28,6 +28,7 @@ use slipring_messages::health::WarningCode;
 use slipring_messages::metadata::{DescribeDisk, FetchMetadata, Propose};
 use slipring_messages::together::{Answers, Together};
 use slipring_metadata::{Command, DiskRecovery, Metadata, next_log_id};
+use slipring_storage::ReadError;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
@@ -37,7 +38,6 @@ use crate::actors::blueprint::Blueprint;
 use crate::actors::coordinator::coordination::ask;
 use crate::actors::recovery::disk_marks;
 use crate::actors::recovery::unfilled::{RollCallProgress, Unfilled};
-use crate::storage::ReadError;
 
 /// The pause between two roll calls while the refill waits for them, and afterwards.
 const SHORT_PAUSE: Duration = Duration::from_millis(200);

@@ -4,17 +4,17 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use slipring_backup::archive::log_entry;
+use slipring_backup::decided;
 use slipring_dynamo::meta_keys;
 use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::versions::siblings::Siblings;
 use slipring_item::TableSchema;
 use slipring_metadata::Metadata;
+use slipring_storage::{Batch, Space, Storage};
 
 use super::node_parts::{Pending, StorageKey, hint_parts};
 use crate::actors::archive_backlog::ArchiveBacklog;
-use crate::backup::archive::log_entry;
-use crate::backup::decided;
-use crate::storage::{Batch, Space, Storage};
 
 /// The key of [`Logged`]. It is stored because a restarted shard may take writes before it receives
 /// the metadata.

@@ -9,10 +9,10 @@ use slipring_dynamo::versions::siblings::Siblings;
 use slipring_messages::LinkError;
 use slipring_messages::counts::{CountStoredItems, PartialCounts, ReadCounts, RecountRecords};
 use slipring_messages::replica::{ReadReplicaError, StoredRecord};
+use slipring_storage::{ScanPage, Storage};
 
 use super::disk_reads::Reply;
 use super::{Node, unreadable, walk};
-use crate::storage::{ScanPage, Storage};
 
 /// How many records are recounted at once.
 const SLICE: usize = 256;

@@ -16,13 +16,13 @@ use bytes::Bytes;
 use slipring_messages::replica::ReadReplicaError;
 use slipring_messages::together::Answers;
 use slipring_messages::{LinkError, Overloaded, TraceId};
+use slipring_storage::{Priority, Readers, Space, Storage};
 use tokio::time::Instant;
 use tracing::warn;
 
 use super::Node;
 use super::node_parts::StorageKey;
 use crate::actors::health::disk_health::DiskHealth;
-use crate::storage::{Priority, Readers, Space, Storage};
 
 /// Requests that need the disk are refused while those that wait for it take this much memory.
 const BACKLOG_MAX_BYTES: usize = 32 << 20;

@@ -11,12 +11,12 @@ use slipring_dynamo::indexes::entry::{EntryPlace, OWNER_BYTES};
 use slipring_dynamo::record_key::RecordKey;
 use slipring_messages::index::{DueItems, ListDue};
 use slipring_messages::replica::{ReadReplicaError, StoredRecord};
+use slipring_storage::{Priority, ScanRange, Space, Storage};
 
 use super::disk_reads::Reply;
 use super::lookups::decode_record;
 use super::walk::{PAGE_BYTES, read_records};
 use super::{Node, unreadable};
-use crate::storage::{Priority, ScanRange, Space, Storage};
 
 /// How many entries are read for one page.
 const ENTRIES_MAX: usize = 768;

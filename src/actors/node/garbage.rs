@@ -15,13 +15,13 @@ use slipring_messages::garbage::{
 };
 use slipring_messages::replica::{ReadReplicaError, Slot, StoredRecord};
 use slipring_messages::together::Together;
+use slipring_storage::{ScanPage, ScanRange, Space, Storage};
+use slipring_wire::budget::PageBudget;
 
 use super::disk_reads::{Overtaken, Reply};
 use super::lookups::{Loaded, load};
 use super::node_parts::StorageKey;
 use super::{Node, unreadable};
-use crate::storage::{ScanPage, ScanRange, Space, Storage};
-use crate::wire::budget::PageBudget;
 
 /// How many entries of the garbage list are scanned at once.
 const ENTRIES: usize = 1024;

@@ -8,14 +8,14 @@ use slipring_messages::hints::{
     CountHints, ForgetDirty, Hint, HintsPending, NextHints, SettleHints, Settlement, SurveyHints,
 };
 use slipring_messages::replica::{ReadReplicaError, Slot};
+use slipring_metrics::HintLoss;
+use slipring_storage::Storage;
+use slipring_wire::budget::PageBudget;
 
 use super::Node;
 use super::disk_reads::{Overtaken, Reply};
 use super::lookups::{Loaded, load};
 use super::node_parts::StorageKey;
-use crate::metrics::HintLoss;
-use crate::storage::Storage;
-use crate::wire::budget::PageBudget;
 
 impl Node {
     /// Returns the sound hints among those that were read, and deletes the corrupt ones.

@@ -14,10 +14,10 @@ use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::ring::PartitionId;
 use slipring_messages::hints::{DirtyRange, HintsPending, HintsWaiting};
 use slipring_messages::replica::StoredRecord;
+use slipring_metrics::Metrics;
+use slipring_storage::{ReadError, ScanRange, Space, Storage};
 
 use super::node_parts::{StorageKey, hint_parts};
-use crate::metrics::Metrics;
-use crate::storage::{ReadError, ScanRange, Space, Storage};
 
 /// How many hints are read from disk at once when a node starts.
 const LOAD_SLICE: usize = 1024;
@@ -203,9 +203,9 @@ fn range_of(key: &[u8]) -> Option<(PartitionId, NodeId)> {
 mod tests {
     use slipring_dynamo::node_id::NodeId;
     use slipring_dynamo::ring::PartitionId;
+    use slipring_storage::{Batch, MemoryStorage, Persist, Storage as _};
 
     use super::{DirtyRanges, range_of};
-    use crate::storage::{Batch, MemoryStorage, Persist, Storage as _};
 
     fn node(name: &str) -> NodeId {
         NodeId::new(name).expect("a name")

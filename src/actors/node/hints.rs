@@ -9,13 +9,13 @@ use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::ring::PartitionId;
 use slipring_messages::hints::{DirtyRange, HintSurvey, NextHints, WhichHints};
 use slipring_messages::replica::Slot;
+use slipring_metrics::{HintLoss, Metrics};
+use slipring_storage::{ReadError, Space, Storage};
 use tracing::warn;
 
 use super::hint_ledger::{DirtyRanges, HintLedger, since_ms};
 use super::node_parts::{StorageKey, Written, hint_key, hint_parts};
 use super::record_store::RecordStore;
-use crate::metrics::{HintLoss, Metrics};
-use crate::storage::{ReadError, Space, Storage};
 
 /// The shortest time between a shard's log lines about lost hints, in ms.
 const LOSS_LOG_INTERVAL_MS: u64 = 10_000;

@@ -3,12 +3,12 @@
 use actix::{Handler, ResponseFuture};
 use slipring_messages::index::{BuildIndexes, BuiltSlice, SweepIndexes, SweptEntries};
 use slipring_messages::replica::ReadReplicaError;
+use slipring_storage::{ScanRange, Space, Storage};
 
 use super::disk_reads::Reply;
 use super::indexes::{BuildStep, ShardIndex};
 use super::node_parts::StorageKey;
 use super::{Node, unreadable};
-use crate::storage::{ScanRange, Space, Storage};
 
 impl Node {
     /// Deletes the next entries that a dropped index with the same keys has left behind.

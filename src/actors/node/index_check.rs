@@ -7,12 +7,12 @@ use slipring_dynamo::indexes::entry::{EntryPlace, IndexOwner};
 use slipring_dynamo::record_key::RecordKey;
 use slipring_messages::index::{CheckEntries, CheckedPart, CheckedSlice, WrongKind};
 use slipring_messages::replica::{ReadReplicaError, Slot, StoredRecord};
+use slipring_storage::{ScanRange, Space, Storage};
 
 use super::disk_reads::{Overtaken, Reply};
 use super::indexes::{Cursor, OwnPartitions, ShardIndex};
 use super::node_parts::StorageKey;
 use super::{Node, unreadable};
-use crate::storage::{ScanRange, Space, Storage};
 
 /// The check of one slice.
 struct Check {

@@ -14,15 +14,15 @@ use slipring_messages::index::{IndexSlice, ReadIndex, ReadIndexError};
 use slipring_messages::leaders::{DrainLogs, Drained};
 use slipring_messages::replica::{ReadReplicaError, StoredRecord};
 use slipring_messages::together::{ReplyTo, Together};
+use slipring_storage::{ScanRange, Space, Storage};
+use slipring_system::boxed_task::spawn_boxed;
+use slipring_wire::budget::PageBudget;
 use tokio::time::Instant;
 
 use super::indexes::ShardIndex;
 use super::lookups::decode_record;
 use super::slices::is_due;
 use super::{Node, unreadable};
-use crate::storage::{ScanRange, Space, Storage};
-use crate::system::boxed_task::spawn_boxed;
-use crate::wire::budget::PageBudget;
 
 /// The most entries that are scanned at once. A slice ends after such a scan.
 const ENTRIES_MAX: usize = 256;

@@ -31,13 +31,13 @@ use slipring_item::{IndexId, IndexKeys, TableId, TableSchema, TransactionTables,
 use slipring_messages::index::{BuiltSlice, SweptEntries};
 use slipring_messages::replica::{ReadReplicaError, StoredRecord};
 use slipring_metadata::{LiveTables, Metadata};
+use slipring_storage::{Batch, ReadError, ScanPage, ScanRange, Space, Storage};
 use tokio::time::Instant;
 
 use super::node_parts::{Pending, StorageKey};
 use super::unreadable;
 use crate::actors::indexes::index_register::{IndexRegister, Progress};
 use crate::actors::indexes::upcoming::{Announcement, UpcomingEntries};
-use crate::storage::{Batch, ReadError, ScanPage, ScanRange, Space, Storage};
 
 /// The key prefix of the build marks. The shard and the index follow.
 const MARK_KEY_PREFIX: &[u8] = meta_keys::INDEX_BUILDS;

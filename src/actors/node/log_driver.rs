@@ -27,6 +27,7 @@ use slipring_messages::storage::StorageFailed;
 use slipring_messages::streams::{DrainFeed, FeedError, FeedShard};
 use slipring_messages::together::{Answers, ReplyTo, Together};
 use slipring_messages::{LinkError, TraceId};
+use slipring_system::boxed_task::spawn_boxed;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -34,7 +35,6 @@ use super::Node;
 use super::logs::{Effect, Fetching, Logs, Sent, TICK};
 use super::lookups::Demand;
 use super::node_parts::StorageKey;
-use crate::system::boxed_task::spawn_boxed;
 
 /// Connects a shard's logs to the control actors. Until then, the shard leads no log.
 #[derive(Clone, Message)]

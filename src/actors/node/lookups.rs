@@ -10,13 +10,13 @@ use std::rc::Rc;
 use bytes::Bytes;
 use slipring_messages::replica::{ReadReplicaError, StoredRecord};
 use slipring_messages::{LinkError, TraceId};
+use slipring_storage::{Priority, ReadError, Space, Storage};
 use tokio::time::Instant;
 
 use super::disk_reads::{REQUEST_BYTES, priority_of};
 use super::node_parts::{Found, StorageKey, hint_parts};
 use super::slices::is_due;
 use super::{Node, unreadable};
-use crate::storage::{Priority, ReadError, Space, Storage};
 
 /// A record as a reader returns it.
 pub(super) type Loaded = Result<Option<StoredRecord>, ReadReplicaError>;

@@ -62,10 +62,14 @@ use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::tombstones::dead_runs::DeadRuns;
 use slipring_dynamo::tombstones::sweep_mark::SweepMark;
 use slipring_dynamo::versions::version::ReplicaId;
+use slipring_memory::{Holding, Meter};
 use slipring_messages::load::TakeCounts;
 use slipring_messages::metadata::{MetadataChanged, ReadEnforcedEpoch};
 use slipring_messages::replica::ReadReplicaError;
 use slipring_messages::storage::StorageFailed;
+use slipring_metrics::Metrics;
+use slipring_storage::{CommitOutcome, Committer, ReadError, Space, Storage};
+use slipring_wire::budget::PageBudget;
 use tracing::error;
 use votes::Votes;
 
@@ -73,10 +77,6 @@ use crate::actors::archive_backlog::ArchiveBacklog;
 use crate::actors::indexes::index_register::IndexRegister;
 use crate::actors::load::client_load::ClientLoad;
 use crate::actors::recovery::unfilled::Unfilled;
-use crate::memory::{Holding, Meter};
-use crate::metrics::Metrics;
-use crate::storage::{CommitOutcome, Committer, ReadError, Space, Storage};
-use crate::wire::budget::PageBudget;
 
 pub(crate) use disk_reads::ShardReaders;
 pub use indexes::built_on;

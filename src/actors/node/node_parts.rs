@@ -8,9 +8,8 @@ use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::record_key::RecordKey;
 use slipring_messages::replica::{ReadReplicaError, Slot, StoredRecord, WriteReplicaError};
 use slipring_messages::together::ReplyTo;
+use slipring_storage::{Batch, Space};
 use smallvec::SmallVec;
-
-use crate::storage::{Batch, Space};
 
 /// A key's record, or `None` if the key has none.
 pub(crate) type Record = Option<Rc<StoredRecord>>;

@@ -14,11 +14,11 @@ use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::ring::PartitionId;
 use slipring_messages::repair::{AuditFinding, AuditProgress, RepairError};
 use slipring_messages::replica::StoredRecord;
+use slipring_storage::{Batch, ReadError, ScanRange, Space, Storage};
 use tracing::info;
 
 use super::node_parts::{Pending, StorageKey};
 use super::walk;
-use crate::storage::{Batch, ReadError, ScanRange, Space, Storage};
 
 /// How many values are read from disk at once when a node starts.
 const LOAD_SLICE: usize = 1024;

@@ -8,6 +8,7 @@ use slipring_messages::TraceId;
 use slipring_messages::leaders::{DrainLogs, Drained};
 use slipring_messages::replica::{CompareReplica, ReadReplica, ReadReplicaError, ScanReplica, ScanSlice};
 use slipring_messages::together::{Answers, Together};
+use slipring_storage::Storage;
 
 use super::logs::{Read, ReadReply};
 use super::lookups::Demand;
@@ -16,7 +17,6 @@ use super::ring::BindingRead;
 use super::seek::Seek;
 use super::slices::{Scanned, read_slice};
 use super::{Node, unreadable};
-use crate::storage::Storage;
 
 impl Node {
     fn read_after_logs(&mut self, read: Read) {

@@ -30,6 +30,8 @@ use slipring_messages::repair::{AuditProgress, RepairError};
 use slipring_messages::replica::{ReadReplicaError, Slot, StorageRefusal, StoredRecord};
 use slipring_messages::together::Answers;
 use slipring_metadata::Metadata;
+use slipring_metrics::Metrics;
+use slipring_storage::{Batch, CommitError, CommitOutcome, Committer, ReadError, ScanPage, ScanRange, Space, Storage};
 
 use super::NodeLimits;
 use super::change_log::ChangeLog;
@@ -40,8 +42,6 @@ use super::node_trees::{AuditSlice, NodeTrees};
 use super::votes::Votes;
 use crate::actors::archive_backlog::ArchiveBacklog;
 use crate::actors::indexes::index_register::IndexRegister;
-use crate::metrics::Metrics;
-use crate::storage::{Batch, CommitError, CommitOutcome, Committer, ReadError, ScanPage, ScanRange, Space, Storage};
 
 /// The key prefix of the ceilings of the hybrid logical clocks. Each shard has its own.
 pub(super) const CEILING_KEY_PREFIX: &[u8] = meta_keys::CLOCK_CEILINGS;

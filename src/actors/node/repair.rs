@@ -11,12 +11,12 @@ use slipring_messages::repair::{
 };
 use slipring_messages::replica::StoredRecord;
 use slipring_messages::together::{Answers, Together};
+use slipring_storage::{Priority, ReadError, Storage};
 use tokio::time::Instant;
 
 use super::disk_reads::{PAGES_PER_TIMEOUT, Reply};
 use super::node_trees::AuditSlice;
 use super::{Node, walk};
-use crate::storage::{Priority, ReadError, Storage};
 
 impl Node {
     /// Replies once all records that the answer covers are on disk, because a peer takes it as

@@ -14,11 +14,11 @@ use slipring_item::TableSchema;
 use slipring_messages::replica::{ReadReplica, ReadReplicaError, StaleEpoch, StorageRefusal};
 use slipring_messages::together::ReplyTo;
 use slipring_metadata::{LiveTables, Metadata};
+use slipring_storage::{Batch, ReadError, Space, Storage};
 
 use super::node_parts::StorageKey;
 use super::record_store::RecordStore;
 use crate::actors::recovery::disk_marks::stored_epoch;
-use crate::storage::{Batch, ReadError, Space, Storage};
 
 /// The key prefix under which each shard stores the newest epoch that it has used or promised.
 const EPOCH_KEY_PREFIX: &[u8] = meta_keys::RING_EPOCHS;

@@ -5,10 +5,10 @@ use bytes::Bytes;
 use slipring_dynamo::key_range::StorageRange;
 use slipring_dynamo::tombstones::dead_runs::{DeadRuns, KeySpan, span_of};
 use slipring_messages::replica::StoredRecord;
+use slipring_storage::{ReadError, ScanRange, Space, Storage};
 use tokio::time::Instant;
 
 use super::slices::is_due;
-use crate::storage::{ReadError, ScanRange, Space, Storage};
 
 /// The steps double up to this many records. The last one may read that many values in vain.
 const STEP_MAX: usize = 64;
@@ -103,9 +103,9 @@ mod tests {
     use slipring_dynamo::versions::minter::{Ground, Minter};
     use slipring_dynamo::versions::siblings::{Change, Siblings};
     use slipring_dynamo::versions::version::{ReplicaId, VersionVector};
+    use slipring_storage::{Batch, MemoryStorage, Persist};
 
     use super::*;
-    use crate::storage::{Batch, MemoryStorage, Persist};
 
     fn key(number: u8) -> Bytes {
         RecordKey::new(PartitionId(0), "t", &[number]).into()

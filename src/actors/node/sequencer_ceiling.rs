@@ -10,9 +10,9 @@ use slipring_dynamo::versions::sequencer_ceiling::SequencerCeiling;
 use slipring_dynamo::versions::siblings::Siblings;
 use slipring_messages::replica::{CoordinateWriteError, StorageRefusal};
 use slipring_messages::together::ReplyTo;
+use slipring_storage::{Batch, Space};
 
 use super::record_store::{CEILING_KEY_PREFIX, RecordStore};
-use crate::storage::{Batch, Space};
 
 type MintReply = ReplyTo<Result<Siblings, CoordinateWriteError>>;
 

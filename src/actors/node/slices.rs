@@ -6,11 +6,11 @@
 use bytes::Bytes;
 use slipring_dynamo::record_key::RecordKey;
 use slipring_messages::replica::{ReadReplicaError, ScanReplica, ScanSlice, StoredRecord};
+use slipring_storage::{ScanRange, Space, Storage};
+use slipring_wire::budget::PageBudget;
 use tokio::time::Instant;
 
 use super::unreadable;
-use crate::storage::{ScanRange, Space, Storage};
-use crate::wire::budget::PageBudget;
 
 /// How many records are read between two looks at the clock.
 const STEP_RECORDS: usize = 64;
@@ -67,9 +67,9 @@ mod tests {
     use slipring_dynamo::versions::hlc::HlcTime;
     use slipring_dynamo::versions::siblings::Siblings;
     use slipring_messages::TraceId;
+    use slipring_storage::{Batch, MemoryStorage, Persist, Space, Storage as _};
 
     use super::{Bytes, Instant, PageBudget, RecordKey, STEP_RECORDS, ScanReplica, StoredRecord, read_slice};
-    use crate::storage::{Batch, MemoryStorage, Persist, Space, Storage as _};
 
     proptest! {
         #[test]

@@ -13,11 +13,11 @@ use slipring_dynamo::tombstones::garbage_list::GarbageEntry;
 use slipring_dynamo::tombstones::sweep_mark::SweepMark;
 use slipring_messages::garbage::{SweepRecords, SweptSlice};
 use slipring_messages::replica::{ReadReplicaError, StoredRecord};
+use slipring_storage::{Space, Storage};
 
 use super::disk_reads::{Overtaken, Reply};
 use super::node_parts::StorageKey;
 use super::{Node, unreadable, walk};
-use crate::storage::{Space, Storage};
 
 /// The key prefix of the shards' sweep marks.
 const MARK_KEY_PREFIX: &[u8] = meta_keys::SWEEP_MARKS;

@@ -28,6 +28,10 @@ use slipring_messages::storage::StorageFailed;
 use slipring_messages::together::Together;
 use slipring_messages::{LinkError, TraceId};
 use slipring_metadata::{Command, Enrolled, Metadata, TableChange};
+use slipring_metrics::Metrics;
+use slipring_storage::{
+    Batch, CommitOutcome, Committer, MemoryStorage, Persist, Priority, ReadJob, Readers, ScanRange, Space, Storage,
+};
 use tokio::sync::oneshot::Receiver;
 
 use super::lookups::load;
@@ -35,10 +39,6 @@ use super::node_parts::StorageKey;
 use super::{Committed, Node, NodeLimits, NodeParts, ShardReaders};
 use crate::actors::archive_backlog::ArchiveBacklog;
 use crate::actors::load::client_load::ClientLoad;
-use crate::metrics::Metrics;
-use crate::storage::{
-    Batch, CommitOutcome, Committer, MemoryStorage, Persist, Priority, ReadJob, Readers, ScanRange, Space, Storage,
-};
 
 const PARTITION: PartitionId = PartitionId(0);
 

@@ -3,10 +3,10 @@
 //! Clients go on once a quorum has their writes, so nothing slows them down for a replica with a
 //! slow disk. That replica refuses what it has no memory for, and gets it later as hints.
 
+use slipring_memory::Meter;
 use slipring_messages::{LinkError, Overloaded};
 
 use super::Node;
-use crate::memory::Meter;
 
 impl Node {
     /// Makes the shard share this bound with the others.

@@ -14,12 +14,12 @@ use slipring_messages::index::ReadIndexError;
 use slipring_messages::replica::ReadReplicaError;
 use slipring_messages::together::{ReplyTo, Together};
 use slipring_messages::vectors::{RankEntries, RankedSlice};
+use slipring_storage::{ScanRange, Storage};
+use slipring_system::boxed_task::spawn_boxed;
 use tokio::time::Instant;
 
 use super::slices::is_due;
 use super::{Node, unreadable};
-use crate::storage::{ScanRange, Storage};
-use crate::system::boxed_task::spawn_boxed;
 
 /// How many entries are read at once.
 const STEP_ENTRIES: usize = 128;

@@ -9,9 +9,9 @@ use bytes::Bytes;
 use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::ring::PartitionId;
 use slipring_messages::replica::{ReadReplicaError, Slot, StorageRefusal};
+use slipring_storage::{Batch, Space};
 
 use crate::actors::recovery::unfilled::{Unfilled, record_mark};
-use crate::storage::{Batch, Space};
 
 /// The data that this node has lost. It is not tracked on a node where no actor refills it.
 #[derive(Clone, Default)]

@@ -2,10 +2,10 @@
 //! bytes and in time.
 
 use bytes::Bytes;
+use slipring_storage::{ReadError, ScanPage, ScanRange, Space, Storage};
 use tokio::time::Instant;
 
 use super::slices::is_due;
-use crate::storage::{ReadError, ScanPage, ScanRange, Space, Storage};
 
 /// A page ends once it has this size.
 pub(super) const PAGE_BYTES: usize = 1 << 20;
@@ -53,9 +53,9 @@ pub(super) fn read_records(
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use slipring_storage::{Batch, MemoryStorage, Persist};
 
     use super::*;
-    use crate::storage::{Batch, MemoryStorage, Persist};
 
     proptest! {
         #[test]

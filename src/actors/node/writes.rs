@@ -14,13 +14,13 @@ use slipring_messages::replica::{
     WriteReplicaError,
 };
 use slipring_messages::together::{Answers, Together};
+use slipring_metrics::HintLoss;
 use tracing::warn;
 
 use super::Node;
 use super::lookups::Demand;
 use super::node_parts::{Found, StorageKey};
 use super::record_store::WriteBase;
-use crate::metrics::HintLoss;
 
 impl Node {
     fn coordinate(&mut self, write: CoordinateWrite, latest: Found) -> Result<Siblings, CoordinateWriteError> {

@@ -2,9 +2,8 @@
 
 use bytes::Bytes;
 use slipring_dynamo::meta_keys::{RESTORE_LABEL, RESTORED_ID, RING_EPOCHS, UNSYNCED};
+use slipring_storage::{Batch, CommitError, CommitterSource, ReadError, ScanRange, Space, Storage};
 use tokio::sync::mpsc;
-
-use crate::storage::{Batch, CommitError, CommitterSource, ReadError, ScanRange, Space, Storage};
 
 /// Adds the mark of a restored disk, which stays until the cluster has admitted it. `id` is random.
 pub(crate) fn mark_restored(id: u64, batch: &mut Batch) {

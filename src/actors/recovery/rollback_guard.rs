@@ -8,13 +8,13 @@ use serde::{Deserialize, Serialize};
 use slipring_dynamo::failure_detection::watermark::{PeerWatermarks, Watermark};
 use slipring_dynamo::meta_keys;
 use slipring_dynamo::node_id::NodeId;
+use slipring_metrics::Metrics;
+use slipring_storage::{Batch, CommitError, CommitterSource, ReadError, Space, Storage};
 use tokio::time::sleep;
 
 use super::disk_marks;
 use crate::actors::anti_entropy::repair_marks::forget_filled;
 use crate::actors::bridge::peer_register::PeerRegister;
-use crate::metrics::Metrics;
-use crate::storage::{Batch, CommitError, CommitterSource, ReadError, Space, Storage};
 
 const KEY: &[u8] = meta_keys::WATERMARKS;
 

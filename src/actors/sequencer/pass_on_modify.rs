@@ -18,12 +18,12 @@ use slipring_messages::metadata::HeardOfRing;
 use slipring_messages::modify::{ChangeItem, Modified, Modify, ModifyError, SequenceModify};
 use slipring_messages::replica::StaleEpoch;
 use slipring_messages::together::{ReplyTo, Together};
+use slipring_system::boxed_task::spawn_boxed;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::actors::batching::waves::Waves;
 use crate::actors::coordinator::coordination::ask;
 use crate::actors::views::Views;
-use crate::system::boxed_task::spawn_boxed;
 
 /// The pause before retrying a node that was unreachable or that sees another node as the
 /// sequencer. Views differ only briefly.

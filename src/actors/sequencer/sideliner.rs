@@ -24,6 +24,7 @@ use slipring_messages::metadata::DescribeMetadata;
 use slipring_messages::ring::ChangeRing;
 use slipring_messages::together::Together;
 use slipring_metadata::RingChange;
+use slipring_metrics::Metrics;
 use slipring_util::calendar::millis;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
@@ -34,7 +35,6 @@ use crate::actors::disk_usage::DiskUsage;
 use crate::actors::health::disk_health::DiskHealth;
 use crate::actors::leaders::substitutor::takes_substitutes;
 use crate::actors::recovery::unfilled::Unfilled;
-use crate::metrics::Metrics;
 
 /// How often reachability is checked.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);

@@ -22,11 +22,11 @@ use slipring_messages::modify::{Modified, Modify, ModifyError, ReadSurely, Seque
 use slipring_messages::replica::StaleEpoch;
 use slipring_messages::together::{Answers, Together};
 use slipring_messages::{LinkError, TraceId};
+use slipring_metrics::Metrics;
 use tokio::sync::oneshot::Receiver;
 
 use super::pass_on_modify::Place;
 use super::write_sequencer::{Attach, SequencerParts, WriteSequencer};
-use crate::metrics::Metrics;
 
 type Reads = Arc<Mutex<Vec<Answers<<ReadSurely as actix::Message>::Result>>>>;
 

@@ -25,6 +25,8 @@ use slipring_messages::modify::{
 use slipring_messages::replica::StaleEpoch;
 use slipring_messages::together::{Answers, Together};
 use slipring_messages::{LinkError, Overloaded};
+use slipring_metrics::{Metrics, Outcome};
+use slipring_system::boxed_task::spawn_boxed;
 use slipring_util::calendar::millis;
 use tokio::time::Instant;
 
@@ -34,8 +36,6 @@ use super::modify_in_turn::{EndedTurn, ModifyReply, Queued, TurnContext, TurnLin
 use super::pass_on_modify::{Passing, Place, SequencerPaths, Sequencers, pass_on};
 use crate::actors::batching::gathering::Gathering;
 use crate::actors::views::Views;
-use crate::metrics::{Metrics, Outcome};
-use crate::system::boxed_task::spawn_boxed;
 
 /// The most changes of one key that share a read and a write.
 const TURN_MAX: usize = 128;

@@ -25,6 +25,7 @@ use slipring_messages::metadata::ChangeTables;
 use slipring_messages::streams::{FeedError, FeedShard};
 use slipring_messages::together::Answers;
 use slipring_metadata::TableChange;
+use slipring_metrics::Metrics;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
@@ -32,7 +33,6 @@ use tracing::debug;
 
 use super::stored_shard::{Found, StoredShard};
 use crate::actors::sequencer::leader_log::AttachLeader;
-use crate::metrics::Metrics;
 
 /// How many blocks are trimmed at once. Feeds go on in between.
 const TRIMMED_BLOCKS: u32 = 64;

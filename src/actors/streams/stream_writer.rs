@@ -30,12 +30,12 @@ use slipring_messages::cluster::{LinksChanged, View, ViewChanged};
 use slipring_messages::streams::{DrainFeed, FeedError, FeedShard};
 use slipring_messages::together::{Answers, Together};
 use slipring_messages::triggers::AwaitRecord;
+use slipring_system::boxed_task::spawn_boxed;
 
 use super::lead_shard::{Job, lead_shard};
 use super::stored_shard::StoredShard;
 use crate::actors::coordinator::coordination::ask;
 use crate::actors::sequencer::pass_on_modify::next_hop;
-use crate::system::boxed_task::spawn_boxed;
 
 /// The pace of trimming, and of asking the partitions of a closed stream.
 const TICK: Duration = Duration::from_millis(500);
@@ -252,13 +252,13 @@ mod tests {
     use slipring_item::{StreamSettings, StreamView, TableId, TableSchema};
     use slipring_messages::cluster::{View, ViewChanged};
     use slipring_messages::leaders::{LeadError, LeaderRead, ReadAsLeader};
+    use slipring_metrics::Metrics;
     use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
     use tokio::sync::oneshot;
     use tokio::time::{pause, sleep};
 
     use super::{FeedRecipients, ShardContext, StoredShard, StreamWriter, TICK};
     use crate::actors::sequencer::leader_log::AttachLeader;
-    use crate::metrics::Metrics;
 
     /// A log that passes each request for its ballot to the test, which refuses by dropping it.
     struct SlowLog(UnboundedSender<oneshot::Sender<LeaderRead>>);

@@ -18,11 +18,11 @@ use slipring_messages::cluster::View;
 use slipring_messages::garbage::{CollectTombstones, DeadRecord, ProbeTombstones, Tombstone};
 use slipring_messages::metadata::ConfirmMetadata;
 use slipring_messages::together::Together;
+use slipring_metrics::Metrics;
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info};
 
 use crate::actors::coordinator::coordination::ask;
-use crate::metrics::Metrics;
 
 /// The most tombstones of one partition in one message. A replica reads each from disk, and must
 /// not block its thread for long.

@@ -22,6 +22,9 @@ use slipring_messages::admin::AdminError;
 use slipring_messages::cluster::{LinksChanged, View, ViewChanged, WallClock};
 use slipring_messages::garbage::{DeadRecord, DescribeTombstones, KeptRow, ReapExpired, SweepRecords, TombstoneReport};
 use slipring_messages::metadata::ConfirmMetadata;
+use slipring_metrics::Metrics;
+use slipring_storage::Storage;
+use slipring_system::boxed_task::spawn_boxed;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use tracing::debug;
@@ -31,9 +34,6 @@ use super::sweeper::Sweeper;
 use crate::actors::backup::blocking::Blocking;
 use crate::actors::load::client_load::ClientLoad;
 use crate::actors::load::pacing::pause_after_slice;
-use crate::metrics::Metrics;
-use crate::storage::Storage;
-use crate::system::boxed_task::spawn_boxed;
 
 /// The shortest pause between two slices of a walk.
 const SLICE_PAUSE: Duration = Duration::from_millis(50);

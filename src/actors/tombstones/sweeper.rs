@@ -10,6 +10,8 @@ use std::time::Duration;
 
 use actix::Recipient;
 use slipring_messages::garbage::SweepRecords;
+use slipring_storage::{Storage, Usage};
+use slipring_system::boxed_task::spawn_boxed;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::debug;
@@ -17,8 +19,6 @@ use tracing::debug;
 use crate::actors::backup::blocking::Blocking;
 use crate::actors::load::client_load::ClientLoad;
 use crate::actors::load::pacing::pause_after_slice;
-use crate::storage::{Storage, Usage};
-use crate::system::boxed_task::spawn_boxed;
 
 /// How many records are read at once. They block a shard for about a millisecond.
 const SLICE: usize = 64;

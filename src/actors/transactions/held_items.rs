@@ -5,10 +5,10 @@ use std::rc::Rc;
 use slipring_item::hold::Hold;
 use slipring_item::{Part, TransactionId};
 use slipring_messages::transaction::TransactGet;
+use slipring_system::boxed_task::spawn_boxed;
 use tokio::sync::oneshot;
 
 use super::record::TransactionContext;
-use crate::system::boxed_task::spawn_boxed;
 
 /// Dropping it releases the items.
 pub(super) struct HeldItems {

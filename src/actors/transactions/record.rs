@@ -14,6 +14,8 @@ use slipring_messages::metadata::ChangeTables;
 use slipring_messages::modify::{ChangeItem, Modified, Modify, ModifyError, ReadSurely};
 use slipring_messages::{LinkError, TraceId};
 use slipring_metadata::TableChange;
+use slipring_metrics::Metrics;
+use slipring_system::boxed_task::spawn_boxed;
 use slipring_util::calendar::millis_u32;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -22,8 +24,6 @@ use tracing::{debug, info, warn};
 
 use crate::actors::batching::gathering::Gathering;
 use crate::actors::sequencer::modify_in_turn::decision_after_abort;
-use crate::metrics::Metrics;
-use crate::system::boxed_task::spawn_boxed;
 
 /// How long an idempotency token is remembered, in ms, as the DynamoDB API promises.
 pub(super) const TOKEN_LIFE_MS: u64 = 600_000;

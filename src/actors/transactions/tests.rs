@@ -26,6 +26,7 @@ use slipring_messages::transaction::{
     PassTransaction, TransactError, TransactWrite, Transacted, TransactedWrite, WriteItems,
 };
 use slipring_messages::{LinkError, TraceId};
+use slipring_metrics::Metrics;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
@@ -35,7 +36,6 @@ use super::transact_write::{Outcome, WriteTransaction};
 use super::transaction_coordinator::{TransactionCoordinator, TransactionParts};
 use crate::actors::batching::gathering::Gathering;
 use crate::actors::coordinator::coordination::ask;
-use crate::metrics::Metrics;
 
 const NOW_MS: u64 = 1_700_000_000_000;
 

@@ -23,6 +23,8 @@ use slipring_messages::together::Together;
 use slipring_messages::transaction::{
     PassTransaction, TransactError, TransactGet, TransactGetError, TransactWrite, WriteItems,
 };
+use slipring_metrics::Metrics;
+use slipring_system::boxed_task::spawn_boxed;
 use slipring_util::calendar::millis_u32;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
@@ -34,8 +36,6 @@ use super::transact_get::transact_get;
 use super::transact_write::{Outcome, WriteTransaction};
 use crate::actors::batching::gathering::Gathering;
 use crate::actors::coordinator::coordination::Permit;
-use crate::metrics::Metrics;
-use crate::system::boxed_task::spawn_boxed;
 
 /// The dependencies and settings of a [`TransactionCoordinator`].
 pub struct TransactionParts {

@@ -21,6 +21,7 @@ use slipring_messages::metadata::ChangeTables;
 use slipring_messages::modify::{ChangeItem, ReadSurely};
 use slipring_messages::together::Together;
 use slipring_messages::transaction::ReadRecords;
+use slipring_metrics::Metrics;
 use slipring_util::calendar::millis_u32;
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -29,7 +30,6 @@ use super::former_tables::retire_former_tables;
 use super::record::{Record, TransactionContext};
 use crate::actors::batching::gathering::Gathering;
 use crate::actors::sequencer::modify_in_turn::newest;
-use crate::metrics::Metrics;
 
 /// The pause between two rounds.
 const PAUSE: Duration = Duration::from_secs(5);

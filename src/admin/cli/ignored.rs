@@ -2,11 +2,11 @@
 
 use clap::CommandFactory as _;
 use clap::parser::ValueSource;
+use slipring_config::ignored::variables_for_flags;
 use slipring_item::TableSchema;
 
 use super::command::{Command, DeleteArguments, Program, PutArguments, TOP_LIMIT, TopSubject};
 use super::statement_text::SQL_LIMIT;
-use crate::config::ignored::variables_for_flags;
 
 /// Returns the warnings about the variables and the connection options of this process.
 pub(crate) fn of_process() -> Vec<String> {

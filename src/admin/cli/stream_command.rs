@@ -3,9 +3,8 @@
 use std::str::FromStr;
 
 use clap::{Args, ValueEnum};
+use slipring_client::{StreamPlace, StreamPlaceError};
 use slipring_item::{StreamSettings, StreamView};
-
-use crate::client::{StreamPlace, StreamPlaceError};
 
 /// The arguments of `stream`.
 #[derive(Clone, Debug, PartialEq, Args)]

@@ -2,6 +2,7 @@
 
 use futures_util::future::join_all;
 use slipring_access::{Action, Resource, Rule, Subject};
+use slipring_config::nearest;
 use slipring_messages::access::{DescribeAccessKeys, ExplainAccess, Reach};
 use slipring_messages::admin::DescribeNodes;
 
@@ -11,7 +12,6 @@ use crate::admin::cli::usage::UsageError;
 use crate::admin::connection::session::{Session, now_ms};
 use crate::admin::failure::Failure;
 use crate::admin::view::access::{AccessKeysView, VerdictView};
-use crate::config::nearest;
 
 pub(super) async fn top(session: &Session, limit: usize, format: Format) -> Result<Answer, Failure> {
     let members = session.link.ask(&DescribeNodes).await?;

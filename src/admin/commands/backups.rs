@@ -4,6 +4,7 @@
 use std::io::{IsTerminal as _, Write as _};
 use std::time::Duration;
 
+use slipring_client::CallError;
 use slipring_messages::backup::{
     BackupProgress, BackupSummary, BackupTask, DescribeBackupTask, FailureKind, ListBackups, ListForeignBackups,
     ListUsedKeys, StartBackupTask,
@@ -18,7 +19,6 @@ use crate::admin::exit::Exit;
 use crate::admin::failure::Failure;
 use crate::admin::view::backup::{BackupView, BackupsView};
 use crate::admin::view::units;
-use crate::client::CallError;
 
 /// How often the task's progress is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);

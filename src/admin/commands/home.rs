@@ -1,5 +1,6 @@
 //! `cluster home`: shows or changes the zones that are preferred for leaders.
 
+use slipring_client::CallError;
 use slipring_messages::admin::{DescribeNodes, DescribeStatus};
 use slipring_messages::home::{ChangeHome, DescribeHome, HomeError};
 
@@ -8,7 +9,6 @@ use crate::admin::cli::command::HomeArguments;
 use crate::admin::connection::session::Session;
 use crate::admin::failure::Failure;
 use crate::admin::view::home::HomeView;
-use crate::client::CallError;
 
 pub(super) async fn run(session: &Session, arguments: &HomeArguments, format: Format) -> Result<Answer, Failure> {
     if !session.link.ask(&DescribeStatus).await?.knows_zones() {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use slipring_client::CallError;
 use slipring_dynamo::versions::siblings::Version;
 use slipring_item::TableSchema;
 use slipring_messages::index::QueryIndexError;
@@ -12,7 +13,6 @@ use crate::admin::cli::command::QueryArguments;
 use crate::admin::connection::retry::{persist, send};
 use crate::admin::connection::session::Session;
 use crate::admin::failure::Failure;
-use crate::client::CallError;
 
 /// How many items one request asks for.
 const SLICE_ITEMS: u32 = 500;

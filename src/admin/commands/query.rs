@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use serde::Serialize;
 use serde_json::Value;
+use slipring_client::CallError;
 use slipring_dynamo::indexes::entry::EntryPlace;
 use slipring_dynamo::versions::siblings::Version;
 use slipring_item::expression::{Access, Condition, Considered};
@@ -19,7 +20,6 @@ use crate::admin::cli::command::QueryArguments;
 use crate::admin::cli::usage::UsageError;
 use crate::admin::connection::session::Session;
 use crate::admin::failure::Failure;
-use crate::client::CallError;
 
 /// How many items one request reads.
 pub const SLICE: u32 = 300;

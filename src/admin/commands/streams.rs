@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
+use slipring_client::{CallError, StreamPlace};
 use slipring_item::{StreamSettings, TableSchema};
 use slipring_messages::client::GetError;
 use slipring_messages::streams::{
@@ -17,7 +18,6 @@ use crate::admin::connection::session::Session;
 use crate::admin::exit::Exit;
 use crate::admin::failure::Failure;
 use crate::admin::view::stream::{RecordView, RecordsView, StreamRow, StreamsView};
-use crate::client::{CallError, StreamPlace};
 
 /// The pause after all shards have had nothing new.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

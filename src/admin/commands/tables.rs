@@ -3,6 +3,7 @@
 
 use std::time::{Duration, Instant};
 
+use slipring_client::CallError;
 use slipring_item::{
     Conflict, KeyAttribute, Mode, SettingChange, TableBinding, TableId, TableName, TableSchema, TableSettings,
 };
@@ -25,7 +26,6 @@ use crate::admin::failure::Failure;
 use crate::admin::view::metadata::MetadataView;
 use crate::admin::view::metrics::MetricsView;
 use crate::admin::view::table::{TableView, TablesView};
-use crate::client::CallError;
 
 /// The longest wait for a committed change to become visible. It may never be, because another
 /// client may have changed the table again.

@@ -5,20 +5,20 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use slipring_client::{CallError, Client, ConnectError, ConnectOptions, Trust};
+use slipring_config::Secret;
 use slipring_messages::metadata::CHANGE_PATIENCE;
 use slipring_messages::ring::NEWCOMER_PATIENCE;
 use slipring_messages::streams::SETTLE_PATIENCE;
 use slipring_util::calendar::millis;
+use slipring_wire::handshake::{self, HandshakeError, Role};
+use slipring_wire::operation::BridgeRequest;
+use slipring_wire::transport::LocalDialler;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 use crate::admin::cli::command::ConnectionArguments;
 use crate::admin::failure::Failure;
-use crate::client::{CallError, Client, ConnectError, ConnectOptions, Trust};
-use crate::config::Secret;
-use crate::wire::handshake::{self, HandshakeError, Role};
-use crate::wire::operation::BridgeRequest;
-use crate::wire::transport::LocalDialler;
 
 /// The bridge port for an address without a port.
 const DEFAULT_PORT: u16 = 7400;

@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
+use slipring_client::{CallError, Client};
 use slipring_util::backoff::Backoff;
+use slipring_wire::operation::BridgeRequest;
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
 use super::link::Link;
 use crate::admin::failure::Failure;
-use crate::client::{CallError, Client};
-use crate::wire::operation::BridgeRequest;
 
 /// Backoff between attempts, up to a deadline.
 #[derive(Debug)]

@@ -3,6 +3,8 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use slipring_client::{CallError, ConnectError};
+use slipring_config::Rights;
 use slipring_dynamo::versions::context::Context;
 use slipring_item::{TableBinding, TableSchema, VectorIndexes};
 use slipring_messages::TraceId;
@@ -10,17 +12,15 @@ use slipring_messages::admin::{NodeRow, ReadMetrics, TLS_WARNING};
 use slipring_messages::client::{DescribeTables, GetError, ListTables, Where};
 use slipring_messages::metadata::ConfirmMetadata;
 use slipring_messages::vectors::DescribeVectorIndexes;
+use slipring_wire::handshake::HandshakeError;
+use slipring_wire::operation::BridgeRequest;
+use slipring_wire::tls::TlsError;
 
 use super::item_room::ItemRoom;
 use super::link::Link;
 use super::report::Report;
 use crate::admin::answer::say;
 use crate::admin::failure::Failure;
-use crate::client::{CallError, ConnectError};
-use crate::config::Rights;
-use crate::wire::handshake::HandshakeError;
-use crate::wire::operation::BridgeRequest;
-use crate::wire::tls::TlsError;
 
 /// A member that does not reply within this time is left out.
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -245,7 +245,7 @@ impl Session {
 
 /// The wall clock, in ms since the Unix epoch.
 pub fn now_ms() -> u64 {
-    crate::system::now_ms()
+    slipring_system::now_ms()
 }
 
 /// The similarity, from 0 to 1, above which a name is suggested.

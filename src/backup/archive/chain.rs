@@ -5,9 +5,9 @@ use std::io::ErrorKind;
 use slipring_messages::archive::LoggedChange;
 
 use super::segment::{Hash, Heading, MAX_SEGMENT_BYTES, Segment};
-use crate::backup::deleting::LEFT_OVER_AGE;
-use crate::backup::files::KeyStanding;
-use crate::backup::folder::{ARCHIVES, Finding, Folder, FolderError};
+use crate::deleting::LEFT_OVER_AGE;
+use crate::files::KeyStanding;
+use crate::folder::{ARCHIVES, Finding, Folder, FolderError};
 
 /// The files of an archive.
 #[derive(Debug)]

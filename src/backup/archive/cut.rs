@@ -14,7 +14,7 @@ use slipring_dynamo::versions::version::ReplicaId;
 use slipring_item::{Decision, Intent, TransactionId};
 use slipring_messages::archive::LoggedChange;
 
-use crate::backup::visible::{Decisions, decided};
+use crate::visible::{Decisions, decided};
 
 /// Orders versions like [`Version::rank`].
 type Rank = (u64, HlcTime, ReplicaId);

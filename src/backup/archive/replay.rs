@@ -12,10 +12,10 @@ use slipring_util::calendar::utc;
 use super::chain::{Chain, Head};
 use super::cut::Cut;
 use super::spill::Spill;
-use crate::backup::entries::Entries;
-use crate::backup::entry::Entry;
-use crate::backup::folder::FolderError;
-use crate::backup::visible::{Decisions, visible_entry};
+use crate::entries::Entries;
+use crate::entry::Entry;
+use crate::folder::FolderError;
+use crate::visible::{Decisions, visible_entry};
 
 /// Roughly how many bytes of changes are in memory at once.
 const MEMORY_BYTES: u64 = 32 * 1024 * 1024;

@@ -16,8 +16,8 @@ use slipring_item::{Archiving, AttributeValue, Conflict, Intent, Item, TableSche
 use slipring_messages::archive::LoggedChange;
 
 use super::*;
-use crate::backup::tests::let_days_pass;
-use crate::backup::{Entries as _, Folder};
+use crate::tests::let_days_pass;
+use crate::{Entries as _, Folder};
 
 const HOUR_MS: u64 = 3_600_000;
 

@@ -5,8 +5,8 @@ use proptest::prelude::*;
 use slipring_item::TableSchema;
 
 use super::{BackupKeys, Encryption, MARKER};
-use crate::backup::entry::tests::entry;
-use crate::backup::{
+use crate::entry::tests::entry;
+use crate::{
     BackupName, BackupWriter, Finding, Folder, FolderError, MemoryFolder, check, delete_backup, delete_left_over,
 };
 
@@ -141,7 +141,7 @@ fn a_changed_a_cut_and_a_swapped_pack_are_named_and_noted() {
         fs::write(own, bytes).unwrap();
         let problems = check(&folder, &name("first")).unwrap().problems.join("; ");
         assert!(problems.contains(&packs[0].to_string()), "{problems}");
-        assert_eq!(crate::backup::damage::noted(&folder).unwrap(), [packs[0]].into());
+        assert_eq!(crate::damage::noted(&folder).unwrap(), [packs[0]].into());
     }
 }
 

@@ -22,10 +22,10 @@ use slipring_item::{Item, item_to_dynamodb_json};
 use slipring_messages::transfer::{Transfer, TransferEnd};
 use slipring_util::calendar::utc;
 
-use crate::backup::entries::Entries;
-use crate::backup::entry::Entry;
-use crate::backup::folder::{Folder, FolderError};
-use crate::backup::piece::PACK_BYTES;
+use crate::entries::Entries;
+use crate::entry::Entry;
+use crate::folder::{Folder, FolderError};
+use crate::piece::PACK_BYTES;
 
 /// The files with the items.
 struct ItemFiles {

@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use md5::{Digest as _, Md5};
 use serde::Deserialize;
 
-use crate::backup::folder::{Folder, FolderError};
+use crate::folder::{Folder, FolderError};
 
 /// The maximum number of files and folders in an import, as in DynamoDB.
 pub(super) const FILES_MAX: usize = 50_000;

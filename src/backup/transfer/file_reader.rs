@@ -8,7 +8,7 @@ use md5::{Digest as _, Md5};
 
 use super::export_manifests::is_same_md5;
 use super::listing::InputFile;
-use crate::backup::folder::{Folder, FolderError};
+use crate::folder::{Folder, FolderError};
 
 /// How many bytes are fetched at once.
 const PART_BYTES: u64 = 4 * 1024 * 1024;

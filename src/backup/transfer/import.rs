@@ -11,9 +11,9 @@ use slipring_messages::transfer::{ImportForm, TransferEnd};
 use super::file_reader::open_text;
 use super::listing::{InputFile, find_files};
 use super::records::{RecordError, Records};
-use crate::backup::entries::Entries;
-use crate::backup::entry::{Entry, SavedValue};
-use crate::backup::folder::{Folder, FolderError};
+use crate::entries::Entries;
+use crate::entry::{Entry, SavedValue};
+use crate::folder::{Folder, FolderError};
 
 /// The memory that one batch of entries takes.
 const BATCH_BYTES: usize = 4 * 1024 * 1024;

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::io::ErrorKind;
 
 use super::export_manifests::{FILES_MAX, ListedFile, listed_files, marks_an_export};
-use crate::backup::folder::{Folder, FolderError};
+use crate::folder::{Folder, FolderError};
 
 /// The folder of an export that holds its items.
 const ITEMS_FOLDER: &str = "data/";

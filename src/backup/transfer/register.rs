@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 
 use slipring_messages::transfer::Transfer;
 
-use crate::backup::folder::{Folder, FolderError, TRANSFERS};
+use crate::folder::{Folder, FolderError, TRANSFERS};
 
 const BEGUN: &str = ".begun";
 const ENDED: &str = ".ended";

@@ -9,7 +9,7 @@ use slipring_item::{Item, KeyAttribute, KeyKind, TableSchema, item_to_dynamodb_j
 use slipring_messages::transfer::{Direction, ImportForm, Transfer, TransferEnd};
 
 use super::*;
-use crate::backup::{Entries as _, Folder};
+use crate::{Entries as _, Folder};
 
 const GZIP: ImportForm = ImportForm { is_gzip: true, delimiter: None, header: None };
 

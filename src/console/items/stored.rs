@@ -5,6 +5,7 @@
 //! | `leader`, `lww` | fails the write's condition on the item's fingerprint |
 //! | `siblings` | is not covered by the read's context, and stays as a sibling |
 
+use slipring_client::CallError;
 use slipring_dynamo::versions::context::Context;
 use slipring_dynamo::versions::siblings::Version;
 use slipring_item::expression::{DocumentPath, Test};
@@ -14,7 +15,6 @@ use slipring_messages::modify::{Modify, ModifyError};
 
 use crate::admin::connection::session::Session;
 use crate::admin::failure::Failure;
-use crate::client::CallError;
 use crate::console::visit::Problem;
 
 pub(crate) struct Stored<'a> {

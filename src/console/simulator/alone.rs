@@ -5,18 +5,18 @@ use std::net::TcpListener;
 use std::rc::Rc;
 
 use actix_web::http::{Method, StatusCode, header};
+use slipring_config::Config;
+use slipring_metrics::Metrics;
+use slipring_system::boxed_task::spawn_boxed;
 use tokio::sync::mpsc::unbounded_channel;
 
 use super::Simulator;
-use crate::config::Config;
 use crate::console::fields::Fields;
 use crate::console::html::layout;
 use crate::console::reply;
 use crate::console::{assets, gate};
 use crate::http::Relay;
 use crate::http::relay::{Chunks, Exchange, Reply, Request};
-use crate::metrics::Metrics;
-use crate::system::boxed_task::spawn_boxed;
 
 /// The curves of earlier runs fit several times.
 const FORM_BYTES_MAX: usize = 4 << 20;

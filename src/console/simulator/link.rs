@@ -11,12 +11,12 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
 
+use slipring_config::Fault;
 use toml::{Table, Value};
 
 use super::catalog::{Entry, LESSONS, PRESETS};
 use super::settings::{self, Setting};
 use super::worker::Order;
-use crate::config::Fault;
 use crate::console::fields::{Fields, address};
 use crate::sim::experiment::Experiment;
 

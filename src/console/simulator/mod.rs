@@ -31,12 +31,13 @@ use self::link::Link;
 use self::runs::{Runs, Stage};
 use self::view::Shown;
 pub use self::worker::{WORKER_COMMAND, work};
+use slipring_config::ConsoleSection;
+use slipring_metrics::Metrics;
+
 use super::fields::Fields;
 use super::html::layout::{self, Page};
-use crate::config::ConsoleSection;
 use crate::console::reply;
 use crate::http::relay::{Reply, ReplyBody};
-use crate::metrics::Metrics;
 
 pub(crate) struct Simulator(Runs);
 

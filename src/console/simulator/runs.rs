@@ -8,6 +8,9 @@ use std::process::Stdio;
 use std::rc::Rc;
 use std::time::Duration;
 
+use slipring_config::ConsoleSection;
+use slipring_metrics::ConsoleMetrics;
+use slipring_system::boxed_task::spawn_boxed;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::process::{Child, Command};
 use tokio::sync::Notify;
@@ -15,9 +18,6 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::worker::{Message, Order, Report, WORKER_COMMAND};
 use crate::admin::view::units::{bytes, duration};
-use crate::config::ConsoleSection;
-use crate::metrics::ConsoleMetrics;
-use crate::system::boxed_task::spawn_boxed;
 
 /// A request waits this long for the end of its run, and then answers with the progress.
 const ANSWER_WITHIN: Duration = Duration::from_millis(400);

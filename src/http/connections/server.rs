@@ -29,6 +29,9 @@ use actix_web::dev::{AppConfig, ServiceResponse};
 use actix_web::http::ConnectionType;
 use actix_web::{App, Error};
 use slipring_messages::Overloaded;
+use slipring_metrics::ProcessMetrics;
+use slipring_wire::tls::{Accepted, TlsPort};
+use slipring_wire::transport::ByteStream;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -41,9 +44,6 @@ use super::closing_listener::ignore_attempts;
 use super::connection_slots::{CURRENT, Current, Occupant, Slots};
 use crate::http::held_reply::hold;
 use crate::http::{Closed, Door, Site, Worker};
-use crate::metrics::ProcessMetrics;
-use crate::wire::tls::{Accepted, TlsPort};
-use crate::wire::transport::ByteStream;
 
 /// The name by which released log filters select this file's lines.
 const TARGET: &str = "slipring::http::server";
@@ -435,10 +435,10 @@ mod tests {
     use std::sync::mpsc::channel;
     use std::time::{Duration, Instant};
 
+    use slipring_metrics::Metrics;
     use tokio::sync::mpsc::unbounded_channel;
 
     use crate::http::{Admission, CLIENT_TIMEOUT, Health, Server, Site};
-    use crate::metrics::Metrics;
 
     const TIMEOUT: Duration = Duration::from_secs(60);
 

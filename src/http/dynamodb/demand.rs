@@ -6,11 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use slipring_item::expression::MAX_SUBSTITUTED_BYTES;
 use slipring_item::footprint::{Footprint, NODE_BYTES, SLOT_BYTES};
 use slipring_item::partiql::{CHARS_MAX, possible_tables, without_leading_comments};
+use slipring_memory::Extent;
 
 use super::Operation;
 use super::json::Json;
 use super::shapes::{table_of, whole_of};
-use crate::memory::Extent;
 
 /// An operand of an expression is copied this often on its way to the item. An item is shared.
 const OPERAND_COPIES: usize = 3;

@@ -15,11 +15,11 @@
 use std::borrow::Cow;
 use std::fmt;
 
+use slipring_config::Dialect;
 use slipring_item::Item;
 
 use super::json_out::JsonWriter;
 use super::stored_item::StoredItem;
-use crate::config::Dialect;
 
 /// An error message for the client.
 pub type Message = Cow<'static, str>;

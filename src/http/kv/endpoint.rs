@@ -21,6 +21,7 @@ use actix_web::{HttpRequest, HttpResponse, HttpResponseBuilder, web};
 use bytes::Bytes;
 use slipring_dynamo::versions::context::{Context, ContextError};
 use slipring_messages::TraceId;
+use slipring_metrics::KvMetrics;
 
 use super::address;
 use super::allowance::Allowance;
@@ -39,7 +40,6 @@ use crate::http::store::Store;
 use crate::http::surface::{self, Surface};
 use crate::http::tracked::{Arrival, Ending, Tracked};
 use crate::http::{Closed, Door, assumptions, held_reply, request_scope};
-use crate::metrics::KvMetrics;
 
 /// The header with a key's context, in requests and replies. `slipring-admin get` prints the same
 /// text.
@@ -383,13 +383,13 @@ mod tests {
     use serde_json::{Value, json};
     use slipring_messages::Overloaded;
     use slipring_messages::client::{GetError, PutError, WriteOutcome};
+    use slipring_metrics::Metrics;
 
     use super::KvEndpoint;
     use crate::http::Door;
     use crate::http::dynamodb::signature::AccessKey;
     use crate::http::kv::fake_store::{Shared, open};
     use crate::http::origins::Origins;
-    use crate::metrics::Metrics;
 
     /// A replica, and endpoints in front of it.
     struct Fixture {

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex};
 
 use actix::{Actor, Context, Handler};
 use bytes::Bytes;
+use slipring_config::{Config, Dialect};
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::replicas::copies::Quorum;
 use slipring_dynamo::ring::Member;
@@ -42,15 +43,14 @@ use slipring_messages::together::Together;
 use slipring_messages::transaction::{TransactError, TransactGet, TransactGetError, WriteItems};
 use slipring_messages::transfer::{AskTransfers, Transfer};
 use slipring_messages::vectors::{Neighbours, SearchError, SearchVectors};
+use slipring_metrics::Metrics;
 use tokio::sync::watch;
 
 use crate::actors::batching::gathering::Gathering;
-use crate::config::{Config, Dialect};
 use crate::http::Door;
 use crate::http::item_counts::Census;
 use crate::http::large_reads::LargeReads;
 use crate::http::store::{Store, Traces};
-use crate::metrics::Metrics;
 
 /// The replica's records, and the requests that it has received.
 #[derive(Default)]

@@ -11,11 +11,11 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use slipring_dynamo::fair_share::is_within_share;
+use slipring_memory::Tenant;
 use slipring_messages::Overloaded;
+use slipring_metrics::KvMetrics;
 
 use super::failure::KvError;
-use crate::memory::Tenant;
-use crate::metrics::KvMetrics;
 
 /// The pause after the first read.
 const PAUSE_FIRST: Duration = Duration::from_millis(50);
@@ -92,8 +92,9 @@ impl Drop for Waiter {
 
 #[cfg(test)]
 mod tests {
+    use slipring_metrics::Metrics;
+
     use super::{Pauses, Tenant, Waiters};
-    use crate::metrics::Metrics;
 
     #[test]
     fn pauses_grow_to_a_second() {

@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use slipring_dynamo::versions::context::Context;
 use slipring_item::{Action, Conflict, Item, Key, KeyError, KeyValue, Mode, Modification, Step, TableSchema};
+use slipring_memory::{ITEM_RESERVE, PAGE_RESERVE};
 use slipring_messages::TraceId;
 use slipring_messages::client::{Delete, Get, GetReply, Put, PutError, PutReply, Query};
 use slipring_messages::cluster::View;
@@ -38,7 +39,6 @@ use super::{cursor, failure, search};
 use crate::http::large_reads::LargeRead;
 use crate::http::request_scope;
 use crate::http::store::Store;
-use crate::memory::{ITEM_RESERVE, PAGE_RESERVE};
 
 /// The result of a successful request.
 #[derive(Debug, PartialEq)]

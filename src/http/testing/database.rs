@@ -7,12 +7,12 @@ use slipring_item::{Item, SettingChange, TableId, TableSchema};
 use slipring_messages::client::{Delete, Scan};
 use slipring_messages::metadata::ChangeTables;
 use slipring_metadata::TableChange;
+use slipring_wire::transport::LocalDialler;
 use tokio::sync::{RwLock, RwLockReadGuard};
 
 use crate::http::dynamodb::ApiError;
 use crate::http::store::Store;
 use crate::http::triggers::Triggers;
-use crate::wire::transport::LocalDialler;
 
 /// The number of items in one scan request.
 const SLICE_ITEMS: u32 = 500;

@@ -26,12 +26,13 @@ pub use self::database::Database;
 pub use self::databases::DatabaseOrder;
 use self::databases::Databases;
 pub(super) use self::endpoint::TestingEndpoint;
+use slipring_metrics::{Metrics, TestingMetrics};
+
 use self::faults::{Effect, Faults};
 use super::connections::connection_slots::hang_up;
 use super::dynamodb::{Api as _, ApiError, Caller, Reply, Request};
 use super::store::Store;
 use super::triggers::Triggers;
-use crate::metrics::{Metrics, TestingMetrics};
 
 /// The faults and databases of an in-memory node, which all workers share.
 #[derive(Clone)]

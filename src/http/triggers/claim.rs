@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use slipring_config::{Start, Trigger};
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::shared_files::SharedFile;
 use slipring_dynamo::triggers::checkpoint::{Checkpoint, HANDOVER_MAX};
@@ -19,7 +20,6 @@ use tokio::time::{Instant, sleep, timeout};
 use super::calls::Calls;
 use super::context::Context;
 use super::progress::{Part, Progress};
-use crate::config::{Start, Trigger};
 
 /// The pauses between two looks at a checkpoint that is still in use.
 const HANDOVER_POLLS: Backoff = Backoff::between(Duration::from_millis(20), Duration::from_millis(500));

@@ -7,24 +7,24 @@ use std::time::Duration;
 
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
+use slipring_config::Trigger;
 use slipring_dynamo::bulletins::{Announcement, Findings};
 use slipring_dynamo::ring::PartitionId;
 use slipring_item::{TableId, shard_key};
+use slipring_memory::{Memory, PAGE_RESERVE, Permit, Tenant};
 use slipring_messages::TraceId;
 use slipring_messages::bulletins::Announce;
 use slipring_messages::client::GetError;
 use slipring_messages::cluster::View;
 use slipring_messages::streams::{ReadStream, StreamError, StreamPage, StreamStart};
 use slipring_messages::triggers::TriggerRecipients;
+use slipring_metrics::Metrics;
 use slipring_util::backoff::Backoff;
 use tokio::sync::Mutex;
 
 use super::courier::Courier;
 use crate::actors::blueprint::Blueprint;
-use crate::config::Trigger;
 use crate::http::store::Store;
-use crate::memory::{Memory, PAGE_RESERVE, Permit, Tenant};
-use crate::metrics::Metrics;
 
 /// What triggers need of their node.
 #[non_exhaustive]

@@ -9,12 +9,11 @@ use std::time::{Duration, SystemTime};
 use futures_util::future::LocalBoxFuture;
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{Client, Url};
+use slipring_config::Trigger;
 use slipring_dynamo::triggers::verdict::{Reply, Verdict};
+use slipring_system::https_client::{direct_client, innermost_cause};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
-
-use crate::config::Trigger;
-use crate::system::https_client::{direct_client, innermost_cause};
 
 const CONNECT_TIMEOUT_MAX: Duration = Duration::from_secs(5);
 

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use slipring_config::{Start, Trigger};
 use slipring_dynamo::leaders::log::LogId;
 use slipring_item::TableId;
 use slipring_messages::leaders::SurveyLogs;
@@ -14,7 +15,6 @@ use tracing::warn;
 
 use super::context::Context;
 use super::progress::Progress;
-use crate::config::{Start, Trigger};
 
 const POLL: Duration = Duration::from_millis(5);
 

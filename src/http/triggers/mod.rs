@@ -43,8 +43,9 @@ use self::context::Context;
 pub use self::context::TriggerParts;
 use self::courier::HttpCourier;
 pub use self::courier::{Courier, Post};
+use slipring_config::{Start, Trigger};
+
 use self::supervisor::{Command, Supervisor};
-use crate::config::{Start, Trigger};
 
 /// Controls the triggers of a node, from any thread.
 #[derive(Clone)]

@@ -3,16 +3,16 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
+use slipring_config::Trigger;
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::triggers::checkpoint::{Checkpoint, Incident, Totals};
 use slipring_item::TableId;
 use slipring_messages::cluster::WallClock;
 use slipring_messages::triggers::{TriggerReport, TriggerState};
+use slipring_metrics::{TriggerCounters, TriggerMetrics};
 use tracing::{info, warn};
 
 use super::context::Context;
-use crate::config::Trigger;
-use crate::metrics::{TriggerCounters, TriggerMetrics};
 
 /// The part of a trigger that can fail by itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

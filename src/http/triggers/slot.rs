@@ -2,12 +2,14 @@
 
 use std::rc::Rc;
 
+use slipring_config::Trigger;
 use slipring_dynamo::bulletins::Announcement;
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::triggers::checkpoint::HANDOVER_MAX;
 use slipring_dynamo::triggers::reach::Reach;
 use slipring_item::TableId;
 use slipring_messages::cluster::View;
+use slipring_system::boxed_task::spawn_boxed;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -18,8 +20,6 @@ use super::context::Context;
 use super::deleted::report_remainder;
 use super::progress::Progress;
 use super::stand_in::watch_receiver;
-use crate::config::Trigger;
-use crate::system::boxed_task::spawn_boxed;
 
 /// Who should run a trigger, and on what.
 #[derive(Clone, PartialEq)]

@@ -3,6 +3,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use slipring_config::Trigger;
 use slipring_dynamo::bulletins::Announcement;
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::shared_files::SharedFile;
@@ -10,7 +11,6 @@ use slipring_dynamo::triggers::reach::{Attempts, Reach};
 use tokio::time::sleep;
 
 use super::context::Context;
-use crate::config::Trigger;
 
 const ATTEMPT_INTERVAL: Duration = Duration::from_secs(2);
 

@@ -5,12 +5,14 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use slipring_config::Trigger;
 use slipring_dynamo::bulletins::Announcement;
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::shared_files::SharedFile;
 use slipring_dynamo::triggers::reach;
 use slipring_item::{TableId, TableSchema};
 use slipring_messages::cluster::View;
+use slipring_system::boxed_task::spawn_boxed;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
@@ -18,8 +20,6 @@ use tokio::time::{sleep, timeout};
 use super::context::{Context, partition_of};
 use super::delivered::{await_delivery, seed_ends};
 use super::slot::{Assignment, Slot};
-use crate::config::Trigger;
-use crate::system::boxed_task::spawn_boxed;
 
 /// How often the view and the ending tasks are looked at.
 const TICK: Duration = Duration::from_millis(100);

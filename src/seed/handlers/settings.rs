@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use serde_json::Value;
+use slipring_config::Start;
 use slipring_dynamo::triggers::backlog::Policy;
 use slipring_dynamo::triggers::filter::Filter;
 
-use crate::config::Start;
 use crate::seed::intrinsics::Resolver;
 use crate::seed::unknown::{reasons_within, text_of};
 

@@ -3,13 +3,13 @@ use std::time::Duration;
 
 use proptest::prelude::*;
 use serde_json::{Value, json};
+use slipring_config::{Start, TRIGGER_NAME_BYTES_MAX, Trigger};
 use slipring_dynamo::triggers::backlog::Policy;
 use slipring_dynamo::triggers::filter::Filter;
 use slipring_item::TableName;
 
 use super::triggers::Names;
 use super::{SeedTriggers, SeedTriggersError};
-use crate::config::{Start, TRIGGER_NAME_BYTES_MAX, Trigger};
 use crate::seed::{Seed, yaml};
 
 const SERVER: &str = "http://127.0.0.1:3001";

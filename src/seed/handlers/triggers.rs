@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use slipring_config::{TRIGGER_NAME_BYTES_MAX, Trigger};
 use slipring_item::TableName;
 use thiserror::Error;
 
 use super::endpoint::LambdaEndpoint;
 use super::find::{Handler, Handlers};
-use crate::config::{TRIGGER_NAME_BYTES_MAX, Trigger};
 
 /// What becomes of the stream handlers of a seed.
 #[derive(Debug, Default)]

@@ -18,6 +18,7 @@ use slipring_dynamo::tombstones::collection::dead_since_ms;
 use slipring_dynamo::versions::hlc::HlcTime;
 use slipring_dynamo::versions::siblings::{Siblings, Version};
 use slipring_messages::replica::StoredRecord;
+use slipring_storage::{Batch, Persist, ScanRange, Space, Storage as _};
 use tokio::time::sleep;
 
 use super::indexes;
@@ -27,7 +28,6 @@ use crate::sim::world::cluster::{Cluster, hints};
 use crate::sim::world::defect::Defect;
 use crate::sim::world::swarm::Plan;
 use crate::sim::world::trace::Trace;
-use crate::storage::{Batch, Persist, ScanRange, Space, Storage as _};
 
 /// A healthy cluster delivers a new hint within this time.
 const HINT_DELIVERY: Duration = Duration::from_secs(10);

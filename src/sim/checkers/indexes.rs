@@ -21,12 +21,12 @@ use slipring_messages::TraceId;
 use slipring_messages::client::Scan;
 use slipring_messages::index::QueryIndex;
 use slipring_messages::replica::StoredRecord;
+use slipring_storage::{MemoryStorage, ScanRange, Space, Storage as _};
 
 use crate::actors::node::built_on;
 use crate::sim::workloads::last_write_wins::{INDEX, SHELVES, TABLE, page_keys, shelf};
 use crate::sim::workloads::stage::Stage;
 use crate::sim::world::cluster::Cluster;
-use crate::storage::{MemoryStorage, ScanRange, Space, Storage as _};
 
 /// Checks all disks, then compares index queries with a scan. The cluster must be idle.
 pub(crate) async fn check(cluster: &Cluster, stage: &Stage, rng: &mut StdRng) {

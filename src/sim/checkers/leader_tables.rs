@@ -15,6 +15,7 @@ use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::versions::siblings::Version;
 use slipring_item::TableSchema;
 use slipring_messages::replica::StoredRecord;
+use slipring_storage::{ScanRange, Space, Storage as _};
 use tokio::time::sleep;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -24,7 +25,6 @@ use crate::sim::world::cluster::Cluster;
 use crate::sim::world::fault::Fault;
 use crate::sim::world::log_keys;
 use crate::sim::world::swarm::Plan;
-use crate::storage::{ScanRange, Space, Storage as _};
 
 /// A write that an idle cluster makes by itself, such as the cleanup of a transaction, has reached
 /// all replicas and left their logs within this time.

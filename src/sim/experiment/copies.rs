@@ -6,6 +6,7 @@ use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::versions::siblings::Siblings;
 use slipring_messages::replica::StoredRecord;
+use slipring_storage::{MemoryStorage, Space, Storage as _};
 use slipring_util::calendar::millis;
 use tokio::time::{Instant, sleep};
 
@@ -13,7 +14,6 @@ use super::known_key::KnownKey;
 use super::value;
 use crate::actors::node::hint_key;
 use crate::sim::world::cluster::Cluster;
-use crate::storage::{MemoryStorage, Space, Storage as _};
 
 /// Hints and logs are delivered within this time. Whatever differs then needs anti-entropy.
 pub(super) const AGREEMENT_MAX: Duration = Duration::from_secs(30);

@@ -14,10 +14,9 @@ use std::fmt::Display;
 use std::ops::RangeInclusive;
 use std::path::Path;
 
+use slipring_config::{ConfigError, Document, Fault, Origin, Problem, Suggestion, nearest};
 use toml::Spanned;
 use toml::de::{DeArray, DeTable, DeValue};
-
-use crate::config::{ConfigError, Document, Fault, Origin, Problem, Suggestion, nearest};
 
 /// One file, and the problems found in it so far.
 pub(super) struct Reading<'a> {

@@ -4,22 +4,22 @@ use std::time::Duration;
 
 use rand::RngExt as _;
 use rand::rngs::StdRng;
+use slipring_client::{Client, ConnectOptions};
+use slipring_config::Config;
 use slipring_item::{Conflict, TableName, TableSchema};
 use slipring_messages::metadata::ChangeTables;
 use slipring_metadata::TableChange;
+use slipring_wire::handshake::Role;
 use tokio::time::{sleep, timeout};
 
 use super::machines::{Machines, MessageCounts};
 use super::plan::{Mode, Order, Setup};
-use crate::client::{Client, ConnectOptions};
-use crate::config::Config;
 use crate::sim::world::cluster::{Cluster, SimError, fork_rng};
 use crate::sim::world::delay::Delay;
 use crate::sim::world::disk::DiskHabits;
 use crate::sim::world::network::Network;
 use crate::sim::world::swarm::{Plan, TOMBSTONES_KEPT_S};
 use crate::sim::world::trace::Trace;
-use crate::wire::handshake::Role;
 
 /// The pause before the first request and between phases, in which the nodes connect and finish
 /// pending work.

@@ -8,10 +8,10 @@ use serde::Serialize;
 use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::versions::siblings::Siblings;
 use slipring_messages::replica::{CompareReplica, ReadReplica, ReadReplicaError};
+use slipring_wire::frame::FrameKind;
+use slipring_wire::operation::Operation;
 
 use crate::sim::world::wiretap::{Heard, Listener};
-use crate::wire::frame::FrameKind;
-use crate::wire::operation::Operation;
 
 /// The gets that were sent at one time after their puts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use rand::RngExt as _;
 use serde::Serialize;
+use slipring_config::Config;
 use slipring_dynamo::failure_detection::swim::DetectionSpeed;
 use tokio::time::sleep;
 
 use super::plan::Detection;
 use super::progress::{Progress, in_parallel};
 use super::statistics::Sample;
-use crate::config::Config;
 use crate::sim::detection::{SETTLING, false_alarms, until_noticed};
 use crate::sim::observed::{Cast, ObservedCluster, observe};
 use crate::sim::world::cluster::SimError;

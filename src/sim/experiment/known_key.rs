@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
 use bytes::Bytes;
+use slipring_client::{CallError, Client};
 use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::versions::context::Context;
 use slipring_dynamo::versions::version::VersionVector;
@@ -18,7 +19,6 @@ use slipring_messages::client::{Get, Put};
 use super::ledger::Ledger;
 use super::plan::{Mode, Setup};
 use super::value;
-use crate::client::{CallError, Client};
 use crate::sim::world::cluster::{Cluster, SimError};
 
 pub(super) struct KnownKey {

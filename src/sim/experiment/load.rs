@@ -14,6 +14,7 @@ use futures_util::future::{join_all, try_join_all};
 use rand::rngs::StdRng;
 use rand::seq::{IteratorRandom as _, SliceRandom as _};
 use rand::{RngExt as _, SeedableRng as _};
+use slipring_client::{Client, ConnectOptions};
 use slipring_messages::TraceId;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -24,7 +25,6 @@ use super::plan::{Coordinator, Operation, Order, ScriptedRequest, Setup, Workloa
 use super::progress::Progress;
 use super::recorder::Recorder;
 use super::timeline::StepKind;
-use crate::client::{Client, ConnectOptions};
 use crate::sim::world::cluster::fork_rng;
 use crate::sim::world::network::Network;
 

@@ -14,11 +14,11 @@ use std::time::Duration;
 
 use rand::RngExt as _;
 use rand::rngs::StdRng;
+use slipring_wire::frame::count_frames;
 use tokio::time::Instant;
 
 use super::plan::{Cpu, LinkTime, Setup, SlowNode, Spread};
 use crate::sim::world::network::CostModel;
-use crate::wire::frame::count_frames;
 
 /// How many messages each node has received.
 pub(super) type MessageCounts = Arc<Mutex<BTreeMap<String, u64>>>;

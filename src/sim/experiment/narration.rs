@@ -10,13 +10,13 @@ use slipring_messages::client::{Get, Put};
 use slipring_messages::leaders::{LogReply, LogStep, StepPartitionLog};
 use slipring_messages::modify::SequenceModify;
 use slipring_messages::replica::{CompareReplica, ConfirmWrite, CoordinateWrite, ReadReplica, Slot, WriteReplica};
+use slipring_wire::frame::{Frame, FrameKind};
+use slipring_wire::operation::{BridgeRequest, Operation};
 
 use super::plan::{FaultKind, PlannedFault, SICK_DELAY_MS};
 use super::schedule::Struck;
 use super::value::{attribute, label, labels};
 use crate::sim::world::wiretap::Heard;
-use crate::wire::frame::{Frame, FrameKind};
-use crate::wire::operation::{BridgeRequest, Operation};
 
 pub(super) struct Narrator {
     name: String,

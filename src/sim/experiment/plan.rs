@@ -1,9 +1,9 @@
 //! The contents of an experiment file.
 
 use serde::{Serialize, Serializer};
+use slipring_config::ReadOrder;
 
 use super::keys::KeyChoice;
-use crate::config::ReadOrder;
 
 /// A parsed experiment file.
 #[derive(Clone, Debug, PartialEq)]

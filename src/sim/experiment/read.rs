@@ -2,13 +2,14 @@
 
 use std::path::Path;
 
+use slipring_config::{ConfigError, Fault, Origin, Problem};
+
 use super::document::{Part, Reading};
 use super::plan::{
     Availability, Balance, Case, Detection, Experiment, FaultKind, Panel, PlannedFault, Plot, Published, Relocation,
     Setup, Subject,
 };
 use super::read_setup::{NODES_MAX, OUTAGES, PARTITIONS_MAX, REQUESTS_MAX, TIME_MAX_MS, check, setup};
-use crate::config::{ConfigError, Fault, Origin, Problem};
 
 /// The search for the best order of failures takes a time that is exponential in the nodes.
 const AVAILABILITY_NODES_MAX: u64 = 24;

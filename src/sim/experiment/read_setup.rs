@@ -1,12 +1,13 @@
 //! Parses the sections that describe a cluster and its workload, and checks that they can work.
 
+use slipring_config::ReadOrder;
+
 use super::document::Part;
 use super::keys::KeyChoice;
 use super::plan::{
     Coordinator, Cpu, DiskTime, Failures, FaultKind, Gossip, LinkTime, Loss, Mode, Observe, Operation, Order, Routing,
     ScriptedRequest, Setup, Shape, SlowNode, Spread, Workload,
 };
-use crate::config::ReadOrder;
 
 /// The limit on nodes, because all of them run on one thread.
 pub(super) const NODES_MAX: u64 = 64;

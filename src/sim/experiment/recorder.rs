@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use slipring_dynamo::record_key::RecordKey;
 use slipring_util::calendar::millis;
+use slipring_wire::frame::FrameKind;
 use tokio::time::{Instant, sleep};
 
 use super::copies::Disks;
@@ -19,7 +20,6 @@ use super::value::labels;
 use crate::sim::world::network::Network;
 use crate::sim::world::roster::Roster;
 use crate::sim::world::wiretap::{Heard, Listener};
-use crate::wire::frame::FrameKind;
 
 /// A page with more steps would be slow.
 const STEPS_MAX: usize = 1_500;

@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use rand::rngs::StdRng;
+use slipring_metrics::Metrics;
+use slipring_system::boxed_task::spawn_boxed;
 use slipring_util::calendar::millis;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -22,11 +24,9 @@ use super::progress::Progress;
 use super::recorder::Recorder;
 use super::schedule::Schedule;
 use super::statistics::Sample;
-use crate::metrics::Metrics;
 use crate::sim::world::cluster::{Cluster, SimError, fork_rng};
 use crate::sim::world::network::Network;
 use crate::sim::world::virtual_time::in_virtual_time;
-use crate::system::boxed_task::spawn_boxed;
 
 /// Faults go on for at most this time after the last request.
 const AFTERMATH_MAX: Duration = Duration::from_secs(30);

@@ -6,18 +6,19 @@ use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
+use slipring_config::Config;
 use slipring_item::{AttributeValue, Item, StreamSettings, StreamView};
 use slipring_messages::backup::BackupTask;
 use slipring_messages::cluster::View;
 use slipring_messages::health::{DescribeHealth, Warning};
 use slipring_messages::metadata::{ChangeTables, DescribeMetadata};
 use slipring_metadata::TableChange;
+use slipring_wire::operation::BridgeRequest;
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 
 use super::clients::Clients;
 use super::requests::{Kind, LEADERLESS, LED, SIBLINGS, schema};
-use crate::config::Config;
 use crate::sim::workloads::backup_tasks::{run_task, scan_table};
 use crate::sim::workloads::backups;
 use crate::sim::workloads::stage::Stage;
@@ -26,7 +27,6 @@ use crate::sim::world::network::Network;
 use crate::sim::world::sickness::{Affliction, Sickness};
 use crate::sim::world::swarm::Plan;
 use crate::sim::world::trace::Trace;
-use crate::wire::operation::BridgeRequest;
 
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use rand::RngExt as _;
+use slipring_client::CallError;
 use slipring_item::{Item, StreamSettings, StreamView};
 use slipring_messages::TraceId;
 use slipring_messages::archive::ListArchives;
@@ -13,7 +14,6 @@ use slipring_metadata::TableChange;
 
 use super::application::TABLES;
 use super::procedures::{COPYING_MAX, Operator, Progress, REACTION_MAX, ensure, table_name, within};
-use crate::client::CallError;
 use crate::sim::workloads::backup_tasks::{run_task, scan_table};
 use crate::sim::world::clock::BEGINNING_MS;
 

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
+use slipring_config::Config;
 use slipring_dynamo::ring::topology::Phase;
 use slipring_metadata::{Alteration, QuorumChoice, RingChange, StagedChange, TableChange};
 use tokio::time::sleep;
 
 use super::application::TABLES;
 use super::procedures::{COPYING_MAX, Operator, Progress, REACTION_MAX, ensure, table_name, within};
-use crate::config::Config;
 use crate::sim::world::defect::Defect;
 
 /// The least N of the application's tables.

@@ -9,6 +9,7 @@ use futures_util::future::{join_all, try_join_all};
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
+use slipring_client::CallError;
 use slipring_dynamo::node_id::NodeId;
 use slipring_item::{TableName, TableSchema};
 use slipring_messages::metadata::{ChangeTables, RecoverError, RecoverMetadata};
@@ -16,15 +17,14 @@ use slipring_messages::repair::DescribeRepair;
 use slipring_messages::ring::{ChangeRing, CommitPlan, DescribePlan, StageNode};
 use slipring_messages::streams::StreamRecord;
 use slipring_metadata::{RingChange, TableChange};
+use slipring_wire::operation::BridgeRequest;
 use tokio::time::{Instant, sleep};
 
 use super::application::{Application, TABLES};
-use crate::client::CallError;
 use crate::sim::workloads::stage::Stage;
 use crate::sim::world::cluster::Cluster;
 use crate::sim::world::roster::described;
 use crate::sim::world::swarm::Plan;
-use crate::wire::operation::BridgeRequest;
 
 /// A command succeeds within this time, and so does a write to a connected majority.
 pub(super) const REACTION_MAX: Duration = Duration::from_secs(30);

@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use slipring_dynamo::meta_keys;
 use slipring_messages::metadata::DescribeMetadata;
+use slipring_storage::{Batch, Persist, Space, Storage as _};
 use tokio::time::sleep;
 
 use super::application::{Application, TABLES};
@@ -14,7 +15,6 @@ use super::conclude;
 use super::procedures::{Operator, Progress};
 use crate::sim::tests::{self, assert_holds, keys, provokes};
 use crate::sim::{Defect, Plan, Scene};
-use crate::storage::{Batch, Persist, Space, Storage as _};
 
 fn plan(nodes: usize) -> Plan {
     Plan { has_operator: true, compared_every_s: Some(5), ..tests::plan(nodes) }

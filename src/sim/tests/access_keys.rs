@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use slipring_access::Rights;
+use slipring_config::AccessKeyPair;
 use slipring_messages::health::{DescribeHealth, WarningCode};
 
 use super::{assert_holds, plan};
-use crate::config::AccessKeyPair;
 use crate::sim::Scene;
 
 const NOTICED_WITHIN: Duration = Duration::from_secs(20);

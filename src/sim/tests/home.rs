@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use futures_util::future::{join_all, select_ok};
 use serde_json::{Value as Json, json};
+use slipring_client::CallError;
 use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_item::TableName;
 use slipring_messages::admin::DescribeHints;
@@ -12,7 +13,6 @@ use slipring_metadata::{Alteration, QuorumChoice, TableChange};
 use tokio::time::{Instant, sleep};
 
 use super::{assert_holds, keys, plan, seed};
-use crate::client::CallError;
 use crate::http::dynamodb::Operation;
 use crate::sim::checkers::linearizability::{Effect, Precondition, Value};
 use crate::sim::scene::play_at_level;

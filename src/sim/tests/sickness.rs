@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use futures_util::future::join;
+use slipring_config::Config;
 use slipring_item::{TableName, TableSchema};
 use slipring_metadata::TableChange;
+use slipring_storage::{ScanRange, Space, Storage as _};
 use tokio::time::{Instant, sleep};
 
 use super::seed;
-use crate::config::Config;
 use crate::sim::liveness::clients::Load;
 use crate::sim::liveness::phase::{compare, expect_warnings};
 use crate::sim::liveness::{Ward, steady_plan};
@@ -16,7 +17,6 @@ use crate::sim::run_liveness;
 use crate::sim::world::receiver::TABLE;
 use crate::sim::world::sickness::{Ailment, Sickness};
 use crate::sim::world::virtual_time::in_virtual_time;
-use crate::storage::{ScanRange, Space, Storage as _};
 
 const ALL: [usize; 3] = [0, 1, 2];
 

@@ -8,6 +8,7 @@ use slipring_item::TableName;
 use slipring_messages::metadata::ChangeTables;
 use slipring_messages::triggers::TriggerState;
 use slipring_metadata::TableChange;
+use slipring_system::boxed_task::spawn_boxed;
 use tokio::time::sleep;
 
 use super::{assert_holds, plan, seed};
@@ -16,7 +17,6 @@ use crate::sim::checkers::replay::Replay;
 use crate::sim::workloads::streams::{StreamWorkload, TABLE};
 use crate::sim::world::receiver::Outage;
 use crate::sim::{Plan, Scene, StreamPlan, run_triggers};
-use crate::system::boxed_task::spawn_boxed;
 
 fn trigger_plan(shards: u16) -> Plan {
     Plan { streams: Some(StreamPlan { shards, retention_s: 86_400, shard_lifetime_s: 2, is_alone: true }), ..plan(3) }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use rand::RngExt as _;
 use rand::rngs::StdRng;
+use slipring_backup::{Entries, Entry, FolderError};
 use slipring_item::Item;
 use slipring_messages::TraceId;
 use slipring_messages::backup::{BackupProgress, BackupSummary, BackupTask, DescribeBackupTask, StartBackupTask};
@@ -11,7 +12,6 @@ use slipring_messages::client::Scan;
 use tokio::time::{Instant, sleep};
 
 use super::stage::Stage;
-use crate::backup::{Entries, Entry, FolderError};
 
 /// A task that has not finished within this time never will, because its node is gone.
 const TASK_TIMEOUT: Duration = Duration::from_secs(90);

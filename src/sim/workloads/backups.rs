@@ -16,6 +16,7 @@ use std::time::Duration;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
+use slipring_backup::{BackupName, Folder, FolderError, TableReader, check};
 use slipring_item::{AttributeValue, Item};
 use slipring_messages::TraceId;
 use slipring_messages::backup::BackupTask;
@@ -26,7 +27,6 @@ use super::backup_tasks::{items_of, restored, run_task};
 use super::bank;
 use super::stage::Stage;
 use super::table_model::{self, TableModel};
-use crate::backup::{BackupName, Folder, FolderError, TableReader, check};
 use crate::sim::world::swarm::Plan;
 
 /// The time between two backups, in ms.

@@ -14,6 +14,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
+use slipring_client::CallError;
 use slipring_dynamo::versions::siblings::Version;
 use slipring_item::expression::{
     Comparator, Condition, DocumentPath, Operand, SetOperand, SetValue, Source, Test, Update, UpdateStyle,
@@ -27,13 +28,12 @@ use slipring_messages::client::{Put, Scan};
 use slipring_messages::metadata::{ChangeError, ChangeTables};
 use slipring_messages::transaction::{TransactError, TransactGet, TransactWrite, TransactedWrite};
 use slipring_metadata::{CommandError, TableChange};
+use slipring_wire::operation::BridgeRequest;
 use tokio::time::{Instant, sleep};
 
 use super::stage::Stage;
-use crate::client::CallError;
 use crate::sim::world::cluster::fork_rng;
 use crate::sim::world::swarm::{Plan, TableMode};
-use crate::wire::operation::BridgeRequest;
 
 pub(crate) const TABLE: &str = "accounts";
 const ACCOUNTS: usize = 5;

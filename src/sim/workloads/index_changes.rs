@@ -9,13 +9,13 @@ use std::time::Duration;
 
 use rand::RngExt as _;
 use rand::rngs::StdRng;
+use slipring_client::CallError;
 use slipring_item::{Billing, IndexSchema, KeyAttribute, KeyKind, Projected, SettingChange, TableName};
 use slipring_messages::metadata::{ChangeError, ChangeTables};
 use slipring_metadata::TableChange;
 use tokio::time::sleep;
 
 use super::stage::Stage;
-use crate::client::CallError;
 
 /// An index on the key, so that no write changes a page's entry.
 const INDEX: &str = "by-key";

@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use rand::RngExt as _;
 use rand::rngs::StdRng;
+use slipring_client::CallError;
 use slipring_item::{
     Action, AttributeValue, Billing, Conflict, IndexSchema, Item, Key, KeyAttribute, KeyKind, KeyValue, Modification,
     Projected, Step, TableName, TableSchema, TableSettings,
@@ -24,15 +25,14 @@ use slipring_messages::client::{Get, Put};
 use slipring_messages::metadata::ChangeTables;
 use slipring_messages::modify::Modify;
 use slipring_metadata::TableChange;
+use slipring_system::boxed_task::spawn_boxed;
 use tokio::time::sleep;
 
 use super::stage::Stage;
 use super::{index_changes, session};
-use crate::client::CallError;
 use crate::sim::history::writes::Outcome;
 use crate::sim::world::cluster::fork_rng;
 use crate::sim::world::swarm::Plan;
-use crate::system::boxed_task::spawn_boxed;
 
 pub(crate) const TABLE: &str = "pages";
 const PAGES: usize = 3;

@@ -16,6 +16,7 @@ use std::time::Duration;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, IteratorRandom as _};
+use slipring_client::CallError;
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::ring::topology::Transition;
 use slipring_dynamo::ring::{PartitionId, Ring};
@@ -23,14 +24,13 @@ use slipring_messages::admin::{DescribeNodes, DescribeRing};
 use slipring_messages::metadata::DescribeMetadata;
 use slipring_messages::ring::{ChangeRing, CommitPlan, DescribePlan, StageNode};
 use slipring_metadata::{Metadata, RingChange, StagedChange};
+use slipring_wire::operation::BridgeRequest;
 use tokio::time::{Instant, sleep};
 
 use super::stage::Stage;
-use crate::client::CallError;
 use crate::sim::world::defect::Defect;
 use crate::sim::world::roster::described;
 use crate::sim::world::swarm::Plan;
-use crate::wire::operation::BridgeRequest;
 
 /// After everything is healed, all moves finish within this time. A leader is elected (5 s).
 /// Replicas are compared (each partition every 5 s, and again after each step that a node has

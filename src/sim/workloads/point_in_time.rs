@@ -13,6 +13,8 @@ use std::time::Duration;
 
 use rand::RngExt as _;
 use rand::rngs::StdRng;
+use slipring_backup::archive::{Chain, Replay};
+use slipring_backup::{Folder, FolderError};
 use slipring_item::{Item, TableSchema};
 use slipring_messages::archive::ListArchives;
 use slipring_messages::backup::BackupTask;
@@ -22,8 +24,6 @@ use super::backup_tasks::{items_of, restored, run_task};
 use super::bank;
 use super::stage::Stage;
 use super::table_model::{self, TableModel};
-use crate::backup::archive::{Chain, Replay};
-use crate::backup::{Folder, FolderError};
 use crate::sim::world::clock::BEGINNING_MS;
 use crate::sim::world::swarm::Plan;
 

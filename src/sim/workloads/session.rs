@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
+use slipring_client::{CallError, Client, ConnectOptions};
 use slipring_dynamo::versions::context::Context;
 use slipring_dynamo::versions::version::VersionVector;
 use slipring_item::{AttributeValue, Item, TableSchema};
@@ -15,7 +16,6 @@ use slipring_messages::client::{Delete, Get, GetReply, Put, PutError, PutReply, 
 use tokio::time::timeout;
 
 use super::stage::Stage;
-use crate::client::{CallError, Client, ConnectOptions};
 use crate::sim::history::writes::{Intent, Outcome, Reading, Shown};
 use crate::sim::world::cluster::record_key;
 use crate::sim::world::frames::READ_TRACE;

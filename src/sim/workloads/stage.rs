@@ -5,19 +5,19 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use slipring_client::{CallError, Client, ConnectOptions};
 use slipring_dynamo::ring::Ring;
 use slipring_item::TableSchema;
+use slipring_wire::handshake::Role;
+use slipring_wire::operation::BridgeRequest;
 use tokio::time::timeout;
 
-use crate::client::{CallError, Client, ConnectOptions};
 use crate::sim::history::operations::History;
 use crate::sim::world::cluster::Cluster;
 use crate::sim::world::network::Network;
 use crate::sim::world::roster::Roster;
 use crate::sim::world::swarm::Plan;
 use crate::sim::world::trace::Trace;
-use crate::wire::handshake::Role;
-use crate::wire::operation::BridgeRequest;
 
 /// The timeout for connecting and for each admin request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);

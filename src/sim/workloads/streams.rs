@@ -211,7 +211,7 @@ impl StreamWorkload {
             [("id", format!("item{item}")), ("tag", tag.to_owned())]
                 .map(|(name, text)| (name, AttributeValue::S(text))),
         );
-        let mut put = crate::client::requests::put(TABLE, &item);
+        let mut put = slipring_client::requests::put(TABLE, &item);
         put.ttl_ms = Some(rng.random_range(1..3_000));
         let node = rng.random_range(0..self.stage.addresses.len());
         matches!(self.stage.ask("stream-writer", node, rng.random(), &put).await, Some(Ok(_)))

@@ -15,17 +15,17 @@ use std::time::Duration;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom as _;
+use slipring_client::CallError;
 use slipring_item::{TableName, TableSchema};
 use slipring_messages::client::ListTables;
 use slipring_messages::metadata::{ChangeError, ChangeTables, DescribeMetadata};
 use slipring_metadata::{Alteration, QuorumChoice, TableChange};
+use slipring_wire::operation::BridgeRequest;
 use tokio::time::{Instant, sleep};
 
 use super::stage::Stage;
-use crate::client::CallError;
 use crate::sim::world::fault::Fault;
 use crate::sim::world::swarm::Plan;
-use crate::wire::operation::BridgeRequest;
 
 /// After everything is healed, all nodes agree on the tables and accept changes within this time.
 /// It allows for an election or two, and for readmitting a member with a new disk.

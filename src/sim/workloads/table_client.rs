@@ -12,26 +12,26 @@ use std::time::Duration;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use serde_json::{Value as Json, json};
+use slipring_client::CallError;
 use slipring_item::{Conflict, Key, KeyValue, Mode, SettingChange, TableName, TableSchema};
 use slipring_messages::TraceId;
 use slipring_messages::backup::BackupTask;
 use slipring_messages::client::{Get, Put};
 use slipring_messages::metadata::ChangeTables;
 use slipring_metadata::TableChange;
+use slipring_wire::operation::BridgeRequest;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::backup_tasks::run_task;
 use super::backups;
 use super::stage::Stage;
 use super::table_requests::{self, Read, TTL_ATTRIBUTE};
-use crate::client::CallError;
 use crate::http::dynamodb::{ApiError, Operation, Reply};
 use crate::sim::checkers::table_history::{Answer, Definition, Scope, Staleness, TableHistory, Window};
 use crate::sim::world::api_port::ApiPorts;
 use crate::sim::world::clock::BEGINNING_MS;
 use crate::sim::world::cluster::fork_rng;
 use crate::sim::world::swarm::Plan;
-use crate::wire::operation::BridgeRequest;
 
 /// This outlasts a pause of the node, so that no second request queues up behind the first.
 const API_TIMEOUT: Duration = Duration::from_secs(40);

@@ -11,6 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
+use slipring_backup::{ContentDigest, Entry, SavedValue};
 use slipring_dynamo::versions::context::Context;
 use slipring_item::{AttributeValue, Item, Key, KeyValue, Number, TableName, TableSchema};
 use slipring_messages::TraceId;
@@ -20,7 +21,6 @@ use slipring_metadata::TableChange;
 use tokio::time::sleep;
 
 use super::stage::Stage;
-use crate::backup::{ContentDigest, Entry, SavedValue};
 
 pub(crate) const TABLE: &str = "chronicle";
 

@@ -12,6 +12,7 @@ use slipring_item::TableId;
 use slipring_messages::TraceId;
 use slipring_messages::client::Put;
 use slipring_messages::cluster::View;
+use slipring_system::boxed_task::spawn_boxed;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::sync::{oneshot, watch};
 
@@ -22,7 +23,6 @@ use crate::actors::blueprint::Blueprint;
 use crate::http::dynamodb::requests::PutItem;
 use crate::http::dynamodb::{Api as _, ApiError, Caller, Operation, Reply, Request};
 use crate::http::store::Store;
-use crate::system::boxed_task::spawn_boxed;
 
 /// The ports of all workers of all nodes. Clones share them.
 #[derive(Clone)]

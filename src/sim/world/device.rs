@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
+use slipring_backup::archive::log_entry;
+use slipring_storage::{
+    Batch, CommitError, MemoryStorage, Persist, ReadError, ScanPage, ScanRange, Space, Storage, Usage,
+};
 
 use super::defect::Defect;
 use super::log_keys;
-use crate::backup::archive::log_entry;
-use crate::storage::{
-    Batch, CommitError, MemoryStorage, Persist, ReadError, ScanPage, ScanRange, Space, Storage, Usage,
-};
 
 /// How many times longer a slow disk takes.
 const SLOWNESS: u64 = 100;

@@ -12,6 +12,10 @@ use std::time::Duration;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use slipring_dynamo::anti_entropy::tree_log::TREE_PREFIX;
+use slipring_storage::{
+    Batch, CommitError, CommitOutcome, Committer, CommitterSource, MemoryStorage, OutcomeSink, Persist, Readers, Space,
+    Storage, Write,
+};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::sleep;
 
@@ -21,10 +25,6 @@ use super::delay::Delay;
 use super::device::{Device, DiskFaults};
 use super::log_keys;
 use super::readers::SimulatedReaders;
-use crate::storage::{
-    Batch, CommitError, CommitOutcome, Committer, CommitterSource, MemoryStorage, OutcomeSink, Persist, Readers, Space,
-    Storage, Write,
-};
 
 /// The write behaviour of a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -17,9 +17,8 @@ use slipring_messages::replica::ScanReplica;
 use slipring_messages::streams::FeedShard;
 use slipring_messages::vectors::RankEntries;
 use slipring_metadata::Command;
-
-use crate::wire::frame::{Frame, FrameKind};
-use crate::wire::operation::{BridgeRequest, Operation};
+use slipring_wire::frame::{Frame, FrameKind};
+use slipring_wire::operation::{BridgeRequest, Operation};
 
 /// Returns `None` unless the frame is a request or a reply of an operation for peers.
 pub(super) fn required_level(operation: Operation, frame: &Frame) -> Option<FeatureLevel> {

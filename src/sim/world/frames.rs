@@ -28,13 +28,13 @@ use slipring_messages::metadata::{DescribeDisk, Propose};
 use slipring_messages::replica::{CoordinateWrite, ReadReplica, WriteReplica};
 use slipring_messages::streams::FeedShard;
 use slipring_metadata::{Command, RingChange};
+use slipring_wire::bundle::{BUNDLE, Part};
+use slipring_wire::frame::{Frame, FrameKind, Payload, encode, encode_payload};
+use slipring_wire::operation::{BridgeRequest, Operation};
 use tokio::time::Instant;
 
 use super::clock::true_ms;
 use crate::sim::workloads::api_request;
-use crate::wire::bundle::{BUNDLE, Part};
-use crate::wire::frame::{Frame, FrameKind, Payload, encode, encode_payload};
-use crate::wire::operation::{BridgeRequest, Operation};
 
 const PREAMBLE_BYTES: usize = 6;
 const LENGTH_BYTES: usize = 4;

@@ -7,11 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_wire::operation::Operation;
 
 use super::frame_levels::required_level;
 use super::network::Network;
 use super::wiretap::{Heard, Listener};
-use crate::wire::operation::Operation;
 
 pub(super) struct LevelGuard(Arc<Mutex<State>>);
 

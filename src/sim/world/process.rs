@@ -20,6 +20,9 @@ use slipring_messages::cluster::{FoundedCluster, LeftCluster};
 use slipring_messages::lives::RunsTwice;
 use slipring_messages::metadata::MetadataChanged;
 use slipring_messages::storage::StorageFailed;
+use slipring_storage::{Batch, Storage};
+use slipring_system::boxed_task::spawn_boxed;
+use slipring_wire::transport::Connector;
 use tokio::task::{JoinHandle, LocalSet};
 
 use super::api_port::ApiPorts;
@@ -39,9 +42,6 @@ use crate::actors::recovery::rollback_guard::{RollbackError, RollbackGuard};
 use crate::http::item_counts::Census;
 use crate::http::store::Store;
 use crate::http::triggers::TriggerParts;
-use crate::storage::{Batch, Storage};
-use crate::system::boxed_task::spawn_boxed;
-use crate::wire::transport::Connector;
 
 /// Controls a process from outside.
 #[derive(Default)]

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use rand::RngExt as _;
 use rand::rngs::StdRng;
+use slipring_storage::{Priority, ReadJob, Readers, Storage};
 use tokio::time::sleep;
 
 use super::accesses::Accesses;
 use super::delay::Delay;
 use super::device::DiskFaults;
-use crate::storage::{Priority, ReadJob, Readers, Storage};
 
 /// The readers of one process.
 pub(super) struct SimulatedReaders {

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use rand::RngExt as _;
 use rand::rngs::StdRng;
+use slipring_system::boxed_task::spawn_boxed;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
 use super::cluster::Cluster;
 use super::network::{Impairment, Network};
-use crate::system::boxed_task::spawn_boxed;
 
 /// A process with little CPU runs for this long between its pauses.
 const TIME_SLICE_MS: u64 = 10;

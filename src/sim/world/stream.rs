@@ -3,11 +3,11 @@
 use std::io;
 use std::rc::Rc;
 
+use slipring_wire::transport::{Accepting, Acceptor, ByteStream, Connecting, Connector};
 use tokio::sync::Mutex;
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use super::network::{Incoming, Network};
-use crate::wire::transport::{Accepting, Acceptor, ByteStream, Connecting, Connector};
 
 /// Opens connections from one address.
 pub struct VirtualConnector {

@@ -6,10 +6,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::BytesMut;
 use slipring_util::calendar::millis;
+use slipring_wire::frame::{Frame, FrameKind, PADDING, count_frames};
 use tokio::time::Instant;
 use xxhash_rust::xxh3::Xxh3;
-
-use crate::wire::frame::{Frame, FrameKind, PADDING, count_frames};
 
 /// Marks a node's report of its memory. It has the size of the real process, so it is not hashed.
 const MEMORY_REPORT: &[u8] = b"write_buffers";

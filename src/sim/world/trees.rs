@@ -13,9 +13,9 @@ use slipring_dynamo::anti_entropy::tree_log::TreeLog;
 use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::ring::PartitionId;
 use slipring_messages::replica::StoredRecord;
+use slipring_storage::{MemoryStorage, ReadError, ScanRange, Space, Storage as _};
 
 use crate::actors::node::node_trees::recover_from;
-use crate::storage::{MemoryStorage, ReadError, ScanRange, Space, Storage as _};
 
 /// The bucket digests of each partition that has records.
 type Sums = BTreeMap<PartitionId, [Digest; LEAVES]>;

@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use slipring_wire::frame::Frame;
+
 use super::frames::Framer;
-use crate::wire::frame::Frame;
 
 /// A frame at the moment at which it is sent. Each part of a bundle is shown as a frame.
 pub(crate) struct Heard<'a> {

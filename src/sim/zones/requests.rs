@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use slipring_client::requests;
 use slipring_item::{AttributeValue, Item, Key, KeyValue, TableSchema};
 use slipring_messages::home::ChangeHome;
+use slipring_wire::operation::BridgeRequest;
 
-use crate::client::requests;
 use crate::sim::workloads::stage::Stage;
-use crate::wire::operation::BridgeRequest;
 
 /// Simulated clusters have no secret, so a handshake needs no random nonce.
 const NONCE: [u8; 16] = [0; 16];

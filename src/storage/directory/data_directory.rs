@@ -19,7 +19,7 @@ use std::path::{Path, PathBuf};
 use super::atomic_file::{TEMPORARY_SUFFIX, sync_directory, write_even_if_disk_full};
 use super::identity::{Identity, next_generation};
 use super::permissions::forbidden;
-use crate::storage::{OpenError, StateFileError, atomic_write};
+use crate::{OpenError, StateFileError, atomic_write};
 
 const LOCK: &str = "LOCK";
 const IDENTITY: &str = "IDENTITY";
@@ -269,7 +269,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
     use std::path::{Path, PathBuf};
 
-    use crate::storage::{DataDirectory, OpenError, StateFile};
+    use crate::{DataDirectory, OpenError, StateFile};
 
     const VALID: &str = "format_version = 1\nnode = \"a\"\ndirectory = \"1f\"\nepoch = \"0000000500000001\"\n";
 

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::storage::OpenError;
+use crate::OpenError;
 
 /// The newest layout of a data directory that this release reads, and the one it writes.
 pub(crate) const FORMAT_VERSION: u64 = 1;

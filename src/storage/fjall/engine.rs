@@ -22,7 +22,7 @@ use super::rests::{RestingFilters, Rests};
 use super::scan_cache::ScanCache;
 use super::snapshot::Snapshot;
 use super::{half_created, stored_options};
-use crate::storage::{Batch, EngineOptions, Space, SpaceProbe, Write, frame};
+use crate::{Batch, EngineOptions, Space, SpaceProbe, Write, frame};
 
 /// The engine while it is open. Dropping it stops its threads; unsynced commits reach the operating
 /// system.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use fjall::LsmError;
 
-use crate::storage::{CommitError, ReadError, Space};
+use crate::{CommitError, ReadError, Space};
 
 /// Why the engine could not be opened.
 #[derive(Debug, thiserror::Error)]

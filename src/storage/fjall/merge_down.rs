@@ -95,8 +95,8 @@ mod tests {
     use fjall::compaction::filter::{CompactionFilter, Context, Factory, ItemAccessor, Verdict};
 
     use super::*;
-    use crate::storage::fjall::options::keyspace_options;
-    use crate::storage::{EngineOptions, Space};
+    use crate::fjall::options::keyspace_options;
+    use crate::{EngineOptions, Space};
 
     /// Holds up merges into the last level.
     #[derive(Default)]

@@ -9,7 +9,7 @@ use fjall::config::{PartitioningPolicy, PinningPolicy};
 use fjall::{CompressionType, Database, DatabaseBuilder, KeyspaceCreateOptions, KvSeparationOptions};
 
 use super::reclaim::{MIN_STALE_PART, REWRITTEN_PART};
-use crate::storage::Space;
+use crate::Space;
 
 const MIB: u64 = 1024 * 1024;
 
@@ -68,10 +68,10 @@ pub struct EngineOptions {
     /// the device, at most 512 MiB.
     pub reserve_bytes: Option<u64>,
     /// A commit that has waited this long for flushes is refused with
-    /// [`CommitError::Stalled`](crate::storage::CommitError::Stalled).
+    /// [`CommitError::Stalled`](crate::CommitError::Stalled).
     pub stall_limit: Duration,
     /// Whether to open even if the newest journal is damaged before its last batch, and drop what
-    /// follows. This is right with [`Durability::Interval`](crate::storage::Durability::Interval),
+    /// follows. This is right with [`Durability::Interval`](crate::Durability::Interval),
     /// where a power loss can tear several batches. With `Always` it would hide the loss of
     /// acknowledged puts.
     pub cut_rotten_tail: bool,

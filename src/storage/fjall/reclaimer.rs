@@ -30,7 +30,7 @@ use super::merge_down::merge_down;
 use super::options::MAX_SEALED_BUFFERS;
 use super::reclaim::{ReclaimSchedule, Situation, ValueFile, has_room, room_needed};
 use super::rests::Rests;
-use crate::storage::space_gate::{SpaceProbe, SpaceReading};
+use crate::space_gate::{SpaceProbe, SpaceReading};
 
 /// An unused key. Writing it gives a keyspace something to flush.
 const UNUSED_KEY: &[u8] = b"reclaim";

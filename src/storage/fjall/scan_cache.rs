@@ -16,8 +16,8 @@ use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
 
-use crate::storage::traits::successor;
-use crate::storage::{ReadError, ScanPage, ScanRange};
+use crate::traits::successor;
+use crate::{ReadError, ScanPage, ScanRange};
 
 /// A run that no scan has used for this long makes room for others.
 const IDLE: Duration = Duration::from_secs(60);
@@ -197,7 +197,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::{IDLE, ScanCache};
-    use crate::storage::{Batch, Persist, ScanRange, Space, Storage as _, VolatileStorage};
+    use crate::{Batch, Persist, ScanRange, Space, Storage as _, VolatileStorage};
 
     const PAGE_ENTRIES: usize = 3;
 

@@ -14,8 +14,8 @@ use std::sync::{Arc, OnceLock};
 use fjall::{AbstractTree as _, AnyTree, Keyspace};
 use lsm_tree::{Config, IterGuardImpl, SeqNo, SequenceNumberCounter, Tree};
 
-use crate::storage::Space;
-use crate::storage::traits::KeyBounds;
+use crate::Space;
+use crate::traits::KeyBounds;
 
 /// All keyspaces as they were at one time.
 pub(crate) struct Snapshot {

@@ -29,9 +29,9 @@ use super::reclaimer::Compaction;
 use super::rests::Rests;
 use super::snapshot::Snapshot;
 use super::write_buffer_size::WriteBufferSize;
-use crate::storage::space_gate::{SpaceGate, SpaceRequest};
-use crate::storage::traits::{KeyBounds, PageBuilder};
-use crate::storage::{
+use crate::space_gate::{SpaceGate, SpaceRequest};
+use crate::traits::{KeyBounds, PageBuilder};
+use crate::{
     Batch, CommitError, EngineOptions, MAX_KEY_BYTES, Persist, ReadError, ScanPage, ScanRange, Space, SpaceProbe,
     SpaceReading, Storage, StorageView, Usage, frame,
 };

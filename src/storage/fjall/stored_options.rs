@@ -20,7 +20,7 @@ use lsm_tree::{Guard as _, SeqNo, SequenceNumberCounter};
 
 use super::options::{PARTITION_BLOCKS, PIN_BLOCKS, TABLE_BYTES};
 use super::reclaim::REWRITTEN_PART;
-use crate::storage::Space;
+use crate::Space;
 
 /// Each option that a release has changed, in fjall's encoding. A per-level policy is a length and
 /// one byte for each entry. The last option applies only to keyspaces with separated values.

@@ -1,4 +1,4 @@
-//! The journal of [`MemoryStorage`](crate::storage::MemoryStorage): the encoding of batches, and
+//! The journal of [`MemoryStorage`](crate::MemoryStorage): the encoding of batches, and
 //! their recovery from truncated bytes.
 //!
 //! ```text
@@ -8,7 +8,7 @@
 
 use bytes::Bytes;
 
-use crate::storage::Space;
+use crate::Space;
 
 /// A write as it is journalled: the frame of the value, or nothing for a delete.
 pub(crate) type JournalWrite = (Space, Bytes, Option<Bytes>);

@@ -19,7 +19,7 @@ use rand::{RngExt, SeedableRng};
 
 use super::journal::{self, JournalWrite};
 use super::tables::{Tables, get_value, scan_table};
-use crate::storage::{
+use crate::{
     Batch, CommitError, Persist, ReadError, ScanPage, ScanRange, Space, Storage, StorageView, Usage, Write, frame,
 };
 
@@ -296,7 +296,7 @@ mod tests {
     use proptest::collection::vec;
     use proptest::prelude::*;
 
-    use crate::storage::{Batch, CommitError, MemoryStorage, Persist, ReadError, ScanRange, Space, Storage};
+    use crate::{Batch, CommitError, MemoryStorage, Persist, ReadError, ScanRange, Space, Storage};
 
     type Contents = BTreeMap<(Space, Vec<u8>), Vec<u8>>;
 

@@ -5,8 +5,8 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 
-use crate::storage::traits::PageBuilder;
-use crate::storage::{ReadError, ScanPage, ScanRange, Space, frame};
+use crate::traits::PageBuilder;
+use crate::{ReadError, ScanPage, ScanRange, Space, frame};
 
 /// Keys to frames. One map for all spaces would let a scan run from one into the next.
 pub(super) type Tables = BTreeMap<Space, BTreeMap<Bytes, Bytes>>;

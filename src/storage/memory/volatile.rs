@@ -8,8 +8,8 @@ use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use bytes::Bytes;
 
 use super::tables::{Tables, get_value, scan_table};
-use crate::storage::fjall::machine_memory::available_bytes;
-use crate::storage::{
+use crate::fjall::machine_memory::available_bytes;
+use crate::{
     Batch, CommitError, Persist, ReadError, ScanPage, ScanRange, Space, Storage, StorageView, Usage, Write, frame,
 };
 
@@ -127,9 +127,9 @@ mod tests {
     use proptest::prelude::*;
 
     use super::VolatileStorage;
-    use crate::storage::{Batch, MemoryStorage, Persist, ScanRange, Space, Storage};
+    use crate::{Batch, MemoryStorage, Persist, ScanRange, Space, Storage};
 
-    fn contents(storage: &impl Storage, held: Option<u64>) -> Vec<crate::storage::ScanPage> {
+    fn contents(storage: &impl Storage, held: Option<u64>) -> Vec<crate::ScanPage> {
         let of = |space| match held {
             Some(number) => storage.scan_held(number, space, ScanRange::all(), usize::MAX).unwrap(),
             None => storage.scan(space, ScanRange::all(), usize::MAX).unwrap(),

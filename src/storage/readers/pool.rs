@@ -13,7 +13,7 @@ use tracing::warn;
 
 use super::queue::ReadQueue;
 use super::{Priority, ReadJob, Readers};
-use crate::storage::Storage;
+use crate::Storage;
 
 /// A bounded pool of reader threads. When it is dropped, they finish the queued reads and end.
 pub struct ReaderPool(Arc<Shared>);
@@ -127,7 +127,7 @@ mod tests {
     use std::time::Duration;
 
     use super::{Priority, ReaderPool, Readers};
-    use crate::storage::MemoryStorage;
+    use crate::MemoryStorage;
 
     #[test]
     fn reads_that_block_occupy_all_threads_and_no_more() {

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::storage::{EngineOptions, FjallStorage, MemoryStorage, Space, SpaceReading, Storage};
+use crate::{EngineOptions, FjallStorage, MemoryStorage, Space, SpaceReading, Storage};
 
 /// A disk that a test can open engines on, one after the other.
 pub(crate) trait Disk {

@@ -14,7 +14,7 @@ use slipring_dynamo::anti_entropy::tree_recovery::{Standing, recover};
 use slipring_dynamo::ring::PartitionId;
 
 use super::disks::Disk;
-use crate::storage::{Batch, Persist, ScanRange, Space, Storage};
+use crate::{Batch, Persist, ScanRange, Space, Storage};
 
 const PARTITIONS: u8 = 4;
 

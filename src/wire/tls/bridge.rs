@@ -11,8 +11,8 @@ use tokio::net::{TcpListener, TcpStream};
 use super::credentials::CurrentCredentials;
 use super::error::TlsError;
 use super::listener::{Accepted, TlsPort};
-use crate::wire::handshake::{Refusal, accept};
-use crate::wire::transport::{Accepting, Acceptor, ByteStream, Connecting, Connector, TcpConnector};
+use crate::handshake::{Refusal, accept};
+use crate::transport::{Accepting, Acceptor, ByteStream, Connecting, Connector, TcpConnector};
 
 /// Dials with TLS. It never falls back to plain text, because an attacker could force that.
 pub struct TlsConnector(pub CurrentCredentials);

@@ -9,7 +9,7 @@ use tokio_rustls::TlsAcceptor;
 use tracing::debug;
 
 use super::credentials::CurrentCredentials;
-use crate::wire::transport::ByteStream;
+use crate::transport::ByteStream;
 
 /// The first byte of a TLS handshake. Neither HTTP nor the bridge begins with it.
 const HANDSHAKE_RECORD: u8 = 0x16;

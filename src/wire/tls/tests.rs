@@ -9,8 +9,8 @@ use rustls::pki_types::UnixTime;
 use tokio::io::{AsyncReadExt as _, duplex};
 
 use super::{Credentials, TlsError, Trust};
-use crate::wire::frame::FrameKind;
-use crate::wire::outbox::Outbox;
+use crate::frame::FrameKind;
+use crate::outbox::Outbox;
 
 /// Returns a self-signed certificate that is valid from 2020 to 2100, and its key.
 fn self_signed(is_ca: IsCa) -> (String, String) {

@@ -13,7 +13,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use super::error::TlsError;
-use crate::wire::transport::ByteStream;
+use crate::transport::ByteStream;
 
 /// The certificate authorities (CAs) that may issue the certificates of nodes.
 #[derive(Clone, Debug)]

@@ -14,8 +14,7 @@ use slipring_dynamo::leaders::log::{Ballot, Changes, Entry, Head, LogId, Partiti
 use slipring_dynamo::meta_keys;
 use slipring_dynamo::ring::PartitionId;
 use slipring_item::TableId;
-
-use crate::storage::{Batch, ReadError, ScanRange, Space, Storage};
+use slipring_storage::{Batch, ReadError, ScanRange, Space, Storage};
 
 const PREFIX: &[u8] = meta_keys::PARTITION_LOGS;
 const ENTRY: u8 = b'e';
@@ -169,9 +168,9 @@ mod tests {
     use slipring_dynamo::ring::PartitionId;
     use slipring_dynamo::versions::siblings::Siblings;
     use slipring_item::TableId;
+    use slipring_storage::{Batch, MemoryStorage, Persist, Space, Storage as _};
 
     use super::{HEAD, PROMISE, delete_damaged, entry_key, key, load, load_all, write};
-    use crate::storage::{Batch, MemoryStorage, Persist, Space, Storage as _};
 
     const ID: LogId = LogId { partition: PartitionId(1), table: TableId(7) };
     const OTHER: LogId = LogId { partition: PartitionId(2), table: TableId(7) };

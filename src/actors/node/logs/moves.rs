@@ -11,11 +11,11 @@ use slipring_dynamo::ring::topology::{Phase, Topology};
 use slipring_item::TableId;
 use slipring_messages::replica::StorageRefusal;
 use slipring_metadata::Metadata;
+use slipring_storage::Storage;
 
 use super::replica::{Log, Role, Waiter};
 use super::{LeaderTable, Logs};
 use crate::actors::node::record_store::RecordStore;
-use crate::storage::Storage;
 
 /// About this many idle logs follow a new ring at once. A shard can have hundreds of thousands, and
 /// its worker answers neither requests nor probes meanwhile.

@@ -10,6 +10,7 @@ use slipring_item::TableId;
 use slipring_messages::Overloaded;
 use slipring_messages::leaders::{LeadError, LeaderRead, Proposal, ProposeWrite, TakeTurn};
 use slipring_messages::replica::Slot;
+use slipring_wire::frame::PEER_FRAME_MIN_BYTES;
 use tokio::time::Instant;
 
 use super::Logs;
@@ -17,7 +18,6 @@ use super::replica::{Log, Role, Then, Until, Waiter};
 use super::reserve::may_use_reserve;
 use crate::actors::node::node_parts::Found;
 use crate::actors::node::record_store::RecordStore;
-use crate::wire::frame::PEER_FRAME_MIN_BYTES;
 
 impl Logs {
     /// Returns the turn if this node leads its log. Otherwise the turn waits for a takeover.

@@ -4,6 +4,7 @@ use slipring_dynamo::leaders::candidate::Candidate;
 use slipring_dynamo::leaders::feed::Feed;
 use slipring_dynamo::leaders::leader::Leader;
 use slipring_dynamo::leaders::log::{Ballot, Fate, PartitionLog, Position, Tail};
+use slipring_memory::Holding;
 use slipring_messages::leaders::{LeadError, LogError, LogReply, TakeTurn, WriteReply};
 use slipring_messages::replica::StorageRefusal;
 use slipring_messages::together::{Answers, ReplyTo};
@@ -13,7 +14,6 @@ use tokio::time::Instant;
 use super::LeaderTable;
 use super::replaced::Replaced;
 use crate::actors::indexes::upcoming::Announcement;
-use crate::memory::Holding;
 
 /// This node's replica of one log.
 #[derive(Default)]

@@ -15,9 +15,9 @@ use std::io;
 use bytes::Bytes;
 use slipring_dynamo::leaders::log::{Changes, Entry, Head, LogId, PartitionLog};
 use slipring_dynamo::meta_keys;
+use slipring_storage::{Batch, Persist, ReadError, ScanRange, Space, Storage};
 
 use super::disk;
-use crate::storage::{Batch, Persist, ReadError, ScanRange, Space, Storage};
 
 const PREFIX: &[u8] = meta_keys::LOG_SEGMENTS;
 
@@ -238,9 +238,9 @@ mod tests {
     use slipring_dynamo::leaders::log::{Append, Ballot, Position, Tail};
     use slipring_dynamo::ring::PartitionId;
     use slipring_item::TableId;
+    use slipring_storage::MemoryStorage;
 
     use super::*;
-    use crate::storage::MemoryStorage;
 
     const LOGS: u32 = 3;
 

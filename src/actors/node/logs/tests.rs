@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
+use slipring_backup::archive::log_entry::LOG_PREFIX;
 use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_dynamo::leaders::log::{Ballot, Entry, LogId, PartitionLog};
 use slipring_dynamo::meta_keys::LOG_SEGMENTS;
@@ -23,6 +24,8 @@ use slipring_messages::leaders::{
 use slipring_messages::replica::Slot;
 use slipring_messages::together::Answers;
 use slipring_metadata::{Command, Enrolled, Metadata, RingChange, TableChange};
+use slipring_metrics::Metrics;
+use slipring_storage::{CommitError, CommitOutcome, EngineOptions, FjallStorage, Persist, ScanRange, Space, Storage};
 
 use super::effect::{Effect, Sent};
 use super::moves::REVIEWED_AT_ONCE;
@@ -35,9 +38,6 @@ use crate::actors::node::node_parts::{Found, StorageKey};
 use crate::actors::node::record_store::{RecordStore, StoreParts, refusal_of};
 use crate::actors::node::tests::{HeldCommitter, HeldDisk, LIMITS};
 use crate::actors::node::votes::Votes;
-use crate::backup::archive::log_entry::LOG_PREFIX;
-use crate::metrics::Metrics;
-use crate::storage::{CommitError, CommitOutcome, EngineOptions, FjallStorage, Persist, ScanRange, Space, Storage};
 
 const PARTITION: PartitionId = PartitionId(0);
 const LEADER: usize = 0;

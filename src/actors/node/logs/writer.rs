@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use slipring_dynamo::leaders::log::{Ballot, Indexes, LogId, PartitionLog, Position};
 use slipring_messages::replica::StorageRefusal;
+use slipring_storage::{Batch, ReadError, Storage};
 use smallvec::SmallVec;
 use tokio::time::Instant;
 
@@ -17,7 +18,6 @@ use super::disk;
 use super::replica::{Log, Reply};
 use super::segments::{Loaded, Segments, Unsettled, Updates};
 use crate::actors::node::record_store::RecordStore;
-use crate::storage::{Batch, ReadError, Storage};
 
 /// After a full disk has refused a batch, new writes are turned away for this long. The batches
 /// without them may use the reserve, so that the entries in flight still become readable.

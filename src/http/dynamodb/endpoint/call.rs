@@ -9,6 +9,7 @@ use slipring_access::Role;
 use slipring_dynamo::census::RecordSizes;
 use slipring_item::footprint::{Footprint, SLOT_BYTES};
 use slipring_item::partiql::without_leading_comments;
+use slipring_memory::{Demand, Grant, Memory, Shortage};
 
 use super::{Api, Caller, Reply};
 use crate::actors::access::{Attempt, Authorized, Details, Refusal};
@@ -22,7 +23,6 @@ use crate::http::entrance::{Entrance, client_address};
 use crate::http::held_reply;
 use crate::http::request_scope::{self, waiting_for_memory};
 use crate::http::tracked::Tracked;
-use crate::memory::{Demand, Grant, Memory, Shortage};
 
 /// The longest name of a table.
 const TABLE_BYTES_MAX: usize = 255;

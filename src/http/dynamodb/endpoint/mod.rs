@@ -29,7 +29,9 @@ use actix_web::http::header::{self, HeaderName, HeaderValue};
 use actix_web::{HttpRequest, HttpResponse, web};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
+use slipring_config::{Dialect, Role};
 use slipring_dynamo::census::RecordSizes;
+use slipring_memory::Shortage;
 
 use self::call::Call;
 use self::request_id::RequestId;
@@ -38,7 +40,6 @@ use super::json_out::JsonWriter;
 use super::operation::Operation;
 use super::requests::Request;
 use super::signature::{self, AccessKey};
-use crate::config::{Dialect, Role};
 use crate::http::Health;
 use crate::http::body::{self, BODY_DEADLINE, Body, BodyError};
 use crate::http::entrance::Entrance;
@@ -48,7 +49,6 @@ use crate::http::pages::{ForeignPage, Pages};
 use crate::http::request_scope;
 use crate::http::surface::{self, Surface};
 use crate::http::tracked::{Arrival, Ending, Tracked};
-use crate::memory::Shortage;
 use reply::HttpReply;
 
 /// The header that names the operation.

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use slipring_dynamo::versions::siblings::Version;
 use slipring_item::expression::{Condition, Projection};
 use slipring_item::{CodecError, Item, Key, Projected};
+use slipring_memory::SLICE_ITEMS;
 use tokio::time::Instant;
 
 use super::capacity::Cost;
@@ -18,7 +19,6 @@ use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::json_out::JsonWriter;
 use crate::http::dynamodb::requests::ReturnConsumedCapacity;
 use crate::http::request_scope;
-use crate::memory::SLICE_ITEMS;
 
 /// The size limit of a page, measured by `Item::size`.
 const PAGE_MAX_BYTES: usize = 1024 * 1024;

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
+use slipring_config::Dialect;
 use slipring_item::expression::{Condition, DocumentPath, Test};
 use slipring_item::partiql::{Statement, StatementError, Verb, split_key, value_bytes};
 use slipring_item::{Action, Key, Modification};
@@ -15,7 +16,6 @@ use super::selects::{Rows, row};
 use super::table::Table;
 use super::transactions::{KeySource, ParsedAction, Written, cost_of_read};
 use super::{Store, failures};
-use crate::config::Dialect;
 use crate::http::dynamodb::endpoint::Reply;
 use crate::http::dynamodb::error::{ApiError, CancellationCode, CancellationReason};
 use crate::http::dynamodb::json_out::JsonWriter;

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use slipring_client::CallError;
 use slipring_messages::client::Put;
 use slipring_messages::repair::{ControlRepair, ControlRepairError, DescribeRepair, RepairAction};
+use slipring_storage::Space;
 
 use super::{key, put, run, strict_cluster};
-use crate::client::CallError;
 use crate::sim::{Plan, Scene};
-use crate::storage::Space;
 
 /// Every range is compared once in this time.
 const INTERVAL: Duration = Duration::from_secs(30);

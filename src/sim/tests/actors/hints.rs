@@ -13,10 +13,10 @@ use slipring_messages::TraceId;
 use slipring_messages::client::{FailureReason, Put, PutError, ReplicaFailure, Where, WriteOutcome};
 use slipring_messages::repair::DescribeRepair;
 use slipring_messages::replica::{CoordinateWriteError, Slot, WriteReplicaError};
+use slipring_metrics::{HintLoss, Outcome};
 use tokio::time::sleep;
 
 use super::{KEY, cluster, encoded, get, item, key, name, put, run};
-use crate::metrics::{HintLoss, Outcome};
 use crate::sim::{Plan, Scene};
 
 const LITTLE_BYTES: u64 = 4 << 10;

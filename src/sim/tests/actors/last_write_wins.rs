@@ -13,11 +13,11 @@ use slipring_messages::modify::Modify;
 use slipring_messages::replica::{ReadReplica, Slot, StoredRecord};
 use slipring_messages::ring::ChangeRing;
 use slipring_metadata::{RingChange, TableChange};
+use slipring_storage::{Space, Storage as _};
 use tokio::time::sleep;
 
 use super::{KEY, delete, encoded, get, item, name, put, run, strict_cluster};
 use crate::sim::Scene;
-use crate::storage::{Space, Storage as _};
 
 const TABLE: &str = "pages";
 

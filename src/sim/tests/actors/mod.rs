@@ -18,6 +18,7 @@ mod transactions;
 use std::time::Duration;
 
 use actix::{Handler, Message};
+use slipring_config::Config;
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::versions::siblings::Change;
@@ -27,15 +28,14 @@ use slipring_messages::client::{Delete, Get, GetError, GetReply, Put, PutError, 
 use slipring_messages::hints::{HintSurvey, SurveyHints};
 use slipring_messages::replica::{CoordinateWrite, Slot};
 use slipring_messages::together::Together;
+use slipring_metrics::Metrics;
+use slipring_wire::operation::BridgeRequest;
 use tokio::time::sleep;
 
 use super::plan;
 use crate::actors::node::Node;
-use crate::config::Config;
-use crate::metrics::Metrics;
 use crate::sim::world::disk::DiskHabits;
 use crate::sim::{Delay, Plan, Scene, Spread};
-use crate::wire::operation::BridgeRequest;
 
 const KEY: &str = "k";
 

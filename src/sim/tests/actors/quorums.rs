@@ -2,12 +2,12 @@
 
 use slipring_messages::client::{GetError, Put, PutError, WriteOutcome};
 use slipring_messages::hints::CountHints;
+use slipring_storage::{Batch, Persist, Space, Storage as _};
 use tokio::time::{Instant, sleep};
 
 use super::{KEY, LINK_DELAY, REQUEST_TIMEOUT, cluster, get, name, put, run};
 use crate::sim::Plan;
 use crate::sim::tests::SLOW_DISK;
-use crate::storage::{Batch, Persist, Space, Storage as _};
 
 fn put_everywhere(key: &str, value: &str) -> Put {
     Put { w: Some(3), ..put(key, value) }

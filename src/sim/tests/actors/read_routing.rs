@@ -1,10 +1,10 @@
 //! Reads go around a replica that is slow.
 
+use slipring_config::ReadOrder;
 use slipring_messages::client::Put;
 use tokio::time::{Instant, sleep};
 
 use super::{KEY, LINK_DELAY, REQUEST_TIMEOUT, cluster, get, key, put, run, strict_cluster};
-use crate::config::ReadOrder;
 use crate::sim::Scene;
 
 const KEYS: usize = 20;

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use slipring_backup::Folder;
+use slipring_backup::archive::Chain;
 use slipring_item::{Archiving, ChangeKind, SettingChange, StreamSettings, StreamView, TableName, TableSchema};
 use slipring_messages::TraceId;
 use slipring_messages::backup::{BackupTask, StartBackupTask};
@@ -12,8 +14,6 @@ use slipring_messages::streams::{DescribeStreams, ReadStream, StreamStart};
 use slipring_metadata::TableChange;
 
 use super::{cluster, key, put, run};
-use crate::backup::Folder;
-use crate::backup::archive::Chain;
 use crate::sim::Scene;
 
 #[test]

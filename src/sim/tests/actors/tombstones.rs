@@ -12,10 +12,10 @@ use slipring_messages::backup::DeleteNothing;
 use slipring_messages::garbage::DescribeTombstones;
 use slipring_messages::replica::Slot;
 use slipring_metadata::TableChange;
+use slipring_storage::{Batch, Persist, ScanRange, Space, Storage as _};
 
 use super::{KEY, cluster, delete, encoded, get, item, name, put, run};
 use crate::sim::{Plan, Scene};
-use crate::storage::{Batch, Persist, ScanRange, Space, Storage as _};
 
 /// The time between the two questions about a tombstone.
 const SETTLING_TIME: Duration = Duration::from_secs(28);

@@ -16,11 +16,11 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
 use serde_json::{Value as Json, json};
+use slipring_metrics::Metrics;
 use tokio::time::{Instant, sleep};
 
 use super::{DiskHabits, assert_holds};
 use crate::http::dynamodb::Operation;
-use crate::metrics::Metrics;
 use crate::sim::world::delay::Spread;
 use crate::sim::{Delay, Plan, Scene};
 

@@ -10,11 +10,11 @@ use rand::seq::IndexedRandom as _;
 use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::ring::PartitionId;
 use slipring_messages::cluster::FoundedCluster;
+use slipring_storage::{Batch, MemoryStorage, Persist, ScanRange, Space, Storage as _};
 
 use super::Cluster;
 use crate::sim::world::disk::Disk;
 use crate::sim::world::process::ClusterFile;
-use crate::storage::{Batch, MemoryStorage, Persist, ScanRange, Space, Storage as _};
 
 /// A snapshot of a disk.
 pub(super) struct DiskCopy {

@@ -13,6 +13,7 @@ use beside::Beside;
 use damage::DiskCopy;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
+use slipring_config::{AccessKeyPair, Config};
 use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::record_key::RecordKey;
@@ -24,6 +25,8 @@ use slipring_dynamo::versions::version::{Dot, ReplicaId};
 use slipring_item::{Key, TableSchema};
 use slipring_messages::cluster::{ClusterIdentity, FoundedCluster, MemberAddress};
 use slipring_messages::replica::StoredRecord;
+use slipring_metrics::Metrics;
+use slipring_storage::{CommitterSource, ScanRange, Space, Storage};
 use tokio::sync::watch;
 
 use super::api_port::ApiPorts;
@@ -47,9 +50,6 @@ use crate::actors::bridge::peer_register::PeerRegister;
 use crate::actors::cluster_time::ClusterTime;
 use crate::actors::load::client_load::ClientLoad;
 use crate::actors::membership::founding::LocalIdentity;
-use crate::config::{AccessKeyPair, Config};
-use crate::metrics::Metrics;
-use crate::storage::{CommitterSource, ScanRange, Space, Storage};
 
 const NAME: &str = "simulated";
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use crate::storage::{
+use crate::{
     Batch, CommitError, EngineOpenError, EngineOptions, FjallStorage, Persist, ReadError, ScanRange, Space,
     SpaceReading, Storage,
 };
@@ -366,7 +366,7 @@ mod needs_mounts {
         SmallDevice, allocated_bytes, assert_latest, batch_of, fill, open, overwrite_on_a_nearly_full_device,
         random_value,
     };
-    use crate::storage::{Batch, CommitError, Persist, Space, Storage};
+    use crate::{Batch, CommitError, Persist, Space, Storage};
 
     /// The engine must never meet ENOSPC itself, which would poison it until it is opened again.
     #[test]

@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 use fjall::{AbstractTree, Database, KeyspaceCreateOptions, KvSeparationOptions};
 
 use super::{SmallDevice, batch_of, files_of, flush, open, random_value};
-use crate::storage::fjall::journal_tail::journal_bytes;
-use crate::storage::{
+use crate::fjall::journal_tail::journal_bytes;
+use crate::{
     Batch, EngineOpenError, EngineOptions, FjallStorage, Persist, ScanRange, Space, SpaceReading, Storage, frame,
 };
 
@@ -254,7 +254,7 @@ fn keyspaces_of_an_earlier_release_get_the_options_of_this_one() {
         for space in Space::ALL {
             let tree = &engine.keyspace(space).tree;
             assert!(tree.pinned_filter_size() > 0 && tree.pinned_block_index_size() > 0, "{space:?}");
-            assert!(crate::storage::fjall::stored_options::are_current(&[engine.keyspace(space)]));
+            assert!(crate::fjall::stored_options::are_current(&[engine.keyspace(space)]));
             for key in 0..2000_u32 {
                 let value = engine.get(space, &key.to_be_bytes()).unwrap().unwrap();
                 assert_eq!(value, random_value(key.into(), 1100));
@@ -282,7 +282,7 @@ mod needs_mounts {
     use std::time::Duration;
 
     use super::{SmallDevice, batch_of, fill_up, open, open_deceived, random_value};
-    use crate::storage::{CommitError, FjallStorage, Persist, Space, Storage};
+    use crate::{CommitError, FjallStorage, Persist, Space, Storage};
 
     #[test]
     #[ignore = "needs the right to mount a tmpfs"]
@@ -336,13 +336,13 @@ mod needs_mounts {
     fn an_engine_opens_and_reads_on_a_full_device() {
         let device = SmallDevice::new(96);
         let path = device.0.path().join("data");
-        let directory = crate::storage::DataDirectory::open(&path, "a").unwrap();
+        let directory = crate::DataDirectory::open(&path, "a").unwrap();
         let (id, generation) = (directory.directory_id(), directory.generation());
         let engine = open(&directory.engine_path());
         engine.commit(&batch_of(0..1000, 1000), Persist::Sync).unwrap();
         drop((engine, directory));
         let filler = fill_up(&device);
-        let directory = crate::storage::DataDirectory::open(&path, "a").unwrap();
+        let directory = crate::DataDirectory::open(&path, "a").unwrap();
         assert_eq!(directory.directory_id(), id);
         assert!(directory.generation() > generation);
         let engine = open(&directory.engine_path());
@@ -362,7 +362,7 @@ fn garbage_is_collected_at_a_lower_priority_than_requests() {
     let folder = tempfile::tempdir().unwrap();
     let own = getpriority_process(None).unwrap();
     let _engine = open(folder.path());
-    let lowered = (own + crate::storage::fjall::reclaimer::NICENESS).min(19);
+    let lowered = (own + crate::fjall::reclaimer::NICENESS).min(19);
     let has_yielded = |thread: std::fs::DirEntry| {
         let is_upkeep = std::fs::read_to_string(thread.path().join("comm")).is_ok_and(|name| name == "upkeep\n");
         let id = Pid::from_raw(thread.file_name().to_str().unwrap().parse().unwrap());

@@ -34,8 +34,8 @@
 //! # Example
 //!
 //! ```no_run
-//! use slipring::client::requests::{PutError, WriteOutcome};
-//! use slipring::client::{RouteError, Router, RouterOptions, requests};
+//! use slipring_client::requests::{PutError, WriteOutcome};
+//! use slipring_client::{RouteError, Router, RouterOptions, requests};
 //! use slipring_item::{AttributeValue, Item, TableSchema};
 //!
 //! # #[tokio::main(flavor = "current_thread")]
@@ -97,4 +97,4 @@ pub use stream_consumer::{ConsumeError, StreamConsumer};
 pub use stream_place::{StreamPlace, StreamPlaceError};
 
 #[doc(inline)]
-pub use crate::wire::tls::{TlsError, Trust};
+pub use slipring_wire::tls::{TlsError, Trust};
