@@ -27,7 +27,7 @@ pub use slipring_client as client;
 pub use slipring_item as item;
 
 #[doc(hidden)]
-pub mod actors;
+pub use slipring_actors as actors;
 #[doc(hidden)]
 pub mod admin;
 #[doc(hidden)]

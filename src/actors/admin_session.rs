@@ -31,9 +31,9 @@ use super::access::AccessCheck;
 use super::cluster_time::ClusterTime;
 use super::health::warnings::{Observations, Refusals};
 use super::survival::changed_zone;
-use crate::actors::backup::blocking::Blocking;
-use crate::actors::bridge::peer_register::PeerRegister;
-use crate::actors::disk_usage::DiskUsage;
+use crate::backup::blocking::Blocking;
+use crate::bridge::peer_register::PeerRegister;
+use crate::disk_usage::DiskUsage;
 
 /// How often the polled gauges are refreshed.
 const GAUGE_INTERVAL: Duration = Duration::from_secs(2);

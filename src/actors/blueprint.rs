@@ -23,16 +23,16 @@ use slipring_wire::handshake::Secret;
 use super::access::AccessCheck;
 use super::cluster_time::ClusterTime;
 use super::health::disk_health::DiskHealth;
-use crate::actors::archive_backlog::ArchiveBacklog;
-use crate::actors::backup::blocking::Blocking;
-use crate::actors::bridge::bridge_listener::ConnectedPeers;
-use crate::actors::coordinator::write_gate::WriteGate;
-use crate::actors::indexes::index_register::IndexRegister;
-use crate::actors::load::client_load::ClientLoad;
-use crate::actors::load::load_monitor::CpuClock;
-use crate::actors::membership::founding::LocalIdentity;
-use crate::actors::metadata_log::log_on_disk::stored_metadata;
-use crate::actors::recovery::unfilled::Unfilled;
+use crate::archive_backlog::ArchiveBacklog;
+use crate::backup::blocking::Blocking;
+use crate::bridge::bridge_listener::ConnectedPeers;
+use crate::coordinator::write_gate::WriteGate;
+use crate::indexes::index_register::IndexRegister;
+use crate::load::client_load::ClientLoad;
+use crate::load::load_monitor::CpuClock;
+use crate::membership::founding::LocalIdentity;
+use crate::metadata_log::log_on_disk::stored_metadata;
+use crate::recovery::unfilled::Unfilled;
 
 /// What all parts of a node share. Cheap to clone, and may cross threads.
 #[derive(Clone)]

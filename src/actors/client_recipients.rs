@@ -20,7 +20,7 @@ use slipring_messages::vectors::SearchVectors;
 use tokio::sync::watch;
 
 use super::bridge::statement_relay::AttachEvaluator;
-use crate::actors::current_tables::CurrentTables;
+use crate::current_tables::CurrentTables;
 
 /// The recipients of client requests, for every protocol.
 #[derive(Clone)]

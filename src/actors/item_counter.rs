@@ -26,7 +26,7 @@ use tracing::debug;
 
 use super::coordinator::coordination::ask;
 use super::load::pacing::pause_after_slice;
-use crate::actors::load::client_load::ClientLoad;
+use crate::load::client_load::ClientLoad;
 
 /// How long a count waits for the writes in the logs, and for a peer.
 const DRAIN_PATIENCE: Duration = Duration::from_millis(200);

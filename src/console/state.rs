@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use slipring_actors::access::AccessCheck;
 use slipring_config::{AccessKeyPair, Config};
 use slipring_memory::Memory;
 use slipring_messages::backup::BackupSummary;
@@ -20,7 +21,6 @@ use super::playground::Playground;
 use super::recent::Recent;
 use super::simulator::Simulator;
 use super::survey::Survey;
-use crate::actors::access::AccessCheck;
 use crate::admin::connection::link::Link;
 use crate::admin::connection::session::{Session, now_ms};
 use crate::http::Health;

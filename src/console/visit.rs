@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use slipring_access::{Action, Denial, Need};
+use slipring_actors::access::{Attempt, Authorized, Details, Holder, Refusal};
 use slipring_config::{AccessKeyPair, Rights};
 use slipring_item::TableBinding;
 use slipring_item::footprint::{Footprint, NODE_BYTES};
@@ -21,7 +22,6 @@ use super::permissions::{DESCRIBE_CLUSTER, MANAGE_CLUSTER, NotOffered, needs};
 use super::state::State;
 use super::survey::Survey;
 use super::ticket::Tickets;
-use crate::actors::access::{Attempt, Authorized, Details, Holder, Refusal};
 use crate::admin::answer::{Answer, Format};
 use crate::admin::commands::run::run;
 use crate::admin::connection::item_room::ItemRoom;

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use actix_web::HttpRequest;
 use prometheus_client::metrics::counter::Counter;
+use slipring_actors::access::AccessCheck;
 use slipring_config::AccessKeyPair;
 use slipring_dynamo::history::counts::{Ending, RequestKind};
 use slipring_memory::{Memory, Permit, Tenant};
@@ -19,7 +20,6 @@ use super::Admission;
 use super::dynamodb::ApiError;
 use super::dynamodb::signature::{AccessKey, Identity, SignedRequest, verify};
 use super::request_log::{LinePace, RequestLog};
-use crate::actors::access::AccessCheck;
 
 /// A worker logs this many refused signatures in a second, and counts all.
 const REFUSALS_PER_SECOND: u32 = 1;

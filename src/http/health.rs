@@ -7,13 +7,12 @@ use std::time::{Duration, Instant};
 
 use actix_web::{HttpResponse, web};
 use serde_json::json;
+use slipring_actors::health::sickness::unreadiness;
+use slipring_actors::health::warnings::isolation;
 use slipring_messages::cluster::View;
 use slipring_messages::health::{Warning, WarningCode};
 use slipring_metrics::{Metrics, RecoveryMetrics};
 use tokio::sync::watch;
-
-use crate::actors::health::sickness::unreadiness;
-use crate::actors::health::warnings::isolation;
 
 /// Whether the node is serving and, if not, what it is waiting for.
 #[derive(Clone, Default)]

@@ -44,6 +44,8 @@ use actix_rt::ArbiterHandle;
 use actix_web::http::StatusCode;
 use actix_web::http::header::ContentType;
 use actix_web::{HttpResponse, web};
+use slipring_actors::access::AccessCheck;
+use slipring_actors::bridge::statement_relay::AttachEvaluator;
 use slipring_config::{AccessKeyPair, Dialect};
 use slipring_dynamo::census::RecordSizes;
 use slipring_memory::Memory;
@@ -58,15 +60,13 @@ use tokio::time::{Instant, sleep};
 use self::connections::{connection_slots, server};
 use self::entrance::Entrance;
 use self::health::{show_liveness, show_readiness};
-use crate::actors::access::AccessCheck;
-use crate::actors::bridge::statement_relay::AttachEvaluator;
 use dynamodb::signature::AccessKey;
 use dynamodb::{Api, ApiError, Caller, Endpoint, Reply, Request};
 // This is the module's released name.
-#[doc(hidden)]
-pub use crate::actors::batching::gathering;
 pub use health::Health;
 pub use hosts::{Hosts, is_loopback};
+#[doc(hidden)]
+pub use slipring_actors::batching::gathering;
 // `census` is the module's released name.
 pub use connections::server::Server;
 pub use item_counts as census;

@@ -8,6 +8,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
 
 use actix::Recipient;
+use slipring_actors::batching::gathering::Gathering;
+use slipring_actors::blueprint::Blueprint;
+use slipring_actors::client_recipients::WorkerDoors;
+use slipring_actors::current_tables::{CurrentTables, check_refusal};
 use slipring_config::Dialect;
 use slipring_dynamo::census::RecordSizes;
 use slipring_messages::TraceId;
@@ -29,10 +33,6 @@ use tokio::time::timeout;
 use super::item_counts::Census;
 use super::large_reads::LargeReads;
 use super::{assumptions, request_scope};
-use crate::actors::batching::gathering::Gathering;
-use crate::actors::blueprint::Blueprint;
-use crate::actors::client_recipients::WorkerDoors;
-use crate::actors::current_tables::{CurrentTables, check_refusal};
 
 /// How long a worker waits to see a metadata change that its own node has just made. The update
 /// comes from another thread, which may be slow.

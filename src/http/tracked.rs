@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use actix_web::HttpRequest;
+use slipring_actors::access::Account;
 use slipring_messages::Overloaded;
 use tracing::{Level, event};
 
@@ -19,7 +20,6 @@ use super::connections::connection_slots;
 use super::entrance::{Answered, Entrance, LOGGED_BYTES_MAX, claimed_key, client_address};
 use super::request_log::{Problem, RequestLog, amazon_trace, application_trace};
 use super::request_scope;
-use crate::actors::access::Account;
 
 /// A verbose line has this much of a body, a path or a message.
 const VERBOSE_BYTES_MAX: usize = 2_048;

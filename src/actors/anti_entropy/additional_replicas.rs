@@ -24,7 +24,7 @@ use tracing::debug;
 use super::ComparisonState;
 use super::copy_records::{Copier, ExchangeError};
 use super::repair_recipients::RepairRecipients;
-use crate::actors::coordinator::coordination::ask;
+use crate::coordinator::coordination::ask;
 
 /// Makes a pass twice per interval, and whenever an operator starts a repair. It never ends.
 pub(super) async fn repair(state: Rc<ComparisonState>) {

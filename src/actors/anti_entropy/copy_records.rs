@@ -27,7 +27,7 @@ use tokio::time::Instant;
 
 use super::ComparisonState;
 use super::repair_recipients::RepairRecipients;
-use crate::actors::coordinator::coordination::{ask, ask_all};
+use crate::coordinator::coordination::{ask, ask_all};
 
 /// Listing this many records costs about as much as transferring one.
 const LOOKS_PER_MOVE: u64 = 8;

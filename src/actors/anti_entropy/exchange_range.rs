@@ -21,8 +21,8 @@ use tracing::{debug, info, warn};
 
 use super::copy_records::{Copied, Copier, ExchangeError};
 use super::repair_recipients::RepairRecipients;
-use crate::actors::anti_entropy::ComparisonState;
-use crate::actors::coordinator::coordination::{ask, ask_all};
+use crate::anti_entropy::ComparisonState;
+use crate::coordinator::coordination::{ask, ask_all};
 
 /// How many partitions' roots are asked for at once.
 const ROOTS: usize = 64;

@@ -20,8 +20,8 @@ use tracing::debug;
 
 use super::ComparisonState;
 use super::copy_records::Copier;
-use crate::actors::bridge::peer_register::PeerRegister;
-use crate::actors::coordinator::coordination::ask;
+use crate::bridge::peer_register::PeerRegister;
+use crate::coordinator::coordination::ask;
 
 /// Where logs are copied from and to.
 #[derive(Default)]

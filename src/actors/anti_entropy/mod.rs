@@ -48,13 +48,13 @@ use tokio::time::{Instant, sleep};
 use tracing::info;
 
 use super::recovery::unfilled::Unfilled;
-use crate::actors::anti_entropy::exchange_range::compare_due;
-use crate::actors::anti_entropy::repair_marks::{
+use crate::anti_entropy::exchange_range::compare_due;
+use crate::anti_entropy::repair_marks::{
     MarksWritten, RepairMarks, Written, filled_partitions, unfilled_records, was_paused,
 };
-use crate::actors::anti_entropy::repair_recipients::{RepairPeer, RepairRecipients};
-use crate::actors::bridge::peer_register::PeerRegister;
-use crate::actors::load::client_load::ClientLoad;
+use crate::anti_entropy::repair_recipients::{RepairPeer, RepairRecipients};
+use crate::bridge::peer_register::PeerRegister;
+use crate::load::client_load::ClientLoad;
 use leader_tables::LogSources;
 
 /// How often the schedule is checked for due ranges.
@@ -312,7 +312,7 @@ impl ComparisonState {
             for partition in partitions {
                 sleep(pause).await;
                 if self.works() {
-                    crate::actors::anti_entropy::exchange_range::audit(&self, partition).await;
+                    crate::anti_entropy::exchange_range::audit(&self, partition).await;
                 }
             }
             // Avoid a busy loop on a node without partitions, or with a tiny interval.

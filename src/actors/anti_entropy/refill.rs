@@ -27,7 +27,7 @@ use super::ComparisonState;
 use super::copy_records::Copier;
 use super::exchange_range::has_same_leaves;
 use super::leader_tables::{fetch_from_majority, restore_logs};
-use crate::actors::recovery::unfilled::Unfilled;
+use crate::recovery::unfilled::Unfilled;
 
 /// How many partitions are fetched at once. Their records share disk syncs.
 const PARTITIONS_AT_ONCE: usize = 4;

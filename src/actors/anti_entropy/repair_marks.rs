@@ -22,7 +22,7 @@ use slipring_dynamo::ring::PartitionId;
 use slipring_storage::{Batch, CommitError, CommitOutcome, Committer, ReadError, ScanRange, Space, Storage};
 use tokio::sync::oneshot;
 
-use crate::actors::recovery::unfilled::{RECORD_MARK_PREFIX, record_mark};
+use crate::recovery::unfilled::{RECORD_MARK_PREFIX, record_mark};
 
 const DIRTY_PREFIX: &[u8] = meta_keys::DIRTY_RANGES;
 const VERIFIED_PREFIX: &[u8] = meta_keys::VERIFIED_RANGES;

@@ -34,17 +34,17 @@ use slipring_wire::frame::PEER_FRAME_MIN_BYTES;
 use slipring_wire::operation::BridgeRequest;
 use slipring_wire::transport::Connector;
 
-use crate::actors::blueprint::Blueprint;
-use crate::actors::bridge::links::{Links, LinksParts};
-use crate::actors::bridge::peer::Peer;
-use crate::actors::failure_detector::FailureDetector;
-use crate::actors::node::{Committed, Node, NodeLimits, NodeParts, ShardReaders};
-use crate::actors::sequencer::write_sequencer::{SequencerParts, WriteSequencer};
+use crate::blueprint::Blueprint;
+use crate::bridge::links::{Links, LinksParts};
+use crate::bridge::peer::Peer;
+use crate::failure_detector::FailureDetector;
+use crate::node::{Committed, Node, NodeLimits, NodeParts, ShardReaders};
+use crate::sequencer::write_sequencer::{SequencerParts, WriteSequencer};
 
 pub use control::{Control, start_control};
 pub use worker::start_worker;
 
-pub use crate::actors::client_recipients::{ClientRecipients, WorkerDoors};
+pub use crate::client_recipients::{ClientRecipients, WorkerDoors};
 
 /// A running `Node` shard.
 pub type Shard = Addr<Node>;

@@ -46,14 +46,14 @@ use slipring_metrics::{Outcome, RequestMeter};
 
 use super::Foundation;
 use super::control::Control;
-use crate::actors::bridge::counting::{of_transact_get, of_transact_write};
-use crate::actors::bridge::routes::Routes;
-use crate::actors::bridge::statement_relay::StatementRelay;
-use crate::actors::client_recipients::ClientRecipients;
-use crate::actors::coordinator::coordination::any_shard;
-use crate::actors::coordinator::replication_coordinator::ReplicationCoordinator;
-use crate::actors::item_counter::ItemCounter;
-use crate::actors::transactions::transaction_settler::TransactionSettler;
+use crate::bridge::counting::{of_transact_get, of_transact_write};
+use crate::bridge::routes::Routes;
+use crate::bridge::statement_relay::StatementRelay;
+use crate::client_recipients::ClientRecipients;
+use crate::coordinator::coordination::any_shard;
+use crate::coordinator::replication_coordinator::ReplicationCoordinator;
+use crate::item_counter::ItemCounter;
+use crate::transactions::transaction_settler::TransactionSettler;
 
 pub(super) fn routes(
     foundation: &Foundation,

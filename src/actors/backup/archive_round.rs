@@ -27,7 +27,7 @@ use super::context::Backups;
 use super::error::{ArchiveError, BackupError};
 use super::own_log::{self, PAGE};
 use super::read_ahead::ReadAhead;
-use crate::actors::coordinator::coordination::ask;
+use crate::coordinator::coordination::ask;
 
 /// A member that has not answered by then is missing in this round.
 const PEER_TIMEOUT: Duration = Duration::from_secs(10);

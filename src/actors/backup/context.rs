@@ -37,12 +37,12 @@ use super::location::{BackupLocation, GuardedLocation};
 use super::snapshots::Snapshots;
 use super::tasks::Progress;
 use super::throttle::{Rates, Throttle};
-use crate::actors::archive_backlog::ArchiveBacklog;
-use crate::actors::blueprint::Blueprint;
-use crate::actors::bridge::peer_register::PeerRegister;
-use crate::actors::coordinator::write_gate::WriteGate;
-use crate::actors::load::client_load::ClientLoad;
-use crate::actors::recovery::unfilled::Unfilled;
+use crate::archive_backlog::ArchiveBacklog;
+use crate::blueprint::Blueprint;
+use crate::bridge::peer_register::PeerRegister;
+use crate::coordinator::write_gate::WriteGate;
+use crate::load::client_load::ClientLoad;
+use crate::recovery::unfilled::Unfilled;
 
 /// How many exports and imports work at a time. Each may take about 100 MB for its largest record.
 const TRANSFERS_AT_ONCE: usize = 2;

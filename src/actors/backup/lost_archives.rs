@@ -22,7 +22,7 @@ use super::archives::{begin_archive, open};
 use super::context::Backups;
 use super::error::BackupError;
 use super::mount_guard::open_to_write;
-use crate::actors::coordinator::coordination::ask;
+use crate::coordinator::coordination::ask;
 
 /// An archive is unattended after this many intervals. A node that shares the location takes over
 /// sooner.

@@ -17,7 +17,7 @@ use tracing::warn;
 
 use super::context::Backups;
 use super::error::BackupError;
-use crate::actors::coordinator::coordination::ask;
+use crate::coordinator::coordination::ask;
 
 /// A member that has not replied by then counts as not knowing the folder.
 const PEER_TIMEOUT: Duration = Duration::from_secs(5);

@@ -9,7 +9,7 @@ use slipring_messages::backup::{BackupTask, ReadBackupWork};
 use tokio::time::timeout;
 
 use super::context::Backups;
-use crate::actors::coordinator::coordination::ask;
+use crate::coordinator::coordination::ask;
 
 /// A member that has not replied by then is skipped.
 const PEER_TIMEOUT: Duration = Duration::from_millis(800);

@@ -106,11 +106,11 @@ pub(super) mod tests {
     use slipring_storage::{Durability, GroupCommit, MemoryStorage};
 
     use super::*;
-    use crate::actors::archive_backlog::ArchiveBacklog;
-    use crate::actors::backup::blocking::Blocking;
-    use crate::actors::backup::context::BackupParts;
-    use crate::actors::backup::location::BackupLocation;
-    use crate::actors::load::client_load::ClientLoad;
+    use crate::archive_backlog::ArchiveBacklog;
+    use crate::backup::blocking::Blocking;
+    use crate::backup::context::BackupParts;
+    use crate::backup::location::BackupLocation;
+    use crate::load::client_load::ClientLoad;
 
     /// Monday, 2026-12-28, 00:00.
     const MONDAY_MS: u64 = 1_798_416_000_000;

@@ -26,7 +26,7 @@ use tracing::{debug, warn};
 use super::backup_peer::BackupPeer;
 use super::context::Backups;
 use super::error::BarrierError;
-use crate::actors::coordinator::coordination::ask;
+use crate::coordinator::coordination::ask;
 
 /// A try fails if a member has not answered by then.
 const PEER_TIMEOUT: Duration = Duration::from_millis(800);

@@ -17,7 +17,7 @@ use super::context::Backups;
 use super::error::BackupError;
 use super::read_ahead::ReadAhead;
 use super::snapshot_barrier::ClusterSnapshot;
-use crate::actors::coordinator::coordination::ask;
+use crate::coordinator::coordination::ask;
 
 /// How long a member may take to read from its snapshot.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);

@@ -29,9 +29,9 @@ use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use super::blocking::Blocking;
-use crate::actors::coordinator::write_gate::WriteGate;
-use crate::actors::node::node_parts::{hint_key, hint_parts};
-use crate::actors::recovery::unfilled::Unfilled;
+use crate::coordinator::write_gate::WriteGate;
+use crate::node::node_parts::{hint_key, hint_parts};
+use crate::recovery::unfilled::Unfilled;
 
 /// A node resumes writes by itself after this time, because the node that takes the backup may be
 /// gone.

@@ -9,7 +9,7 @@ use slipring_metrics::Metrics;
 use slipring_util::calendar::millis;
 use tokio::time::{Instant, sleep};
 
-use crate::actors::load::client_load::ClientLoad;
+use crate::load::client_load::ClientLoad;
 
 /// How often the throttle samples the client load.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

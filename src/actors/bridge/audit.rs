@@ -16,7 +16,7 @@ use slipring_messages::ring::{ChangeRing, CommitPlan, StageNode};
 use slipring_wire::frame::Frame;
 use slipring_wire::operation::Operation;
 
-use crate::actors::access::{AccessCheck, Attempt, Details};
+use crate::access::{AccessCheck, Attempt, Details};
 
 /// Does nothing for other requests. The bridge has no access keys, so only the address is known.
 pub(super) fn log_action(check: &AccessCheck, operation: Operation, frame: &Frame, address: &str) {

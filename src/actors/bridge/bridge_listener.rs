@@ -39,7 +39,7 @@ use super::large_frames::Receipts;
 use super::link::FramesArrived;
 use super::old_diallers;
 use super::peer_register::{Dialled, Entry, PeerRegister};
-use crate::actors::membership::founding::{LocalIdentity, Membership, admit, knows};
+use crate::membership::founding::{LocalIdentity, Membership, admit, knows};
 
 /// A node that has left still coordinates requests until its clients have noticed. It keeps its
 /// connections for this time, which covers the default notice of a stop and a request after it.

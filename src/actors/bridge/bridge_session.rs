@@ -27,8 +27,8 @@ use slipring_wire::handshake::Role;
 use slipring_wire::operation::Operation;
 use slipring_wire::outbox::Outbox;
 
-use crate::actors::access::AccessCheck;
-use crate::actors::cluster_time::ClusterTime;
+use crate::access::AccessCheck;
+use crate::cluster_time::ClusterTime;
 
 /// What all connections of a worker share.
 pub struct Surroundings {

@@ -38,7 +38,7 @@ use uuid::Uuid;
 
 use super::large_frames::SMALL_FRAME_BYTES;
 use super::peer_register::{Dialled, Entry, PeerRegister};
-use crate::actors::cluster_time::ClusterTime;
+use crate::cluster_time::ClusterTime;
 
 /// Dial and handshake take no longer than this, or the peer counts as unreachable.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(3);

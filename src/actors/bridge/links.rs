@@ -23,7 +23,7 @@ use tracing::info;
 
 use super::peer::{EndLink, Peer, PeerParts};
 use super::peer_register::PeerRegister;
-use crate::actors::cluster_time::ClusterTime;
+use crate::cluster_time::ClusterTime;
 pub use slipring_messages::cluster::LinksChanged;
 use slipring_messages::cluster::{ClusterIdentity, MemberAddress, PeerDown, PeerUp, ViewChanged};
 use slipring_messages::detection::LinkMeasured;
@@ -236,13 +236,13 @@ mod tests {
     use uuid::Uuid;
 
     use super::*;
-    use crate::actors::blueprint::nobody_connected;
-    use crate::actors::bridge::bridge_listener::{BridgeListener, ListenerParts, Nonces};
-    use crate::actors::bridge::bridge_session::Surroundings;
-    use crate::actors::bridge::routes::Routes;
-    use crate::actors::cluster_time::ClusterTime;
-    use crate::actors::coordinator::coordination::ask;
-    use crate::actors::membership::founding::LocalIdentity;
+    use crate::blueprint::nobody_connected;
+    use crate::bridge::bridge_listener::{BridgeListener, ListenerParts, Nonces};
+    use crate::bridge::bridge_session::Surroundings;
+    use crate::bridge::routes::Routes;
+    use crate::cluster_time::ClusterTime;
+    use crate::coordinator::coordination::ask;
+    use crate::membership::founding::LocalIdentity;
 
     fn node(name: &str) -> NodeId {
         NodeId::new(name).unwrap()

@@ -35,7 +35,7 @@ use tracing::warn;
 
 use super::link::{FramesArrived, Link, LinkDown, LinkPinged, LinkUp};
 use super::peer_register::PeerRegister;
-use crate::actors::cluster_time::ClusterTime;
+use crate::cluster_time::ClusterTime;
 
 /// How often requests in flight are checked for timeouts.
 const DEADLINE_TICK: Duration = Duration::from_millis(20);

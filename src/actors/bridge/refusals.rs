@@ -7,7 +7,7 @@ use slipring_messages::modify::ModifyError;
 use slipring_messages::transaction::{TransactError, TransactGetError};
 use slipring_messages::vectors::SearchError;
 
-use crate::actors::current_tables::{CurrentTables, check_refusal};
+use crate::current_tables::{CurrentTables, check_refusal};
 
 /// The error of a request for items.
 pub(crate) trait Refusal: Sized {

@@ -23,8 +23,8 @@ use tracing::warn;
 
 use super::counting::{Counting, count};
 use super::refusals::{Refusal, Refusals};
-use crate::actors::coordinator::write_gate::WriteGate;
-use crate::actors::current_tables::CurrentTables;
+use crate::coordinator::write_gate::WriteGate;
+use crate::current_tables::CurrentTables;
 
 /// Why a connection is closed. Nothing of the frame was acted on.
 #[derive(Debug, thiserror::Error)]

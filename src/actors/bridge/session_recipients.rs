@@ -18,10 +18,10 @@ use slipring_messages::together::Together;
 use slipring_messages::transaction::{TransactGet, TransactWrite};
 
 use super::routes::Routes;
-use crate::actors::anti_entropy::repair_recipients::RepairRecipients;
-use crate::actors::coordinator::coordination::ReplicaRecipients;
-use crate::actors::metadata_log::log_recipients::LogRecipients;
-use crate::actors::tombstones::garbage_collector::GarbageRecipients;
+use crate::anti_entropy::repair_recipients::RepairRecipients;
+use crate::coordinator::coordination::ReplicaRecipients;
+use crate::metadata_log::log_recipients::LogRecipients;
+use crate::tombstones::garbage_collector::GarbageRecipients;
 
 /// The receivers of the operations that version 0.1.0 had. It converts into [`Routes`].
 #[derive(Clone)]

@@ -37,7 +37,7 @@ use super::hedging::{Hedging, Next};
 use super::read_routing::TrackedReads;
 use super::replicas::{KeyRead, read_order, resolved, slot};
 use super::settle_intents::{holds_intent, settle};
-use crate::actors::batching::waves::{Wave, Waves};
+use crate::batching::waves::{Wave, Waves};
 
 /// Where the answers to reads go.
 pub(crate) type GetAnswers = Answers<Result<GetReply, GetError>>;

@@ -40,7 +40,7 @@ use super::coordination::{Coordination, Group, Terms};
 use super::item_checks::is_decided_alike;
 use super::leader_tables::{PlainWrite, write_at_leader};
 use super::replicas::{KeyRead, slot, slot_of};
-use crate::actors::batching::waves::Waves;
+use crate::batching::waves::Waves;
 
 /// What the task and the messages of a write take beside its item.
 const WRITE_OVERHEAD_BYTES: usize = 4 << 10;

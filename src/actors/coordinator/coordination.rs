@@ -37,7 +37,7 @@ use super::covers::Covers;
 use super::follower_reads::FollowerReads;
 use super::read_routing::ReadRouting;
 use super::write_gate::WriteGate;
-use crate::actors::views::Views;
+use crate::views::Views;
 
 /// Where the messages of one replica go: a `Node` of this process or a `Peer`.
 #[derive(Clone)]

@@ -25,7 +25,7 @@ use slipring_system::boxed_task::spawn_boxed;
 use smallvec::SmallVec;
 
 use super::covers::Covers;
-use crate::actors::shared_progress::SharedProgress;
+use crate::shared_progress::SharedProgress;
 
 pub(crate) struct FollowerReads {
     /// This node's shards, in order.

@@ -66,10 +66,10 @@ use super::replicas::KeyRead;
 use super::scan_ranges::scan_ranges;
 use super::settle_intents::{holds_intent, not_put_back, settle};
 use super::write_gate::WriteGate;
-use crate::actors::load::load_monitor::{KEYS_MAX, LOAD_DECAY};
-use crate::actors::recovery::unfilled::Unfilled;
-use crate::actors::shared_progress::SharedProgress;
-use crate::actors::views::Views;
+use crate::load::load_monitor::{KEYS_MAX, LOAD_DECAY};
+use crate::recovery::unfilled::Unfilled;
+use crate::shared_progress::SharedProgress;
+use crate::views::Views;
 
 /// The dependencies and settings of a [`ReplicationCoordinator`].
 pub struct CoordinatorParts {

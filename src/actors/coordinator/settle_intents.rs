@@ -22,7 +22,7 @@ use super::coordinate_get::coordinate_get;
 use super::coordinate_put::put_back;
 use super::coordination::Coordination;
 use super::replicas::KeyRead;
-use crate::actors::sequencer::modify_in_turn::standing_in;
+use crate::sequencer::modify_in_turn::standing_in;
 
 /// Whether any of these versions is a transaction's intent.
 pub(crate) fn holds_intent<'a>(versions: impl IntoIterator<Item = &'a Version>) -> bool {

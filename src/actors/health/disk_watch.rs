@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 
 use super::disk_health::DiskHealth;
-use crate::actors::recovery::disk_marks;
+use crate::recovery::disk_marks;
 
 /// A disk counts as stalled while a read or a write has taken this long.
 pub(crate) const STALLED_AFTER: Duration = Duration::from_secs(5);

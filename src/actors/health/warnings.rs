@@ -25,7 +25,7 @@ use slipring_storage::Usage;
 use slipring_util::calendar::{millis, utc};
 
 use super::sickness;
-use crate::actors::survival::{Outlook, changed_zone};
+use crate::survival::{Outlook, changed_zone};
 
 /// The state of a node at one moment.
 pub(crate) struct Observations {
@@ -57,7 +57,7 @@ pub(crate) struct Refusals {
 }
 
 impl Observations {
-    pub(in crate::actors) fn outlook(&self) -> Outlook<'_> {
+    pub(crate) fn outlook(&self) -> Outlook<'_> {
         Outlook::now(&self.view, &self.metadata.voters)
     }
 

@@ -36,7 +36,7 @@ use slipring_wire::frame::FRAME_LIMIT;
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info};
 
-use crate::actors::coordinator::coordination::ask_all;
+use crate::coordinator::coordination::ask_all;
 
 /// How many hints travel to one target at once.
 const BATCH_MAX: usize = 256;

@@ -36,8 +36,8 @@ use tokio::time::Instant;
 use tracing::warn;
 
 use super::hand_over::{Handover, HintShard, Pacing};
-use crate::actors::indexes::index_lag::IndexLag;
-use crate::actors::load::client_load::ClientLoad;
+use crate::indexes::index_lag::IndexLag;
+use crate::load::client_load::ClientLoad;
 
 /// How often hints are surveyed and request latency is sampled. A failed handover is retried after
 /// this time.

@@ -9,7 +9,7 @@ use slipring_dynamo::ring::topology::Transition;
 use slipring_item::{TableId, TableSchema};
 use slipring_messages::cluster::View;
 
-use crate::actors::health::sickness;
+use crate::health::sickness;
 
 pub(super) struct Changes {
     view: Arc<View>,

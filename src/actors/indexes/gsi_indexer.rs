@@ -40,9 +40,9 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info};
 
 use super::index_register::IndexRegister;
-use crate::actors::coordinator::coordination::ask;
-use crate::actors::load::client_load::ClientLoad;
-use crate::actors::load::pacing::pause_after_slice;
+use crate::coordinator::coordination::ask;
+use crate::load::client_load::ClientLoad;
+use crate::load::pacing::pause_after_slice;
 
 /// How many records are processed at once. They block a shard for about a millisecond.
 const SLICE: usize = 64;

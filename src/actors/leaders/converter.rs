@@ -18,7 +18,7 @@ use slipring_metadata::{StageReport, TableChange};
 use tokio::time::sleep;
 use tracing::debug;
 
-use crate::actors::recovery::unfilled::Unfilled;
+use crate::recovery::unfilled::Unfilled;
 
 /// The pause before a stage that could not be finished is tried again.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);

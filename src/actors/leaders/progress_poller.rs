@@ -24,8 +24,8 @@ use slipring_messages::leaders::{LogError, PollProgress, ProgressPolled, ReportP
 use slipring_messages::together::Together;
 use tokio::time::{Instant, timeout};
 
-use crate::actors::coordinator::coordination::ask;
-use crate::actors::shared_progress::SharedProgress;
+use crate::coordinator::coordination::ask;
+use crate::shared_progress::SharedProgress;
 
 /// The most logs in one reply, which then has about 200 KB.
 const CHANGES_MAX: usize = 8_192;

@@ -37,8 +37,8 @@ use slipring_util::calendar::millis;
 use tokio::time::{Instant, sleep};
 use tracing::info;
 
-use crate::actors::coordinator::coordination::ask;
-use crate::actors::load::client_load::ClientLoad;
+use crate::coordinator::coordination::ask;
+use crate::load::client_load::ClientLoad;
 
 /// The half-life of load measurements: short enough to see a hot spot within seconds, and long
 /// enough to smooth bursts.

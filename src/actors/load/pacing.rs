@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::actors::load::client_load::ClientLoad;
+use crate::load::client_load::ClientLoad;
 
 /// While the node serves clients, a pause lasts this many times as long as its slice.
 const YIELDING_FACTOR: u32 = 4;

@@ -22,7 +22,7 @@ use slipring_messages::together::{Answers, Together};
 use slipring_metrics::Metrics;
 use tracing::warn;
 
-use crate::actors::bridge::peer_register::PeerRegister;
+use crate::bridge::peer_register::PeerRegister;
 
 /// How often the next member is asked.
 const ASK_INTERVAL: Duration = Duration::from_secs(1);

@@ -32,7 +32,7 @@ use slipring_system::boxed_task::spawn_boxed;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
-use crate::actors::coordinator::coordination::ask;
+use crate::coordinator::coordination::ask;
 
 /// How often partitions are checked for their next step. All that are ready go into one proposal.
 const LOOK_INTERVAL: Duration = Duration::from_millis(250);

@@ -33,9 +33,9 @@ use tokio::time::timeout;
 use tracing::info;
 
 use super::founding::{LocalIdentity, ask_node};
-use crate::actors::backup::blocking::Blocking;
-use crate::actors::disk_usage::DiskUsage;
-use crate::actors::survival::after_plan;
+use crate::backup::blocking::Blocking;
+use crate::disk_usage::DiskUsage;
+use crate::survival::after_plan;
 
 /// The dependencies and settings of a [`Planner`].
 pub struct PlannerParts {

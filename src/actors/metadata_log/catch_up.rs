@@ -30,7 +30,7 @@ use tracing::{info, warn};
 
 use super::log_recipients::LogRecipients;
 use super::{MetadataLog, newest};
-use crate::actors::coordinator::coordination::ask;
+use crate::coordinator::coordination::ask;
 
 /// How long to wait for the leader to deliver a change before asking the peers.
 const LEADER_FIRST: Duration = Duration::from_millis(200);

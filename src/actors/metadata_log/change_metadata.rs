@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::contacts::Contacts;
 use super::log_recipients::LogRecipients;
 use super::spreading::Spreading;
-use crate::actors::coordinator::coordination::ask;
+use crate::coordinator::coordination::ask;
 
 /// The pause before the leader is looked for again.
 const LOOK_INTERVAL: Duration = Duration::from_millis(50);

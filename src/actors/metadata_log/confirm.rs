@@ -25,7 +25,7 @@ use tokio::time::{Instant, timeout};
 use super::MetadataLog;
 use super::catch_up::{Adopt, catch_up_with};
 use super::change_metadata::Proposer;
-use crate::actors::coordinator::coordination::ask;
+use crate::coordinator::coordination::ask;
 
 /// The least time from the start of a node's round to the start of its next one.
 const ROUND_INTERVAL: Duration = Duration::from_millis(10);

@@ -22,8 +22,8 @@ use slipring_metadata::{Enrolled, Metadata};
 use slipring_storage::{Batch, CommitOutcome, Committer, ReadError, ScanRange, Space, Storage};
 use tokio::time::Instant;
 
-use crate::actors::health::disk_watch::STALLED_AFTER;
-use crate::actors::recovery::disk_marks;
+use crate::health::disk_watch::STALLED_AFTER;
+use crate::recovery::disk_marks;
 
 const ID_KEY: &[u8] = meta_keys::METADATA_LOG_ID;
 const HARD_KEY: &[u8] = meta_keys::METADATA_HARD_STATE;

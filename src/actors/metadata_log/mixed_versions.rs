@@ -10,7 +10,7 @@ use slipring_metadata::{Command, CommandError, Metadata, RingChange, TableChange
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
-use crate::actors::bridge::peer_register::PeerRegister;
+use crate::bridge::peer_register::PeerRegister;
 
 /// A node has met all running members this long after its start.
 const MEETING_MAX: Duration = Duration::from_secs(5);
@@ -139,7 +139,7 @@ mod tests {
     use slipring_wire::outbox::Outbox;
 
     use super::{check_ring_change, due_raise, understood_by_all};
-    use crate::actors::bridge::peer_register::{Dialled, PeerRegister};
+    use crate::bridge::peer_register::{Dialled, PeerRegister};
 
     fn node(name: &str) -> NodeId {
         NodeId::new(name).unwrap()

@@ -53,16 +53,16 @@ use slipring_storage::{Committer, ReadError, Space, Storage};
 use tokio::time::Instant;
 use tracing::{error, info, warn};
 
-use crate::actors::bridge::peer_register::PeerRegister;
-use crate::actors::metadata_log::change_metadata::{Leader, Proposer, change_metadata};
-use crate::actors::metadata_log::confirm::Confirmations;
-use crate::actors::metadata_log::contacts::Contacts;
-use crate::actors::metadata_log::in_force::InForce;
-use crate::actors::metadata_log::log_lines::{log_command, log_leader};
-use crate::actors::metadata_log::log_on_disk::{LoadedLog, LogOnDisk, LogWritten, by_number};
-use crate::actors::metadata_log::log_recipients::LogRecipients;
-use crate::actors::metadata_log::roll_call::RollCall;
-use crate::actors::sequencer::sideliner::shed_for;
+use crate::bridge::peer_register::PeerRegister;
+use crate::metadata_log::change_metadata::{Leader, Proposer, change_metadata};
+use crate::metadata_log::confirm::Confirmations;
+use crate::metadata_log::contacts::Contacts;
+use crate::metadata_log::in_force::InForce;
+use crate::metadata_log::log_lines::{log_command, log_leader};
+use crate::metadata_log::log_on_disk::{LoadedLog, LogOnDisk, LogWritten, by_number};
+use crate::metadata_log::log_recipients::LogRecipients;
+use crate::metadata_log::roll_call::RollCall;
+use crate::sequencer::sideliner::shed_for;
 
 /// One tick of the log's clock. A leader sends a heartbeat every 5 ticks, and an election starts
 /// after 20 to 40 ticks without one. If the leader seems down, one missed heartbeat is enough.

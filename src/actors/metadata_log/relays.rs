@@ -8,7 +8,7 @@ use slipring_messages::together::Together;
 use slipring_system::boxed_task::spawn_boxed;
 
 use super::MetadataLog;
-use crate::actors::coordinator::coordination::ask;
+use crate::coordinator::coordination::ask;
 
 impl Handler<Together<RelayProposal>> for MetadataLog {
     type Result = ();

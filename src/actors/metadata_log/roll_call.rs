@@ -34,10 +34,10 @@ use tracing::{info, warn};
 
 use super::MetadataLog;
 use super::log_recipients::LogRecipients;
-use crate::actors::blueprint::Blueprint;
-use crate::actors::coordinator::coordination::ask;
-use crate::actors::recovery::disk_marks;
-use crate::actors::recovery::unfilled::{RollCallProgress, Unfilled};
+use crate::blueprint::Blueprint;
+use crate::coordinator::coordination::ask;
+use crate::recovery::disk_marks;
+use crate::recovery::unfilled::{RollCallProgress, Unfilled};
 
 /// The pause between two roll calls while the refill waits for them, and afterwards.
 const SHORT_PAUSE: Duration = Duration::from_millis(200);

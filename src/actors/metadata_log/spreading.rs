@@ -17,7 +17,7 @@ use tracing::warn;
 
 use super::contacts::Contacts;
 use super::log_recipients::LogRecipients;
-use crate::actors::coordinator::coordination::ask;
+use crate::coordinator::coordination::ask;
 
 /// The longest wait for a member on which no quorum depends.
 const COURTESY: Duration = Duration::from_millis(500);

@@ -14,7 +14,7 @@ use slipring_metadata::Metadata;
 use slipring_storage::{Batch, Space, Storage};
 
 use super::node_parts::{Pending, StorageKey, hint_parts};
-use crate::actors::archive_backlog::ArchiveBacklog;
+use crate::archive_backlog::ArchiveBacklog;
 
 /// The key of [`Logged`]. It is stored because a restarted shard may take writes before it receives
 /// the metadata.

@@ -22,7 +22,7 @@ use tracing::warn;
 
 use super::Node;
 use super::node_parts::StorageKey;
-use crate::actors::health::disk_health::DiskHealth;
+use crate::health::disk_health::DiskHealth;
 
 /// Requests that need the disk are refused while those that wait for it take this much memory.
 const BACKLOG_MAX_BYTES: usize = 32 << 20;

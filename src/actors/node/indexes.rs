@@ -36,8 +36,8 @@ use tokio::time::Instant;
 
 use super::node_parts::{Pending, StorageKey};
 use super::unreadable;
-use crate::actors::indexes::index_register::{IndexRegister, Progress};
-use crate::actors::indexes::upcoming::{Announcement, UpcomingEntries};
+use crate::indexes::index_register::{IndexRegister, Progress};
+use crate::indexes::upcoming::{Announcement, UpcomingEntries};
 
 /// The key prefix of the build marks. The shard and the index follow.
 const MARK_KEY_PREFIX: &[u8] = meta_keys::INDEX_BUILDS;

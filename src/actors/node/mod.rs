@@ -73,10 +73,10 @@ use slipring_wire::budget::PageBudget;
 use tracing::error;
 use votes::Votes;
 
-use crate::actors::archive_backlog::ArchiveBacklog;
-use crate::actors::indexes::index_register::IndexRegister;
-use crate::actors::load::client_load::ClientLoad;
-use crate::actors::recovery::unfilled::Unfilled;
+use crate::archive_backlog::ArchiveBacklog;
+use crate::indexes::index_register::IndexRegister;
+use crate::load::client_load::ClientLoad;
+use crate::recovery::unfilled::Unfilled;
 
 pub(crate) use disk_reads::ShardReaders;
 pub use indexes::built_on;

@@ -40,8 +40,8 @@ use super::load::LoadCounts;
 use super::node_parts::{Acknowledgement, CeilingWrite, Found, Pending, Record, RecordCache, StorageKey, Written};
 use super::node_trees::{AuditSlice, NodeTrees};
 use super::votes::Votes;
-use crate::actors::archive_backlog::ArchiveBacklog;
-use crate::actors::indexes::index_register::IndexRegister;
+use crate::archive_backlog::ArchiveBacklog;
+use crate::indexes::index_register::IndexRegister;
 
 /// The key prefix of the ceilings of the hybrid logical clocks. Each shard has its own.
 pub(super) const CEILING_KEY_PREFIX: &[u8] = meta_keys::CLOCK_CEILINGS;

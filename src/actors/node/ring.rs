@@ -18,7 +18,7 @@ use slipring_storage::{Batch, ReadError, Space, Storage};
 
 use super::node_parts::StorageKey;
 use super::record_store::RecordStore;
-use crate::actors::recovery::disk_marks::stored_epoch;
+use crate::recovery::disk_marks::stored_epoch;
 
 /// The key prefix under which each shard stores the newest epoch that it has used or promised.
 const EPOCH_KEY_PREFIX: &[u8] = meta_keys::RING_EPOCHS;

@@ -37,8 +37,8 @@ use tokio::sync::oneshot::Receiver;
 use super::lookups::load;
 use super::node_parts::StorageKey;
 use super::{Committed, Node, NodeLimits, NodeParts, ShardReaders};
-use crate::actors::archive_backlog::ArchiveBacklog;
-use crate::actors::load::client_load::ClientLoad;
+use crate::archive_backlog::ArchiveBacklog;
+use crate::load::client_load::ClientLoad;
 
 const PARTITION: PartitionId = PartitionId(0);
 

@@ -11,7 +11,7 @@ use slipring_dynamo::ring::PartitionId;
 use slipring_messages::replica::{ReadReplicaError, Slot, StorageRefusal};
 use slipring_storage::{Batch, Space};
 
-use crate::actors::recovery::unfilled::{Unfilled, record_mark};
+use crate::recovery::unfilled::{Unfilled, record_mark};
 
 /// The data that this node has lost. It is not tracked on a node where no actor refills it.
 #[derive(Clone, Default)]

@@ -13,8 +13,8 @@ use slipring_storage::{Batch, CommitError, CommitterSource, ReadError, Space, St
 use tokio::time::sleep;
 
 use super::disk_marks;
-use crate::actors::anti_entropy::repair_marks::forget_filled;
-use crate::actors::bridge::peer_register::PeerRegister;
+use crate::anti_entropy::repair_marks::forget_filled;
+use crate::bridge::peer_register::PeerRegister;
 
 const KEY: &[u8] = meta_keys::WATERMARKS;
 

@@ -21,9 +21,9 @@ use slipring_messages::together::{ReplyTo, Together};
 use slipring_system::boxed_task::spawn_boxed;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::actors::batching::waves::Waves;
-use crate::actors::coordinator::coordination::ask;
-use crate::actors::views::Views;
+use crate::batching::waves::Waves;
+use crate::coordinator::coordination::ask;
+use crate::views::Views;
 
 /// The pause before retrying a node that was unreachable or that sees another node as the
 /// sequencer. Views differ only briefly.

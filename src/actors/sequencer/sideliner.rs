@@ -30,11 +30,11 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
 
-use crate::actors::coordinator::coordination::ask;
-use crate::actors::disk_usage::DiskUsage;
-use crate::actors::health::disk_health::DiskHealth;
-use crate::actors::leaders::substitutor::takes_substitutes;
-use crate::actors::recovery::unfilled::Unfilled;
+use crate::coordinator::coordination::ask;
+use crate::disk_usage::DiskUsage;
+use crate::health::disk_health::DiskHealth;
+use crate::leaders::substitutor::takes_substitutes;
+use crate::recovery::unfilled::Unfilled;
 
 /// How often reachability is checked.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);

@@ -34,8 +34,8 @@ use super::leader_log::AttachLeader;
 use super::leader_turn::LeaderTurn;
 use super::modify_in_turn::{EndedTurn, ModifyReply, Queued, TurnContext, TurnLinks, TurnsOver, refuse_all};
 use super::pass_on_modify::{Passing, Place, SequencerPaths, Sequencers, pass_on};
-use crate::actors::batching::gathering::Gathering;
-use crate::actors::views::Views;
+use crate::batching::gathering::Gathering;
+use crate::views::Views;
 
 /// The most changes of one key that share a read and a write.
 const TURN_MAX: usize = 128;

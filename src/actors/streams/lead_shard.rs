@@ -32,7 +32,7 @@ use tokio::time::{Instant, sleep};
 use tracing::debug;
 
 use super::stored_shard::{Found, StoredShard};
-use crate::actors::sequencer::leader_log::AttachLeader;
+use crate::sequencer::leader_log::AttachLeader;
 
 /// How many blocks are trimmed at once. Feeds go on in between.
 const TRIMMED_BLOCKS: u32 = 64;

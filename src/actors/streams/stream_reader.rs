@@ -26,8 +26,8 @@ use slipring_metrics::Metrics;
 use tracing::warn;
 
 use super::stored_shard::StoredShard;
-use crate::actors::coordinator::coordination::ask;
-use crate::actors::current_tables::CurrentTables;
+use crate::coordinator::coordination::ask;
+use crate::current_tables::CurrentTables;
 
 /// A page begins with this many blocks. Each further read asks for as many times more, so that few
 /// large blocks are read in vain, and many small ones take few reads.

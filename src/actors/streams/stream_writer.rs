@@ -34,8 +34,8 @@ use slipring_system::boxed_task::spawn_boxed;
 
 use super::lead_shard::{Job, lead_shard};
 use super::stored_shard::StoredShard;
-use crate::actors::coordinator::coordination::ask;
-use crate::actors::sequencer::pass_on_modify::next_hop;
+use crate::coordinator::coordination::ask;
+use crate::sequencer::pass_on_modify::next_hop;
 
 /// The pace of trimming, and of asking the partitions of a closed stream.
 const TICK: Duration = Duration::from_millis(500);
@@ -258,7 +258,7 @@ mod tests {
     use tokio::time::{pause, sleep};
 
     use super::{FeedRecipients, ShardContext, StoredShard, StreamWriter, TICK};
-    use crate::actors::sequencer::leader_log::AttachLeader;
+    use crate::sequencer::leader_log::AttachLeader;
 
     /// A log that passes each request for its ballot to the test, which refuses by dropping it.
     struct SlowLog(UnboundedSender<oneshot::Sender<LeaderRead>>);

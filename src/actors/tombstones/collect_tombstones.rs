@@ -22,7 +22,7 @@ use slipring_metrics::Metrics;
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info};
 
-use crate::actors::coordinator::coordination::ask;
+use crate::coordinator::coordination::ask;
 
 /// The most tombstones of one partition in one message. A replica reads each from disk, and must
 /// not block its thread for long.

@@ -31,9 +31,9 @@ use tracing::debug;
 
 use super::collect_tombstones::{Members, collect};
 use super::sweeper::Sweeper;
-use crate::actors::backup::blocking::Blocking;
-use crate::actors::load::client_load::ClientLoad;
-use crate::actors::load::pacing::pause_after_slice;
+use crate::backup::blocking::Blocking;
+use crate::load::client_load::ClientLoad;
+use crate::load::pacing::pause_after_slice;
 
 /// The shortest pause between two slices of a walk.
 const SLICE_PAUSE: Duration = Duration::from_millis(50);

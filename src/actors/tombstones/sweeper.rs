@@ -16,9 +16,9 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::debug;
 
-use crate::actors::backup::blocking::Blocking;
-use crate::actors::load::client_load::ClientLoad;
-use crate::actors::load::pacing::pause_after_slice;
+use crate::backup::blocking::Blocking;
+use crate::load::client_load::ClientLoad;
+use crate::load::pacing::pause_after_slice;
 
 /// How many records are read at once. They block a shard for about a millisecond.
 const SLICE: usize = 64;

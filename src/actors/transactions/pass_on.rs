@@ -14,7 +14,7 @@ use slipring_messages::transaction::{PassTransaction, TransactError, TransactWri
 use tokio::time::timeout_at;
 
 use super::transact_write::{Outcome, WriteTransaction, healthy_sequencer};
-use crate::actors::coordinator::coordination::ask;
+use crate::coordinator::coordination::ask;
 
 /// A larger request stays here. Its items would cross the network twice, and the leader takes no
 /// permit for their memory.

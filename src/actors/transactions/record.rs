@@ -22,8 +22,8 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
 
-use crate::actors::batching::gathering::Gathering;
-use crate::actors::sequencer::modify_in_turn::decision_after_abort;
+use crate::batching::gathering::Gathering;
+use crate::sequencer::modify_in_turn::decision_after_abort;
 
 /// How long an idempotency token is remembered, in ms, as the DynamoDB API promises.
 pub(super) const TOKEN_LIFE_MS: u64 = 600_000;

@@ -34,8 +34,8 @@ use super::pass_on::{better_coordinator, pass_on};
 use super::record::{Record, StepReply, TransactionContext};
 use super::transact_write::{Outcome, WriteTransaction};
 use super::transaction_coordinator::{TransactionCoordinator, TransactionParts};
-use crate::actors::batching::gathering::Gathering;
-use crate::actors::coordinator::coordination::ask;
+use crate::batching::gathering::Gathering;
+use crate::coordinator::coordination::ask;
 
 const NOW_MS: u64 = 1_700_000_000_000;
 

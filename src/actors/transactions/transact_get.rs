@@ -21,8 +21,8 @@ use slipring_messages::transaction::{TransactGet, TransactGetError};
 use slipring_messages::{LinkError, TraceId};
 use tokio::time::{Instant, sleep};
 
-use crate::actors::coordinator::settle_intents::{shown, standing_without_table};
-use crate::actors::sequencer::modify_in_turn::{newest, standing_in};
+use crate::coordinator::settle_intents::{shown, standing_without_table};
+use crate::sequencer::modify_in_turn::{newest, standing_in};
 
 /// The pause before items that changed are read again.
 const PAUSE: Duration = Duration::from_millis(5);

@@ -34,8 +34,8 @@ use super::pass_on::{better_coordinator, pass_on};
 use super::record::{RETRY_PAUSE, TransactionContext};
 use super::transact_get::transact_get;
 use super::transact_write::{Outcome, WriteTransaction};
-use crate::actors::batching::gathering::Gathering;
-use crate::actors::coordinator::coordination::Permit;
+use crate::batching::gathering::Gathering;
+use crate::coordinator::coordination::Permit;
 
 /// The dependencies and settings of a [`TransactionCoordinator`].
 pub struct TransactionParts {

@@ -28,8 +28,8 @@ use tokio::time::sleep;
 
 use super::former_tables::retire_former_tables;
 use super::record::{Record, TransactionContext};
-use crate::actors::batching::gathering::Gathering;
-use crate::actors::sequencer::modify_in_turn::newest;
+use crate::batching::gathering::Gathering;
+use crate::sequencer::modify_in_turn::newest;
 
 /// The pause between two rounds.
 const PAUSE: Duration = Duration::from_secs(5);

@@ -25,8 +25,8 @@ use tracing::warn;
 
 use super::record::{Record, TransactionContext};
 use super::transaction_recovery::RecoveryParts;
-use crate::actors::batching::gathering::Gathering;
-use crate::actors::sequencer::modify_in_turn::{newest, standing_in};
+use crate::batching::gathering::Gathering;
+use crate::sequencer::modify_in_turn::{newest, standing_in};
 
 /// The pause before a partition or an undecided record is read again.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);

@@ -14,11 +14,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use slipring_actors::access::Account;
 use slipring_dynamo::fair_share::is_within_share;
 use slipring_messages::Overloaded;
 use tokio::sync::Notify;
-
-use crate::actors::access::Account;
 
 const SPARES: usize = 32;
 

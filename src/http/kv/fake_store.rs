@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex};
 
 use actix::{Actor, Context, Handler};
 use bytes::Bytes;
+use slipring_actors::batching::gathering::Gathering;
 use slipring_config::{Config, Dialect};
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::replicas::copies::Quorum;
@@ -46,7 +47,6 @@ use slipring_messages::vectors::{Neighbours, SearchError, SearchVectors};
 use slipring_metrics::Metrics;
 use tokio::sync::watch;
 
-use crate::actors::batching::gathering::Gathering;
 use crate::http::Door;
 use crate::http::item_counts::Census;
 use crate::http::large_reads::LargeReads;

@@ -2,10 +2,10 @@
 
 use actix_web::HttpRequest;
 use slipring_access::{Action, Need};
+use slipring_actors::access::{AccessCheck, Attempt, Details, Refusal};
 
 use super::address::{self, Address};
 use super::failure::KvError;
-use crate::actors::access::{AccessCheck, Attempt, Details, Refusal};
 use crate::http::dynamodb::signature::AccessKey;
 use crate::http::entrance::client_address;
 

@@ -9,9 +9,9 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 use slipring_access::{Action, Resource};
+use slipring_actors::access::{Attempt, Details};
 
 use super::Testing;
-use crate::actors::access::{Attempt, Details};
 use crate::http::Door;
 use crate::http::body::{self, BODY_DEADLINE};
 use crate::http::dynamodb::ApiError;

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
+use slipring_actors::blueprint::Blueprint;
 use slipring_config::Trigger;
 use slipring_dynamo::bulletins::{Announcement, Findings};
 use slipring_dynamo::ring::PartitionId;
@@ -23,7 +24,6 @@ use slipring_util::backoff::Backoff;
 use tokio::sync::Mutex;
 
 use super::courier::Courier;
-use crate::actors::blueprint::Blueprint;
 use crate::http::store::Store;
 
 /// What triggers need of their node.

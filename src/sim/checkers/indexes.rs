@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
+use slipring_actors::node::built_on;
 use slipring_dynamo::indexes::entry::{EntryPlace, IndexOwner};
 use slipring_dynamo::key_range::KeyRange;
 use slipring_dynamo::record_key::RecordKey;
@@ -23,7 +24,6 @@ use slipring_messages::index::QueryIndex;
 use slipring_messages::replica::StoredRecord;
 use slipring_storage::{MemoryStorage, ScanRange, Space, Storage as _};
 
-use crate::actors::node::built_on;
 use crate::sim::workloads::last_write_wins::{INDEX, SHELVES, TABLE, page_keys, shelf};
 use crate::sim::workloads::stage::Stage;
 use crate::sim::world::cluster::Cluster;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use slipring_actors::node::hint_key;
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::versions::siblings::Siblings;
@@ -12,7 +13,6 @@ use tokio::time::{Instant, sleep};
 
 use super::known_key::KnownKey;
 use super::value;
-use crate::actors::node::hint_key;
 use crate::sim::world::cluster::Cluster;
 
 /// Hints and logs are delivered within this time. Whatever differs then needs anti-entropy.

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use slipring_actors::node::built_on;
 use slipring_item::{SettingChange, TableName};
 use slipring_metadata::TableChange;
 
 use super::{SLOW_DISK, assert_holds, plan, provokes};
-use crate::actors::node::built_on;
 use crate::sim::workloads::index_changes::addition;
 use crate::sim::workloads::last_write_wins::{INDEX, TABLE};
 use crate::sim::{Defect, Plan, Scene};

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use slipring_actors::blueprint::Blueprint;
 use slipring_item::TableId;
 use slipring_messages::TraceId;
 use slipring_messages::client::Put;
@@ -19,7 +20,6 @@ use tokio::sync::{oneshot, watch};
 use super::defect::Defect;
 use super::delayed_reads::delayed_transact_get;
 use super::swarm::Plan;
-use crate::actors::blueprint::Blueprint;
 use crate::http::dynamodb::requests::PutItem;
 use crate::http::dynamodb::{Api as _, ApiError, Caller, Operation, Reply, Request};
 use crate::http::store::Store;

@@ -7,6 +7,8 @@ use std::time::Duration;
 use actix::{Actor, Context, Handler, Recipient, ResponseFuture};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
+use slipring_actors::blueprint::Blueprint;
+use slipring_actors::transactions::transaction_coordinator::{TransactionCoordinator, TransactionParts};
 use slipring_dynamo::versions::context;
 use slipring_dynamo::versions::version::VersionVector;
 use slipring_messages::client::{GetError, GetReply};
@@ -15,8 +17,6 @@ use slipring_messages::transaction::TransactGet;
 use tokio::time::sleep;
 
 use super::defect::Defect;
-use crate::actors::blueprint::Blueprint;
-use crate::actors::transactions::transaction_coordinator::{TransactionCoordinator, TransactionParts};
 use crate::http::store::Store;
 
 /// Every second read is delayed by this much, on average.

@@ -8,14 +8,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use slipring_actors::node::node_trees::recover_from;
 use slipring_dynamo::anti_entropy::merkle::{Digest, LEAVES, leaf_of};
 use slipring_dynamo::anti_entropy::tree_log::TreeLog;
 use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::ring::PartitionId;
 use slipring_messages::replica::StoredRecord;
 use slipring_storage::{MemoryStorage, ReadError, ScanRange, Space, Storage as _};
-
-use crate::actors::node::node_trees::recover_from;
 
 /// The bucket digests of each partition that has records.
 type Sums = BTreeMap<PartitionId, [Digest; LEAVES]>;

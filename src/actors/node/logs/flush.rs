@@ -12,8 +12,8 @@ use super::effect::Effect;
 use super::replica::{Log, Role};
 use super::reserve::may_use_reserve;
 use super::writer::{Flushed, OpenBatch};
-use crate::actors::node::node_parts::{Found, StorageKey};
-use crate::actors::node::record_store::RecordStore;
+use crate::node::node_parts::{Found, StorageKey};
+use crate::node::record_store::RecordStore;
 
 impl Logs {
     /// Finds the records that the log's entries will replace, or asks for them.

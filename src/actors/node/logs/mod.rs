@@ -68,7 +68,7 @@ use super::NodeLimits;
 use super::node_parts::StorageKey;
 use super::record_store::RecordStore;
 use super::votes::Votes;
-use crate::actors::load::client_load::ClientLoad;
+use crate::load::client_load::ClientLoad;
 
 pub(super) use effect::{Effect, Fetching, Read, ReadReply, Sent};
 pub use segments::regroup_logs;

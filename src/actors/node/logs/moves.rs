@@ -15,7 +15,7 @@ use slipring_storage::Storage;
 
 use super::replica::{Log, Role, Waiter};
 use super::{LeaderTable, Logs};
-use crate::actors::node::record_store::RecordStore;
+use crate::node::record_store::RecordStore;
 
 /// About this many idle logs follow a new ring at once. A shard can have hundreds of thousands, and
 /// its worker answers neither requests nor probes meanwhile.

@@ -16,8 +16,8 @@ use tokio::time::Instant;
 use super::Logs;
 use super::replica::{Log, Role, Then, Until, Waiter};
 use super::reserve::may_use_reserve;
-use crate::actors::node::node_parts::Found;
-use crate::actors::node::record_store::RecordStore;
+use crate::node::node_parts::Found;
+use crate::node::record_store::RecordStore;
 
 impl Logs {
     /// Returns the turn if this node leads its log. Otherwise the turn waits for a takeover.

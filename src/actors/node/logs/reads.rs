@@ -16,8 +16,8 @@ use tokio::time::Instant;
 use super::Logs;
 use super::effect::{Effect, Read};
 use super::replica::{Then, Until, Waiter};
-use crate::actors::node::node_parts::StorageKey;
-use crate::actors::node::record_store::RecordStore;
+use crate::node::node_parts::StorageKey;
+use crate::node::record_store::RecordStore;
 
 /// An eventually consistent read waits this long, which is enough for a healthy leader.
 const BRIEF_WAIT: Duration = Duration::from_millis(100);

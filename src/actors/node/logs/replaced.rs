@@ -11,7 +11,7 @@ use slipring_dynamo::record_key::RecordKey;
 use slipring_messages::replica::StoredRecord;
 use smallvec::SmallVec;
 
-use crate::actors::node::node_parts::Found;
+use crate::node::node_parts::Found;
 
 /// The committed records of the keys that one log is about to write.
 #[derive(Default)]

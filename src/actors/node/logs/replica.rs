@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::LeaderTable;
 use super::replaced::Replaced;
-use crate::actors::indexes::upcoming::Announcement;
+use crate::indexes::upcoming::Announcement;
 
 /// This node's replica of one log.
 #[derive(Default)]

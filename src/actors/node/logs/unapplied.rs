@@ -9,7 +9,7 @@ use slipring_metadata::Metadata;
 
 use super::Logs;
 use super::replica::{Log, Role};
-use crate::actors::node::record_store::RecordStore;
+use crate::node::record_store::RecordStore;
 
 impl Logs {
     /// Whether the readers of all members wait for the logs. Those of version 0.3.0 do not.

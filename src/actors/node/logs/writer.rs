@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use super::disk;
 use super::replica::{Log, Reply};
 use super::segments::{Loaded, Segments, Unsettled, Updates};
-use crate::actors::node::record_store::RecordStore;
+use crate::node::record_store::RecordStore;
 
 /// After a full disk has refused a batch, new writes are turned away for this long. The batches
 /// without them may use the reserve, so that the entries in flight still become readable.

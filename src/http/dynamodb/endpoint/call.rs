@@ -6,13 +6,13 @@ use actix_web::HttpRequest;
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use slipring_access::Role;
+use slipring_actors::access::{Attempt, Authorized, Details, Refusal};
 use slipring_dynamo::census::RecordSizes;
 use slipring_item::footprint::{Footprint, SLOT_BYTES};
 use slipring_item::partiql::without_leading_comments;
 use slipring_memory::{Demand, Grant, Memory, Shortage};
 
 use super::{Api, Caller, Reply};
-use crate::actors::access::{Attempt, Authorized, Details, Refusal};
 use crate::http::body::{self, Body};
 use crate::http::dynamodb::demand::{self, first_table};
 use crate::http::dynamodb::json::Json;

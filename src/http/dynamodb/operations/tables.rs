@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use slipring_actors::indexes::readiness::is_active;
 use slipring_item::{
     Billing, Conflict, Echoed, Mode, SettingChange, Stream, StreamSettings, TableBinding, TableDefinition, TableId,
     TableName, TableSchema, TableSettings, VectorIndex,
@@ -18,7 +19,6 @@ use super::definitions::{
 use super::describe::TableState;
 use super::vector_definitions::{check_together, vector_change, vector_index};
 use super::{Store, describe, failures, quotas, table_update, throughput};
-use crate::actors::indexes::readiness::is_active;
 use crate::http::dynamodb::endpoint::{Caller, Reply};
 use crate::http::dynamodb::error::ApiError;
 use crate::http::dynamodb::requests::{

@@ -4,10 +4,10 @@ use std::fmt;
 
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::{Digest, Sha256};
+use slipring_actors::access::Holder;
 use slipring_config::Rights;
 
 use super::{ALGORITHM, Scope};
-use crate::actors::access::Holder;
 
 /// An access key: its public id, and the secret that requests are signed with. `Debug` does not
 /// show the secret.

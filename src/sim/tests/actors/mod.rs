@@ -18,6 +18,7 @@ mod transactions;
 use std::time::Duration;
 
 use actix::{Handler, Message};
+use slipring_actors::node::Node;
 use slipring_config::Config;
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::record_key::RecordKey;
@@ -33,7 +34,6 @@ use slipring_wire::operation::BridgeRequest;
 use tokio::time::sleep;
 
 use super::plan;
-use crate::actors::node::Node;
 use crate::sim::world::disk::DiskHabits;
 use crate::sim::{Delay, Plan, Scene, Spread};
 
