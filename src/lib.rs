@@ -29,7 +29,7 @@ pub use slipring_item as item;
 #[doc(hidden)]
 pub use slipring_actors as actors;
 #[doc(hidden)]
-pub mod admin;
+pub use slipring_admin as admin;
 #[doc(hidden)]
 pub use slipring_backup as backup;
 #[doc(hidden)]
@@ -39,7 +39,7 @@ pub use slipring_consensus as consensus;
 #[doc(hidden)]
 pub use slipring_dynamo as dynamo;
 #[doc(hidden)]
-pub mod http;
+pub use slipring_http as http;
 #[doc(hidden)]
 pub use slipring_memory as memory;
 #[doc(hidden)]
@@ -49,13 +49,13 @@ pub use slipring_metadata as metadata;
 #[doc(hidden)]
 pub use slipring_metrics as metrics;
 #[doc(hidden)]
-pub mod sim;
+pub use slipring_sim as sim;
 #[doc(hidden)]
-pub use sim::chart;
+pub use slipring_sim::chart;
 #[doc(hidden)]
 pub use slipring_storage as storage;
 #[doc(hidden)]
-pub mod sync;
+pub use slipring_sync as sync;
 #[doc(hidden)]
 pub use slipring_system as system;
 #[doc(hidden)]

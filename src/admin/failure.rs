@@ -21,12 +21,12 @@ use slipring_messages::statement::{StatementFailure, StatementFailureKind};
 use slipring_messages::streams::StreamError;
 use slipring_messages::vectors::SearchError;
 use slipring_metadata::CommandError;
+use slipring_sync::SyncError;
 use slipring_wire::handshake::{HandshakeError, Refusal};
 use thiserror::Error;
 
 use super::cli::usage::UsageError;
 use super::exit::Exit;
-use crate::sync::SyncError;
 
 /// Why a command failed. Each message says what happened to the data.
 #[derive(Debug, Error)]

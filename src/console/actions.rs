@@ -3,7 +3,14 @@
 use std::rc::Rc;
 
 use maud::html;
+use slipring_admin::answer::Format;
+use slipring_admin::blocks::Block;
+use slipring_admin::command::Command;
+use slipring_admin::parse::Request;
+use slipring_admin::view::cluster::NodesView;
+use slipring_admin::{commands, doubts};
 use slipring_config::Role;
+use slipring_http::relay::Reply;
 use slipring_messages::admin::DescribeNodes;
 
 use super::command_line::{CommandLine, typed_line};
@@ -15,13 +22,6 @@ use super::playground::zones::Zone;
 use super::playground::{Order, Playground, ShopOrder};
 use super::reply;
 use super::visit::{Problem, Visit};
-use crate::admin::answer::Format;
-use crate::admin::blocks::Block;
-use crate::admin::command::Command;
-use crate::admin::parse::Request;
-use crate::admin::view::cluster::NodesView;
-use crate::admin::{commands, doubts};
-use crate::http::relay::Reply;
 
 pub(super) async fn run(visit: &Visit) -> Result<Reply, Problem> {
     let form = visit.form().await?;

@@ -1,12 +1,12 @@
 //! What the overview recommends: a remedy for each warning of `status`, and advice beyond them.
 
+use slipring_admin::view::history::{NodeRow, RequestsView};
+use slipring_admin::view::status::{DiskRow, StatusView};
+use slipring_admin::view::top::TopKeysView;
+use slipring_admin::view::units::{bytes, duration, shortened};
 use slipring_messages::health::WarningCode;
 
 use super::fields::address;
-use crate::admin::view::history::{NodeRow, RequestsView};
-use crate::admin::view::status::{DiskRow, StatusView};
-use crate::admin::view::top::TopKeysView;
-use crate::admin::view::units::{bytes, duration, shortened};
 
 /// A disk that is fuller than this asks for another node.
 const DISK_PERCENT_MAX: u64 = 80;
@@ -172,8 +172,9 @@ fn about_backups(backups: Backups) -> Option<Advice> {
 
 #[cfg(test)]
 mod tests {
+    use slipring_admin::view::top::HotKeyView;
+
     use super::{Backups, DiskRow, NodeRow, TopKeysView, about_backups, about_capacity, about_disk, about_load, open};
-    use crate::admin::view::top::HotKeyView;
 
     fn load(requests_per_s: f64, share_percent: f64) -> TopKeysView {
         let (table, key) = ("carts".to_owned(), "a&b".to_owned());

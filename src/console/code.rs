@@ -4,9 +4,8 @@
 //! Python and JavaScript.
 
 use serde_json::{Value, json};
+use slipring_admin::words::quoted;
 use slipring_item::{Item, item_to_dynamodb_json};
-
-use crate::admin::words::quoted;
 
 /// A list or a map stays on one line if it is no longer than this.
 const LINE_BYTES_MAX: usize = 60;
@@ -189,10 +188,10 @@ impl Language {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use slipring_admin::words;
     use slipring_item::arbitrary;
 
     use super::{ApiRequest, Endpoint, Value};
-    use crate::admin::words;
 
     proptest! {
         #[test]

@@ -12,11 +12,12 @@
 
 use std::fmt;
 
+use slipring_admin::command::Command;
+use slipring_admin::parse::{Request, parse_words, words_of};
+use slipring_admin::usage::UsageError;
+use slipring_admin::words::{self, quoted};
+
 use super::fields::Fields;
-use crate::admin::command::Command;
-use crate::admin::parse::{Request, parse_words, words_of};
-use crate::admin::usage::UsageError;
-use crate::admin::words::{self, quoted};
 
 /// The words of a command.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -112,9 +113,9 @@ fn values_of(option: &str, list: &str) -> Result<Vec<String>, UsageError> {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use slipring_admin::words;
 
     use super::{Command, CommandLine, Fields};
-    use crate::admin::words;
 
     #[test]
     fn a_form_spells_its_command() {

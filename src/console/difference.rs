@@ -3,9 +3,8 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Map, Value};
+use slipring_admin::view::units::shortened;
 use slipring_item::expression::typed_name;
-
-use crate::admin::view::units::shortened;
 
 const EXCERPT_CHARS_MAX: usize = 160;
 

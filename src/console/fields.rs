@@ -2,7 +2,7 @@
 
 use std::io;
 
-use crate::http::relay::Chunks;
+use slipring_http::relay::Chunks;
 
 /// Names and values, in the order of the form.
 #[derive(Clone, Debug, Default)]

@@ -2,10 +2,9 @@
 
 use actix_web::http::Method;
 use slipring_config::Config;
+use slipring_http::relay::Request;
+use slipring_http::{Hosts, is_loopback};
 use thiserror::Error;
-
-use crate::http::relay::Request;
-use crate::http::{Hosts, is_loopback};
 
 /// Why a request was not looked at.
 #[derive(Debug, PartialEq, Eq, Error)]

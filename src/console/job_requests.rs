@@ -7,6 +7,7 @@ use std::time::Duration;
 use actix_web::http::header;
 use bytes::Bytes;
 use slipring_client::Client;
+use slipring_http::relay::{Chunks, Reply, ReplyBody};
 use slipring_messages::admin::DescribeNodes;
 use slipring_messages::console::{JobPart, JobQuestion, JobReply, ReadJob};
 use slipring_system::boxed_task::spawn_boxed;
@@ -18,7 +19,6 @@ use super::jobs::Jobs;
 use super::reply::HTML;
 use super::state::State;
 use super::visit::{Problem, Visit};
-use crate::http::relay::{Chunks, Reply, ReplyBody};
 
 /// A request for a chunk is answered without one after this time, well before it times out.
 const CHUNK_WAIT: Duration = Duration::from_millis(500);

@@ -7,16 +7,16 @@ use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use slipring_access::Denial;
+use slipring_admin::answer::Answer;
+use slipring_admin::connection::report::Report;
+use slipring_admin::connection::session::Session;
+use slipring_admin::failure::Failure;
 use slipring_dynamo::fair_share::is_within_share;
+use slipring_http::relay::Chunks;
 use slipring_system::boxed_task::spawn_boxed;
 use tokio::time::timeout;
 
 use super::command_line::CommandLine;
-use crate::admin::answer::Answer;
-use crate::admin::connection::report::Report;
-use crate::admin::connection::session::Session;
-use crate::admin::failure::Failure;
-use crate::http::relay::Chunks;
 
 const RUNNING_MAX: usize = 8;
 

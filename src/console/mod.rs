@@ -60,12 +60,12 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 pub use self::routes::addresses;
 pub use self::state::ConsoleParts;
+use slipring_http::Relay;
+use slipring_http::relay::Exchange;
 use slipring_messages::console::{AttachConsole, JobQuestion};
 use slipring_system::boxed_task::spawn_boxed;
 
 use self::state::{Clock, State};
-use crate::http::Relay;
-use crate::http::relay::Exchange;
 
 /// A running console.
 pub struct Console {

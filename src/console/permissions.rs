@@ -1,12 +1,11 @@
 //! What each command needs in the console: the actions of DynamoDB that do the same.
 
 use slipring_access::{Action, Need, Part, Resource, Role};
-use thiserror::Error;
-
-use crate::admin::archive_command::ArchiveCommand;
-use crate::admin::command::{
+use slipring_admin::archive_command::ArchiveCommand;
+use slipring_admin::command::{
     AlterArguments, BackupCommand, ClusterCommand, Command, IndexCommand, RepairCommand, TableAs, TaskCommand,
 };
+use thiserror::Error;
 
 /// The node holds a command's whole output in memory, so a command lists at most this many items.
 const ITEMS_MAX: u32 = 100;

@@ -1,8 +1,7 @@
 //! Replies of HTML.
 
 use maud::{Markup, html};
-
-use crate::http::relay::{Reply, ReplyBody};
+use slipring_http::relay::{Reply, ReplyBody};
 
 pub(super) const HTML: &str = "text/html; charset=utf-8";
 

@@ -8,6 +8,7 @@ use std::rc::Rc;
 use actix_web::http::{Method, StatusCode, header};
 use futures_util::future::LocalBoxFuture;
 use slipring_access::{Action, Need, Resource};
+use slipring_http::relay::{Chunks, Reply, Request};
 
 use super::html::layout::{self, Page};
 use super::html::outcome::Outcome;
@@ -17,7 +18,6 @@ use super::reply;
 use super::state::State;
 use super::visit::{Problem, Visit};
 use super::{actions, assets, gate, items, job_requests, pages, transfers};
-use crate::http::relay::{Chunks, Reply, Request};
 
 type Handler<T> = for<'a> fn(&'a Visit) -> LocalBoxFuture<'a, Result<T, Problem>>;
 

@@ -6,7 +6,10 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use slipring_actors::access::AccessCheck;
+use slipring_admin::connection::link::Link;
+use slipring_admin::connection::session::{Session, now_ms};
 use slipring_config::{AccessKeyPair, Config};
+use slipring_http::Health;
 use slipring_memory::Memory;
 use slipring_messages::backup::BackupSummary;
 use slipring_metrics::Metrics;
@@ -21,9 +24,6 @@ use super::playground::Playground;
 use super::recent::Recent;
 use super::simulator::Simulator;
 use super::survey::Survey;
-use crate::admin::connection::link::Link;
-use crate::admin::connection::session::{Session, now_ms};
-use crate::http::Health;
 
 /// Connections are given up after this time. So a closed page costs nothing, and an open one picks
 /// up a renewed CA file.

@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
+use slipring_admin::connection::session::Session;
+use slipring_admin::view::metrics::MetricsView;
 use slipring_messages::admin::{DescribeNodes, ReadMetrics};
-
-use crate::admin::connection::session::Session;
-use crate::admin::view::metrics::MetricsView;
 
 pub(crate) struct Survey {
     /// The other members that can be reached, with the URLs of their consoles.

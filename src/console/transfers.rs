@@ -7,6 +7,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use slipring_access::Action;
+use slipring_admin::answer::{Format, output_failure};
+use slipring_admin::command::Command;
+use slipring_admin::commands::export::stream;
+use slipring_admin::commands::import::{Upload, load};
+use slipring_admin::connection::session::Session;
+use slipring_admin::view::units::bytes;
+use slipring_http::relay::{Chunks, Reply};
 use slipring_messages::admin::DescribeStatus;
 use tokio::io::{AsyncSeekExt as _, AsyncWriteExt as _};
 use tokio::sync::mpsc::Sender;
@@ -15,13 +22,6 @@ use super::actions::{add_job, reply_about};
 use super::command_line::CommandLine;
 use super::html::outcome::Detail;
 use super::visit::{Problem, Visit};
-use crate::admin::answer::{Format, output_failure};
-use crate::admin::command::Command;
-use crate::admin::commands::export::stream;
-use crate::admin::commands::import::{Upload, load};
-use crate::admin::connection::session::Session;
-use crate::admin::view::units::bytes;
-use crate::http::relay::{Chunks, Reply};
 
 /// Larger files need `slipring-admin import`, which takes no memory or disk space from a node.
 pub(super) const UPLOAD_BYTES_MAX: u64 = 256 << 20;

@@ -9,7 +9,14 @@ use std::time::Duration;
 use futures_util::future::LocalBoxFuture;
 use slipring_access::{Action, Denial, Need};
 use slipring_actors::access::{Attempt, Authorized, Details, Holder, Refusal};
+use slipring_admin::answer::{Answer, Format};
+use slipring_admin::commands::run::run;
+use slipring_admin::connection::item_room::ItemRoom;
+use slipring_admin::connection::session::Session;
+use slipring_admin::failure::Failure;
+use slipring_admin::usage::UsageError;
 use slipring_config::{AccessKeyPair, Rights};
+use slipring_http::relay::{Chunks, Request};
 use slipring_item::TableBinding;
 use slipring_item::footprint::{Footprint, NODE_BYTES};
 use slipring_memory::{Permit, Tenant};
@@ -22,13 +29,6 @@ use super::permissions::{DESCRIBE_CLUSTER, MANAGE_CLUSTER, NotOffered, needs};
 use super::state::State;
 use super::survey::Survey;
 use super::ticket::Tickets;
-use crate::admin::answer::{Answer, Format};
-use crate::admin::commands::run::run;
-use crate::admin::connection::item_room::ItemRoom;
-use crate::admin::connection::session::Session;
-use crate::admin::failure::Failure;
-use crate::admin::usage::UsageError;
-use crate::http::relay::{Chunks, Request};
 
 /// The largest item fits several times, even as indented and percent-encoded JSON.
 const FORM_BYTES_MAX: usize = 16 << 20;

@@ -1,10 +1,10 @@
 //! Turns the definition of one table into the requests that set it up.
 
 use serde_json::{Map, Value, json};
+use slipring_http::dynamodb::{ApiError, Operation, Request};
 use slipring_messages::index::IS_COPY;
 
 use super::unknown::text_of;
-use crate::http::dynamodb::{ApiError, Operation, Request};
 
 /// Members of `describe-table`'s output that report a state, and so are dropped without a warning.
 const STATES: [&str; 18] = [

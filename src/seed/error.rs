@@ -3,12 +3,12 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use slipring_admin::failure::Failure;
+use slipring_admin::json_text::JsonTextError;
+use slipring_http::dynamodb::ApiError;
 use thiserror::Error;
 
 use super::plan::PlanError;
-use crate::admin::failure::Failure;
-use crate::admin::json_text::JsonTextError;
-use crate::http::dynamodb::ApiError;
 
 /// Why a seed cannot be loaded. The node ends before it has served any of it.
 #[derive(Debug, Error)]

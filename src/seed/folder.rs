@@ -6,6 +6,8 @@ use std::io::{self, BufReader, Read as _};
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
+use slipring_admin::{encoding, json_text};
+use slipring_http::dynamodb::Request;
 
 use super::definition::{Definition, Members, as_request, name_after};
 use super::error::SeedError;
@@ -14,8 +16,6 @@ use super::plan::{PlanError, plan, stem_of_table, table_of_items};
 use super::template::Template;
 use super::unknown::Supplied;
 use super::{serverless, yaml};
-use crate::admin::{encoding, json_text};
-use crate::http::dynamodb::Request;
 
 /// A larger file is not a definition, but perhaps a file of items with the wrong name. It is also
 /// CloudFormation's limit.

@@ -35,22 +35,21 @@ use error::without_options;
 use folder::{Folder, SeedTable};
 use handlers::Handlers;
 pub use handlers::{LambdaEndpoint, LambdaEndpointError, SeedTriggers, SeedTriggersError};
+use slipring_admin::answer::Format;
+use slipring_admin::command::ImportArguments;
+use slipring_admin::connection::link::Link;
+use slipring_admin::connection::report::Report;
+use slipring_admin::connection::session::Session;
+use slipring_admin::exit::Exit;
+use slipring_admin::import;
 use slipring_config::Trigger;
+use slipring_http::Health;
+use slipring_http::dynamodb::{Api as _, Caller};
+use slipring_http::store::Store;
 use slipring_wire::handshake::Secret;
 use slipring_wire::transport::LocalDialler;
 use tracing::{info, warn};
 use unknown::Supplied;
-
-use crate::admin::answer::Format;
-use crate::admin::command::ImportArguments;
-use crate::admin::connection::link::Link;
-use crate::admin::connection::report::Report;
-use crate::admin::connection::session::Session;
-use crate::admin::exit::Exit;
-use crate::admin::import;
-use crate::http::Health;
-use crate::http::dynamodb::{Api as _, Caller};
-use crate::http::store::Store;
 
 /// The tables of a seed folder, with the paths of their items and the handlers of their streams.
 pub struct Seed {

@@ -24,7 +24,7 @@ use super::world::delay::Delay;
 use super::world::network::Network;
 use super::world::swarm::Plan;
 use super::world::trace::Trace;
-use crate::sim::world::virtual_time::in_virtual_time;
+use crate::world::virtual_time::in_virtual_time;
 
 /// The observer's address. Faults on links between nodes do not affect it.
 const OBSERVER: &str = "observer";

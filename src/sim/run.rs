@@ -42,7 +42,7 @@ use super::world::swarm::Plan;
 use super::world::trace::{Line, Trace};
 use super::zones::survival;
 use super::zones::workload::ZoneWorkload;
-use crate::sim::world::virtual_time::in_virtual_time;
+use crate::world::virtual_time::in_virtual_time;
 
 /// Before the first fault the nodes have this long to find each other.
 const SETTLING: Duration = Duration::from_secs(2);

@@ -26,7 +26,7 @@ use super::world::defect::Defect;
 use super::world::network::Network;
 use super::world::swarm::Plan;
 use super::world::trace::{Line, Trace};
-use crate::sim::world::virtual_time::in_virtual_time;
+use crate::world::virtual_time::in_virtual_time;
 
 /// The time for nodes to notice a cut, or to reconnect and deliver hints after it is healed.
 const SETTLING: Duration = Duration::from_secs(15);

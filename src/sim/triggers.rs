@@ -20,6 +20,7 @@ use rand::rngs::StdRng;
 use serde_json::json;
 use slipring_config::Trigger;
 use slipring_dynamo::triggers::filter::Filter;
+use slipring_http::dynamodb::Operation;
 use slipring_item::TableName;
 use slipring_messages::health::{DescribeHealth, WarningCode};
 use slipring_messages::metadata::ChangeTables;
@@ -35,7 +36,6 @@ use super::world::api_port::ApiPorts;
 use super::world::cluster::{SimError, fork_rng};
 use super::world::receiver::{Outage, POISON, Receiver, TABLE};
 use super::world::swarm::{Plan, StreamPlan};
-use crate::http::dynamodb::Operation;
 
 const NODES: usize = 3;
 

@@ -151,7 +151,7 @@ mod tests {
 
     #[test]
     fn a_released_state_keeps_all_its_values() {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/82ae9b5-sync.json");
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/released/82ae9b5-sync.json");
         let released = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
         let state = StateFile::new(path).read_existing().unwrap();
         assert!(contains(&serde_json::to_value(&state).unwrap(), &released), "{state:?}");

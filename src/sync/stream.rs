@@ -269,7 +269,7 @@ mod tests {
     use futures_util::future::LocalBoxFuture;
 
     use super::*;
-    use crate::sync::endpoint::{Endpoint, Fault, Reply};
+    use crate::endpoint::{Endpoint, Fault, Reply};
 
     const STARTING: &str = "100000000000000000000";
     const LAST: &str = "100000000000000000007";

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use clap::{Args, ValueEnum};
 use encoding_rs::Encoding;
 
-use crate::admin::files::column_type::TypedColumn;
-use crate::admin::files::encoding;
+use crate::files::column_type::TypedColumn;
+use crate::files::encoding;
 
 /// The arguments of `import`.
 #[derive(Clone, Debug, PartialEq, Args)]

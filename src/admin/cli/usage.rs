@@ -13,8 +13,8 @@ use thiserror::Error;
 use super::command::Line;
 use super::json_text::JsonTextError;
 use super::statement_text::MalformedStatement;
-use crate::admin::exit::Exit;
-use crate::admin::files::encoding::NotText;
+use crate::exit::Exit;
+use crate::files::encoding::NotText;
 
 /// Why a command line, an item or a key cannot be used. Nothing was sent.
 #[derive(Debug, PartialEq, Eq, Error)]

@@ -5,7 +5,7 @@ use std::time::Duration;
 use slipring_item::{Key, TableSchema};
 use slipring_messages::client::Get;
 
-use crate::admin::connection::session::Session;
+use crate::connection::session::Session;
 
 /// The longest that the read delays a delete, which may need fewer replicas.
 const READ_TIMEOUT: Duration = Duration::from_secs(2);

@@ -6,12 +6,12 @@ use slipring_config::nearest;
 use slipring_messages::access::{DescribeAccessKeys, ExplainAccess, Reach};
 use slipring_messages::admin::DescribeNodes;
 
-use crate::admin::answer::{Answer, Format};
-use crate::admin::cli::command::AccessArguments;
-use crate::admin::cli::usage::UsageError;
-use crate::admin::connection::session::{Session, now_ms};
-use crate::admin::failure::Failure;
-use crate::admin::view::access::{AccessKeysView, VerdictView};
+use crate::answer::{Answer, Format};
+use crate::cli::command::AccessArguments;
+use crate::cli::usage::UsageError;
+use crate::connection::session::{Session, now_ms};
+use crate::failure::Failure;
+use crate::view::access::{AccessKeysView, VerdictView};
 
 pub(super) async fn top(session: &Session, limit: usize, format: Format) -> Result<Answer, Failure> {
     let members = session.link.ask(&DescribeNodes).await?;

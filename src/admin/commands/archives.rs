@@ -5,13 +5,13 @@ use slipring_messages::archive::{ArchiveSummary, ListArchives, ListForeignArchiv
 use slipring_messages::backup::{BackupTask, FailureKind};
 
 use super::backups::{unless_unknown, watch_task, with_expiry_notes};
-use crate::admin::answer::{Answer, Format};
-use crate::admin::cli::archive_command::{ArchiveCommand, RestoreArguments};
-use crate::admin::connection::session::Session;
-use crate::admin::exit::Exit;
-use crate::admin::failure::Failure;
-use crate::admin::view::archive::{ArchiveView, ArchivesView, RestoredView};
-use crate::admin::view::units;
+use crate::answer::{Answer, Format};
+use crate::cli::archive_command::{ArchiveCommand, RestoreArguments};
+use crate::connection::session::Session;
+use crate::exit::Exit;
+use crate::failure::Failure;
+use crate::view::archive::{ArchiveView, ArchivesView, RestoredView};
+use crate::view::units;
 
 /// Runs an `archive` command, and shows the affected archives.
 pub(crate) async fn run(session: &Session, command: &ArchiveCommand, format: Format) -> Result<Answer, Failure> {

@@ -10,15 +10,15 @@ use slipring_messages::backup::{
     ListUsedKeys, StartBackupTask,
 };
 
-use crate::admin::answer::{Answer, Format};
-use crate::admin::cli::command::{BackupCommand, TableAs};
-use crate::admin::cli::usage::UsageError;
-use crate::admin::connection::report::Report;
-use crate::admin::connection::session::Session;
-use crate::admin::exit::Exit;
-use crate::admin::failure::Failure;
-use crate::admin::view::backup::{BackupView, BackupsView};
-use crate::admin::view::units;
+use crate::answer::{Answer, Format};
+use crate::cli::command::{BackupCommand, TableAs};
+use crate::cli::usage::UsageError;
+use crate::connection::report::Report;
+use crate::connection::session::Session;
+use crate::exit::Exit;
+use crate::failure::Failure;
+use crate::view::backup::{BackupView, BackupsView};
+use crate::view::units;
 
 /// How often the task's progress is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);

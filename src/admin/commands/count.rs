@@ -7,12 +7,12 @@ use slipring_messages::counts::{CountItems, ItemCounts};
 
 use super::import::progress::Progress;
 use super::matches::Matches;
-use crate::admin::answer::{Answer, Format, View};
-use crate::admin::blocks::Block;
-use crate::admin::cli::command::CountArguments;
-use crate::admin::connection::session::Session;
-use crate::admin::failure::Failure;
-use crate::admin::view::units::{bytes, count};
+use crate::answer::{Answer, Format, View};
+use crate::blocks::Block;
+use crate::cli::command::CountArguments;
+use crate::connection::session::Session;
+use crate::failure::Failure;
+use crate::view::units::{bytes, count};
 
 #[derive(Clone, Copy, Default, Serialize)]
 struct CountView {

@@ -12,18 +12,18 @@ use slipring_item::{Item, TableSchema};
 
 use super::import::progress::Progress;
 use super::matches::Matches;
-use crate::admin::answer::{Answer, Format, View, output_failure};
-use crate::admin::blocks::Block;
-use crate::admin::cli::command::{ExportArguments, ExportForm};
-use crate::admin::connection::session::Session;
-use crate::admin::exit::Exit;
-use crate::admin::failure::Failure;
-use crate::admin::files::column_type::{ColumnType, TypedColumn};
-use crate::admin::files::export_form::{Form, Output};
-use crate::admin::files::formulas::Formulas;
-use crate::admin::files::output_file::OutputFile;
-use crate::admin::files::rename::rename;
-use crate::admin::view::units::count;
+use crate::answer::{Answer, Format, View, output_failure};
+use crate::blocks::Block;
+use crate::cli::command::{ExportArguments, ExportForm};
+use crate::connection::session::Session;
+use crate::exit::Exit;
+use crate::failure::Failure;
+use crate::files::column_type::{ColumnType, TypedColumn};
+use crate::files::export_form::{Form, Output};
+use crate::files::formulas::Formulas;
+use crate::files::output_file::OutputFile;
+use crate::files::rename::rename;
+use crate::view::units::count;
 
 /// How many skipped items are reported individually.
 const REPORTED_MAX: u64 = 20;

@@ -5,11 +5,11 @@ use slipring_dynamo::history::intervals::Period;
 use slipring_messages::admin::{DescribeNodes, DescribeStatus, NodeRow};
 use slipring_messages::history::{NodeHistory, ReadHistory};
 
-use crate::admin::answer::{Answer, Format};
-use crate::admin::cli::history_command::{EventsArguments, HistoryArguments};
-use crate::admin::connection::session::Session;
-use crate::admin::failure::Failure;
-use crate::admin::view::history::ClusterHistory;
+use crate::answer::{Answer, Format};
+use crate::cli::history_command::{EventsArguments, HistoryArguments};
+use crate::connection::session::Session;
+use crate::failure::Failure;
+use crate::view::history::ClusterHistory;
 
 pub(super) async fn run(session: &Session, arguments: &HistoryArguments, format: Format) -> Result<Answer, Failure> {
     let history = collect(session, arguments.last, arguments.table.as_deref()).await?;

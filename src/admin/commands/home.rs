@@ -4,11 +4,11 @@ use slipring_client::CallError;
 use slipring_messages::admin::{DescribeNodes, DescribeStatus};
 use slipring_messages::home::{ChangeHome, DescribeHome, HomeError};
 
-use crate::admin::answer::{Answer, Format};
-use crate::admin::cli::command::HomeArguments;
-use crate::admin::connection::session::Session;
-use crate::admin::failure::Failure;
-use crate::admin::view::home::HomeView;
+use crate::answer::{Answer, Format};
+use crate::cli::command::HomeArguments;
+use crate::connection::session::Session;
+use crate::failure::Failure;
+use crate::view::home::HomeView;
 
 pub(super) async fn run(session: &Session, arguments: &HomeArguments, format: Format) -> Result<Answer, Failure> {
     if !session.link.ask(&DescribeStatus).await?.knows_zones() {

@@ -12,14 +12,14 @@ use slipring_metadata::TableChange;
 
 use super::neighbours;
 use super::tables::{until, until_shown};
-use crate::admin::answer::{Answer, Format};
-use crate::admin::cli::command::{CreateIndexArguments, IndexCommand, IndexName, KeyAttributeArgument};
-use crate::admin::cli::usage::UsageError;
-use crate::admin::cli::vector_command::CreateVectorArguments;
-use crate::admin::connection::session::Session;
-use crate::admin::exit::Exit;
-use crate::admin::failure::Failure;
-use crate::admin::view::index::{CheckView, IndexesView};
+use crate::answer::{Answer, Format};
+use crate::cli::command::{CreateIndexArguments, IndexCommand, IndexName, KeyAttributeArgument};
+use crate::cli::usage::UsageError;
+use crate::cli::vector_command::CreateVectorArguments;
+use crate::connection::session::Session;
+use crate::exit::Exit;
+use crate::failure::Failure;
+use crate::view::index::{CheckView, IndexesView};
 
 /// How often a check's progress is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

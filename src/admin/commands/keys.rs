@@ -6,9 +6,9 @@ use slipring_item::{
 };
 
 use super::import::dynamodb_json;
-use crate::admin::cli::command::{KeyArguments, PutArguments};
-use crate::admin::cli::json_text;
-use crate::admin::cli::usage::UsageError;
+use crate::cli::command::{KeyArguments, PutArguments};
+use crate::cli::json_text;
+use crate::cli::usage::UsageError;
 
 /// Returns the text of a key's value. Bytes lose the `base64:` or `{"$binary": …}` around them.
 pub(super) fn bare_text(kind: KeyKind, text: &str) -> String {
@@ -117,10 +117,10 @@ mod tests {
     };
 
     use super::{given_attributes, named_key, whole_item};
-    use crate::admin::cli::command::Command;
-    use crate::admin::cli::parse::{Request, parse_line};
-    use crate::admin::view::index::key_json;
-    use crate::admin::view::top::key_arguments;
+    use crate::cli::command::Command;
+    use crate::cli::parse::{Request, parse_line};
+    use crate::view::index::key_json;
+    use crate::view::top::key_arguments;
 
     fn key() -> impl Strategy<Value = Key> {
         let value = || {

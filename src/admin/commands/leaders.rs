@@ -6,10 +6,10 @@ use slipring_messages::admin::{DescribeHints, DescribeNodes};
 use slipring_messages::hints::HintsPending;
 use slipring_messages::leaders::{DescribeLeaders, LeaderRow};
 
-use crate::admin::answer::{Answer, Format};
-use crate::admin::connection::session::Session;
-use crate::admin::failure::Failure;
-use crate::admin::view::leaders::LeadersView;
+use crate::answer::{Answer, Format};
+use crate::connection::session::Session;
+use crate::failure::Failure;
+use crate::view::leaders::LeadersView;
 
 /// Asks every reachable member, because only a leader knows its logs.
 pub(crate) async fn run(session: &Session, table: Option<&str>, format: Format) -> Result<Answer, Failure> {

@@ -9,10 +9,10 @@ use slipring_messages::index::QueryIndexError;
 use slipring_messages::search::{Found, Search, Slice};
 
 use super::query::plan;
-use crate::admin::cli::command::QueryArguments;
-use crate::admin::connection::retry::{persist, send};
-use crate::admin::connection::session::Session;
-use crate::admin::failure::Failure;
+use crate::cli::command::QueryArguments;
+use crate::connection::retry::{persist, send};
+use crate::connection::session::Session;
+use crate::failure::Failure;
 
 /// How many items one request asks for.
 const SLICE_ITEMS: u32 = 500;

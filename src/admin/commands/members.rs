@@ -11,15 +11,15 @@ use slipring_messages::ring::{ChangeRing, CommitPlan, DescribePlan, StageNode};
 use slipring_metadata::{RingChange, StagedChange};
 
 use super::home;
-use crate::admin::answer::{Answer, Format};
-use crate::admin::cli::command::{ClusterCommand, RecoverArguments, ReplaceArguments};
-use crate::admin::cli::usage::UsageError;
-use crate::admin::connection::session::Session;
-use crate::admin::failure::Failure;
-use crate::admin::view::loss::LossView;
-use crate::admin::view::plan::{NothingStagedView, PlanView, PlannedSurvivalView};
-use crate::admin::view::rebalance::RebalanceView;
-use crate::admin::view::recovery::RecoveryView;
+use crate::answer::{Answer, Format};
+use crate::cli::command::{ClusterCommand, RecoverArguments, ReplaceArguments};
+use crate::cli::usage::UsageError;
+use crate::connection::session::Session;
+use crate::failure::Failure;
+use crate::view::loss::LossView;
+use crate::view::plan::{NothingStagedView, PlanView, PlannedSurvivalView};
+use crate::view::rebalance::RebalanceView;
+use crate::view::recovery::RecoveryView;
 
 pub(crate) async fn run(session: &Session, command: &ClusterCommand, format: Format) -> Result<Answer, Failure> {
     match command {

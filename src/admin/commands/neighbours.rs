@@ -10,14 +10,14 @@ use slipring_messages::client::Get;
 use slipring_messages::vectors::SearchVectors;
 
 use super::keys::key_from_texts;
-use crate::admin::answer::{Answer, Format, View};
-use crate::admin::blocks::{Block, Grid};
-use crate::admin::cli::usage::UsageError;
-use crate::admin::cli::vector_command::{SearchArguments, VectorText};
-use crate::admin::connection::session::Session;
-use crate::admin::exit::Exit;
-use crate::admin::failure::Failure;
-use crate::admin::view::units::shortened;
+use crate::answer::{Answer, Format, View};
+use crate::blocks::{Block, Grid};
+use crate::cli::usage::UsageError;
+use crate::cli::vector_command::{SearchArguments, VectorText};
+use crate::connection::session::Session;
+use crate::exit::Exit;
+use crate::failure::Failure;
+use crate::view::units::shortened;
 
 /// The items of a result must fit into a reply, and into the console's memory.
 const RESULT_MAX_BYTES: u32 = 4 << 20;

@@ -15,11 +15,11 @@ use slipring_messages::index::{IndexCost, QueryIndex, QueryIndexError};
 use slipring_messages::search::{Found, Search, SearchPlace, Slice};
 use slipring_util::calendar::millis;
 
-use crate::admin::answer::{Answer, Format, Paint, View};
-use crate::admin::cli::command::QueryArguments;
-use crate::admin::cli::usage::UsageError;
-use crate::admin::connection::session::Session;
-use crate::admin::failure::Failure;
+use crate::answer::{Answer, Format, Paint, View};
+use crate::cli::command::QueryArguments;
+use crate::cli::usage::UsageError;
+use crate::connection::session::Session;
+use crate::failure::Failure;
 
 /// How many items one request reads.
 pub const SLICE: u32 = 300;

@@ -6,11 +6,11 @@ use std::time::Duration;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use slipring_messages::repair::{ControlRepair, DescribeRepair, RepairAction};
 
-use crate::admin::answer::{Answer, Format};
-use crate::admin::cli::command::RepairCommand;
-use crate::admin::connection::session::Session;
-use crate::admin::failure::Failure;
-use crate::admin::view::repair::{RepairView, RunView};
+use crate::answer::{Answer, Format};
+use crate::cli::command::RepairCommand;
+use crate::connection::session::Session;
+use crate::failure::Failure;
+use crate::view::repair::{RepairView, RunView};
 
 /// How often a run's progress is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);

@@ -17,23 +17,23 @@ use super::{
     absence, access, archives, backups, count, export, history, import, indexes, keys, leaders, members, query, repair,
     scan, security, sql, status, streams, sync, tables, tasks, top, triggers, truncate,
 };
-use crate::admin::answer::{Answer, Format};
-use crate::admin::cli::command::{Command, DeleteArguments, GetArguments, KeyArguments, PutArguments, WatchArguments};
-use crate::admin::cli::doubts;
-use crate::admin::cli::ignored;
-use crate::admin::cli::parse::{Request, parse_words};
-use crate::admin::cli::usage::UsageError;
-use crate::admin::cli::words::quoted;
-use crate::admin::connection::session::{Session, now_ms};
-use crate::admin::exit::Exit;
-use crate::admin::failure::Failure;
-use crate::admin::view::cluster::{NodesView, RingView};
-use crate::admin::view::hints::HintsView;
-use crate::admin::view::item::{ItemView, WrittenView};
-use crate::admin::view::links::LinksView;
-use crate::admin::view::metrics::MetricsView;
-use crate::admin::view::place::PlaceView;
-use crate::admin::view::tombstones::TombstonesView;
+use crate::answer::{Answer, Format};
+use crate::cli::command::{Command, DeleteArguments, GetArguments, KeyArguments, PutArguments, WatchArguments};
+use crate::cli::doubts;
+use crate::cli::ignored;
+use crate::cli::parse::{Request, parse_words};
+use crate::cli::usage::UsageError;
+use crate::cli::words::quoted;
+use crate::connection::session::{Session, now_ms};
+use crate::exit::Exit;
+use crate::failure::Failure;
+use crate::view::cluster::{NodesView, RingView};
+use crate::view::hints::HintsView;
+use crate::view::item::{ItemView, WrittenView};
+use crate::view::links::LinksView;
+use crate::view::metrics::MetricsView;
+use crate::view::place::PlaceView;
+use crate::view::tombstones::TombstonesView;
 
 /// Runs a command. The future is boxed, because each caller would otherwise compile all commands.
 pub fn run<'a>(

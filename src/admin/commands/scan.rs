@@ -10,11 +10,11 @@ use slipring_item::{Item, Key, KeyError, KeyValue, TableSchema, item_to_json};
 use slipring_messages::client::{Query, Scan};
 
 use super::keys::bare_text;
-use crate::admin::answer::{Answer, Format, Paint, View};
-use crate::admin::cli::command::ScanArguments;
-use crate::admin::cli::usage::UsageError;
-use crate::admin::connection::session::Session;
-use crate::admin::failure::Failure;
+use crate::answer::{Answer, Format, Paint, View};
+use crate::cli::command::ScanArguments;
+use crate::cli::usage::UsageError;
+use crate::connection::session::Session;
+use crate::failure::Failure;
 
 /// The first items of a table.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]

@@ -4,11 +4,11 @@ use futures_util::future::join_all;
 use slipring_item::TableSchema;
 use slipring_messages::admin::{DescribeNodes, NodeRow, ReadMetrics};
 
-use crate::admin::answer::{Answer, Format};
-use crate::admin::connection::session::Session;
-use crate::admin::failure::Failure;
-use crate::admin::view::metrics::MetricsView;
-use crate::admin::view::security::{MemberSecurity, Security, SecurityView};
+use crate::answer::{Answer, Format};
+use crate::connection::session::Session;
+use crate::failure::Failure;
+use crate::view::metrics::MetricsView;
+use crate::view::security::{MemberSecurity, Security, SecurityView};
 
 pub(crate) async fn run(session: &Session, format: Format) -> Result<Answer, Failure> {
     let members = session.link.ask(&DescribeNodes).await?;

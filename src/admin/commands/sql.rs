@@ -8,10 +8,10 @@ use slipring_messages::statement::RunStatement;
 
 use super::absence;
 use super::query::SLICE;
-use crate::admin::answer::{Answer, Format, Paint, View};
-use crate::admin::cli::statement_text::{SqlArguments, StatementText};
-use crate::admin::connection::session::Session;
-use crate::admin::failure::Failure;
+use crate::answer::{Answer, Format, Paint, View};
+use crate::cli::statement_text::{SqlArguments, StatementText};
+use crate::connection::session::Session;
+use crate::failure::Failure;
 
 #[derive(Serialize)]
 struct SqlView {

@@ -11,14 +11,14 @@ use slipring_messages::metadata::DescribeMetadata;
 use slipring_messages::repair::{DescribeRepair, RefillStatus};
 
 use super::triggers;
-use crate::admin::answer::{Answer, Format};
-use crate::admin::connection::session::Session;
-use crate::admin::failure::Failure;
-use crate::admin::view::metrics::MetricsView;
-use crate::admin::view::sickness::SicknessView;
-use crate::admin::view::status::{DiskRow, StatusView, clocks, conversion_advice};
-use crate::admin::view::survival::SurvivalView;
-use crate::admin::view::triggers::{MemberTriggers, TriggersView};
+use crate::answer::{Answer, Format};
+use crate::connection::session::Session;
+use crate::failure::Failure;
+use crate::view::metrics::MetricsView;
+use crate::view::sickness::SicknessView;
+use crate::view::status::{DiskRow, StatusView, clocks, conversion_advice};
+use crate::view::survival::SurvivalView;
+use crate::view::triggers::{MemberTriggers, TriggersView};
 
 pub(crate) async fn run(session: &Session, format: Format) -> Result<Answer, Failure> {
     Ok(Answer::of(&view(session).await?, format))

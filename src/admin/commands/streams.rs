@@ -11,13 +11,13 @@ use slipring_messages::streams::{
 };
 use slipring_metadata::TableChange;
 
-use crate::admin::answer::{Answer, Format, print};
-use crate::admin::cli::stream_command::{StreamArguments, StreamFrom};
-use crate::admin::connection::retry::{persist, send};
-use crate::admin::connection::session::Session;
-use crate::admin::exit::Exit;
-use crate::admin::failure::Failure;
-use crate::admin::view::stream::{RecordView, RecordsView, StreamRow, StreamsView};
+use crate::answer::{Answer, Format, print};
+use crate::cli::stream_command::{StreamArguments, StreamFrom};
+use crate::connection::retry::{persist, send};
+use crate::connection::session::Session;
+use crate::exit::Exit;
+use crate::failure::Failure;
+use crate::view::stream::{RecordView, RecordsView, StreamRow, StreamsView};
 
 /// The pause after all shards have had nothing new.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

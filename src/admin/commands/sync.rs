@@ -3,19 +3,19 @@
 use std::cell::{Cell, RefCell};
 use std::time::{Duration, Instant};
 
+use slipring_sync::{
+    Ending, Findings, Job, Settings, SideSettings, Start, State, StateFile, Status, SyncError, serve_metrics,
+};
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::admin::answer::{Answer, Format, json_line, print, say};
-use crate::admin::cli::sync_command::{FinishArguments, JobArguments, RunArguments, SyncCommand};
-use crate::admin::cli::usage::UsageError;
-use crate::admin::connection::session::Session;
-use crate::admin::exit::Exit;
-use crate::admin::failure::Failure;
-use crate::admin::view::sync::{ComparisonView, progress_lines};
-use crate::sync::{
-    Ending, Findings, Job, Settings, SideSettings, Start, State, StateFile, Status, SyncError, serve_metrics,
-};
+use crate::answer::{Answer, Format, json_line, print, say};
+use crate::cli::sync_command::{FinishArguments, JobArguments, RunArguments, SyncCommand};
+use crate::cli::usage::UsageError;
+use crate::connection::session::Session;
+use crate::exit::Exit;
+use crate::failure::Failure;
+use crate::view::sync::{ComparisonView, progress_lines};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 

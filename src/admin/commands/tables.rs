@@ -16,16 +16,16 @@ use slipring_messages::ring::DescribeTasks;
 use slipring_metadata::{Alteration, CommandError, QuorumChoice, TableChange};
 
 use super::streams;
-use crate::admin::answer::{Answer, Format};
-use crate::admin::cli::command::{
+use crate::answer::{Answer, Format};
+use crate::cli::command::{
     AlterArguments, ConflictArgument, CreateArguments, DropArguments, ExpiredItems, KeyAttributeArgument, OwnQuorum,
 };
-use crate::admin::cli::usage::UsageError;
-use crate::admin::connection::session::{Session, now_ms};
-use crate::admin::failure::Failure;
-use crate::admin::view::metadata::MetadataView;
-use crate::admin::view::metrics::MetricsView;
-use crate::admin::view::table::{TableView, TablesView};
+use crate::cli::usage::UsageError;
+use crate::connection::session::{Session, now_ms};
+use crate::failure::Failure;
+use crate::view::metadata::MetadataView;
+use crate::view::metrics::MetricsView;
+use crate::view::table::{TableView, TablesView};
 
 /// The longest wait for a committed change to become visible. It may never be, because another
 /// client may have changed the table again.

@@ -8,11 +8,11 @@ use slipring_messages::index::DescribeIndexes;
 use slipring_messages::ring::{ChangeRing, DescribeTasks, TaskRow};
 use slipring_metadata::RingChange;
 
-use crate::admin::answer::{Answer, Format};
-use crate::admin::cli::command::{TaskCommand, TaskName};
-use crate::admin::connection::session::Session;
-use crate::admin::failure::Failure;
-use crate::admin::view::tasks::{TaskDetailsView, TaskView, TasksView};
+use crate::answer::{Answer, Format};
+use crate::cli::command::{TaskCommand, TaskName};
+use crate::connection::session::Session;
+use crate::failure::Failure;
+use crate::view::tasks::{TaskDetailsView, TaskView, TasksView};
 
 /// Lists partition moves, index builds, restores and conversions to leader tables.
 pub(crate) async fn list(session: &Session, format: Format) -> Result<Answer, Failure> {

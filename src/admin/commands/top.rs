@@ -4,11 +4,11 @@ use slipring_messages::balancing::{Rebalance, Verdict};
 use slipring_messages::load::DescribeLoad;
 
 use super::access;
-use crate::admin::answer::{Answer, Format};
-use crate::admin::cli::command::{TopArguments, TopSubject};
-use crate::admin::connection::session::Session;
-use crate::admin::failure::Failure;
-use crate::admin::view::top::{TopKeysView, TopNodesView, TopPartitionsView};
+use crate::answer::{Answer, Format};
+use crate::cli::command::{TopArguments, TopSubject};
+use crate::connection::session::Session;
+use crate::failure::Failure;
+use crate::view::top::{TopKeysView, TopNodesView, TopPartitionsView};
 
 pub async fn run(session: &Session, arguments: &TopArguments, format: Format) -> Result<Answer, Failure> {
     let limit = u32::from(arguments.limit);

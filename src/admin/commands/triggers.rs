@@ -4,10 +4,10 @@ use futures_util::future::join_all;
 use slipring_messages::admin::{DescribeNodes, DescribeStatus, NodeRow, Status};
 use slipring_messages::triggers::DescribeTriggers;
 
-use crate::admin::answer::{Answer, Format};
-use crate::admin::connection::session::Session;
-use crate::admin::failure::Failure;
-use crate::admin::view::triggers::{MemberTriggers, TriggersView};
+use crate::answer::{Answer, Format};
+use crate::connection::session::Session;
+use crate::failure::Failure;
+use crate::view::triggers::{MemberTriggers, TriggersView};
 
 /// Asks every reachable member, because only a trigger's own node knows its progress.
 pub(crate) async fn run(session: &Session, table: Option<&str>, format: Format) -> Result<Answer, Failure> {

@@ -9,14 +9,14 @@ use slipring_messages::client::Delete;
 
 use super::import::progress::Progress;
 use super::matches::{Matches, RETRY_FOR};
-use crate::admin::answer::{Answer, Format, View};
-use crate::admin::blocks::Block;
-use crate::admin::cli::command::DropArguments;
-use crate::admin::cli::usage::UsageError;
-use crate::admin::connection::retry::{persist, send};
-use crate::admin::connection::session::Session;
-use crate::admin::failure::Failure;
-use crate::admin::view::units::count;
+use crate::answer::{Answer, Format, View};
+use crate::blocks::Block;
+use crate::cli::command::DropArguments;
+use crate::cli::usage::UsageError;
+use crate::connection::retry::{persist, send};
+use crate::connection::session::Session;
+use crate::failure::Failure;
+use crate::view::units::count;
 
 const CONCURRENCY: usize = 32;
 

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use slipring_item::footprint::Footprint;
 
-use crate::admin::failure::Failure;
+use crate::failure::Failure;
 
 pub struct ItemRoom {
     max_bytes: usize,

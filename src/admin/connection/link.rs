@@ -17,8 +17,8 @@ use slipring_wire::transport::LocalDialler;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
-use crate::admin::cli::command::ConnectionArguments;
-use crate::admin::failure::Failure;
+use crate::cli::command::ConnectionArguments;
+use crate::failure::Failure;
 
 /// The bridge port for an address without a port.
 const DEFAULT_PORT: u16 = 7400;

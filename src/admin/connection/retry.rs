@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
 use super::link::Link;
-use crate::admin::failure::Failure;
+use crate::failure::Failure;
 
 /// Backoff between attempts, up to a deadline.
 #[derive(Debug)]

@@ -19,8 +19,8 @@ use slipring_wire::tls::TlsError;
 use super::item_room::ItemRoom;
 use super::link::Link;
 use super::report::Report;
-use crate::admin::answer::say;
-use crate::admin::failure::Failure;
+use crate::answer::say;
+use crate::failure::Failure;
 
 /// A member that does not reply within this time is left out.
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(1);

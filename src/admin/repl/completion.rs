@@ -3,10 +3,10 @@
 use clap::CommandFactory as _;
 use reedline::{Completer, CompletionResult, Span, Suggestion, ValidationResult, Validator};
 
-use crate::admin::cli::command::Line;
-use crate::admin::cli::parse::{is_statement, parse_line};
-use crate::admin::cli::statement_text::StatementEnd;
-use crate::admin::connection::session::TableNames;
+use crate::cli::command::Line;
+use crate::cli::parse::{is_statement, parse_line};
+use crate::cli::statement_text::StatementEnd;
+use crate::connection::session::TableNames;
 
 /// Completes commands, their options, and the names of tables.
 pub(super) struct CommandCompleter {
@@ -127,7 +127,7 @@ mod tests {
     use reedline::{Completer as _, ValidationResult, Validator as _};
 
     use super::{CommandCompleter, WholeLine};
-    use crate::admin::connection::session::TableNames;
+    use crate::connection::session::TableNames;
 
     fn offered(line: &str) -> Vec<String> {
         let mut completer = CommandCompleter::new(TableNames::of(&["kv", "orders"]));

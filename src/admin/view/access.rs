@@ -7,8 +7,8 @@ use serde::Serialize;
 use slipring_messages::access::KeyUsage;
 
 use super::units::{bytes, grouped, utc};
-use crate::admin::answer::View;
-use crate::admin::blocks::{Block, Cell, Grid};
+use crate::answer::View;
+use crate::blocks::{Block, Cell, Grid};
 
 #[derive(Serialize)]
 pub(crate) struct VerdictView {

@@ -4,8 +4,8 @@ use serde::Serialize;
 use slipring_messages::archive::ArchiveSummary;
 
 use super::units;
-use crate::admin::answer::View;
-use crate::admin::blocks::{Block, Cell, Grid, alarming};
+use crate::answer::View;
+use crate::blocks::{Block, Cell, Grid, alarming};
 
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(transparent)]

@@ -8,8 +8,8 @@ use slipring_messages::admin::{NodeRow, RingDescription};
 use slipring_messages::load::ClusterLoad;
 
 use super::sickness::SicknessView;
-use crate::admin::answer::View;
-use crate::admin::blocks::{Block, Cell, Grid, alarming};
+use crate::answer::View;
+use crate::blocks::{Block, Cell, Grid, alarming};
 
 /// The members, as the connected node sees them.
 #[derive(Clone, Debug, PartialEq, Serialize)]

@@ -4,8 +4,8 @@ use serde::Serialize;
 use slipring_messages::admin::{HintState, HintsRow};
 
 use super::units::{bytes, count, duration, grouped};
-use crate::admin::answer::View;
-use crate::admin::blocks::{Block, Cell, Grid, alarming};
+use crate::answer::View;
+use crate::blocks::{Block, Cell, Grid, alarming};
 
 /// The hints that the connected node holds, by target.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -87,7 +87,7 @@ impl View for HintsView {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::admin::paint::Paint;
+    use crate::paint::Paint;
 
     /// Another node may hold hints, so an empty list must not claim that all writes have arrived.
     #[test]

@@ -10,8 +10,8 @@ use slipring_dynamo::history::intervals::{Period, Point};
 use slipring_messages::history::NodeHistory;
 
 use super::units::{duration, grouped, utc};
-use crate::admin::answer::View;
-use crate::admin::blocks::{Block, Cell, Grid, alarming};
+use crate::answer::View;
+use crate::blocks::{Block, Cell, Grid, alarming};
 
 /// The text shows the course of the requests in at most this many rows. JSON has every point.
 const COURSE_ROWS_MAX: usize = 12;

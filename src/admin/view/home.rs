@@ -6,8 +6,8 @@ use serde::Serialize;
 use slipring_messages::admin::NodeRow;
 use slipring_messages::home::HomeDescription;
 
-use crate::admin::answer::View;
-use crate::admin::blocks::{Block, Cell, Grid, alarming};
+use crate::answer::View;
+use crate::blocks::{Block, Cell, Grid, alarming};
 
 /// The home, and how many partitions each zone leads.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -74,7 +74,7 @@ mod tests {
     use slipring_dynamo::node_id::NodeId;
 
     use super::*;
-    use crate::admin::answer::Paint;
+    use crate::answer::Paint;
 
     #[test]
     fn the_home_zones_come_first_even_without_members() {

@@ -7,9 +7,9 @@ use slipring_item::{IndexSchema, Item, Key, Projected, TableSchema, VectorIndex,
 use slipring_messages::index::{IndexFindings, IndexRow, NodeCheck, WrongKind};
 
 use super::units::duration;
-use crate::admin::answer::{Paint, View};
-use crate::admin::blocks::{Block, Cell, Grid, alarming};
-use crate::admin::cli::command::IndexName;
+use crate::answer::{Paint, View};
+use crate::blocks::{Block, Cell, Grid, alarming};
+use crate::cli::command::IndexName;
 
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(transparent)]

@@ -7,7 +7,7 @@ use slipring_item::{CodecError, Item, item_to_json};
 use slipring_messages::client::{GetReply, PutReply};
 
 use super::units::{duration, utc};
-use crate::admin::answer::{Paint, View};
+use crate::answer::{Paint, View};
 
 /// A key's visible versions.
 #[derive(Clone, Debug, PartialEq, Serialize)]

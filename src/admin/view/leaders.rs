@@ -8,8 +8,8 @@ use slipring_messages::hints::HintsPending;
 use slipring_messages::leaders::{LeaderRow, LogsSummary};
 
 use super::units::{count, grouped};
-use crate::admin::answer::View;
-use crate::admin::blocks::{Block, Cell, Grid, alarming};
+use crate::answer::View;
+use crate::blocks::{Block, Cell, Grid, alarming};
 
 /// One row for each leader table and each of its leaders.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

@@ -4,8 +4,8 @@ use serde::Serialize;
 use slipring_dynamo::failure_detection::link_matrix::LinkCell;
 
 use super::sickness::SicknessView;
-use crate::admin::answer::View;
-use crate::admin::blocks::{Block, Cell, Grid, alarming};
+use crate::answer::View;
+use crate::blocks::{Block, Cell, Grid, alarming};
 
 /// All directed links between members.
 #[derive(Clone, Debug, PartialEq, Serialize)]

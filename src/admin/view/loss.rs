@@ -6,8 +6,8 @@ use serde::Serialize;
 use slipring_item::TableSchema;
 use slipring_messages::admin::NodeRow;
 
-use crate::admin::answer::View;
-use crate::admin::blocks::Block;
+use crate::answer::View;
+use crate::blocks::Block;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct LossView {

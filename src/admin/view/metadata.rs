@@ -3,8 +3,8 @@
 use serde::Serialize;
 use slipring_messages::metadata::MetadataStatus;
 
-use crate::admin::answer::View;
-use crate::admin::blocks::Block;
+use crate::answer::View;
+use crate::blocks::Block;
 
 /// The state of the metadata log on the connected node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use crate::admin::answer::{Paint, View};
+use crate::answer::{Paint, View};
 
 /// The samples of the matching metrics, and their text.
 #[derive(Clone, Debug, PartialEq, Serialize)]

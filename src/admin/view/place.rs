@@ -14,8 +14,8 @@ use slipring_messages::leaders::LeaderRow;
 use slipring_messages::replica::ReadReplicaError;
 
 use super::units::{duration, shortened, utc};
-use crate::admin::answer::View;
-use crate::admin::blocks::{Block, Cell, Grid, alarming};
+use crate::answer::View;
+use crate::blocks::{Block, Cell, Grid, alarming};
 
 /// How much of a value is shown, in characters.
 const PREVIEW_CHARS: usize = 56;

@@ -7,8 +7,8 @@ use slipring_metadata::StagedChange;
 
 use super::survival::SurvivalView;
 use super::units::{bytes, duration};
-use crate::admin::answer::View;
-use crate::admin::blocks::{Block, Cell, Grid};
+use crate::answer::View;
+use crate::blocks::{Block, Cell, Grid};
 
 /// What a commit would do.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -182,7 +182,7 @@ mod tests {
     use serde_json::{from_value, json};
 
     use super::{PlannedSurvival, PlannedSurvivalView, View};
-    use crate::admin::paint::Paint;
+    use crate::paint::Paint;
 
     #[test]
     fn a_plan_that_lowers_what_is_survived_says_so() {

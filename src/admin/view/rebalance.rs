@@ -6,8 +6,8 @@ use slipring_messages::balancing::{BorneLoad, Rebalancing, Verdict};
 use slipring_messages::ring::PlanDescription;
 
 use super::plan::PlanView;
-use crate::admin::answer::View;
-use crate::admin::blocks::{Block, Cell, Grid, alarming};
+use crate::answer::View;
+use crate::blocks::{Block, Cell, Grid, alarming};
 
 /// The result of computing a rebalancing, and the plan if one was staged.
 #[derive(Clone, Debug, PartialEq, Serialize)]

@@ -4,8 +4,8 @@ use serde::Serialize;
 use slipring_consensus::VoterState;
 use slipring_messages::metadata::Recovery;
 
-use crate::admin::answer::View;
-use crate::admin::blocks::{Block, Cell, Grid, alarming};
+use crate::answer::View;
+use crate::blocks::{Block, Cell, Grid, alarming};
 
 /// The state of the metadata voters, and whether one node continues without the others.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

@@ -4,8 +4,8 @@ use serde::Serialize;
 use slipring_messages::repair::{PeerRepair, RefillStatus, RepairRun, RepairStatus};
 
 use super::units::{bytes, count, duration, grouped};
-use crate::admin::answer::View;
-use crate::admin::blocks::{Block, Cell, Grid, alarming};
+use crate::answer::View;
+use crate::blocks::{Block, Cell, Grid, alarming};
 
 /// Anti-entropy on the connected node.
 #[derive(Clone, Debug, PartialEq, Serialize)]

@@ -6,8 +6,8 @@ use serde::Serialize;
 
 use super::metrics::MetricsView;
 use super::units::{grouped, utc};
-use crate::admin::answer::View;
-use crate::admin::blocks::{Block, Cell, Grid, alarming};
+use crate::answer::View;
+use crate::blocks::{Block, Cell, Grid, alarming};
 
 /// One row for each member.
 #[derive(Serialize)]

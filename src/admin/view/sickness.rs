@@ -3,7 +3,7 @@
 use serde::Serialize;
 use slipring_messages::health::Sickness;
 
-use crate::admin::blocks::Block;
+use crate::blocks::Block;
 
 /// A node or a link that works, but far worse than its peers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -66,9 +66,9 @@ mod tests {
     use slipring_messages::admin::NodeRow;
 
     use super::SicknessView;
-    use crate::admin::answer::{Paint, View as _};
-    use crate::admin::view::cluster::NodesView;
-    use crate::admin::view::links::LinksView;
+    use crate::answer::{Paint, View as _};
+    use crate::view::cluster::NodesView;
+    use crate::view::links::LinksView;
 
     fn sick(node: &str, peer: Option<&str>) -> SicknessView {
         SicknessView {

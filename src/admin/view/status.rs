@@ -12,8 +12,8 @@ use super::metrics::MetricsView;
 use super::sickness::SicknessView;
 use super::survival::SurvivalView;
 use super::units::{bytes, count, duration};
-use crate::admin::answer::View;
-use crate::admin::blocks::{Block, Cell, alarming};
+use crate::answer::View;
+use crate::blocks::{Block, Cell, alarming};
 
 /// A one-screen summary of a node and its cluster.
 #[derive(Clone, Debug, PartialEq, Serialize)]

@@ -8,8 +8,8 @@ use slipring_item::{ChangeKind, CodecError, Key, TableSchema, item_to_json};
 use slipring_messages::streams::{ShardContents, ShardDescription, StreamDescription, StreamRecord};
 
 use super::units::{bytes, grouped, utc};
-use crate::admin::answer::{Paint, View, json_line};
-use crate::admin::blocks::{Block, Cell, Grid, alarming};
+use crate::answer::{Paint, View, json_line};
+use crate::blocks::{Block, Cell, Grid, alarming};
 
 /// All streams, by table and age.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

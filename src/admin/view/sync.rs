@@ -1,11 +1,11 @@
 //! The output of `sync`.
 
 use serde::Serialize;
+use slipring_sync::{Findings, Stage, Status, TableStatus};
 
 use super::units::{count, duration, grouped};
-use crate::admin::answer::View;
-use crate::admin::blocks::{Block, Cell, Grid, alarming};
-use crate::sync::{Findings, Stage, Status, TableStatus};
+use crate::answer::View;
+use crate::blocks::{Block, Cell, Grid, alarming};
 
 impl View for Status {
     fn blocks(&self) -> Vec<Block> {

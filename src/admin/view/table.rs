@@ -12,8 +12,8 @@ use super::restore::RestoreView;
 use super::status::QuorumView;
 use super::tasks::stage_of;
 use super::units::duration;
-use crate::admin::answer::View;
-use crate::admin::blocks::{Block, Grid};
+use crate::answer::View;
+use crate::blocks::{Block, Grid};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct TableView {

@@ -7,8 +7,8 @@ use slipring_messages::index::{IndexRow, IndexState};
 use slipring_messages::ring::{MoveTended, TaskRow, TaskState};
 
 use super::units::duration;
-use crate::admin::answer::{Paint, View};
-use crate::admin::blocks::{Block, Cell, Grid, alarming};
+use crate::answer::{Paint, View};
+use crate::blocks::{Block, Cell, Grid, alarming};
 
 /// All running tasks.
 #[derive(Clone, Debug, PartialEq, Serialize)]

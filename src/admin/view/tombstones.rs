@@ -5,8 +5,8 @@ use slipring_dynamo::tombstones::collection::Kept;
 use slipring_messages::garbage::{KeptRow, TombstoneReport};
 
 use super::units::{count, duration, grouped};
-use crate::admin::answer::View;
-use crate::admin::blocks::{Block, Cell, Grid};
+use crate::answer::View;
+use crate::blocks::{Block, Cell, Grid};
 
 /// The tombstones and expired values that the connected node still keeps, and why.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

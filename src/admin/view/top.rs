@@ -8,9 +8,9 @@ use slipring_item::{Key, KeyValue, TableSchema};
 use slipring_messages::load::{ClusterLoad, MemberLoad};
 
 use super::units::{bytes, shortened};
-use crate::admin::answer::View;
-use crate::admin::blocks::{Block, Cell, Grid, alarming};
-use crate::admin::cli::words::quoted_key;
+use crate::answer::View;
+use crate::blocks::{Block, Cell, Grid, alarming};
+use crate::cli::words::quoted_key;
 
 /// A longer key is shortened in the table, and printed whole below it.
 const KEY_CHARS_MAX: usize = 60;

@@ -8,8 +8,8 @@ use slipring_dynamo::triggers::checkpoint::Incident;
 use slipring_messages::triggers::{TriggerReport, TriggerState};
 
 use super::units::{duration, grouped, utc};
-use crate::admin::answer::View;
-use crate::admin::blocks::{Block, Cell, Grid, alarming};
+use crate::answer::View;
+use crate::blocks::{Block, Cell, Grid, alarming};
 
 /// The state of a trigger whose node does not have it.
 const MISSING: &str = "missing";

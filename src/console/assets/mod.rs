@@ -1,9 +1,8 @@
 //! The stylesheets, the scripts and the icon, which are compiled into the program.
 
 use actix_web::http::{StatusCode, header};
+use slipring_http::relay::{Reply, ReplyBody, Request};
 use xxhash_rust::xxh3::xxh3_64;
-
-use crate::http::relay::{Reply, ReplyBody, Request};
 
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 

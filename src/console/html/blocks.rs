@@ -1,11 +1,11 @@
 //! Renders the output of a command.
 
 use maud::{Markup, html};
+use slipring_admin::blocks::{Block, Cell, Grid};
+use slipring_admin::view::units::shortened;
 
 use super::parts::{phrase, sentence};
 use super::words::explanation;
-use crate::admin::blocks::{Block, Cell, Grid};
-use crate::admin::view::units::shortened;
 
 /// Longer output would freeze the browser.
 const TEXT_CHARS_MAX: usize = 500_000;

@@ -2,8 +2,8 @@
 
 use maud::{Markup, html};
 use serde_json::Value;
+use slipring_admin::view::units::shortened;
 
-use crate::admin::view::units::shortened;
 use crate::console::difference::differences;
 
 const PATH_CHARS_MAX: usize = 120;

@@ -3,12 +3,12 @@
 use std::fmt::Write as _;
 
 use maud::{Markup, html};
+use slipring_admin::view::history::{EventRow, PointRow};
+use slipring_admin::view::units::{duration, grouped};
 use slipring_dynamo::history::intervals::Period;
 
 use super::drawing::{SIZE, drawing, round_up};
 use super::parts::time_of_day;
-use crate::admin::view::history::{EventRow, PointRow};
-use crate::admin::view::units::{duration, grouped};
 
 /// A line breaks where more intervals than this are missing.
 const MISSING_MAX: u64 = 1;

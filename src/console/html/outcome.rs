@@ -3,17 +3,17 @@
 use std::fmt::Display;
 
 use maud::{Markup, html};
+use slipring_admin::answer::Answer;
+use slipring_admin::blocks::Block;
+use slipring_admin::exit::Exit;
+use slipring_http::relay::Reply;
 
 use super::blocks::{Rows, blocks};
 use super::parts::{command, error, sentence};
-use crate::admin::answer::Answer;
-use crate::admin::blocks::Block;
-use crate::admin::exit::Exit;
 use crate::console::command_line::CommandLine;
 use crate::console::fields::address;
 use crate::console::jobs::Job;
 use crate::console::reply;
-use crate::http::relay::Reply;
 
 /// How much of a command's output is shown.
 #[derive(Clone, Copy, PartialEq, Eq)]

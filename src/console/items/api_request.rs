@@ -1,13 +1,13 @@
 //! Translates a query of the console into the DynamoDB request that finds the same items.
 
 use serde_json::{Value, json};
+use slipring_admin::command::QueryArguments;
 use slipring_item::expression::{
     Access, Condition, ExpressionKind, IndexCondition, Printed, SortTest, check_query_filter,
 };
 use slipring_item::{IndexKeys, KeyValue, Mode, TableSchema, value_to_dynamodb_json};
 
 use super::query::keys_of;
-use crate::admin::command::QueryArguments;
 use crate::console::code::ApiRequest;
 
 /// The DynamoDB API has neither siblings nor names this short.

@@ -3,6 +3,12 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize};
+use slipring_admin::command::QueryArguments;
+use slipring_admin::commands::query::{SLICE, plan, read_slice};
+use slipring_admin::commands::sql::Rows;
+use slipring_admin::connection::session::Session;
+use slipring_admin::failure::Failure;
+use slipring_admin::statement_text::StatementText;
 use slipring_dynamo::ring::PartitionId;
 use slipring_item::expression::{Access, Considered};
 use slipring_item::{Item, Key, TableId, TableSchema};
@@ -10,12 +16,6 @@ use slipring_messages::admin::DescribeRing;
 use slipring_messages::search::{Search, SearchPlace};
 
 use super::stored::tag_of;
-use crate::admin::command::QueryArguments;
-use crate::admin::commands::query::{SLICE, plan, read_slice};
-use crate::admin::commands::sql::Rows;
-use crate::admin::connection::session::Session;
-use crate::admin::failure::Failure;
-use crate::admin::statement_text::StatementText;
 use crate::console::visit::Problem;
 
 /// A page ends after this many items were read, however few have matched.

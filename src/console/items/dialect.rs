@@ -1,10 +1,9 @@
 //! The text of an item in the editor.
 
+use slipring_admin::json_text;
+use slipring_admin::usage::UsageError;
 use slipring_item::{Item, item_from_dynamodb_json, item_from_json, item_to_dynamodb_json, item_to_json};
 use slipring_util::record_reader::has_too_many_values;
-
-use crate::admin::json_text;
-use crate::admin::usage::UsageError;
 
 /// A longer text is not indented, because indenting deep values would multiply its size.
 const INDENTED_BYTES_MAX: usize = 64 << 10;

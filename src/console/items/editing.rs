@@ -13,17 +13,18 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use maud::{Markup, html};
 use slipring_access::Action;
+use slipring_admin::blocks::Block;
+use slipring_admin::command::{KeyArguments, MAX_TTL_S};
+use slipring_admin::connection::session::Session;
+use slipring_admin::usage::UsageError;
+use slipring_admin::view::units::{bytes, count};
+use slipring_admin::with_key;
+use slipring_http::relay::Reply;
 use slipring_item::{AttributeValue, Item, Key, KeyValue, TableSchema, item_to_json};
 
 use super::dialect::Dialect;
 use super::item_address;
 use super::stored::{Stored, Written, bound};
-use crate::admin::blocks::Block;
-use crate::admin::command::{KeyArguments, MAX_TTL_S};
-use crate::admin::connection::session::Session;
-use crate::admin::usage::UsageError;
-use crate::admin::view::units::{bytes, count};
-use crate::admin::with_key;
 use crate::console::command_line::CommandLine;
 use crate::console::fields::{Fields, address};
 use crate::console::html::changes::changes;
@@ -32,7 +33,6 @@ use crate::console::html::outcome::Outcome;
 use crate::console::html::parts::{command, error};
 use crate::console::reply;
 use crate::console::visit::{Problem, Visit};
-use crate::http::relay::Reply;
 
 /// How many differences a conflict lists.
 const CHANGES_MAX: usize = 50;

@@ -10,11 +10,11 @@
 //! | `column`, `by`, `reverse` | each chosen column; the one by which the page is sorted |
 //! | `after`, `read`, `found` | where the page begins, and the counts of the pages before it |
 
+use slipring_admin::command::QueryArguments;
+use slipring_admin::usage::UsageError;
 use slipring_item::expression::{Condition, typed_name, typed_value};
 use slipring_item::{IndexKeys, KeyAttribute, TableSchema};
 
-use crate::admin::command::QueryArguments;
-use crate::admin::usage::UsageError;
 use crate::console::fields::{Fields, address};
 
 pub(crate) const PAGE_SIZES: [&str; 4] = ["10", "25", "50", "100"];

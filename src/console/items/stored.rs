@@ -5,6 +5,8 @@
 //! | `leader`, `lww` | fails the write's condition on the item's fingerprint |
 //! | `siblings` | is not covered by the read's context, and stays as a sibling |
 
+use slipring_admin::connection::session::Session;
+use slipring_admin::failure::Failure;
 use slipring_client::CallError;
 use slipring_dynamo::versions::context::Context;
 use slipring_dynamo::versions::siblings::Version;
@@ -13,8 +15,6 @@ use slipring_item::{Action, Fingerprint, Item, Key, Mode, Modification, Step, Ta
 use slipring_messages::client::{Delete, Get, Put};
 use slipring_messages::modify::{Modify, ModifyError};
 
-use crate::admin::connection::session::Session;
-use crate::admin::failure::Failure;
 use crate::console::visit::Problem;
 
 pub(crate) struct Stored<'a> {

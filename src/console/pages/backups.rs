@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use maud::{Markup, html};
+use slipring_admin::blocks::{Block, Cell};
+use slipring_admin::view::units::{count, duration, utc};
+use slipring_http::relay::Reply;
 use slipring_item::TableSchema;
 use slipring_messages::backup::ListBackups;
 
-use crate::admin::blocks::{Block, Cell};
-use crate::admin::view::units::{count, duration, utc};
 use crate::console::html::blocks::{Rows, blocks};
 use crate::console::html::forms::{Dialog, button, field, flag, hidden, opener, select, subject};
 use crate::console::html::layout::Page;
@@ -16,7 +17,6 @@ use crate::console::html::parts::{empty, sentence};
 use crate::console::reply;
 use crate::console::survey::Survey;
 use crate::console::visit::{Problem, Visit};
-use crate::http::relay::Reply;
 
 /// Listing backups and archives may take requests to a bucket.
 const REFRESH_S: u32 = 10;

@@ -1,9 +1,9 @@
 //! The panel with which the playground's overview begins.
 
 use maud::{Markup, html};
+use slipring_admin::view::cluster::NodesView;
+use slipring_admin::view::units::{count, grouped};
 
-use crate::admin::view::cluster::NodesView;
-use crate::admin::view::units::{count, grouped};
 use crate::console::code::ApiRequest;
 use crate::console::fields::address;
 use crate::console::html::code::programs;

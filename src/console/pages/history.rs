@@ -1,12 +1,12 @@
 //! The requests, errors and events of up to a day. The overview shows a part of this.
 
 use maud::{Markup, html};
+use slipring_admin::blocks::Block;
+use slipring_admin::commands::history::collect;
+use slipring_admin::view::history::{ClusterHistory, EventRow, RequestsView};
+use slipring_admin::view::units::duration;
 use slipring_dynamo::history::intervals::Period;
 
-use crate::admin::blocks::Block;
-use crate::admin::commands::history::collect;
-use crate::admin::view::history::{ClusterHistory, EventRow, RequestsView};
-use crate::admin::view::units::duration;
 use crate::console::command_line::CommandLine;
 use crate::console::fields::address;
 use crate::console::html::blocks::{Rows, blocks};

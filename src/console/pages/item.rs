@@ -2,14 +2,15 @@
 
 use maud::{Markup, html};
 use slipring_access::Action;
+use slipring_admin::usage::UsageError;
+use slipring_admin::view::units::{duration, shortened, utc};
 use slipring_dynamo::versions::siblings::Version;
+use slipring_http::relay::Reply;
 use slipring_item::expiry::attribute_expiry_ms;
 use slipring_item::vector::vector_in;
 use slipring_item::{Item, Key, KeyValue, TableSchema, VectorIndex};
 
 use super::frame;
-use crate::admin::usage::UsageError;
-use crate::admin::view::units::{duration, shortened, utc};
 use crate::console::code::ApiRequest;
 use crate::console::command_line::CommandLine;
 use crate::console::fields::address;
@@ -25,7 +26,6 @@ use crate::console::items::item_address;
 use crate::console::items::stored::Stored;
 use crate::console::reply;
 use crate::console::visit::{Problem, Visit};
-use crate::http::relay::Reply;
 
 pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
     let session = visit.session();

@@ -1,13 +1,13 @@
 //! The load of each node, the access keys, the hot keys and partitions, and balancing.
 
 use maud::{Markup, html};
+use slipring_admin::answer::View as _;
+use slipring_admin::view::top::{TopKeysView, TopNodesView, TopPartitionsView};
+use slipring_admin::view::units::shortened;
 use slipring_dynamo::load::BAND;
 use slipring_messages::load::DescribeLoad;
 
 use super::moves;
-use crate::admin::answer::View as _;
-use crate::admin::view::top::{TopKeysView, TopNodesView, TopPartitionsView};
-use crate::admin::view::units::shortened;
 use crate::console::fields::address;
 use crate::console::html::blocks::{Rows, blocks};
 use crate::console::html::forms::button;

@@ -1,12 +1,12 @@
 //! The two panels that every change of the ring goes through: its plan, and then its progress.
 
 use maud::{Markup, html};
+use slipring_admin::blocks::Cell;
+use slipring_admin::failure::Failure;
 use slipring_client::CallError;
 use slipring_messages::metadata::ChangeError;
 use slipring_metadata::CommandError;
 
-use crate::admin::blocks::Cell;
-use crate::admin::failure::Failure;
 use crate::console::html::blocks::{Rows, blocks};
 use crate::console::html::forms::{Dialog, button, opener, subject};
 use crate::console::html::panel::Panel;

@@ -1,12 +1,12 @@
 //! The members, changes of the membership, the links between nodes, and the playground's buttons.
 
 use maud::{Markup, html};
+use slipring_admin::answer::View as _;
+use slipring_admin::blocks::Cell;
+use slipring_admin::commands::run::nodes;
+use slipring_admin::view::cluster::NodesView;
 
 use super::moves;
-use crate::admin::answer::View as _;
-use crate::admin::blocks::Cell;
-use crate::admin::commands::run::nodes;
-use crate::admin::view::cluster::NodesView;
 use crate::console::html::blocks::{Rows, blocks};
 use crate::console::html::forms::{Dialog, button, field, flag, opener, order, subject};
 use crate::console::html::layout::Page;

@@ -3,6 +3,13 @@
 use std::time::Duration;
 
 use maud::{Markup, html};
+use slipring_admin::answer::View as _;
+use slipring_admin::blocks::Block;
+use slipring_admin::commands::history::collect;
+use slipring_admin::commands::status;
+use slipring_admin::view::cluster::NodesView;
+use slipring_admin::view::status::StatusView;
+use slipring_admin::view::top::TopNodesView;
 use slipring_dynamo::history::intervals::Period;
 use slipring_messages::admin::DescribeNodes;
 use slipring_messages::backup::ListBackups;
@@ -11,13 +18,6 @@ use slipring_messages::load::DescribeLoad;
 
 use super::first_steps::FirstSteps;
 use super::history;
-use crate::admin::answer::View as _;
-use crate::admin::blocks::Block;
-use crate::admin::commands::history::collect;
-use crate::admin::commands::status;
-use crate::admin::view::cluster::NodesView;
-use crate::admin::view::status::StatusView;
-use crate::admin::view::top::TopNodesView;
 use crate::console::advice::{Backups, Figures, Remedy, advice, remedies};
 use crate::console::html::blocks::{Rows, blocks};
 use crate::console::html::forms::{button, order};

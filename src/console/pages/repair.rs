@@ -2,12 +2,12 @@
 
 use futures_util::future::join_all;
 use maud::html;
+use slipring_admin::answer::View as _;
+use slipring_admin::view::hints::HintsView;
+use slipring_admin::view::repair::RepairView;
 use slipring_messages::admin::{DescribeHints, DescribeNodes};
 use slipring_messages::repair::DescribeRepair;
 
-use crate::admin::answer::View as _;
-use crate::admin::view::hints::HintsView;
-use crate::admin::view::repair::RepairView;
 use crate::console::html::blocks::{Rows, blocks};
 use crate::console::html::forms::button;
 use crate::console::html::layout::Page;

@@ -1,13 +1,13 @@
 //! The ring, the place of a key, and the leaders.
 
 use maud::{Markup, html};
+use slipring_admin::answer::View as _;
+use slipring_admin::command::KeyArguments;
+use slipring_admin::commands::run::place;
+use slipring_admin::view::cluster::RingView;
 use slipring_item::TableSchema;
 use slipring_messages::admin::{DescribeNodes, DescribeRing, NodeRow, RingDescription};
 
-use crate::admin::answer::View as _;
-use crate::admin::command::KeyArguments;
-use crate::admin::commands::run::place;
-use crate::admin::view::cluster::RingView;
 use crate::console::command_line::CommandLine;
 use crate::console::fields::address;
 use crate::console::html::blocks::{Rows, blocks};

@@ -2,6 +2,7 @@
 
 use actix_web::http::header::SET_COOKIE;
 use maud::{Markup, html};
+use slipring_http::relay::Reply;
 use slipring_system::AUDIT;
 use tracing::warn;
 
@@ -9,7 +10,6 @@ use crate::console::html::layout;
 use crate::console::html::outcome::Outcome;
 use crate::console::ticket::LIFETIME_S;
 use crate::console::visit::{Problem, Visit};
-use crate::http::relay::Reply;
 
 pub(crate) fn show(visit: &Visit) -> Markup {
     let form = html! {

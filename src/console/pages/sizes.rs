@@ -1,12 +1,12 @@
 //! The number of items in a table, and their size. A page never waits for them.
 
 use maud::{Markup, html};
+use slipring_admin::commands::count::size_of_table;
+use slipring_http::relay::Reply;
 
-use crate::admin::commands::count::size_of_table;
 use crate::console::fields::address;
 use crate::console::reply;
 use crate::console::visit::{Problem, Visit};
-use crate::http::relay::Reply;
 
 pub(super) fn placeholder(table: &str) -> Markup {
     html! { span.own.note.size id={ "size-" (table) } "data-load"=(address("size", &[("table", table)])) { "counting…" } }

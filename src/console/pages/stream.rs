@@ -2,11 +2,12 @@
 
 use maud::{Markup, html};
 use serde_json::Value;
+use slipring_admin::commands::streams;
+use slipring_admin::view::stream::RecordView;
+use slipring_admin::view::units::shortened;
+use slipring_http::relay::Reply;
 use slipring_item::{Mode, TableSchema};
 
-use crate::admin::commands::streams;
-use crate::admin::view::stream::RecordView;
-use crate::admin::view::units::shortened;
 use crate::console::command_line::CommandLine;
 use crate::console::fields::address;
 use crate::console::html::changes::changes;
@@ -17,7 +18,6 @@ use crate::console::html::parts::{error, sentence};
 use crate::console::items::dialect::indented;
 use crate::console::reply;
 use crate::console::visit::{Problem, Visit};
-use crate::http::relay::Reply;
 
 /// As many as `stream` prints.
 const RECORDS: u32 = 20;

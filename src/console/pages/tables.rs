@@ -2,11 +2,11 @@
 
 use maud::{Markup, html};
 use slipring_access::{Action, Resource};
+use slipring_admin::blocks::Cell;
 use slipring_item::{Mode, TableSchema};
 use slipring_messages::triggers::DescribeTriggers;
 
 use super::{sizes, stream};
-use crate::admin::blocks::Cell;
 use crate::console::command_line::CommandLine;
 use crate::console::fields::address;
 use crate::console::html::blocks::Rows;

@@ -9,13 +9,13 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use slipring_admin::connection::session::now_ms;
 use slipring_util::calendar::{millis, utc};
 use tokio::time::{Instant, sleep};
 
 use super::api::{Api, Call, CallError};
 use super::ledger::Ledger;
 use super::shop::{self, CUSTOMERS, Order};
-use crate::admin::connection::session::now_ms;
 
 /// Traffic that was forgotten must not fill a laptop's disk.
 const TRAFFIC_TIME: Duration = Duration::from_secs(600);

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use slipring_admin::view::cluster::NodesView;
+
 use super::{Order, PlaygroundNode};
-use crate::admin::view::cluster::NodesView;
 
 pub(crate) struct Zone {
     pub(crate) name: String,

@@ -6,6 +6,8 @@ use std::rc::Rc;
 
 use actix_web::http::{Method, StatusCode, header};
 use slipring_config::Config;
+use slipring_http::Relay;
+use slipring_http::relay::{Chunks, Exchange, Reply, Request};
 use slipring_metrics::Metrics;
 use slipring_system::boxed_task::spawn_boxed;
 use tokio::sync::mpsc::unbounded_channel;
@@ -15,8 +17,6 @@ use crate::console::fields::Fields;
 use crate::console::html::layout;
 use crate::console::reply;
 use crate::console::{assets, gate};
-use crate::http::Relay;
-use crate::http::relay::{Chunks, Exchange, Reply, Request};
 
 /// The curves of earlier runs fit several times.
 const FORM_BYTES_MAX: usize = 4 << 20;

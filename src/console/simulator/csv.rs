@@ -3,8 +3,8 @@
 
 use std::borrow::Cow;
 
-use crate::admin::{Formulas, csv_row};
-use crate::sim::experiment::tables::Table;
+use slipring_admin::{Formulas, csv_row};
+use slipring_sim::experiment::tables::Table;
 
 pub(super) fn of(table: &Table) -> Vec<u8> {
     let header = table.header.iter().enumerate().map(|(column, name)| {

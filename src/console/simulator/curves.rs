@@ -2,12 +2,12 @@
 //! nothing for a visitor.
 
 use serde::{Deserialize, Serialize};
+use slipring_sim::chart::{Line, Panel};
+use slipring_sim::experiment::tables::{LATENCY, Table};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::worker::Report;
 use crate::console::fields::Fields;
-use crate::sim::chart::{Line, Panel};
-use crate::sim::experiment::tables::{LATENCY, Table};
 
 /// More lines could not be told apart, so the earliest runs give way.
 const CURVES_MAX: usize = 16;

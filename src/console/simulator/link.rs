@@ -12,13 +12,13 @@ use std::fmt;
 use std::path::Path;
 
 use slipring_config::Fault;
+use slipring_sim::experiment::Experiment;
 use toml::{Table, Value};
 
 use super::catalog::{Entry, LESSONS, PRESETS};
 use super::settings::{self, Setting};
 use super::worker::Order;
 use crate::console::fields::{Fields, address};
-use crate::sim::experiment::Experiment;
 
 /// Another version of the program may give other figures for the same link.
 pub(super) const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -223,9 +223,9 @@ mod tests {
     use std::path::Path;
 
     use proptest::prelude::*;
+    use slipring_sim::experiment::Subject;
 
     use super::{Experiment, Fields, LESSONS, Link, PRESETS, settings};
-    use crate::sim::experiment::Subject;
 
     fn link(pairs: &[(&str, &str)]) -> Link {
         Link::of(&Fields::parse(

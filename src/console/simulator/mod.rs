@@ -32,12 +32,12 @@ use self::runs::{Runs, Stage};
 use self::view::Shown;
 pub use self::worker::{WORKER_COMMAND, work};
 use slipring_config::ConsoleSection;
+use slipring_http::relay::{Reply, ReplyBody};
 use slipring_metrics::Metrics;
 
 use super::fields::Fields;
 use super::html::layout::{self, Page};
 use crate::console::reply;
-use crate::http::relay::{Reply, ReplyBody};
 
 pub(crate) struct Simulator(Runs);
 

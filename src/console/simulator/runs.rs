@@ -8,6 +8,7 @@ use std::process::Stdio;
 use std::rc::Rc;
 use std::time::Duration;
 
+use slipring_admin::view::units::{bytes, duration};
 use slipring_config::ConsoleSection;
 use slipring_metrics::ConsoleMetrics;
 use slipring_system::boxed_task::spawn_boxed;
@@ -17,7 +18,6 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::worker::{Message, Order, Report, WORKER_COMMAND};
-use crate::admin::view::units::{bytes, duration};
 
 /// A request waits this long for the end of its run, and then answers with the progress.
 const ANSWER_WITHIN: Duration = Duration::from_millis(400);

@@ -11,11 +11,10 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-
-use crate::sim::chart::Panel;
-use crate::sim::experiment::tables::Table;
-use crate::sim::experiment::timeline::Timeline;
-use crate::sim::experiment::{Experiment, Progress};
+use slipring_sim::chart::Panel;
+use slipring_sim::experiment::tables::Table;
+use slipring_sim::experiment::timeline::Timeline;
+use slipring_sim::experiment::{Experiment, Progress};
 
 /// The hidden subcommand with which a program that serves the simulator calls [`work`].
 pub const WORKER_COMMAND: &str = "simulation-worker";

@@ -42,8 +42,8 @@ use tracing::{error, warn};
 use super::client_deadline::{serve_with_deadline, suspend_deadline};
 use super::closing_listener::ignore_attempts;
 use super::connection_slots::{CURRENT, Current, Occupant, Slots};
-use crate::http::held_reply::hold;
-use crate::http::{Closed, Door, Site, Worker};
+use crate::held_reply::hold;
+use crate::{Closed, Door, Site, Worker};
 
 /// The name by which released log filters select this file's lines.
 const TARGET: &str = "slipring::http::server";
@@ -438,7 +438,7 @@ mod tests {
     use slipring_metrics::Metrics;
     use tokio::sync::mpsc::unbounded_channel;
 
-    use crate::http::{Admission, CLIENT_TIMEOUT, Health, Server, Site};
+    use crate::{Admission, CLIENT_TIMEOUT, Health, Server, Site};
 
     const TIMEOUT: Duration = Duration::from_secs(60);
 

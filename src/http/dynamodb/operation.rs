@@ -165,7 +165,7 @@ impl ApiError {
 #[cfg(test)]
 mod tests {
     use super::Operation;
-    use crate::http::dynamodb::error::ApiError;
+    use crate::dynamodb::error::ApiError;
 
     fn refusal(target: Option<&[u8]>) -> Option<String> {
         match Operation::from_target(target) {

@@ -6,7 +6,7 @@ use slipring_item::footprint::{Footprint, NODE_BYTES};
 use slipring_memory::{Demand, ITEM_RESERVE, Memory, Permit, Shortage, Tenant};
 
 use super::failure::KvError;
-use crate::http::request_scope::waiting_for_memory;
+use crate::request_scope::waiting_for_memory;
 
 pub(super) struct Allowance<'a> {
     memory: &'a Memory,

@@ -11,7 +11,7 @@ use slipring_item::{Item, UniqueJson, item_from_dynamodb_json, item_from_json};
 use slipring_util::record_reader::has_too_many_values;
 
 use super::failure::KvError;
-use crate::http::dynamodb::JsonWriter;
+use crate::dynamodb::JsonWriter;
 
 /// A dialect of JSON for items.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

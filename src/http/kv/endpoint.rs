@@ -30,16 +30,16 @@ use super::long_poll::Waiters;
 use super::operations::{KvReply, KvRequest};
 use super::permit::Permit;
 use super::precondition::Precondition;
-use crate::http::body::{self, BODY_DEADLINE, Body, Unread};
-use crate::http::dynamodb::Api as _;
-use crate::http::dynamodb::signature::AccessKey;
-use crate::http::entrance::Entrance;
-use crate::http::origins::{Origins, grant_preflight};
-use crate::http::pages::Pages;
-use crate::http::store::Store;
-use crate::http::surface::{self, Surface};
-use crate::http::tracked::{Arrival, Ending, Tracked};
-use crate::http::{Closed, Door, assumptions, held_reply, request_scope};
+use crate::body::{self, BODY_DEADLINE, Body, Unread};
+use crate::dynamodb::Api as _;
+use crate::dynamodb::signature::AccessKey;
+use crate::entrance::Entrance;
+use crate::origins::{Origins, grant_preflight};
+use crate::pages::Pages;
+use crate::store::Store;
+use crate::surface::{self, Surface};
+use crate::tracked::{Arrival, Ending, Tracked};
+use crate::{Closed, Door, assumptions, held_reply, request_scope};
 
 /// The header with a key's context, in requests and replies. `slipring-admin get` prints the same
 /// text.
@@ -82,7 +82,7 @@ impl KvEndpoint {
         self
     }
 
-    pub(in crate::http) fn entrance(self, entrance: Entrance) -> Self {
+    pub(crate) fn entrance(self, entrance: Entrance) -> Self {
         Self { entrance, ..self }
     }
 
@@ -386,10 +386,10 @@ mod tests {
     use slipring_metrics::Metrics;
 
     use super::KvEndpoint;
-    use crate::http::Door;
-    use crate::http::dynamodb::signature::AccessKey;
-    use crate::http::kv::fake_store::{Shared, open};
-    use crate::http::origins::Origins;
+    use crate::Door;
+    use crate::dynamodb::signature::AccessKey;
+    use crate::kv::fake_store::{Shared, open};
+    use crate::origins::Origins;
 
     /// A replica, and endpoints in front of it.
     struct Fixture {

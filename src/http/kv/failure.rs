@@ -19,10 +19,10 @@ use slipring_messages::modify::ModifyError;
 use slipring_messages::replica::{CoordinateWriteError, StorageRefusal};
 use slipring_messages::{LinkError, Overloaded};
 
-use crate::http::TLS_REQUIRED;
-use crate::http::body::BodyError;
-use crate::http::dynamodb::ApiError;
-use crate::http::pages::ForeignPage;
+use crate::TLS_REQUIRED;
+use crate::body::BodyError;
+use crate::dynamodb::ApiError;
+use crate::pages::ForeignPage;
 
 /// Why a request was refused or failed. Nothing was written, unless a variant says otherwise.
 #[derive(Clone, Debug, PartialEq)]

@@ -47,10 +47,10 @@ use slipring_messages::vectors::{Neighbours, SearchError, SearchVectors};
 use slipring_metrics::Metrics;
 use tokio::sync::watch;
 
-use crate::http::Door;
-use crate::http::item_counts::Census;
-use crate::http::large_reads::LargeReads;
-use crate::http::store::{Store, Traces};
+use crate::Door;
+use crate::item_counts::Census;
+use crate::large_reads::LargeReads;
+use crate::store::{Store, Traces};
 
 /// The replica's records, and the requests that it has received.
 #[derive(Default)]

@@ -36,9 +36,9 @@ use super::permit::Permit;
 use super::precondition::{Precondition, entity_tag};
 use super::range::Range;
 use super::{cursor, failure, search};
-use crate::http::large_reads::LargeRead;
-use crate::http::request_scope;
-use crate::http::store::Store;
+use crate::large_reads::LargeRead;
+use crate::request_scope;
+use crate::store::Store;
 
 /// The result of a successful request.
 #[derive(Debug, PartialEq)]

@@ -6,8 +6,8 @@ use slipring_actors::access::{AccessCheck, Attempt, Details, Refusal};
 
 use super::address::{self, Address};
 use super::failure::KvError;
-use crate::http::dynamodb::signature::AccessKey;
-use crate::http::entrance::client_address;
+use crate::dynamodb::signature::AccessKey;
+use crate::entrance::client_address;
 
 /// Shows that a request has passed the check, and repeats that check.
 pub(super) struct Permit<'a> {

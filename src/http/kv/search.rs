@@ -12,8 +12,8 @@ use slipring_messages::search::{Found, Search, SearchPlace, Slice};
 use super::failure::KvError;
 use super::parameters::SearchParameters;
 use super::{cursor, document};
-use crate::http::large_reads::LargeRead;
-use crate::http::store::Store;
+use crate::large_reads::LargeRead;
+use crate::store::Store;
 
 /// The maximum number of items in one read from the replicas.
 const SLICE: u32 = 300;

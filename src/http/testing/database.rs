@@ -10,9 +10,9 @@ use slipring_metadata::TableChange;
 use slipring_wire::transport::LocalDialler;
 use tokio::sync::{RwLock, RwLockReadGuard};
 
-use crate::http::dynamodb::ApiError;
-use crate::http::store::Store;
-use crate::http::triggers::Triggers;
+use crate::dynamodb::ApiError;
+use crate::store::Store;
+use crate::triggers::Triggers;
 
 /// The number of items in one scan request.
 const SLICE_ITEMS: u32 = 500;

@@ -11,7 +11,7 @@ use futures_util::future::Shared;
 use tokio::sync::{mpsc, oneshot};
 
 use super::database::Database;
-use crate::http::dynamodb::{ApiError, Caller};
+use crate::dynamodb::{ApiError, Caller};
 
 /// Each database has a thread and timers, and lives as long as the node.
 const DATABASES_MAX: usize = 256;

@@ -12,12 +12,12 @@ use slipring_access::{Action, Resource};
 use slipring_actors::access::{Attempt, Details};
 
 use super::Testing;
-use crate::http::Door;
-use crate::http::body::{self, BODY_DEADLINE};
-use crate::http::dynamodb::ApiError;
-use crate::http::entrance::{Entrance, client_address};
-use crate::http::pages::Pages;
-use crate::http::surface::{self, Surface};
+use crate::Door;
+use crate::body::{self, BODY_DEADLINE};
+use crate::dynamodb::ApiError;
+use crate::entrance::{Entrance, client_address};
+use crate::pages::Pages;
+use crate::surface::{self, Surface};
 
 const BODY_BYTES_MAX: usize = 4_096;
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use crate::http::dynamodb::operations::{Quota, Reach};
-use crate::http::dynamodb::{ApiError, CancellationReason, Operation, Request};
+use crate::dynamodb::operations::{Quota, Reach};
+use crate::dynamodb::{ApiError, CancellationReason, Operation, Request};
 
 const PENDING_MAX: usize = 1_000;
 
@@ -226,7 +226,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::{Effect, Fault, FaultError, Faults, Kind};
-    use crate::http::dynamodb::{ApiError, CancellationReason, Operation, Request};
+    use crate::dynamodb::{ApiError, CancellationReason, Operation, Request};
 
     fn fault(json: &Value) -> Fault {
         serde_json::from_str(&json.to_string()).unwrap()

@@ -24,7 +24,7 @@ use slipring_util::backoff::Backoff;
 use tokio::sync::Mutex;
 
 use super::courier::Courier;
-use crate::http::store::Store;
+use crate::store::Store;
 
 /// What triggers need of their node.
 #[non_exhaustive]

@@ -8,7 +8,7 @@ use tokio::time::sleep_until;
 
 use super::claim::Job;
 use super::courier::Post;
-use crate::http::dynamodb::LambdaRecord;
+use crate::dynamodb::LambdaRecord;
 
 /// This much of a reply is kept, and more for each record that it may report as failed.
 pub(super) const REPLY_BYTES: usize = 16 << 10;

@@ -22,12 +22,12 @@ use slipring_storage::{Batch, Persist, ScanRange, Space, Storage as _};
 use tokio::time::sleep;
 
 use super::indexes;
-use crate::sim::history::operations::History;
-use crate::sim::workloads::session::name_of;
-use crate::sim::world::cluster::{Cluster, hints};
-use crate::sim::world::defect::Defect;
-use crate::sim::world::swarm::Plan;
-use crate::sim::world::trace::Trace;
+use crate::history::operations::History;
+use crate::workloads::session::name_of;
+use crate::world::cluster::{Cluster, hints};
+use crate::world::defect::Defect;
+use crate::world::swarm::Plan;
+use crate::world::trace::Trace;
 
 /// A healthy cluster delivers a new hint within this time.
 const HINT_DELIVERY: Duration = Duration::from_secs(10);

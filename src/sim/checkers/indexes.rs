@@ -24,9 +24,9 @@ use slipring_messages::index::QueryIndex;
 use slipring_messages::replica::StoredRecord;
 use slipring_storage::{MemoryStorage, ScanRange, Space, Storage as _};
 
-use crate::sim::workloads::last_write_wins::{INDEX, SHELVES, TABLE, page_keys, shelf};
-use crate::sim::workloads::stage::Stage;
-use crate::sim::world::cluster::Cluster;
+use crate::workloads::last_write_wins::{INDEX, SHELVES, TABLE, page_keys, shelf};
+use crate::workloads::stage::Stage;
+use crate::world::cluster::Cluster;
 
 /// Checks all disks, then compares index queries with a scan. The cluster must be idle.
 pub(crate) async fn check(cluster: &Cluster, stage: &Stage, rng: &mut StdRng) {

@@ -19,12 +19,12 @@ use slipring_storage::{ScanRange, Space, Storage as _};
 use tokio::time::sleep;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::sim::workloads::stage::Stage;
-use crate::sim::world::clock::BEGINNING_MS;
-use crate::sim::world::cluster::Cluster;
-use crate::sim::world::fault::Fault;
-use crate::sim::world::log_keys;
-use crate::sim::world::swarm::Plan;
+use crate::workloads::stage::Stage;
+use crate::world::clock::BEGINNING_MS;
+use crate::world::cluster::Cluster;
+use crate::world::fault::Fault;
+use crate::world::log_keys;
+use crate::world::swarm::Plan;
 
 /// A write that an idle cluster makes by itself, such as the cleanup of a transaction, has reached
 /// all replicas and left their logs within this time.

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use super::known_key::KnownKey;
 use super::value;
-use crate::sim::world::cluster::Cluster;
+use crate::world::cluster::Cluster;
 
 /// Hints and logs are delivered within this time. Whatever differs then needs anti-entropy.
 pub(super) const AGREEMENT_MAX: Duration = Duration::from_secs(30);

@@ -7,7 +7,7 @@ use super::gossip::Detected;
 use super::movement::Moved;
 use super::outcome::{Figures, Findings, Outcome, Trial};
 use super::plan::{Experiment, Panel as Quantity, Plot, Subject};
-use crate::sim::chart::{Chart, Line, Panel, SeriesLabelPosition, lines};
+use crate::chart::{Chart, Line, Panel, SeriesLabelPosition, lines};
 
 /// If the slowest request takes this many times the median, a linear axis would hide all others.
 const LONG_TAIL: f64 = 30.0;

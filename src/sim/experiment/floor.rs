@@ -71,7 +71,7 @@ mod tests {
     use rand::rngs::StdRng;
 
     use super::floor_ms;
-    use crate::sim::experiment::plan::{Cpu, DiskTime, LinkTime, Operation, Setup, Shape};
+    use crate::experiment::plan::{Cpu, DiskTime, LinkTime, Operation, Setup, Shape};
 
     fn ten_ms_links(r: u8, w: u8) -> Setup {
         let ten = LinkTime { least_ms: 10, ..LinkTime::default() };

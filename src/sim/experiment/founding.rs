@@ -14,12 +14,12 @@ use tokio::time::{sleep, timeout};
 
 use super::machines::{Machines, MessageCounts};
 use super::plan::{Mode, Order, Setup};
-use crate::sim::world::cluster::{Cluster, SimError, fork_rng};
-use crate::sim::world::delay::Delay;
-use crate::sim::world::disk::DiskHabits;
-use crate::sim::world::network::Network;
-use crate::sim::world::swarm::{Plan, TOMBSTONES_KEPT_S};
-use crate::sim::world::trace::Trace;
+use crate::world::cluster::{Cluster, SimError, fork_rng};
+use crate::world::delay::Delay;
+use crate::world::disk::DiskHabits;
+use crate::world::network::Network;
+use crate::world::swarm::{Plan, TOMBSTONES_KEPT_S};
+use crate::world::trace::Trace;
 
 /// The pause before the first request and between phases, in which the nodes connect and finish
 /// pending work.

@@ -11,7 +11,7 @@ use slipring_messages::replica::{CompareReplica, ReadReplica, ReadReplicaError};
 use slipring_wire::frame::FrameKind;
 use slipring_wire::operation::Operation;
 
-use crate::sim::world::wiretap::{Heard, Listener};
+use crate::world::wiretap::{Heard, Listener};
 
 /// The gets that were sent at one time after their puts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]

@@ -11,10 +11,10 @@ use tokio::time::sleep;
 use super::plan::Detection;
 use super::progress::{Progress, in_parallel};
 use super::statistics::Sample;
-use crate::sim::detection::{SETTLING, false_alarms, until_noticed};
-use crate::sim::observed::{Cast, ObservedCluster, observe};
-use crate::sim::world::cluster::SimError;
-use crate::sim::world::delay::Delay;
+use crate::detection::{SETTLING, false_alarms, until_noticed};
+use crate::observed::{Cast, ObservedCluster, observe};
+use crate::world::cluster::SimError;
+use crate::world::delay::Delay;
 
 /// The traffic of a healthy cluster is counted over this time.
 const IDLE: Duration = Duration::from_secs(10);

@@ -19,7 +19,7 @@ use slipring_messages::client::{Get, Put};
 use super::ledger::Ledger;
 use super::plan::{Mode, Setup};
 use super::value;
-use crate::sim::world::cluster::{Cluster, SimError};
+use crate::world::cluster::{Cluster, SimError};
 
 pub(super) struct KnownKey {
     pub(super) name: String,

@@ -25,8 +25,8 @@ use super::plan::{Coordinator, Operation, Order, ScriptedRequest, Setup, Workloa
 use super::progress::Progress;
 use super::recorder::Recorder;
 use super::timeline::StepKind;
-use crate::sim::world::cluster::fork_rng;
-use crate::sim::world::network::Network;
+use crate::world::cluster::fork_rng;
+use crate::world::network::Network;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 

@@ -18,7 +18,7 @@ use slipring_wire::frame::count_frames;
 use tokio::time::Instant;
 
 use super::plan::{Cpu, LinkTime, Setup, SlowNode, Spread};
-use crate::sim::world::network::CostModel;
+use crate::world::network::CostModel;
 
 /// How many messages each node has received.
 pub(super) type MessageCounts = Arc<Mutex<BTreeMap<String, u64>>>;
@@ -107,7 +107,7 @@ mod tests {
     use tokio::time::Instant;
 
     use super::{CostModel as _, Machines, delay_ms, work};
-    use crate::sim::experiment::plan::{Cpu, LinkTime, Setup, SlowNode, Spread};
+    use crate::experiment::plan::{Cpu, LinkTime, Setup, SlowNode, Spread};
 
     proptest! {
         #[test]

@@ -47,7 +47,7 @@ mod value;
 
 use std::sync::Arc;
 
-pub use crate::sim::chart::DrawingError;
+pub use crate::chart::DrawingError;
 pub use availability::Tolerance;
 pub use balance::{Efficiency, Imbalance};
 pub use copies::Convergence;
@@ -68,7 +68,7 @@ pub use statistics::{Sample, Summary};
 use slipring_dynamo::ring::claim::ClaimError;
 
 use super::world::cluster::SimError;
-use crate::sim::chart::Chart;
+use crate::chart::Chart;
 
 impl Experiment {
     /// Runs the experiment. An error means that the setup failed, not that the database did.

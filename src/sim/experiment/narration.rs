@@ -16,7 +16,7 @@ use slipring_wire::operation::{BridgeRequest, Operation};
 use super::plan::{FaultKind, PlannedFault, SICK_DELAY_MS};
 use super::schedule::Struck;
 use super::value::{attribute, label, labels};
-use crate::sim::world::wiretap::Heard;
+use crate::world::wiretap::Heard;
 
 pub(super) struct Narrator {
     name: String,

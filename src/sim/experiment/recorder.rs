@@ -17,9 +17,9 @@ use super::schedule::{Schedule, Struck};
 use super::statistics::Sample;
 use super::timeline::{Aspect, Step, StepKind, Timeline, UP};
 use super::value::labels;
-use crate::sim::world::network::Network;
-use crate::sim::world::roster::Roster;
-use crate::sim::world::wiretap::{Heard, Listener};
+use crate::world::network::Network;
+use crate::world::roster::Roster;
+use crate::world::wiretap::{Heard, Listener};
 
 /// A page with more steps would be slow.
 const STEPS_MAX: usize = 1_500;

@@ -11,8 +11,8 @@ use slipring_util::calendar::millis;
 use tokio::time::Instant;
 
 use super::plan::{Failures, FaultKind, PlannedFault, SICK_DELAY_MS, Setup};
-use crate::sim::world::cluster::Cluster;
-use crate::sim::world::network::{Impairment, Network};
+use crate::world::cluster::Cluster;
+use crate::world::network::{Impairment, Network};
 
 /// No run lasts this long.
 const FOREVER_MS: u64 = 365 * 86_400_000;
@@ -168,7 +168,7 @@ mod tests {
     use std::path::Path;
 
     use super::SICK_DELAY_MS;
-    use crate::sim::experiment::{Experiment, Findings};
+    use crate::experiment::{Experiment, Findings};
 
     #[test]
     fn a_sick_leader_slows_puts_until_it_is_shed() {

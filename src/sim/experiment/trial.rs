@@ -24,9 +24,9 @@ use super::progress::Progress;
 use super::recorder::Recorder;
 use super::schedule::Schedule;
 use super::statistics::Sample;
-use crate::sim::world::cluster::{Cluster, SimError, fork_rng};
-use crate::sim::world::network::Network;
-use crate::sim::world::virtual_time::in_virtual_time;
+use crate::world::cluster::{Cluster, SimError, fork_rng};
+use crate::world::network::Network;
+use crate::world::virtual_time::in_virtual_time;
 
 /// Faults go on for at most this time after the last request.
 const AFTERMATH_MAX: Duration = Duration::from_secs(30);

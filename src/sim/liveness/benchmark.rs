@@ -6,12 +6,12 @@ use super::clients::Load;
 use super::comparison::Comparison;
 use super::phase::compare;
 use super::ward::Ward;
-use crate::sim::world::cluster::SimError;
-use crate::sim::world::delay::{Delay, Spread};
-use crate::sim::world::disk::DiskHabits;
-use crate::sim::world::sickness::{Ailment, Sickness};
-use crate::sim::world::swarm::{Plan, TOMBSTONES_KEPT_S};
-use crate::sim::world::virtual_time::in_virtual_time;
+use crate::world::cluster::SimError;
+use crate::world::delay::{Delay, Spread};
+use crate::world::disk::DiskHabits;
+use crate::world::sickness::{Ailment, Sickness};
+use crate::world::swarm::{Plan, TOMBSTONES_KEPT_S};
+use crate::world::virtual_time::in_virtual_time;
 
 /// With this load and time, each kind of request is sent about 200 times.
 const LOAD: Load = Load { clients: 9, ..Load::LIGHT };

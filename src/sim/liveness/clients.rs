@@ -9,17 +9,17 @@ use rand::RngExt as _;
 use rand::rngs::StdRng;
 use serde_json::{Value as Json, json};
 use slipring_client::requests;
+use slipring_http::dynamodb::Operation;
 use slipring_item::{AttributeValue, Item, Key, KeyValue, TableSchema};
 use slipring_wire::operation::BridgeRequest;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::comparison::Attempt;
 use super::requests::{GLOBAL_INDEX, Kind, LOCAL_INDEX, Slot, consistent};
-use crate::http::dynamodb::Operation;
-use crate::sim::workloads::stage::Stage;
-use crate::sim::workloads::streams::arn;
-use crate::sim::world::api_port::ApiPorts;
-use crate::sim::world::cluster::fork_rng;
+use crate::workloads::stage::Stage;
+use crate::workloads::streams::arn;
+use crate::world::api_port::ApiPorts;
+use crate::world::cluster::fork_rng;
 
 /// A client gives up after this time, which is far beyond the nodes' own timeout.
 const PATIENCE: Duration = Duration::from_secs(10);

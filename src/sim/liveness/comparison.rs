@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::requests::Kind;
-use crate::sim::world::sickness::Sickness;
+use crate::world::sickness::Sickness;
 
 /// One request, and how it ended.
 #[derive(Clone, Debug)]

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::comparison::{Attempt, Comparison, failures};
 use super::ward::Ward;
-use crate::sim::world::sickness::{Ailment, Sickness};
+use crate::world::sickness::{Ailment, Sickness};
 
 /// Requests may fail for this long after a node or a link has fallen sick.
 const GRACE: Duration = Duration::from_secs(30);

@@ -1,6 +1,6 @@
 //! The tables of the liveness phase, and its kinds of request.
 
-pub(super) use crate::sim::world::receiver::TABLE as LED;
+pub(super) use crate::world::receiver::TABLE as LED;
 use serde_json::{Value as Json, json};
 use slipring_item::{
     Billing, Conflict, IndexSchema, KeyAttribute, KeyKind, Projected, TableName, TableSchema, TableSettings,

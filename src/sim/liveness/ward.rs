@@ -19,14 +19,14 @@ use tokio::time::{Instant, sleep};
 
 use super::clients::Clients;
 use super::requests::{Kind, LEADERLESS, LED, SIBLINGS, schema};
-use crate::sim::workloads::backup_tasks::{run_task, scan_table};
-use crate::sim::workloads::backups;
-use crate::sim::workloads::stage::Stage;
-use crate::sim::world::cluster::{Cluster, SimError, fork_rng};
-use crate::sim::world::network::Network;
-use crate::sim::world::sickness::{Affliction, Sickness};
-use crate::sim::world::swarm::Plan;
-use crate::sim::world::trace::Trace;
+use crate::workloads::backup_tasks::{run_task, scan_table};
+use crate::workloads::backups;
+use crate::workloads::stage::Stage;
+use crate::world::cluster::{Cluster, SimError, fork_rng};
+use crate::world::network::Network;
+use crate::world::sickness::{Affliction, Sickness};
+use crate::world::swarm::Plan;
+use crate::world::trace::Trace;
 
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 

@@ -17,12 +17,12 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use serde_json::{Value as Json, json};
 use slipring_dynamo::leaders::freshness::STALENESS_MAX;
+use slipring_http::dynamodb::Operation;
 use slipring_system::boxed_task::spawn_boxed;
 use tokio::time::{Instant, sleep};
 
-use crate::http::dynamodb::Operation;
-use crate::sim::workloads::stage::Stage;
-use crate::sim::world::api_port::ApiPorts;
+use crate::workloads::stage::Stage;
+use crate::world::api_port::ApiPorts;
 
 pub(super) const TABLES: [&str; 2] = ["left", "right"];
 

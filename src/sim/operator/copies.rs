@@ -14,8 +14,8 @@ use slipring_metadata::TableChange;
 
 use super::application::TABLES;
 use super::procedures::{COPYING_MAX, Operator, Progress, REACTION_MAX, ensure, table_name, within};
-use crate::sim::workloads::backup_tasks::{run_task, scan_table};
-use crate::sim::world::clock::BEGINNING_MS;
+use crate::workloads::backup_tasks::{run_task, scan_table};
+use crate::world::clock::BEGINNING_MS;
 
 /// The table that has an archive and a stream.
 const TABLE: &str = TABLES[0];

@@ -12,7 +12,7 @@ use tokio::time::sleep;
 
 use super::application::TABLES;
 use super::procedures::{COPYING_MAX, Operator, Progress, REACTION_MAX, ensure, table_name, within};
-use crate::sim::world::defect::Defect;
+use crate::world::defect::Defect;
 
 /// The least N of the application's tables.
 const N: usize = 3;

@@ -21,10 +21,10 @@ use slipring_wire::operation::BridgeRequest;
 use tokio::time::{Instant, sleep};
 
 use super::application::{Application, TABLES};
-use crate::sim::workloads::stage::Stage;
-use crate::sim::world::cluster::Cluster;
-use crate::sim::world::roster::described;
-use crate::sim::world::swarm::Plan;
+use crate::workloads::stage::Stage;
+use crate::world::cluster::Cluster;
+use crate::world::roster::described;
+use crate::world::swarm::Plan;
 
 /// A command succeeds within this time, and so does a write to a connected majority.
 pub(super) const REACTION_MAX: Duration = Duration::from_secs(30);

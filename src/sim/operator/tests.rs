@@ -13,8 +13,8 @@ use tokio::time::sleep;
 use super::application::{Application, TABLES};
 use super::conclude;
 use super::procedures::{Operator, Progress};
-use crate::sim::tests::{self, assert_holds, keys, provokes};
-use crate::sim::{Defect, Plan, Scene};
+use crate::tests::{self, assert_holds, keys, provokes};
+use crate::{Defect, Plan, Scene};
 
 fn plan(nodes: usize) -> Plan {
     Plan { has_operator: true, compared_every_s: Some(5), ..tests::plan(nodes) }

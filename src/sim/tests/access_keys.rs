@@ -7,7 +7,7 @@ use slipring_config::AccessKeyPair;
 use slipring_messages::health::{DescribeHealth, WarningCode};
 
 use super::{assert_holds, plan};
-use crate::sim::Scene;
+use crate::Scene;
 
 const NOTICED_WITHIN: Duration = Duration::from_secs(20);
 

@@ -5,11 +5,11 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 use super::{provokes, single_copy_plan};
-use crate::sim::workloads::backups::BackupWorkload;
-use crate::sim::workloads::bank::BankWorkload;
-use crate::sim::workloads::point_in_time::PointInTimeWorkload;
-use crate::sim::workloads::table_model::TableModel;
-use crate::sim::{Defect, Delay, Plan, Scene};
+use crate::workloads::backups::BackupWorkload;
+use crate::workloads::bank::BankWorkload;
+use crate::workloads::point_in_time::PointInTimeWorkload;
+use crate::workloads::table_model::TableModel;
+use crate::{Defect, Delay, Plan, Scene};
 
 pub(super) async fn restart_with_a_backup_folder(scene: &mut Scene) -> TempDir {
     let folder = tempfile::tempdir().unwrap();

@@ -9,9 +9,9 @@ use tokio::time::{Instant, sleep};
 
 use super::backups::restart_with_a_backup_folder;
 use super::{assert_holds, plan};
-use crate::sim::Scene;
-use crate::sim::workloads::table_client::{TableClient, retry_until};
-use crate::sim::workloads::table_requests::Read;
+use crate::Scene;
+use crate::workloads::table_client::{TableClient, retry_until};
+use crate::workloads::table_requests::Read;
 
 /// Each of three nodes is the sequencer of some of so many items.
 const ITEMS: usize = 16;

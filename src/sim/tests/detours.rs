@@ -3,18 +3,18 @@
 use std::time::Duration;
 
 use serde_json::json;
+use slipring_http::dynamodb::Operation;
 use slipring_item::{Mode, TableName};
 use slipring_messages::backup::BackupTask;
 use tokio::time::Instant;
 
 use super::backups::restart_with_a_backup_folder;
 use super::{assert_holds, plan};
-use crate::http::dynamodb::Operation;
-use crate::sim::workloads::backup_tasks::{restored, run_task};
-use crate::sim::workloads::streams::{StreamWorkload, TABLE};
-use crate::sim::workloads::table_client::TableClient;
-use crate::sim::workloads::table_requests::Read;
-use crate::sim::{Delay, Plan, Scene, Spread, StreamPlan};
+use crate::workloads::backup_tasks::{restored, run_task};
+use crate::workloads::streams::{StreamWorkload, TABLE};
+use crate::workloads::table_client::TableClient;
+use crate::workloads::table_requests::Read;
+use crate::{Delay, Plan, Scene, Spread, StreamPlan};
 
 /// A request that takes less than this has not crossed a sick link.
 const PROMPT: Duration = Duration::from_millis(200);

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::{KEY, LOST, SLOW_DISK, plan, provokes, single_copy_plan};
-use crate::sim::run::recover;
-use crate::sim::{Defect, Fault, Plan, Seen};
+use crate::run::recover;
+use crate::{Defect, Fault, Plan, Seen};
 
 #[test]
 fn a_write_that_is_acknowledged_before_it_is_synced() {

@@ -6,6 +6,7 @@ use futures_util::future::{join_all, select_ok};
 use serde_json::{Value as Json, json};
 use slipring_client::CallError;
 use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_http::dynamodb::Operation;
 use slipring_item::TableName;
 use slipring_messages::admin::DescribeHints;
 use slipring_messages::home::{ChangeHome, DescribeHome, HomeError};
@@ -13,16 +14,15 @@ use slipring_metadata::{Alteration, QuorumChoice, TableChange};
 use tokio::time::{Instant, sleep};
 
 use super::{assert_holds, keys, plan, seed};
-use crate::http::dynamodb::Operation;
-use crate::sim::checkers::linearizability::{Effect, Precondition, Value};
-use crate::sim::scene::play_at_level;
-use crate::sim::workloads::api_clients::ApiClients;
-use crate::sim::workloads::api_request::{ItemRequest, RequestOutcome, TABLE, table_schema};
-use crate::sim::workloads::stage::Stage;
-use crate::sim::workloads::streams::StreamWorkload;
-use crate::sim::world::api_port::ApiPorts;
-use crate::sim::world::sickness::{Ailment, Sickness};
-use crate::sim::{Delay, Plan, Scene, StreamPlan, TableMode};
+use crate::checkers::linearizability::{Effect, Precondition, Value};
+use crate::scene::play_at_level;
+use crate::workloads::api_clients::ApiClients;
+use crate::workloads::api_request::{ItemRequest, RequestOutcome, TABLE, table_schema};
+use crate::workloads::stage::Stage;
+use crate::workloads::streams::StreamWorkload;
+use crate::world::api_port::ApiPorts;
+use crate::world::sickness::{Ailment, Sickness};
+use crate::{Delay, Plan, Scene, StreamPlan, TableMode};
 
 const ROUND_TRIP_MS: u64 = 100;
 

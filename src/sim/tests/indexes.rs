@@ -7,9 +7,9 @@ use slipring_item::{SettingChange, TableName};
 use slipring_metadata::TableChange;
 
 use super::{SLOW_DISK, assert_holds, plan, provokes};
-use crate::sim::workloads::index_changes::addition;
-use crate::sim::workloads::last_write_wins::{INDEX, TABLE};
-use crate::sim::{Defect, Plan, Scene};
+use crate::workloads::index_changes::addition;
+use crate::workloads::last_write_wins::{INDEX, TABLE};
+use crate::{Defect, Plan, Scene};
 
 async fn configure(scene: &mut Scene, changes: Vec<SettingChange>) {
     scene.change_tables(TableChange::Configure { table: TableName::new(TABLE).unwrap(), changes }).await;

@@ -7,10 +7,10 @@ use slipring_metadata::{RingChange, TableChange};
 use tokio::time::sleep;
 
 use super::{KEY, SLOW_DISK, keys, plan, provokes};
-use crate::sim::checkers::linearizability::Effect::{Add, Keep as Read, Put};
-use crate::sim::workloads::api_clients::ApiClients;
-use crate::sim::workloads::api_request::table_schema;
-use crate::sim::{Defect, Plan, Scene, TableMode};
+use crate::checkers::linearizability::Effect::{Add, Keep as Read, Put};
+use crate::workloads::api_clients::ApiClients;
+use crate::workloads::api_request::table_schema;
+use crate::{Defect, Plan, Scene, TableMode};
 
 const SYMPTOM: &str = "not linearizable";
 

@@ -3,8 +3,8 @@
 use tokio::time::{Duration, Instant};
 
 use super::{LOST, keys, provokes, single_copy_plan};
-use crate::sim::workloads::membership_changes::MembershipWorkload;
-use crate::sim::{Defect, Plan, Scene, Seen};
+use crate::workloads::membership_changes::MembershipWorkload;
+use crate::{Defect, Plan, Scene, Seen};
 
 const JOINER: usize = 3;
 

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::{KEY, LOST, plan, provokes, single_copy_plan};
-use crate::sim::run::recover;
-use crate::sim::{Defect, Fault, Plan, Seen};
+use crate::run::recover;
+use crate::{Defect, Fault, Plan, Seen};
 
 const RESURRECTED: &str = "a-1 was deleted, and has come back";
 

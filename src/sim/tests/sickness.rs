@@ -10,13 +10,13 @@ use slipring_storage::{ScanRange, Space, Storage as _};
 use tokio::time::{Instant, sleep};
 
 use super::seed;
-use crate::sim::liveness::clients::Load;
-use crate::sim::liveness::phase::{compare, expect_warnings};
-use crate::sim::liveness::{Ward, steady_plan};
-use crate::sim::run_liveness;
-use crate::sim::world::receiver::TABLE;
-use crate::sim::world::sickness::{Ailment, Sickness};
-use crate::sim::world::virtual_time::in_virtual_time;
+use crate::liveness::clients::Load;
+use crate::liveness::phase::{compare, expect_warnings};
+use crate::liveness::{Ward, steady_plan};
+use crate::run_liveness;
+use crate::world::receiver::TABLE;
+use crate::world::sickness::{Ailment, Sickness};
+use crate::world::virtual_time::in_virtual_time;
 
 const ALL: [usize; 3] = [0, 1, 2];
 

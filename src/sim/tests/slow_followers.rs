@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use serde_json::json;
+use slipring_http::dynamodb::Operation;
 use slipring_item::{Conflict, TableName, TableSchema};
 use slipring_messages::health::DescribeHealth;
 use slipring_metadata::TableChange;
 
 use super::{assert_holds, plan};
-use crate::http::dynamodb::Operation;
-use crate::sim::world::disk::DiskHabits;
-use crate::sim::{Plan, Scene};
+use crate::world::disk::DiskHabits;
+use crate::{Plan, Scene};
 
 const SLOW: usize = 2;
 const CLIENTS: usize = 8;

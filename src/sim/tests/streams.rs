@@ -1,11 +1,11 @@
 //! A defect in feeding a stream.
 
 use serde_json::json;
+use slipring_http::dynamodb::Operation;
 
 use super::{plan, provokes};
-use crate::http::dynamodb::Operation;
-use crate::sim::workloads::streams::{ITEMS, StreamWorkload, TABLE};
-use crate::sim::{Defect, Plan, StreamPlan};
+use crate::workloads::streams::{ITEMS, StreamWorkload, TABLE};
+use crate::{Defect, Plan, StreamPlan};
 
 /// Each leader dies after it has fed an entry, and before its followers have trimmed that entry.
 #[test]

@@ -10,9 +10,9 @@ use slipring_messages::ring::{ChangeRing, CommitPlan, DescribePlan};
 use slipring_metadata::{RingChange, StagedChange};
 
 use super::{assert_holds, plan, seed, timeline};
-use crate::sim::scene::play_at_level;
-use crate::sim::workloads::table_client::TableClient;
-use crate::sim::{Plan, Scene};
+use crate::scene::play_at_level;
+use crate::workloads::table_client::TableClient;
+use crate::{Plan, Scene};
 
 const ANY_ZONE: &str = "the loss of any one zone";
 

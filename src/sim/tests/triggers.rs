@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde_json::json;
+use slipring_http::dynamodb::Operation;
 use slipring_item::TableName;
 use slipring_messages::metadata::ChangeTables;
 use slipring_messages::triggers::TriggerState;
@@ -12,11 +13,10 @@ use slipring_system::boxed_task::spawn_boxed;
 use tokio::time::sleep;
 
 use super::{assert_holds, plan, seed};
-use crate::http::dynamodb::Operation;
-use crate::sim::checkers::replay::Replay;
-use crate::sim::workloads::streams::{StreamWorkload, TABLE};
-use crate::sim::world::receiver::Outage;
-use crate::sim::{Plan, Scene, StreamPlan, run_triggers};
+use crate::checkers::replay::Replay;
+use crate::workloads::streams::{StreamWorkload, TABLE};
+use crate::world::receiver::Outage;
+use crate::{Plan, Scene, StreamPlan, run_triggers};
 
 fn trigger_plan(shards: u16) -> Plan {
     Plan { streams: Some(StreamPlan { shards, retention_s: 86_400, shard_lifetime_s: 2, is_alone: true }), ..plan(3) }

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use serde_json::{Value as Json, json};
 use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_http::dynamodb::Operation;
 use tokio::time::{Instant, sleep};
 
 use super::{keys, plan, seed, timeline};
-use crate::http::dynamodb::Operation;
-use crate::sim::scene::play_at_level;
-use crate::sim::{Delay, Ending, Plan, Scene, Spread};
+use crate::scene::play_at_level;
+use crate::{Delay, Ending, Plan, Scene, Spread};
 
 /// The level of the last release.
 const PREVIOUS: FeatureLevel = FeatureLevel::TIMELINES;

@@ -5,8 +5,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{KEY, assert_holds, plan};
-use crate::sim::Seen;
-use crate::sim::zones::survival;
+use crate::Seen;
+use crate::zones::survival;
 
 #[test]
 fn a_zone_is_cut_off_and_returns_at_its_distance() {

@@ -20,12 +20,10 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::api_request::{ItemRequest, RequestOutcome, TABLE, native_delete, native_failure, native_put, table_schema};
 use super::stage::Stage;
-use crate::sim::checkers::linearizability::{
-    self, Effect, NotLinearizable, OPERATIONS_MAX, Operation, Precondition, State,
-};
-use crate::sim::world::api_port::{ApiPort, ApiPorts};
-use crate::sim::world::cluster::fork_rng;
-use crate::sim::world::swarm::Plan;
+use crate::checkers::linearizability::{self, Effect, NotLinearizable, OPERATIONS_MAX, Operation, Precondition, State};
+use crate::world::api_port::{ApiPort, ApiPorts};
+use crate::world::cluster::fork_rng;
+use crate::world::swarm::Plan;
 
 const CLIENTS: usize = 3;
 

@@ -7,12 +7,12 @@ use std::fmt;
 
 use serde_json::{Value as Json, json};
 use slipring_client::CallError;
+use slipring_http::dynamodb::{ApiError, Operation, Reply};
 use slipring_item::{AttributeValue, Conflict, Item, Key, KeyAttribute, KeyKind, KeyValue, TableName, TableSchema};
 use slipring_messages::TraceId;
 use slipring_messages::client::{Delete, Put, PutError, WriteOutcome};
 
-use crate::http::dynamodb::{ApiError, Operation, Reply};
-use crate::sim::checkers::linearizability::{Effect, Precondition, State, Value};
+use crate::checkers::linearizability::{Effect, Precondition, State, Value};
 
 /// The table of the items.
 pub(crate) const TABLE: &str = "registers";

@@ -27,7 +27,7 @@ use super::backup_tasks::{items_of, restored, run_task};
 use super::bank;
 use super::stage::Stage;
 use super::table_model::{self, TableModel};
-use crate::sim::world::swarm::Plan;
+use crate::world::swarm::Plan;
 
 /// The time between two backups, in ms.
 const PAUSE_MS: std::ops::Range<u64> = 1_000..15_000;

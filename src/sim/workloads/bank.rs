@@ -32,8 +32,8 @@ use slipring_wire::operation::BridgeRequest;
 use tokio::time::{Instant, sleep};
 
 use super::stage::Stage;
-use crate::sim::world::cluster::fork_rng;
-use crate::sim::world::swarm::{Plan, TableMode};
+use crate::world::cluster::fork_rng;
+use crate::world::swarm::{Plan, TableMode};
 
 pub(crate) const TABLE: &str = "accounts";
 const ACCOUNTS: usize = 5;

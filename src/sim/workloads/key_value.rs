@@ -8,7 +8,7 @@ use rand::seq::IteratorRandom as _;
 use tokio::time::sleep;
 
 use super::session::{Seen, Session, Value};
-use crate::sim::world::swarm::{Plan, Workload};
+use crate::world::swarm::{Plan, Workload};
 
 /// The longest TTL of an expiring value.
 const TTL_MAX_MS: u64 = 20_000;

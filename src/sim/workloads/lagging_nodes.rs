@@ -25,10 +25,10 @@ use super::setback::{Setback, SetbackOrder};
 use super::stage::Stage;
 use super::table_client::{TableClient, retry_until};
 use super::table_requests::Read;
-use crate::sim::checkers::table_history::STALENESS_MAX_MS;
-use crate::sim::world::api_port::ApiPorts;
-use crate::sim::world::cluster::fork_rng;
-use crate::sim::world::swarm::{Plan, TableMode};
+use crate::checkers::table_history::STALENESS_MAX_MS;
+use crate::world::api_port::ApiPorts;
+use crate::world::cluster::fork_rng;
+use crate::world::swarm::{Plan, TableMode};
 
 /// The names of this workload's tables begin with this.
 const PREFIX: &str = "behind";

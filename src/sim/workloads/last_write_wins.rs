@@ -30,9 +30,9 @@ use tokio::time::sleep;
 
 use super::stage::Stage;
 use super::{index_changes, session};
-use crate::sim::history::writes::Outcome;
-use crate::sim::world::cluster::fork_rng;
-use crate::sim::world::swarm::Plan;
+use crate::history::writes::Outcome;
+use crate::world::cluster::fork_rng;
+use crate::world::swarm::Plan;
 
 pub(crate) const TABLE: &str = "pages";
 const PAGES: usize = 3;

@@ -17,9 +17,9 @@ use tokio::time::{Instant, sleep};
 
 use super::stage::Stage;
 use super::{api_request, bank};
-use crate::sim::world::fault::Fault;
-use crate::sim::world::roster::described;
-use crate::sim::world::swarm::{Plan, TableMode};
+use crate::world::fault::Fault;
+use crate::world::roster::described;
+use crate::world::swarm::{Plan, TableMode};
 
 const TABLES: [&str; 2] = [api_request::TABLE, bank::TABLE];
 

@@ -28,9 +28,9 @@ use slipring_wire::operation::BridgeRequest;
 use tokio::time::{Instant, sleep};
 
 use super::stage::Stage;
-use crate::sim::world::defect::Defect;
-use crate::sim::world::roster::described;
-use crate::sim::world::swarm::Plan;
+use crate::world::defect::Defect;
+use crate::world::roster::described;
+use crate::world::swarm::Plan;
 
 /// After everything is healed, all moves finish within this time. A leader is elected (5 s).
 /// Replicas are compared (each partition every 5 s, and again after each step that a node has

@@ -24,8 +24,8 @@ use super::backup_tasks::{items_of, restored, run_task};
 use super::bank;
 use super::stage::Stage;
 use super::table_model::{self, TableModel};
-use crate::sim::world::clock::BEGINNING_MS;
-use crate::sim::world::swarm::Plan;
+use crate::world::clock::BEGINNING_MS;
+use crate::world::swarm::Plan;
 
 /// How many random times are checked in each span of an archive.
 const TIMES: usize = 10;
@@ -57,7 +57,7 @@ impl PointInTimeWorkload {
 
     /// Writes the modelled table and turns archiving on, until the run ends.
     pub(crate) async fn work(mut self) -> Self {
-        let writing = self.model.clone().write(self.stage.clone(), crate::sim::world::cluster::fork_rng(&mut self.rng));
+        let writing = self.model.clone().write(self.stage.clone(), crate::world::cluster::fork_rng(&mut self.rng));
         tokio::join!(writing, self.turn_archives_on());
         self
     }

@@ -16,9 +16,9 @@ use slipring_messages::client::{Delete, Get, GetReply, Put, PutError, PutReply, 
 use tokio::time::timeout;
 
 use super::stage::Stage;
-use crate::sim::history::writes::{Intent, Outcome, Reading, Shown};
-use crate::sim::world::cluster::record_key;
-use crate::sim::world::frames::READ_TRACE;
+use crate::history::writes::{Intent, Outcome, Reading, Shown};
+use crate::world::cluster::record_key;
+use crate::world::frames::READ_TRACE;
 
 /// The timeout for connecting and for each request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(6);

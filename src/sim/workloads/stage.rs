@@ -12,12 +12,12 @@ use slipring_wire::handshake::Role;
 use slipring_wire::operation::BridgeRequest;
 use tokio::time::timeout;
 
-use crate::sim::history::operations::History;
-use crate::sim::world::cluster::Cluster;
-use crate::sim::world::network::Network;
-use crate::sim::world::roster::Roster;
-use crate::sim::world::swarm::Plan;
-use crate::sim::world::trace::Trace;
+use crate::history::operations::History;
+use crate::world::cluster::Cluster;
+use crate::world::network::Network;
+use crate::world::roster::Roster;
+use crate::world::swarm::Plan;
+use crate::world::trace::Trace;
 
 /// The timeout for connecting and for each admin request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);

@@ -12,6 +12,7 @@ use futures_util::future::{join_all, join3};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value as Json, json};
+use slipring_http::dynamodb::{ApiError, Operation};
 use slipring_item::{AttributeValue, Item, Stream, StreamSettings, StreamView, TableId, TableName, TableSchema};
 use slipring_messages::metadata::ChangeTables;
 use slipring_metadata::{Alteration, QuorumChoice, TableChange};
@@ -20,13 +21,12 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::api_request::table_schema;
 use super::stage::Stage;
-use crate::http::dynamodb::{ApiError, Operation};
-use crate::sim::checkers::replay::Replay;
-use crate::sim::world::api_port::ApiPorts;
-use crate::sim::world::cluster::fork_rng;
-use crate::sim::world::receiver::Receiver;
-pub(crate) use crate::sim::world::receiver::TABLE;
-use crate::sim::world::swarm::{Plan, StreamPlan};
+use crate::checkers::replay::Replay;
+use crate::world::api_port::ApiPorts;
+use crate::world::cluster::fork_rng;
+use crate::world::receiver::Receiver;
+pub(crate) use crate::world::receiver::TABLE;
+use crate::world::swarm::{Plan, StreamPlan};
 
 pub(crate) const ITEMS: usize = 6;
 const WRITERS: usize = 2;

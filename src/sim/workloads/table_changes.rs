@@ -24,8 +24,8 @@ use slipring_wire::operation::BridgeRequest;
 use tokio::time::{Instant, sleep};
 
 use super::stage::Stage;
-use crate::sim::world::fault::Fault;
-use crate::sim::world::swarm::Plan;
+use crate::world::fault::Fault;
+use crate::world::swarm::Plan;
 
 /// After everything is healed, all nodes agree on the tables and accept changes within this time.
 /// It allows for an election or two, and for readmitting a member with a new disk.

@@ -13,6 +13,7 @@ use rand::RngExt as _;
 use rand::rngs::StdRng;
 use serde_json::{Value as Json, json};
 use slipring_client::CallError;
+use slipring_http::dynamodb::{ApiError, Operation, Reply};
 use slipring_item::{Conflict, Key, KeyValue, Mode, SettingChange, TableName, TableSchema};
 use slipring_messages::TraceId;
 use slipring_messages::backup::BackupTask;
@@ -26,12 +27,11 @@ use super::backup_tasks::run_task;
 use super::backups;
 use super::stage::Stage;
 use super::table_requests::{self, Read, TTL_ATTRIBUTE};
-use crate::http::dynamodb::{ApiError, Operation, Reply};
-use crate::sim::checkers::table_history::{Answer, Definition, Scope, Staleness, TableHistory, Window};
-use crate::sim::world::api_port::ApiPorts;
-use crate::sim::world::clock::BEGINNING_MS;
-use crate::sim::world::cluster::fork_rng;
-use crate::sim::world::swarm::Plan;
+use crate::checkers::table_history::{Answer, Definition, Scope, Staleness, TableHistory, Window};
+use crate::world::api_port::ApiPorts;
+use crate::world::clock::BEGINNING_MS;
+use crate::world::cluster::fork_rng;
+use crate::world::swarm::Plan;
 
 /// This outlasts a pause of the node, so that no second request queues up behind the first.
 const API_TIMEOUT: Duration = Duration::from_secs(40);

@@ -6,13 +6,13 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value as Json, json};
 use slipring_client::CallError;
+use slipring_http::dynamodb::{ApiError, Operation, Reply};
 use slipring_item::{AttributeValue, Distance, Item, SettingChange, TableName, VectorIndex};
 use slipring_messages::client::{GetError, GetReply, PutError, PutReply};
 use slipring_metadata::TableChange;
 
 use super::index_changes::addition;
-use crate::http::dynamodb::{ApiError, Operation, Reply};
-use crate::sim::checkers::table_history::{Answer, Scope};
+use crate::checkers::table_history::{Answer, Scope};
 
 pub(crate) const TTL_ATTRIBUTE: &str = "expiry";
 

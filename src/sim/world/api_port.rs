@@ -9,6 +9,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use slipring_actors::blueprint::Blueprint;
+use slipring_http::dynamodb::requests::PutItem;
+use slipring_http::dynamodb::{Api as _, ApiError, Caller, Operation, Reply, Request};
+use slipring_http::store::Store;
 use slipring_item::TableId;
 use slipring_messages::TraceId;
 use slipring_messages::client::Put;
@@ -20,9 +23,6 @@ use tokio::sync::{oneshot, watch};
 use super::defect::Defect;
 use super::delayed_reads::delayed_transact_get;
 use super::swarm::Plan;
-use crate::http::dynamodb::requests::PutItem;
-use crate::http::dynamodb::{Api as _, ApiError, Caller, Operation, Reply, Request};
-use crate::http::store::Store;
 
 /// The ports of all workers of all nodes. Clones share them.
 #[derive(Clone)]

@@ -11,13 +11,13 @@ use slipring_actors::blueprint::Blueprint;
 use slipring_actors::transactions::transaction_coordinator::{TransactionCoordinator, TransactionParts};
 use slipring_dynamo::versions::context;
 use slipring_dynamo::versions::version::VersionVector;
+use slipring_http::store::Store;
 use slipring_messages::client::{GetError, GetReply};
 use slipring_messages::modify::ReadSurely;
 use slipring_messages::transaction::TransactGet;
 use tokio::time::sleep;
 
 use super::defect::Defect;
-use crate::http::store::Store;
 
 /// Every second read is delayed by this much, on average.
 const DELAY: Duration = Duration::from_millis(500);

@@ -34,7 +34,7 @@ use slipring_wire::operation::{BridgeRequest, Operation};
 use tokio::time::Instant;
 
 use super::clock::true_ms;
-use crate::sim::workloads::api_request;
+use crate::workloads::api_request;
 
 const PREAMBLE_BYTES: usize = 6;
 const LENGTH_BYTES: usize = 4;

@@ -29,7 +29,7 @@ pub(super) fn take() -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use crate::sim::{Plan, play};
+    use crate::{Plan, play};
 
     #[test]
     fn a_panic_in_any_task_is_a_violation() {

@@ -23,6 +23,9 @@ use slipring_actors::membership::founding::{FoundingError, LocalIdentity, found_
 use slipring_actors::recovery::disk_marks;
 use slipring_actors::recovery::rollback_guard::{RollbackError, RollbackGuard};
 use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_http::item_counts::Census;
+use slipring_http::store::Store;
+use slipring_http::triggers::TriggerParts;
 use slipring_messages::cluster::{FoundedCluster, LeftCluster};
 use slipring_messages::lives::RunsTwice;
 use slipring_messages::metadata::MetadataChanged;
@@ -39,9 +42,6 @@ use super::network::Network;
 use super::receiver::Receiver;
 use super::roster::Roster;
 use super::stream::{VirtualAcceptor, VirtualConnector};
-use crate::http::item_counts::Census;
-use crate::http::store::Store;
-use crate::http::triggers::TriggerParts;
 
 /// Controls a process from outside.
 #[derive(Default)]

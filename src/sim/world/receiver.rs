@@ -16,13 +16,13 @@ use serde_json::{Value as Json, json};
 use slipring_config::Trigger;
 use slipring_dynamo::triggers::backlog::Policy;
 use slipring_dynamo::triggers::verdict::{Reply, Verdict};
+use slipring_http::triggers::{Courier, Post, TriggerParts, Triggers};
 use slipring_item::TableName;
 use slipring_system::boxed_task::spawn_boxed;
 use tokio::time::{Instant, sleep};
 
-use crate::http::triggers::{Courier, Post, TriggerParts, Triggers};
-use crate::sim::checkers::overlap::{Caller, Overlaps};
-use crate::sim::checkers::replay::Replay;
+use crate::checkers::overlap::{Caller, Overlaps};
+use crate::checkers::replay::Replay;
 
 /// The table whose stream is read, and has the trigger.
 pub(crate) const TABLE: &str = "journal";

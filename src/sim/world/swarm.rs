@@ -14,7 +14,7 @@ use super::delay::{Delay, Spread};
 use super::disk::DiskHabits;
 use super::fault::Fault;
 use super::zone_layout::ZoneLayout;
-use crate::sim::history::writes::Promises;
+use crate::history::writes::Promises;
 
 /// The ring has few partitions, so that a run touches all of them.
 const PARTITIONS: u32 = 64;

@@ -10,19 +10,19 @@ use futures_util::future::{join_all, select_ok};
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use serde_json::{Value as Json, json};
+use slipring_http::dynamodb::Operation;
 use slipring_item::{Mode, TableName};
 use tokio::time::{Instant, sleep};
 
 use super::requests::{keys_of_all_partitions, put, set_home};
-use crate::http::dynamodb::Operation;
-use crate::sim::liveness::{Ward, steady_plan};
-use crate::sim::workloads::table_client::TableClient;
-use crate::sim::workloads::table_requests::{Read, api_item};
-use crate::sim::world::cluster::SimError;
-use crate::sim::world::delay::Delay;
-use crate::sim::world::disk::DiskHabits;
-use crate::sim::world::swarm::Plan;
-use crate::sim::world::virtual_time::in_virtual_time;
+use crate::liveness::{Ward, steady_plan};
+use crate::workloads::table_client::TableClient;
+use crate::workloads::table_requests::{Read, api_item};
+use crate::world::cluster::SimError;
+use crate::world::delay::Delay;
+use crate::world::disk::DiskHabits;
+use crate::world::swarm::Plan;
+use crate::world::virtual_time::in_virtual_time;
 
 /// Any three nodes in a row are in different zones.
 const LAYOUTS: [&str; 2] = ["abc", "abcabc"];

@@ -7,7 +7,7 @@ use slipring_item::{AttributeValue, Item, Key, KeyValue, TableSchema};
 use slipring_messages::home::ChangeHome;
 use slipring_wire::operation::BridgeRequest;
 
-use crate::sim::workloads::stage::Stage;
+use crate::workloads::stage::Stage;
 
 /// Simulated clusters have no secret, so a handshake needs no random nonce.
 const NONCE: [u8; 16] = [0; 16];

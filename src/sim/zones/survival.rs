@@ -14,10 +14,10 @@ use slipring_metadata::TableChange;
 use tokio::time::{Instant, sleep};
 
 use super::requests::{ask, get, keys_of_all_partitions, put};
-use crate::sim::workloads::api_request;
-use crate::sim::workloads::stage::Stage;
-use crate::sim::world::cluster::Cluster;
-use crate::sim::world::swarm::Plan;
+use crate::workloads::api_request;
+use crate::workloads::stage::Stage;
+use crate::world::cluster::Cluster;
+use crate::world::swarm::Plan;
 
 /// A settled cluster answers, and has failed over after the loss of a zone, within this time.
 const PATIENCE: Duration = Duration::from_secs(15);

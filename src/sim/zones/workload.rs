@@ -15,14 +15,14 @@ use slipring_item::{Mode, TableName};
 use tokio::time::sleep;
 
 use super::requests::set_home;
-use crate::sim::workloads::api_clients::ApiClients;
-use crate::sim::workloads::bank::BankWorkload;
-use crate::sim::workloads::stage::Stage;
-use crate::sim::workloads::table_client::TableClient;
-use crate::sim::workloads::table_requests::Read;
-use crate::sim::world::api_port::ApiPorts;
-use crate::sim::world::cluster::fork_rng;
-use crate::sim::world::swarm::Plan;
+use crate::workloads::api_clients::ApiClients;
+use crate::workloads::bank::BankWorkload;
+use crate::workloads::stage::Stage;
+use crate::workloads::table_client::TableClient;
+use crate::workloads::table_requests::Read;
+use crate::world::api_port::ApiPorts;
+use crate::world::cluster::fork_rng;
+use crate::world::swarm::Plan;
 
 const HOME_PAUSE_MS: Range<u64> = 500..25_000;
 const WRITE_PAUSE_MS: Range<u64> = 200..2_000;

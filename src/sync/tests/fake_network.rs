@@ -13,7 +13,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::fake_table::{FakeTable, TABLE, id_of, refused, written};
-use crate::sync::endpoint::Fault;
+use crate::endpoint::Fault;
 
 /// A write without an answer lands within this time, or never.
 pub(super) const LATE_WRITE_S: u64 = 2;

@@ -9,7 +9,7 @@ use rand::rngs::StdRng;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use crate::sync::endpoint::Fault;
+use crate::endpoint::Fault;
 
 pub(super) const TABLE: &str = "items";
 

@@ -9,8 +9,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::fake_table::{Snapshot, id_of};
 use super::{FOLLOW, KEYS, PATIENCE, World, copied, in_virtual_time, item};
-use crate::sync::endpoint::Fault;
-use crate::sync::{Ending, Start, SyncError};
+use crate::endpoint::Fault;
+use crate::{Ending, Start, SyncError};
 
 const REPAIR: Start = Start { repair: true, ..FOLLOW };
 

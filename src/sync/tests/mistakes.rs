@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use super::fake_network::Server;
 use super::fake_table::{TABLE, id_of};
-use crate::sync::endpoint::{Endpoint, Fault, Reply};
+use crate::endpoint::{Endpoint, Fault, Reply};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Mistake {

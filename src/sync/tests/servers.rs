@@ -8,9 +8,9 @@ use tokio::time::{Instant, sleep};
 
 use super::fake_table::{TABLE, refused};
 use super::{FOLLOW, World, copied, in_virtual_time, item};
-use crate::sync::Ending;
-use crate::sync::endpoint::Fault;
-use crate::sync::room::SLOT_BYTES;
+use crate::Ending;
+use crate::endpoint::Fault;
+use crate::room::SLOT_BYTES;
 
 #[test]
 fn a_running_job_outlasts_the_page_of_a_balancer_and_a_denial_and_reports_them() {

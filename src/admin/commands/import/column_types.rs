@@ -13,8 +13,8 @@ use thiserror::Error;
 
 use super::decimal_mark::DecimalMark;
 use super::dynamodb_json::console_cell;
-use crate::admin::cli::json_text;
-use crate::admin::files::column_type::{ColumnType, TypedColumn};
+use crate::cli::json_text;
+use crate::files::column_type::{ColumnType, TypedColumn};
 
 /// A cell that does not have the type of its column.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]

@@ -14,8 +14,8 @@ use slipring_util::record_reader::{Cell, CsvReader, Row};
 
 use super::prefix::Prefix;
 use super::record::{FileError, Place, Record, RecordError};
-use crate::admin::files::encoding::Checked;
-use crate::admin::files::formulas::Formulas;
+use crate::files::encoding::Checked;
+use crate::files::formulas::Formulas;
 
 const SEPARATORS: [u8; 4] = [b',', b'\t', b';', b'|'];
 

@@ -17,8 +17,8 @@ use serde_json::Value;
 use slipring_util::record_reader::{End, JsonScanner, JsonText, has_too_many_values};
 
 use super::record::{FileError, RecordError};
-use crate::admin::cli::json_text::{self, JsonTextError};
-use crate::admin::files::encoding::{Checked, NotText};
+use crate::cli::json_text::{self, JsonTextError};
+use crate::files::encoding::{Checked, NotText};
 
 pub(super) struct Document<R> {
     scanner: JsonScanner<R>,

@@ -14,7 +14,7 @@ use serde_json::{Map, Value, json};
 use slipring_item::{AttributeValue, value_from_dynamodb_json};
 use slipring_util::record_reader::has_too_many_values;
 
-use crate::admin::cli::json_text;
+use crate::cli::json_text;
 
 /// Reads a cell of the AWS console's CSV, which has no tag for the cell's own type: a list such as
 /// `[{"S":"a"}]`, a map such as `{"n":{"N":"1"}}`, or a set such as `{"a","b"}`. An empty list or

@@ -38,15 +38,15 @@ pub use self::source::Contents;
 use self::source::{Input, Kind, Options, Source};
 use self::store::{Candidate, Store};
 pub use self::summary::{FailureRow, ImportView, Prepared, Preparer, Refused};
-use crate::admin::answer::{Answer, Format};
-use crate::admin::cli::command::ImportArguments;
-use crate::admin::cli::usage::UsageError;
-use crate::admin::connection::session::Session;
-use crate::admin::exit::Exit;
-use crate::admin::failure::Failure;
+use crate::answer::{Answer, Format};
+use crate::cli::command::ImportArguments;
+use crate::cli::usage::UsageError;
+use crate::connection::session::Session;
+use crate::exit::Exit;
+use crate::failure::Failure;
 #[doc(hidden)]
-pub use crate::admin::files::encoding;
-use crate::admin::files::formulas::Formulas;
+pub use crate::files::encoding;
+use crate::files::formulas::Formulas;
 
 pub const RUN_AGAIN: &str = "run the import again once the cause is gone: what is written already is left alone";
 

@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use slipring_util::calendar::millis;
 
-use crate::admin::answer::say;
-use crate::admin::connection::report::Report;
-use crate::admin::view::units::{count, duration, grouped};
+use crate::answer::say;
+use crate::connection::report::Report;
+use crate::view::units::{count, duration, grouped};
 
 /// How often a line is written without a terminal.
 const LINE_EVERY: Duration = Duration::from_secs(5);

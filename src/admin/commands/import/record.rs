@@ -7,8 +7,8 @@ use serde_json::{Map, Value};
 use slipring_util::record_reader::RECORD_MAX_BYTES;
 use thiserror::Error;
 
-use crate::admin::cli::json_text::JsonTextError;
-use crate::admin::files::encoding::NotText;
+use crate::cli::json_text::JsonTextError;
+use crate::files::encoding::NotText;
 
 /// One record of a file, or the error in its place.
 #[derive(Clone, Debug, PartialEq)]

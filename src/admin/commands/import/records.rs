@@ -15,8 +15,8 @@ use super::prefix::Prefix;
 pub use super::record::{FileError, Place, Record, RecordError};
 use slipring_util::record_reader::{End, JsonScanner, JsonText, has_too_many_values};
 
-use crate::admin::cli::json_text;
-use crate::admin::files::encoding::Checked;
+use crate::cli::json_text;
+use crate::files::encoding::Checked;
 
 /// The records of a file, in order. An error ends them.
 pub struct Records<R> {

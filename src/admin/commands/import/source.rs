@@ -10,8 +10,8 @@ use super::columns::{Columns, Layout, first_names};
 use super::prefix::Prefix;
 use super::record::{FileError, Record};
 use super::records::Records;
-use crate::admin::files::encoding::{self, Checked, Text};
-use crate::admin::files::formulas::Formulas;
+use crate::files::encoding::{self, Checked, Text};
+use crate::files::formulas::Formulas;
 
 pub(super) type Input = Box<dyn BufRead + Send>;
 

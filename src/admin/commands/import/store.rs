@@ -16,10 +16,10 @@ use slipring_messages::client::{Get, GetReply, Put, PutReply};
 use super::progress::Progress;
 use super::record::Record;
 use super::summary::{FailureRow, ImportView, Prepared, Preparer};
-use crate::admin::connection::retry::{RetryTimer, send};
-use crate::admin::connection::session::Session;
-use crate::admin::exit::Exit;
-use crate::admin::failure::Failure;
+use crate::connection::retry::{RetryTimer, send};
+use crate::connection::session::Session;
+use crate::exit::Exit;
+use crate::failure::Failure;
 
 /// How many failures are reported individually on standard error.
 const REPORTED_MAX: u64 = 20;

@@ -14,12 +14,12 @@ use super::column_types::{CellError, ColumnTypes};
 use super::decimal_mark::DecimalMark;
 use super::dynamodb_json::{attributes, typed};
 use super::record::{Place, Record, RecordError};
-use crate::admin::answer::{Paint, View};
-use crate::admin::blocks::Block;
-use crate::admin::exit::Exit;
-use crate::admin::files::column_type::TypedColumn;
-use crate::admin::files::rename::{RenameError, rename};
-use crate::admin::view::units::{count, grouped};
+use crate::answer::{Paint, View};
+use crate::blocks::Block;
+use crate::exit::Exit;
+use crate::files::column_type::TypedColumn;
+use crate::files::rename::{RenameError, rename};
+use crate::view::units::{count, grouped};
 
 /// A record that can be stored.
 #[derive(Clone, Debug, PartialEq, Eq)]

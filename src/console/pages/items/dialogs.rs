@@ -2,9 +2,9 @@
 
 use maud::{Markup, html};
 use slipring_access::Action;
+use slipring_admin::command::QueryArguments;
 use slipring_item::TableSchema;
 
-use crate::admin::command::QueryArguments;
 use crate::console::command_line::CommandLine;
 use crate::console::fields::address;
 use crate::console::html::forms::{Dialog, field, hidden, select, subject};

@@ -4,10 +4,10 @@ use std::cmp::{Ordering, Reverse};
 use std::collections::BTreeMap;
 
 use maud::{Markup, html};
+use slipring_admin::view::units::{bytes, count, shortened};
 use slipring_item::{AttributeValue, TableSchema, value_to_json};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::admin::view::units::{bytes, count, shortened};
 use crate::console::html::forms::hidden;
 use crate::console::items::browsing::{ItemPage, Row};
 use crate::console::items::dialect::indented;

@@ -8,14 +8,14 @@ mod statement;
 
 use maud::{Markup, html};
 use slipring_access::Action;
+use slipring_admin::command::{Command, QueryArguments};
+use slipring_admin::doubts;
+use slipring_admin::statement_text::{SqlArguments, StatementText};
 use slipring_item::expression::Access;
 use slipring_item::{Projected, TableSchema};
 
 use self::grid::Columns;
 use self::statement::{allowed_statement, confirmation, is_statement, sql_line};
-use crate::admin::command::{Command, QueryArguments};
-use crate::admin::doubts;
-use crate::admin::statement_text::{SqlArguments, StatementText};
 use crate::console::code::ApiRequest;
 use crate::console::command_line::CommandLine;
 use crate::console::fields::address;

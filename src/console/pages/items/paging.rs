@@ -1,10 +1,10 @@
 //! Says how far a query has come, and leads on: to the next page, or to an index.
 
 use maud::{Markup, html};
+use slipring_admin::command::QueryArguments;
+use slipring_admin::view::units::{count, grouped};
 use slipring_item::expression::Access;
 
-use crate::admin::command::QueryArguments;
-use crate::admin::view::units::{count, grouped};
 use crate::console::fields::address;
 use crate::console::html::parts::empty;
 use crate::console::items::browsing::ItemPage;

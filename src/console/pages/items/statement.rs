@@ -1,11 +1,11 @@
 //! A PartiQL statement in the query field of the page Items.
 
 use maud::{Markup, html};
+use slipring_admin::command::Command;
+use slipring_admin::statement_text::{MalformedStatement, SqlArguments, StatementText, begins_like_statement};
 use slipring_item::expression::Condition;
 use slipring_item::{TableBinding, TableSchema};
 
-use crate::admin::command::Command;
-use crate::admin::statement_text::{MalformedStatement, SqlArguments, StatementText, begins_like_statement};
 use crate::console::command_line::CommandLine;
 use crate::console::html::forms::hidden;
 use crate::console::permissions::needs;

@@ -1,8 +1,8 @@
 //! The fields of the setup and of the client, and the buttons that add faults.
 
 use maud::{Markup, html};
+use slipring_admin::view::units::count;
 
-use crate::admin::view::units::count;
 use crate::console::fields::Fields;
 use crate::console::html::forms::{hidden, select};
 use crate::console::html::panel::Panel;

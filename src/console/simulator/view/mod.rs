@@ -9,6 +9,7 @@ use std::path::Path;
 use std::rc::Rc;
 
 use maud::{Markup, html};
+use slipring_sim::experiment::Experiment;
 
 use super::catalog::{Entry, LESSONS, PRESETS};
 use super::curves;
@@ -17,7 +18,6 @@ use super::worker::Report;
 use crate::console::fields::{Fields, address};
 use crate::console::html::forms::hidden;
 use crate::console::html::parts::{error, phrase, sentence};
-use crate::sim::experiment::Experiment;
 
 /// What the page has below its form.
 pub(super) enum Shown {

@@ -1,9 +1,9 @@
 //! One panel of an experiment's chart.
 
 use maud::{Markup, html};
+use slipring_sim::chart::{Panel, number};
 
 use crate::console::html::drawing::{Axis, SIZE, drawing};
-use crate::sim::chart::{Panel, number};
 
 /// The stylesheet has this many colours. Further lines are dashed.
 const COLOURS: usize = 8;

@@ -1,16 +1,16 @@
 //! The plots and the tables of a finished run, and its files.
 
 use maud::{Markup, html};
+use slipring_admin::blocks::{Block, Grid};
+use slipring_sim::chart;
+use slipring_sim::experiment::tables::{CONSISTENCY, PUBLISHED, Table};
 
 use super::plot::plot;
-use crate::admin::blocks::{Block, Grid};
 use crate::console::html::blocks::{Rows, blocks};
 use crate::console::html::panel::Panel;
 use crate::console::simulator::curves::{Curve, comparison, overlay};
 use crate::console::simulator::link::{Link, Source};
 use crate::console::simulator::worker::Report;
-use crate::sim::chart;
-use crate::sim::experiment::tables::{CONSISTENCY, PUBLISHED, Table};
 
 pub(super) fn all(link: &Link, report: &Report) -> Markup {
     // The timeline has the figures of that table beside it.

@@ -5,13 +5,13 @@
 use std::collections::BTreeMap;
 
 use maud::{Markup, html};
+use slipring_sim::experiment::tables::CONSISTENCY;
+use slipring_sim::experiment::timeline::{Aspect, Step, StepKind, Timeline, UP};
 
 use crate::console::fields::Fields;
 use crate::console::html::panel::Panel;
 use crate::console::simulator::link::{AddedFault, Link, Source};
 use crate::console::simulator::worker::Report;
-use crate::sim::experiment::tables::CONSISTENCY;
-use crate::sim::experiment::timeline::{Aspect, Step, StepKind, Timeline, UP};
 
 /// These heights, in pixels, are also in the stylesheet.
 const LANE: usize = 32;

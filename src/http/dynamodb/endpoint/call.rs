@@ -13,16 +13,16 @@ use slipring_item::partiql::without_leading_comments;
 use slipring_memory::{Demand, Grant, Memory, Shortage};
 
 use super::{Api, Caller, Reply};
-use crate::http::body::{self, Body};
-use crate::http::dynamodb::demand::{self, first_table};
-use crate::http::dynamodb::json::Json;
-use crate::http::dynamodb::requests::parsed;
-use crate::http::dynamodb::signature::AccessKey;
-use crate::http::dynamodb::{ApiError, Operation, Request};
-use crate::http::entrance::{Entrance, client_address};
-use crate::http::held_reply;
-use crate::http::request_scope::{self, waiting_for_memory};
-use crate::http::tracked::Tracked;
+use crate::body::{self, Body};
+use crate::dynamodb::demand::{self, first_table};
+use crate::dynamodb::json::Json;
+use crate::dynamodb::requests::parsed;
+use crate::dynamodb::signature::AccessKey;
+use crate::dynamodb::{ApiError, Operation, Request};
+use crate::entrance::{Entrance, client_address};
+use crate::held_reply;
+use crate::request_scope::{self, waiting_for_memory};
+use crate::tracked::Tracked;
 
 /// The longest name of a table.
 const TABLE_BYTES_MAX: usize = 255;

@@ -40,15 +40,15 @@ use super::json_out::JsonWriter;
 use super::operation::Operation;
 use super::requests::Request;
 use super::signature::{self, AccessKey};
-use crate::http::Health;
-use crate::http::body::{self, BODY_DEADLINE, Body, BodyError};
-use crate::http::entrance::Entrance;
-use crate::http::front_page::front_page;
-use crate::http::origins::Origins;
-use crate::http::pages::{ForeignPage, Pages};
-use crate::http::request_scope;
-use crate::http::surface::{self, Surface};
-use crate::http::tracked::{Arrival, Ending, Tracked};
+use crate::Health;
+use crate::body::{self, BODY_DEADLINE, Body, BodyError};
+use crate::entrance::Entrance;
+use crate::front_page::front_page;
+use crate::origins::Origins;
+use crate::pages::{ForeignPage, Pages};
+use crate::request_scope;
+use crate::surface::{self, Surface};
+use crate::tracked::{Arrival, Ending, Tracked};
 use reply::HttpReply;
 
 /// The header that names the operation.
@@ -172,7 +172,7 @@ impl<A: Api + 'static> Endpoint<A> {
         self
     }
 
-    pub(in crate::http) fn entrance(self, entrance: Entrance) -> Self {
+    pub(crate) fn entrance(self, entrance: Entrance) -> Self {
         Self { entrance, ..self }
     }
 

@@ -17,9 +17,9 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 
 use super::request_id::RequestId;
-use crate::http::body::{self, Unread};
-use crate::http::dynamodb::error::ApiError;
-use crate::http::origins::{Origins, grant_preflight};
+use crate::body::{self, Unread};
+use crate::dynamodb::error::ApiError;
+use crate::origins::{Origins, grant_preflight};
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-amzn-requestid");
 const CHECKSUM: HeaderName = HeaderName::from_static("x-amz-crc32");

@@ -2,10 +2,10 @@
 //! one finds none, and what would turn one on is refused.
 
 use super::Store;
-use crate::http::dynamodb::absent::AbsentOperation as Op;
-use crate::http::dynamodb::endpoint::Reply;
-use crate::http::dynamodb::error::ApiError;
-use crate::http::dynamodb::requests::Absent;
+use crate::dynamodb::absent::AbsentOperation as Op;
+use crate::dynamodb::endpoint::Reply;
+use crate::dynamodb::error::ApiError;
+use crate::dynamodb::requests::Absent;
 
 impl Store {
     pub(super) async fn answer_absent(&self, asked: Absent) -> Result<Reply, ApiError> {

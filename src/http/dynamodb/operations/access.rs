@@ -10,7 +10,7 @@ use slipring_item::partiql::Statement;
 
 use super::describe::table_of_arn;
 use super::stream_names::ShardIterator;
-use crate::http::dynamodb::requests::{ParameterizedStatement, Request, TransactWriteItem};
+use crate::dynamodb::requests::{ParameterizedStatement, Request, TransactWriteItem};
 
 impl Request {
     /// No arm is a wildcard, so that a new operation does not compile without a rule. A transaction

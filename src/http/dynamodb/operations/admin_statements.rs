@@ -5,10 +5,10 @@ use slipring_item::partiql::Statement;
 use slipring_messages::statement::{RunStatement, StatementFailure, StatementFailureKind, StatementPage};
 
 use super::Store;
-use crate::http::assumptions;
-use crate::http::dynamodb::error::ApiError;
-use crate::http::dynamodb::requests::ExecuteStatement;
-use crate::http::dynamodb::stored_item::StoredItem;
+use crate::assumptions;
+use crate::dynamodb::error::ApiError;
+use crate::dynamodb::requests::ExecuteStatement;
+use crate::dynamodb::stored_item::StoredItem;
 
 impl Store {
     pub(crate) async fn run_statement(&self, asked: RunStatement) -> Result<StatementPage, ApiError> {

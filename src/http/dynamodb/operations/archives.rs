@@ -8,13 +8,13 @@ use slipring_util::calendar::utc;
 use super::backups::{from_backup_location, no_such_table};
 use super::overrides::overrides;
 use super::table::refuse_siblings;
-use crate::http::dynamodb::endpoint::{Caller, Reply};
-use crate::http::dynamodb::error::ApiError;
-use crate::http::dynamodb::requests::{
+use crate::dynamodb::endpoint::{Caller, Reply};
+use crate::dynamodb::error::ApiError;
+use crate::dynamodb::requests::{
     DescribeContinuousBackups, RestoreTableFromBackup, RestoreTableToPointInTime, Timestamp, UpdateContinuousBackups,
 };
-use crate::http::dynamodb::shapes::table_of;
-use crate::http::store::Store;
+use crate::dynamodb::shapes::table_of;
+use crate::store::Store;
 
 impl Store {
     pub(super) async fn update_continuous_backups(&self, update: UpdateContinuousBackups) -> Result<Reply, ApiError> {

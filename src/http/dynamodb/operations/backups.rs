@@ -17,15 +17,15 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::describe::{self, TableState, backup_arn};
 use super::overrides::overrides;
 use super::table::refuse_siblings;
-use crate::http::dynamodb::endpoint::{Caller, Reply};
-use crate::http::dynamodb::error::ApiError;
-use crate::http::dynamodb::json_out::JsonWriter;
-use crate::http::dynamodb::requests::{
+use crate::dynamodb::endpoint::{Caller, Reply};
+use crate::dynamodb::error::ApiError;
+use crate::dynamodb::json_out::JsonWriter;
+use crate::dynamodb::requests::{
     CreateBackup, DeleteBackup, DescribeBackup, ListBackups as List, ListedBackupType, RestoreTableFromBackup,
     Timestamp,
 };
-use crate::http::dynamodb::shapes::table_of;
-use crate::http::store::Store;
+use crate::dynamodb::shapes::table_of;
+use crate::store::Store;
 
 /// How long a request waits for a task. After that, the task continues in the background.
 const TASK_WAIT: Duration = Duration::from_secs(10);

@@ -12,13 +12,13 @@ use super::collections::Collections;
 use super::items::{Returned, Wanted};
 use super::table::Table;
 use super::{Store, capacity, expressions, failures, legacy};
-use crate::http::dynamodb::endpoint::Reply;
-use crate::http::dynamodb::error::ApiError;
-use crate::http::dynamodb::json_out::JsonWriter;
-use crate::http::dynamodb::requests::{BatchGetItem, BatchWriteItem, KeysAndAttributes, WriteRequest};
-use crate::http::dynamodb::stored_item::StoredItem;
-use crate::http::large_reads::LargeRead;
-use crate::http::request_scope;
+use crate::dynamodb::endpoint::Reply;
+use crate::dynamodb::error::ApiError;
+use crate::dynamodb::json_out::JsonWriter;
+use crate::dynamodb::requests::{BatchGetItem, BatchWriteItem, KeysAndAttributes, WriteRequest};
+use crate::dynamodb::stored_item::StoredItem;
+use crate::large_reads::LargeRead;
+use crate::request_scope;
 
 /// The maximum number of keys in a `BatchGetItem`.
 const GETS_MAX: usize = 100;

@@ -6,9 +6,9 @@ use std::ops::{AddAssign, Mul};
 
 use super::index_view::IndexView;
 use super::table::Table;
-use crate::http::dynamodb::json_out::JsonWriter;
-use crate::http::dynamodb::requests::ReturnConsumedCapacity;
-use crate::http::dynamodb::stored_item::StoredItem;
+use crate::dynamodb::json_out::JsonWriter;
+use crate::dynamodb::requests::ReturnConsumedCapacity;
+use crate::dynamodb::stored_item::StoredItem;
 
 /// The bytes that one write unit covers.
 const WRITE_UNIT_BYTES: usize = 1024;

@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use slipring_item::{Key, KeyValue};
 
 use super::table::{Table, attribute};
-use crate::http::dynamodb::json_out::JsonWriter;
-use crate::http::dynamodb::requests::ReturnItemCollectionMetrics;
+use crate::dynamodb::json_out::JsonWriter;
+use crate::dynamodb::requests::ReturnItemCollectionMetrics;
 
 /// The size range that is always reported.
 const SIZE_GB: [f64; 2] = [0.0, 1.0];

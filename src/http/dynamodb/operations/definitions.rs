@@ -8,8 +8,8 @@ use slipring_item::{
 };
 
 use super::throughput;
-use crate::http::dynamodb::error::ApiError;
-use crate::http::dynamodb::requests::{
+use crate::dynamodb::error::ApiError;
+use crate::dynamodb::requests::{
     AttributeDefinition, GlobalSecondaryIndex, KeySchemaElement, KeyType, LocalSecondaryIndex, OnDemandThroughput,
     Projection, ProjectionType, ScalarType, SseSpecification, StreamSpecification, StreamViewType,
 };

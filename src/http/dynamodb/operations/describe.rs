@@ -9,9 +9,9 @@ use slipring_item::{
 
 use super::stream_names;
 use super::throughput::{UNLIMITED, Units, in_mode_of, limits_in_force, on_demand_in_force};
-use crate::http::dynamodb::endpoint::Caller;
-use crate::http::dynamodb::json_out::JsonWriter;
-use crate::http::item_counts::Counts;
+use crate::dynamodb::endpoint::Caller;
+use crate::dynamodb::json_out::JsonWriter;
+use crate::item_counts::Counts;
 
 /// The account that all tables belong to.
 const ACCOUNT: &str = "000000000000";
@@ -396,7 +396,7 @@ fn write_projection(out: &mut JsonWriter, projection: &Projected) {
 #[cfg(test)]
 mod tests {
     use super::{arn, table_of_arn};
-    use crate::http::dynamodb::endpoint::Caller;
+    use crate::dynamodb::endpoint::Caller;
 
     #[test]
     fn an_arn_names_its_table() {

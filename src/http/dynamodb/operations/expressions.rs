@@ -4,8 +4,8 @@ use slipring_item::expression::{
     Condition, ExpressionError, ExpressionKind, KeyConditionError, Parameters, Placeholders, Projection, UpdateError,
 };
 
-use crate::http::dynamodb::error::ApiError;
-use crate::http::dynamodb::requests::{ExpressionNames, ExpressionValues};
+use crate::dynamodb::error::ApiError;
+use crate::dynamodb::requests::{ExpressionNames, ExpressionValues};
 
 /// Builds the placeholders of a request. `expressions` lists each expression parameter and whether
 /// it is present.

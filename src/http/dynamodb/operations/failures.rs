@@ -12,8 +12,8 @@ use slipring_messages::transaction::TransactGetError;
 use slipring_messages::vectors::SearchError;
 use slipring_metadata::CommandError;
 
-use crate::http::dynamodb::error::{ApiError, CancellationCode, CancellationReason};
-use crate::http::dynamodb::stored_item::StoredItem;
+use crate::dynamodb::error::{ApiError, CancellationCode, CancellationReason};
+use crate::dynamodb::stored_item::StoredItem;
 
 /// Returns the error for a node that is shutting down.
 pub(super) fn stopped<E>(_: E) -> ApiError {

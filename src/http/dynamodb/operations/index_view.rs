@@ -11,8 +11,8 @@ use slipring_item::expression::{Condition, DocumentPath, IndexCondition, KeySpan
 use slipring_item::{IndexKeys, IndexSchema, Item, Key, KeyValue, Projected};
 
 use super::table::{Table, check_size};
-use crate::http::dynamodb::error::ApiError;
-use crate::http::dynamodb::requests::{Select, StartKey};
+use crate::dynamodb::error::ApiError;
+use crate::dynamodb::requests::{Select, StartKey};
 
 /// An index that a request names.
 pub(super) struct IndexView<'a> {

@@ -11,15 +11,15 @@ use slipring_messages::modify::{ChangeItem, Modified, Modify, ReadSurely};
 use super::capacity::Cost;
 use super::table::Table;
 use super::{Store, capacity, collections, expressions, failures, legacy};
-use crate::http::dynamodb::endpoint::Reply;
-use crate::http::dynamodb::error::ApiError;
-use crate::http::dynamodb::json_out::JsonWriter;
-use crate::http::dynamodb::operation::Operation;
-use crate::http::dynamodb::requests::{
+use crate::dynamodb::endpoint::Reply;
+use crate::dynamodb::error::ApiError;
+use crate::dynamodb::json_out::JsonWriter;
+use crate::dynamodb::operation::Operation;
+use crate::dynamodb::requests::{
     ConditionalOperator, DeleteItem, ExpectedAttributeValue, ExpressionNames, ExpressionValues, GetItem, PutItem,
     ReturnConsumedCapacity, ReturnValues, ReturnValuesOnConditionCheckFailure, UpdateItem,
 };
-use crate::http::dynamodb::stored_item::StoredItem;
+use crate::dynamodb::stored_item::StoredItem;
 
 /// The item before and after a write.
 pub(super) struct Returned {

@@ -7,9 +7,9 @@ use slipring_item::expression::{
     LegacyError, Projection, Update, UpdateAction,
 };
 
-use crate::http::dynamodb::error::ApiError;
-use crate::http::dynamodb::requests;
-use crate::http::dynamodb::requests::{AttributeAction, AttributeValueUpdate, ExpectedAttributeValue};
+use crate::dynamodb::error::ApiError;
+use crate::dynamodb::requests;
+use crate::dynamodb::requests::{AttributeAction, AttributeValueUpdate, ExpectedAttributeValue};
 
 /// Converts `Expected` to a condition.
 pub(super) fn expected(

@@ -6,8 +6,8 @@ use super::definitions::{check_definitions, echoed, set_global_indexes, set_loca
 use super::quotas::check_projections;
 use super::throughput::{index_billing, provisioned};
 use super::vector_definitions::left_out;
-use crate::http::dynamodb::error::ApiError;
-use crate::http::dynamodb::requests::{BillingMode, RestoreTableFromBackup};
+use crate::dynamodb::error::ApiError;
+use crate::dynamodb::requests::{BillingMode, RestoreTableFromBackup};
 
 /// Returns the settings of the restored table, and the names of the vector indexes that it does not
 /// get.
@@ -84,7 +84,7 @@ mod tests {
     use slipring_item::{KeyKind, Projected};
 
     use super::*;
-    use crate::http::dynamodb::requests::{KeySchemaElement, KeyType, LocalSecondaryIndex, Projection, ProjectionType};
+    use crate::dynamodb::requests::{KeySchemaElement, KeyType, LocalSecondaryIndex, Projection, ProjectionType};
 
     fn request(local: Option<Vec<LocalSecondaryIndex>>) -> RestoreTableFromBackup {
         RestoreTableFromBackup {

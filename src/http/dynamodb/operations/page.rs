@@ -14,11 +14,11 @@ use super::capacity::Cost;
 use super::index_view::IndexView;
 use super::table::Table;
 use super::{capacity, failures};
-use crate::http::dynamodb::endpoint::Reply;
-use crate::http::dynamodb::error::ApiError;
-use crate::http::dynamodb::json_out::JsonWriter;
-use crate::http::dynamodb::requests::ReturnConsumedCapacity;
-use crate::http::request_scope;
+use crate::dynamodb::endpoint::Reply;
+use crate::dynamodb::error::ApiError;
+use crate::dynamodb::json_out::JsonWriter;
+use crate::dynamodb::requests::ReturnConsumedCapacity;
+use crate::request_scope;
 
 /// The size limit of a page, measured by `Item::size`.
 const PAGE_MAX_BYTES: usize = 1024 * 1024;

@@ -18,10 +18,10 @@ use super::index_view::IndexView;
 use super::page::{Found, Page, PageSpec};
 use super::table::{Table, check_size};
 use super::{Store, expressions, failures, legacy};
-use crate::http::dynamodb::endpoint::Reply;
-use crate::http::dynamodb::error::ApiError;
-use crate::http::dynamodb::requests::{Query, Scan, Select, StartKey};
-use crate::http::large_reads::LargeRead;
+use crate::dynamodb::endpoint::Reply;
+use crate::dynamodb::error::ApiError;
+use crate::dynamodb::requests::{Query, Scan, Select, StartKey};
+use crate::large_reads::LargeRead;
 
 impl Store {
     pub(super) async fn run_query(&self, query: Query) -> Result<Reply, ApiError> {

@@ -7,8 +7,8 @@ use slipring_item::{AttributeValue, IndexSchema, Item, Projected, TableSettings}
 use slipring_messages::index::TOO_MANY_PROJECTED;
 
 use super::definitions::repeated;
-use crate::http::dynamodb::error::ApiError;
-use crate::http::dynamodb::requests::{ExpressionValues, GlobalSecondaryIndexUpdate, Tag, TransactWriteItem};
+use crate::dynamodb::error::ApiError;
+use crate::dynamodb::requests::{ExpressionValues, GlobalSecondaryIndexUpdate, Tag, TransactWriteItem};
 
 /// The maximum size of the values that a transaction carries, and of the items that it reads.
 pub(super) const TRANSACTION_MAX_BYTES: usize = 4 * 1024 * 1024;

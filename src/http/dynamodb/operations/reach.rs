@@ -2,7 +2,7 @@
 
 use slipring_access::Role;
 
-use crate::http::dynamodb::requests::Request;
+use crate::dynamodb::requests::Request;
 
 pub(crate) struct Reach {
     /// A transaction has one entry for each of its actions.

@@ -21,10 +21,10 @@ use super::page::{Page, PageSpec};
 use super::queries::Segment;
 use super::table::Table;
 use super::{Store, failures};
-use crate::http::dynamodb::error::ApiError;
-use crate::http::dynamodb::requests::{self, ExecuteStatement, StartKey};
-use crate::http::dynamodb::stored_item::StoredItem;
-use crate::http::large_reads::LargeRead;
+use crate::dynamodb::error::ApiError;
+use crate::dynamodb::requests::{self, ExecuteStatement, StartKey};
+use crate::dynamodb::stored_item::StoredItem;
+use crate::large_reads::LargeRead;
 
 /// A page begins no further partition key after this many reads, even if they have found nothing.
 const READS_MAX: usize = 500;

@@ -4,9 +4,9 @@ use slipring_item::{SettingChange, TableSettings};
 use slipring_metadata::TableChange;
 
 use super::{Store, describe, quotas};
-use crate::http::dynamodb::endpoint::{Caller, Reply};
-use crate::http::dynamodb::error::ApiError;
-use crate::http::dynamodb::requests::{
+use crate::dynamodb::endpoint::{Caller, Reply};
+use crate::dynamodb::error::ApiError;
+use crate::dynamodb::requests::{
     DescribeTimeToLive, ListTagsOfResource, Tag, TagResource, UntagResource, UpdateTimeToLive,
 };
 

@@ -16,13 +16,13 @@ use super::selects::{Rows, row};
 use super::table::Table;
 use super::transactions::{KeySource, ParsedAction, Written, cost_of_read};
 use super::{Store, failures};
-use crate::http::dynamodb::endpoint::Reply;
-use crate::http::dynamodb::error::{ApiError, CancellationCode, CancellationReason};
-use crate::http::dynamodb::json_out::JsonWriter;
-use crate::http::dynamodb::requests::{
+use crate::dynamodb::endpoint::Reply;
+use crate::dynamodb::error::{ApiError, CancellationCode, CancellationReason};
+use crate::dynamodb::json_out::JsonWriter;
+use crate::dynamodb::requests::{
     BatchExecuteStatement, ExecuteStatement, ExecuteTransaction, ParameterizedStatement, ReturnConsumedCapacity,
 };
-use crate::http::dynamodb::stored_item::StoredItem;
+use crate::dynamodb::stored_item::StoredItem;
 
 /// A statement on a single item.
 struct Single<'a> {

@@ -18,7 +18,7 @@ use slipring_messages::streams::StreamRecord;
 use slipring_util::calendar::utc;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::http::dynamodb::shapes::table_of;
+use crate::dynamodb::shapes::table_of;
 
 /// An iterator is valid for 15 minutes, as in DynamoDB.
 const ITERATOR_LIFE_MS: u64 = 15 * 60_000;

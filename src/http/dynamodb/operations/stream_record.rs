@@ -6,10 +6,10 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::stream_names::{self as names, ShardName};
 use super::{Store, describe, failures};
-use crate::http::dynamodb::endpoint::Caller;
-use crate::http::dynamodb::error::ApiError;
-use crate::http::dynamodb::json_out::JsonWriter;
-use crate::http::dynamodb::stored_item::StoredItem;
+use crate::dynamodb::endpoint::Caller;
+use crate::dynamodb::error::ApiError;
+use crate::dynamodb::json_out::JsonWriter;
+use crate::dynamodb::stored_item::StoredItem;
 
 /// What the records of one reply or event share.
 pub(super) struct Source<'a> {

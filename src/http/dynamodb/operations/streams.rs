@@ -14,10 +14,10 @@ use slipring_messages::streams::{
 use super::stream_names::{self as names, ShardIterator, ShardName, Witness};
 use super::stream_record::{Decoded, Source};
 use super::{Store, describe, failures};
-use crate::http::dynamodb::endpoint::{Caller, Reply};
-use crate::http::dynamodb::error::ApiError;
-use crate::http::dynamodb::json_out::JsonWriter;
-use crate::http::dynamodb::requests::{
+use crate::dynamodb::endpoint::{Caller, Reply};
+use crate::dynamodb::error::ApiError;
+use crate::dynamodb::json_out::JsonWriter;
+use crate::dynamodb::requests::{
     DescribeStream, GetRecords, GetShardIterator, ListStreams, ShardIteratorType, Timestamp,
 };
 

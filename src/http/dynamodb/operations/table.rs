@@ -11,7 +11,7 @@ use slipring_item::{
 };
 use slipring_messages::cluster::View;
 
-use crate::http::dynamodb::error::ApiError;
+use crate::dynamodb::error::ApiError;
 
 /// A table, with the cluster view in which it was found.
 pub(super) struct Table {

@@ -15,8 +15,8 @@ use super::definitions::{
     check_defined_once, echoed, first_of_parts, index_schema, key_attribute, stream_view, undefined,
 };
 use super::{quotas, throughput};
-use crate::http::dynamodb::error::ApiError;
-use crate::http::dynamodb::requests::{
+use crate::dynamodb::error::ApiError;
+use crate::dynamodb::requests::{
     BillingMode, CreateGlobalSecondaryIndex, GlobalSecondaryIndexUpdate, TableClass, UpdateGlobalSecondaryIndex,
     UpdateTable,
 };

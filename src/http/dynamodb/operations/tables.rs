@@ -19,9 +19,9 @@ use super::definitions::{
 use super::describe::TableState;
 use super::vector_definitions::{check_together, vector_change, vector_index};
 use super::{Store, describe, failures, quotas, table_update, throughput};
-use crate::http::dynamodb::endpoint::{Caller, Reply};
-use crate::http::dynamodb::error::ApiError;
-use crate::http::dynamodb::requests::{
+use crate::dynamodb::endpoint::{Caller, Reply};
+use crate::dynamodb::error::ApiError;
+use crate::dynamodb::requests::{
     CreateTable, DeleteTable, DescribeTable, GlobalSecondaryIndex, ListTables, TableClass, Tag, UpdateTable,
 };
 

@@ -6,8 +6,8 @@
 
 use slipring_item::{Billing, IndexLimits, IndexSchema, TableSettings};
 
-use crate::http::dynamodb::error::ApiError;
-use crate::http::dynamodb::requests::{BillingMode, OnDemandThroughput, ProvisionedThroughput, WarmThroughput};
+use crate::dynamodb::error::ApiError;
+use crate::dynamodb::requests::{BillingMode, OnDemandThroughput, ProvisionedThroughput, WarmThroughput};
 
 /// Reads and writes per second. `None` means that no request has named them.
 pub(super) type Units = Option<[Option<i64>; 2]>;

@@ -17,14 +17,14 @@ use super::items::{ConditionParameters, shows_item};
 use super::quotas::{self, TRANSACTION_MAX_BYTES};
 use super::table::Table;
 use super::{Store, capacity, expressions, failures};
-use crate::http::dynamodb::endpoint::Reply;
-use crate::http::dynamodb::error::{ApiError, CancellationCode, CancellationReason};
-use crate::http::dynamodb::requests::{
+use crate::dynamodb::endpoint::Reply;
+use crate::dynamodb::error::{ApiError, CancellationCode, CancellationReason};
+use crate::dynamodb::requests::{
     ConditionCheck, ReturnConsumedCapacity, ReturnValuesOnConditionCheckFailure, TransactDelete, TransactGetItems,
     TransactPut, TransactUpdate, TransactWriteItem, TransactWriteItems,
 };
-use crate::http::dynamodb::stored_item::StoredItem;
-use crate::http::large_reads::LargeRead;
+use crate::dynamodb::stored_item::StoredItem;
+use crate::large_reads::LargeRead;
 
 /// A transactional read or write consumes twice the usual capacity.
 const CAPACITY_FACTOR: f64 = 2.0;

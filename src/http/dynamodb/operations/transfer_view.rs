@@ -3,8 +3,8 @@
 use slipring_messages::transfer::{Direction, ImportForm, Transfer};
 
 use super::describe;
-use crate::http::dynamodb::endpoint::Caller;
-use crate::http::dynamodb::json_out::JsonWriter;
+use crate::dynamodb::endpoint::Caller;
+use crate::dynamodb::json_out::JsonWriter;
 
 /// The members of an `ExportSummary` or an `ImportSummary`.
 pub(super) fn write_summary(out: &mut JsonWriter, transfer: &Transfer) {

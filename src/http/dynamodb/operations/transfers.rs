@@ -9,13 +9,13 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::backups::from_backup_location;
 use super::describe;
 use super::transfer_view::{write_description, write_summary};
-use crate::http::dynamodb::endpoint::{Caller, Reply};
-use crate::http::dynamodb::error::ApiError;
-use crate::http::dynamodb::requests::{
+use crate::dynamodb::endpoint::{Caller, Reply};
+use crate::dynamodb::error::ApiError;
+use crate::dynamodb::requests::{
     DescribeExport, DescribeImport, ExportTableToPointInTime, ImportTable, ListExports, ListImports,
 };
-use crate::http::dynamodb::shapes::{is_name, table_of};
-use crate::http::store::Store;
+use crate::dynamodb::shapes::{is_name, table_of};
+use crate::store::Store;
 
 /// The maximum number of transfers in one page.
 const LISTED_MAX: u32 = 25;

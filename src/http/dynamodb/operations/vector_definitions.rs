@@ -5,10 +5,8 @@ use slipring_item::{Distance, KeyAttribute, TableDefinition, TableSchema, Vector
 use slipring_metadata::TableChange;
 
 use super::definitions::{check_defined_once, key_attribute, projected, undefined};
-use crate::http::dynamodb::error::ApiError;
-use crate::http::dynamodb::requests::{
-    self, DistanceFunction, SearchSchemaElementType, UpdateTable, VectorIndexUpdate,
-};
+use crate::dynamodb::error::ApiError;
+use crate::dynamodb::requests::{self, DistanceFunction, SearchSchemaElementType, UpdateTable, VectorIndexUpdate};
 
 /// `defined` must have the attributes of the index's search schema.
 pub(super) fn vector_index(asked: &requests::VectorIndex, defined: &[KeyAttribute]) -> Result<VectorIndex, ApiError> {

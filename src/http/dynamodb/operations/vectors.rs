@@ -5,12 +5,12 @@ use slipring_item::vector::floats_of;
 use slipring_messages::vectors::SearchVectors;
 
 use super::{Store, capacity, expressions, failures};
-use crate::http::dynamodb::endpoint::Reply;
-use crate::http::dynamodb::error::ApiError;
-use crate::http::dynamodb::requests;
-use crate::http::dynamodb::stored_item::StoredItem;
-use crate::http::large_reads::LargeRead;
-use crate::http::request_scope;
+use crate::dynamodb::endpoint::Reply;
+use crate::dynamodb::error::ApiError;
+use crate::dynamodb::requests;
+use crate::dynamodb::stored_item::StoredItem;
+use crate::large_reads::LargeRead;
+use crate::request_scope;
 
 impl Store {
     pub(super) async fn run_search(&self, asked: requests::SearchVectors) -> Result<Reply, ApiError> {

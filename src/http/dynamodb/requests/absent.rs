@@ -1,8 +1,8 @@
 //! The parameters of the operations on features that this server lacks.
 
-use crate::http::dynamodb::absent::AbsentOperation;
-use crate::http::dynamodb::json::Json;
-use crate::http::dynamodb::shapes::table_of;
+use crate::dynamodb::absent::AbsentOperation;
+use crate::dynamodb::json::Json;
+use crate::dynamodb::shapes::table_of;
 
 /// A request about an absent feature. The operation's shape has checked the members that it needs.
 #[derive(Clone, Debug, PartialEq, Eq)]

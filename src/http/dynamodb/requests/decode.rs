@@ -5,9 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::http::dynamodb::error::ApiError;
-use crate::http::dynamodb::json::Json;
-use crate::http::dynamodb::shapes::{boolean_of, table_of, whole_of};
+use crate::dynamodb::error::ApiError;
+use crate::dynamodb::json::Json;
+use crate::dynamodb::shapes::{boolean_of, table_of, whole_of};
 
 /// The wording of the error for an invalid value. DynamoDB has two validation layers with different
 /// messages, and each operation uses one of them.
@@ -144,14 +144,14 @@ macro_rules! structure {
             $($(#[$field_doc])* pub $field: $type,)*
         }
 
-        impl $crate::http::dynamodb::requests::decode::Decode for $name {
+        impl $crate::dynamodb::requests::decode::Decode for $name {
             fn decode(
-                json: $crate::http::dynamodb::json::Json<'_>,
-                words: $crate::http::dynamodb::requests::decode::Wording,
-            ) -> Result<Self, $crate::http::dynamodb::error::ApiError> {
+                json: $crate::dynamodb::json::Json<'_>,
+                words: $crate::dynamodb::requests::decode::Wording,
+            ) -> Result<Self, $crate::dynamodb::error::ApiError> {
                 $(let mut $field = None;)*
-                let $crate::http::dynamodb::json::Json::Object(members) = json else {
-                    return Err($crate::http::dynamodb::requests::decode::misfit());
+                let $crate::dynamodb::json::Json::Object(members) = json else {
+                    return Err($crate::dynamodb::requests::decode::misfit());
                 };
                 for (name, value) in members {
                     if value.is_null() {
@@ -164,17 +164,17 @@ macro_rules! structure {
                 }
                 Ok(Self {
                     $($field: match $field {
-                        Some(value) => $crate::http::dynamodb::requests::decode::structure!(
+                        Some(value) => $crate::dynamodb::requests::decode::structure!(
                             @decode value, words, $type $(, $with)?
                         )?,
-                        None => <$type as $crate::http::dynamodb::requests::decode::Decode>::absent($member)?,
+                        None => <$type as $crate::dynamodb::requests::decode::Decode>::absent($member)?,
                     },)*
                 })
             }
         }
     };
     (@decode $value:ident, $words:ident, $type:ty) => {
-        <$type as $crate::http::dynamodb::requests::decode::Decode>::decode($value, $words)
+        <$type as $crate::dynamodb::requests::decode::Decode>::decode($value, $words)
     };
     (@decode $value:ident, $words:ident, $type:ty, $with:path) => {
         $with($value, $words)
@@ -200,14 +200,14 @@ macro_rules! enumeration {
             }
         }
 
-        impl $crate::http::dynamodb::requests::decode::Decode for $name {
+        impl $crate::dynamodb::requests::decode::Decode for $name {
             fn decode(
-                json: $crate::http::dynamodb::json::Json<'_>,
-                _: $crate::http::dynamodb::requests::decode::Wording,
-            ) -> Result<Self, $crate::http::dynamodb::error::ApiError> {
+                json: $crate::dynamodb::json::Json<'_>,
+                _: $crate::dynamodb::requests::decode::Wording,
+            ) -> Result<Self, $crate::dynamodb::error::ApiError> {
                 match &json {
-                    $($crate::http::dynamodb::json::Json::Text(text) if text == $word => Ok(Self::$variant),)+
-                    _ => Err($crate::http::dynamodb::requests::decode::misfit()),
+                    $($crate::dynamodb::json::Json::Text(text) if text == $word => Ok(Self::$variant),)+
+                    _ => Err($crate::dynamodb::requests::decode::misfit()),
                 }
             }
         }

@@ -1,8 +1,8 @@
 //! Refuses a request that mixes expressions with the legacy parameters that they replaced.
 
-use crate::http::dynamodb::error::ApiError;
-use crate::http::dynamodb::json::Json;
-use crate::http::dynamodb::operation::Operation;
+use crate::dynamodb::error::ApiError;
+use crate::dynamodb::json::Json;
+use crate::dynamodb::operation::Operation;
 
 /// The expression and legacy parameters of an operation, in the order in which DynamoDB lists them.
 struct Kinds {

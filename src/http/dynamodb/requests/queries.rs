@@ -7,8 +7,8 @@ use slipring_item::{AttributeValue, Item};
 use super::decode::{Decode, Wording, enumeration, structure};
 use super::items::{ComparisonOperator, ConditionalOperator, ReturnConsumedCapacity};
 use super::values::{ExpressionNames, ExpressionValues};
-use crate::http::dynamodb::error::ApiError;
-use crate::http::dynamodb::json::Json;
+use crate::dynamodb::error::ApiError;
+use crate::dynamodb::json::Json;
 
 enumeration! {
     /// The attributes that a query or scan returns.

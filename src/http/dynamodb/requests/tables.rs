@@ -3,8 +3,8 @@
 use std::ops::RangeInclusive;
 
 use super::decode::{Decode, Wording, enumeration, name_of_table, structure};
-use crate::http::dynamodb::error::ApiError;
-use crate::http::dynamodb::json::Json;
+use crate::dynamodb::error::ApiError;
+use crate::dynamodb::json::Json;
 
 /// Declares a request type whose members this server ignores.
 macro_rules! without_members {

@@ -4,9 +4,9 @@
 //! Parameters that only tune DynamoDB's price and speed (`WarmThroughput`, `OnDemandThroughput`)
 //! are accepted and limit nothing.
 
-use crate::http::dynamodb::error::ApiError;
-use crate::http::dynamodb::json::Json;
-use crate::http::dynamodb::operation::Operation;
+use crate::dynamodb::error::ApiError;
+use crate::dynamodb::json::Json;
+use crate::dynamodb::operation::Operation;
 
 /// Access policies and global tables.
 const CREATE: &[&str] = &["ResourcePolicy", "GlobalTableSourceArn", "GlobalTableSettingsReplicationMode"];
@@ -38,8 +38,8 @@ pub(super) fn check(operation: Operation, body: &Json<'_>) -> Result<(), ApiErro
 #[cfg(test)]
 mod tests {
     use super::super::Request;
-    use crate::http::dynamodb::error::ApiError;
-    use crate::http::dynamodb::operation::Operation;
+    use crate::dynamodb::error::ApiError;
+    use crate::dynamodb::operation::Operation;
 
     fn update(parameter: &str) -> Result<Request, ApiError> {
         let body = format!("{{\"TableName\": \"orders\", {parameter}}}");

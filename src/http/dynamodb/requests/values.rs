@@ -18,8 +18,8 @@ use bytes::Bytes;
 use slipring_item::{AttributeValue, Item, ItemError, MAX_DEPTH, MAX_ITEM_BYTES, Number, NumberError};
 
 use super::decode::{Decode, Wording, misfit};
-use crate::http::dynamodb::error::ApiError;
-use crate::http::dynamodb::json::Json;
+use crate::dynamodb::error::ApiError;
+use crate::dynamodb::json::Json;
 
 /// Names that stand for placeholders in expressions (`#a`).
 pub type ExpressionNames = BTreeMap<String, String>;

@@ -6,7 +6,7 @@ use super::Shape;
 
 /// Converts between scalars and strings as `shape` requires, which CloudFormation does too. Adds
 /// the paths of the members that `shape` lacks to `unknown`.
-pub(in crate::http::dynamodb) fn conform(json: &mut Value, shape: Shape, path: &str, unknown: &mut Vec<String>) {
+pub(in crate::dynamodb) fn conform(json: &mut Value, shape: Shape, path: &str, unknown: &mut Vec<String>) {
     match (shape, &mut *json) {
         (Shape::Structure(structure), Value::Object(members)) => {
             for (name, value) in members {

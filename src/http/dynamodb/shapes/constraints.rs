@@ -20,8 +20,8 @@ use super::{
     Kind, Lengths, List, Map, Member, NAME_LENGTHS, NAME_PATTERN, Names, Presence, Range, Shape, Structure, Text,
     is_name, table_named_by,
 };
-use crate::http::dynamodb::error::ApiError;
-use crate::http::dynamodb::json::Json;
+use crate::dynamodb::error::ApiError;
+use crate::dynamodb::json::Json;
 
 /// The maximum number of violations in one error.
 const REPORTED_MAX: usize = 10;
@@ -355,8 +355,8 @@ fn length(text: &str) -> usize {
 mod tests {
     use serde_json::{Value, json};
 
-    use crate::http::dynamodb::json::Json;
-    use crate::http::dynamodb::operation::Operation;
+    use crate::dynamodb::json::Json;
+    use crate::dynamodb::operation::Operation;
 
     fn refusal(operation: Operation, body: &Value) -> String {
         let body = body.to_string();

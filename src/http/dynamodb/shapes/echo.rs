@@ -14,7 +14,7 @@ use std::fmt::{self, Write};
 use super::place::LowerFirst;
 use super::types::whole_of;
 use super::{Map, Names, Shape, Structure};
-use crate::http::dynamodb::json::Json;
+use crate::dynamodb::json::Json;
 
 /// Longer values are truncated.
 const SHOWN_BYTES_MAX: usize = 4096;

@@ -7,8 +7,8 @@
 use std::ops::RangeInclusive;
 
 use super::{Shape, Structure};
-use crate::http::dynamodb::error::ApiError;
-use crate::http::dynamodb::json::Json;
+use crate::dynamodb::error::ApiError;
+use crate::dynamodb::json::Json;
 
 /// Checks a whole body, and reports the first mismatch as an [`ApiError::Serialization`].
 pub(super) fn check(body: &Json<'_>, structure: &Structure) -> Result<(), ApiError> {
@@ -266,9 +266,9 @@ fn java_type(shape: Shape) -> String {
 mod tests {
     use serde_json::{Value, json};
 
-    use crate::http::dynamodb::error::ApiError;
-    use crate::http::dynamodb::json::Json;
-    use crate::http::dynamodb::operation::Operation;
+    use crate::dynamodb::error::ApiError;
+    use crate::dynamodb::json::Json;
+    use crate::dynamodb::operation::Operation;
 
     /// Returns the error message for a body, if it has a type mismatch.
     fn refusal(operation: Operation, body: &Value) -> Option<String> {

@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime};
 use chrono::{DateTime, NaiveDateTime};
 
 use super::{incomplete, invalid};
-use crate::http::dynamodb::error::ApiError;
+use crate::dynamodb::error::ApiError;
 
 /// The maximum clock skew between a request's date and this server.
 const SKEW_MAX_S: i64 = 15 * 60;

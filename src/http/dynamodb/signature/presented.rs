@@ -5,7 +5,7 @@ use std::borrow::Cow;
 
 use super::query::decoded_query;
 use super::{SignedRequest, incomplete, invalid};
-use crate::http::dynamodb::error::ApiError;
+use crate::dynamodb::error::ApiError;
 
 /// The lifetime of a signature without `X-Amz-Expires`, in seconds.
 const EXPIRES_DEFAULT_S: u64 = 15 * 60;

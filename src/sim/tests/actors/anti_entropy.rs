@@ -8,7 +8,7 @@ use slipring_messages::repair::{ControlRepair, ControlRepairError, DescribeRepai
 use slipring_storage::Space;
 
 use super::{key, put, run, strict_cluster};
-use crate::sim::{Plan, Scene};
+use crate::{Plan, Scene};
 
 /// Every range is compared once in this time.
 const INTERVAL: Duration = Duration::from_secs(30);

@@ -14,7 +14,7 @@ use slipring_metadata::TableChange;
 use tempfile::TempDir;
 
 use super::{cluster, run};
-use crate::sim::Scene;
+use crate::Scene;
 
 const ORIGINAL: &str = "original";
 

@@ -6,7 +6,7 @@ use slipring_messages::together::{Answers, Together};
 use tokio::time::{Instant, sleep};
 
 use super::{KEY, LINK_DELAY, REQUEST_TIMEOUT, cluster, get, key, put, run};
-use crate::sim::{Plan, Scene};
+use crate::{Plan, Scene};
 
 const KEYS: usize = 40;
 

@@ -17,7 +17,7 @@ use slipring_metrics::{HintLoss, Outcome};
 use tokio::time::sleep;
 
 use super::{KEY, cluster, encoded, get, item, key, name, put, run};
-use crate::sim::{Plan, Scene};
+use crate::{Plan, Scene};
 
 const LITTLE_BYTES: u64 = 4 << 10;
 

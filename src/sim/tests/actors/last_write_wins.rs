@@ -17,7 +17,7 @@ use slipring_storage::{Space, Storage as _};
 use tokio::time::sleep;
 
 use super::{KEY, delete, encoded, get, item, name, put, run, strict_cluster};
-use crate::sim::Scene;
+use crate::Scene;
 
 const TABLE: &str = "pages";
 

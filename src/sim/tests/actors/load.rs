@@ -6,7 +6,7 @@ use std::time::Duration;
 use slipring_messages::load::{ClusterLoad, DescribeLoad, LoadTotals};
 
 use super::{KEY, cluster, delete, get, key, name, put, run};
-use crate::sim::Scene;
+use crate::Scene;
 
 /// Returns the load as a node sees it, once the monitors have collected the latest counts.
 async fn load(scene: &mut Scene, node: usize) -> ClusterLoad {

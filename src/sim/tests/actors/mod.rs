@@ -34,8 +34,8 @@ use slipring_wire::operation::BridgeRequest;
 use tokio::time::sleep;
 
 use super::plan;
-use crate::sim::world::disk::DiskHabits;
-use crate::sim::{Delay, Plan, Scene, Spread};
+use crate::world::disk::DiskHabits;
+use crate::{Delay, Plan, Scene, Spread};
 
 const KEY: &str = "k";
 

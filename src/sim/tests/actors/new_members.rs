@@ -6,7 +6,7 @@ use slipring_messages::client::Put;
 use slipring_messages::repair::DescribeRepair;
 
 use super::{key, name, put, run, strict_cluster};
-use crate::sim::{Plan, Scene};
+use crate::{Plan, Scene};
 
 const NEW: usize = 3;
 

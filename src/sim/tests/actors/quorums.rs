@@ -6,8 +6,8 @@ use slipring_storage::{Batch, Persist, Space, Storage as _};
 use tokio::time::{Instant, sleep};
 
 use super::{KEY, LINK_DELAY, REQUEST_TIMEOUT, cluster, get, name, put, run};
-use crate::sim::Plan;
-use crate::sim::tests::SLOW_DISK;
+use crate::Plan;
+use crate::tests::SLOW_DISK;
 
 fn put_everywhere(key: &str, value: &str) -> Put {
     Put { w: Some(3), ..put(key, value) }

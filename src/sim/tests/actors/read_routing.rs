@@ -5,7 +5,7 @@ use slipring_messages::client::Put;
 use tokio::time::{Instant, sleep};
 
 use super::{KEY, LINK_DELAY, REQUEST_TIMEOUT, cluster, get, key, put, run, strict_cluster};
-use crate::sim::Scene;
+use crate::Scene;
 
 const KEYS: usize = 20;
 

@@ -14,7 +14,7 @@ use slipring_messages::streams::{DescribeStreams, ReadStream, StreamStart};
 use slipring_metadata::TableChange;
 
 use super::{cluster, key, put, run};
-use crate::sim::Scene;
+use crate::Scene;
 
 #[test]
 fn items_that_expire_on_an_isolated_node_reach_the_stream_that_it_has_missed() {

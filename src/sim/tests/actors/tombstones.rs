@@ -15,7 +15,7 @@ use slipring_metadata::TableChange;
 use slipring_storage::{Batch, Persist, ScanRange, Space, Storage as _};
 
 use super::{KEY, cluster, delete, encoded, get, item, name, put, run};
-use crate::sim::{Plan, Scene};
+use crate::{Plan, Scene};
 
 /// The time between the two questions about a tombstone.
 const SETTLING_TIME: Duration = Duration::from_secs(28);

@@ -16,7 +16,7 @@ use slipring_metadata::TableChange;
 use tokio::time::{Instant, sleep};
 
 use super::{REQUEST_TIMEOUT, cluster, encoded, get, key, put, run};
-use crate::sim::{Delay, Plan, Scene};
+use crate::{Delay, Plan, Scene};
 
 const TABLE: &str = "accounts";
 

@@ -7,14 +7,14 @@ use futures_util::future::{join_all, select};
 use futures_util::{StreamExt as _, stream};
 use serde_json::{Value as Json, json};
 use slipring_dynamo::ring::topology::Phase;
+use slipring_http::dynamodb::Operation;
 use slipring_messages::ring::{CommitPlan, DescribePlan, StageNode};
 use slipring_metrics::Metrics;
 use slipring_storage::{ScanRange, Space, Storage as _};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{TABLE, key, measure, plan, rest, spread, with};
-use crate::http::dynamodb::Operation;
-use crate::sim::{Plan, Scene};
+use crate::{Plan, Scene};
 
 /// Returns the time that a counter takes from its first step until it has reached `total`.
 async fn time_to_count(scene: &Scene, counter: fn(&Metrics) -> u64, total: u64) -> Duration {

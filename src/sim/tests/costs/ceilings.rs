@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use serde_json::{Value as Json, json};
+use slipring_http::dynamodb::Operation;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{Cost, TABLE, key, measure, plan, rest, spread, with};
-use crate::http::dynamodb::Operation;
-use crate::sim::{Delay, Plan, Scene};
+use crate::{Delay, Plan, Scene};
 
 const REQUESTS: u32 = 600;
 

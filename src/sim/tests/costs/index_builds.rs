@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
+use slipring_http::dynamodb::Operation;
 use slipring_storage::{ScanRange, Space, Storage as _};
 use tokio::time::sleep;
 
 use super::{TABLE, measure, new_index, plan, rest, spread, vector_index, with};
-use crate::http::dynamodb::Operation;
-use crate::sim::{Delay, Plan, Scene};
+use crate::{Delay, Plan, Scene};
 
 fn indexed(key: Json) -> Json {
     with(key, &json!({"g": {"S": "x"}, "v": {"L": [{"N": "1"}]}}))

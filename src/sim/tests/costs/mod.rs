@@ -16,13 +16,13 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
 use serde_json::{Value as Json, json};
+use slipring_http::dynamodb::Operation;
 use slipring_metrics::Metrics;
 use tokio::time::{Instant, sleep};
 
 use super::{DiskHabits, assert_holds};
-use crate::http::dynamodb::Operation;
-use crate::sim::world::delay::Spread;
-use crate::sim::{Delay, Plan, Scene};
+use crate::world::delay::Spread;
+use crate::{Delay, Plan, Scene};
 
 const ROUND_TRIP_MS: u64 = 30;
 

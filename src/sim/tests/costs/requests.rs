@@ -2,12 +2,12 @@
 
 use futures_util::future::join_all;
 use serde_json::{Value as Json, json};
+use slipring_http::dynamodb::Operation;
 use slipring_item::TableName;
 use slipring_metadata::{Alteration, QuorumChoice, TableChange};
 
 use super::{TABLE, key, measure, new_index, plan, rest, spread, vector_index, with};
-use crate::http::dynamodb::Operation;
-use crate::sim::{Delay, Plan, Scene};
+use crate::{Delay, Plan, Scene};
 
 const ITEMS: u32 = 10;
 

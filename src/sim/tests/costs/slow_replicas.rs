@@ -6,13 +6,13 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use serde_json::{Value as Json, json};
 use slipring_dynamo::ring::PartitionId;
+use slipring_http::dynamodb::Operation;
 use slipring_messages::TraceId;
 use slipring_messages::client::Scan;
 use tokio::time::{Instant, sleep};
 
 use super::{TABLE, key, measure, plan, rest, spread, vector_index, with};
-use crate::http::dynamodb::Operation;
-use crate::sim::{Delay, Plan, Scene};
+use crate::{Delay, Plan, Scene};
 
 const INDEXED: &str = "indexed";
 const ITEMS: u32 = 8;

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
+use slipring_http::dynamodb::Operation::{self, *};
 use tokio::time::sleep;
 
 use super::requests::sample;
 use super::{Cost, TABLE, definition, measure, new_index, plan, rest, spread, vector_index, with};
-use crate::http::dynamodb::Operation::{self, *};
-use crate::sim::Scene;
+use crate::Scene;
 
 const ITEMS: u32 = 40;
 

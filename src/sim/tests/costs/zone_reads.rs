@@ -5,11 +5,11 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use serde_json::{Value as Json, json};
 use slipring_dynamo::leaders::freshness::STALENESS_MAX;
+use slipring_http::dynamodb::Operation;
 use tokio::time::{Instant, sleep};
 
 use super::{key, measure, plan, rest, spread, with};
-use crate::http::dynamodb::Operation;
-use crate::sim::{Delay, Plan, Scene};
+use crate::{Delay, Plan, Scene};
 
 const INDEXED: &str = "indexed";
 const ITEMS: u32 = 16;

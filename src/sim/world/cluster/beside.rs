@@ -8,8 +8,8 @@ use rand::RngExt as _;
 use slipring_dynamo::versions::version::ReplicaId;
 
 use super::Cluster;
-use crate::sim::world::disk::Disk;
-use crate::sim::world::process::{Process, ProcessSetup};
+use crate::world::disk::Disk;
+use crate::world::process::{Process, ProcessSetup};
 
 /// A running clone.
 pub(super) struct Beside {

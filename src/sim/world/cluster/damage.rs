@@ -13,8 +13,8 @@ use slipring_messages::cluster::FoundedCluster;
 use slipring_storage::{Batch, MemoryStorage, Persist, ScanRange, Space, Storage as _};
 
 use super::Cluster;
-use crate::sim::world::disk::Disk;
-use crate::sim::world::process::ClusterFile;
+use crate::world::disk::Disk;
+use crate::world::process::ClusterFile;
 
 /// A snapshot of a disk.
 pub(super) struct DiskCopy {

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use actix_web::{App, HttpServer, rt};
 
 use super::Echo;
-use crate::http::dynamodb::endpoint::Endpoint;
+use crate::dynamodb::endpoint::Endpoint;
 
 /// Serves on a local port until the test ends.
 fn serve(deadline: Duration) -> SocketAddr {

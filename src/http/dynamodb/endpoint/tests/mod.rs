@@ -17,9 +17,9 @@ use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
 
 use super::{Api, Caller, Endpoint, Health, Origins, Reply};
-use crate::http::dynamodb::error::ApiError;
-use crate::http::dynamodb::requests::Request;
-use crate::http::dynamodb::requests::tests::properties;
+use crate::dynamodb::error::ApiError;
+use crate::dynamodb::requests::Request;
+use crate::dynamodb::requests::tests::properties;
 
 /// Replies with the operation's name, the caller, and the item of a put.
 pub(super) struct Echo;
@@ -262,7 +262,7 @@ mod signed {
     use std::time::{Duration, SystemTime};
 
     use super::*;
-    use crate::http::dynamodb::signature::AccessKey;
+    use crate::dynamodb::signature::AccessKey;
 
     const AUTHORIZATION: &str = "AWS4-HMAC-SHA256 Credential=ID/20150830/eu-west-1/dynamodb/aws4_request, \
          SignedHeaders=content-type;host;x-amz-date;x-amz-target, Signature=";
@@ -374,7 +374,7 @@ fn odd() -> impl Strategy<Value = ArbitraryRequest> {
 
 #[test]
 fn no_request_causes_a_server_error() {
-    let keys = || vec![crate::http::dynamodb::signature::AccessKey::new("a", "secret")];
+    let keys = || vec![crate::dynamodb::signature::AccessKey::new("a", "secret")];
     let system = rt::System::new();
     let mut runner = TestRunner::new(Config::with_cases(512));
     let result = runner.run(&(odd(), any::<bool>()), |(odd, with_keys)| {

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use slipring_item::{AttributeValue, MAX_DEPTH, item_from_dynamodb_json};
 
 use super::{Request, ReturnValues, StartKey};
-use crate::http::dynamodb::operation::Operation;
+use crate::dynamodb::operation::Operation;
 
 fn read(operation: Operation, body: &Value) -> Result<Request, String> {
     let body = body.to_string();

@@ -5,10 +5,10 @@ use proptest::prelude::*;
 use serde_json::{Map, Value};
 use slipring_item::{arbitrary, value_to_dynamodb_json};
 
-use crate::http::dynamodb::error::ApiError;
-use crate::http::dynamodb::operation::Operation;
-use crate::http::dynamodb::requests::Request;
-use crate::http::dynamodb::shapes::{Kind, Lengths, Presence, Range, Shape, Structure};
+use crate::dynamodb::error::ApiError;
+use crate::dynamodb::operation::Operation;
+use crate::dynamodb::requests::Request;
+use crate::dynamodb::shapes::{Kind, Lengths, Presence, Range, Shape, Structure};
 
 /// Generates valid parameters for an operation.
 pub(crate) fn valid(operation: Operation) -> BoxedStrategy<Value> {

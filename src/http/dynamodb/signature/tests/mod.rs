@@ -9,7 +9,7 @@ use proptest::prelude::*;
 use sha2::{Digest, Sha256};
 
 use super::{AccessKey, Identity, SignedRequest, claimed_region, verify};
-use crate::http::dynamodb::error::ApiError;
+use crate::dynamodb::error::ApiError;
 
 const ID: &str = "AKIDEXAMPLE";
 const SECRET: &str = "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY";

@@ -4,11 +4,11 @@
 
 use sha2::{Digest, Sha256};
 
-use crate::http::dynamodb::signature::canonical::encoded;
-use crate::http::dynamodb::signature::date::Date;
-use crate::http::dynamodb::signature::key::AccessKey;
-use crate::http::dynamodb::signature::presented::Presented;
-use crate::http::dynamodb::signature::{Scope, SignedRequest, is_signed_with};
+use crate::dynamodb::signature::canonical::encoded;
+use crate::dynamodb::signature::date::Date;
+use crate::dynamodb::signature::key::AccessKey;
+use crate::dynamodb::signature::presented::Presented;
+use crate::dynamodb::signature::{Scope, SignedRequest, is_signed_with};
 
 const DATE: &str = "20150830T123600Z";
 const CREDENTIAL: &str = "AKIDEXAMPLE/20150830/us-east-1/service/aws4_request";
@@ -88,7 +88,7 @@ fn an_encoded_path_is_encoded_again() {
         "/2015-03-31/functions/arn%3Aaws%3Alambda%3Aus-west-2%3A892717189312%3Afunction%3Amy-rusty-fun/invocations";
     let expected = "/2015-03-31/functions/arn%253Aaws%253Alambda%253Aus-west-2%253A892717189312%253Afunction%253A\
                     my-rusty-fun/invocations";
-    assert_eq!(crate::http::dynamodb::signature::canonical::canonical_path(path), expected);
+    assert_eq!(crate::dynamodb::signature::canonical::canonical_path(path), expected);
 }
 
 const VECTORS: &[Vector] = &[
