@@ -5,6 +5,7 @@ import re
 import subprocess
 import sys
 import tempfile
+from contextlib import contextmanager
 from pathlib import Path
 
 # An indented command, and the lines that it prints.
@@ -26,22 +27,28 @@ def follow(command, shown):
     assert re.fullmatch(pattern, " ".join(printed.split())), f"{command} printed\n{printed}\ninstead of\n{shown}"
 
 
+@contextmanager
+def playground(programs, *options):
+    start = [programs / "slipring-node", "playground", "--http-port", "18000", "--bridge-port", "17400", *options]
+    with (
+        tempfile.TemporaryDirectory() as folder,
+        subprocess.Popen(start, cwd=folder, stdout=subprocess.PIPE, text=True) as process,
+    ):
+        try:
+            assert any("Ctrl-C" in line for line in process.stdout), "the playground has not started"
+            yield
+        finally:
+            process.terminate()
+            process.communicate()
+
+
 def main(page, programs):
     steps = read_steps(page)
     os.environ["PATH"] = f"{programs}:{os.environ['PATH']}"
     os.environ["SLIPRING_ADMIN_CONNECT"] = "127.0.0.1:17400"
-    start = [programs / "slipring-node", "playground", "--http-port", "18000", "--bridge-port", "17400"]
-    with (
-        tempfile.TemporaryDirectory() as folder,
-        subprocess.Popen(start, cwd=folder, stdout=subprocess.PIPE, text=True) as playground,
-    ):
-        try:
-            assert any("Ctrl-C" in line for line in playground.stdout), "the playground has not started"
-            for command, shown in steps:
-                follow(command, shown)
-        finally:
-            playground.terminate()
-            playground.communicate()
+    with playground(programs):
+        for command, shown in steps:
+            follow(command, shown)
     print(f"{len(steps)} commands of the quickstart print what the page shows")
 
 
