@@ -2,9 +2,9 @@
 //! prepared any of them, and reads the items again, until two reads match.
 //!
 //! Items that are equal in two reads had those values from the end of the first read to the start
-//! of the second. Each transaction is looked up once per attempt, and that result applies to all
-//! its items. While its record is being written, one lookup may find it decided and the next may
-//! not.
+//! of the second. The lookups between them find which transactions had committed at one instant of
+//! that time. A transaction's last lookup applies to all its items, because while its record is
+//! being written, one lookup may find it decided and the next may not.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -92,26 +92,45 @@ struct Reader {
 }
 
 impl Reader {
-    /// Looks up the transactions that have prepared any of these items. A pending one counts as
-    /// aborted. Returns `None` the first time that a record is missing, so that the items are read
-    /// again: the transaction has either ended and settled them, or never began.
+    /// Looks up the transactions that have prepared any of these items. One that is still pending
+    /// after all commits were found counts as aborted. Returns `None` the first time that a record
+    /// is missing, so that the items are read again: the transaction has either ended and settled
+    /// them, or never began.
     async fn decisions(
         &self,
         items: &[GetReply],
         without_record: &mut BTreeSet<TransactionId>,
     ) -> Result<Option<BTreeMap<TransactionId, Decision>>, GetError> {
-        let transactions = prepared_by(items)?;
-        let standings = join_all(transactions.iter().map(|id| self.standing(*id))).await;
         let mut decisions = BTreeMap::new();
-        let mut are_known = true;
-        for (transaction, standing) in transactions.into_iter().zip(standings) {
-            let standing = standing?;
-            if standing.is_none() && without_record.insert(transaction) {
-                are_known = false;
+        let mut to_look_up = Vec::from_iter(prepared_by(items)?);
+        while !to_look_up.is_empty() {
+            let standings = join_all(to_look_up.iter().map(|id| self.standing(*id))).await;
+            let mut pending = Vec::new();
+            let mut has_found_commit = false;
+            let mut are_known = true;
+            for (transaction, standing) in to_look_up.into_iter().zip(standings) {
+                let standing = standing?;
+                if standing.is_none() && without_record.insert(transaction) {
+                    are_known = false;
+                }
+                if standing == Some(Standing::Pending) {
+                    pending.push(transaction);
+                }
+                let decision = standing.and_then(Standing::decision).unwrap_or(Decision::Aborted);
+                has_found_commit |= decision == Decision::Committed;
+                decisions.insert(transaction, decision);
             }
-            decisions.insert(transaction, standing.and_then(Standing::decision).unwrap_or(Decision::Aborted));
+            if !are_known {
+                return Ok(None);
+            }
+            if !has_found_commit {
+                break;
+            }
+            // One of these may have committed after its lookup, and before a commit that another
+            // lookup has found and that depends on it.
+            to_look_up = pending;
         }
-        Ok(are_known.then_some(decisions))
+        Ok(Some(decisions))
     }
 
     /// Reads a transaction's state. In generation 0, a decision counts once W replicas hold it.
@@ -153,8 +172,6 @@ fn prepared_by(items: &[GetReply]) -> Result<BTreeSet<TransactionId>, GetError> 
     intents.map(|intent| intent.map(|intent| intent.transaction).map_err(|_| GetError::Damaged)).collect()
 }
 
-/// Tests two items that one transaction has prepared, while its record is being written. One lookup
-/// may find it decided and the next may not.
 #[cfg(test)]
 mod tests {
     use std::rc::Rc;
@@ -164,6 +181,8 @@ mod tests {
 
     use actix::{Actor, Context, Handler};
     use bytes::Bytes;
+    use proptest::collection::vec;
+    use proptest::prelude::*;
     use slipring_dynamo::versions::context;
     use slipring_dynamo::versions::hlc::HlcTime;
     use slipring_dynamo::versions::siblings::{Version, Versions};
@@ -179,7 +198,8 @@ mod tests {
 
     const TRANSACTION: TransactionId = TransactionId(7);
 
-    /// A fake coordinator that counts the lookups of the record.
+    /// A fake coordinator whose items one transaction has prepared. While its record is being
+    /// written, one lookup may find it decided and the next may not.
     struct Stage {
         looks: Arc<AtomicUsize>,
         /// The record's state at each lookup, or `None` for no record. The last one repeats.
@@ -200,27 +220,31 @@ mod tests {
                 let said = |look: usize| self.record[look.min(self.record.len() - 1)];
                 let was_decided = look.checked_sub(1).and_then(said) == Some("committed");
                 assert_eq!(read.puts_back, was_decided, "what is decided is put back, and nothing else");
-                said(look).map(record)
+                said(look).map(|state| record(TRANSACTION, state))
             } else {
-                Some(intent())
+                Some(intent(TRANSACTION))
             };
-            let dot = Dot { replica: ReplicaId { directory: 1, epoch: 1 }, time: HlcTime::from_unix_ms(1) };
-            let versions: Versions = value
-                .into_iter()
-                .map(|value| Version { dot, value: Some(value), expires_at_ms: None, tenure: 1 })
-                .collect();
-            Ok(GetReply { versions, context: context::Context::new(&read.key, VersionVector::new()) })
+            Ok(stored(&read, value))
         }
     }
 
-    fn intent() -> Bytes {
+    fn stored(read: &ReadSurely, value: Option<Bytes>) -> GetReply {
+        let dot = Dot { replica: ReplicaId { directory: 1, epoch: 1 }, time: HlcTime::from_unix_ms(1) };
+        let versions: Versions = value
+            .into_iter()
+            .map(|value| Version { dot, value: Some(value), expires_at_ms: None, tenure: 1 })
+            .collect();
+        GetReply { versions, context: context::Context::new(&read.key, VersionVector::new()) }
+    }
+
+    fn intent(transaction: TransactionId) -> Bytes {
         let (before, after) = (Some(Bytes::from_static(b"before")), Some(Bytes::from_static(b"after")));
-        Intent { transaction: TRANSACTION, deadline_ms: 1, before, after }.to_bytes()
+        Intent { transaction, deadline_ms: 1, before, after }.to_bytes()
     }
 
     /// A record in this state.
-    fn record(state: &'static str) -> Bytes {
-        let begin = TransactionRecord::begin(TRANSACTION, 1, &[]);
+    fn record(id: TransactionId, state: &'static str) -> Bytes {
+        let begin = TransactionRecord::begin(id, 1, &[]);
         let Action::Put(pending) = begin.action else { panic!("it is put") };
         let decided = match state {
             "committed" => TransactionRecord::commit(),
@@ -232,18 +256,24 @@ mod tests {
         item.to_bytes()
     }
 
-    fn read(record: Vec<Option<&'static str>>) -> (Vec<Option<Bytes>>, usize) {
+    fn read_from<A>(coordinator: A, keys: Vec<(String, Bytes)>) -> Vec<Option<Bytes>>
+    where
+        A: Actor<Context = Context<A>> + Handler<ReadSurely>,
+    {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
         tokio::task::LocalSet::new().block_on(&runtime, async {
-            let looks = Arc::<AtomicUsize>::default();
-            let stage = Stage { looks: Arc::clone(&looks), record }.start();
-            let keys = ["a", "b"].map(|key| ("t".to_owned(), Bytes::from_static(key.as_bytes()))).into();
+            let coordinator = Rc::new(coordinator.start().recipient());
             let get = TransactGet { trace: TraceId(1), keys, timeout_ms: None };
             let overdue_at = Instant::now() + Duration::from_secs(5);
-            let found =
-                transact_get(Rc::new(stage.recipient()), &get, 0, overdue_at, || ()).await.expect("it can be read");
-            (found, looks.load(Ordering::Relaxed))
+            transact_get(coordinator, &get, 0, overdue_at, || ()).await.expect("it can be read")
         })
+    }
+
+    fn read(record: Vec<Option<&'static str>>) -> (Vec<Option<Bytes>>, usize) {
+        let looks = Arc::<AtomicUsize>::default();
+        let keys = ["a", "b"].map(|key| ("t".to_owned(), Bytes::from_static(key.as_bytes()))).into();
+        let found = read_from(Stage { looks: Arc::clone(&looks), record }, keys);
+        (found, looks.load(Ordering::Relaxed))
     }
 
     #[test]
@@ -258,6 +288,49 @@ mod tests {
         // decided.
         assert_eq!(read(vec![None, Some("committed")]), (both(b"after"), 3));
         assert_eq!(read(vec![None]), (both(b"before"), 2));
+    }
+
+    /// A fake coordinator whose items are each prepared by another transaction. The transactions
+    /// commit in the order of their ids.
+    struct Chain {
+        /// How many transactions have committed at each lookup. The last number repeats.
+        committed: Vec<u8>,
+        lookups: usize,
+    }
+
+    impl Actor for Chain {
+        type Context = Context<Self>;
+    }
+
+    impl Handler<ReadSurely> for Chain {
+        type Result = Result<GetReply, GetError>;
+
+        fn handle(&mut self, read: ReadSurely, _: &mut Self::Context) -> Self::Result {
+            if read.table == "t" {
+                return Ok(stored(&read, Some(intent(TransactionId(read.key[0].into())))));
+            }
+            let committed = self.committed[self.lookups.min(self.committed.len() - 1)];
+            self.lookups += 1;
+            let mut ids = (0..CHAIN_LENGTH).map(|number| TransactionId(number.into()));
+            let id = ids.find(|id| TransactionRecord::key(*id).to_bytes() == read.key).unwrap();
+            let state = if id.0 < committed.into() { "committed" } else { "pending" };
+            Ok(stored(&read, Some(record(id, state))))
+        }
+    }
+
+    const CHAIN_LENGTH: u8 = 4;
+
+    proptest! {
+        #[test]
+        fn a_transaction_is_never_shown_without_those_that_committed_before_it(
+            mut committed in vec(0..=CHAIN_LENGTH, 1..12),
+        ) {
+            committed.sort_unstable();
+            let keys = (0..CHAIN_LENGTH).map(|number| ("t".to_owned(), Bytes::from(vec![number]))).collect();
+            let found = read_from(Chain { committed, lookups: 0 }, keys);
+            let is_shown: Vec<bool> = found.iter().map(|item| item.as_deref() == Some(b"after")).collect();
+            prop_assert!(is_shown.is_sorted_by(|earlier, later| earlier >= later), "{:?}", is_shown);
+        }
     }
 
     /// A fake coordinator whose item is created and deleted again before each read.
