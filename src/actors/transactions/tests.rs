@@ -26,6 +26,7 @@ use slipring_messages::transaction::{
     PassTransaction, TransactError, TransactWrite, Transacted, TransactedWrite, WriteItems,
 };
 use slipring_messages::{LinkError, TraceId};
+use slipring_metadata::TableChange;
 use slipring_metrics::Metrics;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
@@ -193,6 +194,18 @@ async fn an_unknown_table_counts_as_settled_only_if_it_was_dropped() {
     assert!(!earlier_attempt(&behind).settle(Decision::Committed).await);
     let (current, _) = started(&[], &[]);
     assert!(earlier_attempt(&current).settle(Decision::Committed).await);
+}
+
+#[actix::test]
+async fn a_transaction_never_reaches_a_later_table_of_the_same_name() {
+    let (cx, events) = started(&[accounts()], &[TableSchema { id: TableId(9), ..accounts() }]);
+    let transaction = deletion(&cx, None);
+    assert!(cx.change_tables(TableChange::barrier()).await);
+
+    // The leader declines, so the transaction runs here after the table was created again.
+    let outcome = passed_on(transaction, Leader(Ok(None))).await;
+    assert_eq!(outcome, Err(TransactError::NoSuchTable { table: "accounts".to_owned() }));
+    assert!(!events.take().contains(&"prepare"));
 }
 
 #[actix::test]

@@ -57,7 +57,8 @@ enum Stopped {
 
 impl<'a> WriteTransaction<'a> {
     pub(super) fn new(cx: &'a TransactionContext, write: WriteItems, drawn: u128, overdue_at: Instant) -> Self {
-        let WriteItems { request, omits_items } = write;
+        let WriteItems { mut request, omits_items } = write;
+        bind_tables(&mut request, &cx.view());
         let time_left_ms = millis_u32(overdue_at.saturating_duration_since(Instant::now()));
         let deadline_ms = (cx.wall)().saturating_add(time_left_ms.into());
         Self { cx, request, omits_items, drawn, overdue_at, deadline_ms, has_lost_reply: false }
@@ -119,6 +120,8 @@ impl<'a> WriteTransaction<'a> {
 
     async fn begin(&mut self, interrupted: &[TransactionId]) -> Result<Record<'a>, Stopped> {
         let view = self.cx.view();
+        // The node may have learned of a table since the last attempt.
+        bind_tables(&mut self.request, &view);
         if let Some(token) = &self.request.token {
             self.check_former_tables(&view, token).await?;
         }
@@ -164,10 +167,7 @@ impl<'a> WriteTransaction<'a> {
         let token = self.request.token.as_ref();
         let mut record = Record { cx: self.cx, trace: self.request.trace, id, parts: Vec::new(), fingerprint: None };
         for write in &self.request.writes {
-            // The name may pass to another table before the item is settled.
-            let known = view.served_table(&write.table).ok().filter(|_| generation > 0);
-            let table = known.map_or_else(|| write.table.clone(), |known| known.storage_name().into_owned());
-            record.parts.push(Part { table, key: write.key.clone() });
+            record.parts.push(Part { table: write.table.clone(), key: write.key.clone() });
         }
         match token {
             Some(token) if generation == 0 => record.parts.push(place_of(token, TableSchema::transactions())),
@@ -292,6 +292,16 @@ impl<'a> WriteTransaction<'a> {
         let view = self.cx.view();
         let own: Vec<u32> = self.tables(&view).map(|table| table.id.0).collect();
         TableSchema::streams_among(&view.tables).any(|(_, stream)| stream.is_open && own.contains(&stream.table))
+    }
+}
+
+/// Adds its id to the name of each table, because a name may pass to another table before the
+/// transaction has ended.
+fn bind_tables(request: &mut TransactWrite, view: &View) {
+    for write in &mut request.writes {
+        if let Some(table) = view.table(&write.table) {
+            write.table = table.storage_name().into_owned();
+        }
     }
 }
 

@@ -137,7 +137,7 @@ impl Store {
         singles: &[Single<'_>],
         asked: Option<ReturnConsumedCapacity>,
     ) -> Result<Reply, ApiError> {
-        let keys = singles.iter().map(|single| (single.table.name.to_string(), single.key.to_bytes()));
+        let keys = singles.iter().map(|single| (single.table.binding(), single.key.to_bytes()));
         let items = self.read_together(keys.collect()).await?;
         let rows = singles.iter().zip(&items).map(|(single, item)| single.row(item.as_ref()));
         let rows = rows.collect::<Result<Vec<_>, _>>()?;

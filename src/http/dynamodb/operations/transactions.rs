@@ -103,6 +103,10 @@ impl Store {
         check_distinct(&writes)?;
         quotas::check_payload(payload_bytes)?;
         let token = token.map(|name| Token { name, fingerprint: fingerprint(&writes) });
+        // The fingerprint has only the names, so that all versions agree on it.
+        for (write, (table, _)) in writes.iter_mut().zip(&places) {
+            write.table = table.storage_name().into_owned();
+        }
         let request = TransactWrite { trace: self.traces.current(), writes, token, timeout_ms: None };
         let write = WriteItems { request, omits_items: !capacity::is_asked(asked_capacity) };
         let transacted = self.transact_write.send(write).await?.map_err(|error| of_write(error, &asked))?;
@@ -128,7 +132,7 @@ impl Store {
             table.check_not_empty(&get.key)?;
             match table.key(&get.key) {
                 Ok(key) => {
-                    keys.push((table.name.to_string(), key.to_bytes()));
+                    keys.push((table.binding(), key.to_bytes()));
                     reasons.push(CancellationReason::NONE);
                 }
                 Err(error) => reasons.push(unfit(&error)),
