@@ -111,11 +111,22 @@ pub struct StageReport {
 }
 
 impl TableChange {
-    /// Changes the settings of exactly this table, never of a later one with the same name.
+    /// Makes these changes to exactly this table, never to a later one with the same name.
+    #[must_use]
+    pub fn bound(table: &TableSchema, changes: Vec<Self>) -> Self {
+        Self::Guarded { bindings: vec![TableBinding::of(table)], changes }
+    }
+
+    /// Changes the settings of exactly this table.
     #[must_use]
     pub fn configure_bound(table: &TableSchema, changes: Vec<SettingChange>) -> Self {
-        let changes = vec![Self::Configure { table: table.name.clone(), changes }];
-        Self::Guarded { bindings: vec![TableBinding::of(table)], changes }
+        Self::bound(table, vec![Self::Configure { table: table.name.clone(), changes }])
+    }
+
+    /// Drops exactly this table.
+    #[must_use]
+    pub fn drop_bound(table: &TableSchema) -> Self {
+        Self::bound(table, vec![Self::Drop { table: table.name.clone() }])
     }
 
     /// Returns the changes that create a table, with a stream if there are settings for one.

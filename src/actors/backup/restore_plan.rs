@@ -140,8 +140,7 @@ pub(super) fn take_back(table: &TableSchema) -> TableChange {
     if table.id == TableId::BUILT_IN {
         return TableChange::configure_bound(table, vec![SettingChange::Restoring(None)]);
     }
-    let changes = vec![TableChange::Drop { table: table.name.clone() }];
-    TableChange::Guarded { bindings: vec![TableBinding::of(table)], changes }
+    TableChange::drop_bound(table)
 }
 
 fn amended(table: &TableSchema, amend: impl FnOnce(&mut Restore)) -> SettingChange {

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use slipring_item::{
-    Billing, FurtherKeys, IndexSchema, KeyAttribute, MAX_KEY_ATTRIBUTES, Projected, SettingChange, TableBinding,
-    TableSchema, VectorIndex,
+    Billing, FurtherKeys, IndexSchema, KeyAttribute, MAX_KEY_ATTRIBUTES, Projected, SettingChange, TableSchema,
+    VectorIndex,
 };
 use slipring_messages::index::{CheckIndex, DescribeIndexes};
 use slipring_messages::metadata::ChangeTables;
@@ -118,7 +118,7 @@ async fn create_vector(
 
 /// Changes exactly this table, never a later one with the same name.
 async fn change_bound(session: &Session, table: &TableSchema, change: TableChange) -> Result<(), Failure> {
-    let change = TableChange::Guarded { bindings: vec![TableBinding::of(table)], changes: vec![change] };
+    let change = TableChange::bound(table, vec![change]);
     session.link.change(&ChangeTables { change }).await?;
     Ok(())
 }
@@ -151,9 +151,7 @@ async fn drop_index(session: &Session, name: &IndexName, format: Format) -> Resu
 }
 
 async fn configure(session: &Session, table: &TableSchema, changes: Vec<SettingChange>) -> Result<(), Failure> {
-    let change = TableChange::Configure { table: table.name.clone(), changes };
-    session.link.change(&ChangeTables { change }).await?;
-    Ok(())
+    change_bound(session, table, TableChange::Configure { table: table.name.clone(), changes }).await
 }
 
 /// Verifies an index, or with `mends` repairs it. Waits until every node that replies is done.

@@ -4,9 +4,7 @@
 use std::time::{Duration, Instant};
 
 use slipring_client::CallError;
-use slipring_item::{
-    Conflict, KeyAttribute, Mode, SettingChange, TableBinding, TableId, TableName, TableSchema, TableSettings,
-};
+use slipring_item::{Conflict, KeyAttribute, Mode, SettingChange, TableId, TableName, TableSchema, TableSettings};
 use slipring_messages::admin::ReadMetrics;
 use slipring_messages::admin::{DescribeStatus, Status};
 use slipring_messages::index::DescribeIndexes;
@@ -152,7 +150,7 @@ pub(crate) async fn alter(session: &Session, arguments: &AlterArguments, format:
         changes.extend(streams::switch(session, &present, settings).await?);
     }
     if !changes.is_empty() {
-        let change = TableChange::Guarded { bindings: vec![TableBinding::of(&present)], changes };
+        let change = TableChange::bound(&present, changes);
         session.link.change(&ChangeTables { change }).await?;
         let is_shown = |shown: &TableSchema| is_altered(shown, choices, default_n);
         until_shown(session, &arguments.table, |shown| shown.is_none_or(is_shown)).await?;
@@ -267,7 +265,10 @@ pub(crate) async fn drop_table(
         let (table, confirmed) = (arguments.table.clone(), arguments.confirm.clone());
         return Err(UsageError::NotConfirmed { table, confirmed }.into());
     }
-    session.link.change(&ChangeTables { change: TableChange::Drop { table: name(&arguments.table)? } }).await?;
+    let name = name(&arguments.table)?;
+    session.confirm_tables().await?;
+    let table = session.table(name.as_str()).await?;
+    session.link.change(&ChangeTables { change: TableChange::drop_bound(&table) }).await?;
     until_shown(session, &arguments.table, |shown| shown.is_none()).await?;
     let answer = list(session, format).await?;
     Ok(answer.note(format!("`{}` is dropped; each node frees its room in the background", arguments.table)))

@@ -99,7 +99,7 @@ impl Database {
             changes.push(TableChange::configure_bound(table, vec![SettingChange::DeletionProtected(false)]));
         }
         changes.push(TableChange::Drop { table: table.name.clone() });
-        let change = TableChange::Guarded { bindings: Vec::new(), changes };
+        let change = TableChange::bound(table, changes);
         self.store().change_tables.send(ChangeTables { change }).await??;
         for store in self.stores.iter() {
             store.wait_until(|view| view.table_with_id(table.id).is_none()).await;

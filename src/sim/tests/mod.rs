@@ -10,6 +10,7 @@ mod detours;
 mod disks;
 mod home;
 mod indexes;
+mod late_changes;
 mod linearizability;
 mod moves;
 mod replication;

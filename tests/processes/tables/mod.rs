@@ -1,6 +1,8 @@
 //! Tables are created, altered and dropped through any node, survive what nodes survive, and leave
 //! nothing behind. Real processes.
 
+mod late_drop;
+
 use crate::support::cluster::{Cluster, Node, ask, refusal};
 use serde_json::json;
 

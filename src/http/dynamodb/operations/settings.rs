@@ -112,8 +112,7 @@ impl Store {
     }
 
     pub(super) async fn configure(&self, table: &super::Table, changes: Vec<SettingChange>) -> Result<(), ApiError> {
-        let change = TableChange::Configure { table: table.name.clone(), changes };
-        self.change(table.name.as_str(), change).await
+        self.change(table.name.as_str(), TableChange::configure_bound(table, changes)).await
     }
 
     /// The table that an ARN names.

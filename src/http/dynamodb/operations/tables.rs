@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use slipring_actors::indexes::readiness::is_active;
 use slipring_item::{
-    Billing, Conflict, Echoed, Mode, SettingChange, Stream, StreamSettings, TableBinding, TableDefinition, TableId,
-    TableName, TableSchema, TableSettings, VectorIndex,
+    Billing, Conflict, Echoed, Mode, SettingChange, Stream, StreamSettings, TableDefinition, TableId, TableName,
+    TableSchema, TableSettings, VectorIndex,
 };
 use slipring_messages::counts::CountItems;
 use slipring_messages::index::DescribeIndexes;
@@ -70,8 +70,7 @@ impl Store {
     pub(super) async fn delete_table(&self, delete: DeleteTable, caller: &Caller<'_>) -> Result<Reply, ApiError> {
         let table = self.known_table(&delete.table_name).await?;
         let state = if self.dialect.describes_deleted_tables() { Some(self.table_state(&table).await?) } else { None };
-        let name = table.name.clone();
-        self.change(&delete.table_name, TableChange::Drop { table: name }).await?;
+        self.change(&delete.table_name, TableChange::drop_bound(&table)).await?;
         Ok(Reply::object(|out| {
             out.name("TableDescription");
             match &state {
@@ -132,7 +131,7 @@ impl Store {
     async fn configured(&self, table: super::Table, changes: Vec<SettingChange>) -> Result<super::Table, ApiError> {
         let name = table.name.as_str();
         let would_change = table.configured(&changes).is_ok_and(|next| next != table.settings);
-        self.change(name, TableChange::Configure { table: table.name.clone(), changes }).await?;
+        self.configure(&table, changes).await?;
         if would_change {
             // This worker's view is updated slightly after the metadata log commits the change.
             self.wait_until(|view| view.table(name).is_none_or(|now| now.settings != table.settings)).await;
@@ -153,7 +152,7 @@ impl Store {
         let drops = changes.iter().any(|change| matches!(change, TableChange::DropVectorIndex { .. }));
         let configure = TableChange::Configure { table: table.name.clone(), changes: settings };
         changes.insert(if drops { changes.len() } else { 0 }, configure);
-        self.change(name, TableChange::Guarded { bindings: vec![TableBinding::of(&table)], changes }).await?;
+        self.change(name, TableChange::bound(&table, changes)).await?;
         self.wait_until(|view| {
             let stream = view.streams_of(table.id).pop().map(|(_, stream)| stream);
             stream != stream_before || view.vector_indexes.of(table.id) != table.vector_indexes()
