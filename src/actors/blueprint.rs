@@ -25,6 +25,7 @@ use super::cluster_time::ClusterTime;
 use super::health::disk_health::DiskHealth;
 use crate::archive_backlog::ArchiveBacklog;
 use crate::backup::blocking::Blocking;
+use crate::boot_clock::BootClock;
 use crate::bridge::bridge_listener::ConnectedPeers;
 use crate::coordinator::write_gate::WriteGate;
 use crate::indexes::index_register::IndexRegister;
@@ -61,6 +62,8 @@ pub struct Blueprint {
     pub wall: WallClock,
     /// Compares this node's clock with those of its peers.
     pub time: Arc<ClusterTime>,
+    /// The clock of deadlines.
+    pub clock: Arc<BootClock>,
     /// Measures the CPU time of the process.
     pub cpu: CpuClock,
     /// Holds back new writes while a snapshot is taken.

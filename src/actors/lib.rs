@@ -8,6 +8,7 @@ pub mod assembly;
 pub mod backup;
 pub mod batching;
 pub mod blueprint;
+pub mod boot_clock;
 pub mod bridge;
 mod bulletin_board;
 pub mod client_recipients;

@@ -1,27 +1,28 @@
 //! The progress of all logs, which the `ProgressPoller` records and all coordinators read.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{PoisonError, RwLock, RwLockReadGuard};
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 use std::time::Duration;
 
 use slipring_dynamo::leaders::progress_board::ProgressBoard;
-use tokio::time::Instant;
+
+use crate::boot_clock::BootClock;
 
 pub(crate) struct SharedProgress {
     board: RwLock<ProgressBoard>,
     /// Every read checks this first, and so takes the lock only once for each log and round.
     rounds: AtomicUsize,
-    began: Instant,
+    clock: Arc<BootClock>,
 }
 
 impl SharedProgress {
-    pub(crate) fn new() -> Self {
-        Self { board: RwLock::default(), rounds: AtomicUsize::new(0), began: Instant::now() }
+    pub(crate) fn new(clock: Arc<BootClock>) -> Self {
+        Self { board: RwLock::default(), rounds: AtomicUsize::new(0), clock }
     }
 
     /// Returns the time on the clock of the polls.
     pub(crate) fn now(&self) -> Duration {
-        self.began.elapsed()
+        self.clock.now()
     }
 
     /// Returns how many rounds have ended.

@@ -51,8 +51,11 @@ impl FeatureLevel {
     /// The leader of a transaction's record may be asked to coordinate it.
     pub const PASSED_TRANSACTIONS: Self = Self::TABLE_FENCES;
 
+    /// Version 0.7.0, in which an aborted transaction leaves a mark under its token.
+    pub const ABORT_MARKS: Self = Self(6);
+
     /// The level of this version.
-    pub const CURRENT: Self = Self::TABLE_FENCES;
+    pub const CURRENT: Self = Self::ABORT_MARKS;
 
     pub fn is_base(&self) -> bool {
         *self == Self::BASE

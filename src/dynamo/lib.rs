@@ -4,6 +4,7 @@ pub mod anti_entropy;
 mod baselines;
 pub mod bulletins;
 pub mod census;
+pub mod deadline;
 pub mod failure_detection;
 pub mod fair_share;
 pub mod feature_level;

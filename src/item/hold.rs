@@ -15,8 +15,7 @@
 
 use std::collections::BTreeMap;
 
-use super::expression::Condition;
-use super::modification::{Action, Modification};
+use super::modification::Modification;
 use super::transaction::TransactionId;
 use super::turn::Step;
 
@@ -32,18 +31,18 @@ impl Hold {
     /// Encodes the hold as a prepare that cannot succeed, because [`Step`] takes no new variant. A
     /// sequencer of version 0.5.0 refuses it, and writes nothing.
     pub fn to_step(self) -> Step {
-        Step::Prepare { transaction: self.reader, deadline_ms: self.lease_ms.into(), modification: impossible_check() }
+        Step::Prepare {
+            transaction: self.reader,
+            deadline_ms: self.lease_ms.into(),
+            modification: Modification::impossible_check(),
+        }
     }
 
     pub fn from_step(step: &Step) -> Option<Self> {
         let Step::Prepare { transaction, deadline_ms, modification } = step else { return None };
         let lease_ms = u32::try_from(*deadline_ms).ok()?;
-        (*modification == impossible_check()).then_some(Self { reader: *transaction, lease_ms })
+        (*modification == Modification::impossible_check()).then_some(Self { reader: *transaction, lease_ms })
     }
-}
-
-fn impossible_check() -> Modification {
-    Modification { condition: Some(Condition::Any(Vec::new())), action: Action::Keep }
 }
 
 /// The holds of one sequencer by key, and the changes `C` that wait for them.

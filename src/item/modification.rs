@@ -54,6 +54,12 @@ pub enum Refused {
 }
 
 impl Modification {
+    /// Returns a change whose condition no item meets.
+    #[doc(hidden)]
+    pub fn impossible_check() -> Self {
+        Self { condition: Some(Condition::Any(Vec::new())), action: Action::Keep }
+    }
+
     /// Returns the new item, or `None` if no item remains. `key` holds the key attributes.
     ///
     /// # Errors

@@ -16,8 +16,8 @@
 //! change a record, so a decision is final.
 //!
 //! The record's key is a *slot*, which follows from the client's idempotency token if there is one.
-//! So the record also serves as the token. In generation 0, the key is the whole id, and a token is
-//! an item of its own.
+//! So the record also serves as the token. It ends as the bare token after a commit, and as a *mark*
+//! after an abort. In generation 0, the key is the whole id, and a token is an item of its own.
 
 use std::fmt;
 
@@ -48,6 +48,7 @@ const PARTS: &str = "parts";
 const TABLE: &str = "table";
 const KEY: &str = "key";
 const FINGERPRINT: &str = "fingerprint";
+const ABORTED: &str = "aborted";
 pub(super) const EXPIRES: &str = "expires_ms";
 
 /// The prefix of the key of a transaction's record.
@@ -374,6 +375,28 @@ impl TransactionRecord {
         let name = AttributeValue::S(id.record_name());
         let token = Item::from_iter([(ID, name), (FINGERPRINT, AttributeValue::B(fingerprint))]);
         Modification { condition: is_record_of(id), action: Action::Put(token) }
+    }
+
+    /// Like [`delete`](Self::delete), but leaves the mark of an aborted transaction in its slot.
+    #[doc(hidden)]
+    pub fn reduce_to_mark(id: TransactionId) -> Modification {
+        let name = AttributeValue::S(id.record_name());
+        let mark = Item::from_iter([(ID, name), (ABORTED, AttributeValue::S(id.to_string()))]);
+        Modification { condition: is_record_of(id), action: Action::Put(mark) }
+    }
+
+    /// Returns the aborted transaction, if this item is its mark.
+    #[doc(hidden)]
+    pub fn marked_in(item: &Item) -> Option<TransactionId> {
+        let Some(AttributeValue::S(digits)) = item.get(ABORTED) else { return None };
+        u128::from_str_radix(digits, 16).ok().map(TransactionId)
+    }
+
+    /// Returns the condition that a slot is empty, or holds the mark of this transaction.
+    #[doc(hidden)]
+    pub fn is_free_after(aborted: TransactionId) -> Condition {
+        let is_marked = compare(ABORTED, Comparator::Equal, AttributeValue::S(aborted.to_string()));
+        Condition::Any(vec![is_absent(), is_marked])
     }
 
     /// Commits a pending transaction.

@@ -19,6 +19,7 @@ use actix::{Message, Recipient};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use slipring_consensus::{self as consensus, VoterState};
+use slipring_dynamo::deadline::Deadline;
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::timelines::roll_call::DiskReport;
 use slipring_metadata::{Command, CommandError, Metadata, TableChange};
@@ -145,6 +146,9 @@ pub struct Propose {
     /// Identifies the proposal. The proposer draws it at random.
     pub number: u64,
     pub command: Command,
+    /// The command is not appended from this time on. The link translates it.
+    #[serde(skip)]
+    pub deadline: Option<Deadline>,
 }
 
 /// Why a proposal failed, or why its outcome is unknown.

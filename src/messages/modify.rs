@@ -13,6 +13,7 @@
 use actix::Message;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use slipring_dynamo::deadline::Deadline;
 use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::ring::PartitionId;
 use slipring_dynamo::versions::context::Context;
@@ -143,6 +144,9 @@ pub struct SequenceModify {
     /// The key of the item's record, if the sender is on this node.
     #[serde(skip)]
     pub record_key: Option<RecordKey>,
+    /// The change is not applied from this time on. The link translates it.
+    #[serde(skip)]
+    pub deadline: Option<Deadline>,
 }
 
 /// Reads an item from enough primaries that one of them holds every acknowledged write. Fallbacks

@@ -16,6 +16,7 @@
 use actix::Message;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use slipring_dynamo::deadline::Deadline;
 use slipring_dynamo::key_range::KeyRange;
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::record_key::RecordKey;
@@ -77,6 +78,9 @@ pub struct CoordinateWrite {
     /// because a sequenced write is never minted on another node.
     #[serde(skip)]
     pub is_sequenced: bool,
+    /// No dot is minted from this time on. The link translates it.
+    #[serde(skip)]
+    pub deadline: Option<Deadline>,
 }
 
 /// Waits until the replica's present copy of a key is durable, and returns its fingerprint.

@@ -14,6 +14,7 @@
 use actix::Message;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use slipring_dynamo::deadline::Deadline;
 use slipring_item::{Modification, Token};
 use thiserror::Error;
 
@@ -44,7 +45,7 @@ pub struct WriteItems {
 }
 
 /// Asks the leader of a transaction's record to coordinate it. The reply is `None` if that node
-/// declines, in which case it has done nothing. A success has `None` in place of the items.
+/// declines, in which case it commits nothing. A success has `None` in place of the items.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Option<Result<Transacted, TransactError>>, LinkError>")]
 pub struct PassTransaction {
@@ -54,6 +55,9 @@ pub struct PassTransaction {
     /// message arrives.
     pub deadline_ms: u64,
     pub request: TransactWrite,
+    /// No commit is sent from this time on. The link translates it.
+    #[serde(skip)]
+    pub deadline: Option<Deadline>,
 }
 
 /// One change in a [`TransactWrite`].

@@ -320,6 +320,8 @@ pub struct Registered {
     pub hedges_withheld: Counter,
     /// Requests refused for a limit before any work was done.
     pub shed: Counter,
+    /// Writes that were not begun, because their sender may have given up.
+    pub late_writes: Counter,
     /// Requests that were retried because a replica knew a newer ring.
     pub stale_epochs: Counter,
     pub garbage: GarbageMetrics,
@@ -420,6 +422,10 @@ impl Metrics {
         let hedges_withheld =
             counter("hedges_withheld", "Slow reads that were not hedged because the hedge budget was used up");
         let shed = counter("shed", "Requests shed before any work was done, because a limit was reached");
+        let late_writes = counter(
+            "late_writes",
+            "Writes that were not begun, because their deadline had passed, their client had hung up, or the node had stalled",
+        );
         let stale_epochs = counter("stale_epochs", "Requests retried because a replica knew a newer ring epoch");
         let refused_connections = counter(
             "refused_connections",
@@ -466,6 +472,7 @@ impl Metrics {
             hedges_won,
             hedges_withheld,
             shed,
+            late_writes,
             stale_epochs,
             garbage: GarbageMetrics::new(&mut registry),
             indexes: IndexMetrics::new(&mut registry),

@@ -53,6 +53,9 @@ const LONG_OUTAGE_MS: std::ops::RangeInclusive<u64> = 32_000..=40_000;
 /// The longest time after an outage in which no other begins.
 const RESPITE_MAX_MS: u64 = 15_000;
 
+/// How long requests are held back. The receiver closes a connection that is silent for longer.
+const HELD_MS: std::ops::RangeInclusive<u64> = 500..=9_000;
+
 /// How often the disks are checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -261,6 +264,7 @@ impl<'a> Nemesis<'a> {
                 self.strike_link(fault, node, other);
             }
             Fault::ZoneLoss | Fault::ZoneIsolation | Fault::LongReboot => self.begin_outage(fault, node).await,
+            Fault::HeldRequests => self.hold_back_requests(node, count),
             Fault::SlowNode => self.slow_down(node, count),
             Fault::Pause => {
                 self.cluster.pause(node, true);
@@ -438,6 +442,17 @@ impl<'a> Nemesis<'a> {
             at += Duration::from_millis(self.rng.random_range(FLAP_MS));
             self.later.push((at, Later::Heal(from, to)));
             at += Duration::from_millis(self.rng.random_range(FLAP_MS));
+        }
+    }
+
+    /// In half of the cases, the sender loses its connections before its pings would end them.
+    fn hold_back_requests(&mut self, node: usize, count: usize) {
+        let time_ms = self.rng.random_range(HELD_MS);
+        let breaks_after = self.rng.random_bool(0.5).then(|| self.within(time_ms));
+        self.tell(format!("n{node}'s requests are held back for {time_ms} ms"));
+        for other in (0..count).filter(|other| *other != node) {
+            let (from, to) = (&self.addresses[node], &self.addresses[other]);
+            self.network.hold_back(from, to, Duration::from_millis(time_ms), breaks_after);
         }
     }
 

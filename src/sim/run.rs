@@ -28,6 +28,7 @@ use super::workloads::lagging_nodes::LaggingNodeWorkload;
 use super::workloads::last_write_wins::write_pages;
 use super::workloads::leader_tables::LeaderTableWorkload;
 use super::workloads::membership_changes::MembershipWorkload;
+use super::workloads::payments::Payments;
 use super::workloads::point_in_time::PointInTimeWorkload;
 use super::workloads::session::{Session, Value};
 use super::workloads::stage::Stage;
@@ -252,6 +253,7 @@ struct Clients {
     point_in_time: Option<JoinHandle<PointInTimeWorkload>>,
     backups: JoinHandle<BackupWorkload>,
     api: Option<JoinHandle<ApiClients>>,
+    payments: Option<JoinHandle<Payments>>,
 }
 
 impl Clients {
@@ -260,6 +262,7 @@ impl Clients {
         let point_in_time =
             PointInTimeWorkload::new(stage.clone(), plan, folder.to_owned(), model.clone(), own_rng(63));
         let api = ApiClients::new(stage.clone(), cluster.api_ports(), plan, own_rng(62));
+        let payments = Payments::new(stage.clone(), cluster.api_ports(), plan, own_rng(51));
         Self {
             key_value: (0..plan.clients)
                 .map(|at| Session::new(stage.clone(), format!("c{at}"), fork_rng(rng)))
@@ -274,6 +277,7 @@ impl Clients {
                 BackupWorkload::new(stage.clone(), plan, folder.to_owned(), model, fork_rng(rng)).work(),
             ),
             api: plan.checks_linearizability().then(|| spawn_boxed(api.work())),
+            payments: plan.checks_payments().then(|| spawn_boxed(payments.work())),
         }
     }
 
@@ -286,6 +290,9 @@ impl Clients {
         concluded(self.bank, stage, "the bank workload", BankWorkload::conclude).await;
         if let Some(clients) = self.api {
             concluded(clients, stage, "an API client", ApiClients::conclude).await;
+        }
+        if let Some(payments) = self.payments {
+            concluded(payments, stage, "the payments", Payments::conclude).await;
         }
         concluded(self.backups, stage, "the backup workload", BackupWorkload::conclude).await;
         if let Some(point_in_time) = self.point_in_time {

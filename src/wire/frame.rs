@@ -8,7 +8,9 @@
 //! ```
 //!
 //! The length is checked before anything is allocated for it. Between members, a frame may carry
-//! several payloads (`bundle`).
+//! several payloads (`bundle`), and a payload may end with a time ([`Timed`]).
+
+use std::time::Duration;
 
 use bytes::{Buf, BufMut as _, Bytes, BytesMut};
 use rmp_serde::decode::{Deserializer, ReadRefReader};
@@ -37,6 +39,25 @@ pub trait Payload {
 impl<T: Serialize> Payload for T {
     fn append_to(&self, buffer: &mut BytesMut) -> Result<(), rmp_serde::encode::Error> {
         rmp_serde::encode::write(&mut buffer.writer(), self)
+    }
+}
+
+/// A payload that a time may follow: the deadline of a request, or the present time in a pong. It
+/// counts from the moment in which the connection was accepted, on the clock of the accepting side.
+///
+/// Versions before 0.7.0 ignore the time, because they read only the first value.
+pub struct Timed<'a> {
+    pub payload: &'a dyn Payload,
+    pub time: Option<Duration>,
+}
+
+impl Payload for Timed<'_> {
+    fn append_to(&self, buffer: &mut BytesMut) -> Result<(), rmp_serde::encode::Error> {
+        self.payload.append_to(buffer)?;
+        match self.time {
+            Some(time) => u64::try_from(time.as_millis()).unwrap_or(u64::MAX).append_to(buffer),
+            None => Ok(()),
+        }
     }
 }
 
@@ -197,6 +218,15 @@ pub fn decode_with<T: DeserializeOwned, U: DeserializeOwned>(
     Ok((first, U::deserialize(&mut values).ok()))
 }
 
+/// Decodes a [`Timed`] payload.
+pub fn decode_timed<T: DeserializeOwned>(
+    operation: u16,
+    payload: &[u8],
+) -> Result<(T, Option<Duration>), PayloadError> {
+    let (value, time_ms) = decode_with(operation, payload)?;
+    Ok((value, time_ms.map(Duration::from_millis)))
+}
+
 pub(super) fn deserializer(payload: &[u8]) -> Deserializer<ReadRefReader<'_, [u8]>> {
     let mut deserializer = Deserializer::from_read_ref(payload);
     deserializer.set_max_depth(DEPTH_MAX);
@@ -259,10 +289,9 @@ fn kind(byte: u8) -> Result<FrameKind, FrameError> {
 
 #[cfg(test)]
 mod tests {
-    use bytes::BytesMut;
     use proptest::prelude::*;
 
-    use super::{Frame, FrameError, FrameKind, PayloadError, count_frames, encode};
+    use super::*;
 
     const MAX: usize = 1024;
 
@@ -295,6 +324,17 @@ mod tests {
                 let _ = frame.decode::<Vec<String>>();
             }
         }
+    }
+
+    /// Nodes of other versions rely on these bytes.
+    #[test]
+    fn a_time_follows_its_payload_in_whole_milliseconds() {
+        let mut bytes = BytesMut::new();
+        Timed { payload: &"a", time: Some(Duration::from_micros(7_900)) }.append_to(&mut bytes).unwrap();
+        assert_eq!(&bytes[..], b"\xa1a\x07");
+        assert_eq!(decode_timed(1, &bytes), Ok(("a".to_owned(), Some(Duration::from_millis(7)))));
+        assert_eq!(decode_timed(1, &bytes[..2]), Ok(("a".to_owned(), None)));
+        assert_eq!(decode(1, &bytes), Ok("a".to_owned()));
     }
 
     #[test]

@@ -6,12 +6,15 @@
 //!
 //! An operation for peers names the feature level from which nodes know it. The simulator fails a
 //! run in which a node of a lower level is sent that operation.
+//!
+//! An operation that begins a write names the field of its deadline after `until`.
 
 use std::fmt::Debug;
 
 use actix::Message;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use slipring_dynamo::deadline::Deadline;
 use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_messages::{
     access, admin, archive, backup, balancing, client, console, counts, detection, garbage, health, hints, history,
@@ -28,6 +31,16 @@ pub trait BridgeRequest:
     const OPERATION: Operation;
     type Reply: Serialize + DeserializeOwned + Debug + Send + 'static;
     type Error: Serialize + DeserializeOwned + Debug + Send + 'static;
+
+    /// Returns the time from which the receiver must not act on the request.
+    fn deadline(&self) -> Option<Deadline> {
+        None
+    }
+
+    /// Returns the field of that time, if the request has one.
+    fn deadline_mut(&mut self) -> Option<&mut Option<Deadline>> {
+        None
+    }
 }
 
 /// The roles that may request an operation.
@@ -51,7 +64,7 @@ impl Caller {
 }
 
 macro_rules! operations {
-    ($($(#[$doc:meta])* $name:ident = $number:literal for $asker:ident $(($level:ident))?, $message:ty => $reply:ty, $error:ty;)*) => {
+    ($($(#[$doc:meta])* $name:ident = $number:literal for $asker:ident $(($level:ident))?, $message:ty => $reply:ty, $error:ty $(, until ($($field:tt)+))?;)*) => {
         /// The operation that a request frame invokes.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         #[repr(u16)]
@@ -98,6 +111,16 @@ macro_rules! operations {
             const OPERATION: Operation = Operation::$name;
             type Reply = $reply;
             type Error = $error;
+
+            $(
+                fn deadline(&self) -> Option<Deadline> {
+                    self.$($field)+
+                }
+
+                fn deadline_mut(&mut self) -> Option<&mut Option<Deadline>> {
+                    Some(&mut self.$($field)+)
+                }
+            )?
         })*
     };
 }
@@ -126,7 +149,7 @@ operations! {
     /// Read items in the order of an index.
     QueryIndex = 11 for Client, index::QueryIndex => index::QueryIndexReply, index::QueryIndexError;
     /// Mint a dot.
-    CoordinateWrite = 20 for Peer(BASE), replica::CoordinateWrite => slipring_dynamo::versions::siblings::Siblings, replica::CoordinateWriteError;
+    CoordinateWrite = 20 for Peer(BASE), replica::CoordinateWrite => slipring_dynamo::versions::siblings::Siblings, replica::CoordinateWriteError, until (deadline);
     /// Store a copy.
     WriteReplica = 21 for Peer(BASE), replica::WriteReplica => (), replica::WriteReplicaError;
     /// Read a copy.
@@ -142,9 +165,9 @@ operations! {
     /// Announce the caller's id in the metadata log.
     EnrolLog = 27 for Peer(BASE), metadata::EnrolLog => (), slipring_messages::LinkError;
     /// Propose a command to the metadata log.
-    Propose = 28 for Peer(BASE), metadata::Propose => u64, metadata::ProposeError;
+    Propose = 28 for Peer(BASE), metadata::Propose => u64, metadata::ProposeError, until (deadline);
     /// Change an item on its sequencer.
-    SequenceModify = 29 for Peer(BASE), modify::SequenceModify => modify::Modified, modify::ModifyError;
+    SequenceModify = 29 for Peer(BASE), modify::SequenceModify => modify::Modified, modify::ModifyError, until (deadline);
     /// Read the digest of a partition.
     ReadRoot = 30 for Peer(BASE), repair::ReadRoot => repair::RootState, repair::RepairError;
     /// Read the digests of a partition's buckets.
@@ -300,7 +323,7 @@ operations! {
     /// Read the committed metadata from its leader.
     ReadCommitted = 161 for Peer(TABLE_FENCES), metadata::ReadCommitted => Option<metadata::FetchedMetadata>, metadata::ProposeError;
     /// Pass a proposal to the leader of the metadata log.
-    RelayProposal = 162 for Peer(TABLE_FENCES), metadata::RelayProposal => u64, metadata::ProposeError;
+    RelayProposal = 162 for Peer(TABLE_FENCES), metadata::RelayProposal => u64, metadata::ProposeError, until (0.deadline);
     /// Read how far a member's metadata has come.
     ProbeMetadata = 163 for Peer(TABLE_FENCES), metadata::ProbeMetadata => metadata::MetadataProgress, slipring_messages::LinkError;
     /// Exchange the measurements from which sick nodes are found.
@@ -328,5 +351,5 @@ operations! {
     /// List the keys that a backup task has decrypted with.
     ListUsedKeys = 193 for Admin, backup::ListUsedKeys => Vec<String>, admin::AdminError;
     /// Coordinate a transaction on the leader of its record.
-    PassTransaction = 195 for Peer(PASSED_TRANSACTIONS), transaction::PassTransaction => Option<Result<transaction::Transacted, transaction::TransactError>>, slipring_messages::LinkError;
+    PassTransaction = 195 for Peer(PASSED_TRANSACTIONS), transaction::PassTransaction => Option<Result<transaction::Transacted, transaction::TransactError>>, slipring_messages::LinkError, until (deadline);
 }

@@ -46,6 +46,8 @@ struct Shared {
     filled: Notify,
     /// Wakes the reader when the writer has taken the buffer.
     taken: Notify,
+    /// Wakes all who wait for the outbox to be closed.
+    ended: Notify,
 }
 
 impl Outbox {
@@ -62,6 +64,7 @@ impl Outbox {
                 replies: AtomicU64::new(0),
                 filled: Notify::new(),
                 taken: Notify::new(),
+                ended: Notify::new(),
             }),
         }
     }
@@ -138,6 +141,15 @@ impl Outbox {
         self.shared.closed.store(true, Ordering::Release);
         self.shared.filled.notify_one();
         self.shared.taken.notify_one();
+        self.shared.ended.notify_waiters();
+    }
+
+    /// Waits until the outbox is closed.
+    pub async fn closed(&self) {
+        let ended = self.shared.ended.notified();
+        if !self.is_closed() {
+            ended.await;
+        }
     }
 
     pub fn is_closed(&self) -> bool {

@@ -24,6 +24,7 @@ use slipring_messages::hints::HintedPartitions;
 use slipring_messages::leaders::{CopyLogs, HandOverLeadership, PollProgress};
 use slipring_messages::metadata::{AwaitViewOf, CatchUp, DescribeDisk, FollowMetadata, MetadataChanged};
 use slipring_storage::ReadError;
+use slipring_system::boxed_task::spawn_boxed;
 use slipring_wire::transport::Connector;
 
 use super::{Shard, link, start_links};
@@ -352,7 +353,8 @@ fn start_poller(
     ring: &Addr<RingManager>,
     links: &Addr<Links>,
 ) -> (Addr<ProgressPoller>, Arc<SharedProgress>) {
-    let progress = Arc::new(SharedProgress::new());
+    spawn_boxed(blueprint.clock.watch());
+    let progress = Arc::new(SharedProgress::new(Arc::clone(&blueprint.clock)));
     let polled = |shard: &Shard| PolledShard { report: shard.clone().recipient(), polled: shard.clone().recipient() };
     let parts = PollerParts {
         view: Arc::clone(view),
@@ -538,6 +540,7 @@ fn start_metadata_log(
     let context = Context::<MetadataLog>::new();
     let written: Recipient<LogWritten> = context.address().recipient();
     let log = MetadataLog::open(MetadataLogParts {
+        clock: Arc::clone(&blueprint.clock),
         shard: shard.clone().recipient(),
         view: Arc::clone(view),
         founded: blueprint.founded.clone(),

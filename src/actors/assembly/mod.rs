@@ -60,6 +60,7 @@ pub fn start_shard(blueprint: &Blueprint, shard: usize) -> Result<Shard, ReadErr
         shards: blueprint.workers,
         replica: blueprint.replica,
         wall: Arc::clone(&blueprint.wall),
+        clock: Arc::clone(&blueprint.clock),
         storage: Arc::clone(&blueprint.storage),
         committer: blueprint.commit.committer(Box::new(move |outcome| committed.do_send(Committed(outcome)))),
         limits: NodeLimits {
@@ -104,6 +105,7 @@ pub fn start_sequencer(blueprint: &Blueprint, view: &Arc<View>) -> Sequencer {
         request_timeout: blueprint.request_timeout(),
         waiting_max: blueprint.config.limits.inflight_requests,
         wall: Arc::clone(&blueprint.wall),
+        clock: Arc::clone(&blueprint.clock),
         metrics: blueprint.metrics.clone(),
     };
     WriteSequencer::new(parts).start()
@@ -155,6 +157,7 @@ fn start_links(
         down: detector.clone().recipient::<PeerDown>(),
         measured: detector.clone().recipient::<LinkMeasured>(),
         time: Arc::clone(&blueprint.time),
+        clock: Arc::clone(&blueprint.clock),
         metrics: blueprint.metrics.clone(),
     });
     links.start()

@@ -66,6 +66,8 @@ pub fn start_worker(
             peers: BTreeMap::new(),
         },
         wall: Arc::clone(&blueprint.wall),
+        clock: Arc::clone(&blueprint.clock),
+        clock_skew: Duration::from_millis(blueprint.config.limits.max_clock_skew_ms),
         request_timeout: blueprint.request_timeout(),
         inflight_max: blueprint.config.limits.inflight_requests,
         gate: Arc::clone(&blueprint.gate),
@@ -159,11 +161,13 @@ fn start_listener(
 ) -> Addr<BridgeListener> {
     let surroundings = Surroundings {
         time: Arc::clone(&control.time),
+        clock: Arc::clone(&blueprint.clock),
         routes,
         access: blueprint.access.clone(),
         memory: blueprint.memory.clone(),
         throttled: blueprint.metrics.tables.throttled.clone(),
         refused: blueprint.metrics.refused_connections.clone(),
+        late_writes: blueprint.metrics.late_writes.clone(),
     };
     let parts = ListenerParts {
         local: blueprint.local.clone(),
@@ -305,6 +309,7 @@ fn start_transactions(
         views: views.clone(),
         read: coordinator.clone().recipient(),
         wall: Arc::clone(&blueprint.wall),
+        clock: Arc::clone(&blueprint.clock),
         request_timeout: blueprint.request_timeout(),
         inflight_max: blueprint.config.limits.inflight_requests,
         seed,

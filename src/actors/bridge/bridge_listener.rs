@@ -222,6 +222,7 @@ impl ListenerState {
         if counted.number > max.saturating_add(RESERVED_MIN.max(max / 2)) {
             return;
         }
+        let accepted_at = self.parts.surroundings.clock.now();
         let register = &self.parts.connected;
         let (outbox, claim) = (Outbox::new(self.parts.frame_max_bytes), register.claim(0));
         let greeted_at = Cell::new(register.now());
@@ -237,7 +238,7 @@ impl ListenerState {
         let enter = |hello: &Hello, claim| self.enter(hello, claim, greeted_at.get(), &from, &outbox);
         let shaken = accept_warily(stream.as_mut(), self.parts.secret.as_ref(), claim.as_ref(), admit, enter);
         match timeout(HANDSHAKE_TIMEOUT, shaken).await {
-            Ok(Ok((hello, entered))) => self.serve(stream, from, hello, outbox, entered).await,
+            Ok(Ok((hello, entered))) => self.serve(stream, from, hello, outbox, entered, accepted_at).await,
             Ok(Err(HandshakeError::Io(error))) => debug!(from, %error, "a connection was not completed"),
             Ok(Err(error)) => {
                 self.parts.metrics.refused_connections.inc();
@@ -305,6 +306,7 @@ impl ListenerState {
         hello: Hello,
         outbox: Outbox,
         entered: Option<Entry>,
+        accepted_at: Duration,
     ) {
         let guest = match &hello.role {
             Role::Peer { member, directory } if hello.cluster_uuid.is_some() => {
@@ -326,7 +328,8 @@ impl ListenerState {
             Role::Client | Role::Admin => from,
         };
         let surroundings = Rc::clone(&self.parts.surroundings);
-        let session = BridgeSession::new(who.clone(), hello.role, outbox.clone(), surroundings);
+        let session =
+            BridgeSession::new(who.clone(), hello.role, outbox.clone(), surroundings).accepted_at(accepted_at);
         let intake = Rc::clone(&session.intake);
         let session = session.start();
         let (reader, writer) = tokio::io::split(stream);

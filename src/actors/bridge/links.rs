@@ -23,6 +23,7 @@ use tracing::info;
 
 use super::peer::{EndLink, Peer, PeerParts};
 use super::peer_register::PeerRegister;
+use crate::boot_clock::BootClock;
 use crate::cluster_time::ClusterTime;
 pub use slipring_messages::cluster::LinksChanged;
 use slipring_messages::cluster::{ClusterIdentity, MemberAddress, PeerDown, PeerUp, ViewChanged};
@@ -65,6 +66,7 @@ pub struct LinksParts {
     pub measured: Recipient<LinkMeasured>,
     /// Receives the readings of the peers' clocks.
     pub time: Arc<ClusterTime>,
+    pub clock: Arc<BootClock>,
     pub metrics: Metrics,
 }
 
@@ -151,6 +153,7 @@ impl Links {
             down: parts.down.clone(),
             measured: parts.measured.clone(),
             time: Arc::clone(&parts.time),
+            clock: Arc::clone(&parts.clock),
             metrics: parts.metrics.clone(),
         })
         .start()
@@ -377,8 +380,10 @@ mod tests {
             throttled: Default::default(),
             memory: Default::default(),
             time: right_clock(),
+            clock: BootClock::for_test(),
             routes,
             refused: metrics.refused_connections.clone(),
+            late_writes: metrics.late_writes.clone(),
         })
     }
 
@@ -543,6 +548,7 @@ mod tests {
                 down: detector.clone().recipient(),
                 measured: detector.recipient(),
                 time: right_clock(),
+                clock: BootClock::for_test(),
                 metrics: Metrics::new(),
             })
             .start();

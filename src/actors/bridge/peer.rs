@@ -2,9 +2,10 @@
 //! carries them over the bridge.
 //!
 //! Actors such as the coordinator and hinted handoff send to it. It decides nothing: it encodes a
-//! batch of requests as one frame, and matches the replies by their ids. If it dies, so does the
-//! process. If the connection breaks, all requests in flight fail at once. `Links` ends it when the
-//! other node leaves the cluster, and from then on it refuses every request.
+//! batch of requests as one frame, translates their deadlines to the peer's clock, and matches the
+//! replies by their ids. If it dies, so does the process. If the connection breaks, all requests in
+//! flight fail at once, although they may still arrive. `Links` ends it when the other node leaves
+//! the cluster, and from then on it refuses every request.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -14,6 +15,8 @@ use std::time::Duration;
 use actix::{Actor, AsyncContext, Context, Handler, Message, Recipient};
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
+use serde::de::IgnoredAny;
+use slipring_dynamo::deadline::{Deadline, PeerClock};
 use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_memory::{MEMORY_SETTING, Shares};
 use slipring_messages::cluster::{ClusterIdentity, MemberAddress, PeerDown, PeerUp};
@@ -23,7 +26,7 @@ use slipring_messages::{LinkError, Overloaded};
 use slipring_metrics::Metrics;
 use slipring_system::boxed_task::spawn_boxed;
 use slipring_wire::bundle::PartId;
-use slipring_wire::frame::{FRAME_LIMIT, Frame, FrameKind, Payload, UNSENT_REPLY, decode};
+use slipring_wire::frame::{FRAME_LIMIT, Frame, FrameKind, Payload, Timed, UNSENT_REPLY, decode, decode_timed};
 use slipring_wire::handshake::Secret;
 use slipring_wire::operation::{BridgeRequest, Operation};
 use slipring_wire::outbox::Outbox;
@@ -35,6 +38,7 @@ use tracing::warn;
 
 use super::link::{FramesArrived, Link, LinkDown, LinkPinged, LinkUp};
 use super::peer_register::PeerRegister;
+use crate::boot_clock::BootClock;
 use crate::cluster_time::ClusterTime;
 
 /// How often requests in flight are checked for timeouts.
@@ -73,6 +77,8 @@ pub struct PeerParts {
     pub measured: Recipient<LinkMeasured>,
     /// Receives the readings of the peer's clock.
     pub time: Arc<ClusterTime>,
+    /// The clock of the requests' deadlines.
+    pub clock: Arc<BootClock>,
     pub metrics: Metrics,
 }
 
@@ -93,6 +99,8 @@ pub struct Peer {
     parts: PeerParts,
     outbox: Option<Outbox>,
     takes_bundles: bool,
+    /// What is known of the clock at the other end of the current connection.
+    peer_clock: PeerClock,
     next_id: u64,
     /// Each batch under the id of its first request.
     waiting: BTreeMap<u64, Waiting>,
@@ -113,6 +121,7 @@ impl Peer {
     /// The link is dialled once the actor starts.
     pub fn new(parts: PeerParts) -> Self {
         Self {
+            peer_clock: PeerClock::accepted_by(parts.clock.now()),
             parts,
             outbox: None,
             takes_bundles: false,
@@ -146,7 +155,7 @@ impl Peer {
     fn send_all(
         &mut self,
         operation: Operation,
-        requests: &mut dyn ExactSizeIterator<Item = &dyn Payload>,
+        requests: &mut dyn ExactSizeIterator<Item = (&dyn Payload, Option<Deadline>)>,
         answer: ReplyHandler,
     ) {
         let first = self.next_id;
@@ -154,9 +163,10 @@ impl Peer {
         let is_bundled = self.takes_bundles && requests.len() > 1;
         let overdue_at = Instant::now() + self.parts.request_timeout;
         let mut waiting = Waiting { overdue_at, is_open: SmallVec::with_capacity(requests.len()), open: 0, answer };
-        for (at, request) in requests.enumerate() {
+        for (at, (payload, deadline)) in requests.enumerate() {
             let id = if is_bundled { PartId::in_batch(first, at) } else { PartId::alone(first + at as u64) };
-            let sent = self.send(id, operation, request);
+            let time = deadline.map(|deadline| self.peer_clock.translate(deadline));
+            let sent = self.send(id, operation, &Timed { payload, time });
             waiting.is_open.push(sent.is_ok());
             match sent {
                 Ok(()) => waiting.open += 1,
@@ -190,6 +200,12 @@ impl Peer {
         }
         if waiting.open == 0 {
             self.waiting.remove(&first);
+        }
+    }
+
+    fn read_peer_clock(&mut self, pong: &Frame) {
+        if let Ok((IgnoredAny, Some(shown))) = decode_timed(pong.operation, &pong.payload) {
+            self.peer_clock.heard(shown, self.parts.clock.now());
         }
     }
 
@@ -299,7 +315,8 @@ where
             let reply: Result<M::Result, LinkError> = payload.and_then(decoded);
             answers.give(at, reply.unwrap_or_else(|error| Err(error.into())));
         });
-        self.send_all(M::OPERATION, &mut requests.iter().map(|request| request as &dyn Payload), answer);
+        let mut payloads = requests.iter().map(|request| (request as &dyn Payload, request.deadline()));
+        self.send_all(M::OPERATION, &mut payloads, answer);
         self.look_for_overdue(ctx);
     }
 }
@@ -312,6 +329,7 @@ impl Handler<LinkUp> for Peer {
             return;
         }
         self.outbox = Some(outbox);
+        self.peer_clock = PeerClock::accepted_by(self.parts.clock.now());
         self.takes_bundles = level >= FeatureLevel::BUNDLES;
         self.parts.up.do_send(PeerUp { node: self.parts.peer.member.id.clone(), worker: self.parts.worker });
     }
@@ -358,8 +376,12 @@ impl Handler<FramesArrived> for Peer {
         if frames.iter().any(Frame::is_farewell) {
             self.send_no_more(true);
         }
-        for frame in frames.iter().filter(|frame| frame.kind == FrameKind::Reply) {
-            self.take_replies(frame);
+        for frame in &frames {
+            match frame.kind {
+                FrameKind::Reply => self.take_replies(frame),
+                FrameKind::Pong => self.read_peer_clock(frame),
+                FrameKind::Request | FrameKind::Ping => {}
+            }
         }
     }
 }

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use actix::Recipient;
 use actix::dev::RecipientRequest;
+use slipring_dynamo::deadline::Deadline;
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::ring::PartitionId;
 use slipring_memory::Grant;
@@ -13,7 +15,7 @@ use slipring_messages::together::{Answers, Together};
 use slipring_metrics::{Outcome, RequestMeter};
 use slipring_system::boxed_task::spawn_boxed;
 use slipring_wire::bundle::{Part, PartId};
-use slipring_wire::frame::{Frame, FrameKind, Payload, PayloadError, UNSENT_REPLY, decode};
+use slipring_wire::frame::{Frame, FrameKind, Payload, PayloadError, UNSENT_REPLY, decode_timed};
 use slipring_wire::handshake::Role;
 use slipring_wire::operation::{BridgeRequest, Operation};
 use slipring_wire::outbox::Outbox;
@@ -39,6 +41,24 @@ pub(super) enum Misbehaviour {
     Payload(#[from] PayloadError),
 }
 
+/// The other side of a connection.
+pub(super) struct Caller {
+    pub(super) role: Role,
+    pub(super) outbox: Outbox,
+    /// When this node has accepted the connection, on its boot clock.
+    pub(super) accepted_at: Duration,
+}
+
+impl Caller {
+    fn decode<M: BridgeRequest>(&self, part: Part<'_>) -> Result<M, PayloadError> {
+        let (mut message, time): (M, _) = decode_timed(M::OPERATION.number(), part.payload)?;
+        if let Some(deadline) = message.deadline_mut() {
+            *deadline = time.map(|time| Deadline(self.accepted_at.saturating_add(time)));
+        }
+        Ok(message)
+    }
+}
+
 /// Where the operations of a connection go, on the worker that serves it.
 #[derive(Default)]
 pub struct Routes {
@@ -48,7 +68,7 @@ pub struct Routes {
 
 /// Takes the requests of one operation that came in one read.
 trait Route {
-    fn pass_on(&self, parts: Vec<(Part<'_>, Grant)>, role: &Role, outbox: &Outbox) -> Result<(), Misbehaviour>;
+    fn pass_on(&self, parts: Vec<(Part<'_>, Grant)>, caller: &Caller) -> Result<(), Misbehaviour>;
 }
 
 impl Routes {
@@ -144,10 +164,10 @@ impl Routes {
     }
 
     /// Dispatches the requests of one read, ordered by operation.
-    pub(super) fn pass_on(&self, requests: Requests<'_>, role: &Role, outbox: &Outbox) -> Result<(), Misbehaviour> {
+    pub(super) fn pass_on(&self, requests: Requests<'_>, caller: &Caller) -> Result<(), Misbehaviour> {
         for (operation, parts) in requests.0 {
             let unknown = Misbehaviour::UnknownOperation { number: operation.number() };
-            self.routes.get(&operation).ok_or(unknown)?.pass_on(parts, role, outbox)?;
+            self.routes.get(&operation).ok_or(unknown)?.pass_on(parts, caller)?;
         }
         Ok(())
     }
@@ -251,9 +271,10 @@ struct Each<M: BridgeRequest> {
 }
 
 impl<M: BridgeRequest> Route for Each<M> {
-    fn pass_on(&self, parts: Vec<(Part<'_>, Grant)>, _: &Role, outbox: &Outbox) -> Result<(), Misbehaviour> {
+    fn pass_on(&self, parts: Vec<(Part<'_>, Grant)>, caller: &Caller) -> Result<(), Misbehaviour> {
+        let outbox = &caller.outbox;
         for (part, grant) in parts {
-            let message: M = decode(M::OPERATION.number(), part.payload)?;
+            let message: M = caller.decode(part)?;
             let running = Running::new(part.id, grant, &message, self.of_clients.as_deref());
             spawn_boxed(answer(self.receiver.send(message), outbox.clone(), running, self.of_clients.clone()));
         }
@@ -267,7 +288,13 @@ async fn answer<M: BridgeRequest>(
     running: Running,
     of_clients: Option<Arc<OfClients<M>>>,
 ) {
-    match asked.await {
+    // A transaction asks whether its client still waits, before it uses a token again.
+    let answered = tokio::select! {
+        biased;
+        answered = asked => answered,
+        () = outbox.closed(), if M::OPERATION == Operation::TransactWrite => return,
+    };
+    match answered {
         Ok(answer) => running.end(&outbox, answer, of_clients.as_ref()),
         Err(_) => outbox.close(),
     }
@@ -289,12 +316,13 @@ impl<M: BridgeRequest> Several<M> {
 }
 
 impl<M: BridgeRequest> Route for Several<M> {
-    fn pass_on(&self, parts: Vec<(Part<'_>, Grant)>, role: &Role, outbox: &Outbox) -> Result<(), Misbehaviour> {
+    fn pass_on(&self, parts: Vec<(Part<'_>, Grant)>, caller: &Caller) -> Result<(), Misbehaviour> {
+        let Caller { role, outbox, .. } = caller;
         let share = parts.len() / self.receivers.len();
         let mut by_receiver: Vec<(Vec<Running>, Vec<M>)> = Vec::new();
         by_receiver.resize_with(self.receivers.len(), || (Vec::with_capacity(share), Vec::with_capacity(share)));
         for (part, grant) in parts {
-            let message: M = decode(M::OPERATION.number(), part.payload)?;
+            let message: M = caller.decode(part)?;
             if let Some(sender) = self.sender {
                 check_name(role, sender(&message))?;
             }
@@ -381,11 +409,12 @@ mod tests {
         let payload = rmp_serde::to_vec(&ReleaseHeld { number: 1 }).unwrap();
         let part = Part { id: PartId::alone(1), payload: &payload };
         let is_answered = async || {
-            tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+            tokio::time::sleep(Duration::from_secs(1)).await;
             outbox.queued_bytes() > 0
         };
+        let caller = Caller { role: Role::Client, outbox: outbox.clone(), accepted_at: Duration::ZERO };
         gate.close();
-        routes.pass_on(Requests([(operation, vec![(part, Grant::default())])].into()), &Role::Client, &outbox).unwrap();
+        routes.pass_on(Requests([(operation, vec![(part, Grant::default())])].into()), &caller).unwrap();
         assert!(!is_answered().await);
         gate.open();
         assert!(is_answered().await);

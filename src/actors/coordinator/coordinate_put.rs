@@ -37,6 +37,7 @@ use tracing::debug;
 
 use super::confirmations::Confirmation;
 use super::coordination::{Coordination, Group, Terms};
+use super::failed_stamps::{delaying_failures, stamp_deadline};
 use super::item_checks::is_decided_alike;
 use super::leader_tables::{PlainWrite, write_at_leader};
 use super::replicas::{KeyRead, slot, slot_of};
@@ -78,6 +79,11 @@ impl KeyWrite {
             || cx.is_newer && cx.view.stored_table(self.key.table()).is_some_and(TableSchema::has_leader);
         let has_leader = self.terms.has_leader() || is_converted();
         self.plain.take_if(|_| has_leader)
+    }
+
+    /// Whether only its timestamp orders the write among the others of its key.
+    fn is_ordered_by_time(&self) -> bool {
+        self.conflict == Conflict::Lww && self.decided_in.is_none()
     }
 
     /// Returns which stored versions make a replica object to this write. A sequenced write has
@@ -227,6 +233,8 @@ pub(crate) async fn coordinate_puts(
     if writes.is_empty() {
         return;
     }
+    let needs_delay = writes.iter().any(|one| one.write.is_ordered_by_time());
+    let answers = if needs_delay { delaying_failures(&cx, answers) } else { answers };
     cx.gate.pass().await;
     mint(&cx, &list, writes, &answers).await;
 }
@@ -521,6 +529,7 @@ fn coordinate_write(cx: &Coordination, replica: &Replica, write: &KeyWrite) -> C
         conflict: write.conflict,
         above: write.above,
         is_sequenced: write.decided_in.is_some(),
+        deadline: write.is_ordered_by_time().then(|| stamp_deadline(cx)),
     }
 }
 

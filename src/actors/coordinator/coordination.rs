@@ -37,6 +37,7 @@ use super::covers::Covers;
 use super::follower_reads::FollowerReads;
 use super::read_routing::ReadRouting;
 use super::write_gate::WriteGate;
+use crate::boot_clock::BootClock;
 use crate::views::Views;
 
 /// Where the messages of one replica go: a `Node` of this process or a `Peer`.
@@ -203,6 +204,9 @@ pub struct Coordination {
     /// Chooses the replicas that reads ask.
     pub routing: Rc<ReadRouting>,
     pub wall: WallClock,
+    pub(crate) clock: Arc<BootClock>,
+    /// How far apart correct wall clocks may be.
+    pub(crate) clock_skew: Duration,
     /// Holds back new writes while a snapshot is taken.
     pub gate: Arc<WriteGate>,
     pub metrics: Metrics,

@@ -10,6 +10,7 @@ mod coordinate_vectors;
 pub(super) mod coordinate_where;
 pub mod coordination;
 mod covers;
+mod failed_stamps;
 mod follower_reads;
 mod hedged_reads;
 mod hedging;

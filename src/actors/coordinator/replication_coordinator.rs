@@ -66,6 +66,7 @@ use super::replicas::KeyRead;
 use super::scan_ranges::scan_ranges;
 use super::settle_intents::{holds_intent, not_put_back, settle};
 use super::write_gate::WriteGate;
+use crate::boot_clock::BootClock;
 use crate::load::load_monitor::{KEYS_MAX, LOAD_DECAY};
 use crate::recovery::unfilled::Unfilled;
 use crate::shared_progress::SharedProgress;
@@ -78,6 +79,9 @@ pub struct CoordinatorParts {
     /// Where replica messages go.
     pub replicas: Replicas,
     pub wall: WallClock,
+    pub clock: Arc<BootClock>,
+    /// How far apart correct wall clocks may be.
+    pub clock_skew: Duration,
     /// The longest a request may take.
     pub request_timeout: Duration,
     /// The most requests that may be in flight.
@@ -102,6 +106,8 @@ pub struct ReplicationCoordinator {
     told: watch::Sender<Arc<View>>,
     replicas: Rc<Replicas>,
     wall: WallClock,
+    clock: Arc<BootClock>,
+    clock_skew: Duration,
     request_timeout: Duration,
     inflight: Rc<Cell<usize>>,
     inflight_max: usize,
@@ -128,6 +134,8 @@ impl ReplicationCoordinator {
             view: parts.view,
             replicas: Rc::new(parts.replicas),
             wall: parts.wall,
+            clock: parts.clock,
+            clock_skew: parts.clock_skew,
             request_timeout: parts.request_timeout,
             inflight: Rc::default(),
             inflight_max: parts.inflight_max,
@@ -202,6 +210,8 @@ impl ReplicationCoordinator {
             deadline: Instant::now() + allowed,
             routing: Rc::clone(&self.routing),
             wall: Arc::clone(&self.wall),
+            clock: Arc::clone(&self.clock),
+            clock_skew: self.clock_skew,
             gate: Arc::clone(&self.gate),
             metrics: self.metrics.clone(),
             rings: self.rings.clone(),
@@ -251,6 +261,7 @@ impl ReplicationCoordinator {
     }
 
     fn check_delete(&self, delete: &Delete) -> Result<(Rc<Coordination>, KeyWrite), PutError> {
+        self.clock.check_no_stall()?;
         let cx = self.begin(1, delete.timeout_ms)?;
         let table = cx.view.served_table(&delete.table)?;
         let key = Key::from_bytes(&delete.key).map_err(|error| PutError::InvalidKey { reason: error.to_string() })?;
@@ -328,6 +339,7 @@ fn key_read(cx: &Coordination, get: &Get) -> Result<KeyRead, GetError> {
 }
 
 fn key_write(cx: &Coordination, put: Put) -> Result<KeyWrite, PutError> {
+    cx.clock.check_no_stall()?;
     let table = cx.view.served_table(&put.table)?;
     let item = Item::from_bytes(&put.item).map_err(|error| PutError::InvalidItem { reason: error.to_string() })?;
     item.validate().map_err(|error| PutError::InvalidItem { reason: error.to_string() })?;

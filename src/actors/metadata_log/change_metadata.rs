@@ -4,6 +4,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use slipring_dynamo::node_id::NodeId;
@@ -15,6 +16,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::contacts::Contacts;
 use super::log_recipients::LogRecipients;
 use super::spreading::Spreading;
+use crate::boot_clock::BootClock;
 use crate::coordinator::coordination::ask;
 
 /// The pause before the leader is looked for again.
@@ -38,6 +40,7 @@ pub(super) struct Proposer {
     pub(super) here: LogRecipients,
     pub(super) peers: Rc<BTreeMap<NodeId, LogRecipients>>,
     pub(super) contacts: Rc<RefCell<Contacts>>,
+    pub(super) clock: Arc<BootClock>,
 }
 
 impl Proposer {
@@ -79,9 +82,10 @@ fn sidelines_a_peer(command: &Command, local: &NodeId) -> bool {
 }
 
 /// Retries the proposal until it is answered or times out. That is safe because a proposal has a
-/// number and is applied only once.
-pub(super) async fn change_metadata(proposer: Proposer, proposal: Propose) -> Result<u64, ChangeError> {
+/// number and is applied only once. No copy of it enters the log after the timeout.
+pub(super) async fn change_metadata(proposer: Proposer, number: u64, command: Command) -> Result<u64, ChangeError> {
     let deadline = Instant::now() + CHANGE_PATIENCE;
+    let proposal = Propose { number, command, deadline: Some(proposer.clock.deadline_at(deadline)) };
     let revision = commit(&proposer, &proposal, deadline).await?;
     let fenced = match &proposal.command {
         Command::ChangeTables(change) => change.fenced_names(),

@@ -16,7 +16,7 @@ use actix::{AsyncContext as _, Handler, ResponseFuture};
 use rand::RngExt as _;
 use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_messages::home::{ChangeHome, HomeError};
-use slipring_messages::metadata::{ChangeError, ConfirmMetadata, Propose};
+use slipring_messages::metadata::{ChangeError, ConfirmMetadata};
 use slipring_metadata::{Command, Metadata};
 use tokio::time::sleep;
 
@@ -36,7 +36,7 @@ impl Handler<ChangeHome> for MetadataLog {
         let raise = due_raise(&self.told, &self.view.local, &self.register);
         let log = ctx.address();
         Box::pin(async move {
-            let propose = |number, command| change_metadata(proposer.clone(), Propose { number, command });
+            let propose = |number, command| change_metadata(proposer.clone(), number, command);
             // A new cluster may not have recorded its feature level yet.
             if let Some(raise) = raise {
                 propose(raise_number, raise).await.map_err(|_| ChangeError::NoLeader)?;

@@ -53,6 +53,7 @@ use slipring_storage::{Committer, ReadError, Space, Storage};
 use tokio::time::Instant;
 use tracing::{error, info, warn};
 
+use crate::boot_clock::BootClock;
 use crate::bridge::peer_register::PeerRegister;
 use crate::metadata_log::change_metadata::{Leader, Proposer, change_metadata};
 use crate::metadata_log::confirm::Confirmations;
@@ -105,6 +106,7 @@ pub struct MetadataLogParts {
     pub shard: Recipient<ReadEnforcedEpoch>,
     /// Seeds the election timeouts and the numbers of proposals.
     pub seed: u64,
+    pub clock: Arc<BootClock>,
     pub metrics: Metrics,
 }
 
@@ -166,6 +168,7 @@ pub struct MetadataLog {
     opened: Instant,
     storage_failed: Recipient<StorageFailed>,
     rng: StdRng,
+    clock: Arc<BootClock>,
     metrics: Metrics,
 }
 
@@ -240,6 +243,7 @@ impl MetadataLog {
             opened: Instant::now(),
             storage_failed: parts.storage_failed,
             rng,
+            clock: parts.clock,
             metrics: parts.metrics,
         };
         let effects = log.group.take_effects();
@@ -468,7 +472,7 @@ impl MetadataLog {
     }
 
     fn change(&mut self, command: Command, ctx: &Context<Self>) -> ResponseFuture<Result<u64, ChangeError>> {
-        Box::pin(change_metadata(self.proposer(ctx), Propose { number: self.rng.random(), command }))
+        Box::pin(change_metadata(self.proposer(ctx), self.rng.random(), command))
     }
 
     fn proposer(&self, ctx: &Context<Self>) -> Proposer {
@@ -478,6 +482,7 @@ impl MetadataLog {
             here: LogRecipients::of(&ctx.address()),
             peers: Rc::clone(&self.peers),
             contacts: Rc::clone(&self.contacts),
+            clock: Arc::clone(&self.clock),
         }
     }
 
@@ -638,9 +643,9 @@ impl Handler<Together<Propose>> for MetadataLog {
     type Result = ();
 
     fn handle(&mut self, Together { requests, answers }: Together<Propose>, ctx: &mut Self::Context) {
-        for (at, Propose { number, command }) in requests.into_iter().enumerate() {
-            if self.must_wait(&command) {
-                // The proposer retries.
+        for (at, Propose { number, command, deadline }) in requests.into_iter().enumerate() {
+            if self.clock.is_late(deadline) || self.must_wait(&command) {
+                // The proposer retries while it has time.
                 answers.give(at, Err(ProposeError::NotLeader));
                 continue;
             }
@@ -666,10 +671,10 @@ impl Handler<ChangeTables> for MetadataLog {
             let change = mixed_versions::once_versions_are_known(change, &metadata, &local, &register, opened).await?;
             // The first table of a new cluster must not depend on who wins a race with the leader.
             if let Some(command) = mixed_versions::due_raise(&metadata, &local, &register) {
-                let raised = change_metadata(proposer.clone(), Propose { number: !number, command }).await;
+                let raised = change_metadata(proposer.clone(), !number, command).await;
                 raised.map_err(|_| ChangeError::NoLeader)?;
             }
-            change_metadata(proposer, Propose { number, command: Command::ChangeTables(change) }).await
+            change_metadata(proposer, number, Command::ChangeTables(change)).await
         })
     }
 }

@@ -296,7 +296,8 @@ impl MetadataLog {
             NextStep::Propose(leader) if knows_timelines => {
                 let own = || ctx.address().recipient();
                 let leader = self.peers.get(&leader).map_or_else(own, |peer| peer.propose.clone());
-                let proposal = Propose { number: self.rng.random(), command: Command::RecoverDisks(recovery) };
+                let proposal =
+                    Propose { number: self.rng.random(), command: Command::RecoverDisks(recovery), deadline: None };
                 // The next roll call shows the outcome.
                 leader.do_send(Together { requests: vec![proposal], answers: Answers::ignored() });
             }

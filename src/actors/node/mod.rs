@@ -74,6 +74,7 @@ use tracing::error;
 use votes::Votes;
 
 use crate::archive_backlog::ArchiveBacklog;
+use crate::boot_clock::BootClock;
 use crate::indexes::index_register::IndexRegister;
 use crate::load::client_load::ClientLoad;
 use crate::recovery::unfilled::Unfilled;
@@ -123,6 +124,7 @@ pub struct Node {
     records: RecordStore,
     /// The logs of leader tables.
     logs: Logs,
+    clock: Arc<BootClock>,
     log_driver: LogDriver,
     hints: Hints,
     ring: KnownRing,
@@ -157,6 +159,7 @@ pub struct NodeParts {
     /// Identifies the data directory and its current generation.
     pub replica: ReplicaId,
     pub wall: WallClock,
+    pub clock: Arc<BootClock>,
     /// For reads.
     pub storage: Arc<dyn Storage>,
     /// For writes; reports to this actor by [`Committed`].
@@ -212,6 +215,7 @@ impl Node {
             client_load,
             metrics,
             storage_failed,
+            clock: parts.clock,
         })
     }
 

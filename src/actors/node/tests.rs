@@ -38,6 +38,7 @@ use super::lookups::load;
 use super::node_parts::StorageKey;
 use super::{Committed, Node, NodeLimits, NodeParts, ShardReaders};
 use crate::archive_backlog::ArchiveBacklog;
+use crate::boot_clock::BootClock;
 use crate::load::client_load::ClientLoad;
 
 const PARTITION: PartitionId = PartitionId(0);
@@ -121,6 +122,7 @@ impl Shard {
 
     fn open(disk: Arc<HeldDisk>, generation: u64, cache_bytes: u64, request_timeout: Duration) -> Self {
         let node = Node::open(NodeParts {
+            clock: BootClock::for_test(),
             local: NodeId::new("a").unwrap(),
             shard: 0,
             shards: 1,
@@ -207,6 +209,7 @@ fn key(number: u8) -> RecordKey {
 
 fn write(number: u8, value: Option<Bytes>, tenure: u64) -> CoordinateWrite {
     CoordinateWrite {
+        deadline: None,
         trace: TraceId(1),
         epoch: 0,
         key: key(number),

@@ -9,6 +9,7 @@ use slipring_dynamo::versions::precedence::{Objection, later_tenure, objection};
 use slipring_dynamo::versions::siblings::{Fingerprint, Siblings};
 use slipring_dynamo::versions::version::VersionVector;
 use slipring_item::{Conflict, Key};
+use slipring_messages::LinkError;
 use slipring_messages::replica::{
     ANY_EPOCH, ConfirmWrite, CoordinateWrite, CoordinateWriteError, Slot, StaleEpoch, StoredRecord, WriteReplica,
     WriteReplicaError,
@@ -54,6 +55,10 @@ impl Node {
             // replica.
             Conflict::Lww => siblings.context().clone(),
         };
+        // This comes after the clock was read for the dot, so no pause can fall between the two.
+        if self.clock.is_late(write.deadline) {
+            return Err(LinkError::from(self.clock.late_error()).into());
+        }
         siblings.write(&seen, mint, write.change);
         if write.conflict == Conflict::Lww {
             siblings.keep_latest();

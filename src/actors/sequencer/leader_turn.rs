@@ -62,6 +62,10 @@ impl LeaderTurn {
         if timeout.is_zero() {
             return Err(log.failure(LeadError::Retry));
         }
+        self.cx.refuse_given_up(queue, Some(ballot));
+        if queue.is_empty() {
+            return Err(ModifyError::NotFirst);
+        }
         let Some(latest) = latest else { return Ok(None) };
         let (seen, versions) = latest.into_visible(0);
         let mut turn = self.cx.start(log.table, versions.into_iter().max_by_key(Version::rank), stream, queue)?;

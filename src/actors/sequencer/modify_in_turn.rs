@@ -10,6 +10,8 @@ use std::time::Duration;
 
 use actix::{Message, Recipient};
 use bytes::Bytes;
+use slipring_dynamo::deadline::Deadline;
+use slipring_dynamo::leaders::log::Ballot;
 use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::versions::context::Context;
 use slipring_dynamo::versions::siblings::{Version, Versions};
@@ -28,6 +30,7 @@ use tokio::time::Instant;
 
 use super::leader_log::{AttachLeader, Basis, LeaderLog};
 use super::quorum_record::QuorumRecord;
+use crate::boot_clock::BootClock;
 
 /// The actors that the turns of one sequencer work with.
 pub(super) struct TurnLinks {
@@ -40,6 +43,7 @@ pub(super) struct TurnLinks {
     pub(super) ended: Arc<Mutex<Vec<EndedTurn>>>,
     pub(super) over: Recipient<TurnsOver>,
     pub(super) wall: WallClock,
+    pub(super) clock: Arc<BootClock>,
 }
 
 /// What a turn needs.
@@ -72,6 +76,11 @@ async fn modify_in_turn(cx: &TurnContext, mut queue: Vec<Queued>) -> Vec<Queued>
             return Vec::new();
         }
     };
+    let ballot = if let Found::Leader(basis) = &found { Some(basis.ballot) } else { None };
+    cx.refuse_given_up(&mut queue, ballot);
+    if queue.is_empty() {
+        return Vec::new();
+    }
     let confirms = subject.decides() || matches!(found, Found::Leader(_));
     let taken = take_all(queue, &mut turn, confirms);
     let done = match found {
@@ -85,8 +94,7 @@ async fn modify_in_turn(cx: &TurnContext, mut queue: Vec<Queued>) -> Vec<Queued>
 pub(super) fn refuse_late(queue: &mut Vec<Queued>) {
     let now = Instant::now();
     for late in queue.extract_if(.., |queued| queued.is_late(now)) {
-        let refused = if late.has_waited { ModifyError::InTransaction } else { ModifyError::NotItsTurn };
-        late.answer.give(Err(refused));
+        late.refuse_as_late();
     }
 }
 
@@ -237,6 +245,21 @@ impl TurnContext {
         ended.push(EndedTurn { key: self.key, waiting });
         if ended.len() == 1 {
             self.links.over.do_send(TurnsOver);
+        }
+    }
+
+    /// Refuses the changes that their senders may have reported as failed: those past their
+    /// deadline, and those that were sent to an earlier tenure. A turn calls this right before it
+    /// takes its steps, because that gives them their place in the order of the item's writes.
+    pub(super) fn refuse_given_up(&self, queue: &mut Vec<Queued>, ballot: Option<Ballot>) {
+        for late in queue.extract_if(.., |queued| self.links.clock.is_late(queued.deadline)) {
+            late.refuse_as_late();
+        }
+        let tenure = self.view.topology.tenure(self.key.partition());
+        // The shard learns of a new ring separately, so its ballot may be older or newer.
+        let fence = ballot.map_or(tenure, |ballot| ballot.fence);
+        for outdated in queue.extract_if(.., |queued| !(tenure..=queued.epoch).contains(&fence)) {
+            outdated.answer.give(Err(ModifyError::NotFirst));
         }
     }
 
@@ -404,6 +427,9 @@ pub(crate) fn decision_after_abort(id: TransactionId, reply: Result<Modified, Mo
 pub(crate) struct Queued {
     pub(crate) modify: Modify,
     pub(crate) omits_items: bool,
+    /// The epoch of the ring in which the change was sent.
+    pub(crate) epoch: u64,
+    pub(crate) deadline: Option<Deadline>,
     pub(crate) arrived_at: Instant,
     pub(crate) overdue_at: Instant,
     /// Whether a transaction blocked the change in an earlier turn.
@@ -417,6 +443,11 @@ impl Queued {
     fn is_late(&self, now: Instant) -> bool {
         let half_time = self.arrived_at + (self.overdue_at - self.arrived_at) / 2;
         now >= if self.has_waited { self.overdue_at } else { half_time }
+    }
+
+    fn refuse_as_late(self) {
+        let refused = if self.has_waited { ModifyError::InTransaction } else { ModifyError::NotItsTurn };
+        self.answer.give(Err(refused));
     }
 }
 

@@ -1,4 +1,8 @@
 //! Forwards each change to the sequencer of its key's partition.
+//!
+//! If the reply to a client's change is lost, the change may still be on its way. The client gets
+//! the error only once no sequencer can take the change any more, because its next write must come
+//! last. That is so at the deadline, or as soon as a later sequencer has taken a turn.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -6,11 +10,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::Recipient;
+use slipring_dynamo::deadline::Deadline;
 use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::ring::PartitionId;
-use slipring_item::{Key, Mode, TableSchema};
+use slipring_item::{Key, Mode, Modification, Step, TableSchema};
 use slipring_messages::LinkError;
 use slipring_messages::client::PutError;
 use slipring_messages::cluster::View;
@@ -22,6 +27,7 @@ use slipring_system::boxed_task::spawn_boxed;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::batching::waves::Waves;
+use crate::boot_clock::BootClock;
 use crate::coordinator::coordination::ask;
 use crate::views::Views;
 
@@ -44,6 +50,7 @@ pub(crate) struct Sequencers {
 pub(crate) struct SequencerPaths {
     pub(crate) views: Views,
     pub(crate) sequencers: Rc<Sequencers>,
+    pub(crate) clock: Arc<BootClock>,
 }
 
 /// A change that waits for its final answer.
@@ -54,6 +61,12 @@ pub(super) struct Passing {
 }
 
 type Answer = Result<Modified, ModifyError>;
+
+/// The answer to one attempt, and the epoch of the ring in which it was made.
+struct Attempt {
+    epoch: u64,
+    answer: Answer,
+}
 
 /// Where a change is sent.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -73,7 +86,7 @@ pub(super) fn pass_on(paths: &SequencerPaths, changes: impl Iterator<Item = Pass
     let view = paths.views.now();
     let mut by_hop: BTreeMap<Hop, Vec<(SequenceModify, Passing)>> = BTreeMap::new();
     for mut passing in changes {
-        match addressed(&view, &passing.change) {
+        match addressed(&view, &passing.change, paths.clock.deadline_at(passing.overdue_at)) {
             Ok((first, sequence)) => {
                 passing.change.record_key.clone_from(&sequence.record_key);
                 let hop = paths.hop(&view, next_hop(&view, first, 0), sequence.partition);
@@ -84,15 +97,15 @@ pub(super) fn pass_on(paths: &SequencerPaths, changes: impl Iterator<Item = Pass
     }
     for (hop, group) in by_hop {
         let waves = Waves::ask(paths.recipient(&hop), group.into_iter());
-        actix::spawn(take_answers(paths.clone(), waves));
+        actix::spawn(take_answers(paths.clone(), view.topology.epoch(), waves));
     }
 }
 
-async fn take_answers(paths: SequencerPaths, mut waves: Waves<Passing, Modified, ModifyError>) {
+async fn take_answers(paths: SequencerPaths, epoch: u64, mut waves: Waves<Passing, Modified, ModifyError>) {
     while let Some(wave) = waves.next_in_time(|passing| passing.overdue_at).await {
         for (passing, answer) in wave {
-            if wait_after(&answer).is_some() {
-                spawn_boxed(pass_on_alone(paths.clone(), passing, Some(answer)));
+            if wait_after(&answer).is_some() || may_still_arrive(&answer) {
+                spawn_boxed(pass_on_alone(paths.clone(), passing, Some(Attempt { epoch, answer })));
             } else {
                 passing.reply.give(answer);
             }
@@ -101,9 +114,13 @@ async fn take_answers(paths: SequencerPaths, mut waves: Waves<Passing, Modified,
 }
 
 /// Goes on with a change whose first attempt has had this answer, or could not be made.
-async fn pass_on_alone(paths: SequencerPaths, passing: Passing, first_answer: Option<Answer>) {
+async fn pass_on_alone(paths: SequencerPaths, passing: Passing, first: Option<Attempt>) {
     let Passing { change, overdue_at, reply } = passing;
-    reply.give(until_final(&paths, &change, overdue_at, first_answer).await);
+    let Attempt { epoch, answer } = until_final(&paths, &change, overdue_at, first).await;
+    if may_still_arrive(&answer) && is_of_a_client(&change.modify) {
+        let _ = timeout_at(overdue_at, later_turn(&paths, &change, epoch, overdue_at)).await;
+    }
+    reply.give(answer);
 }
 
 /// Sends a change to its sequencer until there is a final answer. It retries only if the change was
@@ -112,31 +129,61 @@ async fn until_final(
     paths: &SequencerPaths,
     change: &ChangeItem,
     overdue_at: Instant,
-    mut first_answer: Option<Answer>,
-) -> Answer {
+    mut first: Option<Attempt>,
+) -> Attempt {
     let mut misses = 0;
     loop {
-        let answer = match first_answer.take() {
-            Some(answer) => answer,
-            None => {
-                let view = paths.view_with_sequencer(change, overdue_at).await?;
-                let (first, sequence) = addressed(&view, change)?;
-                paths.ask(&view, next_hop(&view, first, misses), sequence, overdue_at).await
-            }
+        let mut attempt = match first.take() {
+            Some(attempt) => attempt,
+            None => match paths.attempt(change, misses, overdue_at).await {
+                Ok(attempt) => attempt,
+                Err(refused) => return Attempt { epoch: 0, answer: Err(refused) },
+            },
         };
-        misses += usize::from(answer == Err(ModifyError::Link(LinkError::Unreachable)));
-        match wait_after(&answer) {
+        misses += usize::from(attempt.answer == Err(ModifyError::Link(LinkError::Unreachable)));
+        match wait_after(&attempt.answer) {
             Some(Wait::ForRing(stale)) => paths.catch_up(stale, overdue_at).await,
             Some(Wait::Pause) => sleep(RETRY_PAUSE).await,
-            None => return answer,
+            None => return attempt,
         }
         if Instant::now() >= overdue_at {
-            return match answer {
-                Err(ModifyError::NoSuchTable { .. }) => Err(ModifyError::NotFirst),
-                refused => refused,
-            };
+            if matches!(attempt.answer, Err(ModifyError::NoSuchTable { .. })) {
+                attempt.answer = Err(ModifyError::NotFirst);
+            }
+            return attempt;
         }
     }
+}
+
+/// Returns once a sequencer whose tenure began after `epoch` has taken a turn of the change's item.
+/// The replicas then take no write of an earlier tenure, or rank it below all later ones.
+async fn later_turn(paths: &SequencerPaths, change: &ChangeItem, epoch: u64, overdue_at: Instant) {
+    let modify = Modify { step: Step::Change(Modification::impossible_check()), ..change.modify.clone() };
+    let check = ChangeItem { modify, ..change.clone() };
+    loop {
+        sleep(RETRY_PAUSE).await;
+        let view = paths.views.now();
+        let place = Place::of(&view, &check.modify, check.record_key.clone());
+        if place.is_ok_and(|place| view.topology.tenure(place.key.partition()) > epoch) {
+            let Attempt { answer, .. } = until_final(paths, &check, overdue_at, None).await;
+            if matches!(answer, Err(ModifyError::ConditionFailed { .. })) {
+                return;
+            }
+        }
+    }
+}
+
+/// Whether a change is a client's own write. The steps of transactions and of expiry have
+/// conditions that make a late copy harmless.
+pub(super) fn is_of_a_client(modify: &Modify) -> bool {
+    matches!(modify.step, Step::Change(_) | Step::ChangeWithTtl { .. })
+        && !TableSchema::stores_transactions(&modify.table)
+}
+
+/// Whether the sequencer may get or take a change after this answer.
+fn may_still_arrive(answer: &Answer) -> bool {
+    use LinkError::{BadAnswer, ConnectionLost, Stopped, TimedOut};
+    matches!(answer, Err(ModifyError::Link(ConnectionLost | TimedOut | BadAnswer | Stopped)))
 }
 
 /// Returns `None` if a sequencer's answer is final.
@@ -154,7 +201,11 @@ fn wait_after(answer: &Answer) -> Option<Wait> {
 }
 
 /// Returns a change's sequencer, and the message for it.
-fn addressed<'v>(view: &'v View, change: &ChangeItem) -> Result<(&'v NodeId, SequenceModify), ModifyError> {
+fn addressed<'v>(
+    view: &'v View,
+    change: &ChangeItem,
+    deadline: Deadline,
+) -> Result<(&'v NodeId, SequenceModify), ModifyError> {
     let place = Place::of(view, &change.modify, change.record_key.clone())?;
     let first = place.sequencer(view)?;
     let sequence = SequenceModify {
@@ -164,6 +215,7 @@ fn addressed<'v>(view: &'v View, change: &ChangeItem) -> Result<(&'v NodeId, Seq
         modify: change.modify.clone(),
         omits_items: change.omits_items && view.feature_level >= FeatureLevel::BUNDLES,
         record_key: Some(place.key),
+        deadline: Some(deadline),
     };
     Ok((first, sequence))
 }
@@ -187,7 +239,15 @@ pub(crate) fn next_hop<'v>(view: &'v View, sequencer: &'v NodeId, misses: usize)
 }
 
 impl SequencerPaths {
-    /// Makes one attempt.
+    /// Sends a change once. An error means that it cannot be sent.
+    async fn attempt(&self, change: &ChangeItem, misses: usize, overdue_at: Instant) -> Result<Attempt, ModifyError> {
+        let view = self.view_with_sequencer(change, overdue_at).await?;
+        let (first, sequence) = addressed(&view, change, self.clock.deadline_at(overdue_at))?;
+        let answer = self.ask(&view, next_hop(&view, first, misses), sequence, overdue_at).await;
+        Ok(Attempt { epoch: view.topology.epoch(), answer })
+    }
+
+    /// Sends a change to this node, and waits for its answer.
     pub(super) async fn ask(
         &self,
         view: &View,

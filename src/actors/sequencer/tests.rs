@@ -27,6 +27,7 @@ use tokio::sync::oneshot::Receiver;
 
 use super::pass_on_modify::Place;
 use super::write_sequencer::{Attach, SequencerParts, WriteSequencer};
+use crate::boot_clock::BootClock;
 
 type Reads = Arc<Mutex<Vec<Answers<<ReadSurely as actix::Message>::Result>>>>;
 
@@ -105,7 +106,15 @@ fn put() -> Modify {
 
 fn start(view: Arc<View>) -> Addr<WriteSequencer> {
     let (request_timeout, metrics) = (Duration::from_secs(5), Metrics::new());
-    WriteSequencer::new(SequencerParts { view, request_timeout, waiting_max: 3, wall: Arc::new(|| 0), metrics }).start()
+    WriteSequencer::new(SequencerParts {
+        view,
+        request_timeout,
+        waiting_max: 3,
+        wall: Arc::new(|| 0),
+        clock: BootClock::for_test(),
+        metrics,
+    })
+    .start()
 }
 
 /// A sequencer on the key's second replica, with the first replica sidelined.
@@ -146,8 +155,15 @@ impl Stage {
     fn ask_as_of(&self, epoch: u64) -> Receiver<Result<Modified, ModifyError>> {
         let view = view(&self.local, &[(&self.first, true)]);
         let partition = Place::of(&view, &put(), None).unwrap().key.partition();
-        let sequence =
-            SequenceModify { epoch, partition, forwarded: true, modify: put(), omits_items: false, record_key: None };
+        let sequence = SequenceModify {
+            epoch,
+            partition,
+            forwarded: true,
+            modify: put(),
+            omits_items: false,
+            record_key: None,
+            deadline: None,
+        };
         let (together, answer) = Together::alone(sequence);
         self.sequencer.do_send(together);
         answer

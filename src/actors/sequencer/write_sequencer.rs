@@ -33,8 +33,9 @@ use tokio::time::Instant;
 use super::leader_log::AttachLeader;
 use super::leader_turn::LeaderTurn;
 use super::modify_in_turn::{EndedTurn, ModifyReply, Queued, TurnContext, TurnLinks, TurnsOver, refuse_all};
-use super::pass_on_modify::{Passing, Place, SequencerPaths, Sequencers, pass_on};
+use super::pass_on_modify::{Passing, Place, SequencerPaths, Sequencers, is_of_a_client, pass_on};
 use crate::batching::gathering::Gathering;
+use crate::boot_clock::BootClock;
 use crate::views::Views;
 
 /// The most changes of one key that share a read and a write.
@@ -53,6 +54,7 @@ pub struct SequencerParts {
     /// The most changes that may be queued, and the most keys that may be changed at once.
     pub waiting_max: usize,
     pub wall: WallClock,
+    pub clock: Arc<BootClock>,
     pub metrics: Metrics,
 }
 
@@ -63,6 +65,7 @@ pub struct WriteSequencer {
     request_timeout: Duration,
     waiting_max: usize,
     wall: WallClock,
+    clock: Arc<BootClock>,
     metrics: Metrics,
     sequencers: Rc<Sequencers>,
     /// Batches the changes that arrive as messages of their own.
@@ -126,6 +129,7 @@ impl WriteSequencer {
             request_timeout: parts.request_timeout,
             waiting_max: parts.waiting_max,
             wall: parts.wall,
+            clock: parts.clock,
             metrics: parts.metrics,
             sequencers: Rc::default(),
             changes: None,
@@ -143,13 +147,17 @@ impl WriteSequencer {
         }
     }
 
-    fn overdue_at(&self, modify: &Modify, now: Instant) -> Instant {
+    fn timeout(&self, modify: &Modify) -> Duration {
         let asked = modify.timeout_ms.map(|ms| Duration::from_millis(ms.into()));
-        now + asked.map_or(self.request_timeout, |asked| asked.min(self.request_timeout))
+        asked.map_or(self.request_timeout, |asked| asked.min(self.request_timeout))
     }
 
     fn paths(&self) -> SequencerPaths {
-        SequencerPaths { views: self.views.clone(), sequencers: Rc::clone(&self.sequencers) }
+        SequencerPaths {
+            views: self.views.clone(),
+            sequencers: Rc::clone(&self.sequencers),
+            clock: Arc::clone(&self.clock),
+        }
     }
 
     fn link_turns(&mut self, ctx: &Context<Self>) {
@@ -162,6 +170,7 @@ impl WriteSequencer {
             ended: Arc::clone(&self.ended),
             over: ctx.address().recipient(),
             wall: Arc::clone(&self.wall),
+            clock: Arc::clone(&self.clock),
         }));
     }
 
@@ -171,7 +180,10 @@ impl WriteSequencer {
             // This worker's coordinator does not run yet.
             return answer.give(Err(ModifyError::NotFirst));
         }
-        let overdue_at = self.overdue_at(&sequence.modify, now);
+        if self.clock.is_late(sequence.deadline) {
+            return answer.give(Err(ModifyError::NotItsTurn));
+        }
+        let overdue_at = now + self.clock.within(sequence.deadline, self.timeout(&sequence.modify));
         let key = match self.locate(&mut sequence) {
             Ok(SequencerLocation::Here(key)) => key,
             Ok(SequencerLocation::At(_)) if sequence.forwarded => return answer.give(Err(ModifyError::NotFirst)),
@@ -198,8 +210,9 @@ impl WriteSequencer {
             self.holds.hold(key, reader, self.uptime_ms(now + lease));
             return answer.give(Ok(Modified { old: None, new: None }));
         }
-        let SequenceModify { modify, omits_items, .. } = sequence;
-        let queued = Queued { modify, omits_items, arrived_at: now, overdue_at, has_waited: false, answer };
+        let SequenceModify { modify, omits_items, epoch, deadline, .. } = sequence;
+        let queued =
+            Queued { modify, omits_items, epoch, deadline, arrived_at: now, overdue_at, has_waited: false, answer };
         if self.holds.delays(&key, &queued.modify.step) {
             // The change keeps half of its time, so that a slow or dead reader cannot fail it.
             let until_ms = self.uptime_ms(now + (overdue_at - now) / 2);
@@ -430,9 +443,15 @@ impl Handler<Together<ChangeItem>> for WriteSequencer {
             answers.give(at, reply);
         });
         let now = Instant::now();
-        let changes = requests.into_iter().enumerate().map(|(at, change)| {
-            let overdue_at = self.overdue_at(&change.modify, now);
-            Passing { change, overdue_at, reply: answers.to(at) }
+        let changes = requests.into_iter().enumerate().filter_map(|(at, change)| {
+            if is_of_a_client(&change.modify)
+                && let Err(stalled) = self.clock.check_no_stall()
+            {
+                answers.give(at, Err(stalled.into()));
+                return None;
+            }
+            let overdue_at = now + self.timeout(&change.modify);
+            Some(Passing { change, overdue_at, reply: answers.to(at) })
         });
         pass_on(&self.paths(), changes);
     }

@@ -2,18 +2,21 @@
 //! trip to that node. A token determines the record, and the SDKs always send one.
 //!
 //! The token also makes it safe to run the transaction here after all, if the reply is lost. Then
-//! only a success is certain, because the other node may still be running it.
+//! only a success is certain, because the other node may still be running it. So a failure is
+//! reported only once that node cannot prepare an item any more.
 
 use actix::Recipient;
+use slipring_dynamo::deadline::Deadline;
 use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_dynamo::node_id::NodeId;
 use slipring_messages::LinkError;
 use slipring_messages::cluster::View;
 use slipring_messages::together::Together;
 use slipring_messages::transaction::{PassTransaction, TransactError, TransactWrite, WriteItems};
-use tokio::time::timeout_at;
+use slipring_system::boxed_task::spawn_boxed;
+use tokio::time::{Instant, sleep_until, timeout_at};
 
-use super::transact_write::{Outcome, WriteTransaction, healthy_sequencer};
+use super::transact_write::{Client, Outcome, WriteTransaction, healthy_sequencer};
 use crate::coordinator::coordination::ask;
 
 /// A larger request stays here. Its items would cross the network twice, and the leader takes no
@@ -47,30 +50,66 @@ pub(super) async fn pass_on(
     mut transaction: WriteTransaction<'_>,
     leader: &Recipient<Together<PassTransaction>>,
     epoch: u64,
-    answer: impl FnOnce(Outcome),
+    deadline: Deadline,
+    client: impl Client,
 ) {
     let time_left_ms = transaction.time_left_ms();
     let timeout_ms = Some(time_left_ms - time_left_ms / REPLY_TIME_DIVISOR);
     let request = TransactWrite { timeout_ms, ..transaction.request.clone() };
-    let passed = PassTransaction { epoch, deadline_ms: transaction.deadline_ms, request };
+    let passed = PassTransaction { epoch, deadline_ms: transaction.deadline_ms, request, deadline: Some(deadline) };
     let reply = timeout_at(transaction.overdue_at, ask(Some(leader), passed)).await;
     match reply.unwrap_or(Err(LinkError::TimedOut)) {
         Ok(Some(outcome)) => {
             transaction.cx.metrics.transactions.passed.inc();
-            answer(outcome);
+            client.answer(outcome);
         }
-        // The leader has not begun, or has cancelled with reasons that are too large for a frame.
+        // The leader has given it back, or has cancelled with reasons that are too large for a frame.
         Ok(None) | Err(LinkError::Unreachable | LinkError::Overloaded(_) | LinkError::BadAnswer) => {
-            transaction.run(answer).await;
+            transaction.run(client).await;
         }
         Err(LinkError::ConnectionLost | LinkError::Stopped) => {
             transaction.has_lost_reply = true;
-            transaction.run(|outcome| answer(outcome.map_err(in_doubt))).await;
+            let (until, leaves_marks) = (transaction.overdue_at, transaction.cx.leaves_marks());
+            transaction.run(InDoubt { client, until, leaves_marks }).await;
         }
         Err(LinkError::TimedOut) => {
             let reason = "the node that coordinates it has not answered".to_owned();
-            answer(Err(TransactError::Unknown { reason }));
+            client.answer(Err(TransactError::Unknown { reason }));
         }
+    }
+}
+
+/// The client of a transaction that another node may be running too.
+struct InDoubt<C> {
+    client: C,
+    /// The deadline of the other node's copy.
+    until: Instant,
+    leaves_marks: bool,
+}
+
+impl<C: Client> Client for InDoubt<C> {
+    fn is_waiting(&self) -> bool {
+        self.client.is_waiting()
+    }
+
+    fn answer(self, outcome: Outcome) {
+        match outcome {
+            Ok(_) => self.client.answer(outcome),
+            // This attempt has had the token, so the copy does not get past its record or its mark.
+            Err(error @ TransactError::Cancelled { .. }) if self.leaves_marks => {
+                self.client.answer(Err(in_doubt(error)))
+            }
+            Err(error) => {
+                spawn_boxed(async move {
+                    sleep_until(self.until).await;
+                    self.client.answer(Err(in_doubt(error)));
+                });
+            }
+        }
+    }
+
+    fn give_back(self) {
+        self.client.give_back();
     }
 }
 

@@ -9,6 +9,7 @@ use std::time::Duration;
 use actix::actors::mocker::Mocker;
 use actix::{Actor, Context, Handler};
 use bytes::Bytes;
+use slipring_dynamo::deadline::Deadline;
 use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_dynamo::health::{Diagnosis, Symptom};
 use slipring_dynamo::node_id::NodeId;
@@ -33,9 +34,10 @@ use tokio::time::Instant;
 
 use super::pass_on::{better_coordinator, pass_on};
 use super::record::{Record, StepReply, TransactionContext};
-use super::transact_write::{Outcome, WriteTransaction};
+use super::transact_write::{Client, Outcome, WriteTransaction};
 use super::transaction_coordinator::{TransactionCoordinator, TransactionParts};
 use crate::batching::gathering::Gathering;
+use crate::boot_clock::BootClock;
 use crate::coordinator::coordination::ask;
 
 const NOW_MS: u64 = 1_700_000_000_000;
@@ -116,7 +118,7 @@ fn accounts() -> TableSchema {
 
 fn view(tables: &[TableSchema]) -> Arc<View> {
     let tables = Arc::new([tables, &[TableSchema::for_transactions(1, TableId(1), 1)]].concat());
-    Arc::new(View { tables, ..View::of_members(&["a"], 1) })
+    Arc::new(View { tables, feature_level: FeatureLevel::CURRENT, ..View::of_members(&["a"], 1) })
 }
 
 /// Starts a node that has heard of the `known` tables, in a cluster that has the `latest` ones.
@@ -156,6 +158,18 @@ fn deletion(cx: &TransactionContext, condition: Option<Condition>) -> WriteTrans
     WriteTransaction::new(cx, WriteItems { request, omits_items: false }, 0, Instant::now() + Duration::from_secs(60))
 }
 
+impl Client for oneshot::Sender<Outcome> {
+    fn is_waiting(&self) -> bool {
+        !self.is_closed()
+    }
+
+    fn answer(self, outcome: Outcome) {
+        let _ = self.send(outcome);
+    }
+
+    fn give_back(self) {}
+}
+
 async fn delete_two_items(cx: &TransactionContext, events: &Events) -> Outcome {
     let (answer, answered) = oneshot::channel();
     let client = async {
@@ -163,7 +177,7 @@ async fn delete_two_items(cx: &TransactionContext, events: &Events) -> Outcome {
         events.borrow_mut().push("answer");
         outcome
     };
-    futures_util::future::join(deletion(cx, None).run(|outcome| answer.send(outcome).unwrap()), client).await.1
+    futures_util::future::join(deletion(cx, None).run(answer), client).await.1
 }
 
 fn earlier_attempt(cx: &TransactionContext) -> Record<'_> {
@@ -217,6 +231,35 @@ async fn a_retry_takes_over_the_token_only_of_an_overdue_attempt() {
         earlier.change(Step::Change(begin), 1_000).await.unwrap();
         assert_eq!(delete_two_items(&cx, &events).await.map(|done| done.items.len()), expected);
     }
+}
+
+#[actix::test]
+async fn only_a_waiting_client_uses_the_token_of_a_cancelled_transaction_again() {
+    let (cx, events) = started(&[accounts()], &[]);
+    let (answer, answered) = oneshot::channel();
+    deletion(&cx, Some(Condition::Any(Vec::new()))).run(answer).await;
+    assert!(matches!(answered.await, Ok(Err(TransactError::Cancelled { .. }))));
+    events.take();
+
+    let (abandoned, _) = oneshot::channel();
+    deletion(&cx, None).run(abandoned).await;
+    assert_eq!(events.take(), [""; 0]);
+    assert_eq!(delete_two_items(&cx, &events).await.map(|done| done.items.len()), Ok(2));
+}
+
+#[actix::test]
+async fn a_record_does_not_expire_with_the_mark_that_it_replaces() {
+    let (cx, _) = started(&[accounts()], &[]);
+    let aborted = earlier_attempt(&cx).id;
+    let Action::Put(mark) = TransactionRecord::reduce_to_mark(aborted).action else { panic!("a mark is put") };
+    let turn = Turn::new(Some(mark.to_bytes()), Default::default(), NOW_MS).unwrap();
+    let mut turn = turn.hidden_from(Some(NOW_MS + 1));
+
+    let mut transaction = deletion(&cx, None);
+    transaction.follows.push(aborted);
+    let outcome = turn.take(&transaction.first_step(&earlier_attempt(&cx)));
+    assert!(matches!(outcome, Ok(StepOutcome::Done { .. })), "{outcome:?}");
+    assert_eq!(turn.expires_at_ms(), Some(u64::MAX));
 }
 
 #[actix::test]
@@ -291,6 +334,7 @@ async fn a_leader_declines_unless_it_knows_the_senders_epoch_and_tables() {
             change_tables: cx.change_tables.clone(),
             views: cx.views.clone(),
             wall: Arc::clone(&cx.wall),
+            clock: BootClock::for_test(),
             request_timeout: Duration::from_secs(60),
             inflight_max: 10,
             seed: 0,
@@ -298,7 +342,8 @@ async fn a_leader_declines_unless_it_knows_the_senders_epoch_and_tables() {
         };
         let leader = TransactionCoordinator::new(parts).start().recipient();
         let epoch = cx.view().topology.epoch() + newer_epochs;
-        let passed = PassTransaction { epoch, deadline_ms: u64::MAX, request: deletion(&cx, None).request };
+        let passed =
+            PassTransaction { epoch, deadline_ms: u64::MAX, request: deletion(&cx, None).request, deadline: None };
         let reply = ask(Some(&leader), passed).await.unwrap();
         assert_eq!(reply.map(|outcome| outcome.is_ok()), is_taken.then_some(true));
     }
@@ -321,7 +366,7 @@ impl Handler<Together<PassTransaction>> for Leader {
 
 async fn passed_on(transaction: WriteTransaction<'_>, leader: Leader) -> Outcome {
     let (answer, answered) = oneshot::channel();
-    pass_on(transaction, &leader.start().recipient(), 0, |outcome| answer.send(outcome).unwrap()).await;
+    pass_on(transaction, &leader.start().recipient(), 0, Deadline(Duration::MAX), answer).await;
     answered.await.unwrap()
 }
 

@@ -43,6 +43,19 @@ pub(super) struct WriteTransaction<'a> {
     /// Whether another node has been asked to run this request, and its reply is lost. Whatever
     /// attempt holds the token then counts as abandoned.
     pub(super) has_lost_reply: bool,
+    /// The aborted attempts whose marks this request may pass or replace, the latest last.
+    pub(super) follows: Vec<TransactionId>,
+}
+
+/// Who waits for the outcome of a transaction.
+pub(super) trait Client: 'static {
+    /// Whether the client is known to wait. Only the node that has its connection can tell.
+    fn is_waiting(&self) -> bool;
+
+    fn answer(self, outcome: Outcome);
+
+    /// Ends a request that only a waiting client may go on with. No attempt of it can commit.
+    fn give_back(self);
 }
 
 /// Why an attempt has ended before its commit. It has changed no item, and never will.
@@ -53,6 +66,8 @@ enum Stopped {
     Retry(TransactError),
     /// The attempt with this id has met a failover. Without a retry, this is the answer.
     Interrupted(TransactionId, Outcome),
+    /// The attempt with this id has had the token, and was probably aborted.
+    Preceded(TransactionId),
 }
 
 impl<'a> WriteTransaction<'a> {
@@ -61,15 +76,15 @@ impl<'a> WriteTransaction<'a> {
         bind_tables(&mut request, &cx.view());
         let time_left_ms = millis_u32(overdue_at.saturating_duration_since(Instant::now()));
         let deadline_ms = (cx.wall)().saturating_add(time_left_ms.into());
-        Self { cx, request, omits_items, drawn, overdue_at, deadline_ms, has_lost_reply: false }
+        Self { cx, request, omits_items, drawn, overdue_at, deadline_ms, has_lost_reply: false, follows: Vec::new() }
     }
 
-    /// Calls `answer` as soon as the outcome is known, and then goes on to settle the items.
-    pub(super) async fn run(mut self, answer: impl FnOnce(Outcome)) {
+    /// Answers as soon as the outcome is known, and then goes on to settle the items.
+    pub(super) async fn run(mut self, client: impl Client) {
         let mut interrupted = Vec::new();
         let outcome = loop {
             let stopped = match self.attempt(&interrupted).await {
-                Ok((record, transacted)) => return self.commit(&record, transacted, answer).await,
+                Ok((record, transacted)) => return self.commit(&record, transacted, client).await,
                 Err(stopped) => stopped,
             };
             let outcome = match stopped {
@@ -77,7 +92,16 @@ impl<'a> WriteTransaction<'a> {
                 Stopped::Retry(error) => Err(error),
                 Stopped::Interrupted(id, outcome) => {
                     interrupted.push(id);
+                    self.follows.push(id);
                     outcome
+                }
+                // That attempt may have been reported as cancelled, in place of this one.
+                Stopped::Preceded(id) if !interrupted.contains(&id) && !client.is_waiting() => {
+                    return client.give_back();
+                }
+                Stopped::Preceded(id) => {
+                    self.follows.push(id);
+                    Err(TransactError::InProgress)
                 }
             };
             if interrupted.len() > RETRIES_MAX || Instant::now() + RETRY_PAUSE >= self.overdue_at {
@@ -90,9 +114,9 @@ impl<'a> WriteTransaction<'a> {
             // nothing.
             Err(TransactError::InProgress) if self.has_lost_reply || !interrupted.is_empty() => {
                 let reason = "a failover has interrupted it, and its token is not free yet".to_owned();
-                answer(Err(TransactError::Unknown { reason }));
+                client.answer(Err(TransactError::Unknown { reason }));
             }
-            outcome => answer(outcome),
+            outcome => client.answer(outcome),
         }
     }
 
@@ -126,13 +150,22 @@ impl<'a> WriteTransaction<'a> {
             self.check_former_tables(&view, token).await?;
         }
         let record = self.new_record(&view);
-        let begin =
-            TransactionRecord::begin_with_token(record.id, self.deadline_ms, &record.parts, record.fingerprint.clone());
-        match record.change(Step::Change(begin), self.time_left_ms()).await {
+        match record.change(self.first_step(&record), self.time_left_ms()).await {
             Ok(_) => Ok(record),
             Err(error) if is_interrupted(&error) => Err(Stopped::Interrupted(record.id, self.without_token(error))),
             Err(error) => Err(self.not_begun(error, interrupted).await),
         }
+    }
+
+    pub(super) fn first_step(&self, record: &Record<'_>) -> Step {
+        let Record { id, parts, fingerprint, .. } = record;
+        let mut modification = TransactionRecord::begin_with_token(*id, self.deadline_ms, parts, fingerprint.clone());
+        let Some(&aborted) = self.follows.last().filter(|_| fingerprint.is_some()) else {
+            return Step::Change(modification);
+        };
+        modification.condition = Some(TransactionRecord::is_free_after(aborted));
+        // The record would otherwise expire when the mark would have.
+        Step::ChangeWithTtl { modification, ttl_ms: u64::MAX }
     }
 
     /// Prefers an id whose record this node leads, because its steps then need no other node but
@@ -187,8 +220,10 @@ impl<'a> WriteTransaction<'a> {
         for former in generations.former {
             let check = Step::Change(Token::check_unused((self.cx.wall)()));
             let checked = self.cx.ask(self.request.trace, place_of(token, former), check, self.time_left_ms()).await;
-            if let Err(error) = checked {
-                return Err(self.not_begun(error, &[]).await);
+            match checked {
+                Ok(_) => {}
+                Err(error) if present_mark(&error).is_some_and(|id| self.follows.contains(&id)) => {}
+                Err(error) => return Err(self.not_begun(error, &[]).await),
             }
         }
         Ok(())
@@ -201,6 +236,9 @@ impl<'a> WriteTransaction<'a> {
             // The generations have changed.
             return Stopped::Retry(aborted(&error));
         }
+        if let Some(aborted) = present_mark(&error) {
+            return Stopped::Preceded(aborted);
+        }
         if let Some(item) = present_item(&error)
             && let Some(other) = TransactionRecord::of_item(&item)
             && (other.standing != Standing::Decided(Decision::Committed) || self.has_lost_reply)
@@ -211,10 +249,10 @@ impl<'a> WriteTransaction<'a> {
             if other.standing == Standing::Pending && !is_abandoned {
                 return Stopped::Answered(Err(TransactError::InProgress));
             }
-            let is_committed = other.standing == Standing::Decided(Decision::Committed);
+            let (id, is_committed) = (other.id, other.standing == Standing::Decided(Decision::Committed));
             let _ = timeout_at(self.overdue_at, Record::found(self.cx, other, &item).recover()).await;
             if !is_committed {
-                return Stopped::Retry(TransactError::InProgress);
+                return Stopped::Preceded(id);
             }
         }
         Stopped::Answered(self.without_token(error))
@@ -259,7 +297,7 @@ impl<'a> WriteTransaction<'a> {
         }
     }
 
-    async fn commit(&self, record: &Record<'_>, transacted: Transacted, answer: impl FnOnce(Outcome)) {
+    async fn commit(&self, record: &Record<'_>, transacted: Transacted, client: impl Client) {
         assert_eq!(transacted.items.len(), self.request.writes.len(), "all items are prepared before a commit");
         let (decision, outcome) = match record.try_commit(self.time_left_ms()).await {
             Ok(_) => (Decision::Committed, Ok(transacted)),
@@ -267,7 +305,7 @@ impl<'a> WriteTransaction<'a> {
             Err(error) => match record.try_abort(self.time_left_ms()).await {
                 Some(Decision::Committed) => (Decision::Committed, Ok(transacted)),
                 Some(Decision::Aborted) => (Decision::Aborted, Err(aborted(&error))),
-                None => return answer(Err(TransactError::Unknown { reason: error.to_string() })),
+                None => return client.answer(Err(TransactError::Unknown { reason: error.to_string() })),
             },
         };
         let mut settling = pin!(record.settle(decision));
@@ -278,7 +316,7 @@ impl<'a> WriteTransaction<'a> {
             // by its position in a committed log.
             settled_in_time = timeout_at(self.overdue_at, &mut settling).await.ok();
         }
-        answer(outcome);
+        client.answer(outcome);
         let is_settled = match settled_in_time {
             Some(is_settled) => is_settled,
             None => settling.await,
@@ -321,6 +359,10 @@ fn place_of(token: &Token, table: &TableSchema) -> Part {
 fn present_item(error: &ModifyError) -> Option<Item> {
     let ModifyError::ConditionFailed { present: Some(present) } = error else { return None };
     Item::from_bytes(present).ok()
+}
+
+fn present_mark(error: &ModifyError) -> Option<TransactionId> {
+    TransactionRecord::marked_in(&present_item(error)?)
 }
 
 fn aborted(error: &ModifyError) -> TransactError {

@@ -10,7 +10,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{Actor, Context, Handler, Recipient, ResponseFuture};
+use actix::dev::MessageResponse;
+use actix::{Actor, Context, Handler, Message, Recipient, ResponseFuture};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use slipring_dynamo::node_id::NodeId;
@@ -29,12 +30,14 @@ use slipring_util::calendar::millis_u32;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
+use super::clients::{OwnClient, PassingNode};
 use super::held_items::HeldItems;
 use super::pass_on::{better_coordinator, pass_on};
-use super::record::{RETRY_PAUSE, TransactionContext};
+use super::record::TransactionContext;
 use super::transact_get::transact_get;
 use super::transact_write::{Outcome, WriteTransaction};
 use crate::batching::gathering::Gathering;
+use crate::boot_clock::BootClock;
 use crate::coordinator::coordination::Permit;
 
 /// The dependencies and settings of a [`TransactionCoordinator`].
@@ -47,6 +50,7 @@ pub struct TransactionParts {
     /// The current view of the cluster.
     pub views: watch::Receiver<Arc<View>>,
     pub wall: WallClock,
+    pub clock: Arc<BootClock>,
     /// The longest a request may take.
     pub request_timeout: Duration,
     /// The most items in all running transactions.
@@ -61,6 +65,7 @@ pub struct TransactionCoordinator {
     cx: Rc<TransactionContext>,
     read: Rc<Recipient<ReadSurely>>,
     peers: BTreeMap<NodeId, Recipient<Together<PassTransaction>>>,
+    clock: Arc<BootClock>,
     request_timeout: Duration,
     inflight: Rc<Cell<usize>>,
     inflight_max: usize,
@@ -83,6 +88,7 @@ impl TransactionCoordinator {
             cx: Rc::new(cx),
             read: Rc::new(parts.read),
             peers: BTreeMap::new(),
+            clock: parts.clock,
             request_timeout: parts.request_timeout,
             inflight: Rc::default(),
             inflight_max: parts.inflight_max,
@@ -100,43 +106,39 @@ impl TransactionCoordinator {
         Instant::now() + self.timeout(timeout_ms)
     }
 
-    /// Starts a client's transaction as a task, because it goes on after the answer.
-    fn start_write(&mut self, write: WriteItems) -> Result<oneshot::Receiver<Outcome>, TransactError> {
+    fn start_write(&mut self, write: WriteItems) -> Result<StartedWrite, TransactError> {
         check(&write.request)?;
+        self.clock.check_no_stall()?;
         let permit = self.admit(write.request.writes.len())?;
         let view = self.cx.view();
         let epoch = view.topology.epoch();
         let leader = better_coordinator(&view, &write).and_then(|node| self.peers.get(node)).cloned();
         let timeout = self.timeout(write.request.timeout_ms);
         let overdue_at = Instant::now() + timeout;
+        let deadline = self.clock.deadline_at(overdue_at);
         let (cx, drawn) = (Rc::clone(&self.cx), self.rng.random());
-        let (client, answered) = oneshot::channel();
-        spawn_boxed(async move {
-            let answer = |mut outcome: Outcome| {
-                if Instant::now() + RETRY_PAUSE >= overdue_at {
-                    name_deadline(&mut outcome, timeout);
+        // It runs as a task, because it goes on after the answer.
+        Ok(Box::new(move |reply| {
+            spawn_boxed(async move {
+                let client = OwnClient { reply, cx: Rc::clone(&cx), timeout, overdue_at };
+                let transaction = WriteTransaction::new(&cx, write, drawn, overdue_at);
+                match leader {
+                    Some(leader) => pass_on(transaction, &leader, epoch, deadline, client).await,
+                    None => transaction.run(client).await,
                 }
-                cx.metrics.transactions.count(&outcome);
-                // The client may be gone. The decision stands regardless.
-                let _ = client.send(outcome);
-            };
-            let transaction = WriteTransaction::new(&cx, write, drawn, overdue_at);
-            match leader {
-                Some(leader) => pass_on(transaction, &leader, epoch, answer).await,
-                None => transaction.run(answer).await,
-            }
-            drop(permit);
-        });
-        Ok(answered)
+                drop(permit);
+            });
+        }))
     }
 
-    /// Returns `None` if this node has no room for the transaction, or may know other tables than
-    /// the node that has checked it. A new table does not raise the epoch.
+    /// Returns `None` if this node has no time or no room for the transaction, or may know other
+    /// tables than the node that has checked it. A new table does not raise the epoch.
     fn admit_passed(&self, passed: &PassTransaction) -> Option<Permit> {
-        let PassTransaction { epoch, request, .. } = passed;
+        let PassTransaction { epoch, request, deadline, .. } = passed;
         let view = self.cx.view();
         let knows_tables = request.writes.iter().all(|write| view.served_table(&write.table).is_ok());
-        if *epoch != view.topology.epoch() || !knows_tables || check(request).is_err() {
+        if self.clock.is_late(*deadline) || *epoch != view.topology.epoch() || !knows_tables || check(request).is_err()
+        {
             return None;
         }
         Permit::take(&self.inflight, request.writes.len(), self.inflight_max)
@@ -161,9 +163,20 @@ fn check(request: &TransactWrite) -> Result<(), TransactError> {
     Err(TransactError::Invalid { reason: reason.to_owned() })
 }
 
-fn name_deadline(outcome: &mut Outcome, timeout: Duration) {
-    if let Err(TransactError::Aborted { reason } | TransactError::Unknown { reason }) = outcome {
-        *reason = format!("its deadline of {} ms has passed: {reason}", timeout.as_millis());
+/// Starts an admitted transaction that answers through this channel.
+type StartedWrite = Box<dyn FnOnce(Option<oneshot::Sender<Outcome>>)>;
+
+/// The response to a write. Unlike a future, it gets the sender's channel, which closes when the
+/// client hangs up.
+pub struct WriteResponse(Result<StartedWrite, TransactError>);
+
+impl<M: Message<Result = Outcome>> MessageResponse<TransactionCoordinator, M> for WriteResponse {
+    fn handle(self, _: &mut Context<TransactionCoordinator>, reply: Option<oneshot::Sender<Outcome>>) {
+        match (self.0, reply) {
+            (Ok(start), reply) => start(reply),
+            (Err(refused), Some(reply)) => drop(reply.send(Err(refused))),
+            (Err(_), None) => {}
+        }
     }
 }
 
@@ -176,20 +189,18 @@ impl Actor for TransactionCoordinator {
 }
 
 impl Handler<WriteItems> for TransactionCoordinator {
-    type Result = ResponseFuture<Outcome>;
+    type Result = WriteResponse;
 
     fn handle(&mut self, write: WriteItems, _: &mut Self::Context) -> Self::Result {
-        let started = self.start_write(write);
-        let stopping = |_| Err(TransactError::Unknown { reason: "the node is stopping".to_owned() });
-        Box::pin(async move { started?.await.unwrap_or_else(stopping) })
+        WriteResponse(self.start_write(write))
     }
 }
 
 impl Handler<TransactWrite> for TransactionCoordinator {
-    type Result = ResponseFuture<Outcome>;
+    type Result = WriteResponse;
 
-    fn handle(&mut self, request: TransactWrite, ctx: &mut Self::Context) -> Self::Result {
-        self.handle(WriteItems { request, omits_items: false }, ctx)
+    fn handle(&mut self, request: TransactWrite, _: &mut Self::Context) -> Self::Result {
+        WriteResponse(self.start_write(WriteItems { request, omits_items: false }))
     }
 }
 
@@ -203,13 +214,15 @@ impl Handler<Together<PassTransaction>> for TransactionCoordinator {
                 reply.give(Ok(None));
                 continue;
             };
-            let overdue_at = self.overdue_at(passed.request.timeout_ms);
+            // The commit is not sent without time left, so every item is prepared by the deadline.
+            let now = Instant::now();
+            let overdue_at = now + self.clock.within(passed.deadline, self.timeout(passed.request.timeout_ms));
             let (cx, drawn) = (Rc::clone(&self.cx), self.rng.random());
             spawn_boxed(async move {
                 let write = WriteItems { request: passed.request, omits_items: true };
                 let mut transaction = WriteTransaction::new(&cx, write, drawn, overdue_at);
                 transaction.deadline_ms = transaction.deadline_ms.min(passed.deadline_ms);
-                transaction.run(|outcome| reply.give(Ok(Some(outcome)))).await;
+                transaction.run(PassingNode(reply)).await;
                 drop(permit);
             });
         }

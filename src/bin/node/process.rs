@@ -73,6 +73,8 @@ use super::stop::{Connections, StopSignals};
 use super::transport::Transport;
 use super::triggers_file::{self, LoadedTriggers};
 use crate::recovery;
+use slipring_actors::boot_clock::BootClock;
+use slipring_system::time_since_boot;
 
 /// How often the node checks for a failed sync.
 const FAILURE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -539,6 +541,7 @@ impl Opened {
         let replica = ReplicaId { directory: local.directory, epoch: generation };
         let (name, tolerance_ms) = (local.member.member.id.clone(), self.config.limits.max_clock_skew_ms);
         let time = ClusterTime::new(name, Arc::new(unix_ms), tolerance_ms, self.metrics.clone());
+        let request_timeout = Duration::from_millis(self.config.limits.request_timeout_ms);
         Blueprint {
             config: Arc::clone(&self.config),
             workers,
@@ -553,6 +556,7 @@ impl Opened {
             commit: Arc::clone(&self.commit) as Arc<dyn CommitterSource>,
             wall: time.wall(),
             time,
+            clock: BootClock::new(time_since_boot, request_timeout, &self.metrics),
             cpu: Arc::new(|| Some(cpu_time())),
             gate: Arc::default(),
             aside: Blocking::Threads,

@@ -10,7 +10,7 @@
 //! a rare read should not ask a majority.
 //!
 //! Each replica is judged by itself, so one that is down or behind does not disqualify the others.
-//! Times come from the coordinator's monotonic clock alone.
+//! Times come from the coordinator's boot clock alone, which goes on while its machine sleeps.
 
 use std::time::Duration;
 

@@ -3,4 +3,5 @@
 pub(super) mod client_deadline;
 mod closing_listener;
 pub(super) mod connection_slots;
+mod hang_up;
 pub(super) mod server;

@@ -42,6 +42,7 @@ use tracing::{error, warn};
 use super::client_deadline::{serve_with_deadline, suspend_deadline};
 use super::closing_listener::ignore_attempts;
 use super::connection_slots::{CURRENT, Current, Occupant, Slots};
+use super::hang_up::{HAS_HUNG_UP, WatchedStream, while_connected};
 use crate::held_reply::hold;
 use crate::{Closed, Door, Site, Worker};
 
@@ -322,6 +323,7 @@ async fn receive(mut arriving: UnboundedReceiver<Arrival>, (site, door, traffic)
             let (site, services) = &*shared;
             let current = Current { occupant: Arc::clone(&slot.occupant), slots: Arc::clone(&slot.traffic.slots) };
             let serving = CURRENT.scope(current, serve(stream, &slot, site, services));
+            let serving = HAS_HUNG_UP.scope(Arc::default(), serving);
             tokio::select! {
                 biased;
                 () = serving => {}
@@ -374,13 +376,14 @@ async fn begun(stream: StdStream, tls: Option<&TlsPort>, slot: &ConnectionSlot) 
     // Otherwise the end of a reply waits for the client's delayed acknowledgement.
     stream.set_nodelay(true).ok()?;
     let stream = TcpStream::from_std(stream).ok()?;
+    let watched = |stream| WatchedStream { stream, has_hung_up: HAS_HUNG_UP.get() };
     let idle_timeout = if slot.occupant.is_spare { SPARE_MAX } else { IDLE_MAX };
     let accepted = async {
         let Some(tls) = tls else {
             stream.readable().await?;
-            return Ok(Accepted { stream: Box::new(stream), lacks_tls: false });
+            return Ok(Accepted { stream: Box::new(watched(stream)), lacks_tls: false });
         };
-        let Accepted { stream, lacks_tls } = tls.accept(stream).await?;
+        let Accepted { stream, lacks_tls } = tls.accept_over(stream, watched).await?;
         // Only a read shows whether a request follows the handshake. Larger reads skip this buffer.
         let mut stream = BufReader::with_capacity(1, stream);
         stream.fill_buf().await?;
@@ -407,7 +410,14 @@ async fn dispatcher(
     let (closing, draining) = (Arc::clone(&traffic.closing), Arc::clone(traffic));
     let replies = site.admission.memory.replies.clone();
     let app = App::new().configure(|config| site.register(config, door));
-    let surfaces = app.wrap_fn(|request, routes| occupy(suspend_deadline(routes.call(request)))).into_factory();
+    let late_writes = site.metrics.late_writes.clone();
+    let app = app.wrap_fn(move |request, routes| {
+        // The console acts for a person, who repeats nothing through another node.
+        let may_write = !request.method().is_safe() && !request.path().starts_with("/console");
+        let handler = while_connected(may_write, routes.call(request), late_writes.clone());
+        occupy(suspend_deadline(handler))
+    });
+    let surfaces = app.into_factory();
     let surfaces = surfaces.map_err(|error: Error| error.error_response()).map(move |mut answer: ServiceResponse| {
         if closing.load(Ordering::Relaxed) {
             answer.response_mut().head_mut().set_connection_type(ConnectionType::Close);

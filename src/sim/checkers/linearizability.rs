@@ -1,7 +1,8 @@
 //! Checks that the history of one item is linearizable: that each operation can be given an instant
 //! between its call and its return, so that together they behave like a single copy of the item.
 //!
-//! A write without an answer may take effect once, at any instant after its call, or never.
+//! A write without an answer may take effect once, at any instant after its call, or never. If a
+//! node has reported it as failed, it must come before every acknowledged write that began later.
 //!
 //! On a leader table, [`check_strictly`] tolerates nothing else. On an `lww` table, reads can see a
 //! write that is not committed yet, so [`check`] tolerates two anomalies. Both concern only a read
@@ -58,6 +59,8 @@ pub(crate) struct Operation {
     pub(crate) called: u64,
     /// `None` if the outcome is unknown.
     pub(crate) returned: Option<u64>,
+    /// When a node has answered that the outcome is unknown.
+    pub(crate) failed: Option<u64>,
     pub(crate) precondition: Precondition,
     pub(crate) effect: Effect,
 }
@@ -155,6 +158,15 @@ impl Prefix {
         self.remaining(history).filter_map(|(_, one)| Some((one.returned?, one.number))).min()
     }
 
+    /// Returns the failed writes that can no longer take effect once `next` has.
+    fn ruled_out_by(self, next: &Operation, history: &[Operation]) -> u128 {
+        if next.returned.is_none() || next.effect == Effect::Keep {
+            return 0;
+        }
+        let has_failed_before = |one: &Operation| one.failed.is_some_and(|failed| failed < next.called);
+        self.remaining(history).filter(|(_, one)| has_failed_before(one)).map(|(position, _)| 1 << position).sum()
+    }
+
     /// The prefixes that are longer by an operation called before `deadline`, the likeliest last.
     fn extensions(self, history: &[Operation], deadline: u64) -> Vec<Self> {
         let mut extensions = Vec::new();
@@ -165,7 +177,8 @@ impl Prefix {
             if one.called > deadline || !one.is_possible_in(self.state) || is_pointless {
                 continue;
             }
-            let (taken, state) = (self.taken | (1 << position), one.applied_to(self.state));
+            let taken = self.taken | (1 << position) | self.ruled_out_by(one, history);
+            let state = one.applied_to(self.state);
             let next = Self { taken, state, ends_with_unknown_write: one.returned.is_none() };
             // A read that fits now loses nothing by going first.
             if one.effect == Effect::Keep {
@@ -192,7 +205,7 @@ mod tests {
 
     /// An operation's number is the instant of its call.
     fn operation(called: u64, returned: Option<u64>, precondition: Precondition, effect: Effect) -> Operation {
-        Operation { number: called as usize, called, returned, precondition, effect }
+        Operation { number: called as usize, called, returned, failed: None, precondition, effect }
     }
 
     fn done(called: u64, returned: u64, precondition: Precondition, effect: Effect) -> Operation {
@@ -252,6 +265,15 @@ mod tests {
         assert_eq!(blamed(&history, put_by(1)), None);
         assert_eq!(blamed(&history, Some(Value { writer: 0, count: 1 })), None);
         assert_eq!(blamed(&history, Some(Value { writer: 0, count: 2 })), Some(LAST_READ));
+    }
+
+    #[test]
+    fn a_write_that_has_failed_may_follow_a_later_read_but_no_later_write() {
+        let failed = Operation { failed: Some(3), ..unknown(0, Any, Put) };
+        assert_eq!(blamed(&[failed, read(4, 5, None)], put_by(0)), None);
+        assert_eq!(blamed(&[failed, done(2, 5, Any, Put)], put_by(0)), None);
+        assert_eq!(blamed(&[failed, done(4, 5, Any, Put)], put_by(4)), None);
+        assert_eq!(blamed(&[failed, done(4, 5, Any, Put)], put_by(0)), Some(LAST_READ));
     }
 
     #[test]
@@ -322,7 +344,7 @@ mod tests {
                     let (is_unknown, is_lost) = (effect != Keep && fate < 2, effect != Keep && fate == 0);
                     let precondition = if is_blind && effect != Keep { Any } else { Is(state) };
                     let (called, returned) = (instant - 2 * before, (!is_unknown).then_some(instant + 2 * after + 1));
-                    let one = Operation { number, called, returned, precondition, effect };
+                    let one = Operation { number, called, returned, failed: None, precondition, effect };
                     if !is_lost {
                         state = one.applied_to(state);
                     }

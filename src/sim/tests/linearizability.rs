@@ -12,14 +12,14 @@ use crate::workloads::api_clients::ApiClients;
 use crate::workloads::api_request::table_schema;
 use crate::{Defect, Plan, Scene, TableMode};
 
-const SYMPTOM: &str = "not linearizable";
+pub(super) const SYMPTOM: &str = "not linearizable";
 
-fn leader_plan(nodes: usize) -> Plan {
+pub(super) fn leader_plan(nodes: usize) -> Plan {
     Plan { table_mode: TableMode::Leader, compared_every_s: Some(5), ..plan(nodes) }
 }
 
 /// Creates the table, and gives an item its first value on all replicas.
-async fn create_item(scene: &mut Scene, id: &str) -> ApiClients {
+pub(super) async fn create_item(scene: &mut Scene, id: &str) -> ApiClients {
     let schema = scene.plan.in_table_mode(table_schema().unwrap());
     scene.change_tables(TableChange::Create(schema)).await;
     let rng = scene.fork_rng();

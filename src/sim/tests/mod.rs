@@ -11,6 +11,7 @@ mod disks;
 mod home;
 mod indexes;
 mod late_changes;
+mod late_writes;
 mod linearizability;
 mod moves;
 mod replication;
@@ -157,6 +158,7 @@ fn every_defect_has_a_script() {
         include_str!("backups.rs"),
         include_str!("disks.rs"),
         include_str!("indexes.rs"),
+        include_str!("late_writes.rs"),
         include_str!("linearizability.rs"),
         include_str!("moves.rs"),
         include_str!("replication.rs"),

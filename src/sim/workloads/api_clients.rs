@@ -3,6 +3,9 @@
 //! They mix plain and conditional puts and deletes, additions, transactions and consistent reads.
 //! In the end the history of each item must be linearizable. An item that begins on a leader table
 //! is checked strictly, and also gets puts and deletes of the native protocol.
+//!
+//! A call repeats a failed write, as the SDKs do. No attempt that has failed may take effect after a
+//! later write. The attempts of a transaction with a token are one operation.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -36,11 +39,17 @@ const ROUND_MS: u64 = 2_000;
 /// The most requests that a client sends in a round.
 const BURST_MAX: usize = 3;
 
+/// How often a call sends a write at most.
+const ATTEMPTS_MAX: usize = 3;
+
+/// The longest pause between two attempts, in ms.
+const BACKOFF_MAX_MS: u64 = 100;
+
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// An item is replaced by a new one after so many operations. That leaves room in its history for
 /// the bursts under way and for the last read.
-const ITEM_OPERATIONS: usize = OPERATIONS_MAX - CLIENTS * BURST_MAX - 1;
+const ITEM_OPERATIONS: usize = OPERATIONS_MAX - CLIENTS * BURST_MAX * ATTEMPTS_MAX - 1;
 
 /// An item is also replaced after so many writes of unknown outcome, because each of them excuses
 /// more histories and makes the check slower.
@@ -81,6 +90,10 @@ impl ItemHistory {
             self.likely_state.set(operation.applied_to(before));
         }
         self.operations.borrow_mut().push(operation);
+    }
+
+    fn next_number(&self) -> usize {
+        self.requests.replace(self.requests.get() + 1)
     }
 
     fn is_full(&self) -> bool {
@@ -147,11 +160,8 @@ impl ApiClients {
             for _ in 0..rng.random_range(1..=BURST_MAX) {
                 sleep(Duration::from_millis(rng.random_range(0..=self.delay_max_ms))).await;
                 let request = if is_served { draw_request(&item, &mut rng) } else { ItemRequest::READ };
-                let Some(operation) = self.send(&item, request, &mut rng).await else { continue };
-                is_served = operation.returned.is_some();
-                if is_served || operation.effect != Effect::Keep {
-                    item.record(operation);
-                }
+                let node = rng.random_range(0..self.stage.addresses.len());
+                is_served = self.call(node, &item, request, &mut rng).await.unwrap_or(is_served);
             }
         }
     }
@@ -170,51 +180,79 @@ impl ApiClients {
         Rc::clone(&items[slot])
     }
 
-    /// Connects to a random worker of a random node, if that node is running.
-    fn connect(&self, rng: &mut StdRng) -> Option<(usize, ApiPort)> {
-        let node = rng.random_range(0..self.stage.addresses.len());
-        Some((node, self.ports.connect(node, rng.random_range(0..self.workers))?))
+    /// Sends a request, repeats it if it is a write that fails, and records what may have taken
+    /// effect. Returns whether the outcome is known, or `None` if the call had no effect.
+    async fn call(&self, mut node: usize, item: &ItemHistory, request: ItemRequest, rng: &mut StdRng) -> Option<bool> {
+        let number = item.next_number();
+        let attempts = if request.effect == Effect::Keep { 1 } else { ATTEMPTS_MAX };
+        let mut operations: Vec<Operation> = Vec::new();
+        for _ in 0..attempts {
+            let Some((answer, mut operation)) = self.attempt(node, item, request, number, rng).await else { break };
+            if request.has_token(number)
+                && answer != RequestOutcome::Refused
+                && let Some(earlier) = operations.pop()
+            {
+                operation.called = earlier.called;
+                operation.failed = earlier.failed.and(operation.failed);
+            }
+            if !matches!(answer, RequestOutcome::Refused | RequestOutcome::Cancelled) {
+                operations.push(operation);
+            }
+            match answer {
+                RequestOutcome::Failed if rng.random() => {}
+                RequestOutcome::Failed | RequestOutcome::Unknown => {
+                    node = rng.random_range(0..self.stage.addresses.len());
+                }
+                _ => break,
+            }
+            sleep(Duration::from_millis(rng.random_range(0..=BACKOFF_MAX_MS))).await;
+        }
+        let is_known = operations.last().map(|last| last.returned.is_some());
+        for operation in operations.into_iter().filter(|one| one.returned.is_some() || one.effect != Effect::Keep) {
+            item.record(operation);
+        }
+        is_known
     }
 
-    /// Sends a request through any node. Returns `None` if it certainly had no effect.
-    async fn send(&self, item: &ItemHistory, request: ItemRequest, rng: &mut StdRng) -> Option<Operation> {
-        let (node, port) = self.connect(rng).filter(|(_, port)| port.knows(TABLE))?;
-        self.send_through(node, &port, item, request, rng).await
-    }
-
-    async fn send_through(
+    /// Sends a request once, to a random worker of a node. Returns `None` if nothing was sent.
+    async fn attempt(
         &self,
         node: usize,
-        port: &ApiPort,
         item: &ItemHistory,
         request: ItemRequest,
+        number: usize,
         rng: &mut StdRng,
-    ) -> Option<Operation> {
-        let (number, called) = (item.requests.replace(item.requests.get() + 1), item.tick());
+    ) -> Option<(RequestOutcome, Operation)> {
+        let port = self.ports.connect(node, rng.random_range(0..self.workers)).filter(|port| port.knows(TABLE))?;
+        let called = item.tick();
         self.stage.trace.tell(Some(&item.id), format!("#{number} {request} through n{node}"));
         let (answer, error) = if request.is_native {
-            self.call_natively(node, request, &item.id, number, rng).await
+            self.send_natively(node, request, &item.id, number, rng).await
         } else {
-            call(port, request, &item.id, number).await
+            send(&port, request, &item.id, number).await
         };
-        let error = error.filter(|_| matches!(answer, RequestOutcome::Refused | RequestOutcome::Unknown));
+        let error = error.filter(|_| !matches!(answer, RequestOutcome::ConditionFailed(_)));
         let reason = error.map(|error| format!(" ({error})")).unwrap_or_default();
         self.stage.trace.tell(Some(&item.id), format!("#{number}: {answer}{reason}"));
-        let (returned, precondition, effect) = match answer {
-            RequestOutcome::Done(met) => (Some(item.tick()), met, request.effect),
-            RequestOutcome::ConditionFailed(found) => (Some(item.tick()), Precondition::Is(found), Effect::Keep),
-            RequestOutcome::Refused => return None,
-            RequestOutcome::Unknown => (None, request.condition, request.effect),
+        let (precondition, effect, now) = (request.condition, request.effect, Some(item.tick()));
+        let unknown = Operation { number, called, returned: None, failed: None, precondition, effect };
+        let operation = match answer {
+            RequestOutcome::Done(met) => Operation { returned: now, precondition: met, ..unknown },
+            RequestOutcome::ConditionFailed(found) => {
+                Operation { returned: now, precondition: Precondition::Is(found), effect: Effect::Keep, ..unknown }
+            }
+            RequestOutcome::Failed => Operation { failed: now, ..unknown },
+            RequestOutcome::Refused | RequestOutcome::Cancelled | RequestOutcome::Unknown => unknown,
             RequestOutcome::Unexpected(_) => {
                 self.report(item, Some(number), format!("#{number} {request}: {answer}"));
-                (None, request.condition, request.effect)
+                unknown
             }
         };
-        Some(Operation { number, called, returned, precondition, effect })
+        Some((answer, operation))
     }
 
-    /// Like [`call`], for a put or a delete of the native protocol.
-    async fn call_natively(
+    /// Like [`send`], for a put or a delete of the native protocol.
+    async fn send_natively(
         &self,
         node: usize,
         request: ItemRequest,
@@ -259,9 +297,10 @@ impl ApiClients {
     async fn read_finally(&self, item: &ItemHistory, rng: &mut StdRng) -> Option<Operation> {
         let deadline = Instant::now() + RECOVERY_MAX;
         while Instant::now() < deadline {
-            let read = self.send(item, ItemRequest::READ, rng).await;
-            if read.is_some_and(|read| read.returned.is_some()) {
-                return read;
+            let node = rng.random_range(0..self.stage.addresses.len());
+            let read = self.attempt(node, item, ItemRequest::READ, item.next_number(), rng).await;
+            if let Some((RequestOutcome::Done(_), read)) = read {
+                return Some(read);
             }
             sleep(RETRY_PAUSE).await;
         }
@@ -275,7 +314,7 @@ impl ApiClients {
 }
 
 /// Sends a request of the DynamoDB API. Returns its outcome, and the text of its error.
-async fn call(port: &ApiPort, request: ItemRequest, id: &str, number: usize) -> (RequestOutcome, Option<String>) {
+async fn send(port: &ApiPort, request: ItemRequest, id: &str, number: usize) -> (RequestOutcome, Option<String>) {
     let body = request.body(id, number).to_string();
     let response = timeout(REQUEST_TIMEOUT, port.call(request.operation(), body)).await.ok().flatten();
     let answer = response.as_ref().map_or(RequestOutcome::Unknown, |response| request.answer(response));
@@ -306,12 +345,13 @@ impl ApiClients {
     /// Sends a request without a condition, and records it. Returns whether it succeeded.
     pub(crate) async fn request(&self, node: usize, effect: Effect) -> bool {
         let item = Rc::clone(&self.items.borrow()[0]);
-        let port = self.ports.connect(node, 0).expect("the node runs");
         let request = ItemRequest { effect, ..ItemRequest::READ };
-        // Only native requests draw from it.
         let mut rng = rand::SeedableRng::seed_from_u64(0);
-        let Some(operation) = self.send_through(node, &port, &item, request, &mut rng).await else { return false };
-        item.record(operation);
+        let attempt = self.attempt(node, &item, request, item.next_number(), &mut rng).await;
+        let (answer, operation) = attempt.expect("the node runs, and knows the table");
+        if answer != RequestOutcome::Refused {
+            item.record(operation);
+        }
         operation.returned.is_some()
     }
 }

@@ -44,7 +44,11 @@ pub(crate) enum RequestOutcome {
     ConditionFailed(State),
     /// The request did not take effect, and may be sent again.
     Refused,
-    /// The request may take effect, now or later.
+    /// The transaction has had its token, and was cancelled for a conflict or for lack of time.
+    Cancelled,
+    /// The node does not know whether the request has taken effect.
+    Failed,
+    /// No answer has come. The request may take effect, now or later.
     Unknown,
     /// The API must not answer this request like that.
     Unexpected(String),
@@ -59,6 +63,12 @@ impl ItemRequest {
         matches!(self.effect, Effect::Put | Effect::Delete)
             && self.condition == Precondition::Any
             && !self.in_transaction
+    }
+
+    /// Whether the operation with this number has a token. That sends a transaction to the leader
+    /// of its record, and makes all its attempts one operation.
+    pub(crate) fn has_token(self, number: usize) -> bool {
+        self.in_transaction && number.is_multiple_of(2)
     }
 
     pub(crate) fn operation(self) -> Operation {
@@ -98,8 +108,7 @@ impl ItemRequest {
         match self.operation() {
             Operation::TransactWriteItems => {
                 body = json!({ "TransactItems": [{ self.action(): body }] });
-                // A token sends the transaction to the leader of its record.
-                if number.is_multiple_of(2) {
+                if self.has_token(number) {
                     body["ClientRequestToken"] = json!(format!("{id}/{number}"));
                 }
             }
@@ -136,11 +145,13 @@ impl ItemRequest {
             ApiError::ConditionalCheckFailed { .. } => self.condition_failed(&body["Item"]),
             ApiError::TransactionCanceled { .. } => match reason["Code"].as_str()? {
                 "ConditionalCheckFailed" => self.condition_failed(&reason["Item"]),
-                "TransactionConflict" | "ThrottlingError" => Some(RequestOutcome::Refused),
+                "TransactionConflict" | "ThrottlingError" => Some(RequestOutcome::Cancelled),
                 _ => None,
             },
             ApiError::TransactionConflict | ApiError::Throttling { .. } => Some(RequestOutcome::Refused),
-            ApiError::InternalServerError { .. } | ApiError::ServiceUnavailable { .. } => Some(RequestOutcome::Unknown),
+            ApiError::InternalServerError { .. }
+            | ApiError::ServiceUnavailable { .. }
+            | ApiError::TransactionInProgress => Some(RequestOutcome::Failed),
             _ => None,
         }
     }
@@ -171,7 +182,7 @@ pub(crate) fn native_delete(trace: TraceId, id: &str) -> Delete {
 pub(crate) fn native_failure(error: &CallError<PutError>) -> RequestOutcome {
     let CallError::Refused(refusal) = error else { return RequestOutcome::Unknown };
     match refusal {
-        PutError::QuorumNotReached { outcome: WriteOutcome::Unknown, .. } => RequestOutcome::Unknown,
+        PutError::QuorumNotReached { outcome: WriteOutcome::Unknown, .. } => RequestOutcome::Failed,
         PutError::QuorumNotReached { outcome: WriteOutcome::NotApplied, .. }
         | PutError::NoSuchTable { .. }
         | PutError::Overloaded(_)
@@ -234,7 +245,9 @@ impl fmt::Display for RequestOutcome {
             Self::Done(Precondition::Is(state)) => write!(f, "done, found {}", describe(*state)),
             Self::ConditionFailed(state) => write!(f, "the condition failed, found {}", describe(*state)),
             Self::Refused => f.write_str("refused"),
-            Self::Unknown => f.write_str("outcome unknown"),
+            Self::Cancelled => f.write_str("cancelled"),
+            Self::Failed => f.write_str("failed, outcome unknown"),
+            Self::Unknown => f.write_str("no answer"),
             Self::Unexpected(body) => write!(f, "unexpected answer {body}"),
         }
     }

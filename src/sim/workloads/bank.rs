@@ -226,7 +226,7 @@ impl BankWorkload {
         }
     }
 
-    /// Counts the unfinished transactions. The tokens of committed ones stay for ten minutes.
+    /// Counts the unfinished transactions. The tokens of finished ones stay for ten minutes.
     async fn left_over(&mut self, node: usize) -> Option<usize> {
         let known = self.stage.roster.newest();
         let mut left = 0;
@@ -267,7 +267,8 @@ impl BankWorkload {
 
 fn is_token(version: &Version) -> bool {
     let Some(Ok(item)) = version.value.as_deref().map(Item::from_bytes) else { return false };
-    Token::fingerprint_in(&item).is_some() && TransactionRecord::of_item(&item).is_none()
+    let is_bare_token = Token::fingerprint_in(&item).is_some() && TransactionRecord::of_item(&item).is_none();
+    is_bare_token || TransactionRecord::marked_in(&item).is_some()
 }
 
 fn key(number: usize) -> Key {

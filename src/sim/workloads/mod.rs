@@ -11,6 +11,7 @@ pub(super) mod lagging_nodes;
 pub(super) mod last_write_wins;
 pub(super) mod leader_tables;
 pub(super) mod membership_changes;
+pub(super) mod payments;
 pub(super) mod point_in_time;
 pub(super) mod session;
 pub(super) mod setback;

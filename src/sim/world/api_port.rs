@@ -1,7 +1,7 @@
 //! The DynamoDB API of simulated nodes: the real operations on a real [`Store`], without HTTP.
 //!
 //! A request runs as a task of the node's process. So it waits while the process is paused, and it
-//! ends without an answer when the process crashes.
+//! ends without an answer when the process crashes. As with HTTP, it ends when its client gives up.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -22,6 +22,7 @@ use tokio::sync::{oneshot, watch};
 
 use super::defect::Defect;
 use super::delayed_reads::delayed_transact_get;
+use super::delayed_steps::with_delayed_steps;
 use super::swarm::Plan;
 
 /// The ports of all workers of all nodes. Clones share them.
@@ -44,14 +45,21 @@ impl ApiPorts {
             store.transact_get = delayed_transact_get(&store, blueprint, self.defect);
         }
         let (calls, mut incoming) = unbounded_channel();
-        self.ports.borrow_mut().insert((node, worker), ApiPort { calls, views: store.views.clone() });
-        let (store, defect) = (Rc::new(store), self.defect);
+        self.ports
+            .borrow_mut()
+            .insert((node, worker), ApiPort { calls, views: store.views.clone(), delays_steps: false });
+        let defect = self.defect;
+        let delaying_store = Rc::new(with_delayed_steps(&store, blueprint, defect));
+        let store = Rc::new(store);
         spawn_boxed(async move {
-            while let Some(Call { operation, body, answer }) = incoming.recv().await {
-                let store = Rc::clone(&store);
+            while let Some(Call { operation, body, delays_steps, mut answer }) = incoming.recv().await {
+                let store = Rc::clone(if delays_steps { &delaying_store } else { &store });
                 spawn_boxed(async move {
-                    // The client may have given up.
-                    let _ = answer.send(serve(&store, operation, &body, defect).await);
+                    tokio::select! {
+                        biased;
+                        reply = serve(&store, operation, &body, defect) => drop(answer.send(reply)),
+                        () = answer.closed() => {}
+                    }
                 });
             }
         });
@@ -68,15 +76,22 @@ impl ApiPorts {
 pub(crate) struct ApiPort {
     calls: UnboundedSender<Call>,
     views: watch::Receiver<Arc<View>>,
+    delays_steps: bool,
 }
 
 struct Call {
     operation: Operation,
     body: String,
+    delays_steps: bool,
     answer: oneshot::Sender<Result<Reply, ApiError>>,
 }
 
 impl ApiPort {
+    /// Returns a port whose transactions have aimed delays between their steps.
+    pub(crate) fn with_delayed_steps(self) -> Self {
+        Self { delays_steps: true, ..self }
+    }
+
     pub(crate) fn view(&self) -> Arc<View> {
         Arc::clone(&self.views.borrow())
     }
@@ -97,7 +112,7 @@ impl ApiPort {
     /// Sends a request with this JSON body. Returns `None` if the process ends before it answers.
     pub(crate) async fn call(&self, operation: Operation, body: String) -> Option<Result<Reply, ApiError>> {
         let (answer, answered) = oneshot::channel();
-        self.calls.send(Call { operation, body, answer }).ok()?;
+        self.calls.send(Call { operation, body, delays_steps: self.delays_steps, answer }).ok()?;
         answered.await.ok()
     }
 }

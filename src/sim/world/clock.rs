@@ -1,7 +1,8 @@
 //! A node's wall clock in virtual time. It can be offset, drift, or stop.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+use std::time::Duration;
 
 use slipring_messages::cluster::WallClock;
 use slipring_util::calendar::millis;
@@ -28,6 +29,8 @@ pub struct NodeClock {
     stands_at_ms: Arc<AtomicI64>,
     /// How much too fast the clock runs, in parts per million.
     drift_ppm: i64,
+    /// How long the machine has slept, which only its boot clock shows.
+    slept_ms: Arc<AtomicU64>,
 }
 
 impl NodeClock {
@@ -39,6 +42,7 @@ impl NodeClock {
             ahead_ms: Arc::new(AtomicI64::new(ahead_ms)),
             stands_at_ms: Arc::new(AtomicI64::new(RUNS)),
             drift_ppm,
+            slept_ms: Arc::default(),
         }
     }
 
@@ -67,6 +71,19 @@ impl NodeClock {
             at => at,
         };
         u64::try_from(shown_ms).unwrap_or_default()
+    }
+
+    /// Returns the machine's boot clock. Each machine's begins at another time.
+    pub(crate) fn since_boot(&self) -> impl Fn() -> Duration + Send + Sync + use<> {
+        let (began, slept_ms) = (self.began, Arc::clone(&self.slept_ms));
+        let booted_before = Duration::from_secs(self.drift_ppm.unsigned_abs());
+        move || booted_before + began.elapsed() + Duration::from_millis(slept_ms.load(Ordering::Relaxed))
+    }
+
+    /// Lets the machine sleep, in no virtual time.
+    #[cfg(test)]
+    pub(crate) fn sleep(&self, time: Duration) {
+        self.slept_ms.fetch_add(millis(time), Ordering::Relaxed);
     }
 
     /// Returns the clock in the form that actors use.

@@ -77,10 +77,14 @@ pub enum Defect {
     ArchiveKeepsUndoneWrites,
     /// A follower learns the fate of its entries only over its own link to the leader.
     FollowerAsksOnlyItsLeader,
+    /// A request has only a timeout, which begins when it arrives.
+    RequestsLoseTheirDeadlines,
+    /// `TransactGetItems` looks each transaction up once, so it can see an effect without its cause.
+    TransactGetLooksUpOnce,
 }
 
 impl Defect {
-    pub const ALL: [Self; 29] = [
+    pub const ALL: [Self; 31] = [
         Self::AcknowledgedBeforeSync,
         Self::EpochNotDurable,
         Self::HintGoneBeforeItsAcknowledgement,
@@ -110,6 +114,8 @@ impl Defect {
         Self::RestoredNodeVotes,
         Self::ArchiveKeepsUndoneWrites,
         Self::FollowerAsksOnlyItsLeader,
+        Self::RequestsLoseTheirDeadlines,
+        Self::TransactGetLooksUpOnce,
     ];
 
     /// Returns the defect's name on the command line.
@@ -145,6 +151,8 @@ impl Defect {
             Self::RestoredNodeVotes => "restored-node-votes",
             Self::ArchiveKeepsUndoneWrites => "archive-keeps-undone-writes",
             Self::FollowerAsksOnlyItsLeader => "follower-asks-only-its-leader",
+            Self::RequestsLoseTheirDeadlines => "requests-lose-their-deadlines",
+            Self::TransactGetLooksUpOnce => "transact-get-looks-up-once",
         }
     }
 
@@ -168,6 +176,8 @@ impl Defect {
                 | Self::FollowerAcknowledgesBeforeItsDisk
                 | Self::OldBallotCounted
                 | Self::FeedRepeatsAfterFailover
+                | Self::RequestsLoseTheirDeadlines
+                | Self::TransactGetLooksUpOnce
         )
     }
 
@@ -210,6 +220,7 @@ impl Defect {
             Self::CutOffLeaderStays => Some(Forger::Links),
             Self::ArchiveKeepsUndoneWrites => Some(Forger::Losses),
             Self::FollowerAsksOnlyItsLeader => Some(Forger::Inquiries),
+            Self::RequestsLoseTheirDeadlines => Some(Forger::Deadlines),
             _ => None,
         }
     }

@@ -36,6 +36,7 @@ pub(super) fn delayed_transact_get(
         change_tables: store.change_tables.clone(),
         views: store.views.clone(),
         wall: Arc::clone(&blueprint.wall),
+        clock: Arc::clone(&blueprint.clock),
         request_timeout: blueprint.request_timeout(),
         inflight_max: blueprint.config.limits.inflight_requests,
         seed,

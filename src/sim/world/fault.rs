@@ -67,10 +67,12 @@ pub enum Fault {
     ZoneIsolation,
     /// A node is down for so long that another takes its vote, perhaps in another zone.
     LongReboot,
+    /// The requests of a node stall on its present connections, and arrive after it has closed them.
+    HeldRequests,
 }
 
 impl Fault {
-    pub const ALL: [Self; 31] = [
+    pub const ALL: [Self; 32] = [
         Self::Crash,
         Self::SilentCrash,
         Self::PowerFailure,
@@ -102,6 +104,7 @@ impl Fault {
         Self::ZoneLoss,
         Self::ZoneIsolation,
         Self::LongReboot,
+        Self::HeldRequests,
     ];
 
     /// The faults that only runs with zones have.

@@ -25,8 +25,10 @@ use slipring_item::TableSchema;
 use slipring_messages::detection::{Gossip, Rumours};
 use slipring_messages::leaders::{LogError, LogReply, LogStep, StepPartitionLog};
 use slipring_messages::metadata::{DescribeDisk, Propose};
+use slipring_messages::modify::SequenceModify;
 use slipring_messages::replica::{CoordinateWrite, ReadReplica, WriteReplica};
 use slipring_messages::streams::FeedShard;
+use slipring_messages::transaction::PassTransaction;
 use slipring_metadata::{Command, RingChange};
 use slipring_wire::bundle::{BUNDLE, Part};
 use slipring_wire::frame::{Frame, FrameKind, Payload, encode, encode_payload};
@@ -82,6 +84,8 @@ pub(crate) enum Forger {
     Losses,
     /// The inquiries of followers are lost.
     Inquiries,
+    /// Changes and transactions lose their deadlines.
+    Deadlines,
 }
 
 enum Fate {
@@ -189,6 +193,7 @@ impl Framer {
             Forger::Feed => self.forged_feed(&frame).unwrap_or(frame),
             Forger::Links => with_stale_resignation(with_working_links(frame)),
             Forger::Losses => forged_reply::<DescribeDisk>(&frame, |report| report.loss = None).unwrap_or(frame),
+            Forger::Deadlines => without_deadline(frame),
             Forger::Inquiries if is_inquiry(&frame) => return None,
             Forger::Future(_) | Forger::Inquiries => frame,
         })
@@ -331,6 +336,12 @@ fn with_newest_epoch(frame: BytesMut) -> BytesMut {
     let frame = forged(frame, Operation::WriteReplica, |write: &mut WriteReplica| is_raised(&mut write.epoch));
     let frame = forged(frame, Operation::ReadReplica, |read: &mut ReadReplica| is_raised(&mut read.epoch));
     forged(frame, Operation::CoordinateWrite, |write: &mut CoordinateWrite| is_raised(&mut write.epoch))
+}
+
+/// Injects a defect. The deadline follows the request, so it is lost when that is encoded again.
+fn without_deadline(frame: BytesMut) -> BytesMut {
+    let frame = forged(frame, Operation::SequenceModify, |_: &mut SequenceModify| true);
+    forged(frame, Operation::PassTransaction, |_: &mut PassTransaction| true)
 }
 
 /// Injects a defect: replicas accept a write regardless of their stored version.

@@ -8,6 +8,7 @@ pub(super) mod cluster;
 pub(super) mod defect;
 pub(super) mod delay;
 mod delayed_reads;
+pub(crate) mod delayed_steps;
 pub(super) mod device;
 pub(super) mod disk;
 pub(super) mod fault;

@@ -85,6 +85,10 @@ struct Pipe {
     front_is_known: bool,
     /// If the writer has closed the pipe, the instant at which the reader sees that.
     closed: Option<Instant>,
+    /// Nothing arrives before this instant, not even after the writer has closed the pipe.
+    held_until: Option<Instant>,
+    /// The instant at which the reader sees a reset that the writer knows nothing of.
+    breaks_at: Option<Instant>,
     reader: Option<Waker>,
     framer: Framer,
 }
@@ -272,6 +276,22 @@ impl Network {
         self.reset_where(|ends| ends == [from, to]);
     }
 
+    /// Holds back what `from` sends on the connections that it has opened to `to`, as a stalled
+    /// proxy would. The bytes arrive after `time`, even if `from` has closed them by then. With
+    /// `breaks_after`, only `from` sees a reset after that time. New connections work.
+    pub(crate) fn hold_back(&self, from: &str, to: &str, time: Duration, breaks_after: Option<Duration>) {
+        let now = Instant::now();
+        let mut state = self.lock();
+        let mut readers = Vec::new();
+        for connection in state.connections.values_mut().filter(|connection| connection.ends == [from, to]) {
+            let [requests, replies] = &mut connection.pipes;
+            requests.held_until = Some(now + time);
+            replies.breaks_at = breaks_after.map(|after| now + after);
+            readers.extend(replies.reader.take());
+        }
+        wake(state, readers);
+    }
+
     /// Sets the packet loss. Lost bytes arrive later, after a retransmission.
     pub fn lose(&self, percent: u32) {
         self.lock().loss_percent = percent.min(99);
@@ -290,6 +310,9 @@ impl Network {
     pub fn heal_all(&self) {
         let mut state = self.lock();
         state.links.clear();
+        for pipe in state.connections.values_mut().flat_map(|connection| &mut connection.pipes) {
+            pipe.held_until = None;
+        }
         let readers = state.readers(|_, _| true);
         wake(state, readers);
     }
@@ -514,6 +537,19 @@ impl State {
     }
 
     fn read(&mut self, id: u64, side: usize, limit: usize, waker: &Waker) -> ReadOutcome {
+        let breaks_at = self.connections.get(&id).and_then(|connection| connection.pipes[1 - side].breaks_at);
+        let Some(breaks_at) = breaks_at else { return self.read_unbroken(id, side, limit, waker) };
+        if breaks_at <= Instant::now() {
+            return ReadOutcome::Reset;
+        }
+        match self.read_unbroken(id, side, limit, waker) {
+            ReadOutcome::Nothing => ReadOutcome::Later(breaks_at),
+            ReadOutcome::Later(due) => ReadOutcome::Later(due.min(breaks_at)),
+            outcome => outcome,
+        }
+    }
+
+    fn read_unbroken(&mut self, id: u64, side: usize, limit: usize, waker: &Waker) -> ReadOutcome {
         let Some(connection) = self.connections.get_mut(&id) else { return ReadOutcome::Reset };
         let [from, to] = connection.direction(1 - side);
         let is_cut = self.links.get(&(from, to.clone())).is_some_and(|link| link.cut) && !connection.reset;
@@ -524,6 +560,9 @@ impl State {
             return ReadOutcome::Nothing;
         }
         let now = Instant::now();
+        if let Some(until) = pipe.held_until.filter(|until| *until > now) {
+            return ReadOutcome::Later(until);
+        }
         if let Some((due, chunk)) = pipe.chunks.front_mut() {
             if *due > now {
                 return ReadOutcome::Later(*due);

@@ -237,6 +237,10 @@ impl Plan {
         if rng.random_bool(0.15) && w > 1 {
             plan.faults.push(Fault::LostDiskWhileBehind);
         }
+        // It shows a bug only if it meets a write, so it comes often.
+        if rng.random_bool(0.4) {
+            plan.faults.extend([Fault::HeldRequests; 4]);
+        }
         plan.draw_table_mode(&mut StdRng::seed_from_u64(seed ^ 1 << 61));
         plan.draw_streams(&mut StdRng::seed_from_u64(seed ^ 1 << 59));
         plan
@@ -399,6 +403,12 @@ impl Plan {
         !self.forgets_unawares() && self.defect.is_none_or(Defect::concerns_linearizability)
     }
 
+    /// Whether the run has the payments. No disk may forget, because every receipt is checked.
+    pub(crate) fn checks_payments(&self) -> bool {
+        let is_wanted = self.defect.is_none_or(|defect| defect == Defect::TransactGetLooksUpOnce);
+        is_wanted && !self.one_forgets() && self.table_mode != TableMode::Leaderless
+    }
+
     /// Whether the run makes nodes miss changes of tables, and checks their answers. No disk may
     /// forget, because a change is acknowledged once a bare majority of the replicas knows it.
     pub(crate) fn checks_lagging_nodes(&self) -> bool {
@@ -433,8 +443,9 @@ impl Plan {
 /// Draws a few kinds of fault, with different weights.
 fn faults(rng: &mut StdRng, w: u8) -> Vec<Fault> {
     let chance = rng.random_range(0.05..0.4);
-    let possible =
-        Fault::ALL.into_iter().filter(|fault| !matches!(fault, Fault::LateReturn | Fault::LostDiskWhileBehind));
+    let is_drawn_apart =
+        |fault: &Fault| matches!(fault, Fault::LateReturn | Fault::LostDiskWhileBehind | Fault::HeldRequests);
+    let possible = Fault::ALL.into_iter().filter(|fault| !is_drawn_apart(fault));
     let possible = possible.filter(|fault| !Fault::OF_ZONES.contains(fault));
     let possible = possible.filter(|fault| w > 1 || !fault.makes_forget());
     let drawn: Vec<Fault> = possible.filter(|_| rng.random_bool(chance)).collect();
@@ -541,6 +552,8 @@ impl Defect {
             }
             // A leader must fail between feeding an entry and trimming it.
             Self::FeedRepeatsAfterFailover => (plan.nodes, plan.faults) = (3, vec![Fault::Crash, Fault::Isolation]),
+            Self::RequestsLoseTheirDeadlines => plan.faults = vec![Fault::HeldRequests],
+            Self::TransactGetLooksUpOnce => plan.faults.clear(),
             _ => {}
         }
         if self.is_masked_by_anti_entropy() {

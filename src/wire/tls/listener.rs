@@ -37,6 +37,15 @@ impl TlsPort {
     /// Waits for the first byte, and performs the handshake if it begins one. The caller bounds the
     /// time.
     pub async fn accept(&self, stream: TcpStream) -> io::Result<Accepted> {
+        self.accept_over(stream, |stream| stream).await
+    }
+
+    /// Like [`accept`](Self::accept), with a layer between the socket and TLS.
+    pub async fn accept_over<S: ByteStream + 'static>(
+        &self,
+        stream: TcpStream,
+        layer: impl FnOnce(TcpStream) -> S,
+    ) -> io::Result<Accepted> {
         let mut first = [0];
         if stream.peek(&mut first).await? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
@@ -44,10 +53,10 @@ impl TlsPort {
         stream.set_nodelay(true)?;
         if first != [HANDSHAKE_RECORD] {
             self.plain.inc();
-            return Ok(Accepted { stream: Box::new(stream), lacks_tls: self.is_required });
+            return Ok(Accepted { stream: Box::new(layer(stream)), lacks_tls: self.is_required });
         }
         let (from, server) = (stream.peer_addr()?, Arc::clone(&self.credentials.borrow().server));
-        let stream = TlsAcceptor::from(server).accept(stream).await.inspect_err(|error| {
+        let stream = TlsAcceptor::from(server).accept(layer(stream)).await.inspect_err(|error| {
             self.failed.inc();
             debug!(%from, %error, "a TLS handshake failed");
         })?;

@@ -22,6 +22,6 @@ pub fn operations(records: &mut Records) {
     let home = from_value(json!({"zones": zones, "leaders": ["n1", null]})).expect("a reply");
     records.operation(&DescribeHome, &home, &[AdminError::Stopping]);
 
-    records.another("announce-home", &Propose { number: 5, command: Command::AnnounceHome });
-    records.another("set-home", &Propose { number: 5, command: Command::SetHome { zones } });
+    records.another("announce-home", &Propose { deadline: None, number: 5, command: Command::AnnounceHome });
+    records.another("set-home", &Propose { deadline: None, number: 5, command: Command::SetHome { zones } });
 }

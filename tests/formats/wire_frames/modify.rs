@@ -74,6 +74,7 @@ pub fn modify_operations(records: &mut Records) {
     let reply = Modified { old, new };
     records.operation(&modify(update), &reply, &errors);
     let sequenced = SequenceModify {
+        deadline: None,
         epoch: 41,
         partition: PartitionId(7),
         forwarded: true,

@@ -252,6 +252,7 @@ fn places() -> WhereReply {
 pub fn replica_operations(records: &mut Records) {
     let (epoch, stale) = (41, StaleEpoch { epoch: 42 });
     let mint = CoordinateWrite {
+        deadline: None,
         trace: TRACE,
         epoch,
         key: record_key(),
@@ -561,7 +562,7 @@ pub fn metadata_operations(records: &mut Records) {
     let enrol = Command::Enrol { node: node("n1"), log_id: 77 };
     let link = ProposeError::Link(LinkError::TimedOut);
     let errors = [ProposeError::Refused(refused.clone()), ProposeError::NotLeader, ProposeError::Unknown, link];
-    records.operation(&Propose { number: 5, command: enrol }, &41, &errors);
+    records.operation(&Propose { deadline: None, number: 5, command: enrol }, &41, &errors);
     let status = MetadataStatus {
         epoch: 41,
         digest: 0xFEED,

@@ -38,8 +38,8 @@ pub fn operations(records: &mut Records) {
     let recovery =
         json!({"losses": {"n1": 78, "n2": 79}, "restored": {"n1": 78}, "used": counters(), "now_ms": NOW_MS});
     let command = Command::RecoverDisks(from_value(recovery).expect("a recovery"));
-    records.another("recover-disks", &Propose { number: 5, command });
+    records.another("recover-disks", &Propose { deadline: None, number: 5, command });
     let change = RingChange::DeclareLost { nodes: [node("n2")].into() };
     let command = Command::ChangeRingAt { change, now_ms: NOW_MS };
-    records.another("change-ring-at", &Propose { number: 5, command });
+    records.another("change-ring-at", &Propose { deadline: None, number: 5, command });
 }

@@ -16,7 +16,7 @@ use crate::triggers::faults::{count_up, expect_all_counts, wait_for_deliveries};
 const CLIENTS: u64 = 4;
 const PREVIOUS_VERSION: &str = "0.6.0";
 const PREVIOUS_FEATURE_LEVEL: f64 = 5.0;
-const FEATURE_LEVEL: f64 = 5.0;
+const FEATURE_LEVEL: f64 = 6.0;
 
 fn counters(client: u64) -> [String; 2] {
     ["left", "right"].map(|side| format!("{side}{client}"))

@@ -168,6 +168,7 @@ impl Scene {
     /// Has one node mint and store a value, which no coordinator then replicates.
     async fn plant(&self, node: usize, key: RecordKey, slot: Slot, value: bytes::Bytes) {
         let write = CoordinateWrite {
+            deadline: None,
             trace: TraceId(1),
             epoch: self.stage.roster.newest().topology().epoch(),
             key,

@@ -8,6 +8,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use beside::Beside;
 use damage::DiskCopy;
@@ -17,6 +18,7 @@ use slipring_actors::access::AccessCheck;
 use slipring_actors::archive_backlog::ArchiveBacklog;
 use slipring_actors::backup::blocking::Blocking;
 use slipring_actors::blueprint::{Blueprint, memory_of};
+use slipring_actors::boot_clock::BootClock;
 use slipring_actors::bridge::peer_register::PeerRegister;
 use slipring_actors::cluster_time::ClusterTime;
 use slipring_actors::load::client_load::ClientLoad;
@@ -347,6 +349,8 @@ impl Cluster {
         let (own, metrics) = (node.clock.wall(), node.metrics.clone());
         let tolerance_ms = self.config.limits.max_clock_skew_ms;
         let time = ClusterTime::new(local.member.member.id.clone(), own, tolerance_ms, metrics.clone());
+        let request_timeout = Duration::from_millis(config.limits.request_timeout_ms);
+        let clock = BootClock::new(node.clock.since_boot(), request_timeout, &metrics);
         // A defect: the CLUSTER file does not say that the disk replaces a lost one.
         let notes_lost_disk = self.plan.defect != Some(Defect::EmptyReplicaVotes);
         let readers = self.plan.read_latency.map(|latency| node.disk.slow_readers(&storage, latency, replica.epoch));
@@ -367,6 +371,7 @@ impl Cluster {
             commit,
             wall: time.wall(),
             time,
+            clock,
             cpu: Arc::new(|| None),
             gate: Arc::default(),
             aside: Blocking::AtOnce,
