@@ -101,7 +101,8 @@ impl BootClock {
         let now_ms = self.look();
         if now_ms < self.wary_until_ms.load(Ordering::Relaxed) {
             self.late_writes.inc();
-            return Err(self.late_error());
+            let limit = "the wait for a node that has stood still, limits.request_timeout_ms".to_owned();
+            return Err(Overloaded { limit, ..self.late_error() });
         }
         Ok(())
     }

@@ -20,13 +20,21 @@ use tokio::net::TcpStream;
 
 tokio::task_local! {
     /// The state of the connection that the current task serves.
-    pub(super) static HAS_HUNG_UP: Arc<AtomicBool>;
+    pub(super) static HANG_UP: Arc<HangUp>;
+}
+
+#[derive(Default)]
+pub(super) struct HangUp {
+    is_seen: AtomicBool,
+    /// Whether a handler was dropped for it. Its write may be under way, so the client must get no
+    /// answer, even if it has closed only its sending side.
+    has_ended_a_write: AtomicBool,
 }
 
 /// A socket that notes when its client has closed it, even before all its bytes are read.
 pub(super) struct WatchedStream {
     pub(super) stream: TcpStream,
-    pub(super) has_hung_up: Arc<AtomicBool>,
+    pub(super) hang_up: Arc<HangUp>,
 }
 
 impl AsyncRead for WatchedStream {
@@ -35,7 +43,7 @@ impl AsyncRead for WatchedStream {
         // The runtime knows this from the event that has woken the task, so it costs no system call.
         let readiness = self.stream.ready(Interest::READABLE).now_or_never();
         if matches!(readiness, Some(Ok(readiness)) if readiness.is_read_closed()) {
-            self.has_hung_up.store(true, Ordering::Relaxed);
+            self.hang_up.is_seen.store(true, Ordering::Relaxed);
         }
         Poll::Ready(read)
     }
@@ -43,6 +51,9 @@ impl AsyncRead for WatchedStream {
 
 impl AsyncWrite for WatchedStream {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        if self.hang_up.has_ended_a_write.load(Ordering::Relaxed) {
+            return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
+        }
         Pin::new(&mut self.stream).poll_write(cx, bytes)
     }
 
@@ -64,7 +75,8 @@ pub(super) async fn while_connected(
     let mut handler = pin!(handler);
     let mut has_begun = false;
     poll_fn(|cx| {
-        if may_write && HAS_HUNG_UP.with(|flag| flag.load(Ordering::Relaxed)) {
+        if may_write && HANG_UP.with(|hang_up| hang_up.is_seen.load(Ordering::Relaxed)) {
+            HANG_UP.with(|hang_up| hang_up.has_ended_a_write.store(true, Ordering::Relaxed));
             late_writes.inc_by(u64::from(!has_begun));
             return Poll::Ready(Err(ErrorRequestTimeout("the client has closed its connection")));
         }

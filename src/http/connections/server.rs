@@ -42,7 +42,7 @@ use tracing::{error, warn};
 use super::client_deadline::{serve_with_deadline, suspend_deadline};
 use super::closing_listener::ignore_attempts;
 use super::connection_slots::{CURRENT, Current, Occupant, Slots};
-use super::hang_up::{HAS_HUNG_UP, WatchedStream, while_connected};
+use super::hang_up::{HANG_UP, WatchedStream, while_connected};
 use crate::held_reply::hold;
 use crate::{Closed, Door, Site, Worker};
 
@@ -323,7 +323,7 @@ async fn receive(mut arriving: UnboundedReceiver<Arrival>, (site, door, traffic)
             let (site, services) = &*shared;
             let current = Current { occupant: Arc::clone(&slot.occupant), slots: Arc::clone(&slot.traffic.slots) };
             let serving = CURRENT.scope(current, serve(stream, &slot, site, services));
-            let serving = HAS_HUNG_UP.scope(Arc::default(), serving);
+            let serving = HANG_UP.scope(Arc::default(), serving);
             tokio::select! {
                 biased;
                 () = serving => {}
@@ -376,7 +376,7 @@ async fn begun(stream: StdStream, tls: Option<&TlsPort>, slot: &ConnectionSlot) 
     // Otherwise the end of a reply waits for the client's delayed acknowledgement.
     stream.set_nodelay(true).ok()?;
     let stream = TcpStream::from_std(stream).ok()?;
-    let watched = |stream| WatchedStream { stream, has_hung_up: HAS_HUNG_UP.get() };
+    let watched = |stream| WatchedStream { stream, hang_up: HANG_UP.get() };
     let idle_timeout = if slot.occupant.is_spare { SPARE_MAX } else { IDLE_MAX };
     let accepted = async {
         let Some(tls) = tls else {

@@ -1,5 +1,9 @@
 //! A node that was frozen begins no write whose client has hung up meanwhile.
 
+use std::time::Duration;
+
+use slipring::messages::client::Put;
+
 use crate::support::cluster::{Cluster, ask};
 use crate::support::http_client::{self, Connection};
 use crate::support::{block_on, cluster};
@@ -16,18 +20,20 @@ fn a_woken_node_begins_no_write_of_a_client_that_has_hung_up() {
 
     block_on(async {
         let native = node.client().await;
+        native.request(&cluster::get("none")).await.expect("the connection serves");
         node.hang();
         kept.send_bytes(&http_client::request("POST /", target, put_item)).expect("it is sent");
-        drop(kept);
+        kept.end().expect("its sending side is closed");
         let mut new = Connection::open(&node.http).expect("the kernel accepts it");
         new.send_bytes(&http_client::request("PUT /kv/items/kv", "", b"{}")).expect("it is sent");
         drop(new);
-        let put = slipring::messages::client::Put { table: "items".to_owned(), ..cluster::put("native", "", None) };
-        let patience = std::time::Duration::from_millis(100);
+        let put = Put { table: "items".to_owned(), ..cluster::put("native", "", None) };
+        let patience = Duration::from_millis(100);
         assert!(tokio::time::timeout(patience, native.request(&put)).await.is_err());
     });
     node.go_on();
 
     node.wait_until("refuses all three", || node.metric_sum("slipring_late_writes_total") == 3.0);
+    assert!(kept.read().is_err(), "a failure would promise that the write cannot come later");
     assert!(!ask(node, &["scan", "items"]).to_string().contains("key"));
 }
