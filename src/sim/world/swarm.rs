@@ -25,6 +25,10 @@ const OPERATOR_PARTITIONS: u32 = 16;
 /// The liveness phase is short, and has to touch all partitions too.
 const LIVENESS_PARTITIONS: u32 = 16;
 
+/// A heavy tail reaches fifty times the usual delay. Above this one, a link that counts as healthy
+/// can be silent for a request's whole timeout.
+const HEALTHY_HEAVY_TAIL_MAX_MS: u64 = 10;
+
 /// The machines that an operator can add. None is used twice.
 const OPERATOR_SPARES: usize = 16;
 
@@ -288,7 +292,11 @@ impl Plan {
         let n = drawn.n.max(3);
         let (r, w) = (n / 2 + 1, n / 2 + 1);
         let streams = StreamPlan { shards: 2, retention_s: TOMBSTONES_KEPT_S, shard_lifetime_s: 0, is_alone: true };
-        Self { n, r, w, partitions: LIVENESS_PARTITIONS, faults: Vec::new(), streams: Some(streams), ..drawn }
+        let mut delay = drawn.delay;
+        if drawn.spread == Spread::HeavyTail {
+            delay.max_ms = delay.max_ms.min(HEALTHY_HEAVY_TAIL_MAX_MS);
+        }
+        Self { n, r, w, delay, partitions: LIVENESS_PARTITIONS, faults: Vec::new(), streams: Some(streams), ..drawn }
     }
 
     /// Returns this plan with zones. `letters` names the zone of each founder and then of each
