@@ -164,6 +164,7 @@ impl AdminSession {
             metrics.disk(usage.used_bytes, usage.free_bytes, usage.refuses_puts);
             metrics.engine(usage.journal_bytes, usage.reopenings);
             metrics.merge_rests(usage.merge_rests);
+            metrics.commit_delay(usage.commit_delay);
             metrics.reads.vector_cache_bytes.set(usage.scan_cache_bytes.cast_signed());
         }
     }

@@ -1,6 +1,7 @@
 //! Metrics of disk space and of the storage engine's share of it.
 
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
@@ -15,6 +16,7 @@ pub struct DiskMetrics {
     journal_bytes: Gauge,
     engine_reopenings: Gauge,
     merge_rests: Counter,
+    commit_delay: Counter<f64, AtomicU64>,
 }
 
 impl DiskMetrics {
@@ -22,6 +24,9 @@ impl DiskMetrics {
         let merge_rests: Counter = Counter::default();
         let help = "Times that a merge which reclaims disk space has paused to let client requests run";
         registry.register("merge_rests", help, merge_rests.clone());
+        let commit_delay: Counter<f64, AtomicU64> = Counter::default();
+        let help = "Time for which writes were slowed down, because the storage engine's merges were behind";
+        registry.register("commit_delay_seconds", help, commit_delay.clone());
         let mut gauge = |name: &str, help: &str| {
             let gauge: Gauge = Gauge::default();
             registry.register(name, help, gauge.clone());
@@ -40,6 +45,7 @@ impl DiskMetrics {
                 "Times that the storage engine was reopened since startup, for example after another program filled the disk",
             ),
             merge_rests,
+            commit_delay,
         }
     }
 
@@ -56,6 +62,11 @@ impl DiskMetrics {
 
     pub(super) fn merge_rests(&self, rests: u64) {
         self.merge_rests.inner().fetch_max(rests, Ordering::Relaxed);
+    }
+
+    pub(super) fn commit_delay(&self, total: Duration) {
+        // The bits of positive floats have the same order as their values.
+        self.commit_delay.inner().fetch_max(total.as_secs_f64().to_bits(), Ordering::Relaxed);
     }
 }
 

@@ -593,6 +593,11 @@ impl Metrics {
         self.disk.merge_rests(rests);
     }
 
+    /// Sets how long commits have been slowed down for the merges so far.
+    pub fn commit_delay(&self, total: Duration) {
+        self.disk.commit_delay(total);
+    }
+
     /// Returns the descriptions of all metrics, sorted by name.
     pub fn described(&self) -> Vec<Described> {
         let mut described = self.registry.lock().unwrap_or_else(PoisonError::into_inner).described().to_vec();

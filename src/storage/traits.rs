@@ -365,6 +365,8 @@ pub struct Usage {
     pub scan_cache_bytes: u64,
     /// How often a collection of garbage has rested for the sake of clients.
     pub merge_rests: u64,
+    /// How long commits have been slowed down, because the merges were behind.
+    pub commit_delay: std::time::Duration,
 }
 
 #[cfg(test)]

@@ -159,6 +159,7 @@ mod tests {
             reopenings: 0,
             scan_cache_bytes: 0,
             merge_rests: 0,
+            commit_delay: Duration::ZERO,
         };
         assert!(!is_worth_a_reclaim(100 << 20, &usage));
         assert!(is_worth_a_reclaim(2 << 30, &usage));

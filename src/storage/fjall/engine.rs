@@ -1,7 +1,7 @@
 //! One open instance of fjall: its keyspaces, and the threads that maintain them.
 //!
 //! ```text
-//! open: remove if half created ─ repair journals ─ fjall recovers ─ renew options ─ Reclaimer
+//! open: remove if half created ─ repair journals ─ fjall recovers ─ renew options ─ our threads
 //! ```
 //!
 //! An error can end fjall's threads permanently, for example when a flush meets a full device.
@@ -14,9 +14,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use fjall::{AbstractTree, Database, Keyspace, PersistMode};
 use lsm_tree::compaction::filter::Factory;
 
+use super::compactor::Compactor;
 use super::errors::{EngineOpenError, open_error};
 use super::journal_tail::{self, Rot};
-use super::options::keyspace_options;
+use super::levels::Scale;
+use super::merges::Merger;
+use super::options::{TABLE_BYTES, keyspace_options};
 use super::reclaimer::Reclaimer;
 use super::rests::{RestingFilters, Rests};
 use super::scan_cache::ScanCache;
@@ -27,8 +30,9 @@ use crate::{Batch, EngineOptions, Space, SpaceProbe, Write, frame};
 /// The engine while it is open. Dropping it stops its threads; unsynced commits reach the operating
 /// system.
 pub(crate) struct Engine {
-    /// This field must be dropped first, because its threads use the others.
+    /// These two must be dropped first, because their threads use the others.
     pub(crate) reclaimer: Reclaimer,
+    pub(crate) compactor: Compactor,
     /// The snapshots must also be dropped before the database that they belong to.
     held: Mutex<BTreeMap<u64, Arc<Snapshot>>>,
     /// While a batch is being written, the state before it.
@@ -58,9 +62,13 @@ impl Engine {
                 open_keyspaces(path, options, rests)?
             }
         };
+        let scale = Scale { table_bytes: TABLE_BYTES };
+        let mergers = Arc::new(keyspaces.clone().map(|keyspace| Merger::new(keyspace, scale)));
+        let compactor = Compactor::start(database.clone(), Arc::clone(&mergers), Arc::clone(probe))
+            .map_err(|error| open_error(path, error.into()))?;
         let reclaimer = Reclaimer::new(
             database.clone(),
-            keyspaces.clone(),
+            mergers,
             Arc::clone(probe),
             Arc::clone(rests),
             path,
@@ -70,6 +78,7 @@ impl Engine {
         let [records, hints, meta, indexes] = keyspaces;
         Ok(Self {
             reclaimer,
+            compactor,
             held: Mutex::default(),
             before_write: Mutex::default(),
             index_cache: ScanCache::new(options.scan_cache_bytes),

@@ -1,13 +1,17 @@
-//! The storage engine on disk: fjall, with our compaction of garbage and our checks of its journal.
+//! The storage engine on disk: fjall, with our own merges and our checks of its journal.
 
+pub(super) mod compactor;
 pub(super) mod engine;
 pub(super) mod errors;
 pub(super) mod flush_notice;
 pub(super) mod garbage;
 pub(super) mod half_created;
 pub(super) mod journal_tail;
+pub(super) mod levels;
 pub(super) mod machine_memory;
 pub(super) mod merge_down;
+pub(super) mod merges;
+pub(super) mod old_versions;
 pub(super) mod options;
 pub(super) mod reclaim;
 pub(super) mod reclaimer;

@@ -35,10 +35,13 @@ pub(crate) const PIN_BLOCKS: bool = true;
 /// Whether filters and indexes are partitioned. They stay in memory, so they need not be.
 pub(crate) const PARTITION_BLOCKS: bool = false;
 
-/// The target size of a table. Tables hold keys and pointers to their values, so a write buffer
-/// becomes a table of about a thirteenth of its size. The first level holds four tables, which is
-/// about as much as is merged into it. A much larger level would be rewritten for a few keys.
-pub(crate) const TABLE_BYTES: u64 = 4 * MIB;
+/// The size of the tables that merges write. lsm-tree's `PullDown` has about the same.
+pub(crate) const TABLE_BYTES: u64 = 64 * MIB;
+
+/// fjall merges level 0 by itself at this many tables, and the next level at as many times
+/// [`TABLE_BYTES`]. Our own merges come long before. A higher number would stall version 0.6.0 after
+/// a downgrade, because that relies on fjall.
+pub(crate) const LEVEL_ZERO_THRESHOLD: u8 = 16;
 
 /// The smallest journal limit that fjall accepts, in bytes.
 const MIN_JOURNAL_BYTES: u64 = 64 * MIB;
@@ -118,13 +121,14 @@ impl EngineOptions {
 /// committing thread, because fjall queues a rotation with every commit past the limit. When that
 /// queue is full, fjall's workers block on the queue that only they drain, and flushes deadlock.
 pub(crate) fn keyspace_options(space: Space) -> KeyspaceCreateOptions {
+    let strategy = Leveled::default().with_table_target_size(TABLE_BYTES).with_l0_threshold(LEVEL_ZERO_THRESHOLD);
     let options = KeyspaceCreateOptions::default()
         .max_memtable_size(u64::MAX)
         .filter_block_pinning_policy(PinningPolicy::all(PIN_BLOCKS))
         .index_block_pinning_policy(PinningPolicy::all(PIN_BLOCKS))
         .filter_block_partitioning_policy(PartitioningPolicy::all(PARTITION_BLOCKS))
         .index_block_partitioning_policy(PartitioningPolicy::all(PARTITION_BLOCKS))
-        .compaction_strategy(Arc::new(Leveled::default().with_table_target_size(TABLE_BYTES)));
+        .compaction_strategy(Arc::new(strategy));
     match space {
         Space::Records => {
             let separation = KvSeparationOptions::default();

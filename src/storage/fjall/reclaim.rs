@@ -35,7 +35,7 @@ pub(crate) struct Situation {
     pub(crate) free_bytes: u64,
     /// Bytes of unflushed write buffers. This is seldom 0, because deletes continue.
     pub(crate) unflushed_bytes: u64,
-    /// Whether one of fjall's own compactions is running.
+    /// Whether a merge is running.
     pub(crate) is_compacting: bool,
     /// The number of the last write that may have made garbage.
     pub(crate) last_write: Option<u64>,
@@ -47,7 +47,7 @@ impl Situation {
         self.last_write != then.last_write || self.free_bytes.abs_diff(then.free_bytes) >= MIN_GAIN_BYTES
     }
 
-    /// Whether the engine has finished its own flushes and compactions.
+    /// Whether the engine has finished its flushes and merges.
     const fn is_settled(self) -> bool {
         self.unflushed_bytes < MIN_GAIN_BYTES && !self.is_compacting
     }
@@ -135,7 +135,11 @@ pub(crate) fn room_needed(table_bytes: u64, files: &[ValueFile]) -> u64 {
 /// Whether a compaction may take `needed_bytes`. It may use three quarters of the space that is
 /// free after the pending flushes. Meanwhile the gate keeps deletes from using that space.
 pub(crate) const fn has_room(needed_bytes: u64, situation: Situation) -> bool {
-    needed_bytes <= situation.free_bytes.saturating_sub(situation.unflushed_bytes) / 4 * 3
+    fits(needed_bytes, situation.free_bytes, situation.unflushed_bytes)
+}
+
+pub(crate) const fn fits(needed_bytes: u64, free_bytes: u64, unflushed_bytes: u64) -> bool {
+    needed_bytes <= free_bytes.saturating_sub(unflushed_bytes) / 4 * 3
 }
 
 #[cfg(test)]

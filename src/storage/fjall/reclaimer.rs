@@ -3,7 +3,7 @@
 //! ```text
 //! in rounds ─▶ journals too large: flush the keyspaces that pin them
 //!           ├▶ writes have stopped: drop old versions
-//!           └▶ CollectionSchedule, if there is space ─▶ merge level by level ─ drop old versions
+//!           └▶ CollectionSchedule ─▶ merge_down, dropping old versions after each step
 //! after a refused commit or on request, once all is flushed
 //!           ─▶ ReclaimSchedule ─▶ thread: drop old versions ─ compact everything ─ drop them again
 //! ```
@@ -11,7 +11,7 @@
 //! Reads continue meanwhile, and so do writes while there is space for them beside the compaction.
 //! A reclaim collects overwritten or deleted values in tables that were never merged. It also
 //! collects unused value files, which fjall drops one compaction later than it could, and the files
-//! of superseded versions (see `drop_old_versions`).
+//! of superseded versions (see `old_versions`).
 
 use std::collections::BTreeMap;
 use std::io;
@@ -26,14 +26,14 @@ use slipring_util::calendar::millis;
 
 use super::garbage::{CollectionSchedule, Contents, Rounds};
 use super::journal_tail::journal_bytes;
-use super::merge_down::merge_down;
+use super::levels::{LAST, Merge};
+use super::merge_down::{Step, merge_down};
+use super::merges::Merger;
+use super::old_versions::{UNUSED_KEY, drop_old_versions};
 use super::options::MAX_SEALED_BUFFERS;
 use super::reclaim::{ReclaimSchedule, Situation, ValueFile, has_room, room_needed};
 use super::rests::Rests;
 use crate::space_gate::{SpaceProbe, SpaceReading};
-
-/// An unused key. Writing it gives a keyspace something to flush.
-const UNUSED_KEY: &[u8] = b"reclaim";
 
 /// Journals are released once less than `1 / MARGIN` of their limit is left, because writes
 /// continue until the next round and during the flush.
@@ -66,9 +66,9 @@ pub(super) const NICENESS: i32 = 5;
 /// How a reclaim compacts a keyspace.
 #[derive(Clone, Copy)]
 pub(crate) enum Compaction {
-    /// In one step. It blocks fjall's own compactions, and so in the end writes.
+    /// In one step, if the keyspace is small. It blocks all other merges, and so in the end writes.
     Major,
-    /// Beside writes. A level that fjall is compacting is left to the maintenance rounds.
+    /// Beside writes.
     LevelByLevel,
 }
 
@@ -83,6 +83,7 @@ pub(crate) struct Reclaimer {
 /// The state that the maintenance thread and the reclaim thread share.
 struct Collector {
     database: Database,
+    mergers: Arc<[Merger; 4]>,
     records: Keyspace,
     hints: Keyspace,
     meta: Keyspace,
@@ -105,14 +106,16 @@ struct Collector {
 impl Reclaimer {
     pub(crate) fn new(
         database: Database,
-        [records, hints, meta, indexes]: [Keyspace; 4],
+        mergers: Arc<[Merger; 4]>,
         probe: Arc<SpaceProbe>,
         rests: Arc<Rests>,
         path: &Path,
         journal_limit: u64,
     ) -> io::Result<Self> {
+        let [records, hints, meta, indexes] = mergers.each_ref().map(|merger| merger.keyspace.clone());
         let collector = Arc::new(Collector {
             database,
+            mergers,
             records,
             hints,
             meta,
@@ -191,11 +194,36 @@ impl Collector {
     }
 
     /// Merges a keyspace beside writes, and rests meanwhile. Returns whether it has finished.
-    fn merge_gently(&self, keyspace: &Keyspace) -> fjall::Result<bool> {
-        if self.is_stopping.load(Ordering::Relaxed) {
-            return Ok(false);
+    fn merge_gently(&self, merger: &Merger) -> fjall::Result<bool> {
+        self.rests.during(|| merge_down(merger, |merge| self.take_step(merger, merge)))
+    }
+
+    /// Runs one merge of a collection once its levels are free, and deletes the files that it
+    /// supersedes.
+    fn take_step(&self, merger: &Merger, merge: Merge) -> fjall::Result<Step> {
+        let claim = loop {
+            if self.is_stopping.load(Ordering::Relaxed) {
+                return Ok(Step::Refused);
+            }
+            match merger.claim(|_| Some(merge)) {
+                Some(claim) => break claim,
+                None => self.pause(FLUSH_POLL),
+            };
+        };
+        let table_bytes = merger.levels().written_by(merge, merger.scale);
+        let rewrites_values = merge == Merge::Whole(LAST - 1);
+        let needed_bytes = if rewrites_values { compaction_bytes(&merger.keyspace, table_bytes)? } else { table_bytes };
+        if !has_room(needed_bytes, self.situation()?) {
+            return Ok(Step::Refused);
         }
-        self.rests.during(|| merge_down(&self.database, keyspace, &self.is_stopping))
+        self.claimed_bytes.store(needed_bytes, Ordering::Relaxed);
+        let has_taken = claim.run(&self.database);
+        self.claimed_bytes.store(0, Ordering::Relaxed);
+        let step = if has_taken? { Step::Merged } else { Step::Fruitless };
+        if merge.target() == LAST || table_bytes > merger.scale.table_bytes {
+            drop_old_versions(&self.meta)?;
+        }
+        Ok(step)
     }
 
     /// Runs maintenance rounds until the engine is closed or poisoned. A poisoned engine is
@@ -296,12 +324,13 @@ impl Collector {
     }
 
     /// Collects garbage where it is due. Returns whether some has to stay for now, because there is
-    /// too little space or fjall is compacting there itself.
+    /// too little space.
     fn collect_while_there_is_room(&self, schedules: &mut [CollectionSchedule; 4]) -> fjall::Result<bool> {
         let mut is_held_up = false;
-        for (keyspace, schedule) in self.keyspaces().into_iter().zip(schedules) {
+        for (merger, schedule) in self.mergers.iter().zip(schedules) {
+            let keyspace = &merger.keyspace;
             let found = contents(keyspace);
-            if !schedule.is_due(self.created_at.elapsed(), found) || self.database.active_compactions() > 0 {
+            if !schedule.is_due(self.created_at.elapsed(), found) {
                 continue;
             }
             if keyspace.tree.active_memtable().len() as u64 > found.newer_entries / 2 {
@@ -311,17 +340,12 @@ impl Collector {
                 continue;
             }
             let situation = self.situation()?;
-            let needed_bytes = compaction_bytes(keyspace)?;
-            if !has_room(needed_bytes, situation) || !self.schedule().start_beside_writes(situation) {
+            if !self.schedule().start_beside_writes(situation) {
                 is_held_up = true;
                 continue;
             }
-            self.claimed_bytes.store(needed_bytes, Ordering::Relaxed);
             let rests_before = self.rests.taken();
-            let merged = self.merge_gently(keyspace);
-            let merged = merged
-                .and_then(|is_merged| if is_merged { self.drop_old_versions().map(|()| true) } else { Ok(false) });
-            self.claimed_bytes.store(0, Ordering::Relaxed);
+            let merged = self.merge_gently(merger);
             self.schedule().end(self.created_at.elapsed(), self.situation()?);
             if !merged? {
                 is_held_up = true;
@@ -360,28 +384,17 @@ impl Collector {
 
     fn collect(&self, compaction: Compaction) -> fjall::Result<()> {
         self.release_journals()?;
-        self.drop_old_versions()?;
-        for keyspace in [&self.hints, &self.meta, &self.indexes, &self.records] {
-            if has_garbage(keyspace) {
-                self.compact_with_claim(keyspace, compaction)?;
+        drop_old_versions(&self.meta)?;
+        let [records, hints, meta, indexes] = &*self.mergers;
+        for merger in [hints, meta, indexes, records] {
+            if has_garbage(&merger.keyspace) {
+                self.compact(merger, compaction)?;
             }
             // The first compaction finds the unused values. The second drops or rewrites their
             // value files.
-            if keyspace.tree.stale_blob_bytes() > 0 {
-                self.compact_with_claim(keyspace, compaction)?;
+            if merger.keyspace.tree.stale_blob_bytes() > 0 {
+                self.compact(merger, compaction)?;
             }
-        }
-        Ok(())
-    }
-
-    /// Deletes the files of superseded versions. fjall keeps a version of a tree, with all its
-    /// files, until a later write has been sealed. It stops checking when writes stop, so this
-    /// makes such a write.
-    fn drop_old_versions(&self) -> fjall::Result<()> {
-        // With more sealed buffers fjall would wait for flushes, for ever if they fail.
-        if self.meta.tree.sealed_memtable_count() < MAX_SEALED_BUFFERS {
-            self.meta.remove(UNUSED_KEY)?;
-            self.meta.rotate_memtable()?;
         }
         Ok(())
     }
@@ -395,30 +408,28 @@ impl Collector {
         let keyspaces = [&self.records, &self.hints, &self.indexes];
         let has_old_versions = keyspaces.iter().any(|keyspace| keyspace.tree.version_free_list_len() > 0);
         if is_at_rest && has_old_versions && has_room(FLUSH_BYTES, self.situation()?) {
-            self.drop_old_versions()?;
+            drop_old_versions(&self.meta)?;
         }
         Ok(())
     }
 
-    fn compact_with_claim(&self, keyspace: &Keyspace, compaction: Compaction) -> fjall::Result<()> {
-        let needed_bytes = compaction_bytes(keyspace)?;
-        self.claimed_bytes.store(needed_bytes, Ordering::Relaxed);
-        let compacted = self.compact(keyspace, compaction, needed_bytes);
-        self.claimed_bytes.store(0, Ordering::Relaxed);
-        compacted
-    }
-
-    fn compact(&self, keyspace: &Keyspace, compaction: Compaction, needed_bytes: u64) -> fjall::Result<()> {
-        let situation = self.situation()?;
-        if !has_room(needed_bytes, situation) {
-            let (keyspace, free_bytes) = (&**keyspace.name(), situation.free_bytes);
+    fn compact(&self, merger: &Merger, compaction: Compaction) -> fjall::Result<()> {
+        let keyspace = &merger.keyspace;
+        let table_bytes = merger.levels().bytes.iter().sum();
+        let needed_bytes = compaction_bytes(keyspace, table_bytes)?;
+        let is_small = table_bytes <= merger.scale.whole_max_bytes();
+        if self.is_stopping.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        if matches!(compaction, Compaction::Major) && is_small && has_room(needed_bytes, self.situation()?) {
+            self.claimed_bytes.store(needed_bytes, Ordering::Relaxed);
+            let compacted = keyspace.major_compact();
+            self.claimed_bytes.store(0, Ordering::Relaxed);
+            return compacted.and_then(|()| drop_old_versions(&self.meta));
+        }
+        if !self.merge_gently(merger)? && !self.is_stopping.load(Ordering::Relaxed) {
+            let (keyspace, free_bytes) = (&**keyspace.name(), self.situation()?.free_bytes);
             tracing::warn!(keyspace, needed_bytes, free_bytes, "not enough disk space to collect garbage");
-        } else if !self.is_stopping.load(Ordering::Relaxed) {
-            match compaction {
-                Compaction::Major => keyspace.major_compact()?,
-                Compaction::LevelByLevel => drop(self.merge_gently(keyspace)?),
-            }
-            self.drop_old_versions()?;
         }
         Ok(())
     }
@@ -430,7 +441,7 @@ impl Collector {
         Ok(Situation {
             free_bytes,
             unflushed_bytes: self.database.write_buffer_size(),
-            is_compacting: self.database.active_compactions() > 0,
+            is_compacting: self.database.active_compactions() > 0 || self.mergers.iter().any(Merger::is_merging),
             last_write,
         })
     }
@@ -476,8 +487,8 @@ fn has_garbage(keyspace: &Keyspace) -> bool {
     version.iter_levels().take(above_last_level).any(|level| !level.is_empty()) || keyspace.tree.stale_blob_bytes() > 0
 }
 
-/// Returns the most extra space that a major compaction needs before it frees any.
-fn compaction_bytes(keyspace: &Keyspace) -> fjall::Result<u64> {
+/// Returns the most extra space that a merge of the whole last level needs before it frees any.
+fn compaction_bytes(keyspace: &Keyspace, table_bytes: u64) -> fjall::Result<u64> {
     let version = keyspace.tree.current_version();
     let mut live_bytes = BTreeMap::<_, u64>::new();
     for table in version.iter_tables() {
@@ -492,6 +503,5 @@ fn compaction_bytes(keyspace: &Keyspace) -> fjall::Result<u64> {
             files.push(ValueFile { bytes: std::fs::metadata(file.path())?.len(), live_bytes });
         }
     }
-    let table_bytes = version.iter_levels().map(|level| level.size()).sum();
     Ok(room_needed(table_bytes, &files))
 }

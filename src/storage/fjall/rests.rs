@@ -4,8 +4,8 @@
 //! for a time slice of a merge, which never blocks. So the merge takes a tenth of the time, but
 //! works on without a rest as long as it would otherwise fall behind the writes.
 //!
-//! fjall's own compactions never rest, because commits wait for them, and its first thread spins
-//! while the others are busy. The hook is a compaction filter that keeps every entry.
+//! Other merges never rest, because commits wait for them. The hook is a compaction filter that
+//! keeps every entry.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -39,6 +39,9 @@ pub(crate) struct Rests {
     collector: Mutex<Option<ThreadId>>,
     /// The rests of all collections so far.
     taken: AtomicU64,
+    /// A test locks this to hold up the merges into the last level.
+    #[cfg(test)]
+    pub(super) last_level_gate: std::sync::RwLock<()>,
 }
 
 impl Rests {
@@ -138,7 +141,9 @@ impl RestingFilter {
 }
 
 impl CompactionFilter for RestingFilter {
-    fn filter_item(&mut self, _: ItemAccessor<'_>, _: &Context) -> lsm_tree::Result<Verdict> {
+    fn filter_item(&mut self, _: ItemAccessor<'_>, _context: &Context) -> lsm_tree::Result<Verdict> {
+        #[cfg(test)]
+        drop(_context.is_last_level.then(|| self.rests.last_level_gate.read()));
         self.merged += 1;
         if self.is_collection && self.merged.is_multiple_of(ENTRIES_PER_LOOK) {
             self.end_slice_if_due();

@@ -12,6 +12,7 @@
 use std::cell::Cell;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
 use std::time::{Duration, Instant};
 
@@ -24,6 +25,7 @@ use super::engine::Engine;
 use super::errors::{EngineOpenError, commit_error, is_damage, is_disk_full, read_error};
 use super::flush_notice::FlushNotice;
 use super::journal_tail::{self, journal_bytes};
+use super::levels::commit_delay;
 use super::options::MAX_SEALED_BUFFERS;
 use super::reclaimer::Compaction;
 use super::rests::Rests;
@@ -67,6 +69,8 @@ pub struct FjallStorage {
     reopen_state: Mutex<ReopenState>,
     buffer_size: WriteBufferSize,
     flush_notice: FlushNotice,
+    /// How long commits have been slowed down for the merges.
+    delayed_micros: AtomicU64,
     pub(super) rests: Arc<Rests>,
 }
 
@@ -99,6 +103,7 @@ impl FjallStorage {
             gate: Mutex::new(SpaceGate::new(options.reserve_bytes)),
             buffer_size: WriteBufferSize::new(options.write_buffer_bytes),
             flush_notice: FlushNotice::default(),
+            delayed_micros: AtomicU64::new(0),
             rests,
             options,
             probe,
@@ -145,13 +150,22 @@ impl FjallStorage {
         Ok(engine.reclaimer.start(compaction))
     }
 
-    /// Seals the write buffers that have grown too large, once the flushes have caught up.
-    fn make_room(&self, engine: &Engine) -> Result<(), Refusal> {
+    /// Waits while the merges are behind. Then seals the write buffers that have grown too large,
+    /// once the flushes have caught up.
+    fn make_room(&self, engine: &Engine, batch: &Batch) -> Result<(), Refusal> {
+        let runs = Space::ALL.iter().map(|space| engine.keyspace(*space).tree.l0_run_count()).max();
+        let delay = commit_delay(runs.unwrap_or(0), batch.bytes());
+        if !delay.is_zero() {
+            self.rests.hurry();
+            self.delayed_micros.fetch_add(delay.as_micros() as u64, Ordering::Relaxed);
+            std::thread::sleep(delay);
+        }
         for space in Space::ALL {
             let keyspace = engine.keyspace(space);
             if self.must_seal(space, keyspace.tree.active_memtable().size()) {
                 self.wait_for_flushes(engine, keyspace)?;
                 keyspace.rotate_memtable()?;
+                engine.compactor.wake();
                 self.buffer_size.draw();
             }
         }
@@ -174,6 +188,7 @@ impl FjallStorage {
             self.rests.hurry();
             // This fails if fjall's workers have failed, and so will never flush.
             engine.database.persist(PersistMode::Buffer)?;
+            check_merges(engine)?;
             let waited = waiting_since.elapsed();
             if waited >= self.options.stall_limit {
                 return Err(Refusal::Final(CommitError::Stalled {
@@ -198,7 +213,8 @@ impl FjallStorage {
                 Err(error) => Err(error.into()),
             };
         }
-        self.make_room(engine)?;
+        check_merges(engine)?;
+        self.make_room(engine, batch)?;
         self.rests.count_written(batch.len());
         let number = engine.database.seqno();
         engine
@@ -243,6 +259,10 @@ impl FjallStorage {
         reopen_state.count += 1;
         Ok(())
     }
+}
+
+fn check_merges(engine: &Engine) -> Result<(), Refusal> {
+    if engine.compactor.has_failed() { Err(Refusal::Poisoned) } else { Ok(()) }
 }
 
 impl Drop for FjallStorage {
@@ -394,6 +414,7 @@ impl Storage for FjallStorage {
             journal_bytes,
             scan_cache_bytes,
             merge_rests: self.rests.taken(),
+            commit_delay: Duration::from_micros(self.delayed_micros.load(Ordering::Relaxed)),
             reopenings: self.reopen_state.lock().unwrap_or_else(PoisonError::into_inner).count,
         }
     }

@@ -18,19 +18,20 @@ use std::path::Path;
 use fjall::{AbstractTree, Keyspace, UserKey, UserValue};
 use lsm_tree::{Guard as _, SeqNo, SequenceNumberCounter};
 
-use super::options::{PARTITION_BLOCKS, PIN_BLOCKS, TABLE_BYTES};
+use super::options::{LEVEL_ZERO_THRESHOLD, PARTITION_BLOCKS, PIN_BLOCKS, TABLE_BYTES};
 use super::reclaim::REWRITTEN_PART;
 use crate::Space;
 
 /// Each option that a release has changed, in fjall's encoding. A per-level policy is a length and
 /// one byte for each entry. The last option applies only to keyspaces with separated values.
-fn wanted() -> [(&'static str, Vec<u8>); 6] {
+fn wanted() -> [(&'static str, Vec<u8>); 7] {
     [
         ("filter_block_partitioning_policy", vec![1, u8::from(PARTITION_BLOCKS)]),
         ("filter_block_pinning_policy", vec![1, u8::from(PIN_BLOCKS)]),
         ("index_block_partitioning_policy", vec![1, u8::from(PARTITION_BLOCKS)]),
         ("index_block_pinning_policy", vec![1, u8::from(PIN_BLOCKS)]),
         ("leveled_target_size", TABLE_BYTES.to_le_bytes().to_vec()),
+        ("leveled_l0_threshold", vec![LEVEL_ZERO_THRESHOLD]),
         ("blob_age_cutoff", REWRITTEN_PART.to_le_bytes().to_vec()),
     ]
 }

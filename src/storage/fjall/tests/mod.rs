@@ -1,5 +1,6 @@
 //! Tests that need the engine on disk: damaged files, a full device, load.
 
+mod merges;
 mod upkeep;
 
 use std::collections::HashMap;

@@ -20,7 +20,7 @@ const MIB: u64 = 1 << 20;
 /// Longer than any round of upkeep takes on a busy machine.
 const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
-fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
+pub(super) fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
     let since = Instant::now();
     while !holds() {
         assert!(since.elapsed() < TEST_TIMEOUT, "{what}");
