@@ -422,15 +422,10 @@ impl Metrics {
         let hedges_withheld =
             counter("hedges_withheld", "Slow reads that were not hedged because the hedge budget was used up");
         let shed = counter("shed", "Requests shed before any work was done, because a limit was reached");
-        let late_writes = counter(
-            "late_writes",
-            "Writes that were not begun, because their deadline had passed, their client had hung up, or the node had stalled",
-        );
+        let late_writes = counter("late_writes", "Writes not begun, because their sender may have given up on them");
         let stale_epochs = counter("stale_epochs", "Requests retried because a replica knew a newer ring epoch");
-        let refused_connections = counter(
-            "refused_connections",
-            "Bridge connections closed because of a refused handshake or a protocol violation",
-        );
+        let help = "Bridge connections closed because of a refused handshake or a protocol violation";
+        let refused_connections = counter("refused_connections", help);
         let siblings = Histogram::new(exponential_buckets(1.0, 2.0, 8));
         registry.register("siblings", "Siblings of a key after a client's write", siblings.clone());
         let mut gauge = |name: &str, help: &str| {

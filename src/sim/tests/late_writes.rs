@@ -171,7 +171,7 @@ fn a_change_of_tables_is_not_made_after_it_has_failed() {
         for pause_ms in (100..400).step_by(25) {
             let leader = scene.metadata_leader().await;
             let (entry, other) = ((leader + 1) % 3, (leader + 2) % 3);
-            let name = TableName::new(&format!("orders{pause_ms}")).unwrap();
+            let name = TableName::new(format!("orders{pause_ms}")).unwrap();
             let schema = TableSchema { name: name.clone(), ..TableSchema::kv() };
             let create = ChangeTables { change: TableChange::Create(schema) };
             let mut operator = scene.client("operator", entry);

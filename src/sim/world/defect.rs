@@ -79,7 +79,7 @@ pub enum Defect {
     FollowerAsksOnlyItsLeader,
     /// A request has only a timeout, which begins when it arrives.
     RequestsLoseTheirDeadlines,
-    /// `TransactGetItems` looks each transaction up once, so it can see an effect without its cause.
+    /// `TransactGetItems` looks each transaction up once, and sees an effect without its cause.
     TransactGetLooksUpOnce,
 }
 

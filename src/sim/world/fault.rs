@@ -67,7 +67,7 @@ pub enum Fault {
     ZoneIsolation,
     /// A node is down for so long that another takes its vote, perhaps in another zone.
     LongReboot,
-    /// The requests of a node stall on its present connections, and arrive after it has closed them.
+    /// The requests of a node stall on its open connections, and arrive after it has closed them.
     HeldRequests,
 }
 

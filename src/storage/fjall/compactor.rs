@@ -137,7 +137,8 @@ impl Shared {
     }
 
     fn deep_merge(&self, merger: &Merger, levels: &Levels) -> Option<Merge> {
-        let unstuck = |merge: Merge| if merger.is_stuck(merge.source()) { Merge::Whole(merge.source()) } else { merge };
+        let unstuck =
+            |merge: Merge| if merger.is_stuck(levels, merge.source()) { Merge::Whole(merge.source()) } else { merge };
         let mut merges = levels.due_merges(merger.scale).into_iter().map(unstuck);
         merges.find(|merge| self.has_room_for(merger, levels, *merge))
     }

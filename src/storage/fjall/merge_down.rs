@@ -9,7 +9,7 @@ use fjall::AbstractTree as _;
 use super::levels::{LAST, Merge};
 use super::merges::Merger;
 
-/// A merge of the whole last level is worth its cost if it can free this fraction of the keyspace.
+/// A merge of a whole large level is worth its cost if it can free this fraction of the keyspace.
 const WORTHWHILE_PART: f64 = 0.05;
 
 /// What has become of a step.
@@ -42,8 +42,8 @@ pub(crate) fn merge_down(merger: &Merger, mut run: impl FnMut(Merge) -> fjall::R
                 }
             }
         }
-        let needs_whole =
-            if level + 1 == LAST { !has_merged_whole && has_worthwhile_rest(merger) } else { merger.is_stuck(level) };
+        let frees_values = level + 1 == LAST && !has_merged_whole && has_many_stale_values(merger);
+        let needs_whole = frees_values || hides_much_for_good(merger, level);
         if needs_whole && matches!(run(Merge::Whole(level))?, Step::Refused) {
             return Ok(false);
         }
@@ -51,16 +51,19 @@ pub(crate) fn merge_down(merger: &Merger, mut run: impl FnMut(Merge) -> fjall::R
     Ok(true)
 }
 
-/// Whether there is much garbage that only a merge of the whole last level can free.
-fn has_worthwhile_rest(merger: &Merger) -> bool {
+fn has_many_stale_values(merger: &Merger) -> bool {
     let levels = merger.levels();
+    let is_cheap = levels.bytes[LAST] <= merger.scale.whole_max_bytes();
+    let least_stale_bytes = if is_cheap { 0.0 } else { merger.keyspace.disk_space() as f64 * WORTHWHILE_PART };
+    levels.stale_bytes as f64 > least_stale_bytes
+}
+
+/// Whether the tables that small steps have left in a level may hide many entries.
+fn hides_much_for_good(merger: &Merger, level: usize) -> bool {
     let version = merger.keyspace.tree.current_version();
     let entries_in = |level| -> u64 {
         let tables = version.level(level).into_iter().flat_map(|level| level.iter()).flat_map(|run| run.iter());
         tables.map(|table| table.metadata.item_count).sum()
     };
-    let is_cheap = levels.bytes[LAST] <= merger.scale.whole_max_bytes();
-    let least_stale_bytes = if is_cheap { 0.0 } else { merger.keyspace.disk_space() as f64 * WORTHWHILE_PART };
-    let hides_much = entries_in(LAST - 1) as f64 > entries_in(LAST) as f64 * WORTHWHILE_PART;
-    levels.stale_bytes as f64 > least_stale_bytes || (merger.is_stuck(LAST - 1) && hides_much)
+    merger.is_stuck(&merger.levels(), level) && entries_in(level) as f64 > entries_in(LAST) as f64 * WORTHWHILE_PART
 }

@@ -7,7 +7,7 @@
 //! level, and the second chooses under the tree's lock. A merge that skipped a level could bury new
 //! entries below older ones.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use fjall::{AbstractTree, Database, Keyspace};
@@ -24,8 +24,8 @@ pub(crate) struct Merger {
     pub(crate) keyspace: Keyspace,
     pub(crate) scale: Scale,
     is_busy: Mutex<[bool; LEVELS]>,
-    /// Whether the last merge of a part of each level has found no tables that it could take.
-    is_stuck: [AtomicBool; LEVELS],
+    /// The size that each level had when a merge of a part found no table that it could take, or 0.
+    stuck_at_bytes: [AtomicU64; LEVELS],
 }
 
 /// The right to run a merge. Dropping it frees the levels.
@@ -37,7 +37,7 @@ pub(crate) struct Claim<'a> {
 
 impl Merger {
     pub(crate) fn new(keyspace: Keyspace, scale: Scale) -> Self {
-        Self { keyspace, scale, is_busy: Mutex::default(), is_stuck: Default::default() }
+        Self { keyspace, scale, is_busy: Mutex::default(), stuck_at_bytes: Default::default() }
     }
 
     fn busy(&self) -> MutexGuard<'_, [bool; LEVELS]> {
@@ -73,15 +73,15 @@ impl Merger {
 
     /// Whether only a merge of the whole level can take its tables on. `Leveled` takes no table
     /// that reaches beyond the keys of the next level, or spans more than 50 of its tables.
-    pub(crate) fn is_stuck(&self, level: usize) -> bool {
-        self.is_stuck[level].load(Ordering::Relaxed)
+    pub(crate) fn is_stuck(&self, levels: &Levels, level: usize) -> bool {
+        levels.bytes[level] > 0 && self.stuck_at_bytes[level].load(Ordering::Relaxed) == levels.bytes[level]
     }
 }
 
 impl Claim<'_> {
     /// Runs the merge. Returns whether it has taken any table of its source level.
     pub(crate) fn run(self, database: &Database) -> fjall::Result<bool> {
-        let Merger { keyspace, scale, is_stuck, .. } = self.merger;
+        let Merger { keyspace, scale, stuck_at_bytes, .. } = self.merger;
         let tables_of = |level| keyspace.tree.current_version().level(level).map(|tables| tables.list_ids());
         let source = self.merge.source();
         let before = tables_of(source).unwrap_or_default();
@@ -97,10 +97,12 @@ impl Claim<'_> {
             }
         }
         let has_taken = !before.is_subset(&tables_of(source).unwrap_or_default());
-        // The strategy counts its levels from the first in use, so it misses after a change of that.
+        // The strategy counts its levels from the first in use, so it misses if that changes.
         let has_hit = self.merger.levels().first_in_use() == self.levels.first_in_use();
         let is_part = matches!(self.merge, Merge::Part(_));
-        is_stuck[source].store(is_part && has_hit && !has_taken, Ordering::Relaxed);
+        if is_part && has_hit && !has_taken {
+            stuck_at_bytes[source].store(self.levels.bytes[source], Ordering::Relaxed);
+        }
         Ok(has_taken)
     }
 }
@@ -135,7 +137,7 @@ fn passing_on(levels: &Levels, level: usize, scale: Scale) -> Option<Leveled> {
     is_fullest.then(|| with_limits(table_bytes, 1, &[UNLIMITED]))
 }
 
-/// `limits` are those of the levels below the first in use. The last one holds for all further ones.
+/// `limits` are those of the levels below the first in use. The last also holds beyond them.
 fn with_limits(table_bytes: u64, level_zero_tables: u8, limits: &[f64]) -> Leveled {
     let mut above = table_bytes as f64 * f64::from(level_zero_tables);
     let mut ratios: Vec<f32> =

@@ -39,8 +39,8 @@ pub(crate) const PARTITION_BLOCKS: bool = false;
 pub(crate) const TABLE_BYTES: u64 = 64 * MIB;
 
 /// fjall merges level 0 by itself at this many tables, and the next level at as many times
-/// [`TABLE_BYTES`]. Our own merges come long before. A higher number would stall version 0.6.0 after
-/// a downgrade, because that relies on fjall.
+/// [`TABLE_BYTES`]. Our own merges come long before. A higher number would stall version 0.6.0
+/// after a downgrade, because that relies on fjall.
 pub(crate) const LEVEL_ZERO_THRESHOLD: u8 = 16;
 
 /// The smallest journal limit that fjall accepts, in bytes.
