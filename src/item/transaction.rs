@@ -16,8 +16,9 @@
 //! change a record, so a decision is final.
 //!
 //! The record's key is a *slot*, which follows from the client's idempotency token if there is one.
-//! So the record also serves as the token. It ends as the bare token after a commit, and as a *mark*
-//! after an abort. In generation 0, the key is the whole id, and a token is an item of its own.
+//! So the record also serves as the token. It ends as the bare token after a commit, and as a
+//! *mark* after an abort. In generation 0, the key is the whole id, and a token is an item of its
+//! own.
 
 use std::fmt;
 

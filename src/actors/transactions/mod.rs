@@ -17,9 +17,9 @@
 //!   transactions cannot deadlock.
 //! - A client's idempotency token determines the record's key, so one attempt runs at a time. The
 //!   record of a committed one ends as the bare token, which expires without another write.
-//! - The record of an aborted one ends as a mark. An attempt replaces another's mark only if its own
-//!   client still waits. So the client can use the token again, but an attempt that it has given up
-//!   does not commit after a later one was cancelled.
+//! - The record of an aborted one ends as a mark. An attempt replaces another's mark only if its
+//!   own client still waits. So the client can use the token again, but an attempt that it has
+//!   given up does not commit after a later one was cancelled.
 //! - The record's leader coordinates where it can. `pass_on` takes a request with a token there,
 //!   and one without a token gets a record that its own node leads.
 //! - `transact_get` reads all items and the records of their intents until two reads match. If the

@@ -63,7 +63,8 @@ pub(super) async fn pass_on(
             transaction.cx.metrics.transactions.passed.inc();
             client.answer(outcome);
         }
-        // The leader has given it back, or has cancelled with reasons that are too large for a frame.
+        // The leader has given it back, or has cancelled with reasons that are too large for a
+        // frame.
         Ok(None) | Err(LinkError::Unreachable | LinkError::Overloaded(_) | LinkError::BadAnswer) => {
             transaction.run(client).await;
         }

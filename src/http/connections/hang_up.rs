@@ -40,7 +40,8 @@ pub(super) struct WatchedStream {
 impl AsyncRead for WatchedStream {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let read = std::task::ready!(Pin::new(&mut self.stream).poll_read(cx, buffer));
-        // The runtime knows this from the event that has woken the task, so it costs no system call.
+        // The runtime knows this from the event that has woken the task, so it costs no system
+        // call.
         let readiness = self.stream.ready(Interest::READABLE).now_or_never();
         if matches!(readiness, Some(Ok(readiness)) if readiness.is_read_closed()) {
             self.hang_up.is_seen.store(true, Ordering::Relaxed);

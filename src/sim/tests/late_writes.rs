@@ -230,7 +230,8 @@ fn pay_behind_a_held_attempt(cause: Cause) {
             let other = (0..4).find(|node| ![entry, far].contains(node)).unwrap();
             let through = |node| std::iter::repeat_n(payments.port(node, false), 40);
             if cause == Cause::NodeDies {
-                // It then leads nothing, so its death begins no epoch that would outdate the attempt.
+                // It then leads nothing, so its death begins no epoch that would outdate the
+                // attempt.
                 scene.crash(entry).await;
                 scene.settle().await;
                 scene.start(entry);

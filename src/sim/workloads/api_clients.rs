@@ -4,8 +4,8 @@
 //! In the end the history of each item must be linearizable. An item that begins on a leader table
 //! is checked strictly, and also gets puts and deletes of the native protocol.
 //!
-//! A call repeats a failed write, as the SDKs do. No attempt that has failed may take effect after a
-//! later write. The attempts of a transaction with a token are one operation.
+//! A call repeats a failed write, as the SDKs do. No attempt that has failed may take effect after
+//! a later write. The attempts of a transaction with a token are one operation.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
