@@ -20,6 +20,7 @@ mod process;
 mod recovery;
 mod sizing;
 mod stop;
+mod storage_settings;
 mod transport;
 mod triggers_file;
 mod zones;

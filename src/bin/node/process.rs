@@ -20,7 +20,8 @@ use slipring::actors::assembly::{
     Foundation, Sequencer, Shard, WorkerDoors, start_control, start_sequencer, start_shard, start_worker,
 };
 use slipring::actors::backup::blocking::Blocking;
-use slipring::actors::blueprint::{Blueprint, ViewError, memory_of, nobody_connected, shares_of};
+use slipring::actors::blueprint::{Blueprint, ViewError, memory_of, nobody_connected};
+use slipring::actors::boot_clock::BootClock;
 use slipring::actors::bridge::bridge_listener::{Nonces, answer_while_founding};
 use slipring::actors::cluster_time::ClusterTime;
 use slipring::actors::load::client_load::ClientLoad;
@@ -28,7 +29,7 @@ use slipring::actors::membership::founding::{FoundingError, LocalIdentity, check
 use slipring::actors::node::regroup_logs;
 use slipring::actors::recovery::disk_marks::has_restore_label;
 use slipring::actors::recovery::rollback_guard::RollbackError;
-use slipring::config::{Config, Dialect, Durability, LimitsSection, TriggersError};
+use slipring::config::{Config, Dialect, LimitsSection, TriggersError};
 use slipring::console::playground::Playground;
 use slipring::console::{Console, ConsoleParts};
 use slipring::dynamo::node_id::{NodeId, NodeIdError};
@@ -50,10 +51,11 @@ use slipring::messages::triggers::TriggerRecipients;
 use slipring::metrics::Metrics;
 use slipring::seed::{Seed, SeedError, SeedTarget, SeedTriggers};
 use slipring::storage::{
-    ClaimedDirectory, CommitterSource, DataDirectory, EngineOpenError, EngineOptions, FjallStorage, GroupCommit,
-    OpenError, ReadError, ReaderPool, Readers, StateFile, StateFileError, Storage, VolatileStorage,
+    ClaimedDirectory, CommitterSource, DataDirectory, EngineOpenError, FjallStorage, GroupCommit, OpenError, ReadError,
+    ReaderPool, Readers, StateFile, StateFileError, Storage, VolatileStorage,
 };
 use slipring::system::open_files::{self, OpenFiles};
+use slipring::system::time_since_boot;
 use slipring::wire::handshake::Secret;
 use slipring::wire::transport::{Acceptor, LocalDialler, LocalListener, WithLocal};
 use thiserror::Error;
@@ -70,11 +72,10 @@ use super::log::show;
 use super::peers::Peers;
 use super::sizing;
 use super::stop::{Connections, StopSignals};
+use super::storage_settings::{durability, engine_options};
 use super::transport::Transport;
 use super::triggers_file::{self, LoadedTriggers};
 use crate::recovery;
-use slipring_actors::boot_clock::BootClock;
-use slipring_system::time_since_boot;
 
 /// How often the node checks for a failed sync.
 const FAILURE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -755,30 +756,6 @@ fn stored_cluster(
 
 fn cluster_file(founded: &FoundedCluster) -> Result<Vec<u8>, std::io::Error> {
     Ok(serde_json::to_vec_pretty(founded)?)
-}
-
-/// Only half of the engine's file budget stays open for reads, because compaction opens more files
-/// temporarily.
-fn engine_options(config: &Config, files: usize) -> EngineOptions {
-    let shares = shares_of(config, config.node.workers);
-    EngineOptions {
-        open_files: files / 2,
-        cache_bytes: config.storage.engine_cache_bytes,
-        scan_cache_bytes: shares.vector_cache,
-        write_buffer_bytes: shares.write_buffer(),
-        reserve_bytes: Some(config.storage.reserve_bytes),
-        cut_rotten_tail: config.storage.durability == Durability::Interval,
-        ..EngineOptions::default()
-    }
-}
-
-fn durability(config: &Config) -> slipring::storage::Durability {
-    match config.storage.durability {
-        Durability::Always => slipring::storage::Durability::Always,
-        Durability::Interval => slipring::storage::Durability::Interval {
-            sync_interval: Duration::from_millis(config.storage.sync_interval_ms),
-        },
-    }
 }
 
 fn rng() -> StdRng {

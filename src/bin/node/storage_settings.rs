@@ -1,0 +1,31 @@
+//! Turns the configuration into the settings of the storage.
+
+use std::time::Duration;
+
+use slipring::actors::blueprint::shares_of;
+use slipring::config::{Config, Durability};
+use slipring::storage::EngineOptions;
+
+/// Only half of the engine's file budget stays open for reads, because compaction opens more files
+/// temporarily.
+pub(super) fn engine_options(config: &Config, files: usize) -> EngineOptions {
+    let shares = shares_of(config, config.node.workers);
+    EngineOptions {
+        open_files: files / 2,
+        cache_bytes: config.storage.engine_cache_bytes,
+        scan_cache_bytes: shares.vector_cache,
+        write_buffer_bytes: shares.write_buffer(),
+        reserve_bytes: Some(config.storage.reserve_bytes),
+        cut_rotten_tail: config.storage.durability == Durability::Interval,
+        ..EngineOptions::default()
+    }
+}
+
+pub(super) fn durability(config: &Config) -> slipring::storage::Durability {
+    match config.storage.durability {
+        Durability::Always => slipring::storage::Durability::Always,
+        Durability::Interval => slipring::storage::Durability::Interval {
+            sync_interval: Duration::from_millis(config.storage.sync_interval_ms),
+        },
+    }
+}
