@@ -27,8 +27,7 @@ Json = dict[str, Any]
 T = TypeVar("T")
 
 ROUND_TRIP_MS = 2
-# Under load, a move uses at most a tenth of its rate. At the default rate, the join would take an hour.
-SETTINGS = {"NODE__MEMORY_BYTES": str(4 << 30), "ANTI_ENTROPY__RECORDS_PER_S": "30000"}
+SETTINGS = {"NODE__MEMORY_BYTES": str(4 << 30)}
 VALUE_BYTES = 100
 BATCH = 25
 WRITERS = 48

@@ -12,6 +12,7 @@ use futures_util::future::join_all;
 use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_dynamo::leaders::log::LogId;
 use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::pacing::Job;
 use slipring_dynamo::ring::PartitionId;
 use slipring_item::TableSchema;
 use slipring_messages::admin::AdminError;
@@ -25,8 +26,8 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::debug;
 
 use super::coordinator::coordination::ask;
-use super::load::pacing::pause_after_slice;
 use crate::load::client_load::ClientLoad;
+use crate::load::throttle::pause_after_slice;
 
 /// How long a count waits for the writes in the logs, and for a peer.
 const DRAIN_PATIENCE: Duration = Duration::from_millis(200);
@@ -68,7 +69,7 @@ impl ItemCounter {
             let began = Instant::now();
             match self.own_shard.send(RecountRecords { first }).await {
                 Ok(Ok(Some(0))) => {}
-                Ok(Ok(Some(_))) => pause_after_slice(began, Duration::ZERO, &self.client_load).await,
+                Ok(Ok(Some(_))) => pause_after_slice(&self.client_load, Job::Index, began, 0, Duration::ZERO).await,
                 Ok(Ok(None)) => sleep(LOOK_INTERVAL).await,
                 Ok(Err(error)) => {
                     debug!(%error, "a recount was broken off");

@@ -404,8 +404,7 @@ declare_config! {
         /// The maximum rate at which hints are delivered.
         rate_max: u32 = 20_000,
             unit "hints per second", within Rule::Integer { min: 1, max: 10_000_000 },
-            choose "It must be at least `rate_min`. The rate rises while the p99 of requests stays within 1.25 times \
-                its earlier value, and is halved otherwise.";
+            choose "It must be at least `rate_min`. Between the two, hints yield to clients like all background work.";
     }
 
     /// How quickly a node detects that another is down. Use the same values on every node.
@@ -456,15 +455,15 @@ declare_config! {
             unit "s", within Rule::Integer { min: 1, max: 365 * 86_400 },
             choose "This finds bit rot in data that is never read. Each audit reads all of the node's data.";
         /// The maximum rate at which this node transfers or audits records for repair.
-        records_per_s: u64 = 5_000,
+        records_per_s: u64 = 10_000_000,
             unit "records per second", within Rule::Integer { min: 1, max: 10_000_000 },
-            choose "Higher values refill a node sooner, but slow down its peers. The node uses a tenth of it while \
-                serving clients, and less while their requests are slower than usual.";
+            choose "Leave it alone, because background work yields to clients by itself. A lower value also slows \
+                down moves and the refill of a lost disk.";
         /// The maximum rate at which this node transfers or audits bytes for repair.
-        bytes_per_s: u64 = 16 << 20,
+        bytes_per_s: u64 = 100 << 30,
             unit "bytes per second", within Rule::Integer { min: 64 * KIB, max: 100 * GIB },
-            choose "Use a fraction of your disk and network bandwidth. The node uses a tenth of it while serving \
-                clients. A refill takes about the node's data size divided by this rate and by the number of peers.";
+            choose "Set it only for a node with a slower disk or link than the others. The cluster's setting \
+                `background.bytes_per_s` limits all nodes.";
     }
 
     /// The background removal of expired values and tombstones.
@@ -573,8 +572,7 @@ declare_config! {
         /// The maximum rate at which a backup, or an archive's copy of a table, reads records.
         records_per_s: u64 = 200_000,
             unit "records per second", within Rule::Integer { min: 100, max: 100_000_000 },
-            choose "It starts at a tenth of this rate, and stays there while the node serves clients. Higher values \
-                make backups shorter and requests slower.";
+            choose "Below it, a backup yields to clients like all background work.";
         /// The maximum rate at which a backup, or an archive's copy of a table, reads bytes.
         bytes_per_s: u64 = 256 << 20,
             unit "bytes per second", within Rule::Integer { min: 1 << 20, max: 1 << 40 },

@@ -4,10 +4,6 @@
 
 use crate::latency::Latencies;
 
-/// Background work slows down when requests take this many times their baseline. The goal is at
-/// most 1.5 times. The margin exists because measurements lag and a rate is found by overshooting.
-pub const TOLERATED: f64 = 1.25;
-
 /// A lower measurement weighs this many times as much as a higher one, so that a busy period is
 /// soon forgotten.
 const FALLING_FACTOR: f64 = 4.0;
@@ -17,11 +13,13 @@ pub(crate) struct Baselines {
     usual_s: Latencies,
     /// The weight of a higher measurement.
     weight: f64,
+    /// Requests count as slower when they take this many times their baseline.
+    tolerated: f64,
 }
 
 impl Baselines {
-    pub(crate) fn new(weight: f64) -> Self {
-        Self { usual_s: [None; 2], weight }
+    pub(crate) fn new(weight: f64, tolerated: f64) -> Self {
+        Self { usual_s: [None; 2], weight, tolerated }
     }
 
     pub(crate) fn seconds(&self) -> Latencies {
@@ -49,7 +47,7 @@ impl Baselines {
             } else if undisturbed {
                 *usual_s += (latency_s - *usual_s) * self.weight;
             }
-            is_slower |= latency_s > *usual_s * TOLERATED;
+            is_slower |= latency_s > *usual_s * self.tolerated;
         }
         is_slower
     }

@@ -53,6 +53,8 @@ impl FeatureLevel {
 
     /// Version 0.7.0, in which an aborted transaction leaves a mark under its token.
     pub const ABORT_MARKS: Self = Self(6);
+    /// Also version 0.7.0: a replica that lacks most records of a range fetches them in pages.
+    pub const RECORD_PAGES: Self = Self::ABORT_MARKS;
 
     /// The level of this version.
     pub const CURRENT: Self = Self::ABORT_MARKS;

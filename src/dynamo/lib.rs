@@ -18,6 +18,7 @@ pub mod leaders;
 pub mod load;
 pub mod meta_keys;
 pub mod node_id;
+pub mod pacing;
 pub mod quantile;
 pub mod quorum;
 pub mod record_key;

@@ -75,6 +75,8 @@ pub struct SweptSlice {
     pub left_over: u64,
     /// The size of their keys and values.
     pub left_over_bytes: u64,
+    /// The size of all records that were read.
+    pub read_bytes: u64,
     /// Where the next slice starts. `None` at the end.
     pub resume_after: Option<Bytes>,
 }

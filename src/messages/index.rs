@@ -235,6 +235,8 @@ pub struct BuildIndexes {
 pub struct BuiltSlice {
     /// The number of records examined.
     pub records: u64,
+    /// Their size.
+    pub bytes: u64,
     /// Whether all builds are complete.
     pub is_done: bool,
 }

@@ -5,24 +5,30 @@
 //!  ReadRoot       read the digest of all records of a partition
 //!  ReadLeaves     read the digest of each of its 256 buckets
 //!  ListBuckets    list the keys of some buckets with their digests, slice by slice
+//!  ReadPage       read the next stored records of a partition, for a replica that lacks them
+//!  StorePage      store the records of such a page that are new (never crosses the bridge)
 //!  DistrustTree   report that the tree disagrees with the records and needs an audit
 //!  AuditPartition check the next slice of a tree against the records (never crosses the bridge)
 //! ```
 //!
-//! The records themselves move as ordinary `ReadReplica` and `WriteReplica`.
+//! Single records move as ordinary `ReadReplica` and `WriteReplica`.
 
 use std::collections::BTreeMap;
 
 use actix::Message;
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use slipring_dynamo::anti_entropy::merkle::{Digest, LeafSet};
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::ring::PartitionId;
+use slipring_dynamo::versions::siblings::Siblings;
+use slipring_item::Conflict;
 use thiserror::Error;
 
 use super::LinkError;
 use super::admin::AdminError;
+use super::replica::{ReadReplicaError, WriteReplicaError};
 
 /// Reads the root digest of a partition. The reply comes once all writes that it covers are on
 /// disk.
@@ -87,9 +93,69 @@ pub struct BucketSlice {
     pub records: Vec<(RecordKey, Digest)>,
     /// The last key that the slice covers. `None` if it reaches the end of the partition.
     pub covers_up_to: Option<RecordKey>,
-    /// The percentage of full speed at which the replica would repair now. It is below 100 while
-    /// the replica's own clients see higher latency than usual.
+    /// The percentage of the time that the replica gives to background work now. It is below 100
+    /// while the replica has clients.
     pub speed_percent: u8,
+}
+
+/// Reads the next records of a partition as they are stored. Like [`ListBuckets`], it is also
+/// answered by a replica that is being refilled.
+#[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<RecordPage, ReadReplicaError>")]
+pub struct ReadPage {
+    /// The sender's ring epoch.
+    pub epoch: u64,
+    pub range: PageRange,
+}
+
+/// Where a page begins, and how long it may get.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PageRange {
+    pub partition: PartitionId,
+    /// The sorted storage names of the only tables to read, or none for all.
+    pub tables: Vec<String>,
+    /// Only keys greater than this one.
+    pub after: Option<RecordKey>,
+    /// The most records.
+    pub limit: u32,
+}
+
+/// The reply to [`ReadPage`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecordPage {
+    /// Keys and their encoded `StoredRecord`s, in key order. An unreadable record is left out.
+    pub records: Vec<(RecordKey, Bytes)>,
+    /// The last key that the page covers. `None` if it reaches the end of the range.
+    pub covers_up_to: Option<RecordKey>,
+    /// As in [`BucketSlice`].
+    pub speed_percent: u8,
+}
+
+/// Compares a peer's page with this node's copy of its range, and stores the records whose keys
+/// this node lacks. The reply comes once those are on disk.
+#[derive(Debug, Message)]
+#[rtype(result = "Result<StoredPage, WriteReplicaError>")]
+pub struct StorePage {
+    /// This node's ring epoch.
+    pub epoch: u64,
+    pub range: PageRange,
+    pub page: RecordPage,
+    /// The tables whose records are wanted, by their storage names.
+    pub tables: BTreeMap<String, Conflict>,
+}
+
+/// The reply to [`StorePage`].
+#[derive(Clone, Debug, Default)]
+pub struct StoredPage {
+    /// The number and the size of the records that were stored.
+    pub records: u64,
+    pub bytes: u64,
+    /// The records that are left to be merged, because this node has another copy or may have one.
+    pub to_merge: BTreeMap<RecordKey, Siblings>,
+    /// The keys that the peer lacks or holds in a different version.
+    pub to_push: Vec<RecordKey>,
+    /// The last key that was compared. `None` if that is the end of the range.
+    pub compared_up_to: Option<RecordKey>,
 }
 
 /// Reports that a partition's tree disagrees with its records. The tree is not trusted until it has
@@ -223,8 +289,8 @@ pub struct RepairStatus {
     pub bytes_repaired: u64,
     /// The number of records checked against their digests since the process started.
     pub records_audited: u64,
-    /// The percentage of its rate limits that repair may use now. It is below 100 while request
-    /// latency is higher than usual.
+    /// The percentage of the time that background work may take now. It is below 100 while the
+    /// node has clients.
     pub speed_percent: f64,
     /// Set while the node refills its partitions after the loss of its disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]

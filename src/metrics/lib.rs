@@ -437,7 +437,7 @@ impl Metrics {
         let dirty_ranges =
             gauge("hints_dirty_ranges", "Ranges that need repair because a node missed writes that no hint covers");
         let handoff_rate =
-            gauge("hints_replay_rate", "Current rate limit of hint replay, in hints per second; 0 if none are pending");
+            gauge("hints_replay_rate", "Current rate of hint replay, in hints per second; 0 if none are pending");
         let (link_errors, peers) = register_links(&mut registry);
         let detection = DetectionMetrics::new(&mut registry);
         let clocks = ClockMetrics::new(&mut registry);
@@ -543,7 +543,7 @@ impl Metrics {
         self.hint_ages.get_or_create(&TargetLabel::of(target)).set(i64::try_from(age_s).unwrap_or(i64::MAX));
     }
 
-    /// Records the allowed handoff rate in hints per second, and the number of dirty ranges.
+    /// Records the handoff rate in hints per second, and the number of dirty ranges.
     pub fn handing_over(&self, rate: f64, dirty_ranges: usize) {
         self.handoff_rate.set(rate as i64);
         self.dirty_ranges.set(i64::try_from(dirty_ranges).unwrap_or(i64::MAX));

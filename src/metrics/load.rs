@@ -3,14 +3,18 @@
 use std::sync::atomic::AtomicU64;
 
 use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use slipring_dynamo::load::{Balance, LoadRates};
+use slipring_dynamo::pacing::Slice;
 use slipring_messages::TraceId;
 
 use super::balancing::BalancingMetrics;
 use super::registry::Registry;
 
 type Rate = Gauge<f64, AtomicU64>;
+
+type ByJob<M> = Family<[(&'static str, &'static str); 1], M>;
 
 /// The metrics whose names begin with `slipring_partition_load_`, and related ones.
 #[derive(Clone, Default)]
@@ -24,6 +28,8 @@ pub struct LoadMetrics {
     /// What this node has done for clients as a replica, apart from applying its logs.
     pub(super) replica_operations: Counter,
     pub yielding: Gauge,
+    background_seconds: ByJob<Counter<f64, AtomicU64>>,
+    background_bytes: ByJob<Counter>,
     pub balancing: BalancingMetrics,
 }
 
@@ -59,7 +65,18 @@ impl LoadMetrics {
         }
         let help = "1 while background work slows down, because this node serves clients as a coordinator or a replica";
         registry.register("background_yielding", help, metrics.yielding.clone());
+        let help = "Time that background work has taken without its pauses, by kind of work";
+        registry.register("background_seconds", help, metrics.background_seconds.clone());
+        let help = "Bytes that background work has counted toward its ceiling, by kind of work";
+        registry.register("background_bytes", help, metrics.background_bytes.clone());
         metrics
+    }
+
+    /// Counts a slice of background work.
+    pub fn count_slice(&self, slice: &Slice) {
+        let label = [("work", slice.job.name())];
+        self.background_seconds.get_or_create(&label).inc_by(slice.took().as_secs_f64());
+        self.background_bytes.get_or_create(&label).inc_by(slice.spent.bytes);
     }
 
     /// Counts a read or a write of this node's replicas, unless it is background work.

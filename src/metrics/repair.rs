@@ -68,7 +68,7 @@ impl RepairMetrics {
             ("aae_ranges_dirty", "Ranges known or suspected to differ between replicas", &metrics.ranges_dirty),
             (
                 "aae_speed_percent",
-                "Current anti-entropy speed as a percentage of its maximum; it slows down to protect client requests",
+                "Percentage of the time that repair and all other background work may take; it falls to protect client requests",
                 &metrics.speed_percent,
             ),
             (

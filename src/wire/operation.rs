@@ -352,4 +352,6 @@ operations! {
     ListUsedKeys = 193 for Admin, backup::ListUsedKeys => Vec<String>, admin::AdminError;
     /// Coordinate a transaction on the leader of its record.
     PassTransaction = 195 for Peer(PASSED_TRANSACTIONS), transaction::PassTransaction => Option<Result<transaction::Transacted, transaction::TransactError>>, slipring_messages::LinkError, until (deadline);
+    /// Read the next stored records of a partition.
+    ReadPage = 196 for Peer(RECORD_PAGES), repair::ReadPage => repair::RecordPage, replica::ReadReplicaError;
 }

@@ -380,7 +380,7 @@ fn repair() {
     };
     let view = RepairView::from(status.clone());
     insta::assert_snapshot!(text(&view), @r#"
-    state       running at 100 % of its rates
+    state       running for up to 100 % of the time
     interval    10 min 0 s
     repaired    1,204 records (96.6 KiB) since the start
     audited     88,310 records since the start

@@ -109,6 +109,7 @@ const DECODERS: &[(u16, Decode)] = decoders![
     replica::ScanRanges,
     leaders::PollProgress,
     repair::ReadTableDigests,
+    repair::ReadPage,
     counts::ReadCounts,
     counts::CountItems,
     home::ChangeHome,

@@ -14,6 +14,7 @@ use std::time::Duration;
 use futures_util::future::{join, join_all};
 use slipring_dynamo::anti_entropy::merkle::Digest;
 use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::pacing::Job;
 use slipring_dynamo::ring::PartitionId;
 use slipring_dynamo::ring::topology::Phase;
 use slipring_messages::cluster::View;
@@ -82,7 +83,8 @@ impl Comparer<'_> {
         let roots = [ours.root, theirs.root];
         let is_known = ours.root == theirs.root || self.last_roots.borrow().get(&range) == Some(&roots);
         if !(is_known && ours.trusted && theirs.trusted) {
-            Copier { state: self.state, peer: recipients, partition }.fetch_tables(tables).await?;
+            let copier = Copier { state: self.state, job: Job::Repair, peer_id: peer, peer: recipients, partition };
+            copier.fetch_tables(tables).await?;
         }
         self.last_roots.borrow_mut().insert(range, roots);
         Ok(())

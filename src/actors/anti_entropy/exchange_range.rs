@@ -5,18 +5,19 @@
 //! with whatever still differs.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use futures_util::future::{join, join_all};
 use slipring_dynamo::anti_entropy::exchange::{Reading, still_differing, untouched};
 use slipring_dynamo::anti_entropy::merkle::LeafSet;
 use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::pacing::batch_size::BatchSize;
+use slipring_dynamo::pacing::{Job, Spent};
 use slipring_dynamo::ring::PartitionId;
 use slipring_dynamo::ring::topology::Phase;
 use slipring_messages::hints::HintedPartitions;
-use slipring_messages::repair::{AuditPartition, DistrustTree, ReadLeaves, ReadRoot, RepairError, RootState};
+use slipring_messages::repair::{AuditPartition, DistrustTree, ReadRoot, RepairError, RootState};
 use slipring_messages::ring::RangeCompared;
-use tokio::time::sleep;
+use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
 use super::copy_records::{Copied, Copier, ExchangeError};
@@ -27,16 +28,12 @@ use crate::coordinator::coordination::{ask, ask_all};
 /// How many partitions' roots are asked for at once.
 const ROOTS: usize = 64;
 
-/// The pause between two reads of differing leaves. It is longer than a write takes to reach all
-/// replicas.
-const SETTLE: Duration = Duration::from_millis(300);
-
 /// A round that fetches partitions ends after this long. A partition arrives only after comparisons
 /// with all its replicas, and those that were passed over wait for the next round.
 const FETCHING_ROUND_MS: u64 = 5_000;
 
-/// How many records an audit scans per message.
-const AUDIT_SLICE: usize = 32;
+/// The most records that an audit scans per message.
+const AUDITED_MAX: u32 = 512;
 
 /// Compares the ranges that are due with this peer.
 pub(crate) async fn compare_due(state: &ComparisonState, peer: &NodeId, peer_recipients: &RepairRecipients) {
@@ -122,17 +119,11 @@ async fn settle_roots(range: &Range<'_>, at_ms: u64, roots: (Roots, Roots), hint
 }
 
 /// Whether this node and the peer have the same Merkle leaves of a partition.
-pub(super) async fn has_same_leaves(
-    state: &ComparisonState,
-    peer: &NodeId,
-    recipients: &RepairRecipients,
-    partition: PartitionId,
-) -> bool {
-    let range = Range { state, peer, recipients, partition };
-    let are_same = range.read_leaves().await.is_ok_and(|leaves| leaves.ours == leaves.theirs);
+pub(super) async fn has_same_leaves(copier: Copier<'_>) -> bool {
+    let are_same = copier.read_leaves().await.is_ok_and(|leaves| leaves.ours == leaves.theirs);
     // A peer that knows a later ring may have handed the partition over.
-    let is_proof = |root: RootState| root.trusted && root.epoch <= state.epoch();
-    are_same && ask(Some(&recipients.root), ReadRoot { partition }).await.is_ok_and(is_proof)
+    let is_proof = |root: RootState| root.trusted && root.epoch <= copier.state.epoch();
+    are_same && ask(Some(&copier.peer.root), ReadRoot { partition: copier.partition }).await.is_ok_and(is_proof)
 }
 
 /// Returns the partitions for which any node keeps hints for this node or the peer. Hints go first,
@@ -159,20 +150,22 @@ async fn restore_trust(state: &ComparisonState, partition: PartitionId) {
     let _one_at_a_time = state.auditing.lock().await;
     let now = ask(Some(&state.shard(partition).root), ReadRoot { partition }).await;
     if now.is_ok_and(|now| !now.trusted) {
-        audit_slices(state, partition).await;
+        audit_slices(state, Job::Repair, partition).await;
     }
 }
 
 /// Checks a partition's tree against its records.
 pub(crate) async fn audit(state: &ComparisonState, partition: PartitionId) {
     let _one_at_a_time = state.auditing.lock().await;
-    audit_slices(state, partition).await;
+    audit_slices(state, Job::Audit, partition).await;
 }
 
-async fn audit_slices(state: &ComparisonState, partition: PartitionId) {
+async fn audit_slices(state: &ComparisonState, job: Job, partition: PartitionId) {
     let auditor = &state.auditors[partition.shard_of(state.auditors.len())];
+    let mut size = BatchSize::default();
     while state.works() {
-        let progress = match auditor.send(AuditPartition { partition, limit: AUDIT_SLICE }).await {
+        let began = Instant::now();
+        let progress = match auditor.send(AuditPartition { partition, limit: size.records() as usize }).await {
             Ok(Ok(progress)) => progress,
             Ok(Err(error)) => return debug!(%partition, %error, "an audit was broken off"),
             Err(_) => return,
@@ -189,7 +182,10 @@ async fn audit_slices(state: &ComparisonState, partition: PartitionId) {
             }
             return;
         }
-        state.spend(progress.records, progress.bytes, 1.0).await;
+        let spent = Spent { records: progress.records, bytes: progress.bytes };
+        let allowed = state.throttle.records_per_slice(spent).min(AUDITED_MAX);
+        size = size.after(began.elapsed(), state.throttle.share()).at_most(allowed);
+        state.throttle.pay(job, began, spent).await;
     }
 }
 
@@ -225,16 +221,27 @@ impl Range<'_> {
         self.state.transfer.do_send(RangeCompared { peer, partition, local_epoch, peer_epoch, outcome });
     }
 
+    fn copier(&self) -> Copier<'_> {
+        let is_moving = self.state.view.borrow().topology.phase(self.partition) != Phase::Settled;
+        let job = if is_moving { Job::Move } else { Job::Repair };
+        Copier { state: self.state, job, peer_id: self.peer, peer: self.recipients, partition: self.partition }
+    }
+
     /// Returns `Ok` once both sides hold everything that either held at `at_ms`.
     async fn exchange(&self, at_ms: u64) -> Result<(), ExchangeError> {
-        let first = self.read_leaves().await?;
-        let second = if self.is_fetched() { first.clone() } else { self.read_after_settling().await? };
+        let copier = self.copier();
+        let first = copier.read_leaves().await?;
+        let lets_writes_settle = !self.is_fetched() || first.is_nearly_equal();
+        let second = if lets_writes_settle { copier.read_leaves_after_settling().await? } else { first.clone() };
         let leaves = still_differing(&first, &second);
         if leaves.is_empty() {
             return Ok(());
         }
-        let copier = Copier { state: self.state, peer: self.recipients, partition: self.partition };
         let Copied { pulled, pushed, .. } = copier.exchange(leaves).await?;
+        if self.is_fetched() {
+            // A peer that has lost its disk during a pause has listed nothing since, and refuses this.
+            ask(Some(&self.recipients.root), ReadRoot { partition: self.partition }).await?;
+        }
         if pulled + pushed > 0 {
             info!(peer = %self.peer, partition = %self.partition, pulled, pushed, at_ms, "a partition was repaired");
             return Ok(());
@@ -256,22 +263,9 @@ impl Range<'_> {
             && self.state.schedule.borrow().was_just_verified(self.peer, self.partition, self.state.now_ms())
     }
 
-    /// Reads the leaves again after a pause, so that writes in flight do not show as differences.
-    async fn read_after_settling(&self) -> Result<Reading, ExchangeError> {
-        sleep(SETTLE).await;
-        self.read_leaves().await
-    }
-
-    async fn read_leaves(&self) -> Result<Reading, ExchangeError> {
-        let read = ReadLeaves { partition: self.partition };
-        let local = &self.state.shard(self.partition).leaves;
-        let (ours, theirs) = join(ask(Some(local), read.clone()), ask(Some(&self.recipients.leaves), read)).await;
-        Ok(Reading { ours: ours?, theirs: theirs? })
-    }
-
     /// Called when no key differs. If unchanged leaves still differ, one of the trees is wrong.
     async fn check_trees(&self, leaves: LeafSet, before: &Reading) -> Result<(), ExchangeError> {
-        let now = self.read_leaves().await?;
+        let now = self.copier().read_leaves().await?;
         let wrong = leaves.and(untouched(before, &now)).and(LeafSet::differing(&now.ours, &now.theirs));
         if wrong.is_empty() {
             return Ok(());

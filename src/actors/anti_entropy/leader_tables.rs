@@ -10,6 +10,7 @@ use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_dynamo::leaders::log::LogId;
 use slipring_dynamo::leaders::voters::Voters;
 use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::pacing::Job;
 use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::ring::PartitionId;
 use slipring_messages::cluster::View;
@@ -57,7 +58,8 @@ async fn fetch_from(state: &ComparisonState, source: &NodeId, fetch: &FetchRecor
     }
     let storage_name = |id: &_| Some(state.view.borrow().table_with_id(*id)?.storage_name().into_owned());
     let Some(tables) = fetch.tables.iter().map(storage_name).collect() else { return false };
-    let fetched = Copier { state, peer: &peer, partition }.fetch_tables(tables).await;
+    let copier = Copier { state, job: Job::Refill, peer_id: source, peer: &peer, partition };
+    let fetched = copier.fetch_tables(tables).await;
     fetched.inspect_err(|error| debug!(%source, %partition, %error, "records could not be fetched")).is_ok()
 }
 
@@ -70,7 +72,10 @@ pub(super) async fn fetch_from_majority(state: &ComparisonState, key: &RecordKey
     for node in voters.nodes() {
         let peer = state.peers.borrow().get(node).cloned().filter(|_| view.reachable.contains(node));
         fetched.push(match peer {
-            Some(peer) => Copier { state, peer: &peer, partition: key.partition() }.fetch_record(key).await.is_ok(),
+            Some(peer) => {
+                let copier = Copier { state, job: Job::Refill, peer_id: node, peer: &peer, partition: key.partition() };
+                copier.fetch_record(key).await.is_ok()
+            }
             None => *node == view.local,
         });
     }

@@ -15,7 +15,7 @@ pub mod repair_marks;
 pub mod repair_recipients;
 
 use std::cell::{Cell, OnceCell, RefCell};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,11 +23,9 @@ use std::time::Duration;
 use actix::{Actor, AsyncContext as _, Context, Handler, MessageResult, Recipient, ResponseFuture, WrapFuture as _};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
-use slipring_dynamo::anti_entropy::batch_size::BatchSize;
 use slipring_dynamo::anti_entropy::exchange::Schedule;
-use slipring_dynamo::anti_entropy::pace::Pace;
-use slipring_dynamo::latency::Served;
 use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::pacing::rates::Rates;
 use slipring_dynamo::ring::PartitionId;
 use slipring_item::Conflict;
 use slipring_messages::admin::AdminError;
@@ -36,7 +34,7 @@ use slipring_messages::hints::HintedPartitions;
 use slipring_messages::leaders::{CopyLogs, FetchRecords, RestoreLog};
 use slipring_messages::repair::{
     AuditPartition, ControlRepair, ControlRepairError, DescribeRepair, MarkDirty, MarkDirtyError, PeerRepair,
-    RepairAction, RepairRun, RepairStatus,
+    RepairAction, RepairRun, RepairStatus, StorePage,
 };
 use slipring_messages::ring::{MoveTended, RangeCompared, SeeToTries};
 use slipring_messages::together::Together;
@@ -55,26 +53,19 @@ use crate::anti_entropy::repair_marks::{
 use crate::anti_entropy::repair_recipients::{RepairPeer, RepairRecipients};
 use crate::bridge::peer_register::PeerRegister;
 use crate::load::client_load::ClientLoad;
+use crate::load::throttle::Throttle;
+use copy_records::BatchSizes;
 use leader_tables::LogSources;
 
 /// How often the schedule is checked for due ranges.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
 
-/// How often the gauges are set, the pace is adapted, and verified ranges may be saved.
+/// How often the gauges are set, and verified ranges may be saved.
 const KEEP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long comparisons with a returned peer are delayed, in ms. Its hints go first, and deliver
 /// most of what it has missed.
 const RETURN_DELAY_MS: u64 = 1_000;
-
-/// Repair slows down while this quantile of request latency is higher than usual.
-const WATCHED_QUANTILE: f64 = 0.99;
-
-/// The quantile is taken over this many ticks, because a single second is too noisy.
-const WINDOW_TICKS: usize = 4;
-
-/// The fewest reads or writes in that window for the quantile to be meaningful.
-const REQUESTS_MIN: u64 = 50;
 
 /// The dependencies and settings of an [`AntiEntropy`].
 pub struct AntiEntropyParts {
@@ -84,6 +75,8 @@ pub struct AntiEntropyParts {
     pub shards: Vec<RepairRecipients>,
     /// The same shards, as recipients of audits.
     pub auditors: Vec<Recipient<AuditPartition>>,
+    /// The same shards, as recipients of pages.
+    pub page_stores: Vec<Recipient<StorePage>>,
     /// The other members.
     pub peers: BTreeMap<NodeId, RepairRecipients>,
     /// Asks each member, including this node, which partitions it keeps hints for.
@@ -118,6 +111,7 @@ pub(super) struct ComparisonState {
     pub(super) view: RefCell<Arc<View>>,
     pub(super) shards: Vec<RepairRecipients>,
     pub(super) auditors: Vec<Recipient<AuditPartition>>,
+    page_stores: Vec<Recipient<StorePage>>,
     pub(super) peers: RefCell<BTreeMap<NodeId, RepairRecipients>>,
     pub(super) hint_keepers: RefCell<BTreeMap<NodeId, Recipient<Together<HintedPartitions>>>>,
     /// The peers that have a comparison task running. Each has one.
@@ -125,7 +119,6 @@ pub(super) struct ComparisonState {
     pub(super) schedule: RefCell<Schedule>,
     pub(super) marks: RefCell<RepairMarks>,
     pub(super) transfer: Recipient<RangeCompared>,
-    client_load: ClientLoad,
     pub(super) metrics: Metrics,
     /// Serializes audits, because a shard can audit only one partition at a time.
     pub(super) auditing: tokio::sync::Mutex<()>,
@@ -138,8 +131,9 @@ pub(super) struct ComparisonState {
     audit_interval: Duration,
     enabled: bool,
     interval_s: u64,
-    pace: RefCell<Pace<2>>,
-    batch_size: Cell<BatchSize>,
+    /// Repair, moves, refills and audits share it.
+    throttle: Throttle,
+    batch_sizes: RefCell<BTreeMap<NodeId, BatchSizes>>,
     paused: Cell<bool>,
     stopped: Cell<bool>,
     run: RefCell<Option<Run>>,
@@ -166,17 +160,18 @@ impl AntiEntropy {
         schedule.follow(&parts.view.topology, &parts.view.local, parts.view.widest(), now_ms);
         let paused = was_paused(parts.storage.as_ref())?;
         let marks = RepairMarks::load(parts.storage.as_ref(), parts.committer, &mut schedule, now_ms)?;
+        let [records_per_s, bytes_per_s] = parts.rates;
         let state = ComparisonState {
             view: RefCell::new(parts.view),
             shards: parts.shards,
             auditors: parts.auditors,
+            page_stores: parts.page_stores,
             peers: RefCell::new(parts.peers),
             hint_keepers: RefCell::new(parts.hint_keepers),
             compared: RefCell::default(),
             schedule: RefCell::new(schedule),
             marks: RefCell::new(marks),
             transfer: parts.transfer,
-            client_load: parts.client_load,
             metrics: parts.metrics,
             auditing: tokio::sync::Mutex::new(()),
             fetching: tokio::sync::Mutex::new(()),
@@ -186,8 +181,8 @@ impl AntiEntropy {
             audit_interval: Duration::from_secs(parts.audit_interval_s),
             enabled: parts.enabled,
             interval_s: parts.interval_s,
-            pace: RefCell::new(Pace::new(parts.rates, 0)),
-            batch_size: Cell::default(),
+            throttle: Throttle::new(parts.client_load, Rates::at_most(records_per_s, bytes_per_s)),
+            batch_sizes: RefCell::default(),
             paused: Cell::new(paused),
             stopped: Cell::new(false),
             run: RefCell::default(),
@@ -255,16 +250,6 @@ impl ComparisonState {
         view.stored_table(table).map_or(Conflict::Siblings, |known| known.conflict)
     }
 
-    /// Charges records and bytes to the rate limit, and waits until it allows more. `at_most` is
-    /// the fraction of full speed that the peer allows.
-    pub(super) async fn spend(&self, records: u64, bytes: u64, at_most: f64) {
-        let now_ms = millis(self.started.elapsed());
-        let wait_ms = self.pace.borrow_mut().spend([records, bytes], at_most, now_ms);
-        if wait_ms > 0 {
-            sleep(Duration::from_millis(wait_ms)).await;
-        }
-    }
-
     /// Records that both replicas of this range hold everything that either held at `at_ms`.
     pub(super) fn verified(&self, peer: &NodeId, partition: PartitionId, at_ms: u64) {
         self.metrics.repair.ranges_verified.inc();
@@ -326,17 +311,7 @@ impl ComparisonState {
         view.ring().partition_ids().filter(own).collect()
     }
 
-    fn keep(&self, seen: &RefCell<VecDeque<Served>>) {
-        let served = self.metrics.served();
-        let lately = seen.borrow().front().map(|earlier| served.since(earlier)).unwrap_or_default();
-        let latencies_s = lately.quantiles_s(WATCHED_QUANTILE, REQUESTS_MIN);
-        self.pace.borrow_mut().adapt(latencies_s, self.client_load.serves_clients());
-        self.client_load.set_repair_speed(self.pace.borrow().share());
-        let mut seen = seen.borrow_mut();
-        seen.push_back(served);
-        if seen.len() > WINDOW_TICKS {
-            seen.pop_front();
-        }
+    fn keep(&self) {
         self.marks.borrow_mut().write_verified(&self.schedule.borrow());
         let status = self.status();
         let gauges = &self.metrics.repair;
@@ -370,7 +345,7 @@ impl ComparisonState {
             keys_repaired: self.metrics.repair.keys_repaired.get(),
             bytes_repaired: self.metrics.repair.bytes_repaired.get(),
             records_audited: self.metrics.repair.records_audited.get(),
-            speed_percent: 100.0 * self.pace.borrow().share(),
+            speed_percent: 100.0 * self.throttle.share(),
             refill: self.unfilled.get().and_then(|unfilled| refill::status(&view, unfilled)),
         }
     }
@@ -433,8 +408,7 @@ impl Actor for AntiEntropy {
         self.0.compare_with_all();
         spawn_boxed(Rc::clone(&self.0).audit_for_ever());
         ctx.spawn(additional_replicas::repair(Rc::clone(&self.0)).into_actor(self));
-        let seen = RefCell::new(VecDeque::from([self.0.metrics.served()]));
-        ctx.run_interval(KEEP_INTERVAL, move |actor, _| actor.0.keep(&seen));
+        ctx.run_interval(KEEP_INTERVAL, |actor, _| actor.0.keep());
     }
 
     fn stopped(&mut self, _: &mut Self::Context) {
@@ -466,6 +440,7 @@ impl Handler<LinksChanged<RepairPeer>> for AntiEntropy {
         let mut hint_keepers = self.0.hint_keepers.borrow_mut();
         hint_keepers.retain(|node, _| *node == local);
         hint_keepers.extend(peers.iter().map(|(node, peer)| (node.clone(), peer.hints.clone())));
+        self.0.batch_sizes.borrow_mut().retain(|node, _| peers.contains_key(node));
         self.0.peers.replace(peers.into_iter().map(|(node, peer)| (node, peer.replica)).collect());
         if self.0.enabled {
             self.0.compare_with_all();

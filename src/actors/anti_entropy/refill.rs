@@ -1,8 +1,8 @@
 //! Fetches the data that this node lost with its disk. Each partition counts toward read quorums
 //! again once it is complete. Damaged records are fetched in the same way.
 //!
-//! `dynamo::anti_entropy::refill` chooses the source replicas. Refilling shares the rate limits of
-//! anti-entropy, and stops while that is paused.
+//! `dynamo::anti_entropy::refill` chooses the source replicas. Refilling shares the configured
+//! rates of anti-entropy, and stops while that is paused.
 //!
 //! A node that may only have lost its unsynced writes must come back without an operator. So it
 //! does without the replicas that are down, and fetches no records from those that lost power too.
@@ -15,6 +15,7 @@ use std::time::Duration;
 use futures_util::{StreamExt as _, stream};
 use slipring_dynamo::anti_entropy::refill::{Fetched, sources};
 use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::pacing::Job;
 use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::ring::PartitionId;
 use slipring_dynamo::ring::topology::Phase;
@@ -29,7 +30,8 @@ use super::exchange_range::has_same_leaves;
 use super::leader_tables::{fetch_from_majority, restore_logs};
 use crate::recovery::unfilled::Unfilled;
 
-/// How many partitions are fetched at once. Their records share disk syncs.
+/// How many partitions are fetched at once, unless the node has more shards. Their records share
+/// disk syncs.
 const PARTITIONS_AT_ONCE: usize = 4;
 
 /// For how many partitions the logs are copied at once.
@@ -81,7 +83,7 @@ async fn fetch_all(refill: &Refill<'_>, mut progress: BTreeMap<PartitionId, Fetc
         refill.set_gauge();
         let left = progress.iter_mut().filter(|(partition, _)| held.contains(partition));
         let fetch = |(partition, fetched): (&PartitionId, _)| refill.fetch(*partition, fetched);
-        stream::iter(left).for_each_concurrent(PARTITIONS_AT_ONCE, fetch).await;
+        stream::iter(left).for_each_concurrent(PARTITIONS_AT_ONCE.max(state.shards.len()), fetch).await;
         sleep(RETRY_PAUSE).await;
     }
 }
@@ -117,7 +119,7 @@ async fn fetch_from_all(state: &ComparisonState, key: &RecordKey) -> bool {
     }
     for source in sources {
         let Some(recipients) = state.peers.borrow().get(source).cloned() else { return false };
-        let copier = Copier { state, peer: &recipients, partition: key.partition() };
+        let copier = Copier { state, job: Job::Refill, peer_id: source, peer: &recipients, partition: key.partition() };
         if let Err(error) = copier.fetch_record(key).await {
             debug!(%source, ?key, %error, "a record could not be fetched");
             return false;
@@ -142,14 +144,12 @@ fn held(view: &View, unfilled: &Unfilled) -> BTreeSet<PartitionId> {
     unfilled.partitions().into_iter().filter(|partition| view.topology.holds(&view.local, *partition, widest)).collect()
 }
 
-/// Whether this node keeps a record. A node that is a replica only for a table with a greater N
-/// than the cluster's keeps no other tables of the partition.
-fn keeps(view: &View, key: &RecordKey) -> bool {
-    let n = view.declared(view.stored_table(key.table())).n().max(view.ring().n());
-    let is_unheard_of = view.stored_table(key.table()).is_none();
-    is_unheard_of
-        || view.topology.phase(key.partition()) != Phase::Settled
-        || view.topology.holds(&view.local, key.partition(), n)
+/// Whether this node keeps a table in a partition. A node that is a replica only for a table with a
+/// greater N than the cluster's keeps no other tables of the partition.
+fn keeps(view: &View, partition: PartitionId, table: &str) -> bool {
+    let n = view.declared(view.stored_table(table)).n().max(view.ring().n());
+    let is_unheard_of = view.stored_table(table).is_none();
+    is_unheard_of || view.topology.phase(partition) != Phase::Settled || view.topology.holds(&view.local, partition, n)
 }
 
 struct Refill<'a> {
@@ -201,12 +201,12 @@ impl Refill<'_> {
             let is_due = self.state.works() && view.reachable.contains(source) && !fetched.has(source, fence);
             let recipients = self.state.peers.borrow().get(source).cloned();
             let Some(recipients) = recipients.filter(|_| is_due) else { continue };
-            if is_unsynced && has_same_leaves(self.state, source, &recipients, partition).await {
+            let copier = Copier { state: self.state, job: Job::Refill, peer_id: source, peer: &recipients, partition };
+            if is_unsynced && has_same_leaves(copier).await {
                 fetched.add(source, fence);
                 continue;
             }
-            let copier = Copier { state: self.state, peer: &recipients, partition };
-            match copier.fetch_partition(&|key| keeps(&view, key)).await {
+            match copier.fetch_partition(&|table| keeps(&view, partition, table)).await {
                 Ok(()) => fetched.add(source, fence),
                 Err(error) => debug!(%source, %partition, %error, "a partition could not be fetched"),
             }

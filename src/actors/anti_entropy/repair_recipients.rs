@@ -3,7 +3,7 @@
 use actix::dev::ToEnvelope;
 use actix::{Actor, Addr, Handler, Recipient};
 use slipring_messages::hints::HintedPartitions;
-use slipring_messages::repair::{DistrustTree, ListBuckets, ReadLeaves, ReadRoot, ReadTableDigests};
+use slipring_messages::repair::{DistrustTree, ListBuckets, ReadLeaves, ReadPage, ReadRoot, ReadTableDigests};
 use slipring_messages::replica::{ReadReplica, WriteReplica};
 use slipring_messages::together::Together;
 
@@ -18,6 +18,8 @@ pub struct RepairRecipients {
     pub tables: Recipient<Together<ReadTableDigests>>,
     /// Lists the keys under some leaves, with their digests.
     pub list: Recipient<Together<ListBuckets>>,
+    /// Returns the next stored records.
+    pub page: Recipient<Together<ReadPage>>,
     /// Marks a tree as not matching its records.
     pub distrust: Recipient<Together<DistrustTree>>,
     pub read: Recipient<Together<ReadReplica>>,
@@ -33,6 +35,7 @@ impl RepairRecipients {
             + Handler<Together<ReadLeaves>>
             + Handler<Together<ReadTableDigests>>
             + Handler<Together<ListBuckets>>
+            + Handler<Together<ReadPage>>
             + Handler<Together<DistrustTree>>
             + Handler<Together<ReadReplica>>
             + Handler<Together<WriteReplica>>,
@@ -40,6 +43,7 @@ impl RepairRecipients {
             + ToEnvelope<A, Together<ReadLeaves>>
             + ToEnvelope<A, Together<ReadTableDigests>>
             + ToEnvelope<A, Together<ListBuckets>>
+            + ToEnvelope<A, Together<ReadPage>>
             + ToEnvelope<A, Together<DistrustTree>>
             + ToEnvelope<A, Together<ReadReplica>>
             + ToEnvelope<A, Together<WriteReplica>>,
@@ -49,6 +53,7 @@ impl RepairRecipients {
             leaves: address.clone().recipient(),
             tables: address.clone().recipient(),
             list: address.clone().recipient(),
+            page: address.clone().recipient(),
             distrust: address.clone().recipient(),
             read: address.clone().recipient(),
             write: address.clone().recipient(),
@@ -73,6 +78,7 @@ impl RepairPeer {
             + Handler<Together<ReadLeaves>>
             + Handler<Together<ReadTableDigests>>
             + Handler<Together<ListBuckets>>
+            + Handler<Together<ReadPage>>
             + Handler<Together<DistrustTree>>
             + Handler<Together<ReadReplica>>
             + Handler<Together<WriteReplica>>
@@ -81,6 +87,7 @@ impl RepairPeer {
             + ToEnvelope<A, Together<ReadLeaves>>
             + ToEnvelope<A, Together<ReadTableDigests>>
             + ToEnvelope<A, Together<ListBuckets>>
+            + ToEnvelope<A, Together<ReadPage>>
             + ToEnvelope<A, Together<DistrustTree>>
             + ToEnvelope<A, Together<ReadReplica>>
             + ToEnvelope<A, Together<WriteReplica>>

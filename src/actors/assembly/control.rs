@@ -11,8 +11,8 @@ use rand::{RngExt as _, SeedableRng as _};
 use slipring_config::Durability;
 use slipring_dynamo::bulletins::Announcement;
 use slipring_dynamo::failure_detection::swim::Life;
-use slipring_dynamo::hints::handoff_rate::RateBounds;
 use slipring_dynamo::load::work::LoadWeights;
+use slipring_dynamo::pacing::rates::Rates;
 use slipring_dynamo::shared_files::{Entries, SharedFile};
 use slipring_dynamo::tombstones::collection::settling_time;
 use slipring_messages::bulletins::{Announce, ExchangeBulletins, LatestFindings};
@@ -384,7 +384,7 @@ fn handoff(blueprint: &Blueprint, view: &Arc<View>, shards: &[Shard], repair: &A
         view: Arc::clone(view),
         wall: Arc::clone(&blueprint.wall),
         bounds: blueprint.hint_bounds(),
-        rate: RateBounds::new(config.rate_min, config.rate_max),
+        rate: Rates { least_records_per_s: config.rate_min.into(), ..Rates::at_most(config.rate_max.into(), u64::MAX) },
         // With anti-entropy off, hinted handoff keeps the dirty ranges.
         repair: blueprint.config.anti_entropy.enabled.then(|| repair.clone().recipient()),
         client_load: blueprint.client_load.clone(),
@@ -573,6 +573,7 @@ fn start_anti_entropy(
         view: Arc::clone(view),
         shards: shards.iter().map(RepairRecipients::of).collect(),
         auditors: shards.iter().map(|shard| shard.clone().recipient()).collect(),
+        page_stores: shards.iter().map(|shard| shard.clone().recipient()).collect(),
         peers: BTreeMap::new(),
         hint_keepers: [(view.local.clone(), handoff.clone().recipient())].into(),
         transfer: transfer.clone().recipient(),

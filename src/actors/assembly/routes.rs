@@ -30,7 +30,7 @@ use slipring_messages::metadata::{
 };
 use slipring_messages::modify::{Modify, SequenceModify};
 use slipring_messages::repair::{
-    ControlRepair, DescribeRepair, DistrustTree, ListBuckets, ReadLeaves, ReadRoot, ReadTableDigests,
+    ControlRepair, DescribeRepair, DistrustTree, ListBuckets, ReadLeaves, ReadPage, ReadRoot, ReadTableDigests,
 };
 use slipring_messages::replica::{
     CompareReplica, ConfirmWrite, CoordinateWrite, ReadReplica, ScanRanges, ScanReplica, WriteReplica,
@@ -178,6 +178,7 @@ fn with_shards(routes: Routes, Foundation { blueprint, shards, sequencers, .. }:
         .by_partition::<ProbeTombstones>(all(shards), |request| request.partition)
         .by_partition::<CollectTombstones>(all(shards), |request| request.partition)
         .by_partition::<ReadTableDigests>(all(shards), |request| request.partition)
+        .by_partition::<ReadPage>(all(shards), |request| request.range.partition)
 }
 
 fn of_clients(clients: &ClientRecipients, meter: RequestMeter) -> Routes {

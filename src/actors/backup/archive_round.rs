@@ -11,6 +11,7 @@ use slipring_backup::archive::{BaseCursor, BaseStep, Chain, Head, Heading, Round
 use slipring_backup::{FolderError, KeyStanding, decided};
 use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::pacing::{Job, Spent};
 use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::ring::PartitionId;
 use slipring_item::{Archiving, Mode, TableSchema};
@@ -282,12 +283,13 @@ impl ArchiveMembers<'_> {
         if self.table.mode() == Mode::Siblings {
             cursor.step = cursor.step.max(partitions);
         }
-        let mut throttle = self.backups.throttle();
+        let throttle = self.backups.throttle();
         let sources: Vec<&NodeId> =
             self.members.iter().filter(|node| round.absent().all(|absent| absent != *node)).collect();
         let mut ahead = ReadAhead::new(1);
         let mut table_ahead = String::new();
         while bytes < BASE_BYTES && began.elapsed() < BASE_TIME {
+            let slice_began = Instant::now();
             let is_of_items = cursor.step >= partitions;
             let partition = PartitionId(cursor.step % partitions);
             let (table, next_table) = match is_of_items {
@@ -311,7 +313,8 @@ impl ArchiveMembers<'_> {
                     ahead.first_slice(steps_of_table, async |step| read(step, None).await).await?
                 }
             };
-            throttle.pay_for(&slice).await;
+            let spent = Spent { records: slice.records.len() as u64, bytes: slice.bytes() as u64 };
+            throttle.pay(Job::Backup, slice_began, spent).await;
             if let Some(key) = slice.damaged.first().filter(|_| is_of_items) {
                 return Err(ArchiveError::DamagedItem { key: key.clone() });
             }

@@ -15,6 +15,7 @@ use slipring_backup::archive::{Head, KeysInUse};
 use slipring_backup::{BackupKeys, Encryption, KeyStanding, Schedule};
 use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::pacing::rates::Rates;
 use slipring_item::TableName;
 use slipring_messages::archive::ConfirmLogging;
 use slipring_messages::backup::{BackupTask, DeleteNothing, FailureKind};
@@ -36,12 +37,12 @@ use super::error::{BackupError, BarrierError};
 use super::location::{BackupLocation, GuardedLocation};
 use super::snapshots::Snapshots;
 use super::tasks::Progress;
-use super::throttle::{Rates, Throttle};
 use crate::archive_backlog::ArchiveBacklog;
 use crate::blueprint::Blueprint;
 use crate::bridge::peer_register::PeerRegister;
 use crate::coordinator::write_gate::WriteGate;
 use crate::load::client_load::ClientLoad;
+use crate::load::throttle::Throttle;
 use crate::recovery::unfilled::Unfilled;
 
 /// How many exports and imports work at a time. Each may take about 100 MB for its largest record.
@@ -364,9 +365,9 @@ impl Backups {
         &self.snapshots
     }
 
-    pub(super) fn throttle(&self) -> Throttle<'_> {
+    pub(super) fn throttle(&self) -> Throttle {
         let [records_per_s, bytes_per_s] = self.parts.rates;
-        Throttle::new(Rates { records_per_s, bytes_per_s }, self.parts.client_load.clone(), &self.parts.metrics)
+        Throttle::new(self.parts.client_load.clone(), Rates::at_most(records_per_s, bytes_per_s))
     }
 
     pub(super) fn draw(&self) -> u64 {

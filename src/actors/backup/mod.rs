@@ -29,7 +29,6 @@ mod snapshots;
 mod table_filler;
 mod take_backup;
 mod tasks;
-mod throttle;
 mod transfers;
 
 // The paths that released versions have.

@@ -5,11 +5,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use slipring_backup::{BackupName, BackupWriter, Decisions, decided, visible_entry};
+use slipring_dynamo::pacing::{Job, Spent};
 use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::versions::siblings::Siblings;
 use slipring_item::{Intent, TableId, TableSchema};
 use slipring_messages::backup::{BackupSummary, HeldSlice};
 use slipring_messages::cluster::View;
+use tokio::time::Instant;
 use tracing::warn;
 
 use super::context::Backups;
@@ -102,21 +104,25 @@ impl BackupRun<'_> {
             Arc::new(chosen.iter().map(|table| (table.schema.id, table.schema.clone())).collect());
         let at_ms = self.snapshot.at_ms;
         self.with_writer(move |writer| writer.set_snapshot(at_ms, chosen)).await?;
-        let (mut throttle, mut decisions) = (self.backups.throttle(), None);
+        let throttle = self.backups.throttle();
+        let mut decisions = None;
         let names = tables.values().map(|table| table.storage_name().into_owned()).collect();
         let mut walk = match request.tables {
             [] => SnapshotWalk::of_most(self.reader, self.partitions, names),
             _ => SnapshotWalk::of_some(self.reader, self.partitions, names),
         };
         for partition in 0..self.partitions {
+            let mut began = Instant::now();
             while let Some(slice) = walk.next_in(partition).await? {
                 if decisions.is_none() && slice.records.iter().any(|(_, siblings)| holds_intent(siblings)) {
                     decisions = Some(Arc::new(self.read_decisions().await?));
                 }
-                throttle.pay_for(&slice).await;
-                self.progress.add(slice.records.len() as u64);
+                let spent = Spent { records: slice.records.len() as u64, bytes: slice.bytes() as u64 };
+                self.progress.add(spent.records);
                 let (tables, decided) = (Arc::clone(&tables), decisions.clone().unwrap_or_default());
                 self.with_writer(move |writer| write_slice(writer, slice, &tables, &decided, at_ms)).await??;
+                throttle.pay(Job::Backup, began, spent).await;
+                began = Instant::now();
             }
             self.with_writer(BackupWriter::end_partition).await??;
             self.progress.reach(partition + 1, self.partitions);

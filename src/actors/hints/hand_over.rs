@@ -9,17 +9,17 @@
 //!                                                           the range becomes dirty
 //! ```
 
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
 
 use actix::Recipient;
 use futures_util::future::join_all;
-use slipring_dynamo::hints::handoff_rate::{HandoffRate, Pace};
 use slipring_dynamo::hints::hint::{Destination, destination, is_dispensable, others};
 use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::pacing::batch_size::BatchSize;
+use slipring_dynamo::pacing::{Job, Spent};
 use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::replicas::copies::{Quorum, Quorums};
 use slipring_dynamo::ring::PartitionId;
@@ -33,13 +33,14 @@ use slipring_messages::replica::{Slot, WriteReplica, WriteReplicaError};
 use slipring_messages::together::Together;
 use slipring_messages::{LinkError, TraceId};
 use slipring_wire::frame::FRAME_LIMIT;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 use tracing::{debug, info};
 
 use crate::coordinator::coordination::ask_all;
+use crate::load::throttle::Throttle;
 
 /// How many hints travel to one target at once.
-const BATCH_MAX: usize = 256;
+const BATCH_MAX: u32 = 512;
 
 /// The recipients of one local `Node` shard.
 #[derive(Clone)]
@@ -56,37 +57,21 @@ pub struct HintShard {
     pub write: Recipient<Together<WriteReplica>>,
 }
 
-/// The rate limit that all handovers share.
-pub(crate) struct Pacing {
-    pub(crate) rate: HandoffRate,
-    pub(crate) pace: Pace,
-    /// The origin of the times that `pace` is given.
-    pub(crate) since: Instant,
-}
-
-impl Pacing {
-    fn wait_for(&mut self, hints: usize) -> Duration {
-        let now_s = self.since.elapsed().as_secs_f64();
-        let wait_s = self.pace.reserve(hints, self.rate.rate(), now_s);
-        Duration::try_from_secs_f64(wait_s).unwrap_or_default()
-    }
-}
-
 /// A handover of all hints for one target node, from every shard.
 pub(crate) struct Handover {
     pub(crate) target: NodeId,
     pub(crate) view: Arc<View>,
     pub(crate) shards: Rc<Vec<HintShard>>,
     pub(crate) peers: Rc<BTreeMap<NodeId, Recipient<Together<WriteReplica>>>>,
-    pub(crate) pacing: Rc<RefCell<Pacing>>,
+    /// All handovers share it.
+    pub(crate) throttle: Rc<Throttle>,
     /// The partitions with hints that the target no longer stores.
     pub(crate) strays: BTreeSet<PartitionId>,
     /// Hints from before this instant are too old, in ms since the Unix epoch.
     pub(crate) too_old_before_ms: u64,
     /// The number of hints settled so far.
     pub(crate) settled: Rc<Cell<u64>>,
-    /// The shortest time that a batch has taken.
-    pub(crate) round_trip: Cell<Option<Duration>>,
+    pub(crate) batch_size: Cell<BatchSize>,
 }
 
 impl Handover {
@@ -128,6 +113,7 @@ impl Handover {
     async fn walk(&self, shard: &HintShard, mut after: Option<RecordKey>, within: Option<PartitionId>) -> bool {
         let mut complete = true;
         loop {
+            let began = Instant::now();
             let Some(mut hints) = self.next(shard, WhichHints::ByKey(after)).await else { return false };
             let Some(last) = hints.last() else { return complete };
             after = Some(last.key.clone());
@@ -135,10 +121,10 @@ impl Handover {
             if hints.is_empty() {
                 return complete;
             }
+            let spent = size_of_all(&hints);
             let (strays, owned): (Vec<_>, Vec<_>) =
                 hints.into_iter().map(|hint| (self.owners(&hint), hint)).partition(|(owners, _)| owners.is_some());
             let strays = strays.into_iter().map(|(owners, hint)| (hint, owners.unwrap_or_default())).collect();
-            let began = Instant::now();
             complete &= self.retarget(shard, strays).await;
             match self.deliver(shard, owned.into_iter().map(|(_, hint)| hint).collect()).await {
                 Ok(all) => complete &= all,
@@ -147,18 +133,23 @@ impl Handover {
                     return false;
                 }
             }
-            self.round_trip.update(|shortest| Some(began.elapsed().min(shortest.unwrap_or(Duration::MAX))));
+            self.pay(began, spent).await;
         }
     }
 
-    /// Returns the next hints once the rate limit allows, or `None` if they cannot be read.
+    /// Returns the next hints, or `None` if they cannot be read.
     async fn next(&self, shard: &HintShard, which: WhichHints) -> Option<Vec<Hint>> {
-        let limit = self.pacing.borrow().rate.batch_across(self.round_trip.get().unwrap_or_default(), BATCH_MAX);
+        let allowed = self.throttle.records_per_slice(Spent::default());
+        let limit = self.batch_size.get().at_most(allowed).records() as usize;
         let next = NextHints { target: self.target.clone(), which, limit };
-        let hints = shard.next.send(next).await.ok()?.ok()?;
-        let wait = self.pacing.borrow_mut().wait_for(hints.len());
-        sleep(wait).await;
-        Some(hints)
+        shard.next.send(next).await.ok()?.ok()
+    }
+
+    /// Sizes the next batch by this one, and pauses.
+    async fn pay(&self, began: Instant, spent: Spent) {
+        let allowed = self.throttle.records_per_slice(spent).min(BATCH_MAX);
+        self.batch_size.update(|size| size.after(began.elapsed(), self.throttle.share()).at_most(allowed));
+        self.throttle.pay(Job::Hints, began, spent).await;
     }
 
     /// Returns the current owners of the hint's key, unless the target is still one of them.
@@ -199,9 +190,11 @@ impl Handover {
     async fn give_up_the_old(&self, shard: &HintShard) {
         let (before_ms, mut after) = (self.too_old_before_ms, None);
         loop {
+            let began = Instant::now();
             let Some(hints) = self.next(shard, WhichHints::ByAge { before_ms, after }).await else { return };
             let Some(last) = hints.last() else { return };
             after = Some((last.since_ms, last.key.clone()));
+            let spent = size_of_all(&hints);
             let enough = |hint: &Hint, holders: usize| is_dispensable(holders, self.quorum(hint).w());
             let sheltered = hints.into_iter().map(|hint| (self.other_primaries(&hint), hint));
             let old: Vec<(Hint, Vec<NodeId>)> = sheltered
@@ -211,6 +204,7 @@ impl Handover {
             let holders = self.spread(shard, &old).await;
             let settled = old.into_iter().zip(holders).filter(|((hint, _), holders)| enough(hint, *holders));
             self.settle(shard, settled.map(|((hint, _), _)| hint).collect(), Settlement::GivenUp).await;
+            self.pay(began, spent).await;
         }
     }
 
@@ -270,6 +264,11 @@ impl Handover {
         let wider = if before.n() > now.n() { before } else { now };
         wider.in_cluster_of(self.view.ring().owners())
     }
+}
+
+fn size_of_all(hints: &[Hint]) -> Spent {
+    let bytes = hints.iter().map(|hint| (hint.key.as_bytes().len() + hint.siblings.payload_bytes()) as u64).sum();
+    Spent { records: hints.len() as u64, bytes }
 }
 
 /// Whether the target may still take the hints after the refused one.

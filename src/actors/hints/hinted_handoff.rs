@@ -6,8 +6,8 @@
 //! belongs. It passes dirty ranges on to `AntiEntropy`. It decides nothing about the contents of a
 //! hint. If it dies, the hints are still on disk, and delivering one twice is harmless.
 
-use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,10 +17,9 @@ use actix::{
     WrapFuture as _,
 };
 use futures_util::future::join_all;
-use slipring_dynamo::hints::handoff_rate::{HandoffRate, Pace, RateBounds};
 use slipring_dynamo::hints::hint::HintBounds;
-use slipring_dynamo::latency::Served;
 use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::pacing::rates::Rates;
 use slipring_dynamo::ring::PartitionId;
 use slipring_messages::admin::{AdminError, DescribeHints, HintState, HintsRow};
 use slipring_messages::cluster::{LinksChanged, View, ViewChanged, WallClock};
@@ -35,23 +34,17 @@ use slipring_system::boxed_task::spawn_boxed;
 use tokio::time::Instant;
 use tracing::warn;
 
-use super::hand_over::{Handover, HintShard, Pacing};
+use super::hand_over::{Handover, HintShard};
 use crate::indexes::index_lag::IndexLag;
 use crate::load::client_load::ClientLoad;
+use crate::load::throttle::Throttle;
 
-/// How often hints are surveyed and request latency is sampled. A failed handover is retried after
-/// this time.
+/// How often hints are surveyed. A failed handover is retried after this time.
 const TICK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// While a target is down, hints that could not be given up are checked again after this time, or
 /// when the view changes.
 const GIVE_UP_INTERVAL: Duration = Duration::from_secs(30);
-
-/// The 99th percentile is taken over this many ticks, because a single second is too noisy.
-const WINDOW_TICKS: usize = 3;
-
-/// The fewest reads or writes in the window for the percentile to be meaningful.
-const WINDOW_REQUESTS_MIN: u64 = 30;
 
 /// The dependencies and settings of a [`HintedHandoff`].
 pub struct HandoffParts {
@@ -65,10 +58,9 @@ pub struct HandoffParts {
     /// The limits on hints, including their age.
     pub bounds: HintBounds,
     /// The limits on the rate of delivery.
-    pub rate: RateBounds,
+    pub rate: Rates,
     /// Receives the dirty ranges. `None` if anti-entropy is off, and the `Node` keeps them.
     pub repair: Option<Recipient<MarkDirty>>,
-    /// Also the source of the request latencies.
     /// Whether background work must yield to requests.
     pub client_load: ClientLoad,
     pub metrics: Metrics,
@@ -87,11 +79,9 @@ pub struct HintedHandoff {
     client_load: ClientLoad,
     metrics: Metrics,
     lag: IndexLag,
-    pacing: Rc<RefCell<Pacing>>,
+    throttle: Rc<Throttle>,
     /// The nodes with waiting hints or dirty ranges, as of the last survey.
     targets: BTreeMap<NodeId, Target>,
-    /// Request latencies at the last few ticks, the newest last.
-    served: VecDeque<Served>,
     ticked: Instant,
 }
 
@@ -129,9 +119,8 @@ struct HandoverEnded {
 }
 
 impl HintedHandoff {
-    /// Delivery starts at the minimum rate.
+    /// Delivery begins when the actor starts.
     pub fn new(parts: HandoffParts) -> Self {
-        let pacing = Pacing { rate: HandoffRate::new(parts.rate), pace: Pace::default(), since: Instant::now() };
         Self {
             shards: Rc::new(parts.shards),
             peers: Rc::new(parts.peers),
@@ -139,11 +128,10 @@ impl HintedHandoff {
             wall: parts.wall,
             bounds: parts.bounds,
             repair: parts.repair,
-            served: VecDeque::from([parts.metrics.served()]),
+            throttle: Rc::new(Throttle::new(parts.client_load.clone(), parts.rate)),
             client_load: parts.client_load,
             metrics: parts.metrics,
             lag: parts.lag,
-            pacing: Rc::new(RefCell::new(pacing)),
             targets: BTreeMap::new(),
             ticked: Instant::now(),
         }
@@ -154,22 +142,13 @@ impl HintedHandoff {
         self.survey(ctx);
     }
 
-    /// Adapts the delivery rate to the request latency, and updates the metrics.
+    /// Updates the rates of delivery and the metrics.
     fn observe(&mut self) {
-        let now = self.metrics.served();
-        let window = self.served.front().map(|earlier| now.since(earlier)).unwrap_or_default();
-        self.served.push_back(now);
-        while self.served.len() > WINDOW_TICKS {
-            self.served.pop_front();
-        }
-        let p99s_s = window.quantiles_s(0.99, WINDOW_REQUESTS_MIN);
-        let handing_over = self.targets.values().any(|target| target.busy);
-        self.pacing.borrow_mut().rate.adapt(p99s_s, self.client_load.serves_clients(), handing_over);
         let passed_s = self.ticked.elapsed().as_secs_f64().max(0.001);
         self.ticked = Instant::now();
         self.targets.values_mut().for_each(|target| target.measure(passed_s));
         let dirty = self.targets.values().map(|target| target.dirty.len()).sum();
-        let rate = if handing_over { self.pacing.borrow().rate.rate() } else { 0.0 };
+        let rate = self.targets.values().map(|target| target.per_s).sum();
         self.metrics.handing_over(rate, dirty);
     }
 
@@ -238,10 +217,10 @@ impl HintedHandoff {
                 view: Arc::clone(&self.view),
                 shards: Rc::clone(&self.shards),
                 peers: Rc::clone(&self.peers),
-                pacing: Rc::clone(&self.pacing),
+                throttle: Rc::clone(&self.throttle),
                 too_old_before_ms: self.bounds.too_old_before_ms(now_ms),
                 settled: Rc::clone(&target.settled),
-                round_trip: Cell::default(),
+                batch_size: Cell::default(),
             };
             let here = ctx.address();
             spawn_boxed(async move {
@@ -256,7 +235,7 @@ impl HintedHandoff {
             Target { keys: 0, .. } => HintState::OnlyDirty,
             _ if !self.view.reachable.contains(id) => HintState::TargetDown,
             Target { failed: true, .. } => HintState::Failing,
-            _ if self.pacing.borrow().rate.is_throttled() => HintState::Throttled,
+            _ if self.client_load.is_throttled() => HintState::Throttled,
             _ => HintState::HandingOver,
         };
         let moves = target.per_s >= 0.5 && target.keys > 0;

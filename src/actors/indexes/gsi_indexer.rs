@@ -22,6 +22,7 @@ use actix::{Actor, Addr, Context, Handler, MailboxError, Recipient, ResponseFutu
 use futures_util::future::join_all;
 use slipring_dynamo::indexes::entry::IndexOwner;
 use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::pacing::Job;
 use slipring_item::{IndexId, TableId, TableSchema, VectorIndexes};
 use slipring_messages::LinkError;
 use slipring_messages::admin::AdminError;
@@ -42,7 +43,7 @@ use tracing::{debug, info};
 use super::index_register::IndexRegister;
 use crate::coordinator::coordination::ask;
 use crate::load::client_load::ClientLoad;
-use crate::load::pacing::pause_after_slice;
+use crate::load::throttle::pause_after_slice;
 
 /// How many records are processed at once. They block a shard for about a millisecond.
 const SLICE: usize = 64;
@@ -179,18 +180,17 @@ impl Indexer {
         let (began, mut records) = (Instant::now(), 0);
         loop {
             let slice_began = Instant::now();
-            match self.shards[shard].build.send(BuildIndexes { limit: SLICE }).await? {
+            let slice = match self.shards[shard].build.send(BuildIndexes { limit: SLICE }).await? {
                 Ok(slice) if slice.is_done => break,
-                Ok(slice) => {
-                    records += slice.records;
-                    self.metrics.indexes.records_built.inc_by(slice.records);
-                }
+                Ok(slice) => slice,
                 Err(error) => {
                     debug!(%error, "an index is not built on, because records cannot be read");
                     break;
                 }
-            }
-            pause_after_slice(slice_began, SLICE_PAUSE, &self.client_load).await;
+            };
+            records += slice.records;
+            self.metrics.indexes.records_built.inc_by(slice.records);
+            pause_after_slice(&self.client_load, Job::Index, slice_began, slice.bytes, SLICE_PAUSE).await;
         }
         if records > 0 {
             let took_ms = millis(began.elapsed());
@@ -216,7 +216,7 @@ impl Indexer {
             if after.is_none() {
                 break;
             }
-            pause_after_slice(began, SLICE_PAUSE, &self.client_load).await;
+            pause_after_slice(&self.client_load, Job::Cleanup, began, 0, SLICE_PAUSE).await;
         }
         if deleted > 0 {
             info!(shard, entries = deleted, "entries of dropped indexes are deleted");
@@ -262,7 +262,7 @@ impl Indexer {
             if after.is_none() {
                 return Ok(());
             }
-            pause_after_slice(began, SLICE_PAUSE, &self.client_load).await;
+            pause_after_slice(&self.client_load, Job::Index, began, 0, SLICE_PAUSE).await;
         }
     }
 
@@ -449,11 +449,11 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_build_goes_on_slice_by_slice_and_resumes_after_a_failed_read() {
-        let slice = Ok(BuiltSlice { records: 64, is_done: false });
+        let slice = Ok(BuiltSlice { records: 64, bytes: 6_400, is_done: false });
         let replies: [Result<_, ReadReplicaError>; 4] =
             [slice.clone(), slice.clone(), Err(LinkError::TimedOut.into()), slice];
         let mut replies = replies.into_iter();
-        let done = Ok(BuiltSlice { records: 0, is_done: true });
+        let done = Ok(BuiltSlice { is_done: true, ..BuiltSlice::default() });
         let shard = Mocker::<()>::mock(Box::new(move |_, _| Box::new(Some(replies.next().unwrap_or(done.clone())))));
         let metrics = Metrics::new();
         let build = async {

@@ -150,7 +150,7 @@ impl MonitorState {
         loop {
             sleep(TAKE_INTERVAL).await;
             let serves_clients = clients.observe(self.metrics.client_operations());
-            self.client_load.set_serves_clients(serves_clients);
+            self.client_load.observe(&self.metrics.served(), serves_clients);
             self.storage.yield_to_clients(serves_clients);
             let mut counted = Vec::new();
             for shard in &self.shards {

@@ -3,4 +3,4 @@
 pub mod client_load;
 pub mod load_balancer;
 pub mod load_monitor;
-pub(super) mod pacing;
+pub(super) mod throttle;

@@ -27,7 +27,7 @@ impl Node {
     /// Adds the next records to the first unfinished index.
     fn build(&mut self, limit: usize, reply: Reply<BuiltSlice>) {
         let (index, from, end) = match self.records.indexes().next_step(self.records.pending()) {
-            BuildStep::Done => return reply.send(Ok(BuiltSlice { records: 0, is_done: true })),
+            BuildStep::Done => return reply.send(Ok(BuiltSlice { is_done: true, ..BuiltSlice::default() })),
             BuildStep::Wait => return reply.send(Ok(BuiltSlice::default())),
             BuildStep::Clear(index) => return self.clear_index(*index, limit, reply),
             BuildStep::Read { index, from, end } => (index, from, end),

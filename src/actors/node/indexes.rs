@@ -606,7 +606,8 @@ impl NodeIndexes {
             index.uncertain_up_to = ticket;
         }
         self.index(owner).into_iter().for_each(|index| self.note(index));
-        BuiltSlice { records: records.len() as u64, is_done: false }
+        let bytes = records.iter().map(|(key, value)| (key.len() + value.len()) as u64).sum();
+        BuiltSlice { records: records.len() as u64, bytes, is_done: false }
     }
 
     /// Deletes this shard's entries in a page, if the index of the first one has been dropped.

@@ -28,6 +28,7 @@ mod logs;
 mod lookups;
 pub(super) mod node_parts;
 pub mod node_trees;
+mod pages;
 mod reads;
 mod record_store;
 mod repair;

@@ -1,7 +1,6 @@
 //! A `Node` shard's part in anti-entropy. It serves its trees and keys, and audits that they match.
 
 use actix::{Handler, ResponseFuture};
-use bytes::Bytes;
 use slipring_dynamo::anti_entropy::exchange::Listed;
 use slipring_dynamo::anti_entropy::merkle::{Digest, leaf_of};
 use slipring_dynamo::record_key::RecordKey;
@@ -51,11 +50,7 @@ fn read_listed(
     list: &ListBuckets,
     due_at: Option<Instant>,
 ) -> Result<(Listed, usize), RepairError> {
-    let prefix_of = |table: &String| RecordKey::new(list.partition, table, &[]).into();
-    let mut prefixes: Vec<Bytes> = list.tables.iter().map(prefix_of).collect();
-    if prefixes.is_empty() {
-        prefixes.push(Bytes::copy_from_slice(&list.partition.0.to_be_bytes()));
-    }
+    let prefixes = walk::prefixes(list.partition, &list.tables);
     let after = list.after.as_ref().map(AsRef::as_ref);
     let page = walk::read_records(storage, &prefixes, after, list.limit as usize, due_at).map_err(unreadable)?;
     let in_buckets = page.entries.into_iter().filter(|(key, _)| list.leaves.contains(leaf_of(key)));
@@ -114,12 +109,13 @@ impl Handler<Together<ListBuckets>> for Node {
     fn handle(&mut self, Together { requests, answers }: Together<ListBuckets>, _: &mut Self::Context) {
         for (at, list) in requests.into_iter().enumerate() {
             let (partition, reply) = (list.partition, answers.to(at));
-            let due_at = self.disk_reads.patience().map(|timeout| Instant::now() + timeout / PAGES_PER_TIMEOUT);
+            let began = Instant::now();
+            let due_at = self.disk_reads.patience().map(|timeout| began + timeout / PAGES_PER_TIMEOUT);
             let read = move |storage: &dyn Storage| read_listed(storage, &list, due_at);
             self.read_disk(Priority::Background, read, move |node, listed| {
                 reply.give(listed.map(|(Listed { records, covers_up_to }, damaged)| {
                     node.records.note_damaged(partition, damaged);
-                    BucketSlice { records, covers_up_to, speed_percent: node.client_load.repair_speed_percent() }
+                    BucketSlice { records, covers_up_to, speed_percent: node.client_load.worked_for_peer(began) }
                 }));
             });
         }

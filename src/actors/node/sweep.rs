@@ -122,20 +122,28 @@ impl Node {
         };
         let read = move |storage: &dyn Storage| read_slice(storage, &prefixes, &sweep);
         self.read_in_background(read, move |node, read, overtaken| {
-            reply.send(read.map(|(records, resume_after)| {
-                let mut slice = SweptSlice::default();
-                for met in records {
-                    let bytes = met.key.len() + met.record.as_ref().map_or(0, |record| record.siblings.payload_bytes());
-                    if node.sweep_record(met, overtaken) {
-                        slice.left_over += 1;
-                        slice.left_over_bytes += bytes as u64;
-                    }
+            let (records, resume_after) = match read {
+                Ok(read) => read,
+                Err(error) => return reply.send(Err(error)),
+            };
+            let mut slice = SweptSlice::default();
+            for met in records {
+                let bytes = met.key.len() + met.record.as_ref().map_or(0, |record| record.siblings.payload_bytes());
+                slice.read_bytes += bytes as u64;
+                if node.sweep_record(met, overtaken) {
+                    slice.left_over += 1;
+                    slice.left_over_bytes += bytes as u64;
                 }
-                if resume_after.is_none() {
-                    node.end_sweep();
-                }
-                SweptSlice { resume_after: resume_after.or(next), ..slice }
-            }));
+            }
+            if resume_after.is_none() {
+                node.end_sweep();
+            }
+            slice.resume_after = resume_after.or(next);
+            if slice.left_over == 0 {
+                return reply.send(Ok(slice));
+            }
+            // The next slice waits for these deletions, so that they cannot pile up before the disk.
+            node.records.when_durable(move |_| reply.send(Ok(slice.clone())));
         });
     }
 

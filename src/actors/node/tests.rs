@@ -1,5 +1,6 @@
 //! Tests a shard whose reads and commits finish only when the test lets them.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -22,7 +23,7 @@ use slipring_messages::garbage::{CollectTombstones, SweepRecords, Tombstone};
 use slipring_messages::hints::{CountHints, Hint, SettleHints, Settlement};
 use slipring_messages::leaders::{LogError, LogStep, StepPartitionLog};
 use slipring_messages::metadata::MetadataChanged;
-use slipring_messages::repair::AuditPartition;
+use slipring_messages::repair::{AuditPartition, PageRange, ReadPage, StorePage, StoredPage};
 use slipring_messages::replica::{CoordinateWrite, ReadReplica, ReadReplicaError, Slot, StaleEpoch, WriteReplica};
 use slipring_messages::storage::StorageFailed;
 use slipring_messages::together::Together;
@@ -288,6 +289,161 @@ proptest! {
     fn late_reads_reorder_no_write_and_miss_none(steps in steps(), has_cache: bool) {
         System::new().block_on(play(steps, if has_cache { 1 << 20 } else { 0 }));
     }
+}
+
+impl Shard {
+    /// Starts a shard of another replica.
+    fn start_peer() -> Self {
+        Self::open(HeldDisk::new(), 9, 0, Duration::from_secs(60))
+    }
+
+    /// Adds a sibling, so that a version that is lost shows.
+    async fn add_sibling(&self, number: u8) {
+        let add = CoordinateWrite { conflict: Conflict::Siblings, ..write(number, Some("v".into()), 0) };
+        drop(self.ask(add).await);
+    }
+
+    async fn merge(&self, key: RecordKey, siblings: Siblings) {
+        let trace = TraceId::BACKGROUND;
+        let conflict = Conflict::Siblings;
+        let insists = Insistence::Nothing;
+        let write = WriteReplica { trace, epoch: 0, key, slot: Slot::Own, siblings, conflict, insists };
+        self.complete(write).await.unwrap();
+    }
+
+    /// Reads a page for another shard.
+    async fn page(&self, after: Option<RecordKey>, limit: u32) -> StorePage {
+        let range = PageRange { partition: PARTITION, tables: Vec::new(), after, limit };
+        let page = self.complete(ReadPage { epoch: 0, range: range.clone() }).await.unwrap();
+        StorePage { epoch: 0, range, page, tables: [("kv".to_owned(), Conflict::Siblings)].into() }
+    }
+
+    async fn store_page(&self, page: StorePage) -> StoredPage {
+        let stored = self.node.send(page);
+        self.catch_up().await;
+        self.finish_all().await;
+        stored.await.unwrap().unwrap()
+    }
+}
+
+/// Stores a page of three keys somewhere among these steps.
+async fn play_with_page(before: Vec<Step>, after: Vec<Step>, cache_bytes: u64) {
+    let peer = Shard::start_peer();
+    for number in 0..3 {
+        peer.add_sibling(number).await;
+    }
+    peer.finish_all().await;
+    let shard = Shard::start(cache_bytes);
+    let mut versions = [1; 3];
+    let mut play_steps = async |steps: Vec<Step>| {
+        for step in steps {
+            match step {
+                Step::Write(number) => {
+                    versions[usize::from(number)] += 1;
+                    shard.add_sibling(number).await;
+                }
+                Step::Read(number) => drop(shard.read(number).await),
+                Step::Deliver(which) => drop(shard.deliver(which).await),
+                Step::Audit | Step::Commit => drop(shard.commit().await),
+            }
+            shard.catch_up().await;
+        }
+    };
+    play_steps(before).await;
+    let stored = shard.node.send(peer.page(None, 100).await);
+    shard.catch_up().await;
+    play_steps(after).await;
+    shard.finish_all().await;
+    for (key, siblings) in stored.await.unwrap().unwrap().to_merge {
+        shard.merge(key, siblings).await;
+    }
+    assert_eq!([0, 1, 2].map(|number| shard.stored(number, &Slot::Own).versions().len()), versions);
+
+    let audit = shard.node.send(AuditPartition { partition: PARTITION, limit: 100 });
+    shard.catch_up().await;
+    shard.finish_all().await;
+    assert_eq!(audit.await.unwrap().unwrap().finding.unwrap().corrected, 0);
+}
+
+/// Copies all pages from a peer, where each side has some keys, and both have equal copies of some.
+async fn copy_in_pages(ours: BTreeSet<u8>, theirs: BTreeSet<u8>, equal: BTreeSet<u8>, limit: u32) {
+    let peer = Shard::start_peer();
+    let shard = Shard::start(0);
+    for number in theirs.union(&equal) {
+        peer.add_sibling(*number).await;
+    }
+    peer.finish_all().await;
+    for number in &equal {
+        shard.merge(key(*number), peer.stored(*number, &Slot::Own)).await;
+    }
+    for number in &ours {
+        shard.add_sibling(*number).await;
+    }
+    shard.finish_all().await;
+
+    let mut all = shard.store_page(peer.page(None, limit).await).await;
+    while let Some(last) = all.compared_up_to {
+        let next = shard.store_page(peer.page(Some(last), limit).await).await;
+        all.records += next.records;
+        all.to_merge.extend(next.to_merge);
+        all.to_push.extend(next.to_push);
+        all.compared_up_to = next.compared_up_to;
+    }
+    let new = &(&theirs - &ours) - &equal;
+    let differing = &(&theirs | &equal) & &ours;
+    assert_eq!(all.records, new.len() as u64);
+    assert!(new.iter().all(|number| shard.stored(*number, &Slot::Own) == peer.stored(*number, &Slot::Own)));
+    assert_eq!(Vec::from_iter(all.to_merge.into_keys()), Vec::from_iter(differing.into_iter().map(key)));
+    assert_eq!(all.to_push, Vec::from_iter(ours.into_iter().map(key)));
+}
+
+fn few_steps() -> impl Strategy<Value = Vec<Step>> {
+    (steps(), 0..8_usize).prop_map(|(steps, count)| steps.into_iter().take(count).collect())
+}
+
+fn some_keys() -> impl Strategy<Value = BTreeSet<u8>> {
+    prop::collection::btree_set(0..30_u8, 0..20)
+}
+
+proptest! {
+    #[test]
+    fn a_page_overwrites_no_write_that_races_with_it(before in few_steps(), after in few_steps(), has_cache: bool) {
+        System::new().block_on(play_with_page(before, after, if has_cache { 1 << 20 } else { 0 }));
+    }
+
+    #[test]
+    fn pages_find_every_difference_once(
+        ours in some_keys(),
+        theirs in some_keys(),
+        equal in some_keys(),
+        limit in 1..20_u32,
+    ) {
+        System::new().block_on(copy_in_pages(ours, theirs, equal, limit));
+    }
+}
+
+#[actix::test]
+async fn a_page_ends_at_a_megabyte_although_small_records_came_first() {
+    let peer = Shard::start_peer();
+    for number in 0..20 {
+        peer.write(number, Slot::Own, Some(vec![0; if number < 5 { 1 } else { 400_000 }].into())).await;
+    }
+    peer.finish_all().await;
+    let page = peer.page(None, 100).await.page;
+    assert_eq!((page.records.len(), page.covers_up_to), (7, Some(key(6))));
+}
+
+#[actix::test]
+async fn a_damaged_copy_is_left_to_the_ordinary_merge() {
+    let peer = Shard::start_peer();
+    let shard = Shard::start(0);
+    for replica in [&peer, &shard] {
+        replica.add_sibling(0).await;
+        replica.finish_all().await;
+    }
+    assert!(shard.disk.storage.corrupt(Space::Records, key(0).as_bytes()));
+    let stored = shard.store_page(peer.page(None, 100).await).await;
+    assert_eq!((stored.records, stored.to_merge.len(), stored.to_push.len()), (0, 1, 0));
 }
 
 #[test]

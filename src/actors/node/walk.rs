@@ -2,6 +2,8 @@
 //! bytes and in time.
 
 use bytes::Bytes;
+use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::ring::PartitionId;
 use slipring_storage::{ReadError, ScanPage, ScanRange, Space, Storage};
 use tokio::time::Instant;
 
@@ -14,11 +16,31 @@ pub(super) const PAGE_BYTES: usize = 1 << 20;
 const STEP_FIRST: usize = 4;
 const STEP_MAX: usize = 64;
 
+/// Returns the prefixes of the records of these tables in a partition, or of all if there are none.
+pub(super) fn prefixes(partition: PartitionId, tables: &[String]) -> Vec<Bytes> {
+    if tables.is_empty() {
+        return vec![Bytes::copy_from_slice(&partition.0.to_be_bytes())];
+    }
+    tables.iter().map(|table| RecordKey::new(partition, table, &[]).into()).collect()
+}
+
 /// Returns the next records that have one of these prefixes, which must be sorted.
 pub(super) fn read_records(
     storage: &dyn Storage,
     prefixes: &[impl AsRef<[u8]>],
     after: Option<&[u8]>,
+    limit: usize,
+    due_at: Option<Instant>,
+) -> Result<ScanPage, ReadError> {
+    read_records_until(storage, prefixes, after, None, limit, due_at)
+}
+
+/// Like [`read_records`], but the records end soon after the key `until`.
+pub(super) fn read_records_until(
+    storage: &dyn Storage,
+    prefixes: &[impl AsRef<[u8]>],
+    after: Option<&[u8]>,
+    until: Option<&[u8]>,
     limit: usize,
     due_at: Option<Instant>,
 ) -> Result<ScanPage, ReadError> {
@@ -33,6 +55,9 @@ pub(super) fn read_records(
         };
         let mut step = STEP_FIRST;
         while let Some(last) = position {
+            if until.is_some_and(|until| *last >= *until) {
+                return Ok(page);
+            }
             if records > 0 && (records >= limit || bytes >= PAGE_BYTES || is_due(due_at)) {
                 return Ok(ScanPage { resume_after: Some(last), ..page });
             }

@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use actix::{Actor, Context, Handler, Recipient};
 use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::pacing::Job;
 use slipring_dynamo::tombstones::collection::{Kept, KeptCounts};
 use slipring_dynamo::tombstones::garbage_list::GarbageEntry;
 use slipring_item::TableSchema;
@@ -33,7 +34,7 @@ use super::collect_tombstones::{Members, collect};
 use super::sweeper::Sweeper;
 use crate::backup::blocking::Blocking;
 use crate::load::client_load::ClientLoad;
-use crate::load::pacing::pause_after_slice;
+use crate::load::throttle::pause_after_slice;
 
 /// The shortest pause between two slices of a walk.
 const SLICE_PAUSE: Duration = Duration::from_millis(50);
@@ -245,7 +246,7 @@ impl CollectorState {
             if after.is_none() {
                 return Ok(());
             }
-            pause_after_slice(began, pause, &self.client_load).await;
+            pause_after_slice(&self.client_load, Job::Cleanup, began, 0, pause).await;
             if walk.candidates.len() >= together {
                 self.collect_those_of(walk).await;
             }

@@ -9,6 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::Recipient;
+use slipring_dynamo::pacing::Job;
+use slipring_dynamo::pacing::batch_size::BatchSize;
 use slipring_messages::garbage::SweepRecords;
 use slipring_storage::{Storage, Usage};
 use slipring_system::boxed_task::spawn_boxed;
@@ -18,13 +20,13 @@ use tracing::debug;
 
 use crate::backup::blocking::Blocking;
 use crate::load::client_load::ClientLoad;
-use crate::load::pacing::pause_after_slice;
+use crate::load::throttle::pause_after_slice;
 
-/// How many records are read at once. They block a shard for about a millisecond.
-const SLICE: usize = 64;
+/// The most records that are read at once.
+const SLICE_MAX: u32 = 512;
 
 /// The shortest pause between two slices.
-const SLICE_PAUSE: Duration = Duration::from_millis(12);
+const SLICE_PAUSE: Duration = Duration::from_millis(2);
 
 /// A reclaim rewrites all files, so it waits until this fraction of their size has been deleted.
 const DELETED_PART_MIN: f64 = 0.1;
@@ -96,22 +98,24 @@ impl Sweeper {
     async fn sweep(&self, shard: usize) -> Result<u64, actix::MailboxError> {
         let mut after = None;
         let mut deleted_bytes = 0;
+        let mut size = BatchSize::default();
         loop {
             let began = Instant::now();
-            match self.shards[shard].send(SweepRecords { after, limit: SLICE }).await? {
-                Ok(slice) => {
-                    deleted_bytes += slice.left_over_bytes;
-                    after = slice.resume_after;
-                }
+            let limit = size.records() as usize;
+            let slice = match self.shards[shard].send(SweepRecords { after, limit }).await? {
+                Ok(slice) => slice,
                 Err(error) => {
                     debug!(%error, "a sweep through the records has stopped early");
                     return Ok(deleted_bytes);
                 }
-            }
+            };
+            deleted_bytes += slice.left_over_bytes;
+            after = slice.resume_after;
             if after.is_none() {
                 return Ok(deleted_bytes);
             }
-            pause_after_slice(began, SLICE_PAUSE, &self.client_load).await;
+            size = size.after(began.elapsed(), self.client_load.share()).at_most(SLICE_MAX);
+            pause_after_slice(&self.client_load, Job::Cleanup, began, slice.read_bytes, SLICE_PAUSE).await;
         }
     }
 

@@ -115,7 +115,7 @@ impl RepairView {
         match (self.enabled, self.paused) {
             (false, _) => alarming("off (anti_entropy.enabled = false)", true),
             (true, true) => alarming("paused: `repair resume` goes on", true),
-            (true, false) => format!("running at {} % of its rates", self.speed_percent).into(),
+            (true, false) => format!("running for up to {} % of the time", self.speed_percent).into(),
         }
     }
 }

@@ -346,6 +346,16 @@ pub struct Reading {
     pub theirs: Vec<Digest>,
 }
 
+impl Reading {
+    /// Whether a large partition differs in few leaves. Writes in flight may be the only cause, so
+    /// another reading may spare both sides a walk through all of its records.
+    pub fn is_nearly_equal(&self) -> bool {
+        let is_large = !self.ours.contains(&Digest::EMPTY);
+        let differing = LeafSet::differing(&self.ours, &self.theirs).len() as usize;
+        is_large && (1..self.ours.len() / 2).contains(&differing)
+    }
+}
+
 /// Returns the leaves that differ in two readings taken some time apart. Writes in flight cause
 /// differences that need no repair. So a leaf counts as equal if any reading of one side matches
 /// any reading of the other.

@@ -1,9 +1,11 @@
 //! Comparing replicas: digests of their records, and the schedule of comparisons.
 
-pub mod batch_size;
 pub mod exchange;
 pub mod merkle;
-pub mod pace;
 pub mod refill;
 pub mod tree_log;
 pub mod tree_recovery;
+
+// The path that released programs import.
+#[doc(hidden)]
+pub use crate::pacing::pace;

@@ -1,4 +1,5 @@
-//! Controls the rate of hinted handoff, which runs as fast as it can without slowing clients.
+//! A controller for the rate of hinted handoff, which released programs may use. Nodes pace their
+//! hints with [`pacing`](crate::pacing) instead.
 //!
 //! ```text
 //!   p99 of requests   no requests   <= 1.25 x baseline   above, of reads or of writes
@@ -13,10 +14,10 @@
 //! the floor the baseline adapts, so that the rate recovers.
 
 use crate::baselines::Baselines;
-use std::time::Duration;
-
-pub use crate::baselines::TOLERATED;
 use crate::latency::Latencies;
+
+/// The rate halves when requests take this many times their baseline.
+pub const TOLERATED: f64 = 1.25;
 
 /// One increase, as a share of the cap. Larger steps overshoot, because the measuring window of a
 /// few seconds shows their effect late.
@@ -63,21 +64,22 @@ pub struct HandoffRate {
 impl HandoffRate {
     /// Starts at the floor, without baselines.
     pub fn new(bounds: RateBounds) -> Self {
-        Self { bounds, rate: bounds.floor, baselines: Baselines::new(RISING_SHARE), serving: false, throttled: false }
+        Self {
+            bounds,
+            rate: bounds.floor,
+            baselines: Baselines::new(RISING_SHARE, TOLERATED),
+            serving: false,
+            throttled: false,
+        }
     }
 
     /// Adjusts the rate to the p99 latencies since about the last tick.
     pub fn observe(&mut self, p99s_s: Latencies, handing_over: bool) {
-        self.adapt(p99s_s, false, handing_over);
-    }
-
-    /// Like [`observe`](Self::observe). `serves_clients` tells of requests without a latency.
-    pub fn adapt(&mut self, p99s_s: Latencies, serves_clients: bool, handing_over: bool) {
         let p99s_s = p99s_s.map(|p99_s| p99_s.filter(|seconds| seconds.is_finite() && *seconds > 0.0));
         let undisturbed = !handing_over || self.rate <= self.bounds.floor;
         let is_slower = self.baselines.observe(p99s_s, undisturbed);
         self.throttled = handing_over && is_slower;
-        self.serving = serves_clients || p99s_s.iter().any(Option::is_some);
+        self.serving = p99s_s.iter().any(Option::is_some);
         let next = if !handing_over {
             self.bounds.floor
         } else if self.throttled {
@@ -109,13 +111,6 @@ impl HandoffRate {
     pub fn batch(&self, max: usize) -> usize {
         let max = if self.serving { max.min(SERVED_BATCH_MAX) } else { max };
         ((self.rate * BATCH_S) as usize).clamp(1, max.max(1))
-    }
-
-    /// Like [`batch`](Self::batch), but large enough to reach the rate with one batch in each round
-    /// trip.
-    pub fn batch_across(&self, round_trip: Duration, max: usize) -> usize {
-        let in_flight = (self.rate * round_trip.as_secs_f64()) as usize;
-        in_flight.min(max).max(self.batch(max))
     }
 }
 

@@ -106,8 +106,7 @@ impl Operator<'_> {
         let has_stream = self.stage.roster.newest().tables().iter().any(|table| table.stream().is_some());
         let seconds = if has_stream { 2 } else { 10 };
         let records_per_s = self.application.tally().acknowledged as u64 / seconds + 1;
-        // The nodes serve the application, so they use only a tenth of the rate.
-        self.set_repair_rate(10 * records_per_s);
+        self.set_repair_rate(records_per_s);
         let first = self.next_spare;
         for _ in 0..joiners {
             self.stage_spare(None).await?;

@@ -5,12 +5,13 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use slipring::dynamo::anti_entropy::merkle::Digest;
 use slipring::dynamo::key_range::KeyRange;
+use slipring::dynamo::record_key::RecordKey;
 use slipring::dynamo::ring::PartitionId;
 use slipring::messages::LinkError;
 use slipring::messages::admin::AdminError;
 use slipring::messages::counts::{CountItems, ReadCounts};
 use slipring::messages::leaders::{LogError, PollProgress};
-use slipring::messages::repair::{ListBuckets, ReadTableDigests, RepairError};
+use slipring::messages::repair::{ListBuckets, PageRange, ReadPage, ReadTableDigests, RecordPage, RepairError};
 use slipring::messages::replica::{ReadReplicaError, ScanRanges, ScanSlice};
 
 use super::Records;
@@ -38,6 +39,12 @@ pub fn operations(records: &mut Records) {
     records.operation(&read, &Some(digests.into()), &[RepairError::Unsettled]);
     let (leaves, tables) = ((0..9).collect(), vec![TABLE.to_owned()]);
     records.another("tables", &ListBuckets { partition: PartitionId(17), leaves, after: None, limit: 256, tables });
+
+    let key = RecordKey::new(PartitionId(17), TABLE, b"k");
+    let range =
+        PageRange { partition: key.partition(), tables: vec![TABLE.to_owned()], after: Some(key.clone()), limit: 256 };
+    let page = RecordPage { records: vec![(key.clone(), "stored".into())], covers_up_to: Some(key), speed_percent: 50 };
+    records.operation(&ReadPage { epoch: 3, range }, &page, &[ReadReplicaError::Corrupt]);
 
     let counts =
         json!({"table": {"items": 5, "bytes": 600}, "indexes": [[77, {"items": 2, "bytes": 240}]], "sizes": [0, 1]});

@@ -149,6 +149,7 @@ const NUMBERS: &[(&str, u16)] = &[
     ("AnnounceTruncate", 192),
     ("ListUsedKeys", 193),
     ("PassTransaction", 195),
+    ("ReadPage", 196),
 ];
 
 const FRAME_MAX_BYTES: usize = 1 << 20;

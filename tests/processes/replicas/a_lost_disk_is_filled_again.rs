@@ -92,6 +92,31 @@ async fn a_node_without_its_disk_becomes_equal_with_no_reads() {
 }
 
 #[tokio::test]
+async fn a_refill_that_is_killed_fetches_only_the_rest() {
+    const COPIED: &str = "slipring_aae_keys_repaired_total";
+    let mut cluster = Cluster::start_with(3, &[("ring.partitions", "4")]);
+    fill(&cluster, KEYS, "v").await;
+    cluster.kill(&[2]);
+    cluster.nodes[2].lose_disk();
+    cluster.nodes[2].set("anti_entropy.records_per_s", "20");
+    cluster.start_all();
+    eventually("a fourth has arrived", async || cluster.nodes[2].metric_sum(COPIED) >= KEYS as f64 / 4.0).await;
+    cluster.kill(&[2]);
+    let arrived = records(&open(&cluster.nodes[2].data_dir)).len();
+    assert!(arrived < KEYS, "the refill was over before the kill");
+
+    cluster.nodes[2].unset("anti_entropy.records_per_s");
+    cluster.start_all();
+    verify_all(&cluster.nodes[2]).await;
+    assert_eq!(cluster.metric_sum(COPIED), (KEYS - arrived) as f64);
+    assert!(cluster.nodes[2].metric_sum("slipring_background_bytes_total") > 0.0);
+    cluster.nodes.iter_mut().for_each(Node::kill);
+    let refilled = open(&cluster.nodes[2].data_dir);
+    assert_eq!(records(&refilled), records(&open(&cluster.nodes[0].data_dir)));
+    assert_trees_fit(&refilled);
+}
+
+#[tokio::test]
 #[ignore = "slow"]
 async fn a_killed_node_has_no_tree_to_rebuild() {
     // Every partition is audited within 3 seconds.

@@ -17,7 +17,7 @@ use slipring_metrics::{HintLoss, Outcome};
 use tokio::time::sleep;
 
 use super::{KEY, cluster, encoded, get, item, key, name, put, run};
-use crate::{Plan, Scene};
+use crate::{Delay, Plan, Scene};
 
 const LITTLE_BYTES: u64 = 4 << 10;
 
@@ -301,7 +301,13 @@ fn a_shard_forgets_a_dirty_range_only_once_anti_entropy_has_stored_it() {
 /// `latency_ms` meanwhile.
 fn delivered_beside_requests_of(latency_ms: u64) -> u64 {
     let delivered = Cell::new(0);
-    run(&cluster(3), async |scene| {
+    run(&Plan { delay: Delay { min_ms: 20, max_ms: 20 }, ..cluster(3) }, async |scene| {
+        scene.cluster.configure(|config| {
+            config.hinted_handoff.rate_min = 50;
+            config.hinted_handoff.rate_max = 200;
+        });
+        scene.crash(0).await;
+        scene.start(0);
         scene.take_down(&[2]).await;
         scene.write_keys(0, 2_000).await;
         let latency = Rc::new(Cell::new(Duration::from_millis(10)));
@@ -322,8 +328,8 @@ fn delivered_beside_requests_of(latency_ms: u64) -> u64 {
             sleep(Duration::from_millis(10)).await;
         }
         latency.set(Duration::from_millis(latency_ms));
-        // The rate changes at the handoff's ticks, which fall on the whole seconds of the run.
-        sleep(Duration::from_millis(1_000 - scene.stage.trace.now_ms() % 1_000)).await;
+        // The share of the time halves once a second.
+        sleep(Duration::from_secs(3)).await;
         let waiting = scene.hints(&[0]).await;
         sleep(Duration::from_secs(4)).await;
         delivered.set(waiting - scene.hints(&[0]).await);
@@ -336,7 +342,6 @@ fn delivered_beside_requests_of(latency_ms: u64) -> u64 {
 fn hints_are_delivered_more_slowly_while_requests_are_slower() {
     let calm = delivered_beside_requests_of(12);
     let disturbed = delivered_beside_requests_of(40);
-    // The rate starts at 100 a second, and rises by at least as much every second.
-    assert!(calm >= 900, "{calm}");
-    assert!((200..=600).contains(&disturbed), "{disturbed}, and {calm} beside calm requests");
+    assert!((760..=840).contains(&calm), "{calm}, at 200 a second");
+    assert!((180..=400).contains(&disturbed), "{disturbed}, and {calm} beside calm requests");
 }

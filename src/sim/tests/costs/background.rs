@@ -199,7 +199,7 @@ fn a_join_beside_the_most_tables_takes_over_no_more_at_a_time() {
 
 /// Counts the nodes on which repair and the other background work have slowed down.
 fn yielding_nodes(scene: &Scene) -> u64 {
-    scene.total(|metrics| u64::from(metrics.load.yielding.get() > 0 && metrics.repair.speed_percent.get() <= 10))
+    scene.total(|metrics| u64::from(metrics.load.yielding.get() > 0 && metrics.repair.speed_percent.get() <= 50))
 }
 
 #[test]

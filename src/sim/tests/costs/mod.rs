@@ -4,6 +4,7 @@
 
 mod background;
 mod ceilings;
+mod copies;
 mod index_builds;
 mod requests;
 mod slow_replicas;

@@ -262,9 +262,8 @@ fn leader(cluster: &Cluster) -> usize {
     leader.expect("a leader")
 }
 
-/// Slows a move down, so that a node can be killed during it. Under load the move gets a tenth of
-/// this rate.
-const SLOWLY: (&str, &str) = ("anti_entropy.records_per_s", "800");
+/// Slows a move down, so that a node can be killed during it.
+const SLOWLY: (&str, &str) = ("anti_entropy.records_per_s", "80");
 const MOVED_SLOWLY: usize = 600;
 
 /// The node that is killed in the middle of a move.
