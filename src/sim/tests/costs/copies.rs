@@ -44,7 +44,7 @@ fn is_refilled(scene: &Scene, node: usize) -> bool {
 
 #[test]
 fn a_refill_reads_each_record_once_and_lists_none_for_the_second_source() {
-    measure(&plan(2), async |scene| {
+    measure(&plan(4), async |scene| {
         fill(scene).await;
         replace_disk(scene, 2).await;
         let meter = scene.meter();
@@ -64,7 +64,7 @@ fn a_refill_from_peers_without_pages_fetches_by_key() {
         wait_until(scene, |scene| is_refilled(scene, 2)).await;
         assert_eq!(copied(scene, 2), u64::from(ITEMS));
     };
-    let ending = play_at_level(FeatureLevel::TABLE_FENCES, 1, &plan(2), script).unwrap();
+    let ending = play_at_level(FeatureLevel::TABLE_FENCES, 1, &plan(4), script).unwrap();
     assert_eq!(ending.violations, []);
 }
 
@@ -95,7 +95,7 @@ async fn fill_for_a_slow_copy(scene: &mut Scene) {
 #[test]
 fn a_refill_goes_on_where_it_was_after_a_kill_of_either_side() {
     for killed in [1, 2] {
-        measure(&plan(2), async |scene| {
+        measure(&plan(4), async |scene| {
             fill_for_a_slow_copy(scene).await;
             replace_disk(scene, 2).await;
             let copied = copy_with_a_kill(scene, 2, killed, |scene| is_refilled(scene, 2)).await;
