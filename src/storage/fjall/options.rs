@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use fjall::compaction::Leveled;
-use fjall::config::{PartitioningPolicy, PinningPolicy};
+use fjall::config::{BlockSizePolicy, PartitioningPolicy, PinningPolicy};
 use fjall::{CompressionType, Database, DatabaseBuilder, KeyspaceCreateOptions, KvSeparationOptions};
 
 use super::reclaim::{MIN_STALE_PART, REWRITTEN_PART};
@@ -27,13 +27,14 @@ const WORKER_THREADS: usize = 3;
 /// Files that the engine keeps open for reads, at most.
 const OPEN_FILES: usize = 400;
 
-/// Whether filters and indexes of tables stay in memory: 1.6 bytes for each item. Otherwise a read
-/// fetches and checks whole blocks of them, which grow with the table, and a read of ten million
+/// Whether new tables split their filters and indexes into blocks of 4 KiB, which live in the
+/// cache. Only a list of those blocks stays in memory. Whole ones would take 1 % of the data.
+pub(crate) const PARTITION_BLOCKS: bool = true;
+
+/// Whether the whole filters and indexes that earlier releases wrote stay in memory, until merges
+/// replace their tables. Otherwise a read fetches and checks all of one, and a read of ten million
 /// items takes 14 times as long.
 pub(crate) const PIN_BLOCKS: bool = true;
-
-/// Whether filters and indexes are partitioned. They stay in memory, so they need not be.
-pub(crate) const PARTITION_BLOCKS: bool = false;
 
 /// The size of the tables that merges write. lsm-tree's `PullDown` has about the same.
 pub(crate) const TABLE_BYTES: u64 = 64 * MIB;
@@ -49,13 +50,13 @@ const MIN_JOURNAL_BYTES: u64 = 64 * MIB;
 /// The engine's limits for memory and disk.
 ///
 /// With the defaults, the engine's memory is at most the cache (32 MiB), four write buffers of 16
-/// MiB for a keyspace under load, and about 2 bytes for each item in indexes and filters. Journals
-/// and pending compactions take up to about 300 MiB of disk beside the items, so the device needs
-/// at least 1 GiB.
+/// MiB for a keyspace under load, and about one key for each 200 KiB of tables. Journals and
+/// pending compactions take up to about 300 MiB of disk beside the items, so the device needs at
+/// least 1 GiB.
 #[derive(Clone, Debug)]
 pub struct EngineOptions {
-    /// Bytes of blocks and values kept in memory for reads. A small cache costs little, because the
-    /// operating system's page cache backs it.
+    /// Bytes of blocks, filters, indexes and values kept in memory for reads. A small cache costs
+    /// little, because the operating system's page cache backs it.
     pub cache_bytes: u64,
     /// Bytes of index entries kept in memory for ranges that are scanned again and again.
     pub scan_cache_bytes: u64,
@@ -112,6 +113,15 @@ impl EngineOptions {
     }
 }
 
+/// Returns the size of a table's blocks. Hints are mostly scanned, so theirs are large. That keeps
+/// their index small even if the keys are long.
+pub(crate) const fn block_bytes(space: Space) -> u32 {
+    match space {
+        Space::Hints => 32 * 1024,
+        Space::Records | Space::Meta | Space::Indexes => 4 * 1024,
+    }
+}
+
 /// Records are separated from their keys (from 1 KiB up), which halves the write amplification.
 /// Hints, metadata and index entries are small or short-lived: a plain tree suits them.
 ///
@@ -124,6 +134,7 @@ pub(crate) fn keyspace_options(space: Space) -> KeyspaceCreateOptions {
     let strategy = Leveled::default().with_table_target_size(TABLE_BYTES).with_l0_threshold(LEVEL_ZERO_THRESHOLD);
     let options = KeyspaceCreateOptions::default()
         .max_memtable_size(u64::MAX)
+        .data_block_size_policy(BlockSizePolicy::all(block_bytes(space)))
         .filter_block_pinning_policy(PinningPolicy::all(PIN_BLOCKS))
         .index_block_pinning_policy(PinningPolicy::all(PIN_BLOCKS))
         .filter_block_partitioning_policy(PartitioningPolicy::all(PARTITION_BLOCKS))

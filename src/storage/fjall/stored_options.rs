@@ -18,14 +18,15 @@ use std::path::Path;
 use fjall::{AbstractTree, Keyspace, UserKey, UserValue};
 use lsm_tree::{Guard as _, SeqNo, SequenceNumberCounter};
 
-use super::options::{LEVEL_ZERO_THRESHOLD, PARTITION_BLOCKS, PIN_BLOCKS, TABLE_BYTES};
+use super::options::{LEVEL_ZERO_THRESHOLD, PARTITION_BLOCKS, PIN_BLOCKS, TABLE_BYTES, block_bytes};
 use super::reclaim::REWRITTEN_PART;
 use crate::Space;
 
 /// Each option that a release has changed, in fjall's encoding. A per-level policy is a length and
-/// one byte for each entry. The last option applies only to keyspaces with separated values.
-fn wanted() -> [(&'static str, Vec<u8>); 7] {
+/// then its entries. The last option applies only to keyspaces with separated values.
+fn wanted(space: Space) -> [(&'static str, Vec<u8>); 8] {
     [
+        ("data_block_size_policy", [&[1][..], &block_bytes(space).to_le_bytes()].concat()),
         ("filter_block_partitioning_policy", vec![1, u8::from(PARTITION_BLOCKS)]),
         ("filter_block_pinning_policy", vec![1, u8::from(PIN_BLOCKS)]),
         ("index_block_partitioning_policy", vec![1, u8::from(PARTITION_BLOCKS)]),
@@ -71,10 +72,8 @@ fn store(engine: &Path) -> lsm_tree::Result<usize> {
     let mut changes = BTreeMap::<UserKey, UserValue>::new();
     for entry in tree.prefix("n", SeqNo::MAX, None) {
         let (key, name) = entry.into_inner()?;
-        if !Space::ALL.iter().any(|space| space.name().as_bytes() == &*name) {
-            continue;
-        }
-        for (option, value) in wanted() {
+        let Some(space) = Space::ALL.into_iter().find(|space| space.name().as_bytes() == &*name) else { continue };
+        for (option, value) in wanted(space) {
             let key = [b"c", &key[1..], option.as_bytes()].concat();
             if tree.get(&key, SeqNo::MAX)?.is_none_or(|stored| *stored != *value) {
                 changes.insert(key.into(), value.into());

@@ -1,5 +1,6 @@
 //! Tests that need the engine on disk: damaged files, a full device, load.
 
+mod indexes;
 mod merges;
 mod upkeep;
 
@@ -176,11 +177,11 @@ fn a_bit_that_flips_in_a_table_is_an_error() {
     let engine = open(folder.path());
     let mut batch = Batch::default();
     for key in 0..1000_u32 {
-        batch.put(Space::Hints, key.to_be_bytes().to_vec(), random_value(key.into(), 100));
+        batch.put(Space::Indexes, key.to_be_bytes().to_vec(), random_value(key.into(), 100));
     }
     engine.commit(&batch, Persist::Sync).unwrap();
     flush(&engine);
-    let keyspace = engine.keyspace(Space::Hints).path().to_path_buf();
+    let keyspace = engine.keyspace(Space::Indexes).path().to_path_buf();
     drop(engine);
     let [table] = &files_of(&keyspace, "tables")[..] else {
         panic!("one table");
@@ -189,9 +190,9 @@ fn a_bit_that_flips_in_a_table_is_an_error() {
     overwrite(table, 50_000, &[bytes[50_000] ^ 1]);
 
     let engine = open(folder.path());
-    let error = engine.scan(Space::Hints, ScanRange::all(), 2000).unwrap_err();
-    assert!(matches!(error, ReadError::Corrupt { space: Space::Hints, .. }), "{error}");
-    let damaged = (0..1000_u32).filter(|key| engine.get(Space::Hints, &key.to_be_bytes()).is_err()).count();
+    let error = engine.scan(Space::Indexes, ScanRange::all(), 2000).unwrap_err();
+    assert!(matches!(error, ReadError::Corrupt { space: Space::Indexes, .. }), "{error}");
+    let damaged = (0..1000_u32).filter(|key| engine.get(Space::Indexes, &key.to_be_bytes()).is_err()).count();
     assert!((1..100).contains(&damaged), "{damaged} keys of one block");
 }
 
