@@ -1,8 +1,8 @@
 //! The threads that merge the levels of all keyspaces for as long as any is over its share.
 //!
 //! fjall itself merges only after a flush, and only the fullest level. If that one is busy, level 0
-//! grows until commits wait, and then nothing is flushed any more. Here one thread serves level 0
-//! alone, so no commit waits for a deeper merge.
+//! grows until commits wait, and then nothing is flushed any more. Here one thread serves levels 0
+//! and 1 alone, so no commit waits for a deeper merge.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -47,24 +47,33 @@ struct Shared {
     has_failed: AtomicBool,
 }
 
-/// Chooses a thread's next merge in a keyspace.
+/// Chooses a merge in a keyspace.
 type Choice = fn(&Shared, &Merger, &Levels) -> Option<Merge>;
 
 impl Compactor {
     pub(crate) fn start(database: Database, mergers: Arc<[Merger; 4]>, probe: Arc<SpaceProbe>) -> io::Result<Self> {
+        Self::with_deep_threads(DEEP_THREADS, database, mergers, probe)
+    }
+
+    pub(super) fn with_deep_threads(
+        deep_threads: usize,
+        database: Database,
+        mergers: Arc<[Merger; 4]>,
+        probe: Arc<SpaceProbe>,
+    ) -> io::Result<Self> {
         let (events, changed, is_stopping, has_failed) = Default::default();
         let shared = Arc::new(Shared { database, mergers, probe, events, changed, is_stopping, has_failed });
         let mut compactor = Self { shared, threads: Vec::new() };
-        compactor.spawn("merge-new", Shared::merge_of_level_zero)?;
-        for _ in 0..DEEP_THREADS {
-            compactor.spawn("merge-deep", Shared::deep_merge)?;
+        compactor.spawn("merge-new", &[Shared::relief_of_level_one, Shared::merge_of_level_zero])?;
+        for _ in 0..deep_threads {
+            compactor.spawn("merge-deep", &[Shared::deep_merge])?;
         }
         Ok(compactor)
     }
 
-    fn spawn(&mut self, name: &str, choice: Choice) -> io::Result<()> {
+    fn spawn(&mut self, name: &str, choices: &'static [Choice]) -> io::Result<()> {
         let shared = Arc::clone(&self.shared);
-        self.threads.push(std::thread::Builder::new().name(name.to_owned()).spawn(move || shared.work(choice))?);
+        self.threads.push(std::thread::Builder::new().name(name.to_owned()).spawn(move || shared.work(choices))?);
         Ok(())
     }
 
@@ -92,7 +101,7 @@ impl Drop for Compactor {
 }
 
 impl Shared {
-    fn work(&self, choice: Choice) {
+    fn work(&self, choices: &[Choice]) {
         loop {
             let seen = *self.events();
             if self.is_stopping.load(Ordering::Relaxed) {
@@ -101,8 +110,7 @@ impl Shared {
             let is_flushing = self.mergers.iter().any(|merger| merger.keyspace.tree.sealed_memtable_count() > 0);
             let mut has_merged = false;
             for merger in self.mergers.iter() {
-                let Some(claim) = merger.claim(|levels| choice(self, merger, levels)) else { continue };
-                has_merged |= self.run(merger, claim).unwrap_or_else(|error| {
+                has_merged |= self.run_first_of(choices, merger).unwrap_or_else(|error| {
                     tracing::error!(%error, "storage files could not be merged");
                     self.has_failed.store(true, Ordering::Relaxed);
                     false
@@ -118,6 +126,17 @@ impl Shared {
                 drop(self.changed.wait_timeout_while(self.events(), pause, |events| *events == seen));
             }
         }
+    }
+
+    /// Tries the choices in their order, until one has taken a table. Returns whether one has.
+    fn run_first_of(&self, choices: &[Choice], merger: &Merger) -> fjall::Result<bool> {
+        for choice in choices {
+            let Some(claim) = merger.claim(|levels| choice(self, merger, levels)) else { continue };
+            if self.run(merger, claim)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     fn run(&self, merger: &Merger, claim: Claim<'_>) -> fjall::Result<bool> {
@@ -136,10 +155,13 @@ impl Shared {
         merges.into_iter().find(|merge| self.has_room_for(merger, levels, *merge))
     }
 
+    fn relief_of_level_one(&self, merger: &Merger, levels: &Levels) -> Option<Merge> {
+        let merge = merger.unstuck(levels, levels.relief_of_level_one(merger.scale)?);
+        self.has_room_for(merger, levels, merge).then_some(merge)
+    }
+
     fn deep_merge(&self, merger: &Merger, levels: &Levels) -> Option<Merge> {
-        let unstuck =
-            |merge: Merge| if merger.is_stuck(levels, merge.source()) { Merge::Whole(merge.source()) } else { merge };
-        let mut merges = levels.due_merges(merger.scale).into_iter().map(unstuck);
+        let mut merges = levels.due_merges(merger.scale).into_iter().map(|merge| merger.unstuck(levels, merge));
         merges.find(|merge| self.has_room_for(merger, levels, *merge))
     }
 

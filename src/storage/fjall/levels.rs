@@ -29,6 +29,9 @@ const LEVEL_ZERO_TABLES: usize = 4;
 /// Level 0 joins a level of up to this many times its size. A larger one gets a level above it.
 const JOINED_TIMES: u64 = 2 * RATIO;
 
+/// Level 1 is passed on before level 0 joins it, if it is more than this many times as large.
+const OVERGROWN_TIMES: u64 = 3;
+
 /// Every level may hold this much.
 const SHARE_MIN_BYTES: u64 = 4 * MIB;
 
@@ -128,6 +131,15 @@ impl Levels {
         let may_take_long = first == LAST && self.stale_bytes > STALE_MAX_BYTES;
         let joined = (is_small && !may_take_long).then_some(Merge::Join(first));
         joined.into_iter().chain([Merge::Whole(0)]).find(|merge| self.is_free_for(*merge))
+    }
+
+    /// Returns the merge of level 1 that must come before the next one of level 0. Under a heavy
+    /// load those follow each other without a gap. Level 1 would then never be free for another
+    /// thread, and each of them would rewrite more than the last.
+    pub(crate) fn relief_of_level_one(&self, scale: Scale) -> Option<Merge> {
+        let is_wanted_again = self.level_zero_tables >= LEVEL_ZERO_TABLES;
+        let is_overgrown = self.bytes[1] > self.share_bytes(1).max(OVERGROWN_TIMES * self.bytes[0]);
+        (is_wanted_again && is_overgrown).then(|| self.merge_from(1, scale))
     }
 
     /// Returns the merges of the levels that exceed their shares, the most urgent first.

@@ -76,6 +76,11 @@ impl Merger {
     pub(crate) fn is_stuck(&self, levels: &Levels, level: usize) -> bool {
         levels.bytes[level] > 0 && self.stuck_at_bytes[level].load(Ordering::Relaxed) == levels.bytes[level]
     }
+
+    /// Returns the merge, or that of its whole level if the level is stuck.
+    pub(crate) fn unstuck(&self, levels: &Levels, merge: Merge) -> Merge {
+        if self.is_stuck(levels, merge.source()) { Merge::Whole(merge.source()) } else { merge }
+    }
 }
 
 impl Claim<'_> {
@@ -97,8 +102,11 @@ impl Claim<'_> {
             }
         }
         let has_taken = !before.is_subset(&tables_of(source).unwrap_or_default());
-        // The strategy counts its levels from the first in use, so it misses if that changes.
-        let has_hit = self.merger.levels().first_in_use() == self.levels.first_in_use();
+        // The strategy counts its levels from the first in use, so it misses if that changes. It
+        // also misses if it can move a new table of level 0 there, which it does before all else.
+        let after = self.merger.levels();
+        let first = self.levels.first_in_use();
+        let has_hit = after.first_in_use() == first && after.bytes[first] == self.levels.bytes[first];
         let is_part = matches!(self.merge, Merge::Part(_));
         if is_part && has_hit && !has_taken {
             stuck_at_bytes[source].store(self.levels.bytes[source], Ordering::Relaxed);

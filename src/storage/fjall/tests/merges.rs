@@ -6,16 +6,17 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use fjall::{AbstractTree as _, Database};
-use lsm_tree::compaction::MoveDown;
+use fjall::{AbstractTree as _, AnyTree, Database, Keyspace};
+use lsm_tree::compaction::{MoveDown, PullDown};
 
 use super::upkeep::eventually;
 use super::{flush, random_value};
+use crate::fjall::compactor::Compactor;
 use crate::fjall::levels::{LAST, Merge, Scale};
 use crate::fjall::merge_down::{Step, merge_down};
 use crate::fjall::merges::Merger;
 use crate::fjall::options::keyspace_options;
-use crate::{Batch, CommitError, EngineOptions, FjallStorage, Persist, Space, Storage};
+use crate::{Batch, CommitError, EngineOptions, FjallStorage, Persist, Space, SpaceProbe, SpaceReading, Storage};
 
 fn open_with_small_buffers(folder: &Path, stall_limit: Duration) -> FjallStorage {
     let options = EngineOptions { write_buffer_bytes: 64 << 10, stall_limit, ..EngineOptions::default() };
@@ -43,6 +44,33 @@ fn commits_slow_down_behind_a_merge_that_is_held_up_and_go_on_after_it() {
     assert!(engine.usage().commit_delay > Duration::ZERO);
 }
 
+/// The merge that is held up takes nothing from level 0, and no flush follows it. So fjall would
+/// never merge again by itself.
+#[test]
+fn a_full_level_zero_is_merged_although_no_flush_comes() {
+    let folder = tempfile::tempdir().unwrap();
+    let engine = open_with_small_buffers(folder.path(), Duration::from_millis(200));
+    let records = engine.keyspace(Space::Records);
+    let AnyTree::Blob(tree) = &records.tree else { panic!("records keep their values apart") };
+    for (round, level) in [(0, LAST), (1, 1)] {
+        commit(&engine, round..round + 1).unwrap();
+        flush(&engine);
+        tree.compact(Arc::new(MoveDown(0, level as u8)), 0).unwrap();
+    }
+    let stalled = std::thread::scope(|scope| {
+        let _gate = engine.rests.last_level_gate.write().unwrap();
+        scope.spawn(|| tree.compact(Arc::new(PullDown(1, LAST as u8)), 0).unwrap());
+        eventually("the merge does not begin", || tree.index.is_compacting());
+        let is_stalled = |round: &u32| commit(&engine, *round..round + 1).is_err() && tree.l0_run_count() >= 20;
+        let stalled = (2..1_000).find(is_stalled).expect("level 0 cannot be merged");
+        eventually("the flushes do not end", || tree.sealed_memtable_count() == 0);
+        // Each flush has queued merges of fjall's own, which must find the levels busy.
+        std::thread::sleep(Duration::from_millis(100));
+        stalled
+    });
+    eventually("the commits have stopped for good", || commit(&engine, stalled..stalled + 1).is_ok());
+}
+
 #[test]
 fn no_commit_waits_for_a_merge_into_a_large_last_level() {
     let folder = tempfile::tempdir().unwrap();
@@ -66,6 +94,34 @@ fn no_commit_waits_for_a_merge_into_a_large_last_level() {
 
 const SCALE: Scale = Scale { table_bytes: 64 << 10 };
 const KEYS: u32 = 10_000;
+
+/// Flushes a table of these keys, with 800 bytes for each.
+fn flush_keys(keyspace: &Keyspace, keys: impl Iterator<Item = u32>) {
+    for key in keys {
+        keyspace.insert(key.to_be_bytes(), random_value(key.into(), 800)).unwrap();
+    }
+    keyspace.rotate_memtable_and_wait().unwrap();
+}
+
+/// Under a heavy load the other threads never find level 1 free, which is as if there were none.
+#[test]
+fn level_one_is_passed_on_even_if_only_level_zero_gets_its_turn() {
+    let folder = tempfile::tempdir().unwrap();
+    let database = EngineOptions::default().database(folder.path()).open().unwrap();
+    let keyspace = |space: Space| database.keyspace(space.name(), || keyspace_options(space)).unwrap();
+    let records = keyspace(Space::Records);
+    flush_keys(&records, 0..KEYS);
+    flush_keys(&records, 0..KEYS);
+    records.tree.compact(Arc::new(PullDown(0, 1)), 0).unwrap();
+    for _ in 0..4 {
+        flush_keys(&records, 0..100);
+    }
+    let mergers = Arc::new(Space::ALL.map(|space| Merger::new(keyspace(space), SCALE)));
+    let probe: SpaceProbe = Box::new(|| Ok(SpaceReading { free_bytes: 1 << 40, device_bytes: 1 << 40 }));
+    let _compactor = Compactor::with_deep_threads(0, database.clone(), Arc::clone(&mergers), Arc::new(probe)).unwrap();
+    eventually("level 0 is not merged", || records.tree.l0_run_count() == 0);
+    assert_eq!(records.tree.level_table_count(1), Some(0));
+}
 
 /// A keyspace without threads of ours, and the values that it should have.
 struct Filled {
@@ -140,6 +196,21 @@ fn values_that_are_stored_with_their_keys_are_collected_in_small_steps() {
     let merges = filled.collect();
     assert!(merges.iter().all(|(merge, tables)| *merge == Merge::Part(5) && *tables < 20), "{merges:?}");
     assert!(filled.amplification() < 1.1, "{}", filled.amplification());
+}
+
+/// A level that counts as stuck is merged whole, which may rewrite all data.
+#[test]
+fn a_step_that_moves_a_new_table_instead_does_not_make_its_level_stuck() {
+    let Filled { merger, database, _folder, .. } = Filled::with_garbage(|_| 800);
+    let keyspace = &merger.keyspace;
+    flush_keys(keyspace, 0..10);
+    keyspace.tree.compact(Arc::new(PullDown(0, 4)), 0).unwrap();
+    // This flush passes fjall by, which would move the table itself.
+    keyspace.insert(KEYS.to_be_bytes(), "new").unwrap();
+    keyspace.tree.flush_active_memtable(0).unwrap();
+    merger.claim(|_| Some(Merge::Part(5))).unwrap().run(&database).unwrap();
+    assert_eq!(keyspace.tree.l0_run_count(), 0);
+    assert!(!merger.is_stuck(&merger.levels(), 5));
 }
 
 #[test]
