@@ -25,7 +25,7 @@ pub struct NextHints {
 pub enum WhichHints {
     /// In key order, starting after this key.
     ByKey(Option<RecordKey>),
-    /// The oldest first.
+    /// The old ones, in key order. A hint that has only just grown old may be left for later.
     ByAge {
         /// Only hints that were first stored before this time, in ms since the Unix epoch.
         before_ms: u64,
@@ -109,7 +109,8 @@ pub struct HintSurvey {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HintsWaiting {
     pub pending: HintsPending,
-    /// When the oldest hint was stored, in ms since the Unix epoch.
+    /// When the oldest hint was stored, in ms since the Unix epoch. Among many hints, the time may
+    /// be a little too early.
     pub oldest_ms: u64,
     /// Like `oldest_ms`, for each table by storage name.
     pub oldest_by_table: Vec<(String, u64)>,

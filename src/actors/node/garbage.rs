@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use actix::{Handler, ResponseFuture};
 use slipring_dynamo::anti_entropy::merkle::Digest;
+use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::tombstones::collection::{CopyState, Kept, dead_since_ms, why_kept};
 use slipring_dynamo::tombstones::garbage_list::{Fate, GARBAGE_PREFIX, GarbageEntry};
@@ -20,7 +21,7 @@ use slipring_wire::budget::PageBudget;
 
 use super::disk_reads::{Overtaken, Reply};
 use super::lookups::{Loaded, load};
-use super::node_parts::StorageKey;
+use super::node_parts::{StorageKey, hint_key};
 use super::{Node, unreadable};
 
 /// How many entries of the garbage list are scanned at once.
@@ -55,7 +56,16 @@ enum StoredCopy {
     Corrupt,
 }
 
-fn read_copies(storage: &dyn Storage, tombstones: Vec<Tombstone>) -> Vec<(RecordKey, StoredCopy)> {
+/// What the disk has of a tombstone's key.
+struct Probed {
+    key: RecordKey,
+    copy: StoredCopy,
+    /// The nodes for which it surely has no hint of the key.
+    unhinted: Vec<NodeId>,
+}
+
+/// Reads the copy of each tombstone's key, and its hints for `targets`.
+fn read_copies(storage: &dyn Storage, tombstones: Vec<Tombstone>, targets: &[NodeId]) -> Vec<Probed> {
     let read = |Tombstone { key, digest }| {
         let copy = match load(storage, &StorageKey::of(&key, &Slot::Own)) {
             Ok(None) => StoredCopy::Absent,
@@ -65,7 +75,9 @@ fn read_copies(storage: &dyn Storage, tombstones: Vec<Tombstone>) -> Vec<(Record
             Err(ReadReplicaError::Corrupt) => StoredCopy::Corrupt,
             Ok(Some(_)) | Err(_) => StoredCopy::Other,
         };
-        (key, copy)
+        let has_no_hint = |target: &&NodeId| matches!(storage.get(Space::Hints, &hint_key(target, &key)), Ok(None));
+        let unhinted = targets.iter().filter(has_no_hint).cloned().collect();
+        Probed { key, copy, unhinted }
     };
     tombstones.into_iter().map(read).collect()
 }
@@ -169,8 +181,18 @@ impl Node {
         }
     }
 
-    fn copy_state(&mut self, key: &RecordKey, copy: &StoredCopy, overtaken: &Overtaken) -> CopyState {
-        if self.hints.ledger().keeps(key) {
+    /// Whether the shard may have a hint of the key by now, or is about to write one.
+    fn is_hinted(&self, Probed { key, unhinted, .. }: &Probed, overtaken: &Overtaken) -> bool {
+        let may_have_one = |target: &NodeId| {
+            let at = StorageKey::of(key, &Slot::HintFor(target.clone()));
+            !unhinted.contains(target) || self.is_outdated(&at, overtaken)
+        };
+        self.hints.ledger().targets_in(key.partition()).any(may_have_one) || self.lookups.contains_hint_of(key)
+    }
+
+    fn copy_state(&mut self, probed: &Probed, overtaken: &Overtaken) -> CopyState {
+        let Probed { key, copy, .. } = probed;
+        if self.is_hinted(probed, overtaken) {
             return CopyState::Hinted;
         }
         let at = StorageKey::of(key, &Slot::Own);
@@ -188,12 +210,12 @@ impl Node {
 
     /// Queues the deletion of the record if it matches the tombstone exactly. Returns whether it
     /// did.
-    fn collect(&mut self, key: &RecordKey, copy: &StoredCopy, overtaken: &Overtaken) -> bool {
-        let StoredCopy::Same(siblings) = copy else { return false };
-        if self.paused_for_snapshot || self.copy_state(key, copy, overtaken) != CopyState::Same {
+    fn collect(&mut self, probed: &Probed, overtaken: &Overtaken) -> bool {
+        let StoredCopy::Same(siblings) = &probed.copy else { return false };
+        if self.paused_for_snapshot || self.copy_state(probed, overtaken) != CopyState::Same {
             return false;
         }
-        self.records.remove(StorageKey::of(key, &Slot::Own), Some(siblings));
+        self.records.remove(StorageKey::of(&probed.key, &Slot::Own), Some(siblings));
         true
     }
 }
@@ -220,9 +242,11 @@ impl Handler<Together<ProbeTombstones>> for Node {
 
     fn handle(&mut self, Together { requests, answers }: Together<ProbeTombstones>, _: &mut Self::Context) {
         for (at, probe) in requests.into_iter().enumerate() {
-            let (read, answers) = (|storage: &dyn Storage| read_copies(storage, probe.tombstones), answers.clone());
+            let targets: Vec<NodeId> = self.hints.ledger().targets_in(probe.partition).cloned().collect();
+            let read = move |storage: &dyn Storage| read_copies(storage, probe.tombstones, &targets);
+            let answers = answers.clone();
             self.read_in_background(read, move |node, copies, overtaken| {
-                let states: Vec<_> = copies.iter().map(|(key, copy)| node.copy_state(key, copy, overtaken)).collect();
+                let states: Vec<_> = copies.iter().map(|probed| node.copy_state(probed, overtaken)).collect();
                 node.records.when_durable(move |is_durable| {
                     answers.give(at, is_durable.then(|| states.clone()).ok_or(CollectError::Refused))
                 });
@@ -236,9 +260,11 @@ impl Handler<Together<CollectTombstones>> for Node {
 
     fn handle(&mut self, Together { requests, answers }: Together<CollectTombstones>, _: &mut Self::Context) {
         for (at, collect) in requests.into_iter().enumerate() {
-            let (read, answers) = (|storage: &dyn Storage| read_copies(storage, collect.tombstones), answers.clone());
+            let targets: Vec<NodeId> = self.hints.ledger().targets_in(collect.partition).cloned().collect();
+            let read = move |storage: &dyn Storage| read_copies(storage, collect.tombstones, &targets);
+            let answers = answers.clone();
             self.read_in_background(read, move |node, copies, overtaken| {
-                let gone = copies.iter().filter(|(key, copy)| node.collect(key, copy, overtaken)).count() as u64;
+                let gone = copies.iter().filter(|probed| node.collect(probed, overtaken)).count() as u64;
                 node.records.when_durable(move |is_durable| {
                     answers.give(at, is_durable.then_some(gone).ok_or(CollectError::Refused))
                 });

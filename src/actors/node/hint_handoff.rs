@@ -1,7 +1,10 @@
 //! Lists a shard's hints for hinted handoff, and deletes them once they are settled.
 
+use std::future::ready;
+
 use actix::{Handler, ResponseFuture};
 use futures_util::FutureExt as _;
+use slipring_dynamo::hints::waiting::Kept;
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::record_key::RecordKey;
 use slipring_messages::hints::{
@@ -10,53 +13,60 @@ use slipring_messages::hints::{
 use slipring_messages::replica::{ReadReplicaError, Slot};
 use slipring_metrics::HintLoss;
 use slipring_storage::Storage;
-use slipring_wire::budget::PageBudget;
 
-use super::Node;
 use super::disk_reads::{Overtaken, Reply};
-use super::lookups::{Loaded, load};
+use super::hint_ledger::kept_of;
+use super::hint_search::HintSearch;
+use super::lookups::load;
 use super::node_parts::StorageKey;
+use super::{Node, unreadable};
 
 impl Node {
-    /// Returns the sound hints among those that were read, and deletes the corrupt ones.
-    fn sound_hints(
-        &mut self,
-        target: &NodeId,
-        read: Vec<(RecordKey, Loaded)>,
-        overtaken: &Overtaken,
-    ) -> Result<Vec<Hint>, ReadReplicaError> {
-        let mut hints = Vec::with_capacity(read.len());
-        for (key, loaded) in read {
-            let at = hint_at(target, &key);
-            match self.noting_damage(&at, loaded) {
-                Ok(Some(record)) => {
-                    hints.push(Hint { key, siblings: record.siblings, since_ms: record.born.unix_ms() })
-                }
-                Err(ReadReplicaError::Corrupt) if !self.is_outdated(&at, overtaken) => {
-                    self.hints.delete(target, &key, &mut self.records);
-                    self.hints.lose(key.partition(), target, HintLoss::Corrupt, &mut self.records);
-                }
-                // The hint was not on disk yet. The next round picks it up.
-                Ok(None) | Err(ReadReplicaError::Corrupt) => {}
-                Err(error) => return Err(error),
+    /// Reads slices until one has hints, because an empty reply means that there are no more.
+    fn search_hints(&mut self, mut search: HintSearch, reply: Reply<Vec<Hint>>) {
+        let read = move |storage: &dyn Storage| (search.read_slice(storage), search);
+        self.read_in_background(read, move |node, (mut slice, search), overtaken| {
+            slice.damaged.iter().for_each(|key| node.drop_damaged_hint(search.target(), key, overtaken));
+            slice.hints.retain(|hint| !node.is_being_deleted(&hint_at(search.target(), &hint.key)));
+            if !slice.hints.is_empty() {
+                return reply.send(Ok(slice.hints));
             }
+            if !search.has_ended() {
+                return node.search_hints(search, reply);
+            }
+            let outcome = search.into_failure().map_or(Ok(Vec::new()), |error| Err(unreadable(error)));
+            node.note_failure(&outcome);
+            reply.send(outcome);
+        });
+    }
+
+    fn is_being_deleted(&self, at: &StorageKey) -> bool {
+        matches!(self.records.pending().latest(at), Some(None))
+    }
+
+    fn drop_damaged_hint(&mut self, target: &NodeId, key: &RecordKey, overtaken: &Overtaken) {
+        let at = hint_at(target, key);
+        if self.is_outdated(&at, overtaken) {
+            return;
         }
-        Ok(hints)
+        self.records.note_damaged_copy(&at);
+        self.hints.delete(at, Kept::DAMAGED, &mut self.records);
+        self.hints.lose(key.partition(), target, HintLoss::Corrupt, &mut self.records);
     }
 
     /// Deletes a hint that was unchanged when it was read.
-    fn settle(&mut self, target: &NodeId, hint: &Hint, how: Settlement, overtaken: &Overtaken) {
-        let at = hint_at(target, &hint.key);
+    fn settle(&mut self, target: &NodeId, key: &RecordKey, kept: Kept, how: Settlement, overtaken: &Overtaken) {
+        let at = hint_at(target, key);
         // A hint that stays is handed over again.
         if self.is_outdated(&at, overtaken) || self.paused_for_snapshot {
             return;
         }
-        self.hints.delete(target, &hint.key, &mut self.records);
+        self.hints.delete(at, kept, &mut self.records);
         match how {
             Settlement::Delivered | Settlement::Retargeted => {
                 self.metrics.hints_delivered.inc();
             }
-            Settlement::GivenUp => self.hints.lose(hint.key.partition(), target, HintLoss::TooOld, &mut self.records),
+            Settlement::GivenUp => self.hints.lose(key.partition(), target, HintLoss::TooOld, &mut self.records),
         }
     }
 }
@@ -65,47 +75,33 @@ fn hint_at(target: &NodeId, key: &RecordKey) -> StorageKey {
     StorageKey::of(key, &Slot::HintFor(target.clone()))
 }
 
-/// Reads one page of hints, because client requests queue behind it on the link to the target.
-fn read_hints(
-    storage: &dyn Storage,
-    target: &NodeId,
-    keys: Vec<RecordKey>,
-    mut budget: PageBudget,
-) -> Vec<(RecordKey, Loaded)> {
-    let read = |key: RecordKey| match load(storage, &hint_at(target, &key)) {
-        Ok(Some(record)) if !budget.admit_record(key.as_bytes(), &record.siblings) => None,
-        loaded => Some((key, loaded)),
-    };
-    keys.into_iter().map_while(read).collect()
+/// Returns the key and the stored copy of a hint, unless that has changed.
+fn unchanged(storage: &dyn Storage, target: &NodeId, hint: Hint) -> Option<(RecordKey, Kept)> {
+    let stored = load(storage, &hint_at(target, &hint.key)).ok()??;
+    (stored.siblings == hint.siblings).then(|| (hint.key, kept_of(&stored)))
 }
 
 impl Handler<NextHints> for Node {
     type Result = ResponseFuture<Result<Vec<Hint>, ReadReplicaError>>;
 
     fn handle(&mut self, next: NextHints, _: &mut Self::Context) -> Self::Result {
-        let (keys, target, budget) = (self.hints.next_keys(&next), next.target.clone(), self.limits.page_budget());
-        Reply::of(|reply| {
-            self.read_in_background(
-                move |storage| read_hints(storage, &target, keys, budget),
-                move |node, read, overtaken| reply.send(node.sound_hints(&next.target, read, overtaken)),
-            );
-        })
+        let Some(waiting) = self.hints.ledger().waiting(&next.target) else { return Box::pin(ready(Ok(Vec::new()))) };
+        let search = HintSearch::new(next, waiting, self.limits.page_budget());
+        Reply::of(|reply| self.search_hints(search, reply))
     }
 }
 
 impl Handler<SettleHints> for Node {
     type Result = ResponseFuture<()>;
 
-    fn handle(&mut self, SettleHints { target, mut hints, how }: SettleHints, _: &mut Self::Context) -> Self::Result {
-        let unchanged = move |storage: &dyn Storage| {
-            hints.retain(|hint| {
-                matches!(load(storage, &hint_at(&target, &hint.key)), Ok(Some(kept)) if kept.siblings == hint.siblings)
-            });
+    fn handle(&mut self, SettleHints { target, hints, how }: SettleHints, _: &mut Self::Context) -> Self::Result {
+        let read = move |storage: &dyn Storage| {
+            let hints: Vec<_> = hints.into_iter().filter_map(|hint| unchanged(storage, &target, hint)).collect();
             (target, hints)
         };
         let settled = Reply::of(|reply: Reply<()>| {
-            self.read_in_background(unchanged, move |node, (target, hints), overtaken| {
-                hints.iter().for_each(|hint| node.settle(&target, hint, how, overtaken));
+            self.read_in_background(read, move |node, (target, hints), overtaken| {
+                hints.iter().for_each(|(key, kept)| node.settle(&target, key, *kept, how, overtaken));
                 reply.send(Ok(()));
             });
         });

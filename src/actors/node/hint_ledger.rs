@@ -1,4 +1,4 @@
-//! A `Node`'s in-memory index of its hints, by target node, and of its dirty ranges. A range is
+//! What a `Node` knows in memory of its hints, by target node, and of its dirty ranges. A range is
 //! dirty if its node has missed writes that no hint will deliver.
 //!
 //! Both are loaded from disk at startup. Hints are stored under their target and key, and dirty
@@ -7,10 +7,10 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use slipring_dynamo::hints::hint::Waiting;
+use slipring_dynamo::hints::key_filter::KeyFilter;
+use slipring_dynamo::hints::waiting::{Kept, Waiting};
 use slipring_dynamo::meta_keys;
 use slipring_dynamo::node_id::NodeId;
-use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::ring::PartitionId;
 use slipring_messages::hints::{DirtyRange, HintsPending, HintsWaiting};
 use slipring_messages::replica::StoredRecord;
@@ -25,34 +25,36 @@ const LOAD_SLICE: usize = 1024;
 /// The key prefix of dirty ranges. The partition (4 bytes) and the node follow.
 const DIRTY_KEY_PREFIX: &[u8] = meta_keys::LOST_HINTS;
 
-/// Which hints a shard keeps, by target. The hints themselves are on disk.
+/// Sums up the hints of a shard, including its pending writes. Their keys are only on disk.
 pub(crate) struct HintLedger {
     /// A target without hints has no entry.
     targets: BTreeMap<NodeId, Waiting>,
+    /// The storage keys of all hints since the shard last had none.
+    keys: KeyFilter,
     /// The gauges sum over all shards.
     metrics: Metrics,
 }
 
 impl HintLedger {
-    /// Reads the keys of all hints that belong to the shard.
+    /// Counts all hints that belong to the shard.
     pub(crate) fn load(
         storage: &dyn Storage,
-        shard: usize,
-        shards: usize,
+        [shard, shards]: [usize; 2],
+        keys: KeyFilter,
         metrics: Metrics,
     ) -> Result<Self, ReadError> {
-        let mut ledger = Self { targets: BTreeMap::new(), metrics };
+        let mut ledger = Self { targets: BTreeMap::new(), keys, metrics };
+        let is_own = |key: &Bytes| hint_parts(key).is_some_and(|(_, key)| key.partition().shard_of(shards) == shard);
         let mut after: Option<Bytes> = None;
         loop {
             let range = after.as_deref().map_or(ScanRange::all(), |last| ScanRange::all().after(last));
             let page = storage.scan(Space::Hints, range, LOAD_SLICE)?;
-            let sized = page.entries.iter().map(|(key, value)| (key, value.len() as u64, since_ms(value)));
-            // A damaged hint counts as the oldest, so it is read first and detected early.
-            for (key, bytes, since_ms) in sized.chain(page.corrupt.iter().map(|key| (key, 0, 0))) {
-                let Some((target, record)) = hint_parts(key) else { continue };
-                if record.partition().shard_of(shards) == shard {
-                    ledger.kept(&target, record, bytes, since_ms);
-                }
+            for (key, value) in page.entries.iter().filter(|(key, _)| is_own(key)) {
+                let kept = StoredRecord::from_bytes(value).as_ref().map_or(Kept::DAMAGED, kept_of);
+                ledger.replace(key, None, Some(kept));
+            }
+            for key in page.corrupt.iter().filter(|key| is_own(key)) {
+                ledger.replace(key, None, Some(Kept::DAMAGED));
             }
             match page.resume_after {
                 Some(last) => after = Some(last),
@@ -61,28 +63,38 @@ impl HintLedger {
         }
     }
 
-    pub(crate) fn kept(&mut self, target: &NodeId, key: RecordKey, bytes: u64, since_ms: u64) {
-        let before = self.targets.entry(target.clone()).or_default().insert(key, bytes, since_ms);
-        let grown = bytes.cast_signed() - before.unwrap_or(0).cast_signed();
-        self.metrics.hints_changed(target, i64::from(before.is_none()), grown);
-    }
-
-    pub(crate) fn gone(&mut self, target: &NodeId, key: &RecordKey) {
-        let Some(waiting) = self.targets.get_mut(target) else { return };
-        let Some(bytes) = waiting.remove(key) else { return };
-        if waiting.is_empty() {
-            self.targets.remove(target);
+    /// Counts `after` instead of `before` as the hint with this storage key.
+    pub(crate) fn replace(&mut self, at: &Bytes, before: Option<Kept>, after: Option<Kept>) {
+        let Some((target, key)) = hint_parts(at) else { return };
+        let waiting = self.targets.entry(target.clone()).or_default();
+        let hints_before = waiting.hints().cast_signed();
+        let bytes_before = waiting.bytes().cast_signed();
+        waiting.replace(&key, before, after);
+        let more_hints = waiting.hints().cast_signed() - hints_before;
+        let more_bytes = waiting.bytes().cast_signed() - bytes_before;
+        self.metrics.hints_changed(&target, more_hints, more_bytes);
+        if waiting.hints() == 0 {
+            self.targets.remove(&target);
         }
-        self.metrics.hints_changed(target, -1, -bytes.cast_signed());
+        if after.is_some() {
+            self.keys.insert(at);
+        } else if self.targets.is_empty() {
+            self.keys.clear();
+        }
     }
 
     pub(crate) fn waiting(&self, target: &NodeId) -> Option<&Waiting> {
         self.targets.get(target)
     }
 
-    /// Whether there is a hint of this key for any target.
-    pub(crate) fn keeps(&self, key: &RecordKey) -> bool {
-        self.targets.values().any(|waiting| waiting.contains(key))
+    /// Whether there may be a hint with this storage key. Only the disk can confirm that there is.
+    pub(crate) fn may_keep(&self, at: &[u8]) -> bool {
+        self.keys.may_contain(at)
+    }
+
+    /// Returns the nodes for which there are hints in this partition.
+    pub(crate) fn targets_in(&self, partition: PartitionId) -> impl Iterator<Item = &NodeId> {
+        self.targets.iter().filter(move |(_, waiting)| waiting.has_hints_in(partition)).map(|(target, _)| target)
     }
 
     pub(crate) fn count(&self) -> Vec<HintsPending> {
@@ -101,12 +113,12 @@ impl HintLedger {
 }
 
 fn pending(target: &NodeId, waiting: &Waiting) -> HintsPending {
-    HintsPending { target: target.clone(), keys: waiting.len() as u64, bytes: waiting.bytes() }
+    HintsPending { target: target.clone(), keys: waiting.hints(), bytes: waiting.bytes() }
 }
 
-/// Returns when a hint was first stored, in Unix ms. An unreadable hint counts as the oldest.
-pub(crate) fn since_ms(value: &[u8]) -> u64 {
-    StoredRecord::from_bytes(value).map_or(0, |record| record.born.unix_ms())
+/// Returns what the ledger counts of a hint.
+pub(crate) fn kept_of(record: &StoredRecord) -> Kept {
+    Kept { bytes: record.to_bytes().len() as u64, since_ms: Some(record.born.unix_ms()) }
 }
 
 /// The ranges of this shard in which a node has missed writes that no hint will deliver.

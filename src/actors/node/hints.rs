@@ -4,21 +4,29 @@
 
 use bytes::Bytes;
 use slipring_dynamo::hints::hint::HintBounds;
+use slipring_dynamo::hints::key_filter::KeyFilter;
+use slipring_dynamo::hints::waiting::Kept;
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::ring::PartitionId;
-use slipring_messages::hints::{DirtyRange, HintSurvey, NextHints, WhichHints};
-use slipring_messages::replica::Slot;
+use slipring_messages::hints::{DirtyRange, HintSurvey};
+use slipring_messages::replica::{ReadReplicaError, Slot, StoredRecord};
 use slipring_metrics::{HintLoss, Metrics};
 use slipring_storage::{ReadError, Space, Storage};
 use tracing::warn;
 
-use super::hint_ledger::{DirtyRanges, HintLedger, since_ms};
-use super::node_parts::{StorageKey, Written, hint_key, hint_parts};
+use super::hint_ledger::{DirtyRanges, HintLedger, kept_of};
+use super::node_parts::{Found, StorageKey, Written, hint_key, hint_parts};
 use super::record_store::RecordStore;
 
 /// The shortest time between a shard's log lines about lost hints, in ms.
 const LOSS_LOG_INTERVAL_MS: u64 = 10_000;
+
+/// The size of a small hint. The ledger's filter has a byte for each one that the limit allows.
+const SMALL_HINT_BYTES: u64 = 256;
+
+/// The most memory for the filters of all shards.
+const FILTERS_MAX_BYTES: u64 = 4 << 20;
 
 /// The lost hints that have not been logged yet, and the time of the last log line.
 #[derive(Default)]
@@ -30,6 +38,8 @@ struct Losses {
 /// What a shard knows of the writes that other nodes have missed.
 pub(super) struct Hints {
     ledger: HintLedger,
+    /// The storage key of the hint that is being written, and what the ledger counts for it so far.
+    base: (Bytes, Option<Kept>),
     /// Ranges in which other nodes have missed writes that no hint will deliver.
     dirty: DirtyRanges,
     losses: Losses,
@@ -40,8 +50,11 @@ pub(super) struct Hints {
 
 impl Hints {
     pub(super) fn load(records: &RecordStore, bounds: HintBounds, metrics: Metrics) -> Result<Self, ReadError> {
+        let filters_bytes = (bounds.max_bytes / SMALL_HINT_BYTES).min(FILTERS_MAX_BYTES);
+        let keys = KeyFilter::new(filters_bytes as usize / records.shards());
         Ok(Self {
-            ledger: HintLedger::load(records.storage(), records.shard(), records.shards(), metrics.clone())?,
+            ledger: HintLedger::load(records.storage(), [records.shard(), records.shards()], keys, metrics.clone())?,
+            base: Default::default(),
             dirty: DirtyRanges::load(records.storage(), records.shard(), records.shards())?,
             losses: Losses::default(),
             bounds: bounds.shared_by(records.shards() as u64),
@@ -53,13 +66,35 @@ impl Hints {
         &self.ledger
     }
 
+    /// Takes the copy that a write of a hint applies to, because the ledger knows no single hints.
+    /// If it could not be read, the write will be refused, and its sender may never hear that.
+    pub(super) fn begin_write(&mut self, at: &StorageKey, latest: &Found, records: &mut RecordStore) {
+        if at.space != Space::Hints {
+            return;
+        }
+        match latest {
+            Ok(record) => self.base = (at.key.clone(), record.as_deref().map(kept_of)),
+            Err(ReadReplicaError::Corrupt) => self.base = (at.key.clone(), Some(Kept::DAMAGED)),
+            Err(_) => {
+                let Some((target, key)) = hint_parts(&at.key) else { return };
+                self.lose(key.partition(), &target, HintLoss::Storage, records);
+            }
+        }
+    }
+
+    fn base_of(&self, at: &Bytes) -> Option<Kept> {
+        let (begun, kept) = &self.base;
+        assert_eq!(begun, at, "a hint is written right after its latest copy was found");
+        *kept
+    }
+
     /// Accepts a hint that does not grow the stored copy, or for which there is room. Otherwise
     /// returns the target whose hints are full.
     pub(super) fn check_room(&self, key: &RecordKey, slot: &Slot, payload_bytes: usize) -> Result<(), NodeId> {
         let Slot::HintFor(target) = slot else { return Ok(()) };
-        let waiting = self.ledger.waiting(target);
-        let held = waiting.map_or(0, |waiting| waiting.bytes());
-        let growth = (payload_bytes as u64).saturating_sub(waiting.map_or(0, |waiting| waiting.bytes_of(key)));
+        let held = self.ledger.waiting(target).map_or(0, |waiting| waiting.bytes());
+        let replaced = self.base_of(&hint_key(target, key)).map_or(0, |kept| kept.bytes);
+        let growth = (payload_bytes as u64).saturating_sub(replaced);
         if self.bounds.take(held, growth) { Ok(()) } else { Err(target.clone()) }
     }
 
@@ -83,10 +118,10 @@ impl Hints {
         match written.at.space {
             Space::Hints if !written.superseded => {
                 let Some((target, key)) = hint_parts(&written.at.key) else { return };
-                let partition = key.partition();
-                self.recount_hint(&target, key, &written.at, records.storage());
+                let refused = written.record.as_deref().map(kept_of);
+                self.ledger.replace(&written.at.key, refused, on_disk(&written.at, records.storage()));
                 if written.record.is_some() {
-                    self.lose(partition, &target, HintLoss::Storage, records);
+                    self.lose(key.partition(), &target, HintLoss::Storage, records);
                 }
             }
             Space::Meta => self.dirty.refused(&written.at),
@@ -94,33 +129,15 @@ impl Hints {
         }
     }
 
-    fn recount_hint(&mut self, target: &NodeId, key: RecordKey, at: &StorageKey, storage: &dyn Storage) {
-        match storage.get(at.space, &at.key) {
-            Ok(Some(bytes)) => self.ledger.kept(target, key, bytes.len() as u64, since_ms(&bytes)),
-            Ok(None) => self.ledger.gone(target, &key),
-            // The hint exists, and handoff will find that it is corrupt.
-            Err(_) => {}
-        }
-    }
-
-    pub(super) fn next_keys(&self, next: &NextHints) -> Vec<RecordKey> {
-        let Some(waiting) = self.ledger.waiting(&next.target) else { return Vec::new() };
-        match &next.which {
-            WhichHints::ByKey(after) => waiting.after(after.as_ref()).take(next.limit).cloned().collect(),
-            WhichHints::ByAge { before_ms, after } => {
-                let older = waiting.older_than(*before_ms, after.as_ref());
-                older.take(next.limit).map(|(_, key)| key.clone()).collect()
-            }
-        }
-    }
-
     pub(super) fn kept(&mut self, target: &NodeId, key: RecordKey, bytes: u64, since_ms: u64) {
-        self.ledger.kept(target, key, bytes, since_ms);
+        let at = hint_key(target, &key);
+        self.ledger.replace(&at, self.base_of(&at), Some(Kept { bytes, since_ms: Some(since_ms) }));
     }
 
-    pub(super) fn delete(&mut self, target: &NodeId, key: &RecordKey, records: &mut RecordStore) {
-        records.delete(Space::Hints, hint_key(target, key));
-        self.ledger.gone(target, key);
+    /// Deletes a hint, whose latest copy is `kept`.
+    pub(super) fn delete(&mut self, at: StorageKey, kept: Kept, records: &mut RecordStore) {
+        self.ledger.replace(&at.key, Some(kept), None);
+        records.delete(at.space, at.key);
     }
 
     pub(super) fn survey(&self) -> HintSurvey {
@@ -139,4 +156,11 @@ impl Hints {
             records.delete(at.space, at.key);
         }
     }
+}
+
+/// Reads what a refused write has left. If that fails, the hint counts as present, because handoff
+/// would not look for it otherwise.
+fn on_disk(at: &StorageKey, storage: &dyn Storage) -> Option<Kept> {
+    let Ok(stored) = storage.get(at.space, &at.key) else { return Some(Kept::DAMAGED) };
+    Some(StoredRecord::from_bytes(&stored?).as_ref().map_or(Kept::DAMAGED, kept_of))
 }

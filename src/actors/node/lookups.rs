@@ -8,13 +8,14 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use bytes::Bytes;
+use slipring_dynamo::record_key::RecordKey;
 use slipring_messages::replica::{ReadReplicaError, StoredRecord};
 use slipring_messages::{LinkError, TraceId};
 use slipring_storage::{Priority, ReadError, Space, Storage};
 use tokio::time::Instant;
 
 use super::disk_reads::{REQUEST_BYTES, priority_of};
-use super::node_parts::{Found, StorageKey, hint_parts};
+use super::node_parts::{Found, StorageKey};
 use super::slices::is_due;
 use super::{Node, unreadable};
 
@@ -63,6 +64,12 @@ impl Lookups {
         self.0.contains_key(at)
     }
 
+    /// Whether a request may be waiting for a hint of this key, for any target.
+    pub(super) fn contains_hint_of(&self, key: &RecordKey) -> bool {
+        let hints = self.0.range(StorageKey { space: Space::Hints, key: Bytes::new() }..).map(|(at, _)| at);
+        hints.take_while(|at| at.space == Space::Hints).any(|at| at.key.ends_with(key.as_bytes()))
+    }
+
     fn is_shared(&self, at: &StorageKey) -> bool {
         self.0.get(at).is_some_and(|lookup| lookup.waiters.len() > 1)
     }
@@ -94,14 +101,19 @@ impl Node {
         then: impl FnOnce(&mut Self, Found) + 'static,
     ) {
         match self.records.pending().latest(&at).filter(|_| !self.lookups.contains(&at)) {
-            Some(pending) => then(self, Ok(pending)),
+            Some(pending) => self.go_on_with(&at, Ok(pending), then),
             None => self.with_committed(at.clone(), demand, move |node, committed| {
                 // A refused request must not pass those that wait for its key.
                 let pending =
                     node.records.pending().latest(&at).filter(|_| !matches!(committed, Err(ReadReplicaError::Link(_))));
-                then(node, pending.map_or(committed, Ok));
+                node.go_on_with(&at, pending.map_or(committed, Ok), then);
             }),
         }
+    }
+
+    fn go_on_with(&mut self, at: &StorageKey, latest: Found, then: impl FnOnce(&mut Self, Found)) {
+        self.hints.begin_write(at, &latest, &mut self.records);
+        then(self, latest);
     }
 
     /// Calls `then` with the record on disk.
@@ -145,9 +157,8 @@ impl Node {
         if let Some(record) = self.records.cached(at) {
             return Some(Ok(record));
         }
-        // The ledger knows the keys of all hints.
-        let (target, key) = (at.space == Space::Hints).then(|| hint_parts(&at.key))??;
-        self.hints.ledger().waiting(&target).is_none_or(|waiting| !waiting.contains(&key)).then_some(Ok(None))
+        let is_absent = at.space == Space::Hints && !self.hints.ledger().may_keep(&at.key);
+        is_absent.then_some(Ok(None))
     }
 
     fn looked_up(&mut self, at: StorageKey, loaded: Loaded) {

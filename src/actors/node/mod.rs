@@ -17,6 +17,7 @@ mod due_lists;
 mod garbage;
 mod hint_handoff;
 pub(super) mod hint_ledger;
+mod hint_search;
 mod hints;
 mod index_builds;
 mod index_check;

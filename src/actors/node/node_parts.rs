@@ -6,6 +6,7 @@ use std::rc::Rc;
 use bytes::{BufMut as _, Bytes, BytesMut};
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::ring::PartitionId;
 use slipring_messages::replica::{ReadReplicaError, Slot, StoredRecord, WriteReplicaError};
 use slipring_messages::together::ReplyTo;
 use slipring_storage::{Batch, Space};
@@ -235,6 +236,11 @@ pub fn hint_key(target: &NodeId, key: &RecordKey) -> Bytes {
     bytes.put_u8(0);
     bytes.extend_from_slice(key.as_bytes());
     bytes.freeze()
+}
+
+/// Returns the bytes that the storage keys of a node's hints in this partition begin with.
+pub(crate) fn hint_prefix(target: &NodeId, partition: PartitionId) -> Vec<u8> {
+    [target.as_str().as_bytes(), &[0], &partition.0.to_be_bytes()].concat()
 }
 
 /// The inverse of [`hint_key`].

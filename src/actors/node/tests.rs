@@ -14,17 +14,20 @@ use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::ring::PartitionId;
 use slipring_dynamo::tombstones::garbage_list::GARBAGE_PREFIX;
+use slipring_dynamo::versions::hlc::HlcTime;
 use slipring_dynamo::versions::precedence::Insistence;
 use slipring_dynamo::versions::siblings::{Change, Siblings};
 use slipring_dynamo::versions::version::ReplicaId;
 use slipring_item::{Conflict, TableName, TableSchema};
 use slipring_messages::cluster::View;
 use slipring_messages::garbage::{CollectTombstones, SweepRecords, Tombstone};
-use slipring_messages::hints::{CountHints, Hint, SettleHints, Settlement};
+use slipring_messages::hints::{CountHints, Hint, NextHints, SettleHints, Settlement, SurveyHints, WhichHints};
 use slipring_messages::leaders::{LogError, LogStep, StepPartitionLog};
 use slipring_messages::metadata::MetadataChanged;
 use slipring_messages::repair::{AuditPartition, PageRange, ReadPage, StorePage, StoredPage};
-use slipring_messages::replica::{CoordinateWrite, ReadReplica, ReadReplicaError, Slot, StaleEpoch, WriteReplica};
+use slipring_messages::replica::{
+    CoordinateWrite, ReadReplica, ReadReplicaError, Slot, StaleEpoch, StoredRecord, WriteReplica,
+};
 use slipring_messages::storage::StorageFailed;
 use slipring_messages::together::Together;
 use slipring_messages::{LinkError, TraceId};
@@ -198,6 +201,26 @@ impl Shard {
         while self.commit().await || self.deliver(0).await {}
     }
 
+    /// Returns all hints for [`target`], which it asks for two at a time.
+    async fn hints(&self) -> Vec<Hint> {
+        let mut hints: Vec<Hint> = Vec::new();
+        loop {
+            let which = WhichHints::ByKey(hints.last().map(|hint| hint.key.clone()));
+            let page = self.next_hints(which, 2).await;
+            if page.is_empty() {
+                return hints;
+            }
+            hints.extend(page);
+        }
+    }
+
+    async fn next_hints(&self, which: WhichHints, limit: usize) -> Vec<Hint> {
+        let page = self.node.send(NextHints { target: target(), which, limit });
+        self.catch_up().await;
+        self.finish_all().await;
+        page.await.unwrap().unwrap()
+    }
+
     fn stored(&self, number: u8, slot: &Slot) -> Siblings {
         let record = load(&self.disk.storage, &StorageKey::of(&key(number), slot)).unwrap();
         record.map(|record| record.siblings).unwrap_or_default()
@@ -206,6 +229,10 @@ impl Shard {
 
 fn key(number: u8) -> RecordKey {
     RecordKey::new(PARTITION, "kv", &[number])
+}
+
+fn target() -> NodeId {
+    NodeId::new("b").unwrap()
 }
 
 fn write(number: u8, value: Option<Bytes>, tenure: u64) -> CoordinateWrite {
@@ -477,6 +504,107 @@ fn a_hint_that_is_written_while_it_is_settled_stays() {
         shard.finish_all().await;
         assert_eq!([0, 1].map(|number| value_of(&shard.stored(number, &slot))), [Some("newer".into()), None]);
     });
+}
+
+#[derive(Clone, Debug)]
+enum HintStep {
+    Write(u8, usize),
+    Settle(u8),
+    Deliver(usize),
+    Commit { is_refused: bool },
+}
+
+fn hint_steps() -> impl Strategy<Value = Vec<HintStep>> {
+    let step = prop_oneof![
+        2 => (0..4_u8, 0..300_usize).prop_map(|(number, bytes)| HintStep::Write(number, bytes)),
+        1 => (0..4_u8).prop_map(HintStep::Settle),
+        3 => (0..12_usize).prop_map(HintStep::Deliver),
+        3 => prop::bool::weighted(0.3).prop_map(|is_refused| HintStep::Commit { is_refused }),
+    ];
+    prop::collection::vec(step, 0..100)
+}
+
+async fn play_hints(steps: Vec<HintStep>, cache_bytes: u64) {
+    let shard = Shard::start(cache_bytes);
+    let slot = Slot::HintFor(target());
+    for step in steps {
+        match step {
+            HintStep::Write(number, bytes) => shard.write(number, slot.clone(), Some(vec![0; bytes].into())).await,
+            HintStep::Settle(number) => {
+                let hint = Hint { key: key(number), siblings: shard.stored(number, &slot), since_ms: 0 };
+                shard.node.do_send(SettleHints { target: target(), hints: vec![hint], how: Settlement::Delivered });
+            }
+            HintStep::Deliver(which) => drop(shard.deliver(which).await),
+            HintStep::Commit { is_refused } => {
+                shard.disk.storage.set_full(is_refused);
+                shard.commit().await;
+                shard.disk.storage.set_full(false);
+            }
+        }
+        shard.catch_up().await;
+    }
+    shard.finish_all().await;
+    let stored = shard.disk.storage.scan(Space::Hints, ScanRange::all(), usize::MAX).unwrap().entries;
+    let bytes: usize = stored.iter().map(|(_, value)| value.len()).sum();
+    let counted = shard.node.send(CountHints).await.unwrap();
+    let sums = counted.first().map_or((0, 0), |pending| (pending.keys, pending.bytes));
+    assert_eq!(sums, (stored.len() as u64, bytes as u64));
+    assert_eq!(shard.hints().await.len(), stored.len());
+    assert_eq!(shard.restart().node.send(CountHints).await.unwrap(), counted);
+}
+
+proptest! {
+    #[test]
+    fn the_sums_of_hints_match_the_disk_after_late_reads_and_refusals(steps in hint_steps(), has_cache: bool) {
+        System::new().block_on(play_hints(steps, if has_cache { 1 << 20 } else { 0 }));
+    }
+}
+
+#[actix::test]
+async fn a_tombstone_stays_while_its_key_has_a_hint_or_gets_one() {
+    let shard = Shard::start(0);
+    let slot = Slot::HintFor(target());
+    for number in 0..3 {
+        shard.write(number, Slot::Own, None).await;
+    }
+    shard.write(0, slot.clone(), Some("older".into())).await;
+    shard.finish_all().await;
+    let digest = |number| Digest::of_record(key(number).as_bytes(), &shard.stored(number, &Slot::Own));
+    let tombstones = [0, 1, 2].map(|number| Tombstone { key: key(number), digest: digest(number) }).into();
+    let collected = shard.ask(CollectTombstones { partition: PARTITION, tombstones }).await;
+    shard.write(1, slot, Some("meanwhile".into())).await;
+    shard.finish_all().await;
+    assert_eq!(collected.await, Ok(Ok(1)));
+    assert_eq!(shard.stored(2, &Slot::Own), Siblings::default());
+}
+
+#[actix::test]
+async fn an_old_hint_is_found_behind_many_new_ones_and_a_damaged_one_is_dropped() {
+    let minter = Shard::start(0);
+    let siblings = minter.complete(write(0, Some(vec![0; 100_000].into()), 0)).await.unwrap();
+    let at = |number| StorageKey::of(&key(number), &Slot::HintFor(target())).key;
+    let mut batch = Batch::default();
+    for number in 0..100 {
+        let born = if number == 99 { HlcTime::default() } else { siblings.latest().unwrap() };
+        batch.put(Space::Hints, at(number), StoredRecord { born, siblings: siblings.clone() }.to_bytes());
+    }
+    minter.disk.storage.commit(&batch, Persist::Sync).unwrap();
+    assert!(minter.disk.storage.corrupt(Space::Hints, &at(7)));
+    let shard = minter.restart();
+    let old = shard.next_hints(WhichHints::ByAge { before_ms: 1, after: None }, 10).await;
+    assert_eq!(Vec::from_iter(old.into_iter().map(|hint| hint.key)), [key(99)]);
+    let survey = shard.node.send(SurveyHints).await.unwrap();
+    assert_eq!((survey.waiting[0].pending.keys, survey.dirty.len()), (99, 1));
+}
+
+#[actix::test]
+async fn a_new_hint_needs_no_read_and_one_whose_read_is_dropped_marks_its_range() {
+    let shard = Shard::with_timeout(0, Duration::ZERO);
+    for (number, dirty_ranges) in [(0, 0), (1, 0), (0, 1)] {
+        shard.write(number, Slot::HintFor(target()), Some("missed".into())).await;
+        shard.finish_all().await;
+        assert_eq!(shard.node.send(SurveyHints).await.unwrap().dirty.len(), dirty_ranges);
+    }
 }
 
 #[test]

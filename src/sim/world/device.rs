@@ -52,10 +52,6 @@ impl Storage for Device {
         self.refuse_if_unreadable(space)?;
         let found = self.storage.get(space, key)?;
         self.count(space, found.iter().len());
-        let forgets = self.defect == Some(Defect::HintGoneBeforeItsAcknowledgement) && space == Space::Hints;
-        if forgets && found.is_some() {
-            self.forget(key);
-        }
         Ok(found)
     }
 
@@ -63,6 +59,11 @@ impl Storage for Device {
         self.refuse_if_unreadable(space)?;
         let mut page = self.storage.scan(space, range, limit)?;
         self.count(space, page.entries.len());
+        // Handoff scans one partition at a time, whereas a start scans all hints.
+        let is_handoff = space == Space::Hints && range.span().is_some();
+        if self.defect == Some(Defect::HintGoneBeforeItsAcknowledgement) && is_handoff {
+            page.entries.iter().for_each(|(key, _)| self.forget(key));
+        }
         if self.defect == Some(Defect::PartitionsNotArchived) && space == Space::Meta {
             page.entries.retain(|(key, value)| {
                 log_entry::change(key, value).is_none_or(|change| change.key.partition().0 % 2 == 0)
