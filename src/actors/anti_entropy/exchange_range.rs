@@ -239,7 +239,7 @@ impl Range<'_> {
         }
         let Copied { pulled, pushed, .. } = copier.exchange(leaves).await?;
         if self.is_fetched() {
-            // A peer that has lost its disk during a pause has listed nothing since, and refuses this.
+            // A peer that has lost its disk meanwhile has listed too little, and refuses this.
             ask(Some(&self.recipients.root), ReadRoot { partition: self.partition }).await?;
         }
         if pulled + pushed > 0 {

@@ -25,7 +25,7 @@ impl Throttle {
         self.client_load.share()
     }
 
-    /// Returns how many records the rates allow in a slice, if they are as large as those of `last`.
+    /// Returns how many records like those of `last` the rates allow in a slice.
     pub(crate) fn records_per_slice(&self, last: Spent) -> u32 {
         let rates = self.limit.get().rates();
         rates.below(self.client_load.ceiling_bytes_per_s()).records_per_slice(last)

@@ -16,7 +16,7 @@ use slipring_storage::{ReadError, Space, Storage};
 use tracing::warn;
 
 use super::hint_ledger::{DirtyRanges, HintLedger, kept_of};
-use super::node_parts::{Found, StorageKey, Written, hint_key, hint_parts};
+use super::node_parts::{Found, StorageKey, Written, hint_parts};
 use super::record_store::RecordStore;
 
 /// The shortest time between a shard's log lines about lost hints, in ms.
@@ -38,8 +38,6 @@ struct Losses {
 /// What a shard knows of the writes that other nodes have missed.
 pub(super) struct Hints {
     ledger: HintLedger,
-    /// The storage key of the hint that is being written, and what the ledger counts for it so far.
-    base: (Bytes, Option<Kept>),
     /// Ranges in which other nodes have missed writes that no hint will deliver.
     dirty: DirtyRanges,
     losses: Losses,
@@ -54,7 +52,6 @@ impl Hints {
         let keys = KeyFilter::new(filters_bytes as usize / records.shards());
         Ok(Self {
             ledger: HintLedger::load(records.storage(), [records.shard(), records.shards()], keys, metrics.clone())?,
-            base: Default::default(),
             dirty: DirtyRanges::load(records.storage(), records.shard(), records.shards())?,
             losses: Losses::default(),
             bounds: bounds.shared_by(records.shards() as u64),
@@ -66,35 +63,32 @@ impl Hints {
         &self.ledger
     }
 
-    /// Takes the copy that a write of a hint applies to, because the ledger knows no single hints.
-    /// If it could not be read, the write will be refused, and its sender may never hear that.
-    pub(super) fn begin_write(&mut self, at: &StorageKey, latest: &Found, records: &mut RecordStore) {
-        if at.space != Space::Hints {
-            return;
-        }
+    /// Returns what the ledger counts for the copy that a write replaces. If a hint could not be
+    /// read, the write will be refused, and its sender may not wait to hear that.
+    pub(super) fn replaced(
+        &mut self,
+        key: &RecordKey,
+        slot: &Slot,
+        latest: &Found,
+        records: &mut RecordStore,
+    ) -> Option<Kept> {
+        let Slot::HintFor(target) = slot else { return None };
         match latest {
-            Ok(record) => self.base = (at.key.clone(), record.as_deref().map(kept_of)),
-            Err(ReadReplicaError::Corrupt) => self.base = (at.key.clone(), Some(Kept::DAMAGED)),
+            Ok(record) => record.as_deref().map(kept_of),
+            Err(ReadReplicaError::Corrupt) => Some(Kept::DAMAGED),
             Err(_) => {
-                let Some((target, key)) = hint_parts(&at.key) else { return };
-                self.lose(key.partition(), &target, HintLoss::Storage, records);
+                self.lose(key.partition(), target, HintLoss::Storage, records);
+                None
             }
         }
     }
 
-    fn base_of(&self, at: &Bytes) -> Option<Kept> {
-        let (begun, kept) = &self.base;
-        assert_eq!(begun, at, "a hint is written right after its latest copy was found");
-        *kept
-    }
-
     /// Accepts a hint that does not grow the stored copy, or for which there is room. Otherwise
     /// returns the target whose hints are full.
-    pub(super) fn check_room(&self, key: &RecordKey, slot: &Slot, payload_bytes: usize) -> Result<(), NodeId> {
+    pub(super) fn check_room(&self, slot: &Slot, replaced: Option<Kept>, payload_bytes: usize) -> Result<(), NodeId> {
         let Slot::HintFor(target) = slot else { return Ok(()) };
         let held = self.ledger.waiting(target).map_or(0, |waiting| waiting.bytes());
-        let replaced = self.base_of(&hint_key(target, key)).map_or(0, |kept| kept.bytes);
-        let growth = (payload_bytes as u64).saturating_sub(replaced);
+        let growth = (payload_bytes as u64).saturating_sub(replaced.map_or(0, |kept| kept.bytes));
         if self.bounds.take(held, growth) { Ok(()) } else { Err(target.clone()) }
     }
 
@@ -129,9 +123,8 @@ impl Hints {
         }
     }
 
-    pub(super) fn kept(&mut self, target: &NodeId, key: RecordKey, bytes: u64, since_ms: u64) {
-        let at = hint_key(target, &key);
-        self.ledger.replace(&at, self.base_of(&at), Some(Kept { bytes, since_ms: Some(since_ms) }));
+    pub(super) fn kept(&mut self, at: &StorageKey, replaced: Option<Kept>, kept: Kept) {
+        self.ledger.replace(&at.key, replaced, Some(kept));
     }
 
     /// Deletes a hint, whose latest copy is `kept`.

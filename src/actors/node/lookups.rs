@@ -101,19 +101,14 @@ impl Node {
         then: impl FnOnce(&mut Self, Found) + 'static,
     ) {
         match self.records.pending().latest(&at).filter(|_| !self.lookups.contains(&at)) {
-            Some(pending) => self.go_on_with(&at, Ok(pending), then),
+            Some(pending) => then(self, Ok(pending)),
             None => self.with_committed(at.clone(), demand, move |node, committed| {
                 // A refused request must not pass those that wait for its key.
                 let pending =
                     node.records.pending().latest(&at).filter(|_| !matches!(committed, Err(ReadReplicaError::Link(_))));
-                node.go_on_with(&at, pending.map_or(committed, Ok), then);
+                then(node, pending.map_or(committed, Ok));
             }),
         }
-    }
-
-    fn go_on_with(&mut self, at: &StorageKey, latest: Found, then: impl FnOnce(&mut Self, Found)) {
-        self.hints.begin_write(at, &latest, &mut self.records);
-        then(self, latest);
     }
 
     /// Calls `then` with the record on disk.

@@ -142,7 +142,7 @@ impl Node {
             if slice.left_over == 0 {
                 return reply.send(Ok(slice));
             }
-            // The next slice waits for these deletions, so that they cannot pile up before the disk.
+            // The next slice waits for these deletions, so that they cannot pile up.
             node.records.when_durable(move |_| reply.send(Ok(slice.clone())));
         });
     }

@@ -2,6 +2,7 @@
 
 use actix::Handler;
 use bytes::Bytes;
+use slipring_dynamo::hints::waiting::Kept;
 use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::versions::hlc::{HlcTime, TooFarAhead};
 use slipring_dynamo::versions::minter::Ground;
@@ -16,6 +17,7 @@ use slipring_messages::replica::{
 };
 use slipring_messages::together::{Answers, Together};
 use slipring_metrics::HintLoss;
+use slipring_storage::Space;
 use tracing::warn;
 
 use super::Node;
@@ -25,6 +27,7 @@ use super::record_store::WriteBase;
 
 impl Node {
     fn coordinate(&mut self, write: CoordinateWrite, latest: Found) -> Result<Siblings, CoordinateWriteError> {
+        let replaced = self.hints.replaced(&write.key, &write.slot, &latest, &mut self.records);
         if let Some(stale) = self.ring.refuses_key(&write.key, write.epoch) {
             return Err(stale.into());
         }
@@ -66,14 +69,14 @@ impl Node {
         self.check_siblings(&write.key, &base.siblings, &siblings)?;
         let max_bytes = self.limits.hints.max_bytes;
         self.hints
-            .check_room(&write.key, &write.slot, siblings.payload_bytes())
+            .check_room(&write.slot, replaced, siblings.payload_bytes())
             .map_err(|target| CoordinateWriteError::HintsFull { target, max_bytes })?;
         let record = StoredRecord { born: base.born, siblings: siblings.clone() };
         // A sequenced write follows from a quorum's read, so it supersedes the damaged copy.
         if is_damaged && !is_sequenced {
             self.records.withhold_vote(&write.key, &write.slot);
         }
-        self.store(&write.key, &write.slot, &base.siblings, record);
+        self.store(StorageKey::of(&write.key, &write.slot), &base.siblings, replaced, record);
         Ok(siblings)
     }
 
@@ -120,6 +123,7 @@ impl Node {
     /// Merges a write into the stored copy. Returns the ticket to wait for before acknowledging it,
     /// or `None` if nothing has to reach the disk.
     pub(super) fn merge(&mut self, write: WriteReplica, latest: Found) -> Result<Option<u64>, WriteReplicaError> {
+        let replaced = self.hints.replaced(&write.key, &write.slot, &latest, &mut self.records);
         self.records.votes().check_admitted().map_err(WriteReplicaError::Storage)?;
         let stale = match write.slot {
             Slot::Own => self.ring.refuses_key(&write.key, write.epoch),
@@ -158,14 +162,19 @@ impl Node {
         if !is_own_hint {
             self.check_unsynced()?;
         }
-        if let Err(target) = self.hints.check_room(&write.key, &write.slot, siblings.payload_bytes()) {
+        if let Err(target) = self.hints.check_room(&write.slot, replaced, siblings.payload_bytes()) {
             self.hints.lose(write.key.partition(), &target, HintLoss::Full, &mut self.records);
             return Err(WriteReplicaError::HintsFull { target, max_bytes: self.limits.hints.max_bytes });
         }
         if is_damaged {
             self.records.withhold_vote(&write.key, &write.slot);
         }
-        self.store(&write.key, &write.slot, &base.siblings, StoredRecord { born: base.born, siblings });
+        self.store(
+            StorageKey::of(&write.key, &write.slot),
+            &base.siblings,
+            replaced,
+            StoredRecord { born: base.born, siblings },
+        );
         Ok(Some(self.records.pending().last_ticket()))
     }
 
@@ -178,11 +187,13 @@ impl Node {
         Ok(base.record.siblings.fingerprint())
     }
 
-    fn store(&mut self, key: &RecordKey, slot: &Slot, base: &Siblings, record: StoredRecord) {
-        let since_ms = record.born.unix_ms();
-        let bytes = self.records.store(StorageKey::of(key, slot), base, record);
-        if let Slot::HintFor(target) = slot {
-            self.hints.kept(target, key.clone(), bytes, since_ms);
+    /// `replaced` is what the ledger of hints has counted for `base`.
+    fn store(&mut self, at: StorageKey, base: &Siblings, replaced: Option<Kept>, record: StoredRecord) {
+        let since_ms = Some(record.born.unix_ms());
+        let hint_at = (at.space == Space::Hints).then(|| at.clone());
+        let bytes = self.records.store(at, base, record);
+        if let Some(at) = hint_at {
+            self.hints.kept(&at, replaced, Kept { bytes, since_ms });
         }
     }
 }
