@@ -34,7 +34,13 @@ pub(crate) fn mismatched_trees(
 
 fn sums_of_records(disk: &MemoryStorage) -> Result<Sums, ReadError> {
     let mut sums = Sums::new();
-    for (key, value) in disk.scan(Space::Records, ScanRange::all(), usize::MAX)?.entries {
+    let mut page = disk.scan(Space::Records, ScanRange::all(), usize::MAX)?;
+    let mut records = page.entries;
+    while let Some(last) = page.resume_after {
+        page = disk.scan(Space::Records, ScanRange::all().after(&last), usize::MAX)?;
+        records.extend(page.entries);
+    }
+    for (key, value) in records {
         let (Ok(place), Some(record)) = (RecordKey::try_from(key.clone()), StoredRecord::from_bytes(&value)) else {
             continue;
         };
