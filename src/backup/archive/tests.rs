@@ -229,6 +229,25 @@ fn through_weeks_an_archive_holds_its_days_and_at_most_twice_as_many() {
 }
 
 #[test]
+fn under_steady_writes_a_large_table_is_copied_once_in_its_days_and_a_small_one_more_often() {
+    const DAYS: u16 = 7;
+    const INTERVAL_MS: u64 = 30_000;
+    let megabyte = Bytes::from(vec![1; 1 << 20]);
+    let hours_until_next_base = |megabytes: u64| {
+        let record = |number: u64| change("kv", &number.to_be_bytes(), number, 5, Some(megabyte.clone()));
+        let mut timeline = Timeline::default();
+        timeline.advance(Round { base: Some(BaseStep::Done), ..round(10, (0..megabytes).map(record).collect()) }, DAYS);
+        let mut now_ms = 10;
+        while timeline.base_due(&round(now_ms, Vec::new()), DAYS).is_none() {
+            now_ms += INTERVAL_MS;
+            timeline.advance(round(now_ms, vec![change("kv", b"a", now_ms, now_ms, value(1))]), DAYS);
+        }
+        now_ms / HOUR_MS
+    };
+    assert_eq!([10, 10_000].map(hours_until_next_base), [41, 24 * u64::from(DAYS)]);
+}
+
+#[test]
 fn only_one_node_adds_each_segment() {
     let mut archive = Archive::new();
     let stale = archive.head.clone();

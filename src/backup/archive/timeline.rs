@@ -31,8 +31,12 @@ const QUIET_MS: u64 = 300_000;
 /// A base is due once the changes since the last base exceed both its size and this minimum.
 const CHANGES_MIN_BYTES: u64 = 64 * 1024 * 1024;
 
-/// A base is also due after this many segments. Both limits bound what a restore reads.
-const SEGMENTS_MAX: u64 = 5_000;
+/// A base is also due once the segments since the last one take longer to fetch than that base. A
+/// segment counts as this many bytes, however small it is. Both limits bound what a restore reads.
+const SEGMENT_COST_BYTES: u64 = 256 * 1024;
+
+/// No base is due for fewer segments than this.
+const SEGMENTS_MIN: u64 = 5_000;
 
 /// What an archive holds, up to and including one segment.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -219,9 +223,10 @@ impl Timeline {
 
     fn lacks_base(&self, days: u16) -> bool {
         let serves = |Base { begin, end, closed_at, .. }: &Base| {
+            let base_bytes = end.bytes - begin.bytes;
             closed_at.is_none()
-                && self.bytes - end.bytes < (end.bytes - begin.bytes).max(CHANGES_MIN_BYTES)
-                && self.segment - end.segment < SEGMENTS_MAX
+                && self.bytes - end.bytes < base_bytes.max(CHANGES_MIN_BYTES)
+                && self.segment - end.segment < (base_bytes / SEGMENT_COST_BYTES).max(SEGMENTS_MIN)
                 && self.age_ms - end.age_ms < u64::from(days) * DAY_MS
         };
         !self.bases.last().is_some_and(serves)
