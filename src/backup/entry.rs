@@ -56,6 +56,11 @@ impl Entry {
         self.key.len() + self.values.iter().map(|value| value.item.len() + 16).sum::<usize>()
     }
 
+    /// Like [`bytes`](Self::bytes), with the entry's own fields and allocations.
+    pub(super) fn memory_bytes(&self) -> usize {
+        self.bytes() + 128
+    }
+
     /// Returns the hash of the key.
     #[must_use]
     pub fn key_digest(&self) -> KeyDigest {

@@ -64,6 +64,14 @@ impl Newest {
         let news: BTreeSet<KeyDigest> = listing.iter().map(|(key, _)| *key).filter(|key| self.0.insert(*key)).collect();
         entries.into_iter().filter(|entry| news.contains(&entry.key_digest())).collect()
     }
+
+    /// Like [`of`](Self::of), for the oldest layer. Its keys hide nothing, so they take no memory.
+    pub(super) fn of_oldest(&self, mut entries: Vec<Entry>) -> Vec<Entry> {
+        if !self.0.is_empty() {
+            entries.retain(|entry| !self.0.contains(&entry.key_digest()));
+        }
+        entries
+    }
 }
 
 /// Whether a partition should be written anew instead of getting another layer. `keys` is its

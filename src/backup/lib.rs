@@ -41,12 +41,15 @@
 //! | `coverage` | which members a backup can do without |
 //! | `pending` | backups that a client was promised |
 //! | `entries` | where the entries of a whole table come from |
+//! | `batches` | those entries in batches, from any position on |
+//! | `restore_progress` | how far a restore has come |
 //! | [`archive`] | the history of a table, for point-in-time recovery |
 //! | [`transfer`] | exports and imports in the layout of DynamoDB |
 
 pub mod archive;
 mod backup_name;
 mod base;
+mod batches;
 mod bucket;
 mod catalog;
 mod checkpoint;
@@ -69,6 +72,7 @@ mod pack_cache;
 pub mod pending;
 mod piece;
 mod reading;
+mod restore_progress;
 mod s3_client;
 mod schedule;
 mod section;
@@ -79,11 +83,12 @@ mod visible;
 mod writing;
 
 pub use backup_name::{BackupName, BackupNameError};
+pub use batches::{Batches, EntryBatch, Position};
 pub use catalog::Catalog;
 pub use compressed::Compressed;
 pub use deleting::{delete_backup, delete_left_over, delete_own_left_over};
 pub use encrypted::{BackupKeys, Encryption};
-pub use entries::Entries;
+pub use entries::{Entries, Layout};
 pub use entry::{ContentDigest, Entry, KeyDigest, SavedValue, StateDigest};
 pub use files::KeyStanding;
 pub use folder::{Contents, Finding, Folder, FolderError};
@@ -92,6 +97,7 @@ pub use layers::{Known, Layer, Newest};
 pub use manifest::{MAX_MANIFEST_BYTES, Manifest, ManifestError, TableBackup};
 pub use piece::{PACK_BYTES, PackName, PackWriter, Piece, PieceError};
 pub use reading::{Checked, PartitionReader, TableReader, check, check_tables, layers_of};
+pub use restore_progress::{Content, RestoreIdentity, RestoreProgress};
 pub use s3_client::{BucketAccess, BucketSettings};
 pub use schedule::{Schedule, scheduled_at_s, scheduled_name};
 pub use section::{Listing, Section, SectionWriter};

@@ -1,11 +1,13 @@
 //! Reads backups and verifies them. A check reads everything and compares every hash and count.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
+
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::backup_name::BackupName;
 use super::damage;
-use super::entries::Entries;
+use super::entries::{Entries, Layout};
 use super::entry::{ContentDigest, Entry};
 use super::folder::{Finding, Folder, FolderError};
 use super::layers::{Layer, Newest};
@@ -15,6 +17,13 @@ use super::section::Section;
 
 /// A check names at most this many problems of a table, because one lost pack has thousands.
 const PROBLEMS_MAX: usize = 10;
+
+/// This many partitions are read side by side, so that a restore keeps all their replicas busy.
+/// Each has one section in memory.
+const PARTITIONS_PER_PART: usize = 4;
+
+/// A partition's turn ends once its entries take this much memory.
+const TURN_BYTES: usize = 256 * 1024;
 
 /// What a check has found.
 #[derive(Debug, Default)]
@@ -36,14 +45,17 @@ pub struct PartitionReader {
     newest: Newest,
     /// The unread sections, which are popped from the end.
     sections: Vec<Section>,
+    /// How many sections the oldest layer has.
+    oldest: usize,
 }
 
 impl PartitionReader {
     /// `layers` are those of the partition, oldest first.
     #[must_use]
     pub fn new(layers: Vec<Layer>) -> Self {
+        let oldest = layers.first().map_or(0, |layer| layer.sections.len());
         let sections = layers.into_iter().flat_map(|layer| layer.sections).collect();
-        Self { newest: Newest::default(), sections }
+        Self { newest: Newest::default(), sections, oldest }
     }
 
     /// Returns the next batch, which may be empty, or `None` at the end.
@@ -66,11 +78,39 @@ impl PartitionReader {
             }
             None => Vec::new(),
         };
-        Ok(Some(self.newest.of(&listing, entries)))
+        let is_of_oldest = self.sections.len() < self.oldest;
+        Ok(Some(if is_of_oldest { self.newest.of_oldest(entries) } else { self.newest.of(&listing, entries) }))
     }
 }
 
-/// Reads the entries of one table, partition by partition.
+/// A partition that a [`TableReader`] has begun.
+#[derive(Debug)]
+struct OpenPartition {
+    reader: PartitionReader,
+    /// The rest of the section that was read last.
+    waiting: std::vec::IntoIter<Entry>,
+}
+
+impl OpenPartition {
+    /// Returns the entries of its next turn, or `None` at its end.
+    fn take_turn(&mut self, folder: &Folder, manifest: &Manifest) -> Result<Option<Vec<Entry>>, FolderError> {
+        if self.waiting.as_slice().is_empty() {
+            let Some(entries) = self.reader.next(folder, manifest)? else { return Ok(None) };
+            self.waiting = entries.into_iter();
+        }
+        let mut entries = Vec::new();
+        let mut bytes = 0;
+        while bytes < TURN_BYTES
+            && let Some(entry) = self.waiting.next()
+        {
+            bytes += entry.memory_bytes();
+            entries.push(entry);
+        }
+        Ok(Some(entries))
+    }
+}
+
+/// Reads the entries of one table. A part consists of a few partitions, which take turns.
 #[derive(Debug)]
 pub struct TableReader {
     folder: Arc<Folder>,
@@ -79,35 +119,62 @@ pub struct TableReader {
     /// The layers of each partition, once they have been read.
     partitions: Option<Vec<Vec<Layer>>>,
     begun: usize,
-    open: PartitionReader,
+    /// The unfinished partitions of the last part, in the order of their turns.
+    open: VecDeque<OpenPartition>,
 }
 
 impl TableReader {
     /// `table` is an index into the manifest's tables.
     #[must_use]
     pub fn new(folder: Arc<Folder>, manifest: Arc<Manifest>, table: usize) -> Self {
-        Self { folder, manifest, table, partitions: None, begun: 0, open: PartitionReader::new(Vec::new()) }
+        Self { folder, manifest, table, partitions: None, begun: 0, open: VecDeque::new() }
+    }
+
+    pub fn layout(&self) -> Layout {
+        // That piece holds the hashes of all others.
+        let content = self.manifest.tables[self.table].parts().sha256;
+        let order = [PARTITIONS_PER_PART, TURN_BYTES].map(usize::to_le_bytes);
+        let digest = xxh3_64(&[&content, order.as_flattened()].concat());
+        Layout { digest, parts: (self.manifest.partitions as usize).div_ceil(PARTITIONS_PER_PART) }
+    }
+
+    /// Returns whether there is another part.
+    fn begin_part(&mut self) -> Result<bool, FolderError> {
+        let partitions = match &mut self.partitions {
+            Some(partitions) => partitions,
+            none => none.insert(layers_of(&self.folder, &self.manifest.tables[self.table])?),
+        };
+        let Some(part) = partitions.chunks_mut(PARTITIONS_PER_PART).nth(self.begun) else { return Ok(false) };
+        for layers in part {
+            let reader = PartitionReader::new(std::mem::take(layers));
+            self.open.push_back(OpenPartition { reader, waiting: Vec::new().into_iter() });
+        }
+        self.begun += 1;
+        Ok(true)
     }
 }
 
 impl Entries for TableReader {
     fn next_entries(&mut self) -> Result<Option<Vec<Entry>>, FolderError> {
-        let partitions = match &mut self.partitions {
-            Some(partitions) => partitions,
-            none => none.insert(layers_of(&self.folder, &self.manifest.tables[self.table])?),
-        };
         loop {
-            if let Some(entries) = self.open.next(&self.folder, &self.manifest)? {
-                return Ok(Some(entries));
+            while let Some(mut partition) = self.open.pop_front() {
+                if let Some(entries) = partition.take_turn(&self.folder, &self.manifest)? {
+                    self.open.push_back(partition);
+                    return Ok(Some(entries));
+                }
             }
-            let Some(layers) = partitions.get_mut(self.begun) else { return Ok(None) };
-            self.open = PartitionReader::new(std::mem::take(layers));
-            self.begun += 1;
+            if !self.begin_part()? {
+                return Ok(None);
+            }
         }
     }
 
     fn parts(&self) -> [usize; 2] {
-        [self.begun, self.partitions.as_ref().map_or(1, Vec::len)]
+        [self.begun, self.layout().parts]
+    }
+
+    fn skip_to_part(&mut self, part: usize) {
+        self.begun = part;
     }
 }
 

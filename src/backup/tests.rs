@@ -229,6 +229,49 @@ fn a_small_backup_is_read_with_a_few_requests_for_each_pack() {
     assert!(keys == 9 * PARTITIONS as usize && requests <= 6, "{keys} keys in {requests} requests");
 }
 
+/// Asserts that a source goes on with the right entries from the end of each of its batches.
+/// Returns all entries.
+pub(crate) fn assert_resumes<S: Entries + 'static>(source: S, batch_bytes: usize, again: impl Fn() -> S) -> Vec<Entry> {
+    let read = |source: S, start| {
+        let mut batches = Batches::new(Box::new(source), start);
+        Vec::from_iter(std::iter::from_fn(|| batches.next_batch(batch_bytes).unwrap()))
+    };
+    let entries = |batches: &[EntryBatch]| batches.iter().flat_map(|batch| batch.entries.clone()).collect::<Vec<_>>();
+    let batches = read(source, Position::default());
+    for (at, batch) in batches.iter().enumerate() {
+        assert!(entries(&read(again(), batch.end)) == entries(&batches[at + 1..]), "from {:?}", batch.end);
+    }
+    entries(&batches)
+}
+
+#[test]
+fn the_partitions_of_an_incremental_backup_take_turns_and_resume_at_any_position() {
+    let folder = tempfile::tempdir().unwrap();
+    let sized = |key: String, filler| {
+        Entry::new(key.into(), vec![SavedValue { item: vec![filler; 100_000].into(), expires_at_ms: None }])
+    };
+    // The second backup deletes the first key of each partition, and changes the next.
+    let of_partition = |number: u8, partition: u32| {
+        (number..8).map(move |key| sized(format!("{partition}-{key}"), if key == 1 { number } else { 9 }))
+    };
+    let [_, manifest] = [0, 1].map(|number| {
+        let name = name(&format!("b{number}"));
+        let mut writer = BackupWriter::begin(on_disk(folder.path()), &name, "c", 6, number.into()).unwrap();
+        writer.at(number.into(), [TableSchema::kv()]);
+        for partition in 0..6 {
+            of_partition(number, partition).for_each(|entry| writer.add(TableId::BUILT_IN, &entry).unwrap());
+            writer.end_partition().unwrap();
+        }
+        Arc::new(writer.finish().unwrap().0)
+    });
+    let reader = || TableReader::new(Arc::new(on_disk(folder.path())), Arc::clone(&manifest), 0);
+    let mut entries = assert_resumes(reader(), 450_000, reader);
+    let partitions: Vec<u8> = entries.iter().map(|entry| entry.key[0]).collect();
+    assert!(partitions.starts_with(b"0123000111222333000"), "{}", partitions.escape_ascii());
+    entries.sort_by(|one, other| one.key.cmp(&other.key));
+    assert!(entries.into_iter().eq((0..6).flat_map(|partition| of_partition(1, partition))));
+}
+
 #[test]
 fn a_key_with_two_slashes_does_not_hide_the_backups() {
     let mock = MockBucket::start();

@@ -569,11 +569,11 @@ declare_config! {
         keep_weekly: usize = 4,
             unit "weeks", within Rule::Integer { min: 0, max: 10_000 },
             choose "More weeks cost little if the data changes little.";
-        /// The maximum rate at which a backup, or an archive's copy of a table, reads records.
+        /// The maximum rate at which a backup, a restore or an archive's copy reads records.
         records_per_s: u64 = 200_000,
             unit "records per second", within Rule::Integer { min: 100, max: 100_000_000 },
             choose "Below it, a backup yields to clients like all background work.";
-        /// The maximum rate at which a backup, or an archive's copy of a table, reads bytes.
+        /// The maximum rate at which a backup, a restore or an archive's copy reads bytes.
         bytes_per_s: u64 = 256 << 20,
             unit "bytes per second", within Rule::Integer { min: 1 << 20, max: 1 << 40 },
             choose "It works like `backup.records_per_s`, and is the effective limit for large items.";

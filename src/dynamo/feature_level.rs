@@ -55,6 +55,8 @@ impl FeatureLevel {
     pub const ABORT_MARKS: Self = Self(6);
     /// Also version 0.7.0: a replica that lacks most records of a range fetches them in pages.
     pub const RECORD_PAGES: Self = Self::ABORT_MARKS;
+    /// Also version 0.7.0: a restore sends pages of items straight to the replicas.
+    pub const RESTORED_PAGES: Self = Self::ABORT_MARKS;
 
     /// The level of this version.
     pub const CURRENT: Self = Self::ABORT_MARKS;

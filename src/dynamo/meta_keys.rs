@@ -33,6 +33,7 @@ keys! {
     FILLED_PARTITIONS = b"repair/filled/",
     REPAIR_PAUSED = b"repair/paused",
     VERIFIED_RANGES = b"repair/verified/",
+    RESTORE_PROGRESS = b"restore_progress/",
     RESTORED_ID = b"restored/id",
     RESTORE_LABEL = b"restored/label",
     RING_EPOCHS = b"ring_epoch/",

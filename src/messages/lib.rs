@@ -28,6 +28,7 @@ pub mod metadata;
 pub mod modify;
 pub mod repair;
 pub mod replica;
+pub mod restore;
 pub mod ring;
 pub mod search;
 pub mod statement;

@@ -25,6 +25,10 @@ pub struct BackupMetrics {
     pub gaps: Counter,
     /// Tables whose restore or import is not finished.
     pub restoring: Gauge<u64, AtomicU64>,
+    /// Items that this node's restores have sent to the replicas in pages.
+    pub paged_items: Counter,
+    /// Items that this node's restores and imports have put as a client would.
+    pub put_items: Counter,
     /// 1 while this node's last backup has failed or its schedule is overdue.
     pub backups_failing: Gauge<u64, AtomicU64>,
     /// How many archives do not advance, as far as this node can tell.
@@ -50,6 +54,10 @@ impl BackupMetrics {
         registry.register("archive_gaps", gaps, metrics.gaps.clone());
         let restoring = "Tables that are not served, because their restore or import is not finished";
         registry.register("tables_restoring", restoring, metrics.restoring.clone());
+        let paged = "Items that restores on this node have sent straight to their replicas, in pages";
+        registry.register("restore_paged_items", paged, metrics.paged_items.clone());
+        let put = "Items that restores and imports on this node have written with puts, which is slower";
+        registry.register("restore_put_items", put, metrics.put_items.clone());
         let failing = "1 while the last backup of this node has failed, or a scheduled one is overdue";
         registry.register("backups_failing", failing, metrics.backups_failing.clone());
         let failing = "Archives that cannot be written, that no node writes, or that are far behind";

@@ -354,4 +354,6 @@ operations! {
     PassTransaction = 195 for Peer(PASSED_TRANSACTIONS), transaction::PassTransaction => Option<Result<transaction::Transacted, transaction::TransactError>>, slipring_messages::LinkError, until (deadline);
     /// Read the next stored records of a partition.
     ReadPage = 196 for Peer(RECORD_PAGES), repair::ReadPage => repair::RecordPage, replica::ReadReplicaError;
+    /// Store a page of a table that is being restored.
+    RestorePage = 198 for Peer(RESTORED_PAGES), slipring_messages::restore::RestorePage => slipring_messages::restore::PageReceipt, slipring_messages::restore::RestorePageError;
 }

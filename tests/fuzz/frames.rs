@@ -102,6 +102,7 @@ const DECODERS: &[(u16, Decode)] = decoders![
     archive::ReadChanges,
     archive::ForgetChanges,
     backup::ReadBase,
+    slipring::messages::restore::RestorePage,
     archive::ListArchives,
     vectors::SearchVectors,
     vectors::RankEntries,

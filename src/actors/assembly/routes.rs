@@ -35,6 +35,7 @@ use slipring_messages::repair::{
 use slipring_messages::replica::{
     CompareReplica, ConfirmWrite, CoordinateWrite, ReadReplica, ScanRanges, ScanReplica, WriteReplica,
 };
+use slipring_messages::restore::RestorePage;
 use slipring_messages::ring::{ChangeRing, CommitPlan, DescribePlan, DescribeTasks, StageNode, TendMove};
 use slipring_messages::statement::RunStatement;
 use slipring_messages::streams::{DescribeStreams, DrainFeed, FeedShard, ReadStream, StreamRecipients};
@@ -171,6 +172,7 @@ fn with_shards(routes: Routes, Foundation { blueprint, shards, sequencers, .. }:
         .by_partition::<CopyLogs>(all(shards), |request| request.partition)
         .by_partition::<FeedShard>(all(shards), |request| request.target)
         .by_partition::<DrainFeed>(all(shards), |request| request.log.partition)
+        .by_partition::<RestorePage>(all(shards), |request| request.partition)
         .by_partition::<ReadRoot>(all(shards), |request| request.partition)
         .by_partition::<ReadLeaves>(all(shards), |request| request.partition)
         .by_partition::<ListBuckets>(all(shards), |request| request.partition)

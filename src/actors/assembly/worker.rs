@@ -16,6 +16,7 @@ use slipring_messages::leaders::StepPartitionLog;
 use slipring_messages::load::Enlist;
 use slipring_messages::metadata::{AwaitViewOf, FollowMetadata};
 use slipring_messages::replica::ScanRanges;
+use slipring_messages::restore::RestorePage;
 use slipring_messages::streams::StreamRecipients;
 use slipring_messages::transaction::PassTransaction;
 use slipring_messages::triggers::TriggerRecipients;
@@ -122,8 +123,7 @@ pub fn start_worker(
     if worker == 0 {
         TransactionRecovery::new(recovery()).start();
         start_expiry(blueprint, &shards[worker], &clients, &views);
-        let (put, get, scan) = (clients.put.clone(), clients.get.clone(), clients.scan.clone());
-        control.backups.do_send(AttachClients(RestoreClients { put, get, scan }));
+        attach_restores(foundation, &coordinator, &links);
     }
     let statements = StatementRelay::default().start();
     let streams = start_stream_reader(blueprint, &foundation.shards[worker], &coordinator, &settler, &clients.tables);
@@ -282,6 +282,18 @@ fn start_counter(
     let counter = ItemCounter::new(views.clone(), counted_shards, own_shard, blueprint.client_load.clone()).start();
     links.do_send(FollowLinks::new(counter.clone().recipient(), link::<ReadCounts>));
     counter
+}
+
+/// Lets restores use a worker's links, because their pages would hold up the control thread's.
+fn attach_restores(foundation: &Foundation, coordinator: &Addr<ReplicationCoordinator>, links: &Addr<Links>) {
+    let backups = &foundation.control.backups;
+    links.do_send(FollowLinks::new(backups.clone().recipient(), link::<RestorePage>));
+    backups.do_send(AttachClients(RestoreClients {
+        put: coordinator.clone().recipient(),
+        get: coordinator.clone().recipient(),
+        scan: coordinator.clone().recipient(),
+        shards: foundation.shards.iter().map(|shard| shard.clone().recipient()).collect(),
+    }));
 }
 
 fn backup_recipients(Foundation { blueprint, control, .. }: &Foundation) -> BackupRecipients {

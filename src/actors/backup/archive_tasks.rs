@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use slipring_backup::Entries;
+use slipring_backup::Layout;
 use slipring_backup::archive::{Inspection, Replay, is_damage};
 use slipring_item::{Archiving, RestoreOrigin, RestoreSource, TableName, TableSettings};
 use slipring_messages::archive::ListArchives;
@@ -17,7 +17,8 @@ use super::context::Backups;
 use super::error::{ArchiveError, BackupError, RestoreError};
 use super::lost_archives::{is_lost, replace};
 use super::restore_plan::Target;
-use super::restore_tables::{plan_restore, restore_tables};
+use super::restore_tables::{EarlierLayouts, plan_restore, restore_tables};
+use super::table_filler::Source;
 use super::tasks::Progress;
 
 /// The wait for the first base ends after this long without progress.
@@ -177,11 +178,12 @@ pub(super) async fn replay(
     backups: &Backups,
     archive: OpenArchive,
     at_ms: u64,
-) -> Result<Box<dyn Entries>, BackupError> {
+    earlier: Option<Layout>,
+) -> Result<Replay, BackupError> {
     let (scratch, chain, head) = (backups.parts.scratch.clone(), Arc::clone(&archive.chain), archive.head.clone());
     let until_ms = head.heading.replayed_until(at_ms);
-    match backups.blocking(move || Replay::of(&chain, &head, until_ms, &scratch)).await? {
-        Ok(replay) => Ok(Box::new(replay)),
+    match backups.blocking(move || Replay::like(earlier, &chain, &head, until_ms, &scratch)).await? {
+        Ok(replay) => Ok(replay),
         Err(cause) if is_damage(&cause) => {
             let sound = inspect(backups, archive).await.unwrap_or_default().sound_until_ms;
             Err(ArchiveError::DamagedSegment { cause, sound_until_ms: sound.into_iter().rfind(|until| *until < at_ms) }
@@ -189,6 +191,17 @@ pub(super) async fn replay(
         }
         Err(error) => Err(error.into()),
     }
+}
+
+/// Returns the source of the only table of a point-in-time restore.
+pub(super) async fn replayed_source(
+    backups: &Backups,
+    archive: OpenArchive,
+    at_ms: u64,
+    layouts: EarlierLayouts,
+) -> Result<Vec<Source>, BackupError> {
+    let replay = replay(backups, archive, at_ms, layouts[0]).await?;
+    Ok(vec![Source { layout: replay.layout(), entries: Box::new(replay), keys: None }])
 }
 
 /// A request to restore an archived table at a point in time, as a new table.
@@ -225,11 +238,11 @@ pub(super) async fn restore_time(
     let mut table = original.copied_as(new);
     table.apply_overrides(settings, left_out);
     let plan = plan_restore(backups, vec![Target { table, origin }], asked_in, progress).await?;
-    let entries = async {
-        let replayed = replay(backups, archive, at_ms).await;
-        Ok(vec![replayed.map_err(|cause| RestoreError::UnreadableArchive(Box::new(cause)))?])
+    let checked = async |layouts| {
+        let source = replayed_source(backups, archive, at_ms, layouts).await;
+        source.map_err(|cause| RestoreError::UnreadableArchive(Box::new(cause)).into())
     };
-    let tables = restore_tables(backups, &plan, entries, progress).await?;
+    let tables = restore_tables(backups, &plan, checked, progress).await?;
     Ok(BackupSummary { name: name.to_owned(), taken_at_ms: at_ms, tables, problems, ..BackupSummary::default() })
 }
 

@@ -21,8 +21,8 @@ use tokio::time::sleep;
 use tracing::debug;
 
 pub use super::backup_peer::BackupPeer;
-use super::context::Backups;
 pub use super::context::{AttachClients, BackupParts, RestoreClients};
+use super::context::{Backups, PageRecipient};
 use slipring_messages::admin::AdminError;
 use slipring_messages::archive::{
     ArchiveSummary, FindArchive, ForgetChanges, ListArchives, ListForeignArchives, ReadChanges,
@@ -203,6 +203,14 @@ impl Handler<LinksChanged<BackupPeer>> for BackupManager {
 
     fn handle(&mut self, LinksChanged(peers): LinksChanged<BackupPeer>, _: &mut Self::Context) {
         self.0.peers.replace(peers);
+    }
+}
+
+impl Handler<LinksChanged<PageRecipient>> for BackupManager {
+    type Result = ();
+
+    fn handle(&mut self, LinksChanged(links): LinksChanged<PageRecipient>, _: &mut Self::Context) {
+        self.0.page_links.replace(links);
     }
 }
 

@@ -19,11 +19,13 @@ use slipring_dynamo::pacing::rates::Rates;
 use slipring_item::TableName;
 use slipring_messages::archive::ConfirmLogging;
 use slipring_messages::backup::{BackupTask, DeleteNothing, FailureKind};
-use slipring_messages::client::{Get, GetError, Put, Scan};
+use slipring_messages::client::{Get, GetError, Put};
 use slipring_messages::cluster::{View, WallClock};
 use slipring_messages::leaders::DrainLogs;
 use slipring_messages::metadata::{ChangeTables, ConfirmMetadata};
+use slipring_messages::restore::RestorePage;
 use slipring_messages::together::Together;
+use slipring_messages::transaction::ReadRecords;
 use slipring_metrics::Metrics;
 use slipring_storage::{Batch, CommitOutcome, Committer, CommitterSource, Readers, Storage};
 use slipring_util::backoff::Backoff;
@@ -159,8 +161,13 @@ pub struct RestoreClients {
     pub put: Recipient<Together<Put>>,
     pub get: Recipient<Together<Get>>,
     /// Reads whole tables.
-    pub scan: Recipient<Scan>,
+    pub scan: Recipient<ReadRecords>,
+    /// This node's shards, in order.
+    pub(crate) shards: Vec<PageRecipient>,
 }
+
+/// Takes the pages of restores: a shard of this node, or the link to another member.
+pub(crate) type PageRecipient = Recipient<Together<RestorePage>>;
 
 /// Tells the manager that a worker is running, through which tables can be restored.
 #[derive(Message)]
@@ -172,6 +179,7 @@ pub(super) struct Backups {
     pub(super) parts: BackupParts,
     pub(super) view: RefCell<Arc<View>>,
     pub(super) peers: RefCell<BTreeMap<NodeId, BackupPeer>>,
+    pub(super) page_links: RefCell<BTreeMap<NodeId, PageRecipient>>,
     pub(super) clients: RefCell<Option<RestoreClients>>,
     pub(super) snapshots: Rc<Snapshots>,
     pub(super) rng: RefCell<StdRng>,
@@ -284,6 +292,7 @@ impl Backups {
             view: RefCell::new(Arc::clone(&parts.view)),
             rng: RefCell::new(StdRng::seed_from_u64(parts.seed)),
             peers: RefCell::default(),
+            page_links: RefCell::default(),
             clients: RefCell::default(),
             tasks: RefCell::default(),
             turn: Mutex::default(),

@@ -170,9 +170,13 @@ pub(super) enum RestoreError {
     NotAnItem { table: TableName },
     #[error(
         "the table `{table}` does not match what was restored ({found} items found, {put} written; contents are \
-         compared too): a client has written to it"
+         compared too)"
     )]
     Differs { table: TableName, found: u64, put: u64 },
+    #[error("the restore of `{table}` has read {read} items, and its backup has {keys}")]
+    Incomplete { table: TableName, read: u64, keys: u64 },
+    #[error("the table `{table}` may have lost items together with some disks, so its restore starts over")]
+    WritesLost { table: TableName },
     #[error("the table `{table}` is fully restored, but could not be marked as ready: {error}")]
     NotConcluded { table: TableName, error: ChangeError },
 }
@@ -226,10 +230,10 @@ impl RestoreError {
             Self::TableExists { .. } | Self::RestoredAlready { .. } | Self::NotEmpty { .. } => FailureKind::TableExists,
             Self::BackupReplaced { .. } => FailureKind::BackupNotFound,
             Self::UnderWay { .. } | Self::OtherRestore { .. } | Self::Differs { .. } => FailureKind::TableInUse,
-            Self::DamagedBackup { .. } | Self::NotAnItem { .. } => FailureKind::Damaged,
+            Self::DamagedBackup { .. } | Self::NotAnItem { .. } | Self::Incomplete { .. } => FailureKind::Damaged,
             Self::UnreadableArchive(cause) | Self::Unfinished { cause, .. } => cause.kind(),
             Self::NotClaimed(error) | Self::NotConcluded { error, .. } => kind_of_change(error),
-            Self::NotKnownYet { .. } | Self::NotWritten { .. } | Self::NotRead { .. } => {
+            Self::NotKnownYet { .. } | Self::NotWritten { .. } | Self::NotRead { .. } | Self::WritesLost { .. } => {
                 FailureKind::ClusterUnavailable
             }
         }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use slipring_backup::{BackupName, Entries, Folder, FolderError, Manifest, TableBackup, TableReader, check_tables};
+use slipring_backup::{BackupName, Folder, FolderError, Manifest, TableBackup, TableReader, check_tables};
 use slipring_item::{RestoreOrigin, RestoreSource, TableName, TableSettings};
 use slipring_messages::backup::BackupSummary;
 use slipring_messages::cluster::View;
@@ -10,7 +10,8 @@ use slipring_messages::cluster::View;
 use super::context::Backups;
 use super::error::{BackupError, RestoreError};
 use super::restore_plan::{PlannedTable, Target};
-use super::restore_tables::{Sources, plan_restore, restore_tables};
+use super::restore_tables::{EarlierLayouts, plan_restore, restore_tables};
+use super::table_filler::Source;
 use super::tasks::{Progress, summary};
 
 /// A request to restore tables from a backup.
@@ -38,7 +39,7 @@ pub(super) async fn restore_backup(
         target.table.apply_overrides(request.settings, request.left_out);
     }
     let plan = plan_restore(backups, targets, request.asked_in, progress).await?;
-    let tables = restore_tables(backups, &plan, backup.checked(backups, &plan), progress).await?;
+    let tables = backup.restore(backups, &plan, progress).await?;
     Ok(BackupSummary { tables, ..summary(&backup.manifest) })
 }
 
@@ -59,22 +60,46 @@ impl OpenBackup {
         Ok(opened.await??)
     }
 
-    /// Checks the tables of the plan, and returns a reader for each. Other tables may be damaged.
-    pub(super) async fn checked(&self, backups: &Backups, plan: &[PlannedTable]) -> Result<Sources, BackupError> {
-        let mut places = Vec::with_capacity(plan.len());
-        for RestoreOrigin { table, at_ms, .. } in plan.iter().map(|planned| &planned.restore.origin) {
+    /// Restores the tables of the plan, and returns their key counts.
+    pub(super) async fn restore(
+        &self,
+        backups: &Backups,
+        plan: &[PlannedTable],
+        progress: &Progress,
+    ) -> Result<Vec<(String, u64)>, BackupError> {
+        restore_tables(backups, plan, async |layouts| self.checked(backups, plan, layouts).await, progress).await
+    }
+
+    /// Returns a source for each table of the plan, and checks those that no earlier run has begun
+    /// to read. Other tables may be damaged.
+    async fn checked(
+        &self,
+        backups: &Backups,
+        plan: &[PlannedTable],
+        layouts: EarlierLayouts,
+    ) -> Result<Vec<Source>, BackupError> {
+        let mut sources = Vec::with_capacity(plan.len());
+        let mut unchecked = Vec::new();
+        for (planned, earlier) in plan.iter().zip(layouts) {
+            let RestoreOrigin { table, at_ms, .. } = &planned.restore.origin;
             if *at_ms != self.manifest.taken_at_ms {
                 return Err(RestoreError::BackupReplaced { name: self.manifest.name.clone() }.into());
             }
-            places.push(self.place_of(table.as_str())?);
+            let place = self.place_of(table.as_str())?;
+            let reader = TableReader::new(Arc::clone(&self.folder), Arc::clone(&self.manifest), place);
+            let layout = reader.layout();
+            if earlier != Some(layout) {
+                unchecked.push(place);
+            }
+            sources.push(Source { entries: Box::new(reader), layout, keys: Some(self.manifest.tables[place].keys) });
         }
-        let (folder, manifest, needed) = (Arc::clone(&self.folder), Arc::clone(&self.manifest), places.clone());
-        let problems = backups.blocking(move || check_tables(&folder, &manifest, &needed)).await??.problems;
+        let folder = Arc::clone(&self.folder);
+        let manifest = Arc::clone(&self.manifest);
+        let problems = backups.blocking(move || check_tables(&folder, &manifest, &unchecked)).await??.problems;
         if !problems.is_empty() {
             return Err(RestoreError::DamagedBackup { problems }.into());
         }
-        let reader = |at| TableReader::new(Arc::clone(&self.folder), Arc::clone(&self.manifest), at);
-        Ok(places.into_iter().map(|at| Box::new(reader(at)) as Box<dyn Entries>).collect())
+        Ok(sources)
     }
 
     fn targets(&self, only: &[[String; 2]]) -> Result<Vec<Target>, BackupError> {

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use slipring_backup::Entries;
+use slipring_backup::{Entries, Layout, RestoreProgress};
 use slipring_item::{TableBinding, TableDefinition, TableSchema};
 use slipring_messages::backup::{BackupTask, FailureKind};
 use slipring_messages::cluster::View;
@@ -19,7 +19,10 @@ use super::context::Backups;
 use super::error::{BackupError, RestoreError};
 use super::peer_tasks::peer_tasks;
 use super::restore_plan::{self, Found, PlannedTable, Run, Target};
-use super::table_filler::{PAUSES, TableFiller};
+use super::saved_progress;
+use super::table_check::verify;
+use super::table_client::{PAUSES, TableClient};
+use super::table_filler::{Source, fill, fill_in_order};
 use super::tasks::Progress;
 
 /// How long this node may take to hear of a change that it has proposed.
@@ -28,8 +31,8 @@ const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(10);
 /// The interval at which the view is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// The entries of each table of a plan, in its order.
-pub(super) type Sources = Vec<Box<dyn Entries>>;
+/// For each table of a plan, the layout of the source that an earlier run has checked and read.
+pub(super) type EarlierLayouts = Vec<Option<Layout>>;
 
 pub(super) fn run_of(backups: &Backups, progress: &Progress) -> Run {
     Run { number: progress.number(), node: backups.view().local.to_string() }
@@ -54,7 +57,7 @@ pub(super) async fn plan_restore(
         let present = view.table(target.table.schema.name.as_str());
         let planned = run.plan(target, present, &unfinished)?;
         match planned.found {
-            Found::BuiltIn => TableFiller::new(backups, &planned.table.schema)?.require_empty().await?,
+            Found::BuiltIn => TableClient::new(backups, &planned.table.schema)?.require_empty().await?,
             Found::Unfinished => refuse_if_under_way(backups, &planned.table.schema).await?,
             Found::Missing | Found::Finished => {}
         }
@@ -77,11 +80,12 @@ async fn refuse_if_under_way(backups: &Backups, table: &TableSchema) -> Result<(
     }
 }
 
-/// Restores the tables of a plan from the sources that `checked` returns. Returns their key counts.
+/// Restores the tables of a plan from the sources that `checked` returns, one for each table.
+/// Returns their key counts.
 pub(super) async fn restore_tables(
     backups: &Backups,
     plan: &[PlannedTable],
-    checked: impl Future<Output = Result<Sources, BackupError>>,
+    checked: impl AsyncFnOnce(EarlierLayouts) -> Result<Vec<Source>, BackupError>,
     progress: &Progress,
 ) -> Result<Vec<(String, u64)>, BackupError> {
     let finished = |planned: &PlannedTable| (planned.table.schema.name.to_string(), planned.restore.items.unwrap_or(0));
@@ -89,18 +93,22 @@ pub(super) async fn restore_tables(
         return Ok(plan.iter().map(finished).collect());
     }
     let tables = claim(backups, plan).await?;
-    let sources = match prepare(backups, plan, &tables, checked).await {
+    let saved = saved_progress::load(backups, &tables).await?;
+    let layouts = saved.iter().map(|saved| saved.as_ref()?.layout()).collect();
+    let sources = match prepare(backups, plan, &tables, checked(layouts)).await {
         Ok(sources) => sources,
         Err(error) => return Err(give_up(backups, plan, &tables, error).await),
     };
-    let (mut restored, mut failure) = (Vec::new(), None);
-    for (at, ((planned, table), source)) in plan.iter().zip(&tables).zip(sources).enumerate() {
-        if planned.found == Found::Finished {
-            restored.push(finished(planned));
+    let mut restored = Vec::new();
+    let mut failure = None;
+    for (at, (source, saved)) in sources.into_iter().zip(saved).enumerate() {
+        let Some(saved) = saved else {
+            restored.push(finished(&plan[at]));
             continue;
-        }
-        let reach = |part: usize, parts: usize| progress.reach_part(at * parts + part, plan.len() * parts);
-        match restore_table(backups, table, planned.found, source, progress, reach).await {
+        };
+        let table = &tables[at];
+        let reach = |done, all| progress.reach_in_table([at, plan.len()], done, all);
+        match restore_table(backups, table, plan[at].found, source, saved, progress, reach).await {
             Ok(keys) => restored.push((table.name.to_string(), keys)),
             Err(error) => {
                 let error = leave_unfinished(backups, table, error).await;
@@ -125,10 +133,9 @@ pub(super) async fn import_into(
 ) -> Result<(), BackupError> {
     let table = claim(backups, std::slice::from_ref(planned)).await?.remove(0);
     let imported = async {
-        let (filler, source) = (TableFiller::new(backups, &table)?, checked.await?);
-        let reach = |part, parts| progress.reach_part(part, parts);
-        let written = filler.put_all(source, planned.found == Found::Unfinished, progress, reach).await?;
-        conclude(backups, &table, written.keys).await
+        let client = TableClient::new(backups, &table)?;
+        let keys = fill_in_order(&client, checked.await?, planned.found == Found::Unfinished, progress).await?;
+        conclude(backups, &table, keys).await
     };
     let imported = imported.await;
     match &imported {
@@ -164,11 +171,11 @@ async fn prepare(
     backups: &Backups,
     plan: &[PlannedTable],
     tables: &[TableSchema],
-    checked: impl Future<Output = Result<Sources, BackupError>>,
-) -> Result<Sources, BackupError> {
+    checked: impl Future<Output = Result<Vec<Source>, BackupError>>,
+) -> Result<Vec<Source>, BackupError> {
     // A client may have written to `kv` between the plan and the claim.
     for (_, table) in plan.iter().zip(tables).filter(|(planned, _)| planned.found == Found::BuiltIn) {
-        TableFiller::new(backups, table)?.require_empty().await?;
+        TableClient::new(backups, table)?.require_empty().await?;
     }
     checked.await
 }
@@ -192,15 +199,19 @@ async fn restore_table(
     backups: &Backups,
     table: &TableSchema,
     found: Found,
-    source: Box<dyn Entries>,
+    source: Source,
+    mut saved: RestoreProgress,
     progress: &Progress,
-    reach: impl Fn(usize, usize),
+    reach: impl Fn(u64, u64),
 ) -> Result<u64, BackupError> {
-    let filler = TableFiller::new(backups, table)?;
-    let written = filler.put_all(source, found == Found::Unfinished, progress, reach).await?;
-    filler.compare_with(&written).await?;
-    conclude(backups, table, written.keys).await?;
-    Ok(written.keys)
+    let client = TableClient::new(backups, table)?;
+    let expected_keys = source.keys;
+    fill(&client, source, &mut saved, found == Found::Unfinished, progress, reach).await?;
+    verify(&client, &mut saved, expected_keys).await?;
+    let keys = saved.stored().keys;
+    conclude(backups, table, keys).await?;
+    saved_progress::delete(backups, table).await;
+    Ok(keys)
 }
 
 async fn conclude(backups: &Backups, table: &TableSchema, items: u64) -> Result<(), BackupError> {

@@ -11,7 +11,7 @@ use slipring_messages::backup::{BackupSummary, BackupTask};
 use slipring_util::backoff::Backoff;
 use tokio::time::Instant;
 
-use super::archive_tasks::{holding_by_id, replay};
+use super::archive_tasks::{holding_by_id, replayed_source};
 use super::context::Backups;
 use super::error::BackupError;
 use super::restore_backup::OpenBackup;
@@ -95,13 +95,10 @@ async fn fill(
     let Some(first) = plan.first() else { return Ok(Vec::new()) };
     let origin = &first.restore.origin;
     match &origin.source {
-        RestoreSource::Backup(name) => {
-            let backup = OpenBackup::open(backups, name).await?;
-            restore_tables(backups, plan, backup.checked(backups, plan), progress).await
-        }
+        RestoreSource::Backup(name) => OpenBackup::open(backups, name).await?.restore(backups, plan, progress).await,
         RestoreSource::Archive(id) => {
             let archive = holding_by_id(backups, &origin.table, *id, origin.at_ms).await?;
-            let checked = async { Ok(vec![replay(backups, archive, origin.at_ms).await?]) };
+            let checked = async |layouts| replayed_source(backups, archive, origin.at_ms, layouts).await;
             restore_tables(backups, plan, checked, progress).await
         }
         RestoreSource::Import(id) => match run_transfer(backups, *id, Some(first), progress).await {

@@ -1,278 +1,172 @@
-//! Puts entries into a table as a client would, and compares the table with what was put.
+//! Writes the entries of a source into a table, from where an earlier run has stopped.
 //!
-//! Every request carries the table's binding in place of its name. So no write reaches another
-//! table of that name, or this one after the restore has ended.
+//! ```text
+//!   read and digest ──▶ batches in flight ──▶ pages, or else puts ──▶ save the progress, in order
+//! ```
+//!
+//! A source lets its partitions take turns, so the batches in flight keep several of them busy.
 
-use std::time::Duration;
+use std::pin::pin;
 
-use bytes::Bytes;
-use slipring_backup::{ContentDigest, Entries, Entry, FolderError, SavedValue};
-use slipring_dynamo::versions::siblings::Version;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use slipring_backup::{
+    Batches, Content, Entries, Entry, EntryBatch, FolderError, Layout, Position, RestoreProgress, SavedValue,
+};
+use slipring_dynamo::pacing::{Job, Spent};
+use slipring_item::Item;
 use slipring_item::expiry::is_hidden_by;
-use slipring_item::footprint::Footprint;
-use slipring_item::{Conflict, Item, TableBinding, TableSchema};
-use slipring_messages::TraceId;
-use slipring_messages::client::{Get, Put, Scan, ScanCursor, ScanReply};
-use slipring_messages::together::Together;
-use tokio::time::sleep;
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
 
-use super::context::{Backups, RestoreClients};
-use super::error::{BackupError, RestoreError};
+use super::error::BackupError;
+use super::page_writer::PageWriter;
+use super::saved_progress;
+use super::table_client::TableClient;
 use super::tasks::Progress;
 
-/// How many entries are put together.
-const BATCH_ENTRIES: usize = 256;
+/// The size of a batch. A shard stores a page in one step, for which its clients wait.
+const BATCH_BYTES: usize = 256 << 10;
 
-/// Small parts of the source are gathered for a batch until they have this size.
-const GATHERED_BYTES: usize = 1 << 20;
+/// The size of the batches in flight, unless one alone is larger.
+const IN_FLIGHT_BYTES: usize = 4 << 20;
 
-/// The memory that the puts of one task take at a time, unless one alone takes more.
-const IN_FLIGHT_BYTES: usize = 16 << 20;
+const IN_FLIGHT_BATCHES: usize = IN_FLIGHT_BYTES / BATCH_BYTES;
 
-/// How many items are read at once to compare them.
-const PAGE_ITEMS: u32 = 1_000;
+/// An import reports its progress after this many entries.
+const ENTRIES_PER_REPORT: usize = 256;
 
-/// The pauses before a request that has failed is sent again.
-pub(super) const PAUSES: [Duration; 6] = [
-    Duration::from_millis(50),
-    Duration::from_millis(200),
-    Duration::from_secs(1),
-    Duration::from_secs(3),
-    Duration::from_secs(10),
-    Duration::from_secs(30),
-];
-
-pub(super) struct TableFiller<'a> {
-    backups: &'a Backups,
-    clients: RestoreClients,
-    table: &'a TableSchema,
-    binding: TableBinding,
+/// What a table is restored from. It has been checked for damage.
+pub(super) struct Source {
+    pub(super) entries: Box<dyn Entries>,
+    pub(super) layout: Layout,
+    /// How many entries there are, if that is known beforehand.
+    pub(super) keys: Option<u64>,
 }
 
-/// The key count and the digest of a table.
-#[derive(Default)]
-pub(super) struct Content {
-    pub(super) keys: u64,
-    /// Values that expire are not compared, because they may be gone by then.
-    lasting_keys: u64,
-    digest: ContentDigest,
+/// A batch as the table is to hold it.
+struct Prepared {
+    batch: EntryBatch,
+    content: Content,
 }
 
-impl Content {
-    fn add(&mut self, key: Bytes, mut values: Vec<SavedValue>) {
-        self.keys += 1;
-        values.retain(|value| value.expires_at_ms.is_none());
-        // A put that failed on most replicas and was repeated can be its own sibling.
-        values.sort_unstable();
-        values.dedup();
-        if !values.is_empty() {
-            self.lasting_keys += 1;
-            self.digest.add(&Entry::new(key, values));
+/// Writes all entries after the `saved` position. `reach` receives the work done and all work.
+pub(super) async fn fill(
+    client: &TableClient<'_>,
+    source: Source,
+    saved: &mut RestoreProgress,
+    is_resumed: bool,
+    progress: &Progress,
+    reach: impl Fn(u64, u64),
+) -> Result<(), BackupError> {
+    let Source { entries, layout, keys } = source;
+    saved.read_from(layout);
+    let show = |saved: &RestoreProgress| match keys {
+        Some(keys) => reach(saved.stored().keys, keys),
+        None => reach(saved.position().part as u64, layout.parts as u64),
+    };
+    progress.add(saved.stored().keys);
+    show(saved);
+
+    // No page can replace a wrong value.
+    let pages =
+        PageWriter::new(client.backups, &client.clients, client.table, layout).filter(|_| !saved.has_differed());
+    let room = Semaphore::new(IN_FLIGHT_BYTES);
+    let throttle = client.backups.throttle();
+    let read = async |batches| {
+        let began = Instant::now();
+        let Some((prepared, batches)) = prepare(client, batches, BATCH_BYTES).await? else { return Ok(None) };
+        let bytes = prepared.batch.entries.iter().map(Entry::bytes).sum::<usize>() as u64;
+        throttle.pay(Job::Restore, began, Spent { records: prepared.content.keys, bytes }).await;
+        let permit = room.acquire_many(prepared.batch.bytes.min(IN_FLIGHT_BYTES) as u32).await;
+        Ok::<_, BackupError>(Some(((prepared, permit), batches)))
+    };
+    let write = async |(Prepared { batch, content }, _permit)| {
+        let left = match &pages {
+            Some(pages) => pages.store(batch.entries).await,
+            None => batch.entries,
+        };
+        // Puts do not pay for their time. The pacer takes them for clients, and they would yield to
+        // themselves.
+        client.put(&left, is_resumed).await?;
+        Ok((batch.end, content))
+    };
+    let batches = stream::try_unfold(Batches::new(entries, saved.position()), |batches| read(batches));
+    let written = batches.map_ok(|prepared| write(prepared)).try_buffered(IN_FLIGHT_BATCHES);
+    let mut written = pin!(written.ready_chunks(IN_FLIGHT_BATCHES));
+    while let Some(outcomes) = written.next().await {
+        let keys_before = saved.stored().keys;
+        let recorded = record(saved, outcomes);
+        saved_progress::save(client.backups, client.table, saved).await;
+        progress.add(saved.stored().keys - keys_before);
+        show(saved);
+        recorded?;
+    }
+    reach(1, 1);
+    Ok(())
+}
+
+/// Records the batches up to the first one that has failed.
+fn record(
+    saved: &mut RestoreProgress,
+    outcomes: Vec<Result<(Position, Content), BackupError>>,
+) -> Result<(), BackupError> {
+    for outcome in outcomes {
+        let (end, content) = outcome?;
+        saved.store(end, content);
+    }
+    Ok(())
+}
+
+/// Puts all entries of an import, and returns their number. Its files may hold a key twice, so only
+/// one batch is in flight. They may also have changed, so each run begins with the first.
+pub(super) async fn fill_in_order(
+    client: &TableClient<'_>,
+    entries: Box<dyn Entries>,
+    is_resumed: bool,
+    progress: &Progress,
+) -> Result<u64, BackupError> {
+    let mut batches = Batches::new(entries, Position::default());
+    let parts = batches.parts();
+    let mut keys = 0;
+    while let Some((Prepared { batch, content }, rest)) = prepare(client, batches, IN_FLIGHT_BYTES).await? {
+        for entries in batch.entries.chunks(ENTRIES_PER_REPORT) {
+            client.put(entries, is_resumed).await?;
+            progress.add(entries.len() as u64);
         }
+        progress.reach_part(batch.end.part + 1, parts);
+        keys += content.keys;
+        batches = rest;
     }
+    Ok(keys)
 }
 
-impl<'a> TableFiller<'a> {
-    pub(super) fn new(backups: &'a Backups, table: &'a TableSchema) -> Result<Self, BackupError> {
-        Ok(Self { backups, clients: backups.clients()?, table, binding: TableBinding::of(table) })
-    }
-
-    /// Puts all entries of `source`. `reach` receives the current part and the number of parts.
-    pub(super) async fn put_all(
-        &self,
-        mut source: Box<dyn Entries>,
-        is_resumed: bool,
-        progress: &Progress,
-        reach: impl Fn(usize, usize),
-    ) -> Result<Content, BackupError> {
+/// Reads the next batch on another thread.
+async fn prepare(
+    client: &TableClient<'_>,
+    mut batches: Batches,
+    bytes: usize,
+) -> Result<Option<(Prepared, Batches)>, BackupError> {
+    let ttl_attribute = client.table.unfinished_restore().and_then(|restore| restore.ttl_attribute.clone());
+    let read = move || {
+        let Some(mut batch) = batches.next_batch(bytes)? else { return Ok(None) };
         let mut content = Content::default();
-        loop {
-            let (entries, returned) = self.backups.blocking(move || (gather(source.as_mut()), source)).await?;
-            source = returned;
-            let (entries, is_last) = entries?;
-            for batch in entries.chunks(BATCH_ENTRIES) {
-                let mut values = Vec::with_capacity(batch.len());
-                for entry in batch {
-                    let restored: Vec<SavedValue> = entry.values().iter().map(|value| self.restored(value)).collect();
-                    values.extend(restored.iter().map(|value| (entry.key.clone(), value.clone())));
-                    content.add(entry.key.clone(), restored);
-                }
-                for wave in waves(&values) {
-                    self.put(wave, is_resumed).await?;
-                }
-                progress.add(batch.len() as u64);
+        for entry in &mut batch.entries {
+            if let Some(attribute) = &ttl_attribute {
+                forget_expiry(entry, attribute);
             }
-            let [part, parts] = source.parts();
-            reach(part, parts);
-            if is_last {
-                return Ok(content);
-            }
+            content.add(entry);
         }
-    }
-
-    /// A value keeps its own time to live, but not one that the original table's expiry gave it.
-    fn restored(&self, value: &SavedValue) -> SavedValue {
-        let attribute = self.table.unfinished_restore().and_then(|restore| restore.ttl_attribute.as_deref());
-        let is_of_table = |at_ms: &u64| {
-            attribute.is_some_and(|attribute| {
-                Item::from_bytes(&value.item).is_ok_and(|item| is_hidden_by(&item, attribute, *at_ms))
-            })
-        };
-        SavedValue { item: value.item.clone(), expires_at_ms: value.expires_at_ms.filter(|at_ms| !is_of_table(at_ms)) }
-    }
-
-    /// Puts values, each with its key, until all are acknowledged.
-    async fn put(&self, mut values: Vec<(Bytes, SavedValue)>, mut may_be_there: bool) -> Result<(), BackupError> {
-        let mut pauses = PAUSES.into_iter();
-        loop {
-            if may_be_there && self.table.conflict == Conflict::Siblings {
-                values = self.missing(values).await?;
-            }
-            let now_ms = self.backups.now_ms();
-            values.retain(|(_, value)| value.expires_at_ms.is_none_or(|at_ms| at_ms > now_ms));
-            if values.is_empty() {
-                return Ok(());
-            }
-            let put = |(_, value): &(Bytes, SavedValue)| {
-                let (table, item) = (self.binding.to_string(), value.item.clone());
-                let ttl_ms = value.expires_at_ms.map(|at_ms| at_ms - now_ms);
-                Put { trace: TraceId::default(), table, item, context: None, ttl_ms, w: None, timeout_ms: None }
-            };
-            let (together, answers) = Together::gathered(values.iter().map(put).collect());
-            self.clients.put.do_send(together);
-            let answers = answers.await.map_err(|_| BackupError::Stopping)?;
-            values = values
-                .into_iter()
-                .zip(&answers)
-                .filter(|(_, answer)| answer.is_err())
-                .map(|(value, _)| value)
-                .collect();
-            let Some(error) = answers.into_iter().find_map(Result::err) else { return Ok(()) };
-            self.pause(pauses.next(), RestoreError::NotWritten { table: self.table.name.clone(), error }).await?;
-            may_be_there = true;
-        }
-    }
-
-    /// The values that the table lacks. Putting one of the others would make it its own sibling.
-    async fn missing(&self, values: Vec<(Bytes, SavedValue)>) -> Result<Vec<(Bytes, SavedValue)>, BackupError> {
-        let mut pauses = PAUSES.into_iter();
-        let get = |(key, _): &(Bytes, SavedValue)| {
-            let (table, r) = (self.binding.to_string(), Some(self.overlapping_r()));
-            Get { trace: TraceId::default(), table, key: key.clone(), r, timeout_ms: None }
-        };
-        let replies = loop {
-            if values.is_empty() {
-                break Vec::new();
-            }
-            let (together, answers) = Together::gathered(values.iter().map(get).collect());
-            self.clients.get.do_send(together);
-            match answers.await.map_err(|_| BackupError::Stopping)?.into_iter().collect::<Result<Vec<_>, _>>() {
-                Ok(replies) => break replies,
-                Err(error) => {
-                    self.pause(pauses.next(), RestoreError::NotRead { table: self.table.name.clone(), error }).await?;
-                }
-            }
-        };
-        let pairs = values.into_iter().zip(replies);
-        let missing = pairs.filter(|((_, value), reply)| {
-            reply.versions.iter().all(|version| version.value.as_ref() != Some(&value.item))
-        });
-        Ok(missing.map(|(value, _)| value).collect())
-    }
-
-    pub(super) async fn require_empty(&self) -> Result<(), BackupError> {
-        let mut cursor = None;
-        loop {
-            let ScanReply { items, next } = self.scan(cursor, 1).await?;
-            if !items.is_empty() {
-                return Err(RestoreError::NotEmpty { table: self.table.name.clone() }.into());
-            }
-            let Some(next) = next else { return Ok(()) };
-            cursor = Some(next);
-        }
-    }
-
-    pub(super) async fn compare_with(&self, written: &Content) -> Result<(), BackupError> {
-        let (mut found, mut cursor, table) = (Content::default(), None, &self.table.name);
-        let saved =
-            |version: &Version| Some(SavedValue { item: version.value.clone()?, expires_at_ms: version.expires_at_ms });
-        loop {
-            let ScanReply { items, next } = self.scan(cursor, PAGE_ITEMS).await?;
-            for versions in items {
-                let values: Vec<SavedValue> = versions.iter().filter_map(saved).collect();
-                let Some(Ok(item)) = values.first().map(|value| Item::from_bytes(&value.item)) else { continue };
-                let key = self.table.key_of(&item).map_err(|_| RestoreError::NotAnItem { table: table.clone() })?;
-                found.add(key.to_bytes(), values);
-            }
-            let Some(next) = next else { break };
-            cursor = Some(next);
-        }
-        if (found.lasting_keys, &found.digest) == (written.lasting_keys, &written.digest) {
-            return Ok(());
-        }
-        Err(RestoreError::Differs { table: table.clone(), found: found.lasting_keys, put: written.lasting_keys }.into())
-    }
-
-    async fn scan(&self, cursor: Option<ScanCursor>, limit: u32) -> Result<ScanReply, BackupError> {
-        let mut pauses = PAUSES.into_iter();
-        loop {
-            let (table, cursor, r) = (self.binding.to_string(), cursor.clone(), Some(self.overlapping_r()));
-            let scan = Scan { trace: TraceId::default(), table, cursor, until: None, limit, r, timeout_ms: None };
-            match self.clients.scan.send(scan).await? {
-                Ok(reply) => return Ok(reply),
-                Err(error) => {
-                    self.pause(pauses.next(), RestoreError::NotRead { table: self.table.name.clone(), error }).await?;
-                }
-            }
-        }
-    }
-
-    /// The read quorum that overlaps every write quorum.
-    fn overlapping_r(&self) -> u8 {
-        let view = self.backups.view();
-        view.quorum_for(view.table(self.table.name.as_str())).meeting()
-    }
-
-    /// Waits before another try. It fails if no pause is left, or this run has lost the table.
-    async fn pause(&self, pause: Option<Duration>, error: RestoreError) -> Result<(), RestoreError> {
-        if !self.backups.view().table(self.table.name.as_str()).is_some_and(|table| self.binding.holds_for(table)) {
-            return Err(RestoreError::Lost { table: self.table.name.clone() });
-        }
-        sleep(pause.ok_or(error)?).await;
-        Ok(())
-    }
+        Ok::<_, FolderError>(Some((Prepared { batch, content }, batches)))
+    };
+    Ok(client.backups.blocking(read).await??)
 }
 
-/// Returns the next entries, and whether they are the last.
-fn gather(source: &mut dyn Entries) -> Result<(Vec<Entry>, bool), FolderError> {
-    let mut gathered = Vec::new();
-    let mut bytes = 0;
-    while gathered.len() < BATCH_ENTRIES && bytes < GATHERED_BYTES {
-        let Some(entries) = source.next_entries()? else { return Ok((gathered, true)) };
-        bytes += entries.iter().flat_map(Entry::values).map(|value| value.item.len()).sum::<usize>();
-        gathered.extend(entries);
-    }
-    Ok((gathered, false))
-}
-
-/// Divides values, each with its key, into groups that may be put at once.
-fn waves(values: &[(Bytes, SavedValue)]) -> Vec<Vec<(Bytes, SavedValue)>> {
-    let mut waves = Vec::new();
-    let mut wave = Vec::new();
-    let mut wave_bytes = 0;
-    for siblings in values.chunk_by(|(one, _), (other, _)| one == other) {
-        // Each put carries and rewrites all siblings of its key.
-        let text = siblings.iter().map(|(_, value)| value.item.len()).sum();
-        for (key, value) in siblings {
-            let bytes = Footprint { text, ..Footprint::of_encoded(&value.item) }.in_flight();
-            if wave_bytes + bytes > IN_FLIGHT_BYTES && !wave.is_empty() {
-                waves.push(std::mem::take(&mut wave));
-                wave_bytes = 0;
-            }
-            wave_bytes += bytes;
-            wave.push((key.clone(), value.clone()));
-        }
-    }
-    waves.push(wave);
-    waves
+/// A value keeps its own time to live, but not one that the original table's expiry gave it.
+fn forget_expiry(entry: &mut Entry, ttl_attribute: &str) {
+    let restored = |SavedValue { item, expires_at_ms }: &SavedValue| {
+        let is_of_table =
+            |at_ms: u64| Item::from_bytes(item).is_ok_and(|item| is_hidden_by(&item, ttl_attribute, at_ms));
+        SavedValue { item: item.clone(), expires_at_ms: expires_at_ms.filter(|at_ms| !is_of_table(*at_ms)) }
+    };
+    *entry = Entry::new(entry.key.clone(), entry.values().iter().map(restored).collect());
 }

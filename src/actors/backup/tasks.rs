@@ -28,6 +28,12 @@ impl Progress {
         self.reach(narrow(done), narrow(all));
     }
 
+    /// Records that `done` of `all` work is finished on the table at this place among `tables`.
+    pub(super) fn reach_in_table(&self, [place, tables]: [usize; 2], done: u64, all: u64) {
+        let percent = (done * 100).checked_div(all).unwrap_or(100).min(100) as usize;
+        self.reach_part(place * 100 + percent, tables * 100);
+    }
+
     pub(super) fn add(&self, items: u64) {
         self.state.borrow_mut().items += items;
     }

@@ -59,10 +59,9 @@ async fn export_table(backups: &Backups, transfer: Transfer, at_ms: u64) -> Resu
     let _permit = backups.transfer_permits.acquire().await;
     let id = transfer.table.archive_id().ok_or(ArchiveError::NotArchived)?;
     let archive = holding_by_id(backups, &transfer.table.name, id, at_ms).await?;
-    let mut entries = replay(backups, archive, at_ms).await?;
+    let mut entries = replay(backups, archive, at_ms, None).await?;
     let (buckets, wall) = (backups.buckets()?, Arc::clone(&backups.parts.wall));
-    let write =
-        move || export(&buckets.open_bucket(&transfer.bucket, true)?, &transfer, (entries.as_mut(), at_ms), &*wall);
+    let write = move || export(&buckets.open_bucket(&transfer.bucket, true)?, &transfer, (&mut entries, at_ms), &*wall);
     backups.blocking(write).await?.map_err(BackupError::from)
 }
 

@@ -33,6 +33,7 @@ mod pages;
 mod reads;
 mod record_store;
 mod repair;
+mod restored_pages;
 mod ring;
 mod seek;
 mod sequencer_ceiling;
@@ -123,6 +124,8 @@ impl NodeLimits {
 
 /// One shard of the data node.
 pub struct Node {
+    /// Identifies the data directory and its current generation.
+    replica: ReplicaId,
     records: RecordStore,
     /// The logs of leader tables.
     logs: Logs,
@@ -201,6 +204,7 @@ impl Node {
             metrics: metrics.clone(),
         })?;
         Ok(Self {
+            replica: parts.replica,
             logs: Logs::load(local.clone(), &records, limits, client_load.clone(), metrics.clone())?,
             log_driver: LogDriver::default(),
             hints: Hints::load(&records, limits.hints, metrics.clone())?,

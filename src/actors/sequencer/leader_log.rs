@@ -86,7 +86,8 @@ impl LeaderLog<'_> {
             seen,
             change,
             changes,
-            may_be_asynchronous,
+            // A restore never repeats an acknowledged write, so a majority must have it.
+            may_be_asynchronous: may_be_asynchronous && !self.table.settings.later.is_restoring,
             timeout,
         }
     }

@@ -8,11 +8,12 @@ use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::versions::siblings::Siblings;
 use slipring_item::{Conflict, TableSchema};
 use slipring_util::calendar::utc;
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::chain::{Chain, Head};
 use super::cut::Cut;
-use super::spill::Spill;
-use crate::entries::Entries;
+use super::spill::{Spill, bins_for};
+use crate::entries::{Entries, Layout};
 use crate::entry::Entry;
 use crate::folder::FolderError;
 use crate::visible::{Decisions, visible_entry};
@@ -28,6 +29,7 @@ pub struct Replay {
     decisions: Decisions,
     spill: Spill,
     next_bin: usize,
+    layout: Layout,
 }
 
 impl Replay {
@@ -37,10 +39,27 @@ impl Replay {
     ///
     /// Fails if the archive does not cover that time, or is damaged.
     pub fn of(chain: &Chain, head: &Head, at_ms: u64, scratch: &Path) -> Result<Self, FolderError> {
-        Self::within(chain, head, at_ms, scratch, MEMORY_BYTES)
+        Self::like(None, chain, head, at_ms, scratch)
+    }
+
+    /// Like [`of`](Self::of), with as many parts as an `earlier` replay of that time had. Their
+    /// number would otherwise grow with the archive.
+    pub fn like(
+        earlier: Option<Layout>,
+        chain: &Chain,
+        head: &Head,
+        at_ms: u64,
+        scratch: &Path,
+    ) -> Result<Self, FolderError> {
+        Self::within(earlier, chain, head, at_ms, scratch, MEMORY_BYTES)
+    }
+
+    pub fn layout(&self) -> Layout {
+        self.layout
     }
 
     pub(super) fn within(
+        earlier: Option<Layout>,
         chain: &Chain,
         head: &Head,
         at_ms: u64,
@@ -50,7 +69,10 @@ impl Replay {
         let lacking = || chain.folder.invalid("", &format!("the archive does not cover {}", utc(at_ms)));
         let in_scratch = |error: io::Error| FolderError::Io { path: scratch.to_owned(), error };
         let (first, bytes) = head.heading.timeline.base_for(at_ms).ok_or_else(lacking)?;
-        let (mut spill, mut cut, mut before) = (Spill::new(scratch, bytes, memory_bytes), Cut::default(), None);
+        let bins = earlier.map_or_else(|| bins_for(bytes, memory_bytes), |layout| layout.parts);
+        let mut spill = Spill::new(scratch, bins, memory_bytes);
+        let mut cut = Cut::default();
+        let mut before = None;
         for number in first.. {
             let segment = chain.read_next(number, &mut before)?;
             for change in segment.changes {
@@ -72,13 +94,16 @@ impl Replay {
         }
         let (decisions, intents) = cut.close();
         intents.into_iter().try_for_each(|change| spill.add(change)).map_err(in_scratch)?;
-        Ok(Self { conflict: head.heading.table.conflict, at_ms, decisions, spill, next_bin: 0 })
+        // The hash of the last segment covers all earlier ones.
+        let inputs = [&before.unwrap_or_default()[..], &first.to_le_bytes(), &at_ms.to_le_bytes()].concat();
+        let layout = Layout { digest: xxh3_64(&inputs), parts: spill.bins() };
+        Ok(Self { conflict: head.heading.table.conflict, at_ms, decisions, spill, next_bin: 0, layout })
     }
 }
 
 impl Entries for Replay {
     fn next_entries(&mut self) -> Result<Option<Vec<Entry>>, FolderError> {
-        if self.next_bin == self.spill.bins() {
+        if self.next_bin >= self.spill.bins() {
             return Ok(None);
         }
         let mut records = BTreeMap::<RecordKey, Siblings>::new();
@@ -97,5 +122,9 @@ impl Entries for Replay {
 
     fn parts(&self) -> [usize; 2] {
         [self.next_bin, self.spill.bins()]
+    }
+
+    fn skip_to_part(&mut self, part: usize) {
+        self.next_bin = part;
     }
 }

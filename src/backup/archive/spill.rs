@@ -1,4 +1,7 @@
 //! Sorts changes into bins by their keys, so that one bin at a time fits into memory.
+//!
+//! The pieces of all bins share one file. Each piece begins with the place of its bin's previous
+//! one, because a list of all places would take gigabytes for a table of a terabyte.
 
 use std::fs::File;
 use std::io;
@@ -25,14 +28,41 @@ pub(super) struct Spill {
 #[derive(Debug, Default)]
 struct Bin {
     held: Vec<LoggedChange>,
-    /// Offset and length of each part in the file.
-    written: Vec<(u64, usize)>,
+    last: Place,
+}
+
+/// Where a piece is in the file. No piece is empty, so the default stands for none.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct Place {
+    offset: u64,
+    bytes: u64,
+}
+
+impl Place {
+    const BYTES: usize = 16;
+
+    fn to_bytes(self) -> [u8; Self::BYTES] {
+        (u128::from(self.offset) << 64 | u128::from(self.bytes)).to_be_bytes()
+    }
+
+    /// Reads the place of the previous piece of the same bin.
+    fn previous(self, file: &File) -> io::Result<Self> {
+        let mut link = [0; Self::BYTES];
+        file.read_exact_at(&mut link, self.offset)?;
+        let link = u128::from_be_bytes(link);
+        Ok(Self { offset: (link >> 64) as u64, bytes: link as u64 })
+    }
+}
+
+/// Returns how many bins about `bytes` of changes need.
+pub(super) fn bins_for(bytes: u64, memory_bytes: u64) -> usize {
+    bytes.div_ceil(memory_bytes).clamp(1, BINS_MAX) as usize
 }
 
 impl Spill {
-    /// Makes bins for about `bytes` of changes. Changes beyond `memory_bytes` spill to `folder`.
-    pub(super) fn new(folder: &Path, bytes: u64, memory_bytes: u64) -> Self {
-        let bins = (0..bytes.div_ceil(memory_bytes).clamp(1, BINS_MAX)).map(|_| Bin::default()).collect();
+    /// Changes beyond `memory_bytes` spill to `folder`.
+    pub(super) fn new(folder: &Path, bins: usize, memory_bytes: u64) -> Self {
+        let bins = (0..bins).map(|_| Bin::default()).collect();
         Self { folder: folder.to_owned(), file: None, file_bytes: 0, bins, held_bytes: 0, memory_bytes }
     }
 
@@ -56,10 +86,11 @@ impl Spill {
             none => none.insert(tempfile::tempfile_in(&self.folder)?),
         };
         for bin in self.bins.iter_mut().filter(|bin| !bin.held.is_empty()) {
-            let part = rmp_serde::to_vec(&std::mem::take(&mut bin.held)).map_err(io::Error::other)?;
-            file.write_all_at(&part, self.file_bytes)?;
-            bin.written.push((self.file_bytes, part.len()));
-            self.file_bytes += part.len() as u64;
+            let mut piece = bin.last.to_bytes().to_vec();
+            rmp_serde::encode::write(&mut piece, &std::mem::take(&mut bin.held)).map_err(io::Error::other)?;
+            file.write_all_at(&piece, self.file_bytes)?;
+            bin.last = Place { offset: self.file_bytes, bytes: piece.len() as u64 };
+            self.file_bytes += bin.last.bytes;
         }
         self.held_bytes = 0;
         Ok(())
@@ -67,11 +98,20 @@ impl Spill {
 
     /// Passes the changes of a bin to `see`, in the order in which they were added.
     pub(super) fn read(&self, bin: usize, mut see: impl FnMut(&LoggedChange)) -> io::Result<()> {
-        for (offset, bytes) in &self.bins[bin].written {
-            let mut part = vec![0; *bytes];
-            self.file.as_ref().ok_or(io::ErrorKind::NotFound)?.read_exact_at(&mut part, *offset)?;
-            let changes: Vec<LoggedChange> = rmp_serde::from_slice(&part).map_err(io::Error::other)?;
-            changes.iter().for_each(&mut see);
+        if let Some(file) = &self.file {
+            let mut places = Vec::new();
+            let mut place = self.bins[bin].last;
+            while place != Place::default() {
+                places.push(place);
+                place = place.previous(file)?;
+            }
+            for Place { offset, bytes } in places.into_iter().rev() {
+                let mut piece = vec![0; bytes as usize];
+                file.read_exact_at(&mut piece, offset)?;
+                let changes: Vec<LoggedChange> =
+                    rmp_serde::from_slice(&piece[Place::BYTES..]).map_err(io::Error::other)?;
+                changes.iter().for_each(&mut see);
+            }
         }
         self.bins[bin].held.iter().for_each(see);
         Ok(())

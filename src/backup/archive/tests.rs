@@ -16,7 +16,7 @@ use slipring_item::{Archiving, AttributeValue, Conflict, Intent, Item, TableSche
 use slipring_messages::archive::LoggedChange;
 
 use super::*;
-use crate::tests::let_days_pass;
+use crate::tests::{assert_resumes, let_days_pass};
 use crate::{Entries as _, Folder};
 
 const HOUR_MS: u64 = 3_600_000;
@@ -95,7 +95,7 @@ impl Archive {
 
     /// Replays with so little memory that most changes spill to a file.
     fn at(&self, at_ms: u64) -> Result<BTreeMap<u8, u8>, String> {
-        let replay = Replay::within(&self.chain, &self.head, at_ms, self.folder.path(), 1_000);
+        let replay = Replay::within(None, &self.chain, &self.head, at_ms, self.folder.path(), 1_000);
         let mut replay = replay.map_err(|error| error.to_string())?;
         let entries = std::iter::from_fn(|| replay.next_entries().unwrap()).flatten();
         Ok(entries.map(|entry| (entry.key[0], entry.values()[0].item[1])).collect())
@@ -245,6 +245,23 @@ fn under_steady_writes_a_large_table_is_copied_once_in_its_days_and_a_small_one_
         now_ms / HOUR_MS
     };
     assert_eq!([10, 10_000].map(hours_until_next_base), [41, 24 * u64::from(DAYS)]);
+}
+
+#[test]
+fn a_replay_resumes_at_any_position_although_its_archive_has_grown() {
+    let mut archive = Archive::new();
+    let changes = |at_ms| (0..50).map(|key| change("kv", &[key], at_ms, at_ms, value(key))).collect();
+    archive.add(30, changes(25));
+    archive.add(40, Vec::new());
+    let replay = |archive: &Archive, earlier| {
+        Replay::within(earlier, &archive.chain, &archive.head, 30, archive.folder.path(), 500).unwrap()
+    };
+    let first = replay(&archive, None);
+    let layout = first.layout();
+    archive.add(50, changes(45));
+    assert!(1 < layout.parts && layout.parts < replay(&archive, None).layout().parts);
+    assert_eq!(replay(&archive, Some(layout)).layout(), layout);
+    assert_eq!(assert_resumes(first, 1, || replay(&archive, Some(layout))).len(), 50);
 }
 
 #[test]

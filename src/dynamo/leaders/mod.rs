@@ -63,6 +63,9 @@
 //!   fetch: the new ones, and all of them if the replicas get fewer. `ring::transfer` does that for
 //!   all tables of the partition at once, and the metadata log records it.
 //!
+//! Records that no log has brought must be on all replicas before the table relies on this. A
+//! conversion and a restore see to that.
+//!
 //! # When the replicas change
 //!
 //! A ballot begins with the partition's fence, so each step of a move takes a new one. While the

@@ -18,6 +18,7 @@
 //! This needs 2W > N, and a clock that moves past every rank that its replica holds. A copy of an
 //! existing write (a hint, a repair, a moving partition) insists on nothing.
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::hlc::HlcTime;
@@ -76,6 +77,15 @@ pub fn tombstone_of(version: &Version, seen: &VersionVector) -> Siblings {
     let mut tombstone = Siblings::default();
     tombstone.write(seen, mint, Change { value: None, expires_at_ms: None, tenure: version.tenure });
     tombstone
+}
+
+/// Returns a record that loses to every write, whatever the clocks say. It has the tenure 0, and
+/// the first ring has the epoch 1.
+pub fn outranked_by_all(dot: Dot, value: Bytes, expires_at_ms: Option<u64>) -> Siblings {
+    let mut siblings = Siblings::default();
+    let change = Change { value: Some(value), expires_at_ms, tenure: 0 };
+    siblings.write(&VersionVector::new(), Mint { dot, since: dot.time }, change);
+    siblings
 }
 
 /// Returns the version with the greatest rank.

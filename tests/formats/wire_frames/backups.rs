@@ -5,7 +5,9 @@ use std::num::NonZeroU64;
 use slipring::dynamo::node_id::NodeId;
 use slipring::dynamo::record_key::RecordKey;
 use slipring::dynamo::ring::PartitionId;
+use slipring::dynamo::versions::hlc::HlcTime;
 use slipring::dynamo::versions::siblings::Siblings;
+use slipring::dynamo::versions::version::{Dot, ReplicaId};
 use slipring::item::{Archiving, TableId, TableSchema};
 use slipring::messages::LinkError;
 use slipring::messages::admin::AdminError;
@@ -18,6 +20,8 @@ use slipring::messages::backup::{
     ListBackups, ListForeignBackups, PauseWrites, ReadBackupWork, ReadBase, ReadHeld, ReleaseHeld, ResumeWrites,
     ShareBackupFolder, StartBackupTask,
 };
+use slipring::messages::replica::StaleEpoch;
+use slipring::messages::restore::{PageReceipt, RestorePage, RestorePageError, RestoredItem};
 
 use super::Records;
 
@@ -63,6 +67,18 @@ pub fn backup_operations(records: &mut Records) {
     let failed = BackupProgress { ended, failure, ..BackupProgress::default() };
     records.another_answer(&DescribeBackupTask { number }, "failed", &Some(failed));
     records.operation(&ListBackups, &vec![summary], &[AdminError::Stopping]);
+}
+
+pub fn restore_operations(records: &mut Records) {
+    let partition = PartitionId(7);
+    let replica = ReplicaId { directory: 0xBEEF, epoch: 3 };
+    let dot = Dot { replica, time: HlcTime::from_unix_ms(1_700_000_000_000) };
+    let key = RecordKey::new(partition, "orders#3", b"a");
+    let item = RestoredItem { key, item: bytes::Bytes::from_static(b"the item"), expires_at_ms: Some(9) };
+    let stale = RestorePageError::Write(StaleEpoch { epoch: 6 }.into());
+    let errors = [RestorePageError::Overtaken, stale, LinkError::Stopped.into()];
+    let receipt = PageReceipt { replica, speed_percent: 50 };
+    records.operation(&RestorePage { epoch: 5, partition, dot, items: vec![item] }, &receipt, &errors);
 }
 
 pub fn folder_operations(records: &mut Records) {

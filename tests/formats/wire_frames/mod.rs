@@ -150,6 +150,7 @@ const NUMBERS: &[(&str, u16)] = &[
     ("ListUsedKeys", 193),
     ("PassTransaction", 195),
     ("ReadPage", 196),
+    ("RestorePage", 198),
 ];
 
 const FRAME_MAX_BYTES: usize = 1 << 20;
@@ -298,6 +299,7 @@ fn record_operations() -> Records {
     backups::backup_operations(&mut records);
     backups::archive_operations(&mut records);
     backups::folder_operations(&mut records);
+    backups::restore_operations(&mut records);
     samples::ring_operations(&mut records);
     samples::balancing_operations(&mut records);
     leaders::log_operations(&mut records);

@@ -13,6 +13,7 @@ use slipring::messages::TraceId;
 use slipring::messages::backup::{BackupSummary, BackupTask, DescribeBackupTask, StartBackupTask};
 use slipring::messages::client::{GetReply, Scan};
 
+use super::restores::SLOWLY;
 use crate::inputs;
 use crate::support::block_on;
 use crate::support::cluster::{
@@ -271,7 +272,7 @@ fn a_restore_that_was_broken_off_goes_on() {
     const ITEMS: u64 = 3_000;
     let folder = tempfile::tempdir().expect("a folder");
     let directory = format!("{:?}", folder.path().join("backups"));
-    let mut cluster = Cluster::start_with(1, &[PRODUCTION_PARTITIONS, ("backup.directory", &directory)]);
+    let mut cluster = Cluster::start_with(1, &[PRODUCTION_PARTITIONS, SLOWLY, ("backup.directory", &directory)]);
     let node = &cluster.nodes[0];
     let file = folder.path().join("items.jsonl");
     std::fs::write(&file, (0..ITEMS).map(|at| format!("{{\"id\": \"{at}\"}}\n")).collect::<String>()).expect("written");
@@ -319,11 +320,10 @@ fn a_restore_that_was_broken_off_goes_on() {
 fn a_table_is_restored_by_one_node_at_a_time() {
     let folder = tempfile::tempdir().expect("a folder");
     let directory = format!("{:?}", folder.path().join("backups"));
-    let cluster = Cluster::start_with(2, &[PRODUCTION_PARTITIONS, ("backup.directory", &directory)]);
+    let cluster = Cluster::start_with(2, &[PRODUCTION_PARTITIONS, SLOWLY, ("backup.directory", &directory)]);
     let [one, other] = [&cluster.nodes[0], &cluster.nodes[1]];
     let file = folder.path().join("items.jsonl");
-    std::fs::write(&file, (0..10_000).map(|at| format!("{{\"id\": \"{at}\"}}\n")).collect::<String>())
-        .expect("written");
+    std::fs::write(&file, (0..3_000).map(|at| format!("{{\"id\": \"{at}\"}}\n")).collect::<String>()).expect("written");
     ask(one, &["create", "notes", "--key", "id", "--conflict", "lww"]);
     ask(one, &["import", "notes", file.to_str().expect("a path in UTF-8")]);
     ask(one, &["backup", "create", "whole"]);

@@ -1,6 +1,7 @@
 //! A table that is being restored is served nowhere, its restore outlives its node, and no long
 //! task reaches a later table of the same name. Real processes.
 
+use std::collections::BTreeSet;
 use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
@@ -16,8 +17,11 @@ use crate::support::block_on;
 use crate::support::cluster::{Cluster, Node, PRODUCTION_PARTITIONS, admin, ask, do_get, do_put, get, put, refusal};
 use crate::support::{dynamodb, http_client};
 
-/// Enough items that a test can interrupt their restore.
+/// Enough items that a test can interrupt their restore, which writes them in two batches.
 const ITEMS: u64 = 3_000;
+
+/// The second batch then comes a second after the first.
+pub(super) const SLOWLY: (&str, &str) = ("backup.records_per_s", "1200");
 
 /// Nodes that share a folder for backups. Commands go to the first one.
 struct Site {
@@ -33,7 +37,8 @@ impl Site {
     fn with_nodes(count: usize) -> Self {
         let folder = tempfile::tempdir().expect("a folder");
         let directory = format!("{:?}", folder.path().join("backups"));
-        Self { cluster: Cluster::start_with(count, &[PRODUCTION_PARTITIONS, ("backup.directory", &directory)]), folder }
+        let settings = [PRODUCTION_PARTITIONS, SLOWLY, ("backup.directory", &directory)];
+        Self { cluster: Cluster::start_with(count, &settings), folder }
     }
 
     fn node(&self) -> &Node {
@@ -164,6 +169,32 @@ fn an_interrupted_restore_is_served_nowhere_and_goes_on_by_itself() {
     // The restart ends the pause between two tries.
     site.restart();
     assert_eq!([site.count("kv"), site.count("again")], [ITEMS, 10]);
+}
+
+#[test]
+fn a_killed_node_restores_only_the_remaining_items_and_all_are_in_the_index() {
+    let mut site = Site::with_nodes(3);
+    ask(site.node(), &["create", "orders", "--key", "key", "--mode", "leader"]);
+    ask(site.node(), &["index", "create", "orders", "by-shelf", "--key", "shelf"]);
+    let padding = "x".repeat(500);
+    let line = |at: u64| format!(r#"{{"key":"{at}","padding":"{padding}","shelf":"s{}"}}"#, at % 7);
+    let lines: BTreeSet<String> = (0..ITEMS / 2).map(line).collect();
+    let file = site.path("items.jsonl");
+    std::fs::write(&file, Vec::from_iter(lines.iter().cloned()).join("\n")).expect("written");
+    ask(site.node(), &["import", "orders", file.to_str().expect("a path in UTF-8")]);
+    ask(site.node(), &["backup", "create", "nightly", "--table", "orders"]);
+
+    site.begin(restore_nightly(&[["orders", "again"]]));
+    let saved = site.wait_for_task(1, |_| true).items;
+    site.restart();
+    assert_eq!(site.count("again"), ITEMS / 2);
+    let written = |way: &str| site.node().metric_sum(&format!("slipring_restore_{way}_items_total")) as u64;
+    assert!(written("paged") + written("put") <= ITEMS / 2 - saved, "{saved} items were saved");
+    let exported = std::fs::read_to_string(site.path("export.jsonl")).expect("read");
+    assert!(exported.lines().map(str::to_owned).collect::<BTreeSet<_>>() == lines);
+    site.node().wait_until("has a sound index", || {
+        admin(site.node(), &["index", "verify", "again", "by-shelf"]).status.success()
+    });
 }
 
 #[test]

@@ -19,15 +19,15 @@ use crate::Scene;
 const ORIGINAL: &str = "original";
 
 /// Longer than `backup.archive_interval_s`.
-const ARCHIVE_ROUND: Duration = Duration::from_secs(35);
+pub(super) const ARCHIVE_ROUND: Duration = Duration::from_secs(35);
 
-async fn with_a_backup_folder(scene: &mut Scene) -> TempDir {
+pub(super) async fn with_a_backup_folder(scene: &mut Scene) -> TempDir {
     let folder = tempfile::tempdir().unwrap();
     scene.reconfigure(|config| config.backup.directory = Some(folder.path().to_owned())).await;
     folder
 }
 
-async fn run_task(scene: &mut Scene, number: u64, task: BackupTask) -> BackupSummary {
+pub(super) async fn run_task(scene: &mut Scene, number: u64, task: BackupTask) -> BackupSummary {
     let manager = scene.cluster.actors(0).doors.backups;
     manager.start.send(StartBackupTask { number, task }).await.unwrap().unwrap();
     scene.settle().await;
@@ -35,7 +35,7 @@ async fn run_task(scene: &mut Scene, number: u64, task: BackupTask) -> BackupSum
     progress.expect("the task is known").ended.expect("the task has ended").unwrap()
 }
 
-fn back_up() -> BackupTask {
+pub(super) fn back_up() -> BackupTask {
     BackupTask::Create { name: "nightly".to_owned(), tables: Vec::new(), title: String::new() }
 }
 

@@ -11,6 +11,7 @@ mod load;
 mod new_members;
 mod quorums;
 mod read_routing;
+mod restores;
 mod stale_deletions;
 mod tombstones;
 mod transactions;
