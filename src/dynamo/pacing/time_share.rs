@@ -25,7 +25,7 @@ const GROWTH: f64 = 1.25;
 /// Requests count as slower if this quantile is this many times the usual one. A higher quantile
 /// would be mostly noise with few clients.
 const QUANTILE: f64 = 0.9;
-const TOLERATED: f64 = 1.5;
+const TOLERATED: f64 = 2.0;
 
 /// No client suffers from a request that is this quick, however quick it usually is.
 const HARMLESS_S: f64 = 0.001;
@@ -194,7 +194,7 @@ mod tests {
         }
 
         #[test]
-        fn slower_reads_halve_the_share_beside_much_slower_writes(read_ms in 1.0_f64..20.0, times in 2.0_f64..10.0) {
+        fn slower_reads_halve_the_share_beside_much_slower_writes(read_ms in 1.0_f64..20.0, times in 2.5_f64..10.0) {
             let mut node = Node::used_to([read_ms, 500.0], 100);
             prop_assert_eq!(node.pass(1, [read_ms * times, 500.0], BUSY), MOST_WITH_CLIENTS / 2.0);
             prop_assert_eq!(node.pass(2, [read_ms * times, 500.0], BUSY), LEAST);
@@ -202,7 +202,7 @@ mod tests {
         }
 
         #[test]
-        fn another_cause_of_slow_requests_does_not_hold_it_down(usual_ms in 1.0_f64..100.0, times in 2.0_f64..20.0) {
+        fn another_cause_of_slow_requests_does_not_hold_it_down(usual_ms in 1.0_f64..100.0, times in 2.5_f64..20.0) {
             let slow_ms = [usual_ms * times; 2];
             prop_assert_eq!(Node::used_to([usual_ms; 2], 100).pass(3, slow_ms, Duration::ZERO), MOST_WITH_CLIENTS);
             prop_assert_eq!(Node::used_to([usual_ms; 2], 100).pass(30, slow_ms, BUSY), MOST_WITH_CLIENTS);
