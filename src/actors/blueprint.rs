@@ -145,6 +145,7 @@ impl Blueprint {
             local,
             tables: Arc::new(metadata.tables().to_vec()),
             vector_indexes: Arc::new(metadata.vector_indexes.clone()),
+            settings: Arc::new(metadata.settings().clone()),
             diagnosis: Arc::default(),
         })
     }

@@ -17,6 +17,7 @@ use slipring_messages::metadata::{ChangeError, RecoverError};
 use slipring_messages::repair::ControlRepairError;
 use slipring_messages::replica::{CoordinateWriteError, ReadReplicaError, StorageRefusal};
 use slipring_messages::ring::StageError;
+use slipring_messages::settings::ChangeSettingError;
 use slipring_messages::statement::{StatementFailure, StatementFailureKind};
 use slipring_messages::streams::StreamError;
 use slipring_messages::vectors::SearchError;
@@ -82,6 +83,9 @@ pub enum Failure {
     /// The home was not changed, or the outcome is unknown.
     #[error(transparent)]
     Home(#[from] CallError<HomeError>),
+    /// A setting was not changed, or the outcome is unknown.
+    #[error(transparent)]
+    Setting(#[from] CallError<ChangeSettingError>),
     /// An index query failed; nothing was changed.
     #[error(transparent)]
     Index(#[from] CallError<QueryIndexError>),
@@ -182,6 +186,7 @@ impl Failure {
             Self::Rebalance(error) => rebalance_exit(error),
             Self::Recover(error) => recover_exit(error),
             Self::Home(error) => home_exit(error),
+            Self::Setting(error) => setting_exit(error),
             Self::Index(error) => index_exit(error),
             Self::Search(error) => search_exit(error),
             Self::CheckIndex(error) => check_exit(error),
@@ -435,6 +440,20 @@ fn home_exit(error: &CallError<HomeError>) -> Exit {
         CallError::Refused(HomeError::RepeatedZone { .. }) | CallError::NotSent { .. } => Exit::Usage,
         CallError::Refused(_) => Exit::Failed,
         CallError::ConnectionLost | CallError::TimedOut { .. } | CallError::BadAnswer { .. } => Exit::Unknown,
+    }
+}
+
+fn setting_exit(error: &CallError<ChangeSettingError>) -> Exit {
+    match error {
+        CallError::Refused(refusal) => match refusal {
+            ChangeSettingError::UnknownName { .. } => Exit::NotFound,
+            ChangeSettingError::OfEachNode { .. } | ChangeSettingError::InvalidValue { .. } => Exit::Usage,
+            ChangeSettingError::UpgradeNeeded => Exit::Conflict,
+            ChangeSettingError::Change(refused) => refused_exit(refused),
+            _ => Exit::Failed,
+        },
+        CallError::ConnectionLost | CallError::TimedOut { .. } | CallError::BadAnswer { .. } => Exit::Unknown,
+        CallError::NotSent { .. } => Exit::Usage,
     }
 }
 

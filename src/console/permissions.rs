@@ -96,6 +96,7 @@ fn own_needs(command: &Command) -> Result<Vec<Need<'_>>, NotOffered> {
             return Ok(table.iter().flat_map(|table| to_restore(name, table)).collect());
         }
         Command::Cluster(ClusterCommand::Home(home)) if home.changes_home() => MANAGE_CLUSTER,
+        Command::Settings(settings) if settings.changes_a_setting() => MANAGE_CLUSTER,
         Command::Status
         | Command::Nodes
         | Command::Links
@@ -104,6 +105,7 @@ fn own_needs(command: &Command) -> Result<Vec<Need<'_>>, NotOffered> {
         | Command::Ring { .. }
         | Command::Leaders { .. }
         | Command::Metadata
+        | Command::Settings(_)
         | Command::Tasks
         | Command::Hints
         | Command::Tombstones

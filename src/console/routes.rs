@@ -62,7 +62,7 @@ impl Needs {
     }
 }
 
-static ROUTES: [(&str, Needs, Serves); 35] = [
+static ROUTES: [(&str, Needs, Serves); 36] = [
     ("", Needs::Cluster, Serves::Page(|it| Box::pin(pages::overview::show(it)))),
     ("history", Needs::Cluster, Serves::Page(|it| Box::pin(pages::history::show(it)))),
     ("items", Needs::Table(&[]), Serves::Page(|it| Box::pin(pages::items::show(it)))),
@@ -75,6 +75,7 @@ static ROUTES: [(&str, Needs, Serves); 35] = [
     ("load", Needs::Cluster, Serves::Page(|it| Box::pin(pages::load::show(it)))),
     ("repair", Needs::Cluster, Serves::Page(|it| Box::pin(pages::repair::show(it)))),
     ("backups", Needs::Cluster, Serves::Page(|it| Box::pin(pages::backups::show(it)))),
+    ("settings", Needs::Cluster, Serves::Page(|it| Box::pin(pages::settings::show(it)))),
     ("command", Needs::Key, Serves::Page(|_| Box::pin(async { Ok(pages::command::show()) }))),
     ("simulator", Needs::Cluster, Serves::Page(|it| Box::pin(async { Ok(it.state.simulator.page(&it.query)) }))),
     ("simulate", Needs::Cluster, Serves::Post(|it| Box::pin(actions::simulate(it)))),

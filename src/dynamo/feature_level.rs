@@ -57,6 +57,8 @@ impl FeatureLevel {
     pub const RECORD_PAGES: Self = Self::ABORT_MARKS;
     /// Also version 0.7.0: a restore sends pages of items straight to the replicas.
     pub const RESTORED_PAGES: Self = Self::ABORT_MARKS;
+    /// The metadata holds settings of the cluster.
+    pub const CLUSTER_SETTINGS: Self = Self::ABORT_MARKS;
 
     /// The level of this version.
     pub const CURRENT: Self = Self::ABORT_MARKS;

@@ -92,6 +92,10 @@ impl Status {
     pub fn knows_zones(&self) -> bool {
         self.knows_triggers() && self.version != "0.5.0"
     }
+
+    pub fn knows_settings(&self) -> bool {
+        self.knows_zones() && self.version != "0.6.0"
+    }
 }
 
 /// Requests the members and their shares of the ring.

@@ -16,7 +16,7 @@ use slipring_item::{
     IndexId, IndexKeyRules, Stream, TableBinding, TableDefinition, TableId, TableName, TableSchema, TransactionTables,
     VectorIndexes,
 };
-use slipring_metadata::{Enrolled, Metadata};
+use slipring_metadata::{ClusterSettings, Enrolled, Metadata};
 use uuid::Uuid;
 
 use super::client::TableRefusal;
@@ -108,6 +108,7 @@ pub struct View {
     /// The tables, in the order of their names. They include the hidden ones.
     pub tables: Arc<Vec<TableSchema>>,
     pub vector_indexes: Arc<VectorIndexes>,
+    pub settings: Arc<ClusterSettings>,
     /// The sick nodes and links.
     pub diagnosis: Arc<Diagnosis>,
 }
@@ -393,6 +394,7 @@ impl View {
             reachable: members.iter().map(|member| member.id.clone()).collect(),
             tables: Arc::new(vec![TableSchema::kv()]),
             vector_indexes: Arc::default(),
+            settings: Arc::default(),
             diagnosis: Arc::default(),
         }
     }

@@ -31,6 +31,7 @@ pub mod replica;
 pub mod restore;
 pub mod ring;
 pub mod search;
+pub mod settings;
 pub mod statement;
 pub mod storage;
 pub mod streams;

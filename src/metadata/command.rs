@@ -311,6 +311,8 @@ pub enum Command {
     AnnounceHome,
     /// Replaces the zones that are preferred for sequencers. It needs `FeatureLevel::ZONES`.
     SetHome { zones: Vec<String> },
+    /// Sets a setting of any name, or resets it. It needs `FeatureLevel::CLUSTER_SETTINGS`.
+    ChangeSetting { name: String, value: Option<u64> },
 }
 
 /// What a roll call has found.

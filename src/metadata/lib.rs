@@ -1,5 +1,5 @@
-//! The state that the whole cluster agrees on: the members, the ring with its moves, and the
-//! tables.
+//! The state that the whole cluster agrees on: the members, the ring with its moves, the tables,
+//! and the cluster's settings.
 //!
 //! ```text
 //!   Command ──▶ the log decides the order ──▶ Metadata::apply on every node
@@ -15,6 +15,8 @@ mod fences;
 mod forks;
 mod log_ids;
 mod membership;
+mod settings;
+mod snapshot;
 mod state;
 mod streams;
 mod timelines;
@@ -25,6 +27,7 @@ pub use command::{Alteration, Command, DiskRecovery, QuorumChoice, RingChange, S
 pub use command_error::{CommandError, TABLES_MAX};
 pub use log_ids::{is_log_id_of, next_log_id};
 pub use membership::{Enrolled, MemberAddress, Plan, Share, StagedChange};
+pub use settings::{ClusterSettings, Notation, Setting};
 pub use state::{LiveTables, Metadata};
 pub use transaction_tables::has_too_wide_transaction_table;
 

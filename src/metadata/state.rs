@@ -3,8 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use bytes::Bytes;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer};
 use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::replicas::copies::{Quorum, Quorums};
@@ -14,11 +13,11 @@ use slipring_item::vector::check_definitions;
 use slipring_item::{
     Leadership, Mode, SettingChange, TableBinding, TableId, TableName, TableSchema, VectorIndex, VectorIndexes,
 };
-use xxhash_rust::xxh3::xxh3_64;
 
 use super::command::{Alteration, Command, RingChange, StageReport, TableChange};
 use super::command_error::{CommandError, TABLES_MAX};
 use super::membership::{self, Enrolled, MemberAddress, Plan, StagedChange};
+use super::settings::ClusterSettings;
 
 /// How many outcomes are kept to detect retries. It exceeds the number of proposals that occur
 /// while a proposer retries.
@@ -28,30 +27,33 @@ const RECENT_MAX: usize = 256;
 const FIRST_REVISION: u64 = 1;
 
 /// The metadata as of some entry of the log. It is the same on every node.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct Metadata {
     /// Counts the changes.
     #[serde(rename = "epoch")]
     pub(super) revision: u64,
     /// The default N, R and W. They also complete a table's own values for validation.
-    defaults: [u8; 3],
-    members: BTreeMap<NodeId, Enrolled>,
-    #[serde(with = "shared")]
+    pub(super) defaults: [u8; 3],
+    pub(super) members: BTreeMap<NodeId, Enrolled>,
+    #[serde(deserialize_with = "shared")]
     pub(super) topology: Arc<Topology>,
     /// Changes of the members that wait to be committed.
-    staged: Vec<StagedChange>,
+    pub(super) staged: Vec<StagedChange>,
     /// The revision in which a change was last staged.
-    staged_at: u64,
+    pub(super) staged_at: u64,
     /// Sorted by name. They include the hidden tables of streams and transactions.
     pub(super) tables: Vec<TableSchema>,
     /// The id of the next table. Ids are never reused.
     pub(super) next_table: u32,
     /// The outcomes of the latest proposals, by number, so that a retried proposal is applied once.
     pub(super) recent: VecDeque<(u64, Result<u64, CommandError>)>,
-    #[serde(default, skip_serializing_if = "FeatureLevel::is_base")]
-    feature_level: FeatureLevel,
-    #[serde(default, skip_serializing_if = "VectorIndexes::is_empty")]
+    #[serde(default)]
+    pub(super) feature_level: FeatureLevel,
+    #[serde(default)]
     pub vector_indexes: VectorIndexes,
+    /// Empty below `FeatureLevel::CLUSTER_SETTINGS`.
+    #[serde(default)]
+    pub(super) settings: ClusterSettings,
 }
 
 /// Distinguishes a dropped table from one that this node has not heard of yet.
@@ -101,6 +103,7 @@ impl Metadata {
             recent: VecDeque::new(),
             feature_level: FeatureLevel::BASE,
             vector_indexes: VectorIndexes::default(),
+            settings: ClusterSettings::default(),
         }
     }
 
@@ -112,6 +115,10 @@ impl Metadata {
     /// Returns the recorded feature level. Versions before 0.4.0 record none.
     pub fn feature_level(&self) -> FeatureLevel {
         self.feature_level
+    }
+
+    pub fn settings(&self) -> &ClusterSettings {
+        &self.settings
     }
 
     /// Returns the members, and the nodes that are staged to join.
@@ -226,6 +233,10 @@ impl Metadata {
             Command::RecoverDisks(recovery) => self.recover_disks(recovery),
             Command::AnnounceHome => Arc::make_mut(&mut self.topology).announce_home(),
             Command::SetHome { zones } => Arc::make_mut(&mut self.topology).set_home(zones),
+            Command::ChangeSetting { name, value } => {
+                self.check_level(FeatureLevel::CLUSTER_SETTINGS)?;
+                self.settings.change(name, *value)
+            }
         };
         if changed {
             self.widen_transaction_table(None);
@@ -292,6 +303,14 @@ impl Metadata {
             self.feature_level = level;
         }
         rises
+    }
+
+    /// Refuses a change after which members below this level could not read a snapshot.
+    pub(super) fn check_level(&self, needed: FeatureLevel) -> Result<(), CommandError> {
+        if self.feature_level < needed {
+            return Err(CommandError::UpgradeNeeded { needed: needed.number(), present: self.feature_level.number() });
+        }
+        Ok(())
     }
 
     pub(super) fn enrol(&mut self, node: &NodeId, log_id: u64) -> Result<bool, CommandError> {
@@ -732,41 +751,11 @@ impl Metadata {
     fn place(&self, table: &TableName) -> Result<usize, usize> {
         self.tables.binary_search_by(|known| known.name.as_str().cmp(table.as_str()))
     }
-
-    /// Returns a hash of the metadata, without the record of recent proposals.
-    #[must_use]
-    pub fn digest(&self) -> u64 {
-        xxh3_64(&Self { recent: VecDeque::new(), ..self.clone() }.to_bytes())
-    }
-
-    /// Serializes the metadata for a snapshot.
-    #[must_use]
-    pub fn to_bytes(&self) -> Bytes {
-        Bytes::from(rmp_serde::to_vec(self).expect("metadata is plain data"))
-    }
-
-    /// The inverse of [`to_bytes`](Self::to_bytes); `None` where the bytes are not metadata.
-    #[must_use]
-    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
-        rmp_serde::from_slice(bytes).ok()
-    }
 }
 
-/// Serializes an `Arc<T>` as a plain `T`.
-mod shared {
-    use std::sync::Arc;
-
-    use serde::{Deserialize, Deserializer, Serialize, Serializer};
-
-    pub(super) fn serialize<T: Serialize, S: Serializer>(value: &Arc<T>, serializer: S) -> Result<S::Ok, S::Error> {
-        value.as_ref().serialize(serializer)
-    }
-
-    pub(super) fn deserialize<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
-        deserializer: D,
-    ) -> Result<Arc<T>, D::Error> {
-        T::deserialize(deserializer).map(Arc::new)
-    }
+/// Reads an `Arc<T>` as a plain `T`.
+fn shared<'de, T: Deserialize<'de>, D: Deserializer<'de>>(deserializer: D) -> Result<Arc<T>, D::Error> {
+    T::deserialize(deserializer).map(Arc::new)
 }
 
 pub(super) fn check_vector_indexes(table: &TableSchema, indexes: &[VectorIndex]) -> Result<(), CommandError> {

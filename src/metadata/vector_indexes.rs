@@ -8,11 +8,7 @@ use super::state::{Metadata, check_vector_indexes};
 
 impl Metadata {
     pub(super) fn add_vector_index(&mut self, table: &TableName, index: &VectorIndex) -> Result<bool, CommandError> {
-        // A snapshot can hold vector indexes only behind a feature level.
-        let (needed, present) = (FeatureLevel::FAILURE_RECOVERY, self.feature_level());
-        if present < needed {
-            return Err(CommandError::UpgradeNeeded { needed: needed.number(), present: present.number() });
-        }
+        self.check_level(FeatureLevel::FAILURE_RECOVERY)?;
         let schema = &self.tables[self.existing(table)?];
         let mut indexes = self.vector_indexes.of(schema.id).to_vec();
         if schema.settings.index(&index.name).is_some() || indexes.iter().any(|known| known.name == index.name) {

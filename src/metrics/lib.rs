@@ -28,6 +28,7 @@ mod repair;
 mod ring;
 mod routing;
 mod security;
+mod settings;
 mod statements;
 mod streams;
 mod tables;
@@ -330,6 +331,7 @@ pub struct Registered {
     pub metadata: MetadataMetrics,
     pub recovery: RecoveryMetrics,
     pub ring: RingMetrics,
+    pub settings: settings::SettingMetrics,
     pub load: LoadMetrics,
     pub kv: KvMetrics,
     pub process: ProcessMetrics,
@@ -475,6 +477,7 @@ impl Metrics {
             metadata: MetadataMetrics::new(&mut registry),
             recovery: RecoveryMetrics::new(&mut registry),
             ring: RingMetrics::new(&mut registry),
+            settings: settings::SettingMetrics::new(&mut registry),
             load: LoadMetrics::new(&mut registry),
             kv: KvMetrics::new(&mut registry),
             process: ProcessMetrics::new(&mut registry),

@@ -356,4 +356,8 @@ operations! {
     ReadPage = 196 for Peer(RECORD_PAGES), repair::ReadPage => repair::RecordPage, replica::ReadReplicaError;
     /// Store a page of a table that is being restored.
     RestorePage = 198 for Peer(RESTORED_PAGES), slipring_messages::restore::RestorePage => slipring_messages::restore::PageReceipt, slipring_messages::restore::RestorePageError;
+    /// Change a setting of the cluster.
+    ChangeSetting = 201 for Admin, slipring_messages::settings::ChangeSetting => (), slipring_messages::settings::ChangeSettingError;
+    /// Describe the settings of the cluster.
+    DescribeSettings = 202 for Admin, slipring_messages::settings::DescribeSettings => Vec<slipring_messages::settings::SettingRow>, admin::AdminError;
 }

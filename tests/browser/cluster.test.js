@@ -47,6 +47,15 @@ inBrowser("the charts of the history use the width of the page", async (tab) => 
   await tab.inspect("history");
 });
 
+inBrowser("a setting is changed and reset", async (tab) => {
+  await tab.open("settings");
+  await tab.submit({ opener: "Change", values: { Value: "50MiB" }, button: "Set" });
+  await tab.sees("50MiB", "#settings-of-the-cluster");
+  await tab.inspect("settings");
+  await tab.succeeds("Reset");
+  assert.doesNotMatch(admin("settings"), /50MiB/);
+});
+
 inBrowser("a paused page asks for nothing", async (tab) => {
   await tab.page.clock.install();
   await tab.open("repair");

@@ -352,6 +352,7 @@ fn view() -> View {
         sloppy: true,
         feature_level: Default::default(),
         vector_indexes: Default::default(),
+        settings: Default::default(),
         diagnosis: Arc::default(),
         reachable: [id].into(),
         tables: Arc::new(vec![table]),

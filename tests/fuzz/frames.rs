@@ -3,7 +3,7 @@
 use bytes::BytesMut;
 use slipring::messages::{
     access, admin, archive, backup, balancing, client, counts, detection, garbage, health, hints, home, index, leaders,
-    lives, load, metadata, modify, repair, replica, ring, transaction, vectors,
+    lives, load, metadata, modify, repair, replica, ring, settings, transaction, vectors,
 };
 use slipring::wire::frame::{Frame, FrameKind, count_frames, decode};
 use slipring::wire::operation::BridgeRequest;
@@ -115,6 +115,8 @@ const DECODERS: &[(u16, Decode)] = decoders![
     counts::CountItems,
     home::ChangeHome,
     home::DescribeHome,
+    settings::ChangeSetting,
+    settings::DescribeSettings,
 ];
 
 fn decode_message<M: BridgeRequest>(kind: FrameKind, payload: &[u8]) -> Parsed {

@@ -37,6 +37,7 @@ use slipring_messages::replica::{
 };
 use slipring_messages::restore::RestorePage;
 use slipring_messages::ring::{ChangeRing, CommitPlan, DescribePlan, DescribeTasks, StageNode, TendMove};
+use slipring_messages::settings::{ChangeSetting, DescribeSettings};
 use slipring_messages::statement::RunStatement;
 use slipring_messages::streams::{DescribeStreams, DrainFeed, FeedShard, ReadStream, StreamRecipients};
 use slipring_messages::together::Together;
@@ -138,6 +139,8 @@ pub(super) fn routes(
         .each::<DescribeLeaders>(control.leaders.clone())
         .each::<DescribeHome>(control.leaders.clone())
         .each::<ChangeHome>(log.clone())
+        .each::<DescribeSettings>(ring.clone())
+        .each::<ChangeSetting>(log.clone())
         .each::<DescribeIndexes>(indexer.clone())
         .each::<DescribeVectorIndexes>(indexer.clone())
         .each::<CheckIndex>(indexer.clone())

@@ -13,6 +13,7 @@ use slipring_messages::index::CheckIndex;
 use slipring_messages::metadata::{ChangeTables, RecoverMetadata};
 use slipring_messages::repair::ControlRepair;
 use slipring_messages::ring::{ChangeRing, CommitPlan, StageNode};
+use slipring_messages::settings::ChangeSetting;
 use slipring_wire::frame::Frame;
 use slipring_wire::operation::Operation;
 
@@ -24,6 +25,7 @@ pub(super) fn log_action(check: &AccessCheck, operation: Operation, frame: &Fram
         Operation::ChangeTables => parameters::<ChangeTables>(frame),
         Operation::ChangeRing => parameters::<ChangeRing>(frame),
         Operation::ChangeHome => parameters::<ChangeHome>(frame),
+        Operation::ChangeSetting => parameters::<ChangeSetting>(frame),
         Operation::StageNode => parameters::<StageNode>(frame),
         Operation::CommitPlan => parameters::<CommitPlan>(frame),
         Operation::Rebalance => parameters::<Rebalance>(frame),

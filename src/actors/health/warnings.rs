@@ -479,6 +479,7 @@ mod tests {
             sloppy: true,
             feature_level: Default::default(),
             vector_indexes: Default::default(),
+            settings: Default::default(),
             diagnosis: Arc::default(),
             reachable: reachable.iter().map(|name| node(name)).collect(),
             tables: Arc::new(vec![careful]),

@@ -30,6 +30,7 @@ use slipring_messages::load::{
     ReadLoad, TakeCounts,
 };
 use slipring_messages::together::Together;
+use slipring_metadata::Setting;
 use slipring_metrics::Metrics;
 use slipring_storage::Storage;
 use slipring_system::boxed_task::spawn_boxed;
@@ -121,6 +122,7 @@ impl LoadMonitor {
     /// Measuring starts with this call.
     pub fn new(parts: LoadParts) -> Self {
         let patience_ms = millis(parts.patience);
+        parts.client_load.set_ceiling(parts.view.settings.get(&Setting::BACKGROUND_BYTES_PER_S));
         Self(Rc::new(MonitorState {
             view: RefCell::new(parts.view),
             shards: parts.shards,
@@ -320,6 +322,7 @@ impl Handler<ViewChanged> for LoadMonitor {
             self.0.patience.borrow_mut().moves(self.0.now_ms());
             self.0.imbalance.borrow_mut().clear();
         }
+        self.0.client_load.set_ceiling(view.settings.get(&Setting::BACKGROUND_BYTES_PER_S));
         self.0.view.replace(view);
     }
 }

@@ -1,8 +1,8 @@
 //! Owns this node's view of the cluster: the members, the owners of partitions, and which nodes are
 //! reachable.
 //!
-//! `FailureDetector` reports the state of each peer, and `MetadataLog` the members, owners and
-//! tables. Subscribers such as the coordinators and hinted handoff receive each new view. It
+//! `FailureDetector` reports the state of each peer, and `MetadataLog` the members, owners, tables
+//! and settings. Subscribers such as the coordinators and hinted handoff receive each new view. It
 //! decides nothing about requests or about which nodes are up. The view is rebuilt at every start.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,6 +16,8 @@ use slipring_messages::admin::{AdminError, DescribeNodes, DescribeRing, NodeRow,
 use slipring_messages::cluster::{LeftCluster, MemberAddress, MemberMoved, ReadView, Subscribe, View, ViewChanged};
 use slipring_messages::detection::{DiagnosisChanged, StandingChanged};
 use slipring_messages::metadata::MetadataChanged;
+use slipring_messages::settings::{DescribeSettings, SettingRow};
+use slipring_metadata::Setting;
 use slipring_metrics::Metrics;
 use tracing::{info, warn};
 
@@ -68,6 +70,12 @@ impl RingManager {
         self.metrics.peer_up(node, reachable);
     }
 
+    fn show_settings(&self) {
+        for setting in Setting::ALL {
+            self.metrics.settings.show(setting.name, self.view.settings.get(setting));
+        }
+    }
+
     /// Returns the status label of a member that is up.
     fn stage(&self, node: &NodeId) -> &'static str {
         let topology = &self.view.topology;
@@ -103,6 +111,7 @@ impl Actor for RingManager {
 
     fn started(&mut self, ctx: &mut Self::Context) {
         ctx.set_mailbox_capacity(0);
+        self.show_settings();
         for known in self.view.members.iter() {
             self.metrics.peer_up(&known.member.id, self.view.reachable.contains(&known.member.id));
         }
@@ -161,7 +170,9 @@ impl Handler<MetadataChanged> for RingManager {
         self.metrics.ring.knows(topology.epoch());
         let feature_level = metadata.feature_level();
         let same_level = feature_level == self.view.feature_level;
-        if same_tables && same_members && same_level && topology.epoch() == self.view.topology.epoch() {
+        let same_settings = *metadata.settings() == *self.view.settings;
+        let same_epoch = topology.epoch() == self.view.topology.epoch();
+        if same_tables && same_members && same_level && same_settings && same_epoch {
             return;
         }
         if !same_tables {
@@ -177,11 +188,13 @@ impl Handler<MetadataChanged> for RingManager {
         self.publish(View {
             tables,
             vector_indexes: Arc::new(metadata.vector_indexes.clone()),
+            settings: Arc::new(metadata.settings().clone()),
             members,
             feature_level,
             topology: Arc::clone(topology),
             ..View::clone(&self.view)
         });
+        self.show_settings();
     }
 }
 
@@ -226,6 +239,14 @@ impl Handler<DescribeRing> for RingManager {
         let ring = self.view.ring();
         let owners = ring.partition_ids().map(|partition| ring.owner(partition).clone()).collect();
         Ok(RingDescription { epoch: self.view.topology.epoch(), owners, balance: ring.balance() })
+    }
+}
+
+impl Handler<DescribeSettings> for RingManager {
+    type Result = Result<Vec<SettingRow>, AdminError>;
+
+    fn handle(&mut self, _: DescribeSettings, _: &mut Self::Context) -> Self::Result {
+        Ok(SettingRow::all(&self.view.settings))
     }
 }
 

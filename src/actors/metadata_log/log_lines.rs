@@ -17,6 +17,8 @@ struct Event<'a> {
     node: Option<&'a NodeId>,
     address: Option<&'a str>,
     partitions: Option<usize>,
+    setting: Option<&'a str>,
+    value: Option<u64>,
 }
 
 impl<'a> Event<'a> {
@@ -35,7 +37,7 @@ impl<'a> Event<'a> {
 
 /// Logs a command that the cluster has applied or refused.
 pub(super) fn log_command(command: &Command, refused: Option<&CommandError>, epoch: u64) {
-    let Event { message, table, index, node, address, partitions } = match command {
+    let Event { message, table, index, node, address, partitions, setting, value } = match command {
         Command::Enrol { node, .. } => Event::about_node("member enrolled in the metadata log", node),
         Command::RaiseFeatureLevel { .. } => Event::new("feature level raised: older versions cannot join any more"),
         Command::ChangeTables(change) => table_event(change),
@@ -43,10 +45,14 @@ pub(super) fn log_command(command: &Command, refused: Option<&CommandError>, epo
         Command::RecoverDisks(_) => Event::new("lost or restored disks recorded"),
         Command::AnnounceHome => Event::new("change of the home zones announced"),
         Command::SetHome { .. } => Event::new("home zones changed"),
+        Command::ChangeSetting { name, value } => {
+            let message = if value.is_some() { "setting changed" } else { "setting reset to its default" };
+            Event { setting: Some(name), value: *value, ..Event::new(message) }
+        }
     };
     let (table, node) = (table.map(tracing::field::display), node.map(tracing::field::display));
     match refused {
-        None => info!(table, index, node, address, partitions, epoch, "{message}"),
+        None => info!(table, index, node, address, partitions, setting, value, epoch, "{message}"),
         Some(reason) => info!(table, index, node, epoch, %reason, "metadata change refused"),
     }
 }

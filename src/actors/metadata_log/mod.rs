@@ -20,6 +20,7 @@ mod mixed_versions;
 mod recover;
 mod relays;
 pub(super) mod roll_call;
+mod settings;
 mod spreading;
 mod succession;
 

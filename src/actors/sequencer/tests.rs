@@ -90,6 +90,7 @@ fn view(local: &NodeId, changes: &[(&NodeId, bool)]) -> Arc<View> {
         sloppy: true,
         feature_level: Default::default(),
         vector_indexes: Default::default(),
+        settings: Default::default(),
         diagnosis: Arc::default(),
         reachable: members.iter().map(|member| member.id.clone()).collect::<BTreeSet<_>>(),
         tables: Arc::new(vec![TableSchema { conflict: Conflict::Lww, ..TableSchema::kv() }]),

@@ -14,6 +14,7 @@ use super::help_texts::{
 };
 use super::history_command::{EventsArguments, HistoryArguments};
 pub use super::index_arguments::{IndexName, KeyAttributeArgument};
+use super::settings_command::SettingsArguments;
 use super::statement_text::SqlArguments;
 use super::stream_command::{StreamArguments, StreamChoice};
 use super::sync_command::SyncCommand;
@@ -186,6 +187,8 @@ pub enum Command {
     /// Show the voters and the state of the metadata log
     #[command(after_help = "Example:\n  metadata")]
     Metadata,
+    /// Show or change the cluster's settings, such as the pace of background work
+    Settings(SettingsArguments),
     /// Change the members: join, leave, replace, weight, rebalance, plan, commit, abort
     #[command(subcommand, after_help = CLUSTER_HELP)]
     Cluster(ClusterCommand),
@@ -773,6 +776,7 @@ impl Command {
             || changes_backups
             || matches!(self, Self::Archive(command) if *command != ArchiveCommand::List)
             || changes_members
+            || matches!(self, Self::Settings(settings) if settings.changes_a_setting())
             || matches!(self, Self::Sync(SyncCommand::Run(_) | SyncCommand::Finish(_)))
             || matches!(self, Self::Sql(sql) if !sql.statement.parsed.is_read())
             || matches!(self, Self::Put(_) | Self::Delete(_) | Self::Truncate(_) | Self::Import(_) | Self::Restore(_))

@@ -11,6 +11,7 @@ pub(super) mod ignored;
 mod index_arguments;
 pub mod json_text;
 pub mod parse;
+pub mod settings_command;
 pub mod statement_text;
 pub mod stream_command;
 pub mod sync_command;

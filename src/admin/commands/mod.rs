@@ -20,6 +20,7 @@ pub(super) mod repair;
 pub mod run;
 pub(super) mod scan;
 pub(super) mod security;
+mod settings;
 pub mod sql;
 pub mod status;
 pub mod streams;

@@ -15,7 +15,7 @@ use slipring_messages::load::DescribeLoad;
 
 use super::{
     absence, access, archives, backups, count, export, history, import, indexes, keys, leaders, members, query, repair,
-    scan, security, sql, status, streams, sync, tables, tasks, top, triggers, truncate,
+    scan, security, settings, sql, status, streams, sync, tables, tasks, top, triggers, truncate,
 };
 use crate::answer::{Answer, Format};
 use crate::cli::command::{Command, DeleteArguments, GetArguments, KeyArguments, PutArguments, WatchArguments};
@@ -110,6 +110,7 @@ async fn dispatch(session: &Session, command: &Command, format: Format) -> Resul
         Command::Alter(arguments) => tables::alter(session, arguments, format).await,
         Command::Drop(arguments) => tables::drop_table(session, arguments, format).await,
         Command::Metadata => tables::metadata(session, format).await,
+        Command::Settings(arguments) => settings::run(session, arguments, format).await,
         Command::Scan(arguments) => scan::run(session, arguments, format).await,
         Command::Query(arguments) => query::run(session, arguments, format).await,
         Command::Explain(arguments) => query::explain(session, arguments, format).await,

@@ -22,6 +22,7 @@ pub mod recovery;
 pub mod repair;
 pub mod restore;
 pub(crate) mod security;
+pub(crate) mod settings;
 pub mod sickness;
 pub mod status;
 pub mod stream;

@@ -20,6 +20,7 @@ pub(super) fn in_place_of(command: &str, points_to_it: bool) -> Option<Markup> {
         ["nodes"] => link("members", "nodes#members"),
         ["links"] => link("links", "nodes#links"),
         ["metadata"] => link("metadata log", "nodes#metadata-log"),
+        ["settings"] => link("page of settings", "settings"),
         ["hints"] => link("hints", "repair#hints"),
         ["repair", "status"] => link("comparisons", "repair#comparisons"),
         ["top", "nodes"] => link("load by node", "load"),

@@ -12,7 +12,7 @@ use crate::console::visit::{Problem, Visit};
 const PEERS_AGE_MAX: Duration = Duration::from_secs(10);
 
 /// The label and the address of each section, and whether it shows the whole cluster.
-const SECTIONS: [(&str, &str, bool); 11] = [
+const SECTIONS: [(&str, &str, bool); 12] = [
     ("Overview", "./", true),
     ("History", "history", true),
     ("Items", "items", false),
@@ -22,6 +22,7 @@ const SECTIONS: [(&str, &str, bool); 11] = [
     ("Load", "load", true),
     ("Repair", "repair", true),
     ("Backups", "backups", true),
+    ("Settings", "settings", true),
     ("Command", "command", false),
     ("Simulator", "simulator", true),
 ];

@@ -15,6 +15,7 @@ pub(super) mod overview;
 mod panels;
 pub(super) mod repair;
 pub(super) mod ring;
+pub(super) mod settings;
 pub(super) mod sign_in;
 pub(super) mod sizes;
 pub(super) mod stream;

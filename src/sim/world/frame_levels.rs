@@ -90,6 +90,7 @@ fn level_of_command(command: &Command) -> FeatureLevel {
         Command::ChangeRing(change) => change.required_level(),
         Command::RaiseFeatureLevel { level, .. } => *level,
         Command::AnnounceHome | Command::SetHome { .. } => FeatureLevel::ZONES,
+        Command::ChangeSetting { .. } => FeatureLevel::CLUSTER_SETTINGS,
         Command::RecoverDisks(_) => FeatureLevel::TIMELINES,
         Command::ChangeRingAt { change, .. } => change.required_level().max(FeatureLevel::TIMELINES),
     }

@@ -17,6 +17,7 @@ mod leaders;
 mod modify;
 mod recorded;
 mod samples;
+mod settings;
 mod statements;
 mod streams;
 mod timelines;
@@ -151,6 +152,8 @@ const NUMBERS: &[(&str, u16)] = &[
     ("PassTransaction", 195),
     ("ReadPage", 196),
     ("RestorePage", 198),
+    ("ChangeSetting", 201),
+    ("DescribeSettings", 202),
 ];
 
 const FRAME_MAX_BYTES: usize = 1 << 20;
@@ -316,6 +319,7 @@ fn record_operations() -> Records {
     timelines::operations(&mut records);
     current_metadata::operations(&mut records);
     home::operations(&mut records);
+    settings::operations(&mut records);
     batched_reads::operations(&mut records);
     records
 }

@@ -6,4 +6,5 @@ mod damaged_files;
 mod habits;
 mod import_export;
 mod import_settles_with_all_replicas;
+mod settings;
 mod sql;

@@ -58,7 +58,7 @@ fn every_address_needs_its_role_and_its_table() {
             "items" | "item" | "table" | "stream" | "check" | "convert" | "export" => ("read", Reach::OneTable),
             "size" | "replicas" | "record" => ("read", Reach::OneTable),
             "save" | "delete" | "delete-items" | "import" => ("write", Reach::OneTable),
-            "" | "ring" | "nodes" | "load" | "repair" | "backups" | "history" | "restorable" => {
+            "" | "ring" | "nodes" | "load" | "repair" | "backups" | "settings" | "history" | "restorable" => {
                 ("read", Reach::AllTables)
             }
             "simulator" | "simulate" | "simulation" => ("read", Reach::AllTables),
@@ -110,6 +110,8 @@ fn arguments(command: &str) -> &'static str {
         "cluster join" => "no-port",
         "cluster replace" => "any --with no-port",
         "cluster weight" => "any 2",
+        "settings set" => "background.bytes_per_s 1GiB",
+        "settings reset" => "background.bytes_per_s",
         "top" => "keys",
         "access" => "read ListTables",
         _ => "",

@@ -22,11 +22,12 @@ const WITHOUT_EXAMPLE: [(&str, &str); 6] = [
 const WITH_OWN_NODES: [&str; 2] = ["operate/sites.md", "use/triggers.md"];
 
 /// The sections that open with an example of their own, by page and heading.
-const SECTIONS_WITH_EXAMPLE: [(&str, &str); 8] = [
+const SECTIONS_WITH_EXAMPLE: [(&str, &str); 9] = [
     ("internals/simulator.md", "Experiments"),
     ("operate/failures.md", "Failure detection and replica repair"),
     ("operate/members.md", "Load and hot spots"),
     ("operate/monitoring.md", "History and events"),
+    ("reference/configuration.md", "Settings of the cluster"),
     ("use/consistency.md", "Leader tables"),
     ("use/consistency.md", "Leaderless tables"),
     ("use/tables.md", "Choosing a table mode"),

@@ -1,0 +1,30 @@
+//! The messages about the cluster's settings.
+
+use serde_json::{from_value, json};
+use slipring::messages::admin::AdminError;
+use slipring::messages::metadata::{ChangeError, Propose};
+use slipring::messages::settings::{ChangeSetting, ChangeSettingError, DescribeSettings};
+use slipring::metadata::Command;
+
+use super::Records;
+
+pub fn operations(records: &mut Records) {
+    let name = || "a.bytes".to_owned();
+    let errors = [
+        ChangeSettingError::UnknownName { name: "a.byte".to_owned(), nearest: Some(name()) },
+        ChangeSettingError::OfEachNode { name: "node.name".to_owned() },
+        ChangeSettingError::InvalidValue { name: name(), value: "x".to_owned(), allowed: "a size".to_owned() },
+        ChangeSettingError::UpgradeNeeded,
+        ChangeSettingError::Change(ChangeError::NoLeader),
+    ];
+    records.operation(&ChangeSetting::set(name(), "2KiB"), &(), &errors);
+    records.another("reset", &ChangeSetting::reset(name()));
+
+    let definition = json!({"default": {"number": 1_024, "text": "1KiB"}, "meaning": "A limit", "allowed": "a size"});
+    let value = json!({"number": 2_048, "text": "2KiB"});
+    let rows = json!([{"name": name(), "value": value, "is_set": true, "definition": definition}]);
+    records.operation(&DescribeSettings, &from_value(rows).expect("a reply"), &[AdminError::Stopping]);
+
+    let command = Command::ChangeSetting { name: name(), value: Some(2_048) };
+    records.another("change-setting", &Propose { deadline: None, number: 5, command });
+}
