@@ -28,6 +28,7 @@ pub mod load;
 pub mod membership;
 pub mod metadata_log;
 pub mod node;
+mod progress;
 pub mod recovery;
 pub mod sequencer;
 pub(crate) mod shared_progress;

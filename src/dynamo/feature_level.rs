@@ -59,6 +59,8 @@ impl FeatureLevel {
     pub const RESTORED_PAGES: Self = Self::ABORT_MARKS;
     /// The metadata holds settings of the cluster.
     pub const CLUSTER_SETTINGS: Self = Self::ABORT_MARKS;
+    /// Members tell each other the sizes of partitions, and the progress of their tasks.
+    pub const MEASURED_TASKS: Self = Self::ABORT_MARKS;
 
     /// The level of this version.
     pub const CURRENT: Self = Self::ABORT_MARKS;

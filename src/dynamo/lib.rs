@@ -19,6 +19,7 @@ pub mod load;
 pub mod meta_keys;
 pub mod node_id;
 pub mod pacing;
+pub mod progress;
 pub mod quantile;
 pub mod quorum;
 pub mod record_key;

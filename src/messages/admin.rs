@@ -96,6 +96,10 @@ impl Status {
     pub fn knows_settings(&self) -> bool {
         self.knows_zones() && self.version != "0.6.0"
     }
+
+    pub fn measures_tasks(&self) -> bool {
+        self.knows_settings()
+    }
 }
 
 /// Requests the members and their shares of the ring.

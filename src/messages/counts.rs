@@ -44,11 +44,6 @@ pub struct PartialCounts {
     pub partitions: Vec<PartitionId>,
 }
 
-/// Asks a shard how many items it stores in all tables.
-#[derive(Message)]
-#[rtype(result = "u64")]
-pub struct CountStoredItems;
-
 /// Has a shard recount its next records. The reply is their number, or `None` if all are counted.
 #[derive(Message)]
 #[rtype(result = "Result<Option<usize>, ReadReplicaError>")]

@@ -26,6 +26,7 @@ pub mod lives;
 pub mod load;
 pub mod metadata;
 pub mod modify;
+pub mod progress;
 pub mod repair;
 pub mod replica;
 pub mod restore;

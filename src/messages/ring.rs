@@ -73,9 +73,9 @@ pub struct PlanDescription {
     pub owners: [u32; 2],
     /// The number of partition copies to fetch, and the possible minimum.
     pub copies: [u32; 2],
-    /// The bytes to transfer, estimated from this node's data.
+    /// The bytes of the items to transfer, estimated from this node's partitions.
     pub bytes: u64,
-    /// The duration of the transfer at full speed, in seconds.
+    /// The duration of the transfer at this node's present pace of background work, in seconds.
     pub seconds: u64,
     pub nodes: Vec<PlannedNode>,
     /// The fewest replicas that any partition has during the move, not counting lost nodes.
@@ -160,7 +160,7 @@ pub struct TaskRow {
     pub per_minute: f64,
     /// The estimated seconds until all partitions have arrived. `None` while there is no progress.
     pub eta_s: Option<u64>,
-    /// The seconds since a partition last arrived.
+    /// The seconds since the owner last worked on the move, or else since a partition arrived.
     pub idle_s: u64,
     /// The owner's own report. `None` if the owner does not reply.
     pub told: Option<MoveTended>,

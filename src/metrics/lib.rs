@@ -32,6 +32,7 @@ mod settings;
 mod statements;
 mod streams;
 mod tables;
+mod tasks;
 mod testing;
 mod transactions;
 mod triggers;
@@ -332,6 +333,7 @@ pub struct Registered {
     pub recovery: RecoveryMetrics,
     pub ring: RingMetrics,
     pub settings: settings::SettingMetrics,
+    pub tasks: tasks::TaskMetrics,
     pub load: LoadMetrics,
     pub kv: KvMetrics,
     pub process: ProcessMetrics,
@@ -478,6 +480,7 @@ impl Metrics {
             recovery: RecoveryMetrics::new(&mut registry),
             ring: RingMetrics::new(&mut registry),
             settings: settings::SettingMetrics::new(&mut registry),
+            tasks: tasks::TaskMetrics::new(&mut registry),
             load: LoadMetrics::new(&mut registry),
             kv: KvMetrics::new(&mut registry),
             process: ProcessMetrics::new(&mut registry),

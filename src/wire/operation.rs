@@ -18,7 +18,8 @@ use slipring_dynamo::deadline::Deadline;
 use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_messages::{
     access, admin, archive, backup, balancing, client, console, counts, detection, garbage, health, hints, history,
-    index, leaders, lives, load, metadata, modify, repair, replica, ring, statement, streams, transaction, vectors,
+    index, leaders, lives, load, metadata, modify, progress, repair, replica, ring, statement, streams, transaction,
+    vectors,
 };
 
 use super::handshake::Role;
@@ -360,4 +361,10 @@ operations! {
     ChangeSetting = 201 for Admin, slipring_messages::settings::ChangeSetting => (), slipring_messages::settings::ChangeSettingError;
     /// Describe the settings of the cluster.
     DescribeSettings = 202 for Admin, slipring_messages::settings::DescribeSettings => Vec<slipring_messages::settings::SettingRow>, admin::AdminError;
+    /// Read the sizes of some of the node's partitions.
+    ReadSizes = 203 for Peer(MEASURED_TASKS), progress::ReadSizes => Vec<progress::PartitionSize>, slipring_messages::LinkError;
+    /// Read the progress of the node's moves, refills and drops.
+    ReadProgress = 204 for Peer(MEASURED_TASKS), progress::ReadProgress => Vec<progress::MeasuredTask>, slipring_messages::LinkError;
+    /// Describe the progress of all members' moves, refills and drops.
+    DescribeProgress = 205 for Admin, progress::DescribeProgress => progress::ClusterProgress, admin::AdminError;
 }

@@ -180,8 +180,8 @@ fn a_conversion_is_a_task_that_names_the_members_it_waits_for() {
     assert_eq!(TaskView::of_conversion(&table("--mode leader"), &members, false), None);
     let task = |ring_moves| TaskView::of_conversion(&converting(), &members, ring_moves).expect("a task");
     insta::assert_snapshot!(text(&TasksView(vec![task(false)])), @r#"
-    TASK          OWNER  STATE     DONE  OF  PER MINUTE  ETA  IDLE  NEXT TRY  LAST ERROR
-    convert-acct  -      draining     4   9           0    -   0 s         -  -
+    TASK          OWNER  STATE       DONE  BYTES  ITEMS   RATE  ETA  IDLE
+    convert-acct  -      draining  4 of 9      -      -  0/min    -   0 s
     convert-acct waits for b, c
     "#);
     let resting = json(&TasksView(vec![task(true)]));

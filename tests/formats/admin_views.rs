@@ -13,7 +13,7 @@ use slipring::admin::view::plan::PlanView;
 use slipring::admin::view::repair::RepairView;
 use slipring::admin::view::status::{ClockRow, DiskRow, StatusView, clocks};
 use slipring::admin::view::table::{TableView, TablesView};
-use slipring::admin::view::tasks::{TaskDetailsView, TasksView};
+use slipring::admin::view::tasks::{TaskDetailsView, TaskView, TasksView};
 use slipring::admin::view::tombstones::TombstonesView;
 use slipring::admin::view::top::{TopKeysView, TopNodesView, TopPartitionsView};
 use slipring::dynamo::collection::Kept;
@@ -36,6 +36,7 @@ use slipring::messages::client::{GetReply, PutReply, WhereReplica, WhereReply};
 use slipring::messages::garbage::{KeptRow, TombstoneReport};
 use slipring::messages::hints::HintsPending;
 use slipring::messages::load::{ClusterLoad, LoadTotals, MemberLoad, PartitionLoad};
+use slipring::messages::progress::{MeasuredTask, Work};
 use slipring::messages::repair::{PeerRepair, RepairRun, RepairStatus};
 use slipring::messages::replica::ReadReplicaError;
 use slipring::messages::ring::{MoveTended, PlanDescription, PlannedNode, TaskRow, TaskState};
@@ -603,7 +604,7 @@ fn plans_and_tasks() {
     a             86      0     256      0        0
     d              0     86       0    256      256
 
-    64 partitions get another owner (the least possible is 60), 192 copies are fetched (least 180): about 3.0 MiB, 1 min 35 s at full speed
+    64 partitions get another owner (the least possible is 60), 192 copies are fetched (least 180): about 3.0 MiB, 1 min 35 s at the present pace
     each partition has at least 3 replicas meanwhile; balance afterwards 0.988
     "#);
     insta::assert_snapshot!(json(&plan), @r#"{"staged":["d at 10.0.0.4:7400 joins","a leaves"],"partitions_moved":64,"partitions_moved_least":60,"copies_moved":192,"copies_moved_least":180,"bytes_moved":3145728,"seconds":95,"fewest_replicas":3,"balance":0.988,"nodes":[{"node":"a","partitions_before":86,"partitions_after":0,"copies_before":256,"copies_after":0,"fetches":0},{"node":"d","partitions_before":0,"partitions_after":86,"copies_before":0,"copies_after":256,"fetches":256}]}"#);
@@ -632,10 +633,10 @@ fn plans_and_tasks() {
         task(TaskState::Copying, None, Some(held_up)),
     ]);
     insta::assert_snapshot!(text(&tasks), @r#"
-    TASK      OWNER  STATE      DONE   OF  PER MINUTE   ETA  IDLE  NEXT TRY  LAST ERROR
-    move-2-d  d      copying      71  192         140  52 s   0 s         -  -
-    move-2-d  d      stalled      71  192         140     -   0 s       2 s  3 from a: no answer
-    move-2-d  d      returning    71  192         140     -   0 s         -  repair is paused
+    TASK      OWNER  STATE           DONE  BYTES  ITEMS     RATE   ETA  IDLE  NEXT TRY  LAST ERROR
+    move-2-d  d      copying    71 of 192      -      -  140/min  52 s   0 s         -  -
+    move-2-d  d      stalled    71 of 192      -      -  140/min     -   0 s       2 s  3 from a: no answer
+    move-2-d  d      returning  71 of 192      -      -  140/min     -   0 s         -  repair is paused
     "#);
     insta::assert_snapshot!(json(&tasks), @r#"[{"id":"move-2-d","owner":"d","state":"copying","returns":false,"done":71,"total":192,"per_minute":140.0,"eta_s":52,"idle_s":0,"last_error":null,"waiting":null,"next_try_s":null,"held_up":null},{"id":"move-2-d","owner":"d","state":"stalled","returns":true,"done":71,"total":192,"per_minute":140.0,"eta_s":null,"idle_s":0,"last_error":"3 from a: no answer","waiting":2,"next_try_s":2,"held_up":null},{"id":"move-2-d","owner":"d","state":"returning","returns":true,"done":71,"total":192,"per_minute":140.0,"eta_s":null,"idle_s":0,"last_error":null,"waiting":0,"next_try_s":null,"held_up":"repair is paused"}]"#);
     assert_eq!(text(&TasksView::from(Vec::new())), "nothing moves\n");
@@ -646,12 +647,41 @@ fn plans_and_tasks() {
     state       stalled
     direction   back: it was cancelled
     progress    71 of 192 partitions are there
-    rate        140 per minute
+    bytes       -
+    items       -
+    rate        140/min
     eta         -
-    idle        nothing has arrived for 0 s
+    idle        nothing has been done for 0 s
     waiting     2
     next try    2 s
     last error  3 from a: no answer
     held up     -
     "#);
+}
+
+#[test]
+fn refills_and_drops_have_bytes_and_items() {
+    let task = |work, left: serde_json::Value, eta_s: Option<u64>, idle_s: u64| {
+        let done = serde_json::json!({"items": 1_500, "bytes": 3 << 20});
+        let standing = serde_json::json!({
+            "partitions_done": 1, "partitions_left": 7, "done": done, "left": left,
+        });
+        let progress = serde_json::json!({
+            "standing": standing, "bytes_per_s": 65_536, "items_per_s": 32, "partitions_per_minute": 0.8,
+            "eta_s": eta_s, "idle_s": idle_s,
+        });
+        let measured = MeasuredTask::new(node("c"), work, serde_json::from_value(progress).expect("figures"), None);
+        TaskView::of_refill_or_drop(&measured).expect("a task")
+    };
+    let left = serde_json::json!({"items": 8_500, "bytes": 17 << 20});
+    let tasks = TasksView(vec![
+        task(Work::Drop { table: "logs".to_owned() }, left, Some(272), 0),
+        task(Work::Refill, serde_json::Value::Null, None, 61),
+    ]);
+    insta::assert_snapshot!(text(&tasks), @r#"
+    TASK       OWNER  STATE       DONE                BYTES            ITEMS        RATE         ETA       IDLE
+    drop-logs  c      deleting  1 of 8  3.0 MiB of 20.0 MiB  1,500 of 10,000  64.0 KiB/s  4 min 32 s        0 s
+    refill-c   c      stalled   1 of 8         3.0 MiB of ?       1,500 of ?  64.0 KiB/s           -  1 min 1 s
+    "#);
+    insta::assert_snapshot!(json(&TasksView(tasks.0[..1].to_vec())), @r#"[{"id":"drop-logs","owner":"c","state":"deleting","returns":false,"done":1,"total":8,"per_minute":1.0,"eta_s":272,"idle_s":0,"last_error":null,"waiting":null,"next_try_s":null,"held_up":null,"bytes_done":3145728,"bytes_total":20971520,"bytes_per_s":65536,"items_done":1500,"items_total":10000,"items_per_s":32}]"#);
 }

@@ -3,7 +3,7 @@
 use bytes::BytesMut;
 use slipring::messages::{
     access, admin, archive, backup, balancing, client, counts, detection, garbage, health, hints, home, index, leaders,
-    lives, load, metadata, modify, repair, replica, ring, settings, transaction, vectors,
+    lives, load, metadata, modify, progress, repair, replica, ring, settings, transaction, vectors,
 };
 use slipring::wire::frame::{Frame, FrameKind, count_frames, decode};
 use slipring::wire::operation::BridgeRequest;
@@ -117,6 +117,9 @@ const DECODERS: &[(u16, Decode)] = decoders![
     home::DescribeHome,
     settings::ChangeSetting,
     settings::DescribeSettings,
+    progress::ReadSizes,
+    progress::ReadProgress,
+    progress::DescribeProgress,
 ];
 
 fn decode_message<M: BridgeRequest>(kind: FrameKind, payload: &[u8]) -> Parsed {

@@ -63,6 +63,7 @@ use crate::metadata_log::log_on_disk::LogWritten;
 use crate::metadata_log::log_recipients::LogRecipients;
 use crate::metadata_log::roll_call::RollCall;
 use crate::metadata_log::{MetadataLog, MetadataLogParts};
+use crate::progress::progress_meter::{MeterParts, MeterPeer, ProgressMeter};
 use crate::sequencer::sideliner::Sideliner;
 use crate::shared_progress::SharedProgress;
 use crate::tombstones::garbage_collector::{GarbageCollector, GarbageParts, GarbageRecipients};
@@ -85,6 +86,7 @@ pub struct Control {
     pub(super) log: Addr<MetadataLog>,
     pub(super) load: Addr<LoadMonitor>,
     pub(super) transfer: Addr<PartitionTransfer>,
+    pub(super) meter: Addr<ProgressMeter>,
     pub(super) planner: Addr<Planner>,
     pub(super) balancer: Addr<LoadBalancer>,
     pub(super) lives: Addr<LifeWatch>,
@@ -160,11 +162,13 @@ pub fn start_control(
     let handoff_context = Context::<HintedHandoff>::new();
     let handoff_address = handoff_context.address();
     let repair_context = Context::<AntiEntropy>::new();
+    let meter = start_progress_meter(blueprint, view, shards, &ring, &links, &repair_context.address());
     let parts = TransferParts {
         view: Arc::clone(view),
         log: log.clone().recipient(),
         hints: handoff_address.clone().recipient(),
         tries: repair_context.address().recipient(),
+        meter: meter.clone().recipient(),
         metrics: metrics.clone(),
     };
     let transfer = PartitionTransfer::new(parts).start();
@@ -214,6 +218,7 @@ pub fn start_control(
         load,
         log,
         transfer,
+        meter,
         planner,
         balancer,
         lives,
@@ -255,6 +260,30 @@ fn start_history(blueprint: &Blueprint, view: &Arc<View>, ring: &Addr<RingManage
     let recorder = HistoryRecorder::new(blueprint, view).start();
     ring.do_send(Subscribe(recorder.clone().recipient()));
     recorder
+}
+
+fn start_progress_meter(
+    blueprint: &Blueprint,
+    view: &Arc<View>,
+    shards: &[Shard],
+    ring: &Addr<RingManager>,
+    links: &Addr<Links>,
+    repair: &Addr<AntiEntropy>,
+) -> Addr<ProgressMeter> {
+    let parts = MeterParts {
+        sizes: shards.iter().map(|shard| shard.clone().recipient()).collect(),
+        dropped: shards.iter().map(|shard| shard.clone().recipient()).collect(),
+        repair: repair.clone().recipient(),
+        unfilled: Arc::clone(&blueprint.unfilled),
+        usage: DiskUsage::of(&blueprint.storage, blueprint.aside),
+        client_load: blueprint.client_load.clone(),
+        metrics: blueprint.metrics.clone(),
+    };
+    let meter = ProgressMeter::new(Arc::clone(view), parts).start();
+    let of_peer = |peer: &_| MeterPeer { sizes: link(peer), progress: link(peer) };
+    links.do_send(FollowLinks::new(meter.clone().recipient(), of_peer));
+    ring.do_send(Subscribe(meter.clone().recipient()));
+    meter
 }
 
 fn start_bulletin_board(
@@ -515,6 +544,7 @@ fn start_planner(
     connector: &Rc<dyn Connector>,
     seed: u64,
 ) -> Addr<Planner> {
+    let config = &blueprint.config.anti_entropy;
     let parts = PlannerParts {
         local: blueprint.local.clone(),
         cluster: blueprint.founded.identity.clone(),
@@ -522,12 +552,12 @@ fn start_planner(
         connector: Rc::clone(connector),
         log: log.clone().recipient(),
         storage: Arc::clone(&blueprint.storage),
-        aside: blueprint.aside,
-        bytes_per_s: blueprint.config.anti_entropy.bytes_per_s,
+        shards: shards.iter().map(|shard| shard.clone().recipient()).collect(),
+        rates: Rates::at_most(config.records_per_s, config.bytes_per_s),
+        client_load: blueprint.client_load.clone(),
         seed,
     };
-    let shards = shards.iter().map(|shard| shard.clone().recipient()).collect();
-    Planner::new(parts).counting_items(shards, blueprint.config.anti_entropy.records_per_s).start()
+    Planner::new(parts).start()
 }
 
 fn start_metadata_log(

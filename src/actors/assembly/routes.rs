@@ -29,6 +29,7 @@ use slipring_messages::metadata::{
     ReadCommitted, ReadEpoch, RecoverMetadata, RelayProposal, StepLog,
 };
 use slipring_messages::modify::{Modify, SequenceModify};
+use slipring_messages::progress::{DescribeProgress, ReadProgress, ReadSizes};
 use slipring_messages::repair::{
     ControlRepair, DescribeRepair, DistrustTree, ListBuckets, ReadLeaves, ReadPage, ReadRoot, ReadTableDigests,
 };
@@ -96,6 +97,9 @@ pub(super) fn routes(
         .each::<ConfirmMetadata>(log.clone())
         .together::<HintedPartitions>(handoff.clone())
         .together::<TendMove>(transfer.clone())
+        .together::<ReadSizes>(control.meter.clone())
+        .together::<ReadProgress>(control.meter.clone())
+        .each::<DescribeProgress>(control.meter.clone())
         .together::<ReadIndexStates>(indexer.clone())
         .together::<CheckOwnIndex>(indexer.clone())
         .together::<PauseWrites>(backups.clone())

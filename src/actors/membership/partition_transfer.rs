@@ -2,7 +2,8 @@
 //! replicas may release it.
 //!
 //! `AntiEntropy` does the fetching, and reports every comparison. `Transfers` decides the next
-//! step, and the metadata log applies it on all nodes. Operators ask this actor for the progress.
+//! step, and the metadata log applies it on all nodes. Operators ask this actor for the progress,
+//! which it takes from the ring, and within a partition from the fetching node's `ProgressMeter`.
 //! If it dies, so does the process. Fetched records are on disk, and are compared again.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -11,10 +12,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{
-    Actor, ActorFutureExt as _, AsyncContext as _, Context, Handler, Recipient, ResponseFuture, WrapFuture as _,
+    Actor, ActorFutureExt as _, AsyncContext as _, Context, Handler, Recipient, ResponseActFuture, WrapFuture as _,
 };
 use futures_util::future::{join, join_all};
 use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::progress::STALLED_AFTER;
 use slipring_dynamo::ring::PartitionId;
 use slipring_dynamo::ring::topology::{Phase, Topology, Transition};
 use slipring_dynamo::ring::transfer::{MovingQuorum, Transfers};
@@ -22,6 +24,7 @@ use slipring_messages::LinkError;
 use slipring_messages::admin::AdminError;
 use slipring_messages::cluster::{LinksChanged, View, ViewChanged};
 use slipring_messages::hints::CountHints;
+use slipring_messages::progress::{ClusterProgress, DescribeProgress};
 use slipring_messages::ring::{
     ChangeRing, DescribeTasks, MoveTended, RangeCompared, SeeToTries, TaskRow, TaskState, TendMove,
 };
@@ -37,8 +40,8 @@ use crate::coordinator::coordination::ask;
 /// How often partitions are checked for their next step. All that are ready go into one proposal.
 const LOOK_INTERVAL: Duration = Duration::from_millis(250);
 
-/// A move counts as stalled if no partition has arrived for this long.
-const STALLED_AFTER: Duration = Duration::from_secs(60);
+/// How often a node is asked whether it is still at work, while none of its partitions arrives.
+const INQUIRY_INTERVAL: Duration = Duration::from_secs(15);
 
 /// The window over which the speed of a move is measured.
 const SPEED_WINDOW: Duration = Duration::from_secs(30);
@@ -56,6 +59,8 @@ pub struct TransferParts {
     pub hints: Recipient<CountHints>,
     /// Reports which comparisons will be retried, and when.
     pub tries: Recipient<SeeToTries>,
+    /// Reports how far the fetching nodes are within their partitions.
+    pub meter: Recipient<DescribeProgress>,
     pub metrics: Metrics,
 }
 
@@ -78,6 +83,7 @@ pub struct PartitionTransfer {
     log: Recipient<ChangeRing>,
     hints: Recipient<CountHints>,
     tries: Recipient<SeeToTries>,
+    meter: Recipient<DescribeProgress>,
     metrics: Metrics,
 }
 
@@ -87,6 +93,7 @@ struct Progress {
     awaited: usize,
     /// Samples of `awaited` with their times, the oldest first.
     seen: VecDeque<(Instant, usize)>,
+    /// The last time at which a partition arrived, or the node is known to have worked on one.
     moved: Instant,
     is_stalled: bool,
 }
@@ -107,6 +114,7 @@ impl PartitionTransfer {
             log: parts.log,
             hints: parts.hints,
             tries: parts.tries,
+            meter: parts.meter,
             metrics: parts.metrics,
         };
         transfer.follow();
@@ -201,20 +209,68 @@ impl PartitionTransfer {
         self.leavers = leavers.map(|node| (node.clone(), since(node))).collect();
     }
 
+    /// Asks the nodes that have been quiet for a while, before they would count as stalled.
+    fn inquire(&mut self, ctx: &mut Context<Self>) {
+        let is_quiet = |progress: &Progress| progress.awaited > 0 && progress.moved.elapsed() >= INQUIRY_INTERVAL;
+        let quiet = self.progress.iter().filter(|(_, progress)| is_quiet(progress));
+        let quiet: Vec<NodeId> = quiet.map(|(node, _)| node.clone()).collect();
+        if !quiet.is_empty() {
+            ctx.spawn(self.ask_meters(quiet).into_actor(self).map(|measured, transfer, _| transfer.hear(&measured)));
+        }
+    }
+
+    fn ask_meters(&self, owners: Vec<NodeId>) -> impl Future<Output = ClusterProgress> + use<> {
+        let asked = self.meter.send(DescribeProgress::of(owners));
+        async move { asked.await.ok().and_then(Result::ok).unwrap_or_default() }
+    }
+
+    fn hear(&mut self, measured: &ClusterProgress) {
+        let Some(moving) = self.view.topology.transition() else { return };
+        for (node, progress) in &mut self.progress {
+            let Some(task) = measured.of_move(moving.began(), node) else { continue };
+            if let Some(worked) = Instant::now().checked_sub(Duration::from_secs(task.progress.idle_s)) {
+                progress.moved = progress.moved.max(worked);
+            }
+        }
+    }
+
     fn measure(&mut self) {
         let now = Instant::now();
+        let last_moved = self.progress.values().map(|progress| progress.moved).max().unwrap_or(now);
         for (node, progress) in &mut self.progress {
             progress.observe(now);
-            if !progress.is_stalled && now - progress.moved >= STALLED_AFTER {
-                progress.is_stalled = true;
+            // A node that has all its partitions only waits for the others.
+            if progress.awaited == 0 {
+                progress.moved = last_moved;
+            }
+            let is_stalled = now - progress.moved >= STALLED_AFTER;
+            if is_stalled && !progress.is_stalled {
                 warn!(owner = %node, left = progress.awaited, idle_s = STALLED_AFTER.as_secs(), "a partition move has stalled: see `tasks`");
             }
+            progress.is_stalled = is_stalled;
         }
         let left = self.progress.values().map(|progress| progress.awaited).sum();
         let stalled = self.progress.values().filter(|progress| progress.is_stalled).count();
         self.metrics.ring.moves(left, stalled);
     }
 
+    fn rows(&self, measured: &ClusterProgress, mut told: BTreeMap<NodeId, MoveTended>) -> Vec<TaskRow> {
+        if self.progress.is_empty() {
+            return self.leavers.iter().map(|(node, since)| self.leaver_row(node, *since)).collect();
+        }
+        let mut rows: Vec<TaskRow> = self.progress.iter().map(|(node, progress)| self.row(node, progress)).collect();
+        for row in &mut rows {
+            row.told = told.remove(&row.owner);
+            let Some(task) = measured.of_move(row.began, &row.owner) else { continue };
+            row.eta_s = task.progress.eta_s;
+            if let Some(told) = &mut row.told {
+                told.held_up = told.held_up.take().or_else(|| task.held_up.clone());
+            }
+        }
+        rows
+    }
+
+    /// Describes a node's part in the move by whole partitions.
     fn row(&self, node: &NodeId, progress: &Progress) -> TaskRow {
         let now = Instant::now();
         let per_minute = progress.per_minute(now);
@@ -301,7 +357,8 @@ impl Progress {
     fn follow(&mut self, total: usize, awaited: usize, now: Instant) {
         self.total = total;
         if awaited != self.awaited {
-            (self.awaited, self.moved, self.is_stalled) = (awaited, now, false);
+            self.awaited = awaited;
+            self.moved = now;
         }
     }
 
@@ -368,6 +425,7 @@ impl Actor for PartitionTransfer {
     fn started(&mut self, ctx: &mut Self::Context) {
         ctx.set_mailbox_capacity(0);
         ctx.run_interval(LOOK_INTERVAL, Self::look);
+        ctx.run_interval(INQUIRY_INTERVAL, Self::inquire);
     }
 }
 
@@ -441,22 +499,18 @@ impl Handler<Together<TendMove>> for PartitionTransfer {
 }
 
 impl Handler<DescribeTasks> for PartitionTransfer {
-    type Result = ResponseFuture<Result<Vec<TaskRow>, AdminError>>;
+    type Result = ResponseActFuture<Self, Result<Vec<TaskRow>, AdminError>>;
 
     fn handle(&mut self, DescribeTasks { retry }: DescribeTasks, _: &mut Self::Context) -> Self::Result {
-        self.measure();
-        let mut rows: Vec<TaskRow> = self.progress.iter().map(|(node, progress)| self.row(node, progress)).collect();
-        let Some(began) = rows.first().map(|row| row.began) else {
-            rows.extend(self.leavers.iter().map(|(node, since)| self.leaver_row(node, *since)));
-            return Box::pin(async { Ok(rows) });
+        let Some(began) = self.view.topology.transition().map(Transition::began) else {
+            return Box::pin(actix::fut::ready(Ok(self.rows(&ClusterProgress::default(), BTreeMap::new()))));
         };
-        let asked = self.ask_owners(began, retry == Some(began));
-        Box::pin(async move {
-            let mut told = asked.await;
-            for row in &mut rows {
-                row.told = told.remove(&row.owner);
-            }
-            Ok(rows)
-        })
+        let measured = self.ask_meters(self.progress.keys().cloned().collect());
+        let told = self.ask_owners(began, retry == Some(began));
+        Box::pin(join(measured, told).into_actor(self).map(|(measured, told), transfer, _| {
+            transfer.hear(&measured);
+            transfer.measure();
+            Ok(transfer.rows(&measured, told))
+        }))
     }
 }

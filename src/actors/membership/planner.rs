@@ -12,16 +12,17 @@ use std::sync::Arc;
 use actix::{
     Actor, ActorFutureExt as _, Context, Handler, Recipient, ResponseActFuture, ResponseFuture, WrapFuture as _,
 };
-use futures_util::future::join_all;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use slipring_dynamo::census::Count;
 use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::pacing::Spent;
+use slipring_dynamo::pacing::rates::Rates;
 use slipring_messages::cluster::ClusterIdentity;
-use slipring_messages::counts::CountStoredItems;
 use slipring_messages::health::{DescribePlannedSurvival, PlannedSurvival};
 use slipring_messages::metadata::{ChangeError, MetadataChanged};
+use slipring_messages::progress::{PartitionSize, ReadSizes};
 use slipring_messages::ring::{
     ChangeRing, CommitPlan, DescribePlan, NEWCOMER_PATIENCE, PlanDescription, PlannedNode, StageError, StageNode,
 };
@@ -33,8 +34,8 @@ use tokio::time::timeout;
 use tracing::info;
 
 use super::founding::{LocalIdentity, ask_node};
-use crate::backup::blocking::Blocking;
-use crate::disk_usage::DiskUsage;
+use crate::load::client_load::ClientLoad;
+use crate::progress::sizes::own_sizes;
 use crate::survival::after_plan;
 
 /// The dependencies and settings of a [`Planner`].
@@ -46,12 +47,14 @@ pub struct PlannerParts {
     pub connector: Rc<dyn Connector>,
     /// Takes the proposals.
     pub log: Recipient<ChangeRing>,
-    /// Used to estimate the size of a copy of a partition.
+    /// Tells whether this node has a disk.
     pub storage: Arc<dyn Storage>,
-    /// Where the calls run that may wait for the storage.
-    pub aside: Blocking,
-    /// `anti_entropy.bytes_per_s`: how fast partitions are fetched.
-    pub bytes_per_s: u64,
+    /// This node's shards, whose partitions stand for all in the estimates.
+    pub shards: Vec<Recipient<ReadSizes>>,
+    /// `anti_entropy.records_per_s` and `anti_entropy.bytes_per_s`.
+    pub rates: Rates,
+    /// Knows the present pace of background work.
+    pub client_load: ClientLoad,
     /// Seeds the nonces.
     pub seed: u64,
 }
@@ -62,9 +65,6 @@ pub struct Planner {
     metadata: Option<Arc<Metadata>>,
     /// The plan for this metadata. It is kept because claiming a large ring takes seconds.
     plan: OnceCell<Result<(Plan, RingChange), CommandError>>,
-    usage: DiskUsage,
-    shards: Vec<Recipient<CountStoredItems>>,
-    records_per_s: u64,
     rng: StdRng,
 }
 
@@ -72,28 +72,20 @@ impl Planner {
     /// The planner knows no members until it receives the metadata.
     pub fn new(parts: PlannerParts) -> Self {
         let rng = StdRng::seed_from_u64(parts.seed);
-        let usage = DiskUsage::of(&parts.storage, parts.aside);
-        Self {
-            parts: Rc::new(parts),
-            metadata: None,
-            plan: OnceCell::new(),
-            usage,
-            shards: Vec::new(),
-            records_per_s: 1,
-            rng,
+        Self { parts: Rc::new(parts), metadata: None, plan: OnceCell::new(), rng }
+    }
+
+    /// Returns the sizes of the partitions of which this node is a replica.
+    fn own_sizes(&self) -> impl Future<Output = Vec<PartitionSize>> + use<> {
+        let parts = Rc::clone(&self.parts);
+        let mut held = Vec::new();
+        if let Some(metadata) = &self.metadata {
+            let ring = metadata.topology().ring();
+            let is_held =
+                |partition: &_| metadata.topology().holds(&parts.local.member.member.id, *partition, ring.n());
+            held.extend(ring.partition_ids().filter(is_held));
         }
-    }
-
-    /// Lets the estimates also count the items, whose rate limits a move of small ones.
-    pub(crate) fn counting_items(self, shards: Vec<Recipient<CountStoredItems>>, records_per_s: u64) -> Self {
-        Self { shards, records_per_s, ..self }
-    }
-
-    /// Returns the bytes and the items that this node stores.
-    fn stored(&self) -> impl Future<Output = Count> + use<> {
-        let usage = self.usage.clone().read();
-        let counts = join_all(self.shards.iter().map(|shard| shard.send(CountStoredItems)));
-        async move { Count { bytes: usage.await.used_bytes, items: counts.await.into_iter().flatten().sum() } }
+        async move { own_sizes(&parts.shards, held).await }
     }
 
     fn plan(&self) -> Result<(Plan, RingChange), ChangeError> {
@@ -101,17 +93,13 @@ impl Planner {
         Ok(self.plan.get_or_init(|| metadata.plan()).clone()?)
     }
 
-    fn describe(&self, stored: Count) -> Result<PlanDescription, ChangeError> {
+    fn describe(&self, sizes: &[PartitionSize]) -> Result<PlanDescription, ChangeError> {
         let (plan, commit) = self.plan()?;
         let RingChange::Commit { planned_at, .. } = commit else { return Err(ChangeError::NoLeader) };
-        let copies_here = plan.nodes.get(&self.parts.local.member.member.id).map_or(0, |[before, _]| before.copies);
-        let bytes_per_copy = stored.bytes / u64::from(copies_here.max(1));
-        let bytes = bytes_per_copy * plan.fetches.len() as u64;
         let fetches_of = |node: &NodeId| plan.fetches.iter().filter(|(_, fetcher)| fetcher == node).count();
         // Nodes fetch in parallel, so the busiest one determines the duration.
-        let most = plan.nodes.keys().map(fetches_of).max().unwrap_or(0) as u64;
-        let seconds_for_bytes = (bytes_per_copy * most).div_ceil(self.parts.bytes_per_s.max(1));
-        let seconds_for_items = (stored.items / u64::from(copies_here.max(1)) * most).div_ceil(self.records_per_s);
+        let most = size_of_copies(plan.nodes.keys().map(fetches_of).max().unwrap_or(0), sizes);
+        let time = self.parts.client_load.estimate(self.parts.rates, Spent { records: most.items, bytes: most.bytes });
         let count = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
         let planned = |(node, [before, after]): (&NodeId, &[slipring_metadata::Share; 2])| PlannedNode {
             node: node.clone(),
@@ -124,13 +112,27 @@ impl Planner {
             staged: self.metadata.as_ref().map(|metadata| metadata.staged().to_vec()).unwrap_or_default(),
             owners: [count(plan.movement.owners), count(plan.movement.owners_least)],
             copies: [count(plan.movement.copies), count(plan.movement.copies_least)],
-            bytes,
-            seconds: seconds_for_bytes.max(seconds_for_items),
+            bytes: size_of_copies(plan.fetches.len(), sizes).bytes,
+            seconds: time.as_secs_f64().ceil() as u64,
             nodes: plan.nodes.iter().map(planned).collect(),
             fewest_replicas: count(plan.fewest_replicas),
             balance: plan.ring.balance(),
         })
     }
+}
+
+/// Returns the size of this many partitions like the `samples`. Incomplete ones serve only if there
+/// are no others.
+fn size_of_copies(copies: usize, samples: &[PartitionSize]) -> Count {
+    let has_complete = samples.iter().any(|sample| sample.is_complete);
+    let mut sum = Count::default();
+    let mut counted = 0_u64;
+    for sample in samples.iter().filter(|sample| sample.is_complete || !has_complete) {
+        sum += sample.count;
+        counted += 1;
+    }
+    let scaled = |amount: u64| amount.saturating_mul(copies as u64) / counted.max(1);
+    Count { items: scaled(sum.items), bytes: scaled(sum.bytes) }
 }
 
 /// Identifies the node that waits to be joined at this address.
@@ -209,7 +211,7 @@ impl Handler<DescribePlan> for Planner {
     type Result = ResponseActFuture<Self, Result<PlanDescription, ChangeError>>;
 
     fn handle(&mut self, _: DescribePlan, _: &mut Self::Context) -> Self::Result {
-        Box::pin(self.stored().into_actor(self).map(|stored, planner, _| planner.describe(stored)))
+        Box::pin(self.own_sizes().into_actor(self).map(|sizes, planner, _| planner.describe(&sizes)))
     }
 }
 

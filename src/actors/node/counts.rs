@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use actix::{Handler, ResponseFuture};
+use actix::{Handler, MessageResult, ResponseFuture};
 use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::ring::PartitionId;
 use slipring_dynamo::versions::siblings::Siblings;
 use slipring_messages::LinkError;
-use slipring_messages::counts::{CountStoredItems, PartialCounts, ReadCounts, RecountRecords};
+use slipring_messages::counts::{PartialCounts, ReadCounts, RecountRecords};
+use slipring_messages::progress::{PartitionSize, ReadDropped, ReadSizes};
 use slipring_messages::replica::{ReadReplicaError, StoredRecord};
 use slipring_storage::{ScanPage, Storage};
 
@@ -25,6 +26,11 @@ fn decoded(page: &ScanPage) -> BTreeMap<RecordKey, Siblings> {
 }
 
 impl Node {
+    fn has_complete_count(&self, partition: PartitionId) -> bool {
+        let is_here = self.records.owns(partition) && !self.ring.has_left(partition);
+        is_here && self.records.is_counted(partition) && self.records.votes().check_partition(partition).is_ok()
+    }
+
     fn recount(&mut self, first: u32, reply: Reply<Option<usize>>) {
         let partitions = self.ring.up_to_date().map_or(0, |topology| topology.ring().partitions());
         let mut in_turn = (0..partitions).map(|offset| PartitionId(first.wrapping_add(offset) % partitions));
@@ -60,10 +66,7 @@ impl Handler<ReadCounts> for Node {
     type Result = Result<PartialCounts, LinkError>;
 
     fn handle(&mut self, ReadCounts { table, mut partitions, .. }: ReadCounts, _: &mut Self::Context) -> Self::Result {
-        partitions.retain(|&partition| {
-            let is_here = self.records.owns(partition) && !self.ring.has_left(partition);
-            is_here && self.records.is_counted(partition) && self.records.votes().check_partition(partition).is_ok()
-        });
+        partitions.retain(|&partition| self.has_complete_count(partition));
         let mut sum = PartialCounts { partitions, ..PartialCounts::default() };
         for tally in sum.partitions.iter().filter_map(|partition| self.records.census().tally(*partition, &table)) {
             sum.counts.add(&tally.counts);
@@ -72,12 +75,25 @@ impl Handler<ReadCounts> for Node {
     }
 }
 
-impl Handler<CountStoredItems> for Node {
-    type Result = u64;
+impl Handler<ReadSizes> for Node {
+    type Result = Result<Vec<PartitionSize>, LinkError>;
 
-    fn handle(&mut self, _: CountStoredItems, _: &mut Self::Context) -> u64 {
-        let tallies = self.records.census().starting_at(&[]);
-        let counted = tallies.filter(|(prefix, _)| self.records.is_counted(prefix.partition()));
-        counted.map(|(_, tally)| tally.counts.table.items).fold(0, u64::wrapping_add)
+    fn handle(&mut self, ReadSizes { mut partitions }: ReadSizes, _: &mut Self::Context) -> Self::Result {
+        partitions.retain(|&partition| self.records.owns(partition));
+        let size = |partition| PartitionSize {
+            partition,
+            count: self.records.census().totals().of_partition(partition),
+            is_complete: self.has_complete_count(partition),
+        };
+        Ok(partitions.into_iter().map(size).collect())
+    }
+}
+
+impl Handler<ReadDropped> for Node {
+    type Result = MessageResult<ReadDropped>;
+
+    fn handle(&mut self, _: ReadDropped, _: &mut Self::Context) -> Self::Result {
+        let dropped = self.records.census().totals().of_tables().filter(|(table, _)| self.ring.is_dropped(table));
+        MessageResult(dropped.map(|(table, total)| (table.to_owned(), total)).collect())
     }
 }

@@ -156,7 +156,8 @@ impl KnownRing {
         self.is_dropped(key.table())
     }
 
-    fn is_dropped(&self, table: &str) -> bool {
+    /// Whether the table with this storage name was dropped.
+    pub(super) fn is_dropped(&self, table: &str) -> bool {
         TableSchema::stored_id(table).is_some_and(|id| self.tables.is_dropped(id))
     }
 

@@ -192,7 +192,7 @@ pub enum Command {
     /// Change the members: join, leave, replace, weight, rebalance, plan, commit, abort
     #[command(subcommand, after_help = CLUSTER_HELP)]
     Cluster(ClusterCommand),
-    /// Show the progress of partition moves and other background tasks
+    /// Show the progress of moves, refills, drops and other background tasks
     #[command(after_help = "Examples:\n  tasks\n  watch 2 tasks")]
     Tasks,
     /// Show, cancel or retry a partition move

@@ -20,6 +20,9 @@ impl FromStr for TaskName {
         if text.starts_with("convert-") {
             return Err("a conversion retries by itself and cannot be cancelled; `tasks` shows its state".to_owned());
         }
+        if text.starts_with("refill-") || text.starts_with("drop-") {
+            return Err("only a move takes these commands; `tasks` shows all about a refill or a drop".to_owned());
+        }
         let parsed = text.strip_prefix("move-").and_then(|rest| {
             let (number, owner) = rest.split_once('-').map_or((rest, None), |(number, owner)| (number, Some(owner)));
             Some(Self { began: number.parse().ok()?, owner: owner.map(str::to_owned) })

@@ -1,10 +1,11 @@
-//! `tasks` and `task …`: list, show, cancel and retry partition moves.
+//! `tasks` and `task …`: list the background tasks, and show, cancel and retry partition moves.
 
 use slipring_dynamo::node_id::NodeId;
 use slipring_item::TableSchema;
-use slipring_messages::admin::DescribeNodes;
+use slipring_messages::admin::{DescribeNodes, DescribeStatus};
 use slipring_messages::backup::DescribeBackupTask;
 use slipring_messages::index::DescribeIndexes;
+use slipring_messages::progress::{ClusterProgress, DescribeProgress};
 use slipring_messages::ring::{ChangeRing, DescribeTasks, TaskRow};
 use slipring_metadata::RingChange;
 
@@ -14,9 +15,11 @@ use crate::connection::session::Session;
 use crate::failure::Failure;
 use crate::view::tasks::{TaskDetailsView, TaskView, TasksView};
 
-/// Lists partition moves, index builds, restores and conversions to leader tables.
+/// Lists partition moves, index builds, restores, conversions to leader tables, refills and drops.
 pub(crate) async fn list(session: &Session, format: Format) -> Result<Answer, Failure> {
-    let mut tasks = TasksView::from(session.link.ask(&DescribeTasks::default()).await?);
+    let moves = session.link.ask(&DescribeTasks::default()).await?;
+    let measured = measured(session).await?;
+    let mut tasks = TasksView::of_moves(moves, &measured);
     let ring_moves = !tasks.0.is_empty();
     // A node of an earlier version does not know this request, and builds no indexes.
     let indexes = session.link.ask(&DescribeIndexes { table: None }).await.unwrap_or_default();
@@ -31,14 +34,24 @@ pub(crate) async fn list(session: &Session, format: Format) -> Result<Answer, Fa
         let members: Vec<NodeId> = session.link.ask(&DescribeNodes).await?.into_iter().map(|row| row.name).collect();
         tasks.0.extend(tables.iter().filter_map(|table| TaskView::of_conversion(table, &members, ring_moves)));
     }
-    Ok(Answer::of(&tasks, format))
+    tasks.0.extend(measured.tasks.iter().filter_map(TaskView::of_refill_or_drop));
+    let notes = measured.silent.iter().map(|node| format!("{node} does not answer, so its tasks may be missing"));
+    Ok(notes.fold(Answer::of(&tasks, format), Answer::note))
+}
+
+async fn measured(session: &Session) -> Result<ClusterProgress, Failure> {
+    if !session.link.ask(&DescribeStatus).await?.measures_tasks() {
+        return Ok(ClusterProgress::default());
+    }
+    session.link.ask(&DescribeProgress::default()).await
 }
 
 pub(crate) async fn run(session: &Session, command: &TaskCommand, format: Format) -> Result<Answer, Failure> {
     match command {
         TaskCommand::Show { task } => {
             let rows = rows(session, task).await?;
-            Ok(Answer::of(&TaskDetailsView(rows.into_iter().map(Into::into).collect()), format))
+            let TasksView(tasks) = TasksView::of_moves(rows, &measured(session).await?);
+            Ok(Answer::of(&TaskDetailsView(tasks), format))
         }
         TaskCommand::Cancel { task } => {
             rows(session, task).await?;
@@ -69,7 +82,8 @@ async fn retry(session: &Session, task: &TaskName, format: Format) -> Result<Ans
     notes.extend(silent.iter().map(|owner| format!("{owner} does not answer, and was not told")));
     let held_up = before.iter().filter_map(|row| Some((&row.owner, told(row).held_up?)));
     notes.extend(held_up.map(|(owner, why)| format!("{owner} fetches nothing: {why}")));
-    Ok(Answer::of(&TasksView::from(rows), format).note(notes.join("; ")))
+    let tasks = TasksView::of_moves(rows, &measured(session).await?);
+    Ok(Answer::of(&tasks, format).note(notes.join("; ")))
 }
 
 #[cfg(test)]

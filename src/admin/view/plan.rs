@@ -23,9 +23,9 @@ pub struct PlanView {
     pub copies_moved: u32,
     /// The fewest copies that would have to be fetched.
     pub copies_moved_least: u32,
-    /// Bytes that go over the network, estimated.
+    /// Bytes of the items that are fetched, estimated.
     pub bytes_moved: u64,
-    /// How long that takes at full speed, in seconds, estimated.
+    /// How long that takes at the present pace of background work, in seconds, estimated.
     pub seconds: u64,
     /// The fewest replicas that any partition has during the move, not counting lost nodes.
     pub fewest_replicas: u32,
@@ -162,7 +162,7 @@ impl View for PlanView {
             least => [format!(" (the least possible is {least})"), format!(" (least {})", self.copies_moved_least)],
         };
         blocks.push(Block::Line(format!(
-            "{} partitions get another owner{least}, {} copies are fetched{copies_least}: about {}, {} at full speed",
+            "{} partitions get another owner{least}, {} copies are fetched{copies_least}: about {}, {} at the present pace",
             self.partitions_moved,
             self.copies_moved,
             bytes(self.bytes_moved),

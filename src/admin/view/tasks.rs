@@ -2,11 +2,13 @@
 
 use serde::Serialize;
 use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::progress::Progress;
 use slipring_item::{Conversion, ConversionStage, TableSchema};
 use slipring_messages::index::{IndexRow, IndexState};
+use slipring_messages::progress::{ClusterProgress, MeasuredTask, Work};
 use slipring_messages::ring::{MoveTended, TaskRow, TaskState};
 
-use super::units::duration;
+use super::units::{bytes, duration, grouped};
 use crate::answer::{Paint, View};
 use crate::blocks::{Block, Cell, Grid, alarming};
 
@@ -16,13 +18,14 @@ use crate::blocks::{Block, Cell, Grid, alarming};
 pub struct TasksView(pub Vec<TaskView>);
 
 /// One long operation.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct TaskView {
     pub id: String,
     /// The node that does the work.
     pub owner: String,
     /// `copying`, `returning`, `releasing` or `stalled` for a move, `building` for an index,
-    /// `restoring` for a restore, and `fencing`, `draining` or `levelling` for a conversion.
+    /// `restoring` for a restore, and `fencing`, `draining` or `levelling` for a conversion. A
+    /// refill is `refilling` and a drop `deleting`, unless they are `stalled`.
     pub state: &'static str,
     /// Whether the move was cancelled and is being reversed.
     pub returns: bool,
@@ -35,7 +38,7 @@ pub struct TaskView {
     pub per_minute: f64,
     /// The estimated time left, or `null` while nothing moves.
     pub eta_s: Option<u64>,
-    /// The time since the last partition arrived.
+    /// The time since the last sign of work.
     pub idle_s: u64,
     /// The last error. Also `null` if the owner does not reply.
     pub last_error: Option<String>,
@@ -48,6 +51,54 @@ pub struct TaskView {
     /// The members that have not finished the current stage of a conversion. Omitted if empty.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub waits_for: Vec<String>,
+    /// Omitted unless the owner measures the task, and has reported it.
+    #[serde(flatten)]
+    pub volume: Option<VolumeView>,
+}
+
+/// The items of a move, a refill or a drop, and their size by DynamoDB's rules.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct VolumeView {
+    pub bytes_done: u64,
+    /// `null` until another replica has told the size of a partition, as is `items_total`.
+    pub bytes_total: Option<u64>,
+    /// The rate of the last minute, as is `items_per_s`.
+    pub bytes_per_s: u64,
+    pub items_done: u64,
+    pub items_total: Option<u64>,
+    pub items_per_s: u64,
+}
+
+impl From<Progress> for VolumeView {
+    fn from(Progress { standing, bytes_per_s, items_per_s, .. }: Progress) -> Self {
+        Self {
+            bytes_done: standing.done.bytes,
+            bytes_total: standing.total().map(|total| total.bytes),
+            bytes_per_s,
+            items_done: standing.done.items,
+            items_total: standing.total().map(|total| total.items),
+            items_per_s,
+        }
+    }
+}
+
+impl VolumeView {
+    fn bytes(&self) -> String {
+        part_of(self.bytes_done, self.bytes_total, bytes)
+    }
+
+    fn items(&self) -> String {
+        part_of(self.items_done, self.items_total, grouped)
+    }
+
+    fn rate(&self) -> String {
+        format!("{}/s", bytes(self.bytes_per_s))
+    }
+}
+
+fn part_of(done: u64, total: Option<u64>, show: fn(u64) -> String) -> String {
+    format!("{} of {}", show(done), total.map_or_else(|| "?".to_owned(), show))
 }
 
 /// How many stages a conversion has.
@@ -85,7 +136,7 @@ impl From<TaskRow> for TaskView {
             waiting,
             next_try_s: next_try_ms.map(|ms| ms.div_ceil(1_000)),
             held_up,
-            waits_for: Vec::new(),
+            ..Self::default()
         }
     }
 }
@@ -96,7 +147,41 @@ impl From<Vec<TaskRow>> for TasksView {
     }
 }
 
+impl TasksView {
+    /// Returns the moves, with the bytes and items that their owners have measured.
+    pub fn of_moves(rows: Vec<TaskRow>, measured: &ClusterProgress) -> Self {
+        let view = |row: TaskRow| {
+            let volume = measured.of_move(row.began, &row.owner).map(|task| task.progress.into());
+            TaskView { volume, ..row.into() }
+        };
+        Self(rows.into_iter().map(view).collect())
+    }
+}
+
 impl TaskView {
+    /// Returns `None` for a move, because all members know of that, and not only its owner.
+    pub fn of_refill_or_drop(task: &MeasuredTask) -> Option<Self> {
+        let MeasuredTask { owner, work, progress, held_up, .. } = task;
+        let (id, state) = match work {
+            Work::Refill => (format!("refill-{owner}"), "refilling"),
+            Work::Drop { table } => (format!("drop-{table}"), "deleting"),
+            _ => return None,
+        };
+        Some(Self {
+            id,
+            owner: owner.to_string(),
+            state: if progress.is_stalled() { "stalled" } else { state },
+            done: progress.standing.partitions_done,
+            total: progress.standing.partitions_done + progress.standing.partitions_left,
+            per_minute: progress.partitions_per_minute.round(),
+            eta_s: progress.eta_s,
+            idle_s: progress.idle_s,
+            held_up: held_up.clone(),
+            volume: Some((*progress).into()),
+            ..Self::default()
+        })
+    }
+
     /// Returns one task for each node that is still building the index.
     pub fn of_index(row: &IndexRow) -> Vec<Self> {
         let states = row.nodes.iter().filter_map(|(node, state)| Some((node, state.as_ref()?)));
@@ -108,17 +193,11 @@ impl TaskView {
                 id: format!("index-{}-{}", row.table, row.index),
                 owner: node.to_string(),
                 state: "building",
-                returns: false,
                 done: state.done,
                 total: state.total,
                 per_minute: per_minute.round(),
                 eta_s: (state.lately > 0).then(|| (left / per_minute * 60.0).ceil() as u64),
-                idle_s: 0,
-                last_error: None,
-                waiting: None,
-                next_try_s: None,
-                held_up: None,
-                waits_for: Vec::new(),
+                ..Self::default()
             }
         };
         building.map(view).collect()
@@ -131,17 +210,10 @@ impl TaskView {
             id: format!("restore-{}", table.name),
             owner: restore.map_or_else(|| "-".to_owned(), |restore| restore.node.clone()),
             state: "restoring",
-            returns: false,
             done: percent.unwrap_or(0).into(),
             total: 100,
-            per_minute: 0.0,
-            eta_s: None,
-            idle_s: 0,
             last_error: restore.and_then(|restore| restore.last_error.clone()),
-            waiting: None,
-            next_try_s: None,
-            held_up: None,
-            waits_for: Vec::new(),
+            ..Self::default()
         }
     }
 
@@ -157,18 +229,27 @@ impl TaskView {
             id: format!("convert-{}", table.name),
             owner: "-".to_owned(),
             state,
-            returns: false,
             done: u32::try_from(done).unwrap_or(u32::MAX),
             total: u32::try_from(STAGES * members.len()).unwrap_or(u32::MAX),
-            per_minute: 0.0,
-            eta_s: None,
-            idle_s: 0,
-            last_error: None,
-            waiting: None,
-            next_try_s: None,
             held_up: ring_moves.then(|| "it rests until the move has ended".to_owned()),
             waits_for,
+            ..Self::default()
         })
+    }
+
+    /// The cell has a bar of the bytes where those are known, because partitions arrive in leaps.
+    fn done_cell(&self) -> Cell {
+        let in_bytes = self.volume.and_then(|volume| Some((volume.bytes_done, volume.bytes_total?)));
+        let (done, total) = in_bytes.filter(|(_, total)| *total > 0).unwrap_or((self.done.into(), self.total.into()));
+        Cell::new(format!("{} of {}", self.done, self.total)).with_progress(done, total)
+    }
+
+    fn measure(&self, show: fn(&VolumeView) -> String) -> String {
+        self.volume.as_ref().map_or_else(|| "-".to_owned(), show)
+    }
+
+    fn rate(&self) -> String {
+        self.volume.map_or_else(|| format!("{:.0}/min", self.per_minute), |volume| volume.rate())
     }
 
     fn eta(&self) -> String {
@@ -177,6 +258,10 @@ impl TaskView {
 
     fn next_try(&self) -> String {
         self.next_try_s.map_or_else(|| "-".to_owned(), duration)
+    }
+
+    fn has_trouble(&self) -> bool {
+        self.next_try_s.is_some() || self.held_up.is_some() || self.last_error.is_some()
     }
 
     fn trouble(&self) -> &str {
@@ -189,21 +274,26 @@ impl View for TasksView {
         if self.0.is_empty() {
             return vec![Block::line("nothing moves")];
         }
-        let header = ["TASK", "OWNER", "STATE", "DONE", "OF", "PER MINUTE", "ETA", "IDLE", "NEXT TRY", "LAST ERROR"];
-        let mut grid = Grid::new(&header).numbers(&[3, 4, 5, 6, 7, 8]);
+        let mut header = vec!["TASK", "OWNER", "STATE", "DONE", "BYTES", "ITEMS", "RATE", "ETA", "IDLE"];
+        if self.0.iter().any(TaskView::has_trouble) {
+            header.extend(["NEXT TRY", "LAST ERROR"]);
+        }
+        let mut grid = Grid::new(&header).numbers(&[3, 4, 5, 6, 7, 8, 9]);
         for task in &self.0 {
-            grid.row([
+            let cells = [
                 Cell::new(&task.id),
                 Cell::new(&task.owner),
                 alarming(task.state, task.state == "stalled"),
-                Cell::new(task.done).with_progress(task.done.into(), task.total.into()),
-                Cell::new(task.total),
-                Cell::new(format!("{:.0}", task.per_minute)),
+                task.done_cell(),
+                Cell::new(task.measure(VolumeView::bytes)),
+                Cell::new(task.measure(VolumeView::items)),
+                Cell::new(task.rate()),
                 Cell::new(task.eta()),
                 Cell::new(duration(task.idle_s)),
                 Cell::new(task.next_try()),
                 Cell::new(task.trouble()),
-            ]);
+            ];
+            grid.row(cells.into_iter().take(header.len()));
         }
         let mut blocks = vec![grid.into()];
         for task in self.0.iter().filter(|task| !task.waits_for.is_empty()) {
@@ -230,9 +320,11 @@ impl View for TaskDetailsView {
                 ("state", task.state.to_owned()),
                 ("direction", direction.to_owned()),
                 ("progress", format!("{} of {} partitions are there", task.done, task.total)),
-                ("rate", format!("{:.0} per minute", task.per_minute)),
+                ("bytes", task.measure(VolumeView::bytes)),
+                ("items", task.measure(VolumeView::items)),
+                ("rate", task.rate()),
                 ("eta", task.eta()),
-                ("idle", format!("nothing has arrived for {}", duration(task.idle_s))),
+                ("idle", format!("nothing has been done for {}", duration(task.idle_s))),
                 ("waiting", waiting),
                 ("next try", task.next_try()),
                 ("last error", task.last_error.clone().unwrap_or_else(|| "-".to_owned())),

@@ -13,6 +13,7 @@ mod sizes;
 mod tally;
 #[cfg(test)]
 mod tests;
+mod totals;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -29,6 +30,7 @@ use super::versions::siblings::Siblings;
 pub use journal::stored_prefixes;
 pub use sizes::RecordSizes;
 pub use tally::{Count, CountedIndex, CountedIndexes, Counts, Replacement};
+pub use totals::{TableTotal, Totals};
 
 /// The indexes of the tables that have any, by the storage name of the table.
 pub type Definitions = BTreeMap<String, CountedIndexes>;
@@ -37,6 +39,7 @@ pub struct Census {
     tallies: Tallies,
     /// The sum of each partition's digests.
     sums: BTreeMap<PartitionId, Digest>,
+    totals: Totals,
     definitions: Definitions,
     journal: Journal,
     /// The tallies that may lack an index.
@@ -64,21 +67,29 @@ impl Recount {
     }
 }
 
-/// Applies a change to its tally, and returns the tally's prefix.
-fn apply(tallies: &mut Tallies, change: &Replacement<'_>, definitions: &Definitions) -> RecordKey {
+/// A tally's prefix, and its count before and after a change. `None` stands for a missing tally.
+struct Applied {
+    prefix: RecordKey,
+    before: Option<Count>,
+    after: Option<Count>,
+}
+
+/// Applies a change to its tally.
+fn apply(tallies: &mut Tallies, change: &Replacement<'_>, definitions: &Definitions) -> Applied {
     let wanted = Bound::Included(change.key.table_prefix());
-    let (prefix, tally) = match tallies.range_mut::<[u8], _>((wanted, wanted)).next() {
-        Some((prefix, tally)) => (prefix.clone(), tally),
+    let (prefix, before, tally) = match tallies.range_mut::<[u8], _>((wanted, wanted)).next() {
+        Some((prefix, tally)) => (prefix.clone(), Some(tally.counts.table), tally),
         None => {
             let prefix = RecordKey::new(change.key.partition(), change.key.table(), &[]);
-            (prefix.clone(), tallies.entry(prefix).or_default())
+            (prefix.clone(), None, tallies.entry(prefix).or_default())
         }
     };
     tally.replace(change, definitions.get(prefix.table()).unwrap_or(&CountedIndexes::new()));
-    if tally.is_empty() {
+    let after = (!tally.is_empty()).then_some(tally.counts.table);
+    if after.is_none() {
         tallies.remove(&prefix);
     }
-    prefix
+    Applied { prefix, before, after }
 }
 
 impl Census {
@@ -87,12 +98,14 @@ impl Census {
         let (journal, tallies) =
             Journal::load(stored, shard, generation, |partition| partition.shard_of(shards) == shard);
         let mut sums: BTreeMap<PartitionId, Digest> = BTreeMap::new();
+        let mut totals = Totals::default();
         for (prefix, tally) in &tallies {
             let sum = sums.entry(prefix.partition()).or_default();
             *sum = sum.replaced(Digest::EMPTY, tally.digest);
+            totals.replace(prefix, None, Some(tally.counts.table));
         }
         let (outdated, recounted) = (BTreeSet::new(), BTreeSet::new());
-        Self { tallies, sums, definitions: Definitions::new(), journal, outdated, recounted, recount: None }
+        Self { tallies, sums, totals, definitions: Definitions::new(), journal, outdated, recounted, recount: None }
     }
 
     pub fn define(&mut self, definitions: Definitions) {
@@ -123,6 +136,10 @@ impl Census {
         self.sums.get(&partition).copied().unwrap_or_default()
     }
 
+    pub fn totals(&self) -> &Totals {
+        &self.totals
+    }
+
     pub fn is_recounted(&self, partition: PartitionId) -> bool {
         self.recounted.contains(&partition)
     }
@@ -133,7 +150,8 @@ impl Census {
     }
 
     pub fn replace(&mut self, change: &Replacement<'_>) {
-        let prefix = apply(&mut self.tallies, change, &self.definitions);
+        let Applied { prefix, before, after } = apply(&mut self.tallies, change, &self.definitions);
+        self.totals.replace(&prefix, before, after);
         self.note(prefix, change.digests);
         let is_concerned = |recount: &&mut Recount| change.key.as_bytes().starts_with(&recount.prefix);
         let Some(recount) = self.recount.as_mut().filter(is_concerned) else { return };
@@ -213,6 +231,8 @@ impl Census {
         let prefixes: BTreeSet<RecordKey> = known.chain(recount.tallies.keys()).cloned().collect();
         self.outdated.remove(&recount.prefix[..]);
         for prefix in prefixes {
+            let count_in = |tallies: &Tallies| tallies.get(&prefix).map(|tally| tally.counts.table);
+            self.totals.replace(&prefix, count_in(&self.tallies), count_in(&recount.tallies));
             let before = self.tallies.remove(&prefix).unwrap_or_default();
             let after = recount.tallies.remove(&prefix).unwrap_or_default();
             if before != after {

@@ -100,6 +100,7 @@ impl Shard {
 
     fn assert_exact(&self) {
         assert!(self.matches_root());
+        let mut whole = Count::default();
         for table in TABLES {
             let records = self.records.iter().filter(|(key, _)| key.table() == table);
             let values = records.filter_map(|(_, record)| record.versions().first()?.value.as_ref());
@@ -108,7 +109,12 @@ impl Shard {
             assert_eq!(counts.table, Count { items: sizes.len() as u64, bytes: sizes.iter().sum() });
             let indexed = sizes.iter().filter(|size| **size > 1).count();
             assert_eq!(counts.of_index(index().id()).unwrap_or_default().items, indexed as u64);
+            let has_records = self.records.iter().any(|(key, record)| key.table() == table && !record.is_empty());
+            let total = self.census.totals().of_tables().find(|(name, _)| *name == table).map(|(_, total)| total);
+            assert_eq!(total, has_records.then_some(TableTotal { partitions: 1, count: counts.table }));
+            whole += counts.table;
         }
+        assert_eq!(self.census.totals().of_partition(PARTITION), whole);
     }
 }
 

@@ -4,8 +4,11 @@
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
+use slipring_client::CallError;
 use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_http::dynamodb::Operation;
+use slipring_messages::progress::DescribeProgress;
+use slipring_messages::settings::{ChangeSetting, ChangeSettingError, DescribeSettings};
 use tokio::time::{Instant, sleep};
 
 use super::{keys, plan, seed, timeline};
@@ -276,4 +279,33 @@ fn an_operation_a_field_or_a_bundle_above_the_level_of_its_receiver_fails_the_ru
         let is_found = ending.violations.iter().any(|violation| violation.what.contains(symptom));
         assert!(is_found, "{symptom:?} is not among {:?}", ending.violations);
     }
+}
+
+#[test]
+fn settings_and_the_figures_of_tasks_wait_for_the_last_member() {
+    assert_holds_at(FeatureLevel::TABLE_FENCES, async |scene| {
+        let change = ChangeSetting::set("background.bytes_per_s", "2MiB");
+        let upgrade = async |scene: &mut Scene, node| {
+            scene.crash(node).await;
+            scene.cluster.set_level(node, FeatureLevel::CURRENT);
+            scene.start(node);
+        };
+        upgrade(scene, 0).await;
+        // The upgraded node has a refill to measure, and may ask its peers for no sizes.
+        scene.crash(0).await;
+        scene.lose_disk(0);
+        scene.start(0);
+        scene.settle().await;
+        scene.ask(&DescribeProgress::default()).await.expect("an answer");
+        let refusal = scene.client("operator", 0).ask(&change).await.unwrap();
+        assert!(matches!(refusal, Err(CallError::Refused(ChangeSettingError::UpgradeNeeded))), "{refusal:?}");
+
+        for node in 1..NODES {
+            upgrade(scene, node).await;
+            scene.settle().await;
+        }
+        scene.ask(&change).await.expect("the change is made");
+        let rows = scene.client("operator", 3).ask(&DescribeSettings).await.unwrap().unwrap();
+        assert_eq!(rows[0].value.text, "2MiB");
+    });
 }

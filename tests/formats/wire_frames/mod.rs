@@ -15,6 +15,7 @@ mod home;
 mod indexes;
 mod leaders;
 mod modify;
+mod progress;
 mod recorded;
 mod samples;
 mod settings;
@@ -154,6 +155,9 @@ const NUMBERS: &[(&str, u16)] = &[
     ("RestorePage", 198),
     ("ChangeSetting", 201),
     ("DescribeSettings", 202),
+    ("ReadSizes", 203),
+    ("ReadProgress", 204),
+    ("DescribeProgress", 205),
 ];
 
 const FRAME_MAX_BYTES: usize = 1 << 20;
@@ -320,6 +324,7 @@ fn record_operations() -> Records {
     current_metadata::operations(&mut records);
     home::operations(&mut records);
     settings::operations(&mut records);
+    progress::operations(&mut records);
     batched_reads::operations(&mut records);
     records
 }

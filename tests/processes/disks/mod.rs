@@ -3,6 +3,7 @@
 mod alone;
 mod power_failure;
 pub mod recovery;
+mod refill_progress;
 mod restored_nodes;
 mod rolled_back_disk;
 #[cfg(target_os = "linux")]

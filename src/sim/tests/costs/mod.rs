@@ -6,6 +6,7 @@ mod background;
 mod ceilings;
 mod copies;
 mod index_builds;
+mod progress;
 mod requests;
 mod slow_replicas;
 mod table_life;

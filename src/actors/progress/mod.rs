@@ -1,0 +1,5 @@
+//! Measures this node's moves, refills and drops, and reports those of all members to operators.
+
+mod fetches;
+pub(crate) mod progress_meter;
+pub(crate) mod sizes;

@@ -1,0 +1,117 @@
+//! The progress of moves, refills and drops, in bytes and items. Each node measures its own.
+//!
+//! ```text
+//!  DescribeProgress  operator, or PartitionTransfer: report the tasks of these members
+//!  ReadProgress      node to node, for the operator: report your own
+//!  ReadSizes         node to a source of its partitions, and node to shard
+//!  ReadDropped       node to shard
+//! ```
+
+use actix::Message;
+use serde::{Deserialize, Serialize};
+use slipring_dynamo::census::{Count, TableTotal};
+use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::progress::Progress;
+use slipring_dynamo::ring::PartitionId;
+
+use super::LinkError;
+use super::admin::AdminError;
+
+/// Requests the tasks that the reachable members measure.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<ClusterProgress, AdminError>")]
+#[non_exhaustive]
+pub struct DescribeProgress {
+    /// `None` stands for all members.
+    pub owners: Option<Vec<NodeId>>,
+}
+
+impl DescribeProgress {
+    pub fn of(owners: Vec<NodeId>) -> Self {
+        Self { owners: Some(owners) }
+    }
+}
+
+/// The answer to [`DescribeProgress`]. Until all members run version 0.7.0, it covers only the node
+/// that answers.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ClusterProgress {
+    pub tasks: Vec<MeasuredTask>,
+    /// The members that were asked, and have not answered.
+    pub silent: Vec<NodeId>,
+}
+
+impl ClusterProgress {
+    /// Returns a member's part in the move that began in this epoch.
+    pub fn of_move(&self, began: u64, owner: &NodeId) -> Option<&MeasuredTask> {
+        let is_that_move = |work: &Work| matches!(work, Work::Move { began: epoch, .. } if *epoch == began);
+        self.tasks.iter().find(|task| task.owner == *owner && is_that_move(&task.work))
+    }
+}
+
+/// Requests the receiver's own tasks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<Vec<MeasuredTask>, LinkError>")]
+pub struct ReadProgress;
+
+/// A task, as the node that does the work sees it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct MeasuredTask {
+    pub owner: NodeId,
+    pub work: Work,
+    pub progress: Progress,
+    /// What keeps the task from ending.
+    pub held_up: Option<String>,
+}
+
+impl MeasuredTask {
+    pub fn new(owner: NodeId, work: Work, progress: Progress, held_up: Option<String>) -> Self {
+        Self { owner, work, progress, held_up }
+    }
+}
+
+/// What a task does.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Work {
+    /// The node fetches partitions for the move that began in this epoch, or for its reversal.
+    Move { began: u64, returns: bool },
+    /// The node fetches what it has lost with its disk.
+    Refill,
+    /// The node deletes the items of the dropped tables that had this name.
+    Drop { table: String },
+}
+
+impl Work {
+    /// Returns the word with which the task's name begins.
+    pub fn kind(&self) -> &'static str {
+        match self {
+            Self::Move { .. } => "move",
+            Self::Refill => "refill",
+            Self::Drop { .. } => "drop",
+        }
+    }
+}
+
+/// Asks a node, or one of its shards, what it holds of these partitions in all tables.
+#[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<Vec<PartitionSize>, LinkError>")]
+pub struct ReadSizes {
+    pub partitions: Vec<PartitionId>,
+}
+
+/// What one replica holds of a partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PartitionSize {
+    pub partition: PartitionId,
+    pub count: Count,
+    /// Whether the replica has counted the partition, and is not refilling it.
+    pub is_complete: bool,
+}
+
+/// Asks a shard what it still holds of dropped tables. The reply has their storage names.
+#[derive(Message)]
+#[rtype(result = "Vec<(String, TableTotal)>")]
+pub struct ReadDropped;

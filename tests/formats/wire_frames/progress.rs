@@ -1,0 +1,44 @@
+//! The messages about the progress of moves, refills and drops.
+
+use serde_json::{from_value, json};
+use slipring::dynamo::census::Count;
+use slipring::dynamo::node_id::NodeId;
+use slipring::dynamo::ring::PartitionId;
+use slipring::messages::LinkError;
+use slipring::messages::admin::AdminError;
+use slipring::messages::progress::{
+    ClusterProgress, DescribeProgress, MeasuredTask, PartitionSize, ReadProgress, ReadSizes, Work,
+};
+
+use super::Records;
+
+pub fn operations(records: &mut Records) {
+    let partition = PartitionId(7);
+    let size = PartitionSize { partition, count: Count { items: 3, bytes: 300 }, is_complete: true };
+    records.operation(&ReadSizes { partitions: vec![partition] }, &vec![size], &[LinkError::Stopped]);
+
+    let standing = json!({
+        "partitions_done": 1,
+        "partitions_left": 2,
+        "done": {"items": 3, "bytes": 300},
+        "left": {"items": 4, "bytes": 400},
+    });
+    let progress = json!({
+        "standing": standing,
+        "bytes_per_s": 100,
+        "items_per_s": 1,
+        "partitions_per_minute": 0.5,
+        "eta_s": 4,
+        "idle_s": 0,
+    });
+    let progress = from_value(progress).expect("the figures");
+    let owner = NodeId::new("n1").expect("a name");
+    let works = [Work::Move { began: 5, returns: true }, Work::Refill, Work::Drop { table: "orders".to_owned() }];
+    let tasks = works.map(|work| MeasuredTask::new(owner.clone(), work, progress, Some("paused".to_owned()))).to_vec();
+    records.operation(&ReadProgress, &tasks, &[LinkError::Stopped]);
+
+    let mut cluster = ClusterProgress::default();
+    cluster.tasks.push(tasks[1].clone());
+    cluster.silent.push(NodeId::new("n2").expect("a name"));
+    records.operation(&DescribeProgress::of(vec![owner]), &cluster, &[AdminError::Stopping]);
+}
