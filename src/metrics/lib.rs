@@ -443,16 +443,14 @@ impl Metrics {
         let handoff_rate =
             gauge("hints_replay_rate", "Current rate of hint replay, in hints per second; 0 if none are pending");
         let (link_errors, peers) = register_links(&mut registry);
-        let detection = DetectionMetrics::new(&mut registry);
-        let clocks = ClockMetrics::new(&mut registry);
         let (read_repairs, hints_dropped) = register_losses(&mut registry);
         let [hint_keys, hint_bytes, hint_ages] = register_hints(&mut registry);
         Self(Arc::new(Registered {
             requests,
             link_errors,
             peers,
-            detection,
-            clocks,
+            detection: DetectionMetrics::new(&mut registry),
+            clocks: ClockMetrics::new(&mut registry),
             read_repairs,
             hint_keys,
             hint_bytes,

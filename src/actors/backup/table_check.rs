@@ -40,7 +40,7 @@ pub(super) async fn verify(
     let begins = (saved.verified_partitions()..partitions).step_by(width as usize);
     let ranges = stream::iter(begins).map(|begin| begin..partitions.min(begin + width));
     let read = async |range: Range<u32>| Ok::<_, BackupError>((range.end, content_of(client, range).await?));
-    let mut found = pin!(ranges.map(|range| read(range)).buffered(RANGES_AT_ONCE));
+    let mut found = pin!(ranges.map(read).buffered(RANGES_AT_ONCE));
     while let Some((end, content)) = found.try_next().await? {
         saved.verify(end, content);
         saved_progress::save(backups, table, saved).await;

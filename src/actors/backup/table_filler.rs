@@ -90,8 +90,8 @@ pub(super) async fn fill(
         client.put(&left, is_resumed).await?;
         Ok((batch.end, content))
     };
-    let batches = stream::try_unfold(Batches::new(entries, saved.position()), |batches| read(batches));
-    let written = batches.map_ok(|prepared| write(prepared)).try_buffered(IN_FLIGHT_BATCHES);
+    let batches = stream::try_unfold(Batches::new(entries, saved.position()), read);
+    let written = batches.map_ok(write).try_buffered(IN_FLIGHT_BATCHES);
     let mut written = pin!(written.ready_chunks(IN_FLIGHT_BATCHES));
     while let Some(outcomes) = written.next().await {
         let keys_before = saved.stored().keys;
