@@ -94,7 +94,7 @@ async fn a_node_without_its_disk_becomes_equal_with_no_reads() {
 #[tokio::test]
 async fn a_refill_that_is_killed_fetches_only_the_rest() {
     const COPIED: &str = "slipring_aae_keys_repaired_total";
-    let mut cluster = Cluster::start_with(3, &[("ring.partitions", "4")]);
+    let mut cluster = Cluster::start_with(3, &[("ring.partitions", "8")]);
     fill(&cluster, KEYS, "v").await;
     cluster.kill(&[2]);
     cluster.nodes[2].lose_disk();
