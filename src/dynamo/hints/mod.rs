@@ -4,4 +4,5 @@ mod ages;
 pub mod handoff_rate;
 pub mod hint;
 pub mod key_filter;
+mod listed_hints;
 pub mod waiting;
