@@ -640,6 +640,8 @@ fn plans_and_tasks() {
     "#);
     insta::assert_snapshot!(json(&tasks), @r#"[{"id":"move-2-d","owner":"d","state":"copying","returns":false,"done":71,"total":192,"per_minute":140.0,"eta_s":52,"idle_s":0,"last_error":null,"waiting":null,"next_try_s":null,"held_up":null},{"id":"move-2-d","owner":"d","state":"stalled","returns":true,"done":71,"total":192,"per_minute":140.0,"eta_s":null,"idle_s":0,"last_error":"3 from a: no answer","waiting":2,"next_try_s":2,"held_up":null},{"id":"move-2-d","owner":"d","state":"returning","returns":true,"done":71,"total":192,"per_minute":140.0,"eta_s":null,"idle_s":0,"last_error":null,"waiting":0,"next_try_s":null,"held_up":"repair is paused"}]"#);
     assert_eq!(text(&TasksView::from(Vec::new())), "nothing moves\n");
+    let without_owner = TasksView::from(vec![task(TaskState::Stalled, None, None)]);
+    assert!(text(&without_owner).ends_with("its owner does not answer\n"));
     let details = TaskDetailsView(tasks.0[1..2].to_vec());
     insta::assert_snapshot!(text(&details), @r#"
     task        move-2-d
