@@ -218,6 +218,8 @@ def churn(options: Options) -> list[str]:
 
 def wait_for_rest(node: SingleNode, rest_s: float) -> None:
     """Waits until the node has removed no tombstone for `rest_s`, and its files have changed by less than 1 %."""
+    # The node has closed the connection that was idle during the writes.
+    node.connection.close()
     last_bytes = 0
     last_collected = 0.0
     changed_at = time.monotonic()
