@@ -16,8 +16,8 @@ use slipring::console::simulator;
 use slipring::dynamo::failure_detection::swim::DetectionSpeed;
 use slipring::sim::experiment::Experiment;
 use slipring::sim::{
-    Cast, Defect, Delay, Plan, Report, SimError, measure_detection, measure_sickness, measure_zones, run, run_liveness,
-    run_plan, run_triggers, run_with_drawn_zones, sweep_with,
+    Cast, Defect, Delay, Overload, OverloadFigures, Plan, Report, SimError, measure_detection, measure_sickness,
+    measure_zones, run, run_liveness, run_overload, run_plan, run_triggers, run_with_drawn_zones, sweep_with,
 };
 
 #[global_allocator]
@@ -80,6 +80,17 @@ enum Command {
         /// The seed: the same one gives the same outcome
         #[arg(long, default_value_t = 1)]
         seed: u64,
+    },
+    /// Overload the links, disks or processors, judge the service, and print a table (exit code 9)
+    Overload {
+        /// Such as links-leader or disks-leaderless-retries-x8; without any, the whole matrix
+        variants: Vec<Overload>,
+        /// The seed: the same one gives the same outcome
+        #[arg(long, default_value_t = 1)]
+        seed: u64,
+        /// Print the timeline of each variant too
+        #[arg(long)]
+        timeline: bool,
     },
     /// Measure the round trips between three zones, and how long the loss of one stops writes
     Zones {
@@ -146,6 +157,9 @@ struct Variant {
     /// Run only a trigger, through edits, unequal files, restarts and outages of its receiver
     #[arg(long, conflicts_with_all = ["defect", "streams", "operator", "liveness", "zones"])]
     triggers: bool,
+    /// Run only the overload phase, in which the cluster gets more requests than it can serve
+    #[arg(long, conflicts_with_all = ["defect", "streams", "operator", "liveness", "zones", "triggers"])]
+    overload: bool,
     /// Give no seed zones
     #[arg(long, conflicts_with = "zones")]
     no_zones: bool,
@@ -155,6 +169,9 @@ impl Variant {
     fn run(&self, seed: u64) -> Result<Report, SimError> {
         if self.liveness {
             return run_liveness(seed);
+        }
+        if self.overload {
+            return run_overload(seed, Overload::drawn_from(seed));
         }
         if self.triggers {
             return run_triggers(seed);
@@ -190,6 +207,7 @@ fn main() -> ExitCode {
         }
         Command::Detection { nodes, deaths, lossy_hours } => detection(&nodes, deaths, lossy_hours),
         Command::Sickness { seed } => sickness(seed),
+        Command::Overload { variants, seed, timeline } => overload(variants, seed, timeline),
         Command::Zones { seed } => zones(seed),
         Command::Serve { listen } => return serve(listen),
         Command::Worker => return simulator::work(),
@@ -374,6 +392,22 @@ fn sickness(seed: u64) -> Result<bool, SimError> {
     Ok(true)
 }
 
+fn overload(variants: Vec<Overload>, seed: u64, timeline: bool) -> Result<bool, SimError> {
+    let variants = if variants.is_empty() { Overload::matrix() } else { variants };
+    let mut violations = Vec::new();
+    println!("{}", OverloadFigures::heading());
+    for variant in variants {
+        let report = run_overload(seed, variant)?;
+        report.overload.iter().for_each(|figures| println!("{figures}"));
+        if timeline {
+            report.lines.iter().for_each(|line| println!("{line}"));
+        }
+        violations.extend(report.violations.iter().map(|violation| format!("{variant}: {}", violation.what)));
+    }
+    violations.iter().for_each(|violation| println!("{violation}"));
+    Ok(violations.is_empty())
+}
+
 fn zones(seed: u64) -> Result<bool, SimError> {
     println!("{}", measure_zones(seed)?);
     Ok(true)
@@ -385,6 +419,9 @@ fn replay(seed: u64, timeline: bool, variant: &Variant) -> Result<bool, SimError
     println!("{} writes, {} acknowledged, {} reads", report.writes, report.acknowledged, report.reads);
     if let Some(comparison) = &report.liveness {
         println!("{comparison}");
+    }
+    if let Some(figures) = &report.overload {
+        println!("{}\n{figures}", OverloadFigures::heading());
     }
     if timeline {
         report.lines.iter().for_each(|line| println!("{line}"));

@@ -19,6 +19,7 @@ mod front_page;
 mod health;
 mod held_reply;
 mod hosts;
+mod in_process;
 pub mod item_counts;
 pub mod kv;
 pub mod large_reads;
@@ -65,6 +66,8 @@ use dynamodb::{Api, ApiError, Caller, Endpoint, Reply, Request};
 // This is the module's released name.
 pub use health::Health;
 pub use hosts::{Hosts, is_loopback};
+#[doc(hidden)]
+pub use in_process::InProcessApi;
 #[doc(hidden)]
 pub use slipring_actors::batching::gathering;
 // `census` is the module's released name.

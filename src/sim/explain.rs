@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 
 use super::history::operations::Violation;
+use super::overload::Overload;
 use super::run::Report;
 use super::world::trace::Line;
 
@@ -31,8 +32,15 @@ impl Report {
         for line in self.lines.iter().filter(concerns) {
             let _ = writeln!(text, "{line}");
         }
+        if let Some(figures) =
+            self.overload.as_ref().filter(|figures| figures.overload != Overload::drawn_from(self.seed))
+        {
+            let _ = writeln!(text, "again: slipring-sim overload {} --seed {}", figures.overload, self.seed);
+            return text;
+        }
         let variant = match self.plan.defect {
             None if self.liveness.is_some() => " --liveness",
+            None if self.overload.is_some() => " --overload",
             None if self.plan.has_operator => " --operator",
             None if self.plan.has_only_streams() => " --streams",
             None if self.plan.has_only_zones => " --zones",

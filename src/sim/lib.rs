@@ -11,8 +11,9 @@
 //! ```
 //!
 //! In place of the nemesis and these workloads, a run may have an `operator`. In its `liveness`
-//! phase, one node or link of a new cluster stays sick. A run with `zones` loses one in the end.
-//! A run of `triggers` has the faults of a deployment instead.
+//! phase, one node or link of a new cluster stays sick. In its `overload` phase, another gets more
+//! requests than it can serve. A run with `zones` loses one in the end. A run of `triggers` has the
+//! faults of a deployment instead.
 //!
 //! A run has one runtime and one thread. It uses no real clock, and all of its randomness comes
 //! from the seed. So the same seed gives the same trace.
@@ -27,6 +28,7 @@ mod liveness;
 mod nemesis;
 mod observed;
 mod operator;
+mod overload;
 mod run;
 mod scene;
 mod sweep;
@@ -41,7 +43,8 @@ pub use detection::{DetectionCost, measure_detection};
 pub use history::operations::Violation;
 pub use liveness::{Comparison, measure_sickness};
 pub use observed::{Cast, ObservedCluster, observe};
-pub use run::{Report, run, run_liveness, run_plan, run_with_drawn_zones};
+pub use overload::{Overload, OverloadFigures, UnknownOverload};
+pub use run::{Report, run, run_liveness, run_overload, run_plan, run_with_drawn_zones};
 pub use scene::{Ending, Scene, Visitor, play, play_with_seed};
 pub use sweep::{sweep, sweep_with};
 pub use triggers::run_triggers;

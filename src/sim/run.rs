@@ -20,6 +20,7 @@ use super::history::operations::Violation;
 use super::liveness::{Comparison, Ward, compare_drawn};
 use super::nemesis::Nemesis;
 use super::operator::operate;
+use super::overload::{self, Overload, OverloadFigures};
 use super::workloads::api_clients::ApiClients;
 use super::workloads::backups::BackupWorkload;
 use super::workloads::bank::BankWorkload;
@@ -89,6 +90,8 @@ pub struct Report {
     pub lines: Vec<Line>,
     /// What the liveness phase has measured, if it was run.
     pub liveness: Option<Comparison>,
+    /// What the overload phase has measured, if it was run.
+    pub overload: Option<OverloadFigures>,
     /// Whether the cluster lost a zone in the end, and still served every partition.
     pub has_survived_a_zone: bool,
 }
@@ -146,6 +149,17 @@ pub fn run_liveness(seed: u64) -> Result<Report, SimError> {
         let (writes, acknowledged, reads) = ward.clients.counts();
         let report = report(seed, &plan, &ward.cluster, &ward.stage);
         Ok(Report { writes, acknowledged, reads, liveness: Some(comparison), ..report })
+    }))?
+}
+
+/// Runs only an overload phase. A seed's own is [`Overload::drawn_from`].
+pub fn run_overload(seed: u64, overload: Overload) -> Result<Report, SimError> {
+    let plan = overload.plan();
+    in_virtual_time(Box::pin(async {
+        let (ward, figures) = overload::endure(seed, &plan, overload).await?;
+        let (writes, acknowledged, reads) = figures.counts;
+        let report = report(seed, &plan, &ward.cluster, &ward.stage);
+        Ok(Report { writes, acknowledged, reads, overload: Some(figures), ..report })
     }))?
 }
 
@@ -449,6 +463,7 @@ pub(super) fn report(seed: u64, plan: &Plan, cluster: &Cluster, stage: &Stage) -
         violations: history.violations().iter().cloned().chain(broken).collect(),
         lines: stage.trace.lines(),
         liveness: None,
+        overload: None,
         has_survived_a_zone: false,
     }
 }

@@ -11,7 +11,7 @@ mod benchmark;
 pub(super) mod clients;
 mod comparison;
 pub(super) mod phase;
-mod requests;
+pub(super) mod requests;
 mod ward;
 
 pub use benchmark::measure_sickness;

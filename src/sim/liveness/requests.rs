@@ -8,7 +8,7 @@ use slipring_item::{
 
 pub(super) const LEADERLESS: &str = "leaderless";
 pub(super) const SIBLINGS: &str = "kv";
-pub(super) const GLOBAL_INDEX: &str = "global";
+pub(crate) const GLOBAL_INDEX: &str = "global";
 pub(super) const LOCAL_INDEX: &str = "local";
 
 /// Items are this large, so that they need bandwidth.
@@ -78,7 +78,7 @@ impl Kind {
 }
 
 /// Returns a leaderless table with a sort key and both kinds of index.
-pub(super) fn schema(name: &str) -> TableSchema {
+pub(crate) fn schema(name: &str) -> TableSchema {
     let attribute = |name: &str| KeyAttribute { name: name.to_owned(), kind: KeyKind::S };
     let index = |name: &str, partition_key: &str, sort_key: Option<&str>| IndexSchema {
         name: name.to_owned(),

@@ -51,6 +51,15 @@ pub(crate) struct Ward {
 impl Ward {
     /// Starts a healthy cluster, and creates its tables.
     pub(crate) async fn open(seed: u64, plan: &Plan, configure: fn(&mut Config)) -> Result<Self, SimError> {
+        Self::open_with(seed, plan, |cluster| cluster.configure(configure)).await
+    }
+
+    /// Like [`open`](Self::open), with any change of the cluster before its nodes start.
+    pub(crate) async fn open_with(
+        seed: u64,
+        plan: &Plan,
+        prepare: impl FnOnce(&mut Cluster),
+    ) -> Result<Self, SimError> {
         let mut rng = StdRng::seed_from_u64(seed ^ 1 << 54);
         let trace = Trace::begin();
         let network = Network::new(fork_rng(&mut rng), plan.delay, trace.clone());
@@ -59,7 +68,7 @@ impl Ward {
         trace.ignore(backups.path());
         let mut cluster = Cluster::found(plan, &network, &trace, fork_rng(&mut rng))?;
         cluster.configure(|config| config.backup.directory = Some(backups.path().to_owned()));
-        cluster.configure(configure);
+        prepare(&mut cluster);
         if let Some(receiver) = cluster.receiver() {
             receiver.received.borrow_mut().failure_rate = 0.0;
         }

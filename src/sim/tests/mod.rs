@@ -14,6 +14,7 @@ mod late_changes;
 mod late_writes;
 mod linearizability;
 mod moves;
+mod overload;
 mod replication;
 mod sickness;
 mod slow_followers;

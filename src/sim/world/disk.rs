@@ -17,7 +17,7 @@ use slipring_storage::{
     Storage, Write,
 };
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
-use tokio::time::sleep;
+use tokio::time::{sleep, sleep_until};
 
 use super::accesses::Accesses;
 use super::defect::Defect;
@@ -25,6 +25,7 @@ use super::delay::Delay;
 use super::device::{Device, DiskFaults};
 use super::log_keys;
 use super::readers::SimulatedReaders;
+use super::resource::Resource;
 
 /// The write behaviour of a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,6 +47,8 @@ pub struct Disk {
     pub storage: MemoryStorage,
     /// How many records its processes have read.
     pub(crate) records_read: Arc<AtomicU64>,
+    /// Limits the bytes that it writes in a second.
+    pub(super) bandwidth: Option<Resource>,
     /// The group that is being written.
     writing: Arc<Mutex<Option<Batch>>>,
     faults: Arc<DiskFaults>,
@@ -59,6 +62,7 @@ impl Disk {
         Self {
             storage: MemoryStorage::new(),
             records_read: Arc::default(),
+            bandwidth: None,
             writing: Arc::default(),
             faults: Arc::default(),
             habits,
@@ -75,6 +79,7 @@ impl Disk {
             syncs: syncs.clone(),
             record_commits: Arc::clone(&record_commits),
             storage: self.storage.clone(),
+            bandwidth: self.bandwidth.clone(),
             writing: Arc::clone(&self.writing),
             faults: Arc::clone(&self.faults),
             habits: self.habits,
@@ -195,6 +200,7 @@ impl Committer for SimulatedCommitter {
 /// Writes the queued batches, group by group.
 pub(crate) struct DiskWriter {
     storage: MemoryStorage,
+    bandwidth: Option<Resource>,
     writing: Arc<Mutex<Option<Batch>>>,
     faults: Arc<DiskFaults>,
     habits: DiskHabits,
@@ -220,7 +226,7 @@ impl DiskWriter {
             if self.reports_early(&batch) {
                 let result = self.storage.commit(&batch, Persist::Buffer);
                 report(group, &result);
-                self.rest().await;
+                self.rest(&batch).await;
                 let _ = self.storage.sync();
             } else {
                 let result = self.write(batch).await;
@@ -280,7 +286,7 @@ impl DiskWriter {
 
     async fn write_whole(&mut self, batch: Batch) -> Result<(), CommitError> {
         *lock(&self.writing) = Some(batch.clone());
-        self.rest().await;
+        self.rest(&batch).await;
         lock(&self.writing).take();
         if self.is_stuck {
             return Err(CommitError::DiskFull { free_bytes: 0, reserve_bytes: 0 });
@@ -295,10 +301,13 @@ impl DiskWriter {
         self.habits.divides_instants && !self.waiting.is_empty() && self.rng.random_ratio(1, LATE_ONE_IN)
     }
 
-    async fn rest(&mut self) {
+    async fn rest(&mut self, batch: &Batch) {
         let DiskHabits { latency_min_ms, latency_max_ms, .. } = self.habits;
         let usual_ms = self.rng.random_range(latency_min_ms..=latency_max_ms);
         let _running = self.syncs.begin();
+        if let Some(bandwidth) = &self.bandwidth {
+            sleep_until(bandwidth.spend(batch.bytes())).await;
+        }
         sleep(Duration::from_millis(self.faults.sync_ms(usual_ms))).await;
     }
 }

@@ -7,6 +7,9 @@
 //!
 //! Like TCP, a connection keeps its bytes in order, and a write may arrive in pieces. All
 //! randomness comes from one seeded generator.
+//!
+//! A machine may have a network card, on which all its connections queue. Each of them then has a
+//! window of unread bytes, so a sender that outruns the card or the reader keeps the rest itself.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::future::Future as _;
@@ -25,6 +28,8 @@ use tokio::time::{Instant, Sleep, sleep, sleep_until};
 
 use super::delay::{Delay, Spread};
 use super::frames::{Forger, FrameFaults, Framer};
+use super::processor::Processor;
+use super::resource::Resource;
 use super::trace::Trace;
 use super::wiretap::{SharedListener, Wiretap};
 
@@ -52,6 +57,12 @@ pub(crate) trait CostModel: Send {
 
 /// Over a narrow link, a large write arrives in parts of this size.
 const PACKET_BYTES: usize = 1_400;
+
+/// A network card sends a large write in parts of this size.
+const SEGMENT_BYTES: usize = 8 << 10;
+
+/// Behind a network card, a writer waits while this many of its bytes are unread.
+const WINDOW_BYTES: usize = 64 << 10;
 
 /// What makes a directed link worse than the others.
 #[derive(Clone, Copy, Debug, Default)]
@@ -90,6 +101,8 @@ struct Pipe {
     /// The instant at which the reader sees a reset that the writer knows nothing of.
     breaks_at: Option<Instant>,
     reader: Option<Waker>,
+    /// The writer, while it waits for room in the window.
+    writer: Option<Waker>,
     framer: Framer,
 }
 
@@ -117,6 +130,8 @@ struct State {
     links: BTreeMap<(String, String), Link>,
     /// The delays that distance adds to links. They are no faults, so healing keeps them.
     distances: BTreeMap<String, BTreeMap<String, Duration>>,
+    cards: BTreeMap<String, Resource>,
+    processors: BTreeMap<String, Processor>,
     listeners: BTreeMap<String, UnboundedSender<Incoming>>,
     connections: BTreeMap<u64, Connection>,
     next_id: u64,
@@ -154,6 +169,8 @@ impl Network {
             loss_percent: 0,
             links: BTreeMap::new(),
             distances: BTreeMap::new(),
+            cards: BTreeMap::new(),
+            processors: BTreeMap::new(),
             listeners: BTreeMap::new(),
             connections: BTreeMap::new(),
             next_id: 0,
@@ -169,6 +186,17 @@ impl Network {
     /// Adds a permanent delay to the link from `from` to `to`.
     pub(crate) fn set_distance(&self, from: &str, to: &str, delay: Duration) {
         self.lock().distances.entry(from.to_owned()).or_default().insert(to.to_owned(), delay);
+    }
+
+    /// Sends all bytes from this address through a card, which garbles no frames. It must precede
+    /// all connections.
+    pub(super) fn fit_card(&self, address: &str, card: Resource) {
+        self.lock().cards.insert(address.to_owned(), card);
+    }
+
+    /// Charges a processor for what this address writes and reads.
+    pub(super) fn fit_processor(&self, address: &str, processor: Processor) {
+        self.lock().processors.insert(address.to_owned(), processor);
     }
 
     /// Injects a defect into the frames between nodes.
@@ -343,6 +371,7 @@ impl Network {
                 connection.reset = true;
                 for pipe in &mut connection.pipes {
                     pipe.keep_front(rng);
+                    readers.extend(pipe.writer.take());
                     readers.extend(pipe.reader.take());
                 }
             }
@@ -357,6 +386,7 @@ impl Network {
     pub(crate) fn write(&self, id: u64, side: usize, bytes: &[u8]) -> io::Result<()> {
         self.trace.sent(bytes);
         let mut state = self.lock();
+        state.charge(id, side, bytes);
         let framed = state.framed(id, side, bytes);
         let bytes = framed.as_deref().unwrap_or(bytes);
         let at = state.rng.random_range(0..=bytes.len());
@@ -378,9 +408,12 @@ impl Network {
         let found = state.read(id, side, limit, waker);
         if let (ReadOutcome::Bytes(bytes), Some(connection)) = (&found, state.connections.get(&id)) {
             self.trace.delivered(&connection.ends[1 - side], &connection.ends[side], bytes);
+            state.charge(id, side, bytes);
             if let Some(wiretap) = &mut state.wiretap {
                 wiretap.delivered((id, 1 - side), bytes.len());
             }
+            let writer = state.waiting_writer(id, 1 - side);
+            wake(state, writer);
         }
         found
     }
@@ -395,7 +428,7 @@ impl Network {
     /// Drops the end `side`.
     pub(crate) fn leave(&self, id: u64, side: usize) {
         let mut state = self.lock();
-        let readers = state.close(id, side);
+        let waiting = [state.close(id, side), state.waiting_writer(id, 1 - side)];
         if let Some(connection) = state.connections.get_mut(&id) {
             connection.open[side] = false;
             connection.pipes[1 - side].reader = None;
@@ -406,7 +439,7 @@ impl Network {
                 }
             }
         }
-        wake(state, readers);
+        wake(state, waiting.into_iter().flatten());
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -458,11 +491,46 @@ impl State {
         Duration::from_millis(self.spread.draw(self.delay, &mut self.rng) * u64::from(slowness)) + added
     }
 
-    /// Applies frame faults to written bytes. Returns `None` unless both ends are nodes.
+    fn card(&self, id: u64, side: usize) -> Option<&Resource> {
+        self.cards.get(&self.connections.get(&id)?.ends[side])
+    }
+
+    /// Charges the processor at the end `side` for bytes that it writes or reads.
+    fn charge(&self, id: u64, side: usize, bytes: &[u8]) {
+        let address = self.connections.get(&id).map(|connection| &connection.ends[side]);
+        if let Some(processor) = address.and_then(|address| self.processors.get(address)) {
+            processor.charge_frames(bytes);
+        }
+    }
+
+    /// Returns how many bytes the end `side` may write, once that is more than none.
+    fn poll_room(&mut self, id: u64, side: usize, waker: &Waker) -> Poll<io::Result<usize>> {
+        let has_card = self.card(id, side).is_some();
+        let Some(connection) = self.connections.get_mut(&id).filter(|_| has_card) else {
+            return Poll::Ready(Ok(usize::MAX));
+        };
+        if connection.reset || !connection.open[1 - side] {
+            return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
+        }
+        let pipe = &mut connection.pipes[side];
+        let unread: usize = pipe.chunks.iter().map(|(_, chunk)| chunk.len()).sum();
+        if unread >= WINDOW_BYTES {
+            pipe.writer = Some(waker.clone());
+            return Poll::Pending;
+        }
+        Poll::Ready(Ok(WINDOW_BYTES - unread))
+    }
+
+    fn waiting_writer(&mut self, id: u64, side: usize) -> Option<Waker> {
+        self.connections.get_mut(&id)?.pipes[side].writer.take()
+    }
+
+    /// Applies frame faults to written bytes. Returns `None` unless both ends are nodes, and behind
+    /// a card, which must get the beginning of a frame before its end is written.
     fn framed(&mut self, id: u64, side: usize, bytes: &[u8]) -> Option<Bytes> {
         let connection = self.connections.get_mut(&id)?;
         let [from, to] = connection.direction(side);
-        if !(self.listeners.contains_key(&from) && self.listeners.contains_key(&to)) {
+        if !(self.listeners.contains_key(&from) && self.listeners.contains_key(&to)) || self.cards.contains_key(&from) {
             return None;
         }
         let faults = self.links.get(&(from, to)).map(|link| link.frames).unwrap_or_default();
@@ -504,8 +572,10 @@ impl State {
         let [from, to] = self.connections.get(&id)?.direction(side);
         let delay = self.delay(&from, &to, side == 1);
         let bytes_per_s = self.bandwidth(id, side);
+        let leaves_card = self.card(id, side).map(|card| card.spend(bytes));
         let pipe = &mut self.connections.get_mut(&id)?.pipes[side];
-        let due = pipe.transmit(bytes, bytes_per_s) + delay;
+        let leaves = pipe.transmit(bytes, bytes_per_s);
+        let due = leaves.max(leaves_card.unwrap_or(leaves)) + delay;
         let due = pipe.last_due.map_or(due, |last| last.max(due));
         pipe.last_due = Some(due);
         Some(due)
@@ -516,7 +586,11 @@ impl State {
         if !usable {
             return Err(io::ErrorKind::BrokenPipe.into());
         }
-        let piece_max = if self.bandwidth(id, side).is_some() { PACKET_BYTES } else { usize::MAX };
+        let piece_max = match (self.bandwidth(id, side), self.card(id, side)) {
+            (Some(_), _) => PACKET_BYTES,
+            (None, Some(_)) => SEGMENT_BYTES,
+            (None, None) => usize::MAX,
+        };
         for piece in pieces.into_iter().flat_map(|piece| piece.chunks(piece_max)) {
             let due = self.due(id, side, piece.len());
             if let (Some(due), Some(connection)) = (due, self.connections.get_mut(&id)) {
@@ -638,7 +712,9 @@ impl AsyncRead for VirtualStream {
 }
 
 impl AsyncWrite for VirtualStream {
-    fn poll_write(self: Pin<&mut Self>, _: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        let room = ready!(self.network.lock().poll_room(self.id, self.side, cx.waker()))?;
+        let bytes = &bytes[..bytes.len().min(room)];
         Poll::Ready(self.network.write(self.id, self.side, bytes).map(|()| bytes.len()))
     }
 
@@ -649,5 +725,65 @@ impl AsyncWrite for VirtualStream {
     fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.network.close(self.id, self.side);
         Poll::Ready(Ok(()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use futures_util::future::{join, join_all};
+    use rand::SeedableRng as _;
+    use rand::rngs::StdRng;
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::time::{Instant, sleep, timeout};
+
+    use super::{Delay, Network, Resource, Trace, VirtualStream, WINDOW_BYTES};
+
+    const MEGABYTE: usize = 1_000_000;
+
+    /// The card of the address `sender` carries a megabyte in a second.
+    fn network() -> Network {
+        let network = Network::new(StdRng::seed_from_u64(1), Delay { min_ms: 1, max_ms: 1 }, Trace::begin());
+        network.fit_card("sender", Resource::new(1_000_000));
+        network
+    }
+
+    async fn connect(network: &Network, to: &str) -> (VirtualStream, VirtualStream) {
+        let mut incoming = network.listen(to);
+        let dialled = network.connect("sender", to).await.unwrap();
+        (dialled, incoming.recv().await.unwrap().0)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn all_connections_of_a_machine_share_its_card() {
+        let (network, began) = (network(), Instant::now());
+        let transfer = async |to| {
+            let (mut writer, mut reader) = connect(&network, to).await;
+            let (written, read) =
+                join(writer.write_all(&vec![0; MEGABYTE]), reader.read_exact(&mut vec![0; MEGABYTE])).await;
+            written.and(read).unwrap();
+            began.elapsed().as_millis()
+        };
+        for took_ms in join_all(["one", "other"].map(transfer)).await {
+            assert!((1_850..2_100).contains(&took_ms), "{took_ms} ms");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_writer_keeps_what_exceeds_the_window_and_drops_it_with_the_connection() {
+        let (mut writer, mut reader) = connect(&network(), "receiver").await;
+        assert!(timeout(Duration::from_secs(5), writer.write_all(&vec![0; MEGABYTE])).await.is_err());
+        drop(writer);
+        assert_eq!(reader.read_to_end(&mut Vec::new()).await.unwrap(), WINDOW_BYTES);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_waiting_writer_fails_when_its_reader_leaves() {
+        let (mut writer, reader) = connect(&network(), "receiver").await;
+        let writing = tokio::spawn(async move { writer.write_all(&vec![0; MEGABYTE]).await });
+        sleep(Duration::from_secs(1)).await;
+        drop(reader);
+        assert!(timeout(Duration::from_secs(1), writing).await.unwrap().unwrap().is_err());
     }
 }

@@ -38,7 +38,9 @@ use tokio::task::{JoinHandle, LocalSet};
 use super::api_port::ApiPorts;
 use super::defect::Defect;
 use super::disk::DiskWriter;
+use super::http_port::HttpPorts;
 use super::network::Network;
+use super::processor::Processor;
 use super::receiver::Receiver;
 use super::roster::Roster;
 use super::stream::{VirtualAcceptor, VirtualConnector};
@@ -95,6 +97,10 @@ pub(crate) struct ProcessSetup {
     pub(crate) roster: Option<Roster>,
     /// Where clients reach the node's DynamoDB API. `None` for a clone.
     pub(crate) api_ports: Option<ApiPorts>,
+    /// Where they reach it through its entrance, if they do.
+    pub(crate) http_ports: Option<HttpPorts>,
+    /// The processor of the workers, if its speed is finite.
+    pub(crate) processor: Option<Processor>,
     /// Where the node's trigger posts to, if it has one.
     pub(crate) receiver: Option<Receiver>,
     /// Whether the node ends if its disk is found rolled back. Only an operator can then go on.
@@ -264,14 +270,19 @@ async fn start_actors(
     if setup.detects_rollback {
         guard_against_rollback(blueprint, setup, rng.random()).await.map_err(|error| error.to_string())?;
     }
+    let worker_tasks = LocalSet::new();
+    let enter_workers = || setup.processor.is_some().then(|| worker_tasks.enter());
+    let on_workers = enter_workers();
     let shards: Result<Vec<Shard>, _> = (0..blueprint.workers).map(|shard| start_shard(blueprint, shard)).collect();
     let shards = shards.map_err(|error| error.to_string())?;
+    drop(on_workers);
     let view = Arc::new(blueprint.first_view().map_err(|error| error.to_string())?);
     let connector = setup.connector();
     let control = start_control(blueprint, &view, &shards, &connector, &mut rng).map_err(|error| error.to_string())?;
     if let Some(roster) = setup.roster.clone() {
         control.follow_metadata(RosterUpdater { at: setup.at, roster }.start().recipient());
     }
+    let on_workers = enter_workers();
     let sequencers = (0..blueprint.workers).map(|_| start_sequencer(blueprint, &view)).collect();
     let foundation = Foundation { blueprint: blueprint.clone(), view, shards, sequencers, control };
     let mut workers = Vec::new();
@@ -283,8 +294,15 @@ async fn start_actors(
             let for_triggers = doors.triggers.clone();
             let store = Store::new(doors, blueprint, rng.random(), Census::default());
             ports.open(setup.at, worker, store.clone(), blueprint);
+            if let Some(ports) = &setup.http_ports {
+                ports.open((setup.at, worker), store.clone(), blueprint, setup.processor.clone(), rng.random());
+            }
             workers.push((store, for_triggers));
         }
+    }
+    drop(on_workers);
+    if let Some(processor) = setup.processor.clone() {
+        spawn_boxed(processor.run(worker_tasks));
     }
     if let Some(receiver) = &setup.receiver {
         receiver.serve(setup.at, TriggerParts::new(workers, blueprint, rng.random()));

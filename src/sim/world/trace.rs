@@ -89,7 +89,10 @@ impl Trace {
         let mut record = self.lock();
         record.bytes_sent += (bytes.len() - padding_in(bytes)) as u64;
         record.frames_sent += count_frames(bytes).unwrap_or(1);
-        let is_in_bytes = |text: &[u8]| bytes.windows(text.len()).any(|at| at[0] == text[0] && at == text);
+        // The search for single bytes is much faster, and rules out most writes.
+        let has_bytes_of = |text: &[u8]| text.iter().all(|byte| bytes.contains(byte));
+        let is_in_bytes =
+            |text: &[u8]| has_bytes_of(text) && bytes.windows(text.len()).any(|at| at[0] == text[0] && at == text);
         let is_ignored = record.ignored.as_deref().map(str::as_bytes).is_some_and(is_in_bytes);
         if !is_ignored && !is_in_bytes(MEMORY_REPORT) {
             record.hasher.update(bytes);
@@ -122,7 +125,6 @@ impl Trace {
         self.lock().events
     }
 
-    #[cfg(test)]
     pub(crate) fn bytes_sent(&self) -> u64 {
         self.lock().bytes_sent
     }

@@ -207,6 +207,11 @@ impl<A: Api + 'static> Endpoint<A> {
         Self { dialect, ..self }
     }
 
+    /// Draws the ids of requests from this seed.
+    pub(crate) fn request_ids(self, seed: u64) -> Self {
+        Self { request_ids: RefCell::new(StdRng::seed_from_u64(seed)), ..self }
+    }
+
     /// Sets the timeout for receiving a body.
     #[must_use]
     pub fn body_deadline(self, body_deadline: Duration) -> Self {

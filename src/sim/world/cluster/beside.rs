@@ -41,6 +41,8 @@ impl Cluster {
             network: self.network.clone(),
             roster: None,
             api_ports: None,
+            http_ports: None,
+            processor: None,
             receiver: None,
             detects_rollback: false,
             is_restored: false,

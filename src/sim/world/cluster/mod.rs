@@ -2,6 +2,7 @@
 
 mod beside;
 mod damage;
+pub(crate) mod limits;
 mod zones;
 
 use std::cell::RefCell;
@@ -43,10 +44,12 @@ use super::api_port::ApiPorts;
 use super::clock::NodeClock;
 use super::defect::Defect;
 use super::disk::Disk;
+use super::http_port::HttpPorts;
 use super::level_guard::LevelGuard;
 use super::network::Network;
 use super::panics;
 use super::process::{ClusterFile, EndRecipients, Process, ProcessSetup};
+use super::processor::Processor;
 use super::receiver::Receiver;
 use super::roster::Roster;
 use super::swarm::Plan;
@@ -77,6 +80,8 @@ impl SimError {
 struct SimNode {
     member: MemberAddress,
     disk: Disk,
+    /// Without one, work takes no time.
+    processor: Option<Processor>,
     directory: u64,
     clock: NodeClock,
     /// The feature level of the version that is installed.
@@ -133,6 +138,7 @@ pub struct Cluster {
     ring: Ring,
     roster: Roster,
     api_ports: ApiPorts,
+    http_ports: Option<HttpPorts>,
     receiver: Option<Receiver>,
     nodes: Vec<SimNode>,
     /// Set if the cluster was founded below the current feature level.
@@ -171,6 +177,7 @@ impl Cluster {
         let mut node = |member: MemberAddress| SimNode {
             member,
             disk: Disk::empty(plan.disk, plan.defect),
+            processor: None,
             directory: rng.random(),
             clock: NodeClock::new(
                 rng.random_range(-plan.clock_error_max_ms..=plan.clock_error_max_ms),
@@ -221,6 +228,7 @@ impl Cluster {
             ring,
             roster,
             api_ports,
+            http_ports: None,
             receiver,
             nodes,
             level_guard,
@@ -261,6 +269,11 @@ impl Cluster {
     /// Where clients reach the DynamoDB API of the nodes.
     pub(crate) fn api_ports(&self) -> ApiPorts {
         self.api_ports.clone()
+    }
+
+    /// Makes the nodes that are started from now on serve these ports too.
+    pub(crate) fn serve_http(&mut self, ports: HttpPorts) {
+        self.http_ports = Some(ports);
     }
 
     /// Where the trigger of the run posts to, if it has one.
@@ -308,6 +321,8 @@ impl Cluster {
             network: self.network.clone(),
             roster: Some(self.roster.clone()),
             api_ports: Some(self.api_ports.clone()),
+            http_ports: self.http_ports.clone(),
+            processor: node.processor.clone(),
             receiver: self.receiver.clone(),
             detects_rollback: self.plan.has_operator,
             is_restored,
@@ -354,7 +369,7 @@ impl Cluster {
         // A defect: the CLUSTER file does not say that the disk replaces a lost one.
         let notes_lost_disk = self.plan.defect != Some(Defect::EmptyReplicaVotes);
         let readers = self.plan.read_latency.map(|latency| node.disk.slow_readers(&storage, latency, replica.epoch));
-        let level = node.level;
+        let (level, processor) = (node.level, node.processor.clone());
         let access = AccessCheck::new(node.key_file.subscribe(), &config, &metrics);
         move |founded, EndRecipients { storage_failed, left, twice }| Blueprint {
             memory: memory_of(&config, workers),
@@ -372,7 +387,7 @@ impl Cluster {
             wall: time.wall(),
             time,
             clock,
-            cpu: Arc::new(|| None),
+            cpu: Arc::new(move || processor.as_ref().map(|processor| processor.0.busy())),
             gate: Arc::default(),
             aside: Blocking::AtOnce,
             indexes: Arc::default(),
