@@ -64,6 +64,7 @@ pub(super) enum Outcome {
 #[derive(Clone, Debug)]
 pub(super) struct Attempt {
     pub(super) sender: Sender,
+    pub(super) is_write: bool,
     pub(super) began: Instant,
     pub(super) ended: Instant,
     pub(super) outcome: Outcome,
@@ -152,7 +153,7 @@ impl Clients {
 
     fn draw_read(&self) -> Option<(Operation, Bytes)> {
         let rng = &mut *self.rng.borrow_mut();
-        if !self.overload.has_reads || rng.random() {
+        if rng.random_bool(self.overload.share_of_writes()) {
             return None;
         }
         let write = *self.journal.borrow().acknowledged.choose(rng)?;
@@ -181,13 +182,15 @@ impl Clients {
     /// Returns the outcome of each attempt.
     async fn send(&self, sender: Sender, request: &(Operation, Bytes)) -> Vec<Outcome> {
         let instance = self.rng.borrow_mut().random_range(0..INSTANCES);
+        let is_write = request.0 != Operation::GetItem;
         let mut outcomes = Vec::new();
         for attempts in 1.. {
             let began = Instant::now();
             let outcome = self.attempt(sender, request).await;
             let pause = self.pause_after(sender, instance, attempts, &outcome);
             outcomes.push(outcome.clone());
-            self.journal.borrow_mut().attempts.push(Attempt { sender, began, ended: Instant::now(), outcome });
+            let attempt = Attempt { sender, is_write, began, ended: Instant::now(), outcome };
+            self.journal.borrow_mut().attempts.push(attempt);
             let Some(pause) = pause else { break };
             sleep(pause).await;
         }

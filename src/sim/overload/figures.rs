@@ -28,7 +28,8 @@ pub struct OverloadFigures {
     pub overload: Overload,
     /// How many requests the cluster can serve in a second.
     pub capacity: f64,
-    /// The share of that capacity that it has completed during the burst.
+    /// The share of that capacity that it has completed during the burst. Only the writes count,
+    /// because reads that spare the bottleneck would hide that no write succeeds.
     pub completed: f64,
     /// The share of throttles among the refusals, if there were any.
     pub throttles: Option<f64>,

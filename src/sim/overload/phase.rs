@@ -211,13 +211,14 @@ fn figures(
 ) -> OverloadFigures {
     let (served, refused): (Vec<&Attempt>, Vec<&Attempt>) =
         journal.attempts.iter().partition(|attempt| attempt.outcome == Outcome::Served);
-    let completed = served.iter().filter(|attempt| schedule.burst.contains(&attempt.ended)).count();
+    let completed = served.iter().filter(|attempt| attempt.is_write && schedule.burst.contains(&attempt.ended)).count();
+    let possible = capacity * overload.share_of_writes() * BURST.as_secs_f64();
     let last_refused = refused.iter().map(|attempt| attempt.began).max().unwrap_or(schedule.burst.end);
     let has_recovered = last_refused + SECOND < schedule.judged.end;
     OverloadFigures {
         overload,
         capacity,
-        completed: completed as f64 / (capacity * BURST.as_secs_f64()),
+        completed: completed as f64 / possible,
         throttles: share(&refused, |attempt| matches!(attempt.outcome, Outcome::Throttled(_))),
         recovered_after: has_recovered.then(|| last_refused.saturating_duration_since(schedule.burst.end)),
         quiet_after,

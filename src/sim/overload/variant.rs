@@ -143,6 +143,10 @@ impl Overload {
         bytes as usize
     }
 
+    pub(super) const fn share_of_writes(self) -> f64 {
+        if self.has_reads { 0.5 } else { 1.0 }
+    }
+
     /// Roughly how many plain puts a write costs.
     const fn weight(self) -> u32 {
         match self.writes {
