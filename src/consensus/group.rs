@@ -82,7 +82,7 @@ pub enum ProposeRefusal {
     /// Propose to the leader.
     #[error("not the leader")]
     NotLeader,
-    /// Another membership change has not been applied yet, or too many entries are in flight.
+    /// Another membership change has not been applied yet, or earlier entries are stuck.
     #[error("busy")]
     Busy,
 }
@@ -122,9 +122,11 @@ pub struct Stored {
     pub entries: Vec<Entry>,
 }
 
-/// One `Ready` of `raft`, whose messages may be sent once its writes are durable.
+/// Messages that may be sent once their own writes and all earlier ones are durable.
+#[derive(Default)]
 struct Outstanding {
-    number: u64,
+    /// The number of their `Ready`, if they came with one.
+    number: Option<u64>,
     must_be_written: bool,
     messages: Vec<Message>,
     /// The index of its snapshot, if any. The snapshot counts as applied once it is written.
@@ -151,6 +153,8 @@ pub struct LogGroup {
     stands_aside: bool,
     /// The reads that a majority has confirmed, each with the index that it must see.
     confirmed_reads: Vec<raft::ReadState>,
+    /// For how many ticks this leader has had entries to apply, and has applied none.
+    stuck_ticks: usize,
 }
 
 impl LogGroup {
@@ -205,6 +209,7 @@ impl LogGroup {
             hurried_ticks: 0,
             stands_aside: false,
             confirmed_reads: Vec::new(),
+            stuck_ticks: 0,
         };
         group.draw_timeout();
         Ok(group)
@@ -238,7 +243,9 @@ impl LogGroup {
     /// Advances time by one tick.
     pub fn tick(&mut self) {
         self.hurried_ticks = self.hurried_ticks.saturating_sub(1);
-        if self.node.raft.state == StateRole::Leader {
+        let leads = self.node.raft.state == StateRole::Leader;
+        self.stuck_ticks = if leads && self.applied < self.last() { self.stuck_ticks + 1 } else { 0 };
+        if leads {
             self.node.tick();
         } else {
             self.run_inquiry();
@@ -441,7 +448,26 @@ impl LogGroup {
     /// and all others. A proposal may be lost.
     pub fn propose(&mut self, command: Vec<u8>) -> Result<(), ProposeRefusal> {
         self.refuse_unless_leader()?;
+        // The command would wait in the log, and take effect long after its proposer has given up.
+        if self.is_stuck() {
+            return Err(ProposeRefusal::Busy);
+        }
         self.node.propose(Vec::new(), command).map_err(|_| ProposeRefusal::Busy)
+    }
+
+    /// Whether this member leads, but has long waited for the disks to store its next entry. It
+    /// still serves reads.
+    #[must_use]
+    pub fn is_stuck(&self) -> bool {
+        self.stuck_ticks >= ELECTION_TICKS
+    }
+
+    /// Whether the other members have committed entries that this member's disk lacks. It can
+    /// neither apply those nor serve reads until they are written.
+    #[must_use]
+    pub fn is_outrun(&self) -> bool {
+        let log = &self.node.raft.raft_log;
+        log.committed > log.persisted
     }
 
     /// Proposes to change a member's rank.
@@ -507,7 +533,7 @@ impl LogGroup {
     pub fn persisted(&mut self, number: u64) -> Vec<Effect> {
         let mut effects = Vec::new();
         while let Some(first) = self.outstanding.front()
-            && (first.number <= number || !first.must_be_written)
+            && (first.number <= Some(number) || !first.must_be_written)
         {
             effects.extend(self.release());
         }
@@ -519,39 +545,17 @@ impl LogGroup {
     pub fn take_effects(&mut self) -> Vec<Effect> {
         let mut effects = Vec::new();
         while self.node.has_ready() {
-            let mut ready = self.node.ready();
-            let number = ready.number();
-            self.confirmed_reads.extend(ready.take_read_states());
-            effects.extend(to_send(ready.take_messages()).map(Effect::Send));
-            let mut changes = Vec::new();
-            let mut restored = None;
-            if !ready.snapshot().is_empty() {
-                let snapshot = Snapshot::from_raft(ready.snapshot());
-                self.applied = snapshot.index;
-                restored = Some(snapshot.index);
-                effects.push(Effect::Restore { index: snapshot.index, state: snapshot.state.clone() });
-                self.log_mut().restore(snapshot.clone());
-                changes.push(Change::Restore(snapshot));
+            // Reads and messages bypass `Ready`, because `raft` keeps a record of each one for as
+            // long as a write is outstanding, and a disk may be full for weeks.
+            self.confirmed_reads.append(&mut self.node.raft.read_states);
+            let messages = to_send(std::mem::take(&mut self.node.raft.msgs));
+            let (waiting, prompt): (Vec<_>, Vec<_>) = messages.partition(|message| self.waits_for_disk(message));
+            effects.extend(prompt.into_iter().map(Effect::Send));
+            if self.node.has_ready() {
+                self.take_ready(waiting, &mut effects);
+            } else {
+                self.hold_back(Outstanding { messages: waiting, ..Outstanding::default() });
             }
-            let entries: Vec<Entry> = ready.entries().iter().map(Entry::from_raft).collect();
-            if !entries.is_empty() {
-                self.log_mut().append(&entries);
-                changes.push(Change::Append(entries));
-            }
-            if let Some(hard) = ready.hs() {
-                let hard = HardState::from_raft(hard);
-                self.log_mut().hard = hard;
-                changes.push(Change::Hard(hard));
-            }
-            let committed = ready.take_committed_entries();
-            let messages: Vec<Message> = to_send(ready.take_persisted_messages()).collect();
-            self.node.advance_append_async(ready);
-            let must_be_written = !changes.is_empty();
-            self.hold_back(Outstanding { number, must_be_written, messages, restored });
-            if must_be_written {
-                effects.push(Effect::Persist { changes, then: Some(number) });
-            }
-            effects.extend(committed.iter().filter_map(|entry| self.apply(&Entry::from_raft(entry))));
             // Messages that do not wait for a write are sent at once.
             while self.outstanding.front().is_some_and(|first| !first.must_be_written) {
                 effects.extend(self.release());
@@ -560,8 +564,48 @@ impl LogGroup {
         effects
     }
 
-    /// Queues messages until the disk has caught up. Heartbeats keep arriving while a disk is full,
-    /// so a new reply replaces the queued one of the same kind and receiver.
+    /// A leader sends while it writes. The reply to a heartbeat promises nothing about the disk: it
+    /// only says that this member knows no later term. So reads go on while disks are full or hang.
+    fn waits_for_disk(&self, message: &Message) -> bool {
+        self.node.raft.state != StateRole::Leader && message.kind != Kind::HeartbeatReply
+    }
+
+    /// Turns the next `Ready` into effects. `messages` wait for its writes.
+    fn take_ready(&mut self, messages: Vec<Message>, effects: &mut Vec<Effect>) {
+        let mut ready = self.node.ready();
+        let number = Some(ready.number());
+        let mut changes = Vec::new();
+        let mut restored = None;
+        if !ready.snapshot().is_empty() {
+            let snapshot = Snapshot::from_raft(ready.snapshot());
+            self.applied = snapshot.index;
+            restored = Some(snapshot.index);
+            effects.push(Effect::Restore { index: snapshot.index, state: snapshot.state.clone() });
+            self.log_mut().restore(snapshot.clone());
+            changes.push(Change::Restore(snapshot));
+        }
+        let entries: Vec<Entry> = ready.entries().iter().map(Entry::from_raft).collect();
+        if !entries.is_empty() {
+            self.log_mut().append(&entries);
+            changes.push(Change::Append(entries));
+        }
+        if let Some(hard) = ready.hs() {
+            let hard = HardState::from_raft(hard);
+            self.log_mut().hard = hard;
+            changes.push(Change::Hard(hard));
+        }
+        let committed = ready.take_committed_entries();
+        self.node.advance_append_async(ready);
+        let must_be_written = !changes.is_empty();
+        self.hold_back(Outstanding { number, must_be_written, messages, restored });
+        if must_be_written {
+            effects.push(Effect::Persist { changes, then: number });
+        }
+        effects.extend(committed.iter().filter_map(|entry| self.apply(&Entry::from_raft(entry))));
+    }
+
+    /// Queues messages until the disk has caught up. Appends keep arriving while a disk is full, so
+    /// a new reply replaces the queued one of the same kind and receiver.
     fn hold_back(&mut self, next: Outstanding) {
         match self.outstanding.back_mut() {
             Some(last) if !last.must_be_written && !next.must_be_written => {
@@ -569,7 +613,7 @@ impl LogGroup {
                     |old: &Message| next.messages.iter().any(|new| (new.to, new.kind) == (old.to, old.kind));
                 last.messages.retain(|old| !is_said_anew(old));
                 last.messages.extend(next.messages);
-                last.number = next.number;
+                last.number = next.number.or(last.number);
             }
             _ => self.outstanding.push_back(next),
         }
@@ -578,8 +622,8 @@ impl LogGroup {
     /// Marks the oldest outstanding write as durable and returns its messages.
     fn release(&mut self) -> impl Iterator<Item = Effect> + use<> {
         let first = self.outstanding.pop_front();
-        if let Some(first) = &first {
-            self.node.on_persist_ready(first.number);
+        if let Some(number) = first.as_ref().and_then(|first| first.number) {
+            self.node.on_persist_ready(number);
         }
         if let Some(index) = first.as_ref().and_then(|first| first.restored) {
             self.node.advance_apply_to(index);
@@ -589,6 +633,7 @@ impl LogGroup {
 
     fn apply(&mut self, entry: &Entry) -> Option<Effect> {
         self.applied = entry.index;
+        self.stuck_ticks = 0;
         let effect = match &entry.content {
             Content::Nothing => None,
             Content::Command(command) => Some(Effect::Apply { index: entry.index, command: command.clone() }),

@@ -183,11 +183,11 @@ pub enum ChangeError {
     /// The change was rejected. Nothing has changed.
     #[error(transparent)]
     Refused(#[from] CommandError),
-    /// A majority of the voters is unreachable. Nothing was changed. Reads and writes of items
-    /// continue.
+    /// A majority of the voters is unreachable, or cannot write. Nothing was changed. Reads and
+    /// writes of items do not wait for the voters.
     #[error(
-        "no leader: a majority of the metadata voters cannot be reached (if they are lost, use `cluster recover`); \
-         nothing was changed"
+        "no leader: a majority of the metadata voters cannot be reached (if they are lost, use `cluster recover`), \
+         or cannot write to their disks; nothing was changed"
     )]
     NoLeader,
     /// The change was proposed and may still be committed, or it is committed and too few replicas

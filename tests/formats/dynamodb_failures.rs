@@ -161,7 +161,7 @@ async fn a_batch_whose_items_are_all_in_transactions_is_throttled() {
 #[actix::test]
 async fn tables_without_a_leader_are_service_unavailable() {
     let words = "no leader: a majority of the metadata voters cannot be reached (if they are lost, use \
-                 `cluster recover`); nothing was changed"
+                 `cluster recover`), or cannot write to their disks; nothing was changed"
         .to_owned();
     all_answer(Failure::NoLeader, TABLES, &("ServiceUnavailable", 503, words)).await;
 }

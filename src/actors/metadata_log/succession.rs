@@ -1,5 +1,6 @@
-//! Moves the leadership of the log away from a node that is down, leaving, sick, or at the end of a
-//! sick link. The leader steps down and stands aside, and its followers skip the election timeout.
+//! Moves the leadership of the log away from a node that is down, leaving, sick, unable to write,
+//! or at the end of a sick link. The leader steps down and stands aside, and its followers skip the
+//! election timeout.
 
 use std::time::Duration;
 
@@ -42,6 +43,13 @@ impl MetadataLog {
             Leader::ThisNode if self.disk.is_stalled() && self.group.electorate().voters.len() > 2 => {
                 self.step_down("the disk is stalled")
             }
+            // The others have just shown that they can write, which an election needs.
+            Leader::ThisNode if self.is_refused && self.group.is_outrun() => self.step_down("the disk is full"),
+            // Voters answer heartbeats even if they cannot write. Another leader may reach enough
+            // that can.
+            Leader::ThisNode if self.group.is_stuck() && self.lacks_link_to_healthy_voter() => {
+                self.step_down("too few of the voters that this node reaches can write")
+            }
             _ => {}
         }
     }
@@ -50,6 +58,11 @@ impl MetadataLog {
         let reached = self.view.reachable.iter().filter(|node| self.is_voter(node));
         let members = self.metadata.members().keys().filter(|node| self.is_voter(node));
         reached.count() > members.count() / 2
+    }
+
+    fn lacks_link_to_healthy_voter(&self) -> bool {
+        let mut voters = self.metadata.members().keys().filter(|node| self.is_voter(node));
+        voters.any(|node| self.view.avoids(node) && !self.view.diagnosis.is_sick(node))
     }
 
     pub(super) fn is_answering(&self, node: &NodeId) -> bool {

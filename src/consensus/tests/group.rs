@@ -271,7 +271,9 @@ fn members_agree_whatever_is_lost_doubled_reordered_or_forgotten() {
         }
         let last = world.agreed.keys().last().copied().unwrap_or(0);
         busy += usize::from(world.agreed.len() > 5);
-        world.calm(|world| world.leader().is_some());
+        // A leader whose entries are still stuck from the faults would refuse the marker.
+        let is_stuck = |member: &Member| member.group.as_ref().is_some_and(LogGroup::is_stuck);
+        world.calm(|world| world.leader().is_some_and(|leader| !is_stuck(&world.members[&leader])));
         let leader = world.leader().expect("a leader");
         let marker = b"the last one".to_vec();
         world.with(leader, |group| group.propose(marker.clone())).expect("it runs").expect("it leads");

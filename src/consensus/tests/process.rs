@@ -279,10 +279,45 @@ fn a_leader_does_not_believe_a_follower_that_has_more_than_it_has() {
 fn answers_do_not_pile_up_while_the_disk_is_full() {
     let mut subject = Subject::new(begun(&[1, 2, 3]));
     subject.hear(&snapshot_of(500));
-    (0..1_000).for_each(|_| subject.hear(&said(Kind::Heartbeat, 2, 2)));
+    let append = Message { index: 500, log_term: 2, ..said(Kind::Append, 2, 2) };
+    (0..1_000).for_each(|_| subject.hear(&append));
     (0..9).for_each(|_| subject.write());
-    let answers = subject.sent.iter().filter(|sent| sent.kind == Kind::HeartbeatReply).count();
+    let answers = subject.sent.iter().filter(|sent| sent.kind == Kind::AppendReply).count();
     assert!((1..5).contains(&answers), "{answers} answers to one leader");
+}
+
+#[test]
+fn a_follower_with_a_full_disk_answers_heartbeats_but_acknowledges_no_entry() {
+    let mut subject = Subject::new(begun(&[1, 2, 3]));
+    let entries = vec![Entry { index: 2, term: 2, content: Content::Nothing }];
+    subject.hear(&Message { index: 1, log_term: 1, entries, ..said(Kind::Append, 2, 2) });
+    subject.hear(&Message { context: Bytes::from_static(b"a read"), ..said(Kind::Heartbeat, 2, 2) });
+    let sent: Vec<(Kind, &[u8])> = subject.sent.iter().map(|sent| (sent.kind, &sent.context[..])).collect();
+    assert_eq!(sent, [(Kind::HeartbeatReply, &b"a read"[..])]);
+    subject.write();
+    assert_eq!(subject.sent.last().map(|sent| (sent.kind, sent.index)), Some((Kind::AppendReply, 2)));
+}
+
+#[test]
+fn a_leader_whose_entry_is_stuck_serves_reads_but_takes_no_more_proposals() {
+    let mut subject = Subject::new(begun(&[1, 2, 3]));
+    subject.happen(&Event::Tick(60));
+    for _ in 0..2 {
+        (0..9).for_each(|_| subject.write());
+        subject.elect();
+    }
+    subject.happen(&Event::Acknowledged(2));
+    subject.happen(&Event::Proposed);
+    (0..9).for_each(|_| subject.write());
+    let term = subject.group.term();
+    for _ in 0..100 {
+        subject.happen(&Event::Tick(1));
+        subject.hear(&said(Kind::HeartbeatReply, 2, term));
+    }
+    assert_eq!(subject.group.propose(b"late".to_vec()), Err(ProposeRefusal::Busy));
+    assert_eq!(subject.group.begin_read(1), Ok(()));
+    subject.happen(&Event::Acknowledged(2));
+    assert_eq!(subject.group.propose(b"in time".to_vec()), Ok(()));
 }
 
 #[test]
