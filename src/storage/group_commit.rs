@@ -83,6 +83,11 @@ pub trait CommitterSource: Send + Sync {
     fn record_commits(&self) -> u64 {
         0
     }
+
+    /// Counts the bytes of all committed keys and values, if that is known.
+    fn written_bytes(&self) -> u64 {
+        0
+    }
 }
 
 /// The commit thread. Dropping it without [`shutdown`](Self::shutdown) also drains and joins.
@@ -92,6 +97,7 @@ pub struct GroupCommit {
     failure: Arc<OnceLock<CommitError>>,
     stopwatch: Stopwatch,
     record_commits: Arc<AtomicU64>,
+    written_bytes: Arc<AtomicU64>,
 }
 
 /// Lets other threads see how long the commit thread has been waiting for the disk.
@@ -162,7 +168,7 @@ impl GroupCommit {
     pub fn start(storage: Arc<dyn Storage>, durability: Durability) -> std::io::Result<Self> {
         let (requests, queue) = mpsc::channel();
         let (failure, stopwatch) = (Arc::new(OnceLock::new()), Stopwatch::default());
-        let record_commits = Arc::default();
+        let (record_commits, written_bytes) = (Arc::default(), Arc::default());
         let mut thread = CommitThread {
             storage,
             durability,
@@ -172,9 +178,10 @@ impl GroupCommit {
             failure: Arc::clone(&failure),
             stopwatch: stopwatch.clone(),
             record_commits: Arc::clone(&record_commits),
+            written_bytes: Arc::clone(&written_bytes),
         };
         let handle = std::thread::Builder::new().name("commit".to_owned()).spawn(move || thread.run())?;
-        Ok(Self { requests, thread: Some(handle), failure, stopwatch, record_commits })
+        Ok(Self { requests, thread: Some(handle), failure, stopwatch, record_commits, written_bytes })
     }
 
     /// Returns why the thread takes no more commits, if a commit or a periodic sync has failed and
@@ -215,6 +222,10 @@ impl CommitterSource for GroupCommit {
 
     fn record_commits(&self) -> u64 {
         self.record_commits.load(Ordering::Relaxed)
+    }
+
+    fn written_bytes(&self) -> u64 {
+        self.written_bytes.load(Ordering::Relaxed)
     }
 }
 
@@ -302,6 +313,7 @@ struct CommitThread {
     failure: Arc<OnceLock<CommitError>>,
     stopwatch: Stopwatch,
     record_commits: Arc<AtomicU64>,
+    written_bytes: Arc<AtomicU64>,
 }
 
 impl CommitThread {
@@ -378,7 +390,10 @@ impl CommitThread {
             self.disk_is_full = matches!(result, Err(CommitError::DiskFull { .. }));
         }
         match &result {
-            Ok(()) => self.note_unsynced(&group.batch),
+            Ok(()) => {
+                self.note_unsynced(&group.batch);
+                self.written_bytes.fetch_add(group.batch.bytes() as u64, Ordering::Relaxed);
+            }
             Err(error) => self.note_failure(error),
         }
         if result.is_ok() && group.batch.writes().iter().any(|write| write.space() != Space::Meta) {
@@ -556,6 +571,7 @@ mod tests {
         assert!(matches!(next(&b_outcomes), (7, 7, Ok(()))));
         assert!(a_outcomes.try_recv().is_err() && b_outcomes.try_recv().is_err());
         assert_eq!((a.backlog_bytes(), b.backlog_bytes()), (0, 0));
+        assert_eq!(rig.group_commit.written_bytes(), 21 * 13);
     }
 
     #[test]

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use slipring_dynamo::health::{SLOW_DISK_MS, Samples, Vitals};
+use slipring_dynamo::health::{LoadSamples, SLOW_DISK_MS, Samples, Vitals};
 use slipring_dynamo::meta_keys::DISK_PROBE;
 use slipring_metrics::Metrics;
 use slipring_storage::{Batch, CommitterSource, Readers, Space};
@@ -37,7 +37,9 @@ pub(crate) struct DiskWatch {
     metrics: Metrics,
     /// The longest write that was seen during the current sample.
     longest_write: Duration,
-    syncs: Samples,
+    /// What had been written when the current sample began.
+    written_bytes: u64,
+    syncs: LoadSamples,
     reads: Samples,
     last_read: Instant,
     is_stalled: bool,
@@ -58,7 +60,8 @@ impl DiskWatch {
             health,
             metrics,
             longest_write: Duration::ZERO,
-            syncs: Samples::default(),
+            written_bytes: 0,
+            syncs: LoadSamples::default(),
             reads: Samples::default(),
             last_read: Instant::now(),
             is_stalled: false,
@@ -78,7 +81,8 @@ impl DiskWatch {
 
     /// Ends a sample, and returns the disk's part of the vitals.
     pub(super) fn sample(&mut self) -> Vitals {
-        self.syncs.add(std::mem::take(&mut self.longest_write), 0);
+        let written_before = std::mem::replace(&mut self.written_bytes, self.commit.written_bytes());
+        self.syncs.add(std::mem::take(&mut self.longest_write), self.written_bytes - written_before);
         if let Some((mean, count)) = self.health.take_lookups() {
             self.reads.add(mean, count);
             self.last_read = Instant::now();

@@ -12,7 +12,7 @@ use actix::{Actor, ActorFutureExt as _, AsyncContext as _, Context, Handler, Rec
 use slipring_dynamo::failure_detection::own_time::TICK;
 use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_dynamo::health::{
-    Diagnosis, LinkHistory, LinkVitals, SAMPLE_INTERVAL, Samples, Symptom, Vitals, judge, needs_judging,
+    Diagnosis, LinkHistory, LinkVitals, SAMPLE_INTERVAL, Samples, Symptom, Vitals, Zones, judge, needs_judging,
 };
 use slipring_dynamo::node_id::NodeId;
 use slipring_messages::admin::AdminError;
@@ -125,7 +125,7 @@ impl HealthMonitor {
         self.heard.retain(|node, at| members.contains(node) && at.elapsed() < REPORT_VALID);
         self.reports.retain(|node, _| self.heard.contains_key(node));
         let sidelined = self.parts.view.topology.sidelined();
-        let diagnosis = judge(&self.diagnosis, &self.history, &members, sidelined, &self.reports);
+        let diagnosis = judge(&self.diagnosis, &self.history, &members, &self.zones(), sidelined, &self.reports);
         self.history.add(&self.diagnosis, &diagnosis);
         if diagnosis != self.diagnosis {
             sickness::log_changes(&self.diagnosis, &diagnosis);
@@ -133,6 +133,16 @@ impl HealthMonitor {
             self.parts.ring.do_send(DiagnosisChanged(diagnosis.clone()));
             self.diagnosis = diagnosis;
         }
+    }
+
+    fn zones(&self) -> Zones {
+        let mut zones = Zones::new();
+        for member in self.parts.view.members.iter().map(|known| &known.member) {
+            if let Some(zone) = &member.zone {
+                zones.entry(zone.clone()).or_default().push(member.id.clone());
+            }
+        }
+        zones
     }
 }
 

@@ -1,5 +1,7 @@
 //! Puts a diagnosis into words, for `status`, `/health`, the log and the history.
 
+use std::collections::BTreeMap;
+
 use slipring_dynamo::health::{Diagnosis, Symptom};
 use slipring_dynamo::node_id::NodeId;
 use slipring_messages::cluster::View;
@@ -7,29 +9,59 @@ use slipring_messages::health::{Sickness, Warning, WarningCode};
 use tracing::{info, warn};
 
 pub(super) fn describe(view: &View) -> Vec<Sickness> {
-    let sickness = |node: &NodeId, peer: Option<&NodeId>, symptom: Symptom| {
-        let is_shed = peer.is_none() && view.topology.sidelined().contains(node);
-        Sickness::new(node.clone(), peer.cloned(), symptom, is_shed)
-    };
-    let nodes = view.diagnosis.nodes.iter().map(|(node, symptom)| sickness(node, None, *symptom));
-    let links = view.diagnosis.links.iter().map(|((node, peer), symptom)| sickness(node, Some(peer), *symptom));
-    nodes.chain(links).collect()
+    let mut all = Vec::new();
+    for (node, symptom) in &view.diagnosis.nodes {
+        let mut sickness = Sickness::new(node.clone(), None, *symptom, is_shed(view, node));
+        sickness.reason = reason_of(&view.diagnosis, node, *symptom);
+        all.push(sickness);
+    }
+    for ((node, peer), symptom) in &view.diagnosis.links {
+        all.push(Sickness::new(node.clone(), Some(peer.clone()), *symptom, false));
+    }
+    all
 }
 
+/// A sick zone gets one warning for all its nodes.
 pub(crate) fn warnings(view: &View) -> Vec<Warning> {
-    let warning = |Sickness { node, peer, reason, is_shed, .. }: Sickness| {
-        if let Some(peer) = peer {
-            let message = format!("the link between {node} and {peer} is sick, because {reason}: requests go round it");
-            return WarningCode::LinkSick.says(message);
+    let mut all = Vec::new();
+    let mut zones: BTreeMap<(&String, Symptom), Vec<&NodeId>> = BTreeMap::new();
+    for (node, symptom) in &view.diagnosis.nodes {
+        match view.diagnosis.sick_with_zone.get(node) {
+            Some(zone) => zones.entry((zone, *symptom)).or_default().push(node),
+            None => all.push(warning(view, node.as_str(), *symptom, is_shed(view, node))),
         }
-        let effect = match (is_shed, view.diagnosis.is_shedding_off) {
-            (true, _) => "other nodes lead its partitions",
-            (false, true) => "it still leads, since failure_detection.shed_sick_nodes is off",
-            (false, false) => "it leads until other nodes can take over",
-        };
-        WarningCode::NodeSick.says(format!("{node} is sick, because {reason}: {effect}"))
+    }
+    for ((zone, symptom), nodes) in zones {
+        let names: Vec<&str> = nodes.iter().map(|node| node.as_str()).collect();
+        let subject = format!("zone {zone} ({})", names.join(", "));
+        all.push(warning(view, &subject, symptom, nodes.iter().all(|node| is_shed(view, node))));
+    }
+    for ((node, peer), symptom) in &view.diagnosis.links {
+        let reason = symptom.reason();
+        let message = format!("the link between {node} and {peer} is sick, because {reason}: requests go round it");
+        all.push(WarningCode::LinkSick.says(message));
+    }
+    all
+}
+
+fn warning(view: &View, subject: &str, symptom: Symptom, is_shed: bool) -> Warning {
+    let effect = match (is_shed, view.diagnosis.is_shedding_off) {
+        (true, _) => "other nodes lead its partitions",
+        (false, true) => "it still leads, since failure_detection.shed_sick_nodes is off",
+        (false, false) => "it leads until other nodes can take over",
     };
-    describe(view).into_iter().map(warning).collect()
+    WarningCode::NodeSick.says(format!("{subject} is sick, because {}: {effect}", symptom.reason()))
+}
+
+fn is_shed(view: &View, node: &NodeId) -> bool {
+    view.topology.sidelined().contains(node)
+}
+
+fn reason_of(diagnosis: &Diagnosis, node: &NodeId, symptom: Symptom) -> String {
+    match diagnosis.sick_with_zone.get(node) {
+        Some(zone) => format!("its zone {zone} is sick, because {}", symptom.reason()),
+        None => symptom.reason().to_owned(),
+    }
 }
 
 /// Returns the sickness for which load balancers should avoid this node. A flapping node serves
@@ -38,13 +70,14 @@ pub fn unreadiness(view: &View) -> Option<Warning> {
     match view.diagnosis.reason_to_shed(&view.local)? {
         Symptom::DiskStalled => Some(WarningCode::DiskStalled.says("its disk is stalled")),
         Symptom::Flapping => None,
-        symptom => view.has_healthy_majority().then(|| WarningCode::NodeSick.says(symptom.reason())),
+        _ if !view.has_healthy_majority() => None,
+        symptom => Some(WarningCode::NodeSick.says(reason_of(&view.diagnosis, &view.local, symptom))),
     }
 }
 
 /// Returns a sentence for each node and link that is sick `now`, and was not `before`.
 pub(crate) fn onsets(before: &Diagnosis, now: &Diagnosis) -> Vec<String> {
-    let sentence = |(subject, symptom): (String, Symptom)| format!("{subject} fell sick: {}", symptom.reason());
+    let sentence = |(subject, reason): (String, String)| format!("{subject} fell sick: {reason}");
     only_in(now, before).into_iter().map(sentence).collect()
 }
 
@@ -61,14 +94,14 @@ pub(super) fn log_changes(before: &Diagnosis, now: &Diagnosis) {
     }
 }
 
-/// Names the nodes and links that are sick in `one` diagnosis, but not in the `other`.
-fn only_in(one: &Diagnosis, other: &Diagnosis) -> Vec<(String, Symptom)> {
+/// Returns the name and the reason of each node and link that is sick only in the `one` diagnosis.
+fn only_in(one: &Diagnosis, other: &Diagnosis) -> Vec<(String, String)> {
     let mut found = Vec::new();
     for (node, symptom) in one.nodes.iter().filter(|(node, _)| !other.is_sick(node)) {
-        found.push((format!("node `{node}`"), *symptom));
+        found.push((format!("node `{node}`"), reason_of(one, node, *symptom)));
     }
     for ((first, second), symptom) in one.links.iter().filter(|(link, _)| !other.links.contains_key(*link)) {
-        found.push((format!("the link between `{first}` and `{second}`"), *symptom));
+        found.push((format!("the link between `{first}` and `{second}`"), symptom.reason().to_owned()));
     }
     found
 }

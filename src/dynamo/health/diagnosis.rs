@@ -55,6 +55,8 @@ pub(crate) type Link = (NodeId, NodeId);
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Diagnosis {
     pub nodes: BTreeMap<NodeId, Symptom>,
+    /// Those of the sick nodes whose symptom is their whole zone's, and that zone.
+    pub sick_with_zone: BTreeMap<NodeId, String>,
     /// The sick links between healthy nodes.
     pub links: BTreeMap<Link, Symptom>,
     /// The healthy nodes that a sick one has lost, although another healthy one reaches them.
@@ -66,6 +68,11 @@ pub struct Diagnosis {
 impl Diagnosis {
     pub fn is_sick(&self, node: &NodeId) -> bool {
         self.nodes.contains_key(node)
+    }
+
+    pub(super) fn symptom_of_zone(&self, zone: &str) -> Option<Symptom> {
+        let (node, _) = self.sick_with_zone.iter().find(|(_, sick)| *sick == zone)?;
+        self.nodes.get(node).copied()
     }
 
     #[cfg(test)]

@@ -1,56 +1,46 @@
-//! Judges each node and each link beside its peers.
-//!
-//! A *suspect* is sick if a delay keeps recurring, is long enough to do harm, and is far longer
-//! than any that its peers have had meanwhile. So no node is sick in a cluster that is slow
-//! throughout. Where load can cause the delay, some peer must also do about as much work, because
-//! the leader of a hot partition would only pass its trouble on.
+//! Judges the nodes, then the zones, and then the links between the nodes that are left.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::diagnosis::{Diagnosis, Link, Symptom};
+use super::evidence::{Evidence, link_reading, own_reading};
 use super::link_history::LinkHistory;
-use super::vitals::{LinkVitals, Reading, Vitals};
+use super::trial::{OUTAGE_MS, Rule, SLOW_DISK_MS, Trial, minority_of};
+use super::vitals::Vitals;
 use crate::node_id::NodeId;
 
-/// A sync or a read is slow from this time on.
-pub const SLOW_DISK_MS: u32 = 200;
+/// The members of each zone.
+pub type Zones = BTreeMap<String, Vec<NodeId>>;
 
 /// A stalled disk is nothing special while most disks take this long.
 const CRAWLING_DISK_MS: u32 = 1_000;
-
-/// An outage counts as a delay of this length.
-const OUTAGE_MS: u32 = 1_000;
-
-/// A suspect's delay must be this many times that of its peers.
-const RATIO: u32 = 4;
 
 /// A node falls sick by its links only if this many are, or all. One sick link and another that is
 /// slow by chance say nothing about the end that they share.
 const SICK_LINKS_MIN: usize = 3;
 
-/// A symptom, and the shortest delay that counts as one.
-#[derive(Clone, Copy)]
-struct Rule {
-    symptom: Symptom,
-    floor_ms: u32,
-}
+/// The floors of the network lie below the 200 ms after which TCP resends a lost packet.
+const SLOW_NETWORK: Rule = Rule { symptom: Symptom::SlowNetwork, floor_ms: 150 };
+const CONGESTED: Rule = Rule { symptom: Symptom::Congested, floor_ms: 400 };
+const FLAPPING: Rule = Rule { symptom: Symptom::Flapping, floor_ms: OUTAGE_MS };
 
-/// Causes come before their effects: a process without CPU time also answers its pings late. The
-/// floors of the network lie below the 200 ms after which TCP resends a lost packet.
+/// Causes come before their effects: a process without CPU time also answers its pings late.
 const NODE_RULES: [Rule; 6] = [
     Rule { symptom: Symptom::LittleCpu, floor_ms: 400 },
     Rule { symptom: Symptom::SlowSyncs, floor_ms: SLOW_DISK_MS },
     Rule { symptom: Symptom::SlowReads, floor_ms: SLOW_DISK_MS },
-    Rule { symptom: Symptom::SlowNetwork, floor_ms: 150 },
-    Rule { symptom: Symptom::Congested, floor_ms: 400 },
-    Rule { symptom: Symptom::Flapping, floor_ms: OUTAGE_MS },
+    SLOW_NETWORK,
+    CONGESTED,
+    FLAPPING,
 ];
 
+const ZONE_RULES: [Rule; 3] = [SLOW_NETWORK, CONGESTED, FLAPPING];
+
 const LINK_RULES: [Rule; 4] = [
-    Rule { symptom: Symptom::Flapping, floor_ms: OUTAGE_MS },
+    FLAPPING,
     Rule { symptom: Symptom::Down, floor_ms: OUTAGE_MS },
     Rule { symptom: Symptom::SlowNetwork, floor_ms: 190 },
-    Rule { symptom: Symptom::Congested, floor_ms: 400 },
+    CONGESTED,
 ];
 
 /// Whether these vitals have a delay that could make some node or link sick.
@@ -67,6 +57,7 @@ pub fn judge(
     before: &Diagnosis,
     history: &LinkHistory,
     members: &BTreeSet<NodeId>,
+    zones: &Zones,
     sidelined: &BTreeSet<NodeId>,
     reports: &BTreeMap<NodeId, Vitals>,
 ) -> Diagnosis {
@@ -77,7 +68,7 @@ pub fn judge(
     let evidence = Evidence { members, reports };
     diagnosis.nodes.extend(evidence.stalled().map(|node| (node.clone(), Symptom::DiskStalled)));
 
-    let minority = members.len().saturating_sub(1) / 2;
+    let minority = minority_of(members.len());
     for rule in NODE_RULES {
         for node in members {
             let had_it = before.nodes.get(node) == Some(&rule.symptom);
@@ -87,6 +78,7 @@ pub fn judge(
             }
         }
     }
+    evidence.add_sick_zones(zones, before, &mut diagnosis);
 
     let healthy: Vec<&NodeId> = members.iter().filter(|node| !diagnosis.is_sick(node)).collect();
     diagnosis.links = evidence.sick_links(before, &healthy);
@@ -116,40 +108,6 @@ pub fn judge(
     diagnosis
 }
 
-/// The test of one suspect for one symptom. Any doubt leaves the last verdict standing, so that
-/// verdicts do not flicker.
-#[derive(Clone, Copy)]
-struct Trial {
-    rule: Rule,
-    /// Whether the last diagnosis has found against the suspect.
-    had_it: bool,
-}
-
-impl Trial {
-    fn delay_ms(self, suspect: Reading) -> u32 {
-        if self.had_it { suspect.peak_ms } else { suspect.recurring_ms }
-    }
-
-    fn is_harmful(self, suspect: Reading) -> bool {
-        self.delay_ms(suspect) >= self.rule.floor_ms
-    }
-
-    fn is_far_better(self, peer: Reading, suspect: Reading) -> bool {
-        let peer_ms = if self.had_it { peer.recurring_ms } else { peer.peak_ms };
-        peer_ms < self.rule.floor_ms / 2 || peer_ms <= self.delay_ms(suspect) / RATIO
-    }
-
-    /// Whether the peer does at least four fifths of the suspect's work.
-    fn is_as_busy(self, peer: Reading, suspect: Reading) -> bool {
-        self.had_it || peer.work >= suspect.work - suspect.work / 5
-    }
-}
-
-struct Evidence<'a> {
-    members: &'a BTreeSet<NodeId>,
-    reports: &'a BTreeMap<NodeId, Vitals>,
-}
-
 impl Evidence<'_> {
     /// Returns the nodes whose disks hang. That needs no peer's word, unless most disks crawl.
     fn stalled(&self) -> impl Iterator<Item = &NodeId> {
@@ -167,13 +125,42 @@ impl Evidence<'_> {
         };
         let peers = self.members.iter().filter(|peer| *peer != node);
         let readings = peers.filter_map(|peer| self.of_node(peer, node, symptom));
-        let (better, alike): (Vec<Reading>, Vec<Reading>) =
-            readings.partition(|peer| trial.is_far_better(*peer, suspect));
-        // Two nodes of five may be sick at once. Three are more likely to share a hot partition.
-        let stands_out = alike.len() <= usize::from(self.members.len() >= 5);
-        let is_proven =
-            better.len() > self.members.len() / 2 && better.iter().any(|peer| trial.is_as_busy(*peer, suspect));
-        stands_out && (trial.had_it || is_proven)
+        trial.finds_against(suspect, readings.collect(), self.members.len())
+    }
+
+    /// Adds the nodes of each zone whose links to all other zones are sick. A zone counts as one
+    /// however many nodes it has, because replicas and votes are spread evenly over the zones.
+    fn add_sick_zones(&self, zones: &Zones, before: &Diagnosis, diagnosis: &mut Diagnosis) {
+        let mut healthy: BTreeMap<&str, Vec<&NodeId>> = BTreeMap::new();
+        for (zone, nodes) in zones {
+            healthy.insert(zone, nodes.iter().filter(|node| !diagnosis.is_sick(node)).collect());
+        }
+        // A node that is alone in its zone has been judged as a node.
+        for (zone, _) in zones.iter().filter(|(_, nodes)| nodes.len() > 1) {
+            let is_met = |rule: &Rule| {
+                let had_it = before.symptom_of_zone(zone) == Some(rule.symptom);
+                self.is_zone_sick(zone, &healthy, Trial { rule: *rule, had_it })
+            };
+            let Some(rule) = ZONE_RULES.into_iter().find(is_met) else { continue };
+            for &node in &healthy[zone.as_str()] {
+                diagnosis.nodes.insert(node.clone(), rule.symptom);
+                diagnosis.sick_with_zone.insert(node.clone(), zone.clone());
+            }
+        }
+    }
+
+    fn is_zone_sick(&self, zone: &str, zones: &BTreeMap<&str, Vec<&NodeId>>, trial: Trial) -> bool {
+        let reading_of = |name: &str| {
+            let others = zones.iter().filter(|(other, _)| **other != name && **other != zone);
+            let others: Vec<&[&NodeId]> = others.map(|(_, nodes)| nodes.as_slice()).collect();
+            self.of_zone(&zones[name], &others, trial.rule.symptom)
+        };
+        let Some(suspect) = reading_of(zone).filter(|reading| trial.is_harmful(*reading)) else {
+            return false;
+        };
+        let peers = zones.keys().filter(|peer| **peer != zone);
+        let readings = peers.filter_map(|peer| reading_of(peer));
+        trial.finds_against(suspect, readings.collect(), zones.len())
     }
 
     fn sick_links(&self, before: &Diagnosis, healthy: &[&NodeId]) -> BTreeMap<Link, Symptom> {
@@ -209,74 +196,5 @@ impl Evidence<'_> {
             let is_better = trial.is_far_better(there, suspect) && trial.is_far_better(onward, suspect);
             is_better && (trial.is_as_busy(there, suspect) || trial.is_as_busy(onward, suspect))
         })
-    }
-
-    /// Returns a node's reading, without its link to the suspect. Its network is as good as its
-    /// best link, and its CPU is as busy as its busiest one.
-    fn of_node(&self, node: &NodeId, suspect: &NodeId, symptom: Symptom) -> Option<Reading> {
-        let best_link = |symptom: Symptom| {
-            let peers = self.members.iter().filter(|peer| *peer != suspect);
-            peers.filter_map(|peer| self.of_link(node, peer, symptom)).reduce(best_of)
-        };
-        let Some(mut reading) = self.reports.get(node).and_then(|vitals| own_reading(vitals, symptom)) else {
-            return best_link(symptom);
-        };
-        if symptom == Symptom::LittleCpu {
-            reading.work = best_link(Symptom::Congested).map_or(0, |link| link.work);
-        }
-        Some(reading)
-    }
-
-    /// Combines what the two ends of a link report.
-    fn of_link(&self, one: &NodeId, other: &NodeId, symptom: Symptom) -> Option<Reading> {
-        let seen = |from: &NodeId, to: &NodeId| link_reading(self.reports.get(from)?.links.get(to)?, symptom);
-        let (there, back) = match (seen(one, other), seen(other, one)) {
-            (Some(there), Some(back)) => (there, back),
-            (there, back) => return there.or(back),
-        };
-        let mut worst = worst_of(there, back);
-        // A worker answers the pings, so a delay that only one end sees may be due to load.
-        if symptom == Symptom::SlowNetwork {
-            worst.recurring_ms = worst.recurring_ms.min(there.peak_ms).min(back.peak_ms);
-        }
-        Some(worst)
-    }
-}
-
-fn own_reading(vitals: &Vitals, symptom: Symptom) -> Option<Reading> {
-    match symptom {
-        Symptom::LittleCpu => Some(vitals.pauses),
-        Symptom::SlowSyncs => Some(vitals.syncs),
-        Symptom::SlowReads => Some(vitals.reads),
-        _ => None,
-    }
-}
-
-fn link_reading(link: &LinkVitals, symptom: Symptom) -> Option<Reading> {
-    let outage = Reading { recurring_ms: OUTAGE_MS, peak_ms: OUTAGE_MS, work: 0 };
-    match symptom {
-        Symptom::Flapping if link.is_flapping => Some(outage),
-        Symptom::Down if link.is_down => Some(outage),
-        _ if link.is_down => None,
-        Symptom::Flapping | Symptom::Down => Some(Reading::default()),
-        Symptom::SlowNetwork => Some(link.network),
-        Symptom::Congested => Some(link.queue),
-        _ => None,
-    }
-}
-
-fn best_of(one: Reading, other: Reading) -> Reading {
-    Reading {
-        recurring_ms: one.recurring_ms.min(other.recurring_ms),
-        peak_ms: one.peak_ms.min(other.peak_ms),
-        work: one.work.max(other.work),
-    }
-}
-
-fn worst_of(one: Reading, other: Reading) -> Reading {
-    Reading {
-        recurring_ms: one.recurring_ms.max(other.recurring_ms),
-        peak_ms: one.peak_ms.max(other.peak_ms),
-        work: one.work.max(other.work),
     }
 }

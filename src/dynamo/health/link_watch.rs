@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::load_samples::LoadSamples;
 use super::relapses::Relapses;
 use super::vitals::{LinkVitals, Samples};
 
@@ -23,7 +24,7 @@ pub struct LinkWatch {
     /// The shortest round trip that this process has seen.
     shortest: Option<Duration>,
     sample: Sample,
-    network: Samples,
+    network: LoadSamples,
     queue: Samples,
     /// Whether the connections of all threads are up.
     is_connected: bool,
@@ -50,7 +51,7 @@ impl LinkWatch {
         self.set_answers(true, now_ms);
         // The pings that a single outage has swallowed say nothing about the new connection.
         if !self.is_flapping {
-            self.network = Samples::default();
+            self.network.clear();
             self.queue = Samples::default();
         }
     }
@@ -82,7 +83,7 @@ impl LinkWatch {
         let usual = self.shortest.unwrap_or(DISTANCE_MAX).min(DISTANCE_MAX);
         let sample = std::mem::take(&mut self.sample);
         if self.is_connected {
-            self.network.add(sample.slowest_of_control.saturating_sub(usual), 0);
+            self.network.add(sample.slowest_of_control.saturating_sub(usual), sample.bytes);
             self.queue.add(sample.slowest_of_workers.saturating_sub(usual), sample.bytes);
         }
         self.pass_time(now_ms);

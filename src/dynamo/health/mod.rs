@@ -1,4 +1,4 @@
-//! Which nodes and links are *sick*: they work, but far worse than their peers.
+//! Which nodes, zones and links are *sick*: they work, but far worse than their peers.
 //!
 //! ```text
 //!   pings, syncs, reads, pauses ──▶ Vitals of each node ──▶ judge ──▶ Diagnosis
@@ -9,17 +9,22 @@
 //! diagnosis only says which node had better do some work.
 
 mod diagnosis;
+mod evidence;
 mod judgement;
 mod link_history;
 mod link_watch;
+mod load_samples;
 mod relapses;
 #[cfg(test)]
 mod tests;
+mod trial;
 mod vitals;
 
 pub use diagnosis::{Diagnosis, Symptom};
-pub use judgement::{SLOW_DISK_MS, judge, needs_judging};
+pub use judgement::{Zones, judge, needs_judging};
 pub use link_history::LinkHistory;
 pub use link_watch::LinkWatch;
+pub use load_samples::LoadSamples;
 pub(crate) use relapses::{FIRST_WAIT_MS, Relapses};
+pub use trial::SLOW_DISK_MS;
 pub use vitals::{LinkVitals, SAMPLE_INTERVAL, Samples, Vitals};

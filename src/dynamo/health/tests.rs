@@ -1,14 +1,16 @@
 //! A node that stands out is found, and no other one is blamed.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::time::Duration;
 
 use proptest::prelude::*;
 
 use super::diagnosis::{Diagnosis, Symptom};
-use super::judgement::judge;
+use super::judgement::{Zones, judge};
 use super::link_history::LinkHistory;
 use super::link_watch::LinkWatch;
+use super::load_samples::LoadSamples;
 use super::relapses::Relapses;
 use super::vitals::{LinkVitals, Reading, Samples, Vitals};
 use crate::node_id::NodeId;
@@ -26,6 +28,7 @@ fn steady(ms: u32) -> Reading {
 
 struct Cluster {
     members: BTreeSet<NodeId>,
+    zones: Zones,
     sidelined: BTreeSet<NodeId>,
     reports: BTreeMap<NodeId, Vitals>,
     diagnosis: Diagnosis,
@@ -39,11 +42,25 @@ impl Cluster {
             (node(at), Vitals { links: links.collect(), ..Vitals::default() })
         };
         Self {
+            zones: Zones::new(),
             sidelined: BTreeSet::new(),
             members: (0..size).map(node).collect(),
             reports: (0..size).map(report).collect(),
             diagnosis: Diagnosis::default(),
             history: LinkHistory::default(),
+        }
+    }
+
+    /// The zones are `z0`, `z1` and so on, and take the nodes in their order.
+    fn in_zones(sizes: &[usize]) -> Self {
+        let mut nodes = (0..).map(node);
+        let zone = |(at, size): (usize, &usize)| (format!("z{at}"), nodes.by_ref().take(*size).collect());
+        Self { zones: sizes.iter().enumerate().map(zone).collect(), ..Self::of(sizes.iter().sum()) }
+    }
+
+    fn change_links(&mut self, some: Range<usize>, others: Range<usize>, change: impl Fn(&mut LinkVitals)) {
+        for one in some {
+            others.clone().for_each(|other| self.change_link(one, other, &change));
         }
     }
 
@@ -72,7 +89,8 @@ impl Cluster {
     }
 
     fn judged(&mut self) -> &Diagnosis {
-        let diagnosis = judge(&self.diagnosis, &self.history, &self.members, &self.sidelined, &self.reports);
+        let diagnosis =
+            judge(&self.diagnosis, &self.history, &self.members, &self.zones, &self.sidelined, &self.reports);
         self.history.add(&self.diagnosis, &diagnosis);
         self.diagnosis = diagnosis;
         &self.diagnosis
@@ -97,7 +115,101 @@ fn any_delay() -> impl Strategy<Value = Symptom> {
     prop::sample::select(DELAYS.to_vec())
 }
 
+/// Returns the reading of a device that has carried one rate without delay, and then another with
+/// this delay.
+fn device(before_bytes_per_s: u64, bytes_per_s: u64, delay_ms: u64) -> Reading {
+    let mut samples = LoadSamples::default();
+    (0..10).for_each(|_| samples.add(Duration::ZERO, before_bytes_per_s));
+    (0..10).for_each(|_| samples.add(Duration::from_millis(delay_ms), bytes_per_s));
+    samples.reading()
+}
+
+fn zone_sizes() -> impl Strategy<Value = Vec<usize>> {
+    let sizes = (2..6_usize, prop::collection::vec(1..5_usize, 2..5));
+    sizes.prop_map(|(first, others)| [vec![first], others].concat())
+}
+
 proptest! {
+    #[test]
+    fn every_slow_minority_is_found(size in 3..26_usize, share in 0..12_usize, symptom in any_delay()) {
+        let slow = 1 + share % ((size - 1) / 2);
+        let mut cluster = Cluster::of(size);
+        (0..slow).for_each(|at| cluster.afflict(at, symptom, steady(1_500)));
+        let expected = Diagnosis { nodes: (0..slow).map(|at| (node(at), symptom)).collect(), ..Diagnosis::default() };
+        prop_assert_eq!(cluster.judged(), &expected);
+        prop_assert_eq!(cluster.judged(), &expected);
+    }
+
+    #[test]
+    fn a_zone_with_a_bad_uplink_is_named_until_it_recovers(sizes in zone_sizes(), kind in 0..3_usize) {
+        let symptom = [Symptom::SlowNetwork, Symptom::Congested, Symptom::Flapping][kind];
+        let mut cluster = Cluster::in_zones(&sizes);
+        let (inside, outside) = (0..sizes[0], sizes[0]..cluster.members.len());
+        cluster.change_links(inside.clone(), outside.clone(), |link| match symptom {
+            Symptom::SlowNetwork => link.network = steady(800),
+            Symptom::Congested => link.queue = steady(800),
+            _ => link.is_flapping = true,
+        });
+        let nodes: BTreeMap<NodeId, Symptom> = inside.clone().map(|at| (node(at), symptom)).collect();
+        for _ in 0..3 {
+            let diagnosis = cluster.judged();
+            prop_assert_eq!(&diagnosis.nodes, &nodes);
+            prop_assert!(diagnosis.sick_with_zone.keys().eq(nodes.keys()) && diagnosis.links.is_empty());
+        }
+        cluster.change_links(inside, outside, |link| *link = LinkVitals::default());
+        prop_assert!(cluster.judged().is_empty());
+    }
+
+    #[test]
+    fn a_slow_node_does_not_make_its_zone_sick(sizes in zone_sizes(), symptom in any_delay()) {
+        let mut cluster = Cluster::in_zones(&sizes);
+        cluster.afflict(0, symptom, steady(800));
+        let expected = Diagnosis { nodes: [(node(0), symptom)].into(), ..Diagnosis::default() };
+        prop_assert_eq!(cluster.judged(), &expected);
+    }
+
+    #[test]
+    fn no_zone_is_sick_if_all_are_far_apart(size in 2..5_usize, zones in 2..6_usize) {
+        let mut cluster = Cluster::in_zones(&vec![size; zones]);
+        for end in (1..zones).map(|zone| zone * size) {
+            cluster.change_links(0..end, end..zones * size, |link| link.network = steady(800));
+        }
+        prop_assert!(cluster.judged().is_empty());
+    }
+
+    /// The first node or zone leads everything, so only its own links carry data.
+    #[test]
+    fn the_busiest_network_is_sick_unless_its_load_has_grown(
+        zone_size in 1..4_usize,
+        before in 130_000..9_000_000_u64,
+        percent in prop_oneof![10..120_u64, 130..900_u64],
+    ) {
+        let mut cluster = Cluster::in_zones(&[zone_size; 3]);
+        let network = device(before, before * percent / 100, 300);
+        cluster.change_links(0..zone_size, zone_size..3 * zone_size, |link| link.network = network);
+        let diagnosis = cluster.judged();
+        prop_assert_eq!(diagnosis.nodes.len(), if percent < 125 { zone_size } else { 0 });
+        prop_assert!(diagnosis.links.is_empty());
+    }
+
+    #[test]
+    fn the_first_that_an_overload_reaches_are_not_sick(
+        size in 7..20_usize,
+        symptom in any_delay(),
+        others_percent in 0..100_u64,
+    ) {
+        let mut cluster = Cluster::of(size);
+        let (full, almost) = (device(0, 2_000_000, 900), device(0, 20_000 * others_percent, 0));
+        for (at, reading) in (0..size).rev().map(|at| (at, if at < 3 { full } else { almost })) {
+            cluster.afflict(at, symptom, reading);
+        }
+        if symptom == Symptom::LittleCpu {
+            cluster.change_links(0..size, 0..size, |link| link.queue.work = almost.work);
+            cluster.change_links(0..3, 0..size, |link| link.queue.work = full.work);
+        }
+        prop_assert!(cluster.judged().nodes.is_empty());
+    }
+
     #[test]
     fn one_slow_node_is_named_until_it_recovers(size in 3..8_usize, symptom in any_delay(), ms in 400..9_000_u32) {
         let mut cluster = Cluster::of(size);
@@ -252,6 +364,54 @@ fn the_leader_of_a_hot_partition_is_busy_rather_than_sick() {
     assert!(cluster.judged().is_empty());
     cluster.change_link(1, 2, |link| link.queue.work = 1_000);
     assert!(cluster.judged().is_sick(&node(0)), "its peers do the same work without delay");
+}
+
+#[test]
+fn a_load_that_has_grown_excuses_no_device_if_it_is_light_or_a_peer_has_it_too() {
+    for (bytes_per_s, peers_bytes_per_s, is_sick) in
+        [(2_000_000, 1_900_000, false), (2_000_000, 2_000_000, true), (100_000, 0, true)]
+    {
+        let mut cluster = Cluster::of(3);
+        cluster.vitals(0).syncs = device(0, bytes_per_s, 900);
+        cluster.vitals(1).syncs = device(0, peers_bytes_per_s, 0);
+        assert_eq!(cluster.judged().is_sick(&node(0)), is_sick, "{bytes_per_s} beside {peers_bytes_per_s}");
+    }
+}
+
+#[test]
+fn a_new_connection_knows_what_its_link_has_carried_without_delay() {
+    let work_after = |bytes: u64| {
+        let mut link = LinkWatch::default();
+        let mut last = None;
+        for (delay_ms, bytes) in [(0, 1_000), (900, bytes)] {
+            link.connected(0);
+            for _ in 0..6 {
+                link.control_pinged(Duration::from_millis(delay_ms), false, 0);
+                link.worker_pinged(Duration::ZERO, bytes);
+                last = link.report(true, 0);
+            }
+        }
+        last.unwrap().network.work
+    };
+    assert_eq!([work_after(1_000), work_after(2_000)], [0, 12_000]);
+}
+
+#[test]
+fn a_lossy_zone_is_sick_although_a_few_of_its_links_are_spared() {
+    let mut cluster = Cluster::in_zones(&[3, 3, 3]);
+    cluster.change_links(0..3, 3..9, |link| link.network = steady(250));
+    for (one, other) in [(0, 3), (1, 4), (2, 8)] {
+        cluster.change_link(one, other, |link| link.network = steady(0));
+    }
+    assert_eq!(cluster.judged().sick_with_zone.len(), 3);
+}
+
+#[test]
+fn a_slow_way_between_two_zones_is_blamed_on_neither() {
+    let mut cluster = Cluster::in_zones(&[2, 2, 2]);
+    cluster.change_links(0..2, 2..4, |link| link.network = steady(800));
+    cluster.wait(5);
+    assert_eq!((cluster.diagnosis.nodes.len(), cluster.diagnosis.links.len()), (0, 4));
 }
 
 #[test]

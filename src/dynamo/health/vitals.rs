@@ -17,6 +17,9 @@ const PERIODS: usize = 3;
 /// A period has this many samples, so that it catches a delay that only some packets have.
 const SAMPLES_PER_PERIOD: usize = 2;
 
+/// The seconds, and so the samples, that a reading covers.
+pub(super) const READING_S: u64 = (PERIODS * SAMPLES_PER_PERIOD) as u64;
+
 /// One node's report.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Vitals {

@@ -17,6 +17,7 @@ mod linearizability;
 mod moves;
 mod overload;
 mod replication;
+mod sick_groups;
 mod sickness;
 mod slow_followers;
 mod streams;

@@ -13,17 +13,18 @@ use super::seed;
 use crate::liveness::clients::Load;
 use crate::liveness::phase::{compare, expect_warnings};
 use crate::liveness::{Ward, steady_plan};
-use crate::run_liveness;
+use crate::world::cluster::Cluster;
 use crate::world::receiver::TABLE;
 use crate::world::sickness::{Ailment, Sickness};
 use crate::world::virtual_time::in_virtual_time;
+use crate::{Plan, run_liveness};
 
 const ALL: [usize; 3] = [0, 1, 2];
 
 /// This node is sick, but can still answer within the timeout.
 const SLOW_NODE: Sickness = Sickness { ailment: Ailment::Delay { round_trip_ms: 240 }, node: 2, peer: None };
 
-const fn seconds(count: u64) -> Duration {
+pub(super) const fn seconds(count: u64) -> Duration {
     Duration::from_secs(count)
 }
 
@@ -32,8 +33,12 @@ fn holds(script: impl AsyncFnOnce(&mut Ward)) {
 }
 
 fn holds_with(configure: fn(&mut Config), script: impl AsyncFnOnce(&mut Ward)) {
+    holds_in(&steady_plan(), |cluster| cluster.configure(configure), script);
+}
+
+pub(super) fn holds_in(plan: &Plan, prepare: impl FnOnce(&mut Cluster), script: impl AsyncFnOnce(&mut Ward)) {
     let run = async {
-        let mut ward = Ward::open(seed(), &steady_plan(), configure).await.unwrap();
+        let mut ward = Ward::open_with(seed(), plan, prepare).await.unwrap();
         script(&mut ward).await;
         ward.close().await;
         assert!(ward.cluster.broken().is_empty(), "{:?}", ward.cluster.broken());
@@ -43,7 +48,7 @@ fn holds_with(configure: fn(&mut Config), script: impl AsyncFnOnce(&mut Ward)) {
 }
 
 impl Ward {
-    fn timeline(&self) -> String {
+    pub(super) fn timeline(&self) -> String {
         let lines: Vec<String> = self.stage.trace.lines().iter().map(ToString::to_string).collect();
         lines.join("\n")
     }
@@ -60,7 +65,7 @@ impl Ward {
         assert!(self.is_sidelined(sickness.node), "{}", self.timeline());
     }
 
-    async fn expect_service(&self, nodes: &[usize], time: Duration) {
+    pub(super) async fn expect_service(&self, nodes: &[usize], time: Duration) {
         let since = Instant::now();
         self.clients.work(nodes, time).await;
         let attempts = self.clients.attempts_since(since);

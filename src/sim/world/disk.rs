@@ -73,11 +73,12 @@ impl Disk {
     /// Returns the committer for a new process, and the writer that must run in that process.
     pub(crate) fn open(&self, seed: u64) -> (SimulatedCommit, DiskWriter) {
         let (queue, waiting) = unbounded_channel();
-        let record_commits = Arc::default();
+        let (record_commits, written_bytes) = (Arc::default(), Arc::default());
         let syncs = Accesses::default();
         let writer = DiskWriter {
             syncs: syncs.clone(),
             record_commits: Arc::clone(&record_commits),
+            written_bytes: Arc::clone(&written_bytes),
             storage: self.storage.clone(),
             bandwidth: self.bandwidth.clone(),
             writing: Arc::clone(&self.writing),
@@ -90,7 +91,7 @@ impl Disk {
             waiting,
             rng: StdRng::seed_from_u64(seed),
         };
-        (SimulatedCommit { queue, record_commits, syncs }, writer)
+        (SimulatedCommit { queue, record_commits, written_bytes, syncs }, writer)
     }
 
     /// Returns the disk as a process reads it.
@@ -151,6 +152,7 @@ impl Disk {
 pub(crate) struct SimulatedCommit {
     queue: UnboundedSender<Waiting>,
     record_commits: Arc<AtomicU64>,
+    written_bytes: Arc<AtomicU64>,
     syncs: Accesses,
 }
 
@@ -166,6 +168,10 @@ impl CommitterSource for SimulatedCommit {
 
     fn record_commits(&self) -> u64 {
         self.record_commits.load(Ordering::Relaxed)
+    }
+
+    fn written_bytes(&self) -> u64 {
+        self.written_bytes.load(Ordering::Relaxed)
     }
 }
 
@@ -213,6 +219,7 @@ pub(crate) struct DiskWriter {
     held_back: Option<Waiting>,
     waiting: UnboundedReceiver<Waiting>,
     record_commits: Arc<AtomicU64>,
+    written_bytes: Arc<AtomicU64>,
     syncs: Accesses,
     rng: StdRng,
 }
@@ -293,6 +300,9 @@ impl DiskWriter {
         }
         let result = self.storage.commit(&batch, Persist::Sync);
         self.record_commits.fetch_add(u64::from(result.is_ok() && batch.stores_records()), Ordering::Relaxed);
+        if result.is_ok() {
+            self.written_bytes.fetch_add(batch.bytes() as u64, Ordering::Relaxed);
+        }
         self.is_stuck = self.defect == Some(Defect::FullForGood) && matches!(result, Err(CommitError::DiskFull { .. }));
         result
     }
