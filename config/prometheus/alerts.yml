@@ -1,4 +1,5 @@
-# Alerting rules for Prometheus. Load them with `rule_files: [alerts.yml]`, and scrape each node's HTTP port.
+# Alerting rules for Prometheus. Load them with `rule_files: [alerts.yml]`, and scrape each node's HTTP port
+# at least every 30 s. A rule's range is at most half of its `for`, because one event lingers for the whole range.
 groups:
   - name: slipring
     rules:
@@ -17,12 +18,12 @@ groups:
           summary: "{{ $labels.instance }} reaches too few members to serve requests"
           action: "slipring-admin status on that node names them, and its log says why"
       - alert: SlipringRequestsFail
-        expr: sum by (instance) (rate(slipring_requests_total{outcome="quorum_not_reached"}[5m])) > 0
+        expr: max by (job) (slipring_warnings{code="requests_failing"}) > 0 or sum by (job) (rate(slipring_requests_total{outcome="quorum_not_reached"}[1m])) > 0
         for: 2m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} finds too few replicas"
-          action: "slipring-admin status names the nodes that are missing"
+          summary: "requests keep failing"
+          action: "slipring-admin status names the nodes and the cause (docs/operate/monitoring.md#failing-and-slow-requests)"
       - alert: SlipringDiskFull
         expr: slipring_warnings{code="disk_full"} > 0 or slipring_disk_free_bytes < 5e9
         for: 1m
@@ -57,6 +58,20 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} reports that acknowledged writes may be lost"
           action: "run slipring-admin status within the hour, and check the tables (docs/operate/failures.md#timelines)"
+      - alert: SlipringRequestsSlow
+        expr: max by (job) (slipring_warnings{code="requests_slow"}) > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "many requests take longer than log.slow_request_ms"
+          action: "slipring-admin status names the nodes and the cause (docs/operate/monitoring.md#failing-and-slow-requests)"
+      - alert: SlipringDiskSlow
+        expr: max by (job) (slipring_warnings{code="disk_slow"}) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "some disks take half a second or more for a sync or a read"
+          action: "slipring-admin status names them; check the storage that they share, or add nodes"
       - alert: SlipringNodeSick
         expr: max by (job, peer) (max_over_time(slipring_node_sick[2m])) > 0
         for: 5m

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, AsyncContext, Context, Handler, Recipient, ResponseFuture};
+use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_dynamo::replicas::copies::Quorum;
 use slipring_dynamo::survival::Survival;
 use slipring_memory::Memory;
@@ -17,14 +18,14 @@ use slipring_messages::cluster::{ReadView, View};
 use slipring_messages::health::{DescribeHealth, DescribeSurvival, HealthReport, MemoryReport};
 use slipring_messages::hints::CountHints;
 use slipring_messages::load::DescribeImbalance;
-use slipring_messages::metadata::DescribeMetadata;
+use slipring_messages::metadata::{ConfirmMetadata, CountVotes, DescribeMetadata};
 use slipring_messages::repair::DescribeRepair;
 use slipring_messages::triggers::{DescribeTriggers, TriggerReport};
 use slipring_metrics::Metrics;
 use slipring_storage::Storage;
 use slipring_system::boxed_task::spawn_boxed;
 use slipring_system::resident_bytes;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 use tracing::warn;
 
 use super::access::AccessCheck;
@@ -40,6 +41,9 @@ const GAUGE_INTERVAL: Duration = Duration::from_secs(2);
 
 const REFRESHES_PER_MINUTE: usize = 60 / GAUGE_INTERVAL.as_secs() as usize;
 
+/// How long a report waits for a leader behind a relay. `status` gives each member one second.
+const RELAY_PATIENCE: Duration = Duration::from_millis(700);
+
 /// The dependencies and settings of an [`AdminSession`].
 #[derive(Clone)]
 pub struct AdminParts {
@@ -51,6 +55,9 @@ pub struct AdminParts {
     pub repair: Recipient<DescribeRepair>,
     /// Reports whether the metadata log has a leader.
     pub metadata: Recipient<DescribeMetadata>,
+    pub votes: Recipient<CountVotes>,
+    /// Finds a leader to which this node has no link.
+    pub confirm: Recipient<ConfirmMetadata>,
     /// Reports the nodes whose load is out of balance.
     pub imbalance: Recipient<DescribeImbalance>,
     /// Reports the nodes that run twice.
@@ -134,12 +141,15 @@ impl AdminSession {
             Refusals { requests: now.requests - before.requests, connections: now.connections - before.connections };
         async move {
             let stopping = |_| AdminError::Stopping;
+            let view = parts.view.send(ReadView).await.map_err(stopping)?;
+            let leader = parts.metadata.send(DescribeMetadata).await.map_err(stopping)??.leader;
             Ok(Observations {
-                view: parts.view.send(ReadView).await.map_err(stopping)?,
+                has_metadata_leader: leader.is_some() || reaches_leader_through_peers(&parts.confirm, &view).await,
+                view,
                 hints: parts.hints.send(CountHints).await.map_err(stopping)?,
                 lost_hints: parts.lost_hints.send(DescribeHints).await.map_err(stopping)??,
                 repair: parts.repair.send(DescribeRepair).await.map_err(stopping)??,
-                metadata: parts.metadata.send(DescribeMetadata).await.map_err(stopping)??,
+                votes: parts.votes.send(CountVotes).await.map_err(stopping)?,
                 imbalance: parts.imbalance.send(DescribeImbalance).await.map_err(stopping)?,
                 usage: usage.await,
                 doubles: parts.register.doubles(),
@@ -148,6 +158,7 @@ impl AdminSession {
                 zone,
                 findings,
                 keys_without_role: parts.access.keys_without_role(),
+                request_timeout: parts.memory.request_timeout,
                 is_durable: parts.storage.is_durable(),
                 rolled_back: parts.register.rolled_back_peers(),
                 now_ms: parts.time.wall()(),
@@ -207,9 +218,10 @@ impl Handler<DescribeHealth> for AdminSession {
         Box::pin(async move {
             let observed = observed.await?;
             metrics.triggers.refresh_gauges(&observed.view.local, observed.now_ms);
-            let warnings = observed.warnings(&metrics);
+            let mut warnings = observed.warnings(&metrics);
             metrics.health.show(&warnings);
-            metrics.health.show_survival(&observed.outlook().survival());
+            metrics.health.show_survival(&observed.survival(&[]));
+            warnings.extend(observed.warning_of_stalled_peers());
             Ok(HealthReport::new(warnings, memory))
         })
     }
@@ -222,7 +234,7 @@ impl Handler<DescribeSurvival> for AdminSession {
         let observed = self.observe();
         Box::pin(async move {
             let observed = observed.await?;
-            Ok(observed.outlook().without(&unfit).survival())
+            Ok(observed.survival(&unfit))
         })
     }
 }
@@ -248,8 +260,16 @@ impl Handler<ReadMetrics> for AdminSession {
     }
 }
 
+/// A node without a link to the leader knows of none, although its peers pass its requests on.
+async fn reaches_leader_through_peers(confirm: &Recipient<ConfirmMetadata>, view: &View) -> bool {
+    let has_relays = view.feature_level >= FeatureLevel::TABLE_FENCES && view.reachable.len() > 1;
+    let lacks_links = view.reachable.len() < view.members.len();
+    has_relays && lacks_links && matches!(timeout(RELAY_PATIENCE, confirm.send(ConfirmMetadata)).await, Ok(Ok(Ok(()))))
+}
+
 fn status(parts: &AdminParts, observed: Observations, uptime_s: u64) -> Status {
-    let warnings = observed.warnings(&parts.metrics).into_iter().map(|warning| warning.message).collect();
+    let warnings = observed.warnings(&parts.metrics).into_iter().chain(observed.warning_of_stalled_peers());
+    let warnings = warnings.map(|warning| warning.message).collect();
     let Observations { view, usage, hints, .. } = observed;
     let count = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
     let members = view.members.len();

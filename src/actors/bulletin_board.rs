@@ -73,16 +73,18 @@ impl BulletinBoard {
     fn is_due(&self, node: &NodeId) -> bool {
         match self.exchanges.get(node) {
             Some(Exchange::UnderWay) => false,
-            _ if !self.view.reachable.contains(node) || !self.bulletins.concern(node) => false,
-            Some(Exchange::Done { version, at }) => *version < self.bulletins.version() || at.elapsed() >= REPEAT_AFTER,
-            None => true,
+            _ if !self.view.reachable.contains(node) => false,
+            Some(Exchange::Done { version, .. }) if *version < self.bulletins.version() => true,
+            Some(Exchange::Done { at, .. }) => self.bulletins.concern(node) && at.elapsed() >= REPEAT_AFTER,
+            None => self.bulletins.concern(node),
         }
     }
 
     fn exchange(&mut self, node: NodeId, ctx: &mut Context<Self>) {
         let Some(peer) = self.peers.get(&node) else { return };
         let version = self.bulletins.version();
-        let request = ExchangeBulletins { from: self.view.local.clone(), bulletin: self.bulletins.own().clone() };
+        let request =
+            ExchangeBulletins { from: self.view.local.clone(), bulletin: self.bulletins.own(self.view.feature_level) };
         let (request, reply) = Together::alone(request);
         peer.do_send(request);
         self.exchanges.insert(node.clone(), Exchange::UnderWay);
@@ -122,7 +124,7 @@ impl Handler<Together<ExchangeBulletins>> for BulletinBoard {
     fn handle(&mut self, Together { requests, answers }: Together<ExchangeBulletins>, ctx: &mut Self::Context) {
         for (at, ExchangeBulletins { from, bulletin }) in requests.into_iter().enumerate() {
             self.bulletins.hear(from, bulletin, self.started.elapsed());
-            answers.give(at, Ok(self.bulletins.own().clone()));
+            answers.give(at, Ok(self.bulletins.own(self.view.feature_level)));
         }
         self.update(ctx);
     }

@@ -52,6 +52,8 @@ pub(super) fn remedies(code: WarningCode) -> Vec<Remedy> {
         Code::Imbalance => open("Load", "load"),
         Code::AwaitingRecovery | Code::RolledBack | Code::NodeSick => open("Nodes", "nodes"),
         Code::ZoneRisk | Code::ZoneChanged | Code::ZoneMissing => open("Nodes", "nodes"),
+        Code::RequestsFailing | Code::RequestsSlow => open("History", "history?last=5m"),
+        Code::DiskSlow | Code::DiskStalled => open("Nodes", "nodes"),
         Code::LinkSick => open("Links", "nodes#links"),
         Code::Backups | Code::WritesLost => open("Backups", "backups"),
         Code::StreamStuck | Code::StreamGap | Code::TriggerStuck | Code::TriggerGap => open("Tables", "tables"),

@@ -1,6 +1,6 @@
 //! What members tell each other that is too short-lived for the metadata log: the digests of their
-//! files, the triggers that they run, the receivers that they cannot reach, and where deleted
-//! streams have ended.
+//! files, the triggers that they run, the receivers that they cannot reach, where deleted streams
+//! have ended, and their troubles.
 //!
 //! Each member has one *bulletin*, which only it changes, and which travels whole. A member with
 //! nothing to say starts no exchange.
@@ -11,9 +11,11 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use slipring_item::TableId;
 
+use super::feature_level::FeatureLevel;
 use super::node_id::NodeId;
 use super::shared_files::{Differences, Entries, SharedFile};
 use super::triggers::reach::{Reach, Reaches};
+use super::trouble::Trouble;
 
 /// After its start, a node waits this long for the files of members that have not answered.
 const FIRST_ANSWER_WAIT: Duration = Duration::from_secs(10);
@@ -52,11 +54,19 @@ pub struct Bulletin {
     shard_ends: BTreeSet<ShardEnd>,
     /// The triggers whose calls it makes, each with the newest stream of its table.
     running: BTreeMap<String, TableId>,
+    /// Sent only from [`FeatureLevel::TROUBLES`] on.
+    #[serde(default, skip_serializing_if = "Trouble::is_none")]
+    trouble: Trouble,
 }
 
 impl Bulletin {
+    /// Returns the level that a member needs to read this bulletin.
+    pub fn required_level(&self) -> FeatureLevel {
+        if self.trouble.is_none() { FeatureLevel::BULLETINS } else { FeatureLevel::TROUBLES }
+    }
+
     fn is_empty(&self) -> bool {
-        self.files.values().all(Entries::is_empty) && !self.concerns_triggers()
+        self.files.values().all(Entries::is_empty) && !self.concerns_triggers() && self.trouble.is_none()
     }
 
     fn concerns_triggers(&self) -> bool {
@@ -74,6 +84,7 @@ pub enum Announcement {
     ShardEnd(ShardEnd),
     /// The stream for which the node runs the trigger with this name, if it does.
     Running(String, Option<TableId>),
+    Trouble(Trouble),
 }
 
 /// What a node concludes from all bulletins.
@@ -87,6 +98,8 @@ pub struct Findings {
     pub shard_ends: BTreeMap<ShardId, u64>,
     /// For each trigger, the oldest stream for which a reachable member runs it.
     pub running: BTreeMap<String, TableId>,
+    /// The reachable members that have any trouble.
+    pub troubles: BTreeMap<NodeId, Trouble>,
 }
 
 impl Findings {
@@ -133,8 +146,10 @@ impl Bulletins {
         Self { local, own, loaded: BTreeMap::new(), ends_expire: BTreeMap::new(), peers: BTreeMap::new() }
     }
 
-    pub fn own(&self) -> &Bulletin {
-        &self.own
+    /// Returns this node's bulletin, as the members of a cluster of this level can read it.
+    pub fn own(&self, level: FeatureLevel) -> Bulletin {
+        let trouble = if level >= FeatureLevel::TROUBLES { self.own.trouble } else { Trouble::default() };
+        Bulletin { trouble, ..self.own.clone() }
     }
 
     pub fn version(&self) -> u64 {
@@ -153,6 +168,8 @@ impl Bulletins {
             Announcement::Reach(trigger, Some(reach)) => self.own.reaches.insert(trigger, reach.clone()) != Some(reach),
             Announcement::Running(trigger, None) => self.own.running.remove(&trigger).is_some(),
             Announcement::Running(trigger, Some(stream)) => self.own.running.insert(trigger, stream) != Some(stream),
+            // New figures alone can wait for the next repeat, which spares a large cluster a flood.
+            Announcement::Trouble(trouble) => !std::mem::replace(&mut self.own.trouble, trouble).is_like(&trouble),
             // Only triggers care, and all members have the same ones.
             Announcement::ShardEnd(..) if !self.own.concerns_triggers() => false,
             Announcement::ShardEnd(end) => {
@@ -214,6 +231,9 @@ impl Bulletins {
         let of_peers = self.peers.iter().map(|(peer, heard)| (peer, &heard.bulletin));
         for (node, bulletin) in of_peers.filter(|(peer, _)| reachable.contains(peer)).chain([(&self.local, &self.own)])
         {
+            if !bulletin.trouble.is_none() {
+                findings.troubles.insert(node.clone(), bulletin.trouble);
+            }
             for (trigger, reach) in &bulletin.reaches {
                 findings.reaches.entry(trigger.clone()).or_default().insert(node.clone(), reach.clone());
             }
@@ -286,6 +306,31 @@ mod tests {
         a.hear(node("b"), started("b", "old").own, second(20));
         edit(&mut a, "new", 25);
         assert_eq!([is_agreed(&a, true, 25), is_agreed(&a, false, 25)], [false, true]);
+    }
+
+    fn slow_disk(delay_ms: u32) -> Announcement {
+        Announcement::Trouble(Trouble { disk_delay_ms: Some(delay_ms), ..Trouble::default() })
+    }
+
+    #[test]
+    fn only_a_new_kind_of_trouble_is_a_new_version() {
+        let mut a = Bulletins::new(node("a"), 1);
+        let versions = [slow_disk(600), slow_disk(900), Announcement::Trouble(Trouble::default())].map(|news| {
+            a.announce(news, second(0));
+            a.version()
+        });
+        assert_eq!(versions, [1, 1, 2]);
+    }
+
+    #[test]
+    fn a_trouble_is_sent_only_to_members_that_can_read_it() {
+        let mut a = Bulletins::new(node("a"), 1);
+        a.announce(slow_disk(600), second(0));
+        for (level, fields) in [(FeatureLevel::BULLETINS, 6), (FeatureLevel::TROUBLES, 7)] {
+            let sent = rmp_serde::to_vec(&a.own(level)).unwrap();
+            assert_eq!(rmp_serde::from_slice::<Vec<serde::de::IgnoredAny>>(&sent).unwrap().len(), fields);
+            assert_eq!(rmp_serde::from_slice::<Bulletin>(&sent).unwrap(), a.own(level));
+        }
     }
 
     #[test]

@@ -61,6 +61,8 @@ impl FeatureLevel {
     pub const CLUSTER_SETTINGS: Self = Self::ABORT_MARKS;
     /// Members tell each other the sizes of partitions, and the progress of their tasks.
     pub const MEASURED_TASKS: Self = Self::ABORT_MARKS;
+    /// A bulletin has its member's trouble.
+    pub const TROUBLES: Self = Self::ABORT_MARKS;
 
     /// The level of this version.
     pub const CURRENT: Self = Self::ABORT_MARKS;

@@ -31,6 +31,7 @@ pub mod survival;
 pub mod timelines;
 pub mod tombstones;
 pub mod triggers;
+pub mod trouble;
 pub mod versions;
 mod words;
 

@@ -10,6 +10,7 @@ use prometheus_client::metrics::counter::Counter;
 use slipring_actors::access::AccessCheck;
 use slipring_config::AccessKeyPair;
 use slipring_dynamo::history::counts::{Ending, RequestKind};
+use slipring_dynamo::trouble::Fate;
 use slipring_memory::{Memory, Permit, Tenant};
 use slipring_metrics::{Metrics, RequestMeter, SecurityMetrics, TableMetrics};
 use slipring_system::AUDIT;
@@ -137,7 +138,7 @@ impl Entrance {
     }
 
     pub(super) fn count(&self, answered: Answered<'_>, exists: impl Fn(&str) -> bool) {
-        self.meter.count(answered.table, answered.kind(), answered.took);
+        self.meter.count(answered.table, answered.kind(), answered.fate, answered.took);
         let Answered { table, operation, status, is_throttled, .. } = answered;
         let table = if exists(table) { table } else { "" };
         let outcome = match status {
@@ -168,6 +169,7 @@ pub(super) struct Answered<'a> {
     pub(super) status: Option<u16>,
     pub(super) error: Option<&'static str>,
     pub(super) is_throttled: bool,
+    pub(super) fate: Fate,
     pub(super) took: Option<Duration>,
 }
 

@@ -1,6 +1,7 @@
 //! `/health` says whether requests through this node will succeed. `/health/live` says only that
 //! its process works.
 
+use std::cell::Cell;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
@@ -13,6 +14,9 @@ use slipring_messages::cluster::View;
 use slipring_messages::health::{Warning, WarningCode};
 use slipring_metrics::{Metrics, RecoveryMetrics};
 use tokio::sync::watch;
+
+/// A worker takes the node for ready for this long after it has found it so.
+const READY_VALID: Duration = Duration::from_millis(100);
 
 /// Whether the node is serving and, if not, what it is waiting for.
 #[derive(Clone, Default)]
@@ -98,6 +102,26 @@ impl Health {
 
     fn sickness(&self) -> Option<Warning> {
         unreadiness(&self.views.get()?.borrow())
+    }
+}
+
+/// Tells one worker whether the node is ready, cheaply enough for every reply.
+pub(super) struct Readiness {
+    health: Health,
+    ready_until: Cell<Instant>,
+}
+
+impl Readiness {
+    pub(super) fn of(health: Health) -> Self {
+        Self { health, ready_until: Cell::new(Instant::now()) }
+    }
+
+    pub(super) fn is_ready(&self) -> bool {
+        let now = Instant::now();
+        if now >= self.ready_until.get() && self.health.unready().is_none() {
+            self.ready_until.set(now + READY_VALID);
+        }
+        now < self.ready_until.get()
     }
 }
 

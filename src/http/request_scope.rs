@@ -31,6 +31,8 @@ pub(super) struct Notes {
     pub(super) returned: Option<u64>,
     /// How many items of its batch have failed with a server error.
     pub(super) unprocessed: Option<u64>,
+    /// Whether an item of its batch or transaction was throttled.
+    pub(super) has_throttled_item: bool,
 }
 
 /// Runs `work` as the request with this trace id.
@@ -77,6 +79,10 @@ pub(super) fn note_unprocessed(reason: &impl ToString) {
     let _ = SCOPE.try_with(|scope| {
         scope.unprocessed_reason.borrow_mut().get_or_insert_with(|| reason.to_string());
     });
+}
+
+pub(super) fn note_throttled_item() {
+    update(|notes| notes.has_throttled_item = true);
 }
 
 pub(super) fn unprocessed_reason() -> Option<String> {

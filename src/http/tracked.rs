@@ -8,18 +8,20 @@
 
 use std::fmt::Display;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use actix_web::HttpRequest;
 use slipring_actors::access::Account;
+use slipring_dynamo::trouble::Fate;
 use slipring_messages::Overloaded;
+use tokio::time::Instant;
 use tracing::{Level, event};
 
 use super::body::{self, Body};
 use super::connections::connection_slots;
 use super::entrance::{Answered, Entrance, LOGGED_BYTES_MAX, claimed_key, client_address};
 use super::request_log::{Problem, RequestLog, amazon_trace, application_trace};
-use super::request_scope;
+use super::request_scope::{self, Notes};
 
 /// A verbose line has this much of a body, a path or a message.
 const VERBOSE_BYTES_MAX: usize = 2_048;
@@ -118,6 +120,7 @@ impl<'a> Tracked<'a> {
         let Arrival { entrance, operation, is_long_poll, has_table, .. } = self.arrival;
         let now = Instant::now();
         let took = now - self.arrived_at;
+        let notes = request_scope::notes();
         let answered = Answered {
             table: &self.table,
             operation,
@@ -125,13 +128,14 @@ impl<'a> Tracked<'a> {
             status: ending.map(|ending| ending.status),
             error: ending.map_or(Some(ABANDONED), |ending| ending.error),
             is_throttled: ending.is_some_and(|ending| ending.is_throttled),
+            fate: if self.is_over_rate { Fate::OverRate } else { fate(ending, notes) },
             took: (!is_long_poll).then_some(took),
         };
         let is_slow = !is_long_poll && entrance.request_log.is_slow(took);
         let problem = match answered.status {
             None => Some(Problem::Abandoned),
             Some(500..) => Some(Problem::Failed),
-            Some(_) if request_scope::notes().unprocessed.is_some() => Some(Problem::PartlyFailed),
+            Some(_) if notes.unprocessed.is_some() => Some(Problem::PartlyFailed),
             Some(_) => is_slow.then_some(Problem::Slow),
         };
         entrance.count(answered, has_table);
@@ -144,7 +148,7 @@ impl<'a> Tracked<'a> {
         if is_slow {
             entrance.tables.slow.inc();
         }
-        if let Some(left_out) = entrance.request_log.admit(problem, &entrance.problem_pace, now) {
+        if let Some(left_out) = entrance.request_log.admit(problem, &entrance.problem_pace, now.into_std()) {
             // The message of a refusal may quote values.
             let has_message = entrance.request_log.is_verbose || problem == Some(Problem::Failed);
             let message = if has_message { message() } else { None };
@@ -219,6 +223,16 @@ impl Drop for Tracked<'_> {
     }
 }
 
+/// A batch or a transaction may have a harmless status although some of its items have failed.
+fn fate(ending: Option<Ending>, notes: Notes) -> Fate {
+    match ending {
+        None | Some(Ending { status: 500.., .. }) => Fate::Failed,
+        Some(_) if notes.unprocessed.is_some() => Fate::Failed,
+        Some(ending) if ending.is_throttled || notes.has_throttled_item => Fate::Throttled,
+        Some(_) => Fate::Served,
+    }
+}
+
 fn cut(text: &str, bytes_max: usize) -> &str {
     &text[..text.floor_char_boundary(bytes_max)]
 }
@@ -226,4 +240,62 @@ fn cut(text: &str, bytes_max: usize) -> &str {
 /// Rounds to a tenth.
 fn milliseconds(duration: Duration) -> f64 {
     (duration.as_secs_f64() * 10_000.0).round() / 10.0
+}
+
+#[cfg(test)]
+mod tests {
+    use std::rc::Rc;
+
+    use actix_web::test::TestRequest;
+    use slipring_dynamo::trouble::Fates;
+    use slipring_messages::TraceId;
+    use slipring_metrics::Metrics;
+
+    use super::*;
+    use crate::Admission;
+
+    /// Runs one request, and returns how the node's meters have counted it.
+    async fn counted(serve: impl FnOnce(Tracked<'_>)) -> [u64; 3] {
+        let metrics = Metrics::new();
+        let entrance = Entrance::new(&Admission::default(), &metrics, &Rc::default());
+        let http = TestRequest::post().to_http_request();
+        let has_table = &|_: &str| true;
+        let arrival =
+            Arrival { http: &http, entrance: &entrance, id: &1, operation: "put", is_long_poll: false, has_table };
+        request_scope::within(TraceId(1), async { serve(Tracked::begin(arrival, false)) }).await;
+        let Fates { served, failed, throttled } = metrics.history.take_reading().fates;
+        [served, failed, throttled]
+    }
+
+    fn answer(tracked: Tracked<'_>, status: u16) {
+        let error = (status >= 400).then_some("error");
+        tracked.end(Ending { status, error, is_throttled: status == 429, reply_bytes: 0 }, || None);
+    }
+
+    #[actix::test]
+    async fn the_mistakes_of_clients_are_no_failures() {
+        for (status, expected) in [(200, [1, 0, 0]), (412, [1, 0, 0]), (503, [0, 1, 0]), (429, [0, 0, 1])] {
+            assert_eq!(counted(|tracked| answer(tracked, status)).await, expected, "{status}");
+        }
+        let exceed_rate = |mut tracked: Tracked<'_>| {
+            tracked.is_over_rate = true;
+            answer(tracked, 429);
+        };
+        assert_eq!(counted(exceed_rate).await, [0, 0, 0]);
+    }
+
+    #[actix::test]
+    async fn abandoned_requests_and_parts_of_batches_are_failures() {
+        assert_eq!(counted(|_| {}).await, [0, 1, 0]);
+        let fail_an_item = |tracked: Tracked<'_>| {
+            request_scope::note_unprocessed(&"no quorum");
+            answer(tracked, 200);
+        };
+        assert_eq!(counted(fail_an_item).await, [0, 1, 0]);
+        let throttle_an_item = |tracked: Tracked<'_>| {
+            request_scope::note_throttled_item();
+            answer(tracked, 200);
+        };
+        assert_eq!(counted(throttle_an_item).await, [0, 0, 1]);
+    }
 }

@@ -182,6 +182,9 @@ codes! {
     ZoneMissing = "zone_missing",
     FilesDiffer = "files_differ",
     KeyWithoutRole = "key_without_role",
+    RequestsFailing = "requests_failing",
+    RequestsSlow = "requests_slow",
+    DiskSlow = "disk_slow",
     #[serde(other)]
     Other = "other",
 }
@@ -214,10 +217,18 @@ impl WarningCode {
         )
     }
 
+    /// Whether one such warning speaks for all nodes that its member has heard from. Its figures
+    /// differ a little from member to member.
+    pub const fn sums_up_members(self) -> bool {
+        matches!(self, Self::RequestsFailing | Self::RequestsSlow | Self::DiskSlow)
+    }
+
     /// What the first line of `status` says of such a warning, beyond its own figures.
     pub const fn summary(self) -> Option<&'static str> {
         match self {
-            Self::DiskStalled | Self::DiskErrors => Some("the disk needs attention"),
+            Self::RequestsFailing => Some("requests fail"),
+            Self::RequestsSlow => Some("requests are slow"),
+            Self::DiskStalled | Self::DiskErrors | Self::DiskSlow => Some("disks need attention"),
             Self::Backups => Some("backups need attention"),
             Self::Certificate => Some("certificates need attention"),
             Self::KeyFile | Self::KeyWithoutRole => Some("keys need attention"),

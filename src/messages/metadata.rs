@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use slipring_consensus::{self as consensus, VoterState};
 use slipring_dynamo::deadline::Deadline;
 use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::survival::Votes;
 use slipring_dynamo::timelines::roll_call::DiskReport;
 use slipring_metadata::{Command, CommandError, Metadata, TableChange};
 use std::sync::Arc;
@@ -298,6 +299,11 @@ pub struct MetadataStatus {
     /// The number of log entries after the last snapshot.
     pub entries: u64,
 }
+
+/// Requests the votes in the log, including those of former members.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "Votes")]
+pub struct CountVotes;
 
 /// The metadata has changed.
 #[derive(Clone, Debug, Message)]

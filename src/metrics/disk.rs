@@ -55,6 +55,10 @@ impl DiskMetrics {
         self.read_only.set(read_only.into());
     }
 
+    pub(super) fn is_full(&self) -> bool {
+        self.read_only.get() > 0
+    }
+
     pub(super) fn engine(&self, journal_bytes: u64, reopenings: u64) {
         self.journal_bytes.set(to_gauge_value(journal_bytes));
         self.engine_reopenings.set(to_gauge_value(reopenings));

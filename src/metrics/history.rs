@@ -10,6 +10,7 @@ use prometheus_client::metrics::family::Family;
 use slipring_dynamo::history::counts::{Count, Histogram, OTHER, RequestKind, Series};
 use slipring_dynamo::history::events::{Event, EventLog};
 use slipring_dynamo::history::intervals::Reading;
+use slipring_dynamo::trouble::{Fate, Fates};
 use slipring_item::{TableBinding, TableName};
 
 use super::registry::Registry;
@@ -48,7 +49,8 @@ impl HistoryMetrics {
         let mut reading =
             Reading { disk_used_bytes: self.disk_used_bytes.load(Ordering::Relaxed), ..Reading::default() };
         for meter in lock(&self.meters).iter() {
-            let Metered { by_table, latencies } = std::mem::take(&mut *lock(&meter.0));
+            let Metered { by_table, latencies, fates } = std::mem::take(&mut *lock(&meter.0));
+            reading.fates += fates;
             reading.latencies.add(&latencies);
             for (asked, counts) in by_table {
                 let table = table_name(&asked);
@@ -87,11 +89,13 @@ pub struct RequestMeter(Arc<Mutex<Metered>>);
 struct Metered {
     by_table: BTreeMap<String, BTreeMap<RequestKind, Count>>,
     latencies: Histogram,
+    fates: Fates,
 }
 
 impl RequestMeter {
-    pub fn count(&self, table: &str, kind: RequestKind, took: Option<Duration>) {
-        let Metered { by_table, latencies } = &mut *lock(&self.0);
+    pub fn count(&self, table: &str, kind: RequestKind, fate: Fate, took: Option<Duration>) {
+        let Metered { by_table, latencies, fates } = &mut *lock(&self.0);
+        fates.count(fate);
         let has_room = by_table.len() < TABLES_MAX && table.len() <= NAME_BYTES_MAX;
         let counts = match by_table.get_mut(table) {
             Some(counts) => counts,

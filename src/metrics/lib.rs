@@ -581,6 +581,11 @@ impl Metrics {
         self.disk.room(used_bytes, free_bytes, read_only);
     }
 
+    /// Whether the disk refused writes when it was last measured.
+    pub fn is_disk_full(&self) -> bool {
+        self.disk.is_full()
+    }
+
     /// Records the size of the storage engine's journals, and how often the engine was reopened
     /// since the process started.
     pub fn engine(&self, journal_bytes: u64, reopenings: u64) {

@@ -1,5 +1,7 @@
 //! Metrics of the record cache, of the reads that go past it, and of the shards' writes.
 
+use std::sync::atomic::AtomicU64;
+
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use slipring_messages::admin::DISK_WARNING;
@@ -25,6 +27,7 @@ pub struct ReadMetrics {
     pub vector_cache_bytes: Gauge,
     pub waiting: Gauge,
     pub stalled_s: Gauge,
+    pub delay_s: Gauge<f64, AtomicU64>,
 }
 
 impl ReadMetrics {
@@ -58,6 +61,8 @@ impl ReadMetrics {
         registry.register("disk_reads_waiting", help, metrics.waiting.clone());
         let help = "How long a read or a write of the disk has hung; 0 unless the disk counts as stalled";
         registry.register("disk_stalled_seconds", help, metrics.stalled_s.clone());
+        let help = "How long the disk's syncs or reads have kept taking in the last six seconds; 0 for a fast disk";
+        registry.register("disk_delay_seconds", help, metrics.delay_s.clone());
         let help = "Size of the vectors that are kept in memory, up to storage.vector_cache_bytes";
         registry.register("vector_cache_bytes", help, metrics.vector_cache_bytes.clone());
         metrics

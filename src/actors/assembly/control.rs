@@ -201,7 +201,7 @@ pub fn start_control(
     let (access, backup_keys) = (blueprint.access.clone(), blueprint.backup_keys.clone());
     let keys = KeyMonitor::new(access, backup_keys, blueprint.founded.identity.uuid, board.clone().recipient());
     Ok(Control {
-        history: start_history(blueprint, view, &ring),
+        history: start_history(blueprint, view, &ring, &board),
         jobs: JobRelay::default().start(),
         monitor: start_health_monitor(blueprint, view, &ring, &detector, &links),
         ring,
@@ -244,6 +244,8 @@ fn admin_session(
         lost_hints: handoff.clone().recipient(),
         repair: repair.clone().recipient(),
         metadata: log.clone().recipient(),
+        votes: log.clone().recipient(),
+        confirm: log.clone().recipient(),
         imbalance: load.clone().recipient(),
         register: Arc::clone(&blueprint.connected),
         time: Arc::clone(&blueprint.time),
@@ -256,8 +258,13 @@ fn admin_session(
     })
 }
 
-fn start_history(blueprint: &Blueprint, view: &Arc<View>, ring: &Addr<RingManager>) -> Addr<HistoryRecorder> {
-    let recorder = HistoryRecorder::new(blueprint, view).start();
+fn start_history(
+    blueprint: &Blueprint,
+    view: &Arc<View>,
+    ring: &Addr<RingManager>,
+    board: &Addr<BulletinBoard>,
+) -> Addr<HistoryRecorder> {
+    let recorder = HistoryRecorder::new(blueprint, view, board.clone().recipient()).start();
     ring.do_send(Subscribe(recorder.clone().recipient()));
     recorder
 }

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use slipring_dynamo::history::counts::{Ending, RequestKind};
-use slipring_messages::transaction::{TransactError, TransactGetError};
+use slipring_dynamo::trouble::Fate;
+use slipring_messages::transaction::{CancelReason, TransactError, TransactGetError};
 use slipring_metrics::{Outcome, RequestMeter};
 use slipring_wire::operation::{BridgeRequest, Operation};
 
@@ -28,18 +29,22 @@ pub(super) fn count(meter: &RequestMeter, operation: Operation, table: &str, out
         Operation::TransactWrite => ("transact_write", false),
         _ => return,
     };
-    let (ending, error) = match outcome {
-        Outcome::Ok => (Ending::Ok, ""),
-        Outcome::Invalid => (Ending::Rejected, outcome.label()),
-        Outcome::QuorumNotReached | Outcome::Overloaded => (Ending::Failed, outcome.label()),
+    let (ending, error, fate) = match outcome {
+        Outcome::Ok => (Ending::Ok, "", Fate::Served),
+        Outcome::Invalid => (Ending::Rejected, outcome.label(), Fate::Served),
+        Outcome::QuorumNotReached => (Ending::Failed, outcome.label(), Fate::Failed),
+        Outcome::Overloaded => (Ending::Failed, outcome.label(), Fate::Throttled),
     };
-    meter.count(table, RequestKind { operation: name.into(), is_read, ending, error: error.into() }, took);
+    meter.count(table, RequestKind { operation: name.into(), is_read, ending, error: error.into() }, fate, took);
 }
 
 pub(crate) fn of_transact_write<T>(reply: &Result<T, TransactError>) -> Outcome {
     match reply {
         Ok(_) => Outcome::Ok,
         Err(TransactError::Overloaded(_)) => Outcome::Overloaded,
+        Err(TransactError::Cancelled { reasons }) if reasons.contains(&Some(CancelReason::Throttled)) => {
+            Outcome::Overloaded
+        }
         Err(TransactError::Aborted { .. } | TransactError::Unknown { .. }) => Outcome::QuorumNotReached,
         Err(_) => Outcome::Invalid,
     }

@@ -15,6 +15,7 @@ use slipring_dynamo::health::{
     Diagnosis, LinkHistory, LinkVitals, SAMPLE_INTERVAL, Samples, Symptom, Vitals, Zones, judge, needs_judging,
 };
 use slipring_dynamo::node_id::NodeId;
+use slipring_dynamo::trouble::disk_delay;
 use slipring_messages::admin::AdminError;
 use slipring_messages::cluster::{LinksChanged, View, ViewChanged};
 use slipring_messages::detection::{DiagnosisChanged, SampleLinks, ShareVitals};
@@ -87,6 +88,7 @@ impl HealthMonitor {
     fn end_sample(&mut self, links: BTreeMap<NodeId, LinkVitals>, ctx: &mut Context<Self>) {
         self.pauses.add(std::mem::take(&mut self.paused), 0);
         let vitals = Vitals { pauses: self.pauses.reading(), links, ..self.parts.disk.sample() };
+        self.parts.metrics.reads.delay_s.set(disk_delay(&vitals).as_secs_f64());
         self.record(self.parts.view.local.clone(), vitals);
         self.diagnose();
 

@@ -4,4 +4,5 @@ pub mod disk_health;
 pub(super) mod disk_watch;
 pub(super) mod health_monitor;
 pub mod sickness;
+mod troubles;
 pub mod warnings;

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use slipring_dynamo::bulletins::Findings;
 use slipring_dynamo::failure_detection::lives::Double;
@@ -11,6 +12,7 @@ use slipring_dynamo::replicas::copies::Quorums;
 use slipring_dynamo::ring::preference_list::replicas_of;
 use slipring_dynamo::ring::topology::Phase;
 use slipring_dynamo::ring::zone_numbers;
+use slipring_dynamo::survival::{Survival, Votes};
 use slipring_dynamo::triggers::reach;
 use slipring_dynamo::versions::wall_clocks::ClockError;
 use slipring_item::TableSchema;
@@ -18,14 +20,14 @@ use slipring_messages::admin::HintsRow;
 use slipring_messages::cluster::View;
 use slipring_messages::health::{Warning, WarningCode};
 use slipring_messages::hints::HintsPending;
-use slipring_messages::metadata::MetadataStatus;
 use slipring_messages::repair::RepairStatus;
 use slipring_metrics::{LOSS_SHOWN, Metrics};
 use slipring_storage::Usage;
 use slipring_util::calendar::{millis, utc};
 
 use super::sickness;
-use crate::survival::{Outlook, changed_zone};
+use super::troubles::Troubles;
+use crate::survival::{Outlook, Reach, changed_zone};
 
 /// The state of a node at one moment.
 pub(crate) struct Observations {
@@ -34,7 +36,9 @@ pub(crate) struct Observations {
     pub(crate) hints: Vec<HintsPending>,
     pub(crate) lost_hints: Vec<HintsRow>,
     pub(crate) repair: RepairStatus,
-    pub(crate) metadata: MetadataStatus,
+    /// Whether this node reaches a leader of the metadata log, if only through a peer.
+    pub(crate) has_metadata_leader: bool,
+    pub(crate) votes: Votes,
     pub(crate) imbalance: Vec<(NodeId, Balance)>,
     pub(crate) doubles: Vec<Double>,
     pub(crate) clocks: Vec<ClockError>,
@@ -46,6 +50,7 @@ pub(crate) struct Observations {
     pub(crate) zone: Option<String>,
     pub(crate) findings: Arc<Findings>,
     pub(crate) keys_without_role: Vec<String>,
+    pub(crate) request_timeout: Duration,
     pub(crate) is_durable: bool,
 }
 
@@ -57,16 +62,32 @@ pub(crate) struct Refusals {
 }
 
 impl Observations {
-    pub(crate) fn outlook(&self) -> Outlook<'_> {
-        Outlook::now(&self.view, &self.metadata.voters)
+    fn outlook(&self) -> Outlook<'_> {
+        Outlook::now(&self.view, &self.votes)
+    }
+
+    /// Returns what the cluster survives without the `unfit` nodes, and those with useless disks.
+    pub(crate) fn survival(&self, unfit: &[NodeId]) -> Survival {
+        let useless = self.troubles().with_useless_disks(self.request_timeout);
+        self.outlook().without(unfit).without(&useless).survival()
+    }
+
+    fn troubles(&self) -> Troubles<'_> {
+        Troubles { by_node: &self.findings.troubles, view: &self.view, has_metadata_leader: self.has_metadata_leader }
+    }
+
+    /// This warning stands apart, because alerts take its metric for that of this node's own disk.
+    pub(crate) fn warning_of_stalled_peers(&self) -> Option<Warning> {
+        self.troubles().of_stalled_peers()
     }
 
     pub(crate) fn warnings(&self, metrics: &Metrics) -> Vec<Warning> {
         let view = &*self.view;
         let restoring = view.tables.iter().filter(|table| table.settings.later.is_restoring);
         let mut all = Vec::new();
-        all.extend(coded(WarningCode::NodesUnreachable, warning_of_members(view)));
+        all.extend(coded(WarningCode::NodesUnreachable, warnings_of_members(view)));
         all.extend(isolation(view));
+        all.extend(self.troubles().warnings());
         all.extend(sickness::warnings(view));
         all.extend(metrics.recovery.warnings());
         all.extend(coded(WarningCode::RolledBack, self.rolled_back.iter().map(warning_of_rollback)));
@@ -90,7 +111,7 @@ impl Observations {
         all.extend(coded(WarningCode::HintsPending, warning_of_hints(&self.hints)));
         all.extend(coded(WarningCode::DuplicateNode, self.doubles.iter().map(warning_of_double)));
         all.extend(coded(WarningCode::ClockWrong, warnings_of_clocks(&self.clocks)));
-        all.extend(coded(WarningCode::NoMetadataLeader, warning_of_metadata(&self.metadata)));
+        all.extend(coded(WarningCode::NoMetadataLeader, warning_of_metadata(self.has_metadata_leader)));
         all.extend(warnings_of_repair(&self.repair, &self.lost_hints));
         all.extend(coded(WarningCode::Imbalance, warning_of_balance(&self.imbalance)));
         all.extend(coded(WarningCode::Backups, metrics.backups.warnings()));
@@ -119,7 +140,7 @@ pub fn isolation(view: &View) -> Option<Warning> {
     if reachable > members / 2 && !misses_most_zones(view) {
         return None;
     }
-    let [reads, writes] = unserved(view, view.quorum.into(), view.sloppy && !view.has_leader_tables());
+    let [reads, writes] = unserved(view, &view.reachable, view.quorum.into(), view.sloppy && !view.has_leader_tables());
     let message = format!("this node reaches only {reachable} of {members} members, so /health answers 503");
     (reads.max(writes) > view.ring().partitions() as usize / 2).then(|| WarningCode::Isolated.says(message))
 }
@@ -136,10 +157,18 @@ fn misses_most_zones(view: &View) -> bool {
     2 * reached.len() < BTreeSet::from_iter(zones).len()
 }
 
-fn warning_of_members(view: &View) -> Option<String> {
-    let members = view.members.iter().map(|known| &known.member.id);
-    let down: Vec<String> = members.filter(|node| !view.reachable.contains(node)).map(ToString::to_string).collect();
-    (!down.is_empty()).then(|| format!("{} cannot be reached from here: see `nodes`", down.join(", ")))
+fn warnings_of_members(view: &View) -> Vec<String> {
+    let reach = Reach::of(view);
+    let missing: Vec<&str> = reach.missing(view).into_iter().map(NodeId::as_str).collect();
+    let indirect: Vec<&str> = reach.running.difference(&view.reachable).map(NodeId::as_str).collect();
+    let mut warnings = Vec::new();
+    if !missing.is_empty() {
+        warnings.push(format!("{} cannot be reached from here: see `nodes`", missing.join(", ")));
+    }
+    if !indirect.is_empty() {
+        warnings.push(format!("{} can be reached only through other nodes: see `links`", indirect.join(", ")));
+    }
+    warnings
 }
 
 fn warnings_of_stand_ins(local: &NodeId, findings: &Findings) -> impl Iterator<Item = String> {
@@ -247,8 +276,8 @@ fn warning_of_restore(table: &TableSchema) -> String {
     format!("the table `{}` is neither served nor backed up: {state}", table.name)
 }
 
-/// Warns if too few nodes are up for R or W. Checks the default quorum and each leaderless table
-/// that has its own.
+/// Warns if this node reaches too few nodes for R or W. Checks the default quorum and each
+/// leaderless table that has its own.
 fn warnings_of_quorum(view: &View) -> Vec<String> {
     let has_own = |table: &&TableSchema| table.n.is_some() || table.r.is_some() || table.w.is_some();
     let own = view.tables.iter().filter(|table| !table.has_leader()).filter(has_own);
@@ -256,32 +285,36 @@ fn warnings_of_quorum(view: &View) -> Vec<String> {
         own.map(|table| (format!(" of the table `{}`", table.name), view.quorums(&table.storage_name(), None, None)));
     let subjects = std::iter::once((String::new(), view.quorum.into())).chain(own);
     let warning = |(whose, quorums): (String, Quorums)| {
-        let [reads, writes] = unserved(view, quorums, view.sloppy);
+        let [reads, writes] = unserved(view, &view.reachable, quorums, view.sloppy);
         let of = |count: usize| format!("{count} of {} partitions", view.ring().partition_ids().count());
         match (reads, writes) {
             (0, 0) => None,
-            (0, writes) => {
-                Some(format!("writes{whose} are refused for {}: fewer than W nodes are up for them", of(writes)))
-            }
+            (0, writes) => Some(format!(
+                "writes{whose} are refused for {}: fewer than W of their nodes can be reached",
+                of(writes)
+            )),
             (reads, 0) => {
-                Some(format!("reads{whose} are refused for {}: fewer than R nodes are up for them", of(reads)))
+                Some(format!("reads{whose} are refused for {}: fewer than R of their nodes can be reached", of(reads)))
             }
-            (reads, writes) => {
-                Some(format!("reads{whose} are refused for {}, writes for {writes}: too few nodes are up", of(reads)))
-            }
+            (reads, writes) => Some(format!(
+                "reads{whose} are refused for {}, writes for {writes}: too few nodes can be reached",
+                of(reads)
+            )),
         }
     };
     subjects.filter_map(warning).collect()
 }
 
-/// Names the leader tables that lack a majority. Tables with the same N share one warning.
+/// Names the leader tables that lack a majority. Tables with the same N share one warning. A
+/// replica counts wherever it runs, because requests find their way round a link that is down.
 fn warnings_of_majority(view: &View) -> Vec<String> {
+    let running = Reach::of(view).running;
     let mut by_n: BTreeMap<usize, Vec<&TableSchema>> = BTreeMap::new();
     for table in view.listed_tables().filter(|table| table.has_leader()) {
         by_n.entry(view.quorum_for(Some(table)).n()).or_default().push(table);
     }
     let warning = |tables: Vec<&TableSchema>| {
-        let [lacking, _] = unserved(view, view.quorums(&tables[0].storage_name(), None, None), false);
+        let [lacking, _] = unserved(view, &running, view.quorums(&tables[0].storage_name(), None, None), false);
         let (names, all) = (TableSchema::list_briefly(&tables), view.ring().partitions());
         (lacking > 0).then(|| {
             format!("{lacking} of {all} partitions of {names} lack a majority of their replicas: they serve only reads with r = 1")
@@ -290,11 +323,11 @@ fn warnings_of_majority(view: &View) -> Vec<String> {
     by_n.into_values().filter_map(warning).collect()
 }
 
-/// Counts the partitions with fewer than R reachable replicas, and those with fewer than W.
-fn unserved(view: &View, quorums: Quorums, sloppy: bool) -> [usize; 2] {
+/// Counts the partitions with fewer than R replicas that are `up`, and those with fewer than W.
+fn unserved(view: &View, up: &BTreeSet<NodeId>, quorums: Quorums, sloppy: bool) -> [usize; 2] {
     let mut unserved = [0, 0];
     for partition in view.ring().partition_ids() {
-        let is_reachable = |node: &NodeId| view.reachable.contains(node);
+        let is_reachable = |node: &NodeId| up.contains(node);
         let (list, quorum) = replicas_of(&view.topology, partition, quorums, sloppy, is_reachable);
         unserved[0] += usize::from(list.reading().len() < quorum.r());
         unserved[1] += usize::from(list.replicas().len() < quorum.w());
@@ -327,9 +360,9 @@ fn warnings_of_clocks(errors: &[ClockError]) -> Vec<String> {
     wrong.map(warning).collect()
 }
 
-fn warning_of_metadata(metadata: &MetadataStatus) -> Option<String> {
+fn warning_of_metadata(has_leader: bool) -> Option<String> {
     let nobody = "the metadata log has no leader: tables cannot be changed, described or backed up, and expiry pauses; see `metadata`";
-    metadata.leader.is_none().then(|| nobody.to_owned())
+    (!has_leader).then(|| nobody.to_owned())
 }
 
 fn warning_of_balance(imbalance: &[(NodeId, Balance)]) -> Option<String> {
@@ -491,11 +524,11 @@ mod tests {
         assert_eq!(warnings_of_quorum(&view(&["a", "b", "c"])), [""; 0]);
         assert_eq!(
             warnings_of_quorum(&view(&["a", "b"])),
-            ["reads of the table `kv` are refused for 64 of 64 partitions: fewer than R nodes are up for them"]
+            ["reads of the table `kv` are refused for 64 of 64 partitions: fewer than R of their nodes can be reached"]
         );
         assert_eq!(
             warnings_of_quorum(&view(&["a"]))[0],
-            "reads are refused for 64 of 64 partitions, writes for 64: too few nodes are up"
+            "reads are refused for 64 of 64 partitions, writes for 64: too few nodes can be reached"
         );
     }
 

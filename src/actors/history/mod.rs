@@ -1,17 +1,21 @@
 //! Records the node's requests and the cluster's events, and reports them to operators.
 //!
 //! It reads the meters of both HTTP APIs and of the bridge, and compares each view with the one
-//! before. The history is in memory, so it begins with the process. No request depends on it.
+//! before. The history is in memory, so it begins with the process. No request depends on it. The
+//! same readings show the node's trouble, which goes into its bulletin.
 
 mod changes;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{Actor, AsyncContext as _, Context, Handler};
+use actix::{Actor, AsyncContext as _, Context, Handler, Recipient};
+use slipring_dynamo::bulletins::Announcement;
 use slipring_dynamo::history::events::{Event, EventKind};
-use slipring_dynamo::history::intervals::{Intervals, Period};
+use slipring_dynamo::history::intervals::{Intervals, Period, Reading};
+use slipring_dynamo::trouble::{Measurement, Trouble, TroubleWatch};
 use slipring_messages::admin::AdminError;
+use slipring_messages::bulletins::Announce;
 use slipring_messages::cluster::{View, ViewChanged, WallClock};
 use slipring_messages::history::{NodeHistory, ReadHistory};
 use slipring_metrics::Metrics;
@@ -33,11 +37,18 @@ pub(crate) struct HistoryRecorder {
     wall: WallClock,
     cpu: CpuClock,
     workers: usize,
+    watch: TroubleWatch,
+    /// What the bulletin has.
+    announced: Trouble,
+    board: Recipient<Announce>,
+    /// `log.slow_request_ms`, unless that is 0.
+    slow_after: Option<Duration>,
     metrics: Metrics,
 }
 
 impl HistoryRecorder {
-    pub(crate) fn new(blueprint: &Blueprint, view: &Arc<View>) -> Self {
+    pub(crate) fn new(blueprint: &Blueprint, view: &Arc<View>, board: Recipient<Announce>) -> Self {
+        let slow_after = Duration::from_millis(blueprint.config.log.slow_request_ms);
         let recorder = Self {
             intervals: Intervals::default(),
             changes: Changes::since(Arc::clone(view)),
@@ -46,6 +57,10 @@ impl HistoryRecorder {
             wall: Arc::clone(&blueprint.wall),
             cpu: Arc::clone(&blueprint.cpu),
             workers: blueprint.workers,
+            watch: TroubleWatch::default(),
+            announced: Trouble::default(),
+            board,
+            slow_after: (!slow_after.is_zero()).then_some(slow_after),
             metrics: blueprint.metrics.clone(),
         };
         recorder.record(EventKind::Node, format!("node `{}` started", view.local));
@@ -73,7 +88,23 @@ impl HistoryRecorder {
         reading.at_ms = at_ms;
         reading.measured_ms = millis(since.elapsed());
         reading.busy_ms = millis(spent.saturating_sub(spent_before)) / self.workers as u64;
+        self.announce_trouble(&reading);
         self.intervals.record(reading);
+    }
+
+    fn announce_trouble(&mut self, reading: &Reading) {
+        let trouble = self.watch.add(Measurement {
+            measured_ms: reading.measured_ms,
+            fates: reading.fates,
+            slow: self.slow_after.map_or(0, |limit| reading.latencies.longer_than(limit)),
+            busy_ms: reading.busy_ms,
+            disk_delay: Duration::from_secs_f64(self.metrics.reads.delay_s.get()),
+            is_disk_stalled: self.metrics.reads.stalled_s.get() > 0,
+            is_disk_full: self.metrics.is_disk_full(),
+        });
+        if std::mem::replace(&mut self.announced, trouble) != trouble {
+            self.board.do_send(Announce(Announcement::Trouble(trouble)));
+        }
     }
 }
 

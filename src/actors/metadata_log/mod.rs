@@ -23,6 +23,7 @@ pub(super) mod roll_call;
 mod settings;
 mod spreading;
 mod succession;
+mod votes;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,5 +1,7 @@
 //! Says what the cluster survives, now or after a plan, and warns of its zones.
 
+mod reach;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use slipring_consensus::settled_voters;
@@ -7,11 +9,13 @@ use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::replicas::copies::Quorums;
 use slipring_dynamo::ring::topology::Topology;
 use slipring_dynamo::ring::{Ring, zone_numbers};
-use slipring_dynamo::survival::{Layout, Survival, any_of};
+use slipring_dynamo::survival::{Cuts, Layout, Survival, Votes, any_of};
 use slipring_item::TableSchema;
 use slipring_messages::cluster::View;
 use slipring_messages::health::{PlannedSurvival, Warning, WarningCode};
 use slipring_metadata::Metadata;
+
+pub(crate) use self::reach::Reach;
 
 /// With fewer zones, one of them holds half of every quorum's nodes or more.
 const ZONES_MIN: usize = 3;
@@ -21,8 +25,9 @@ pub(super) struct Outlook<'a> {
     topology: &'a Topology,
     /// Tables with the same quorums are judged together.
     tables: Vec<(Quorums, Vec<&'a TableSchema>)>,
-    voters: Vec<NodeId>,
+    votes: Votes,
     up: BTreeSet<NodeId>,
+    cuts: Cuts,
 }
 
 /// What the loss of one zone would leave without a quorum.
@@ -34,9 +39,10 @@ struct Risk<'a> {
 
 impl<'a> Outlook<'a> {
     /// The cluster as this node sees it now.
-    pub(super) fn now(view: &'a View, voters: &[NodeId]) -> Self {
+    pub(super) fn now(view: &'a View, votes: &Votes) -> Self {
         let tables = view.tables.iter().map(|table| (view.quorums(&table.storage_name(), None, None), table));
-        Self { topology: &view.topology, tables: grouped(tables), voters: voters.to_vec(), up: view.reachable.clone() }
+        let Reach { running, cuts } = Reach::of(view);
+        Self { topology: &view.topology, tables: grouped(tables), votes: votes.clone(), up: running, cuts }
     }
 
     /// The cluster once it has settled on this topology, with all members up.
@@ -44,8 +50,8 @@ impl<'a> Outlook<'a> {
         let tables = metadata.tables().iter().filter_map(|table| Some((metadata.quorums(table)?, table)));
         let members = topology.ring().members();
         let voters = settled_voters(&zone_numbers(members));
-        let voters = voters.into_iter().map(|at| members[at].id.clone()).collect();
-        Self { topology, tables: grouped(tables), voters, up: all_nodes(topology) }
+        let voters: Vec<NodeId> = voters.into_iter().map(|at| members[at].id.clone()).collect();
+        Self { topology, tables: grouped(tables), votes: voters.into(), up: all_nodes(topology), cuts: Cuts::default() }
     }
 
     /// Counts these nodes as down.
@@ -55,9 +61,9 @@ impl<'a> Outlook<'a> {
     }
 
     pub(super) fn survival(&self) -> Survival {
-        let layout = Layout::new(self.topology, &self.up);
+        let layout = Layout::new(self.topology, &self.up, &self.cuts);
         let tables = self.tables.iter().map(|(quorums, _)| layout.of_table(*quorums));
-        tables.fold(layout.of_metadata(&self.voters), Survival::and)
+        tables.fold(layout.of_metadata(&self.votes), Survival::and)
     }
 
     /// Names the zones that cannot be lost, and the members that lack a zone.
@@ -81,7 +87,7 @@ impl<'a> Outlook<'a> {
 
     /// Zones with the same risk and the same remedy share one warning.
     fn warnings_of_risk(&self) -> Vec<Warning> {
-        let risks = self.risks(&self.up);
+        let risks = self.risks();
         if risks.is_empty() {
             return Vec::new();
         }
@@ -97,10 +103,10 @@ impl<'a> Outlook<'a> {
         messages.map(|message| WarningCode::ZoneRisk.says(message)).collect()
     }
 
-    fn risks(&self, up: &BTreeSet<NodeId>) -> BTreeMap<String, Risk<'a>> {
-        let layout = Layout::new(self.topology, up);
+    fn risks(&self) -> BTreeMap<String, Risk<'a>> {
+        let layout = Layout::new(self.topology, &self.up, &self.cuts);
         let mut risks: BTreeMap<String, Risk<'a>> = BTreeMap::new();
-        for zone in layout.of_metadata(&self.voters).critical_zones {
+        for zone in layout.of_metadata(&self.votes).critical_zones {
             risks.entry(zone).or_default().metadata = true;
         }
         for (quorums, tables) in &self.tables {
@@ -117,6 +123,8 @@ impl<'a> Outlook<'a> {
         let is_missed = |node: &NodeId| !self.up.contains(node) && !self.topology.is_lost(node);
         if self.topology.nodes().into_iter().any(is_missed) {
             "start or replace the nodes that are down".to_owned()
+        } else if !self.cuts.is_empty() {
+            "mend the links that are down, see `links`".to_owned()
         } else if zones.len() < ZONES_MIN {
             "join a node in a third zone".to_owned()
         } else if self.topology.transition().is_some() {

@@ -10,7 +10,7 @@ use slipring_dynamo::replicas::copies::Quorum;
 use slipring_dynamo::ring::claim::claim;
 use slipring_dynamo::ring::topology::Topology;
 use slipring_dynamo::ring::{Member, Ring, zone_numbers};
-use slipring_dynamo::survival::Survival;
+use slipring_dynamo::survival::{Cuts, Survival, Votes};
 use slipring_item::{TableName, TableSchema};
 use slipring_messages::health::WarningCode;
 use slipring_metadata::{Command, Enrolled, MemberAddress, Metadata, RingChange, StagedChange, TableChange};
@@ -41,6 +41,7 @@ struct Cluster {
     ring: Ring,
     electorate: Electorate,
     down: BTreeSet<NodeId>,
+    cuts: Cuts,
 }
 
 impl Cluster {
@@ -49,7 +50,7 @@ impl Cluster {
         let members: Vec<Member> = (0..).zip(zones.chars()).map(|(number, zone)| member(number, zone)).collect();
         let (voters, learners) = (0..members.len() as u64).partition(|id| *id < 5);
         let ring = claim(None, &members, 16, 3).unwrap();
-        Self { ring, electorate: Electorate { voters, learners }, down: BTreeSet::new() }
+        Self { ring, electorate: Electorate { voters, learners }, down: BTreeSet::new(), cuts: Cuts::default() }
     }
 
     fn settled(zones: &str) -> Self {
@@ -109,8 +110,10 @@ impl Cluster {
         let topology = Topology::settled(self.ring.clone());
         let table = TableSchema::kv();
         let tables = quorums.iter().map(|&[n, r, w]| (Quorum::new(n, r, w).unwrap().into(), &table));
-        let voters = self.electorate.voters.iter().copied().map(node).collect();
-        let outlook = Outlook { topology: &topology, tables: super::grouped(tables), voters, up: self.up() };
+        let members = self.electorate.voters.iter().copied().map(node).filter(|id| self.ring.member(id).is_some());
+        let votes = Votes { members: members.collect(), seats: self.electorate.voters.len() };
+        let (up, cuts) = (self.up(), self.cuts.clone());
+        let outlook = Outlook { topology: &topology, tables: super::grouped(tables), votes, up, cuts };
         let warnings = outlook.warnings().into_iter().filter(|warning| warning.code == code);
         (outlook.survival(), warnings.map(|warning| warning.message).collect())
     }
@@ -192,7 +195,7 @@ proptest! {
 #[test]
 fn the_line_says_what_a_layout_survives() {
     let line = |zones: &str, quorum| Cluster::settled(zones).line(quorum);
-    assert_eq!(line("-", USUAL), "not the loss of n0");
+    assert_eq!(line("-", USUAL), "only while n0 stays up");
     assert_eq!(line("---", USUAL), "the loss of any one node");
     assert_eq!(line("xxx", USUAL), "the loss of any one node");
     assert_eq!(line("-----", [5, 3, 3]), "the loss of any 2 nodes");
@@ -205,12 +208,35 @@ fn the_line_says_what_a_layout_survives() {
 fn the_line_counts_the_nodes_that_are_down() {
     let mut cluster = Cluster::settled("xyz");
     cluster.down.insert(node(2));
-    assert_eq!(cluster.line(USUAL), "not the loss of n0 or n1");
+    assert_eq!(cluster.line(USUAL), "only while n0 and n1 stay up");
     let warning = "the loss of zone x or y would leave the metadata and the table kv without a quorum: start or \
                    replace the nodes that are down";
     assert_eq!(cluster.risks(USUAL), [warning]);
     cluster.down.insert(node(1));
     assert_eq!(cluster.line(USUAL), "no further loss: a quorum is missing already");
+}
+
+#[test]
+fn the_line_counts_the_vote_of_a_former_member() {
+    let mut cluster = Cluster::settled("---");
+    cluster.electorate.voters.push(9);
+    assert_eq!(cluster.line(USUAL), "only while n0, n1 and n2 stay up");
+}
+
+#[test]
+fn a_link_that_is_down_makes_the_way_round_it_critical() {
+    let mut cluster = Cluster::settled("xyz");
+    cluster.cuts.add(&node(0), &node(2));
+    assert_eq!(cluster.line(USUAL), "only while n1 stays up");
+    let warning = "the loss of zone y would leave the metadata and the table kv without a quorum: mend the links \
+                   that are down, see `links`";
+    assert_eq!(cluster.risks(USUAL), [warning]);
+
+    let mut cluster = Cluster::settled("-----");
+    cluster.cuts.add(&node(0), &node(2));
+    assert_eq!(cluster.line([5, 3, 3]), "the loss of any 2 nodes");
+    cluster.cuts.add(&node(0), &node(1));
+    assert_eq!(cluster.line([5, 3, 3]), "the loss of any one node");
 }
 
 #[test]

@@ -53,7 +53,7 @@ pub async fn view(session: &Session) -> Result<StatusView, Failure> {
         }
         disks.extend(disk);
         for warning in warnings {
-            if warning.code.concerns_cluster() && !problems.contains(&warning) {
+            if is_news(&warning, &problems) {
                 problems.push(warning);
             }
         }
@@ -84,6 +84,15 @@ pub async fn view(session: &Session) -> Result<StatusView, Failure> {
         survives,
         ..status.into()
     })
+}
+
+/// Whether another member's warning adds to those that are `known`. The connected node misses the
+/// troubles of a member to which it has no link, and all of them during an upgrade.
+fn is_news(warning: &Warning, known: &[Warning]) -> bool {
+    if warning.code.sums_up_members() {
+        return known.iter().all(|other| other.code != warning.code);
+    }
+    warning.code.concerns_cluster() && !known.contains(warning)
 }
 
 async fn survival(session: &Session, status: &Status, unfit: Vec<NodeId>) -> Result<Option<SurvivalView>, Failure> {
@@ -155,7 +164,13 @@ fn disk(status: &Status) -> DiskRow {
 
 #[cfg(test)]
 mod tests {
-    use super::too_few_voters;
+    use super::{WarningCode, is_news, too_few_voters};
+
+    #[test]
+    fn failing_requests_are_shown_once_whichever_member_knows_of_them() {
+        let [own, other] = ["30 % fail", "31 % fail"].map(|message| WarningCode::RequestsFailing.says(message));
+        assert_eq!([is_news(&other, &[]), is_news(&other, &[own])], [true, false]);
+    }
 
     #[test]
     fn a_cluster_that_cannot_lose_a_voter_is_warned() {

@@ -54,7 +54,7 @@ impl From<MetadataStatus> for MetadataView {
 impl View for MetadataView {
     fn blocks(&self) -> Vec<Block> {
         let or_none = |names: &[String]| if names.is_empty() { "none".to_owned() } else { names.join(", ") };
-        let leader = self.leader.clone().unwrap_or_else(|| "none: tables cannot be changed now".to_owned());
+        let leader = self.leader.clone().unwrap_or_else(|| "none that this node has a link to".to_owned());
         let part = if self.takes_part { "takes part" } else { "does not take part yet" };
         let mut log = format!("applied up to {}, {} entries behind the snapshot", self.applied, self.entries);
         if self.log_behind > 0 {

@@ -95,6 +95,11 @@ impl Histogram {
         }
     }
 
+    /// Counts the requests in the buckets above that of `time`.
+    pub fn longer_than(&self, time: Duration) -> u64 {
+        self.0.range(bucket_of(time) + 1..).map(|(_, count)| count).sum()
+    }
+
     pub fn quantile_ms(&self, quantile: f64) -> Option<f64> {
         let counts = LatencyCounts::read(|bucket| self.0.get(&bucket).copied().unwrap_or(0));
         Some((counts.quantile_s(quantile)? * 1e6).round() / 1000.0)

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::counts::{Count, Ending, Histogram, Series};
+use crate::trouble::Fates;
 
 /// An interval keeps this many series of successes apart, and as many series of errors.
 const SERIES_MAX: usize = 48;
@@ -64,6 +65,7 @@ pub struct Reading {
     pub measured_ms: u64,
     pub counts: BTreeMap<Series, Count>,
     pub latencies: Histogram,
+    pub fates: Fates,
     /// The processor time of the process, divided by the number of its workers.
     pub busy_ms: u64,
     pub disk_used_bytes: u64,

@@ -8,6 +8,9 @@
 //!        ── drain ──▶ idle connections are closed
 //! ```
 //!
+//! Each reply is also the last while the node is not ready. A balancer of connections would
+//! otherwise never get the chance to send that client to another node.
+//!
 //! actix-web's own server does not fit here. It cannot refuse connections, it cannot stop listening
 //! while its workers keep running, and the workers host actors that are still needed after HTTP
 //! stops.
@@ -43,6 +46,7 @@ use super::client_deadline::{serve_with_deadline, suspend_deadline};
 use super::closing_listener::ignore_attempts;
 use super::connection_slots::{CURRENT, Current, Occupant, Slots};
 use super::hang_up::{HANG_UP, WatchedStream, while_connected};
+use crate::health::Readiness;
 use crate::held_reply::hold;
 use crate::{Closed, Door, Site, Worker};
 
@@ -417,9 +421,10 @@ async fn dispatcher(
         let handler = while_connected(may_write, routes.call(request), late_writes.clone());
         occupy(suspend_deadline(handler))
     });
+    let readiness = Rc::new(Readiness::of(site.health.clone()));
     let surfaces = app.into_factory();
     let surfaces = surfaces.map_err(|error: Error| error.error_response()).map(move |mut answer: ServiceResponse| {
-        if closing.load(Ordering::Relaxed) {
+        if closing.load(Ordering::Relaxed) || !readiness.is_ready() {
             answer.response_mut().head_mut().set_connection_type(ConnectionType::Close);
         }
         hold(answer, &replies)
@@ -457,6 +462,7 @@ mod tests {
         address: SocketAddr,
         server: Server,
         metrics: Metrics,
+        health: Health,
         thread: std::thread::JoinHandle<()>,
     }
 
@@ -469,17 +475,17 @@ mod tests {
         let address = listener.local_addr().unwrap();
         let (metrics, admission) = (Metrics::new(), Admission { connections_max, ..Admission::default() });
         let (tell, told) = channel();
-        let counts = metrics.clone();
+        let health = Health::default();
+        let site = Site { health: health.clone(), metrics: metrics.clone(), admission, client_timeout };
         let thread = std::thread::spawn(move || {
             let (started, _workers) = unbounded_channel();
             actix_rt::System::new().block_on(async move {
-                let site = Site { health: Health::default(), metrics: counts, admission, client_timeout };
                 let server = super::start(listener, 2, &site, &started).unwrap();
                 tell.send(server.clone()).unwrap();
                 server.await.unwrap();
             });
         });
-        Running { address, server: told.recv().unwrap(), metrics, thread }
+        Running { address, server: told.recv().unwrap(), metrics, health, thread }
     }
 
     impl Running {
@@ -599,6 +605,23 @@ mod tests {
         running.server.drain();
         assert!(is_closed(&mut rests));
         running.thread.join().unwrap();
+    }
+
+    #[test]
+    fn each_reply_is_the_last_on_its_connection_while_the_node_is_not_ready() {
+        let running = start(10);
+        let is_last = |stream: &mut TcpStream| ask(stream, "/kv/kv/a").contains("connection: close");
+        let mut kept = running.connect();
+        assert!(!is_last(&mut kept));
+        running.health.set_connecting(true);
+        let begun = Instant::now();
+        while !is_last(&mut kept) {
+            assert!(begun.elapsed() < TIMEOUT, "the worker notices");
+            std::thread::sleep(Duration::from_millis(5));
+        }
+        assert!(is_closed(&mut kept));
+        running.health.set_connecting(false);
+        assert!(!is_last(&mut running.connect()));
     }
 
     /// Exiting now would reset the connection, although its client has sent a request.

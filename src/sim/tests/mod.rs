@@ -23,6 +23,7 @@ mod slow_followers;
 mod streams;
 mod survival;
 mod triggers;
+mod troubles;
 mod upgrades;
 mod zone_runs;
 

@@ -53,7 +53,7 @@ async fn assert_serves_without(scene: &mut Scene, zone: &str, through: usize) {
     scene.settle().await;
     assert_takes_writes(&table, through).await;
     assert_eq!(promised, ANY_ZONE);
-    assert!(survives(scene, through).await.starts_with("not the loss of"));
+    assert!(survives(scene, through).await.starts_with("only while"));
 }
 
 #[test]

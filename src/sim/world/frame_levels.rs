@@ -8,6 +8,7 @@ use slipring_consensus::Content;
 use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_messages::archive::ReadChanges;
 use slipring_messages::backup::HoldInstant;
+use slipring_messages::bulletins::ExchangeBulletins;
 use slipring_messages::index::ReadIndex;
 use slipring_messages::leaders::{LogReply, LogStep, StepPartitionLog};
 use slipring_messages::metadata::{Propose, StepLog};
@@ -33,6 +34,7 @@ pub(super) fn required_level(operation: Operation, frame: &Frame) -> Option<Feat
 
 fn level_of_request(operation: Operation, frame: &Frame) -> Option<FeatureLevel> {
     match operation {
+        Operation::ExchangeBulletins => Some(request::<ExchangeBulletins>(frame)?.bulletin.required_level()),
         Operation::FeedShard => request::<FeedShard>(frame)?.lost_before.map(|_| FeatureLevel::TIMELINES),
         Operation::HoldInstant => request::<HoldInstant>(frame)?.tables.map(|_| FeatureLevel::TIMELINES),
         Operation::ListBuckets => request::<ListBuckets>(frame)?.tables.first().map(|_| FeatureLevel::BATCHED_READS),
@@ -50,6 +52,7 @@ fn level_of_request(operation: Operation, frame: &Frame) -> Option<FeatureLevel>
 
 fn level_of_reply(operation: Operation, frame: &Frame) -> Option<FeatureLevel> {
     match operation {
+        Operation::ExchangeBulletins => Some(reply::<ExchangeBulletins>(frame)?.ok()?.required_level()),
         Operation::StepPartitionLog => reply::<StepPartitionLog>(frame)?.as_ref().ok().map(level_of_log_reply),
         Operation::RankEntries => reply::<RankEntries>(frame)?.ok()?.is_behind.then_some(FeatureLevel::TABLE_FENCES),
         _ => None,

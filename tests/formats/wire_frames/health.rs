@@ -20,6 +20,8 @@ const TRIGGER_CODES: [WarningCode; 3] = [WarningCode::TriggerFile, WarningCode::
 const SICKNESS_CODES: [WarningCode; 2] = [WarningCode::NodeSick, WarningCode::LinkSick];
 const ZONE_CODES: [WarningCode; 3] = [WarningCode::ZoneRisk, WarningCode::ZoneChanged, WarningCode::ZoneMissing];
 const FILE_CODES: [WarningCode; 2] = [WarningCode::FilesDiffer, WarningCode::KeyWithoutRole];
+const TROUBLE_CODES: [WarningCode; 3] =
+    [WarningCode::RequestsFailing, WarningCode::RequestsSlow, WarningCode::DiskSlow];
 
 pub fn operations(records: &mut Records) {
     let mut replies = MemoryUse::default();
@@ -27,7 +29,8 @@ pub fn operations(records: &mut Records) {
     replies.limit_bytes = 64;
     replies.used_bytes = Some(8);
     let mut report = HealthReport::default();
-    let later_codes = [&RECOVERY_CODES[..], &TRIGGER_CODES, &SICKNESS_CODES, &ZONE_CODES, &FILE_CODES].concat();
+    let later_codes =
+        [&RECOVERY_CODES[..], &TRIGGER_CODES, &SICKNESS_CODES, &ZONE_CODES, &FILE_CODES, &TROUBLE_CODES].concat();
     let first_codes = WarningCode::ALL.iter().filter(|code| !later_codes.contains(code));
     report.warnings = first_codes.map(|code| code.says("why")).collect();
     report.memory.budget_bytes = 512;
@@ -41,6 +44,8 @@ pub fn operations(records: &mut Records) {
     records.another_answer(&DescribeHealth, "sickness", &report);
     report.warnings = FILE_CODES.iter().map(|code| code.says("why")).collect();
     records.another_answer(&DescribeHealth, "files", &report);
+    report.warnings = TROUBLE_CODES.iter().map(|code| code.says("why")).collect();
+    records.another_answer(&DescribeHealth, "troubles", &report);
     bulletins(records);
     sickness(records);
     survival(records);
@@ -65,7 +70,7 @@ fn survival(records: &mut Records) {
 }
 
 fn bulletins(records: &mut Records) {
-    let bulletin = json!({
+    let mut bulletin = json!({
         "process": 7,
         "version": 2,
         "files": {"streams.triggers_file": {"copy": 9}},
@@ -75,6 +80,16 @@ fn bulletins(records: &mut Records) {
     });
     let exchange: ExchangeBulletins = from_value(json!({"from": "n1", "bulletin": bulletin})).expect("a request");
     records.operation(&exchange, &exchange.bulletin, &[LinkError::TimedOut]);
+    bulletin["trouble"] = json!({
+        "failing": {"part": 3, "all": 10},
+        "is_overloaded": true,
+        "slow": null,
+        "is_busy": false,
+        "disk_delay_ms": 900,
+        "is_disk_stalled": false,
+        "is_disk_full": true,
+    });
+    records.another_answer(&exchange, "trouble", &from_value(bulletin).expect("a bulletin"));
 }
 
 fn sickness(records: &mut Records) {

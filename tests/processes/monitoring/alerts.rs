@@ -51,3 +51,26 @@ fn recoveries_have_alerts_and_the_manual_lists_every_alert() {
     let listed: Vec<&str> = rows.filter_map(|row| row.split('`').next()).collect();
     assert_eq!(shipped, listed);
 }
+
+/// One event keeps a rate or a maximum above 0 for the whole of its range.
+#[test]
+fn no_range_outlasts_the_wait_of_its_alert() {
+    let seconds = |time: &str| {
+        let (number, unit) = time.split_at(time.len() - 1);
+        let unit_s = [("s", 1), ("m", 60), ("h", 3_600)].into_iter().find(|(name, _)| *name == unit).expect("a unit").1;
+        number.parse::<u64>().expect("a number") * unit_s
+    };
+    let files = [
+        include_str!("../../../config/prometheus/alerts.yml"),
+        include_str!("../../../config/prometheus/sync-alerts.yml"),
+    ];
+    for rule in files.into_iter().flat_map(|file| file.split("- alert: ").skip(1)) {
+        let field = |name| rule.lines().find_map(|line| line.trim().strip_prefix(name));
+        // A rule without a wait reports single events on purpose.
+        let Some(wait) = field("for: ") else { continue };
+        let ranges = field("expr: ").expect("an expression").split('[').skip(1).filter_map(|rest| rest.split_once(']'));
+        for (range, _) in ranges.filter(|(_, comparison)| !comparison.starts_with(") == 0")) {
+            assert!(2 * seconds(range) <= seconds(wait), "{rule}");
+        }
+    }
+}

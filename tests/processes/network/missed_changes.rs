@@ -34,7 +34,8 @@ fn a_node_that_starts_alone_denies_no_table_and_is_current_once_it_is_healthy() 
         ("TransactWriteItems", json!({"TransactItems": [{"Put": {"TableName": "cache", "Item": {"a": {"S": "a"}}}}]})),
         ("BatchExecuteStatement", json!({"Statements": [{"Statement": "INSERT INTO cache VALUE {'another': 'a'}"}]})),
     ] {
-        assert_eq!(api.ask(operation, &request).expect("it answers").status, 503, "{operation} {request}");
+        let answer = api.ask(operation, &request).expect("it answers");
+        assert_eq!((answer.status, answer.header("connection")), (503, Some("close")), "{operation} {request}");
     }
     assert_eq!(kv_status(alone, "GET /kv/novelties/a", ""), 503);
     assert_eq!(kv_status(alone, "GET /kv/cache/a/sort-key", ""), 503);

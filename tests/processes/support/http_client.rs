@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind, Read as _, Write as _};
-use std::net::{Shutdown, TcpStream};
+use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::time::Duration;
 
 use crate::support::cluster::PATIENCE;
@@ -59,6 +59,10 @@ pub struct Connection {
     stream: TcpStream,
     /// Bytes that have arrived and belong to no returned answer yet.
     received: Vec<u8>,
+    server: SocketAddr,
+    timeout: Duration,
+    /// Whether the server has said `Connection: close`.
+    is_spent: bool,
 }
 
 impl Connection {
@@ -72,7 +76,15 @@ impl Connection {
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(timeout))?;
         stream.set_write_timeout(Some(timeout))?;
-        Ok(Self { stream, received: Vec::new() })
+        Ok(Self { server: stream.peer_addr()?, stream, received: Vec::new(), timeout, is_spent: false })
+    }
+
+    /// Connects anew if the server has asked for that, as a node does while it is not ready.
+    pub fn renew(&mut self) -> io::Result<()> {
+        if self.is_spent {
+            *self = Self::open_with_timeout(&self.server.to_string(), self.timeout)?;
+        }
+        Ok(())
     }
 
     pub fn send(&mut self, text: &str) -> io::Result<()> {
@@ -90,6 +102,7 @@ impl Connection {
 
     /// Sends a [`request`] and waits for the answer.
     pub fn ask(&mut self, what: &str, headers: &str, body: &str) -> io::Result<Answer> {
+        self.renew()?;
         self.send_bytes(&request(what, headers, body.as_bytes()))?;
         if what.starts_with("HEAD ") { required(self.receive_head()?) } else { self.read() }
     }
@@ -125,7 +138,9 @@ impl Connection {
             if let Some(at) = self.received.windows(4).position(|window| window == b"\r\n\r\n") {
                 let head = String::from_utf8_lossy(self.received.drain(..at + 4).as_slice()).into_owned();
                 let status = head.split(' ').nth(1).and_then(|status| status.parse().ok()).unwrap_or(0);
-                return Ok(Some(RawAnswer { status, head, body: Vec::new() }));
+                let answer = RawAnswer { status, head, body: Vec::new() };
+                self.is_spent = answer.header("connection") == Some("close");
+                return Ok(Some(answer));
             }
             if !self.receive_more()? {
                 return Ok(None);

@@ -273,11 +273,13 @@ fn check_distinct(keys: impl IntoIterator<Item = impl Ord>) -> Result<(), ApiErr
     }
 }
 
-/// Tells the request log of the items that would have got a server error by themselves.
+/// Notes the items that would have got a server error or been throttled by themselves.
 pub(super) fn note_failures<'a, T: 'a>(outcomes: impl IntoIterator<Item = &'a Result<T, ApiError>>) {
     for outcome in outcomes {
-        if let Err(error @ ApiError::ServiceUnavailable { .. }) = outcome {
-            request_scope::note_unprocessed(error);
+        match outcome {
+            Err(error @ ApiError::ServiceUnavailable { .. }) => request_scope::note_unprocessed(error),
+            Err(ApiError::Throttling { .. }) => request_scope::note_throttled_item(),
+            _ => {}
         }
     }
 }

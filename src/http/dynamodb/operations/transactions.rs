@@ -25,6 +25,7 @@ use crate::dynamodb::requests::{
 };
 use crate::dynamodb::stored_item::StoredItem;
 use crate::large_reads::LargeRead;
+use crate::request_scope;
 
 /// A transactional read or write consumes twice the usual capacity.
 const CAPACITY_FACTOR: f64 = 2.0;
@@ -360,11 +361,14 @@ fn of_reason(reason: Option<CancelReason>, asked: &ParsedAction, room: &mut usiz
         }
         Some(CancelReason::Conflict) => CancellationReason::conflict(),
         Some(CancelReason::Refused { reason }) => CancellationReason::validation(reason),
-        Some(CancelReason::Throttled) => CancellationReason {
-            code: CancellationCode::ThrottlingError,
-            message: Some("The item has too many writes at the moment".into()),
-            item: None,
-        },
+        Some(CancelReason::Throttled) => {
+            request_scope::note_throttled_item();
+            CancellationReason {
+                code: CancellationCode::ThrottlingError,
+                message: Some("The item has too many writes at the moment".into()),
+                item: None,
+            }
+        }
     }
 }
 

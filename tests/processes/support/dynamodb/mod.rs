@@ -26,6 +26,7 @@ impl Connection {
 
     /// Asks for an operation and waits for the answer.
     pub fn ask(&mut self, operation: &str, parameters: &Value) -> io::Result<Answer> {
+        self.0.renew()?;
         self.send(&request(operation, parameters.to_string().as_bytes()))?;
         self.receive()?.ok_or_else(|| ErrorKind::UnexpectedEof.into())
     }
