@@ -214,6 +214,7 @@ impl Handler<DescribeHealth> for AdminSession {
         let mut memory = self.memory();
         memory.resident_bytes = resident_bytes();
         metrics.memory.show(&memory);
+        metrics.admission.show(&self.parts.memory.report_gates());
         let observed = self.observe();
         Box::pin(async move {
             let observed = observed.await?;

@@ -324,8 +324,8 @@ declare_config! {
         /// The time after which a request fails if it has not reached its quorum.
         request_timeout_ms: u64 = 2000,
             unit "ms", within Rule::Integer { min: 10, max: 600_000 },
-            choose "Use several times the latency of the slowest healthy request, but less than your clients' \
-                timeout.";
+            choose "Use at least five times the usual latency of requests, or they are throttled early, but less \
+                than half of your clients' timeout.";
         /// The number of requests that one worker coordinates at a time. More are refused as
         /// `Overloaded`.
         inflight_requests: usize = 4096,

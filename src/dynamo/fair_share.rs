@@ -12,6 +12,11 @@ pub fn largest_share(capacity: usize) -> usize {
     capacity / (MULTIPLE + 1) * MULTIPLE
 }
 
+/// Returns the capacity of which one tenant can hold this much.
+pub fn capacity_for(share: usize) -> usize {
+    share.saturating_add(share / MULTIPLE)
+}
+
 /// Returns how much more a tenant that has `held` may take of what is `free`.
 pub fn room(held: usize, free: usize) -> usize {
     if held == 0 { free } else { free.saturating_mul(MULTIPLE).saturating_sub(held) / (MULTIPLE + 1) }

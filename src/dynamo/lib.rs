@@ -8,6 +8,7 @@ pub mod deadline;
 pub mod failure_detection;
 pub mod fair_share;
 pub mod feature_level;
+pub mod flow;
 pub mod health;
 pub mod hints;
 pub mod history;

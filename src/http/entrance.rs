@@ -11,7 +11,7 @@ use slipring_actors::access::AccessCheck;
 use slipring_config::AccessKeyPair;
 use slipring_dynamo::history::counts::{Ending, RequestKind};
 use slipring_dynamo::trouble::Fate;
-use slipring_memory::{Memory, Permit, Tenant};
+use slipring_memory::{Memory, Tenant};
 use slipring_metrics::{Metrics, RequestMeter, SecurityMetrics, TableMetrics};
 use slipring_system::AUDIT;
 use tokio::sync::watch;
@@ -132,11 +132,6 @@ impl Entrance {
         }
     }
 
-    /// Holds the permit for a request's values until the request has [ended](Running::end).
-    pub(super) fn begin(&self, values: Option<Permit>) -> Running {
-        Running { values, timeout: self.memory.request_timeout }
-    }
-
     pub(super) fn count(&self, answered: Answered<'_>, exists: impl Fn(&str) -> bool) {
         self.meter.count(answered.table, answered.kind(), answered.fate, answered.took);
         let Answered { table, operation, status, is_throttled, .. } = answered;
@@ -182,32 +177,6 @@ impl Answered<'_> {
         };
         let error = self.error.unwrap_or_default().into();
         RequestKind { operation: self.operation.into(), is_read: self.is_read, ending, error }
-    }
-}
-
-/// A handler is dropped when its client disconnects, but the actors go on with its values.
-pub(super) struct Running {
-    values: Option<Permit>,
-    timeout: Duration,
-}
-
-impl Running {
-    pub(super) fn end(mut self) {
-        self.values = None;
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        if let Some(permit) = self.values.take()
-            && let Ok(runtime) = tokio::runtime::Handle::try_current()
-        {
-            let timeout = self.timeout;
-            runtime.spawn(async move {
-                tokio::time::sleep(timeout).await;
-                drop(permit);
-            });
-        }
     }
 }
 

@@ -28,6 +28,7 @@ mod pages;
 pub mod relay;
 mod request_log;
 mod request_scope;
+mod running;
 pub mod store;
 mod surface;
 mod table_sizes;

@@ -11,6 +11,9 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 /// Otherwise a stream of small requests would keep a large one out.
 const CONTENDED_PART: usize = 8;
 
+/// A key is modest if it holds less than this part of what is in use.
+const MODEST_PART: usize = 8;
+
 /// One of those who share a pool, such as an access key on one table.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Tenant {
@@ -41,6 +44,9 @@ pub(super) enum Sharing {
     LeavingRoom,
     /// They get all of it, and take turns.
     InTurns,
+    /// Like `LeavingRoom`, but whoever has any room may take any amount. A large request so waits
+    /// no longer than a small one, however small the capacity gets.
+    Overdrawing,
 }
 
 /// The waiting requests of one tenant, by their tickets.
@@ -74,6 +80,14 @@ impl<W> Ledger<W> {
         self.used
     }
 
+    pub(super) fn capacity(&self) -> usize {
+        self.capacity
+    }
+
+    pub(super) fn set_capacity(&mut self, capacity: usize) {
+        self.capacity = capacity;
+    }
+
     pub(super) fn has_waiters(&self) -> bool {
         !self.queues.is_empty()
     }
@@ -88,6 +102,11 @@ impl<W> Ledger<W> {
         self.held_by_keys.get(&key).copied().unwrap_or(0)
     }
 
+    /// Whether the other keys hold far more than this tenant's.
+    pub(super) fn is_modest(&self, tenant: Tenant) -> bool {
+        self.held_by_key_of(tenant) < self.used / MODEST_PART
+    }
+
     /// `starved` is a waiting tenant that holds nothing.
     fn fits(&self, tenant: Tenant, bytes: usize, starved: Option<Tenant>) -> bool {
         let free = self.capacity.saturating_sub(self.used);
@@ -95,6 +114,10 @@ impl<W> Ledger<W> {
             return bytes <= free;
         }
         let (held, held_by_key) = (self.held_by(tenant), self.held_by_key_of(tenant));
+        if self.sharing == Sharing::Overdrawing {
+            // The other tenants of a key count half, so that one of them cannot keep out the rest.
+            return room(usize::midpoint(held, held_by_key), free) > 0;
+        }
         let contended = starved.map(|other| if other.key == tenant.key { held } else { held_by_key });
         if contended.is_some_and(|held| held + bytes > self.capacity / CONTENDED_PART) {
             return false;

@@ -2,8 +2,8 @@
 //!
 //! ```text
 //!   the console ──▶ console ─┐
-//!   HTTP, native clients ────┴─▶ bodies ──▶ values ──▶ replies ──▶ forwarded ──▶ replica reads
-//!                                on the node that a client asks    on the nodes that it asks
+//!   HTTP, native clients ────┴─▶ bodies ─▶ gate ─▶ values ─▶ replies ──▶ forwarded ─▶ replica reads
+//!                                on the node that a client asks          on the nodes that it asks
 //! ```
 //!
 //! The reads and the calls of triggers count as replies. Each of the two also has a smaller pool of
@@ -24,9 +24,11 @@
 //! | `extent` | what a request reserves for stored items |
 //! | `ledger` | who may take bytes from a pool, and in which order |
 //! | `pool` | permits, and waiting for them |
+//! | `gate` | the pools that bound time instead of memory |
 //! | `meter` | the bounds of replication behind a slow replica |
 
 mod extent;
+mod gate;
 mod ledger;
 mod meter;
 mod pool;
@@ -38,13 +40,15 @@ use std::time::Duration;
 use thiserror::Error;
 
 pub use self::extent::{Extent, ITEM_RESERVE, PAGE_RESERVE, SLICE_ITEMS};
+use self::gate::{Gate, Kind};
+pub use self::gate::{Pass, Work};
 pub use self::ledger::Tenant;
 pub use self::meter::{Holding, Meter};
 pub use self::pool::{Permit, Pool, STALL_MAX};
 pub use self::shares::Shares;
 use slipring_dynamo::census::RecordSizes;
 use slipring_messages::Overloaded;
-use slipring_messages::health::{MemoryReport, MemoryUse};
+use slipring_messages::health::{GateUse, MemoryReport, MemoryUse};
 
 /// The setting that a throttled client is told about.
 pub const MEMORY_SETTING: &str = "node.memory_bytes";
@@ -59,11 +63,14 @@ pub struct Demand {
     pub values: usize,
     /// For the stored items that it may read.
     pub reply: usize,
+    /// `None` unless the request is for items.
+    pub work: Option<Work>,
 }
 
 /// The permits of a running request.
 #[derive(Debug, Default)]
 pub struct Grant {
+    pub pass: Option<Pass>,
     pub values: Option<Permit>,
     pub reply: Option<Permit>,
 }
@@ -95,6 +102,8 @@ pub struct Pools {
     pub console: Pool,
     /// Requests as they arrive, before they are authenticated.
     pub bodies: Pool,
+    /// `None` on a node that has no links and no disk to wait for.
+    gates: Option<Gates>,
     pub(crate) values: Pool,
     pub replies: Pool,
     /// The part of `replies` that the calls of triggers hold. Its tenants are the receivers.
@@ -109,6 +118,13 @@ pub struct Pools {
     pub unsynced: Meter,
     /// Leaderless writes that have been answered, and still wait for their last replicas.
     pub trailing: Meter,
+}
+
+/// Reads have their own gate, because they stay fast while writes wait for a disk or a link.
+#[derive(Debug)]
+struct Gates {
+    reads: Gate,
+    writes: Gate,
 }
 
 impl std::ops::Deref for Memory {
@@ -127,6 +143,17 @@ impl Default for Memory {
 
 impl Memory {
     pub fn new(shares: Shares, request_timeout: Duration) -> Self {
+        let gate = || Gate::new(request_timeout, shares.flood);
+        Self::with(shares, request_timeout, Some(Gates { reads: gate(), writes: gate() }))
+    }
+
+    /// Returns new pools for an in-memory node, whose requests are slow only if a test delays them.
+    #[must_use]
+    pub fn without_gates(self) -> Self {
+        Self::with(self.shares, self.request_timeout, None)
+    }
+
+    fn with(shares: Shares, request_timeout: Duration, gates: Option<Gates>) -> Self {
         let refusal = Overloaded { limit: MEMORY_SETTING.to_owned(), max: shares.total };
         let pool = |capacity, wait_max| Pool::new(capacity, wait_max, refusal.clone());
         Self(Arc::new(Pools {
@@ -142,6 +169,7 @@ impl Memory {
             // The deadline of a peer's request is already running.
             forwarded: pool(shares.forwarded, request_timeout / 4),
             replica_reads: pool(shares.replica_reads, request_timeout / 2),
+            gates,
             shares,
             request_timeout,
         }))
@@ -164,11 +192,25 @@ impl Memory {
         sizes.map_or(extent.worst_case(), |sizes| extent.within(&sizes, &self.shares))
     }
 
+    /// Returns the gate at which a request arrives. The reads of a modest key suffer from a flood of
+    /// writes too, so it is protected at both.
+    fn arrive(&self, tenant: Tenant, work: Option<Work>) -> Option<(&Gate, Work)> {
+        let (gates, work) = self.gates.as_ref().zip(work)?;
+        if tenant.key().is_some() && self.replies.is_modest(tenant) {
+            gates.reads.protect();
+            gates.writes.protect();
+        }
+        Some((if work.kind == Kind::Read { &gates.reads } else { &gates.writes }, work))
+    }
+
     /// Admits a client's request, unless it would have to wait.
     pub fn try_admit(&self, tenant: Tenant, demand: Demand) -> Option<Grant> {
         let mut grant = Grant::default();
+        self.check_size(demand.values).ok()?;
+        if let Some((gate, work)) = self.arrive(tenant, demand.work) {
+            grant.pass = Some(gate.try_pass(tenant, work)?);
+        }
         if demand.values > SMALL_BYTES {
-            self.check_size(demand.values).ok()?;
             grant.values = Some(self.values.try_take(tenant, demand.values)?);
         }
         grant.reply = Some(self.replies.try_take(tenant, demand.reply)?);
@@ -178,12 +220,19 @@ impl Memory {
     /// Waits until a client's request may run.
     pub async fn admit(&self, tenant: Tenant, demand: Demand) -> Result<Grant, Shortage> {
         let mut grant = Grant::default();
+        self.check_size(demand.values)?;
+        if let Some((gate, work)) = self.arrive(tenant, demand.work) {
+            grant.pass = Some(gate.pass(tenant, work).await?);
+        }
         if demand.values > SMALL_BYTES {
-            self.check_size(demand.values)?;
             grant.values = Some(self.values.take(tenant, demand.values).await?);
         }
         grant.reply = Some(self.replies.take(tenant, demand.reply).await?);
         Ok(grant)
+    }
+
+    pub fn report_gates(&self) -> Vec<GateUse> {
+        self.gates.iter().flat_map(|gates| [gates.reads.report("reads"), gates.writes.report("writes")]).collect()
     }
 
     /// `log_bytes` is the size of the logs that this node leads.

@@ -20,7 +20,8 @@ pub struct Pool(Arc<Shared>);
 
 #[derive(Debug)]
 struct Shared {
-    capacity: usize,
+    /// No demand counts for more.
+    demand_max: usize,
     wait_max: Duration,
     refusal: Overloaded,
     state: Mutex<State>,
@@ -62,9 +63,15 @@ impl Pool {
         Self::with(turns, Sharing::InTurns, wait_max, refusal)
     }
 
+    /// Creates a pool of work, whose capacity may change.
+    pub(super) fn of_work(capacity: usize, wait_max: Duration, refusal: Overloaded) -> Self {
+        Self::with(capacity, Sharing::Overdrawing, wait_max, refusal)
+    }
+
     fn with(capacity: usize, sharing: Sharing, wait_max: Duration, refusal: Overloaded) -> Self {
         let state = Mutex::new(State { ledger: Ledger::new(capacity, sharing), throttled: 0, last_throttled: None });
-        Self(Arc::new(Shared { capacity, wait_max, refusal, state }))
+        let demand_max = if sharing == Sharing::Overdrawing { usize::MAX } else { largest_share(capacity).max(1) };
+        Self(Arc::new(Shared { demand_max, wait_max, refusal, state }))
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -73,7 +80,12 @@ impl Pool {
 
     /// A demand beyond the largest share counts as that share, so that it can run at all.
     fn counted(&self, bytes: usize) -> usize {
-        bytes.min(largest_share(self.0.capacity).max(1))
+        bytes.min(self.0.demand_max)
+    }
+
+    /// The next permit that is dropped lets in those who fit now.
+    pub(super) fn set_capacity(&self, capacity: usize) {
+        self.state().ledger.set_capacity(capacity);
     }
 
     pub fn try_take(&self, tenant: Tenant, bytes: usize) -> Option<Permit> {
@@ -118,6 +130,14 @@ impl Pool {
         self.state().ledger.used()
     }
 
+    pub(super) fn is_modest(&self, tenant: Tenant) -> bool {
+        self.state().ledger.is_modest(tenant)
+    }
+
+    pub(super) fn throttled(&self) -> u64 {
+        self.state().throttled
+    }
+
     /// Whether work waits for this pool, or has just been refused.
     pub fn is_short(&self) -> bool {
         let state = self.state();
@@ -126,7 +146,7 @@ impl Pool {
 
     pub(super) fn report(&self, name: &str) -> MemoryUse {
         let state = self.state();
-        MemoryUse::new(name, self.0.capacity as u64, Some(state.ledger.used() as u64), state.throttled)
+        MemoryUse::new(name, state.ledger.capacity() as u64, Some(state.ledger.used() as u64), state.throttled)
     }
 }
 
@@ -143,7 +163,9 @@ impl Permit {
     /// Fails if the pool has no room for this permit to grow to `bytes`.
     pub fn check_room(&self, bytes: usize) -> Result<(), Overloaded> {
         let more = self.pool.counted(bytes).saturating_sub(self.bytes);
-        let free = self.pool.0.capacity.saturating_sub(self.pool.state().ledger.used());
+        let state = self.pool.state();
+        let free = state.ledger.capacity().saturating_sub(state.ledger.used());
+        drop(state);
         if more <= free { Ok(()) } else { Err(self.pool.throttle()) }
     }
 }

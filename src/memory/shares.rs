@@ -24,6 +24,9 @@ const ITEMS_PER_WORKER_MAX: u64 = 2_048;
 /// What the tasks and messages for one item in flight may take.
 const ITEM_MIN: u64 = 32 << 10;
 
+/// Each worker needs about this much work in flight to fill its messages and syncs.
+const FLOOD_PER_WORKER: u64 = 96 << 10;
+
 /// The most bytes of each use. The rest is for the program, for replication and background work,
 /// and for the item that each thread is decoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,6 +52,8 @@ pub struct Shares {
     pub(crate) replies: usize,
     /// What a request reserves of `replies` for each item, beside its size.
     pub(crate) item_min: usize,
+    /// The work that a flood may always have in flight beside a modest key. It is no memory.
+    pub(crate) flood: usize,
     pub(crate) forwarded: usize,
     pub(crate) replica_reads: usize,
     /// The values of one request. One that exceeds its pool runs without other large ones.
@@ -88,6 +93,7 @@ impl Shares {
             values: bytes(values),
             replies: bytes(replies),
             item_min: bytes(ITEM_MIN.max(replies / ITEMS_PER_WORKER_MAX / workers.max(1) as u64)),
+            flood: bytes(FLOOD_PER_WORKER * workers.max(1) as u64),
             forwarded: bytes(values),
             replica_reads: bytes(rest / 16),
             request_max: bytes(rest / 5),

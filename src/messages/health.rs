@@ -275,6 +275,16 @@ impl MemoryUse {
     }
 }
 
+/// The work at one of the gates where a node's requests wait during an overload.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GateUse {
+    pub name: &'static str,
+    pub limit_bytes: u64,
+    pub used_bytes: u64,
+    /// The requests that were refused at this gate since the start.
+    pub throttled: u64,
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -4,6 +4,7 @@
 //! Each node has its own registry and there are no globals, so that many nodes can run in one
 //! process.
 
+mod admission;
 mod backups;
 mod balancing;
 mod clocks;
@@ -342,6 +343,7 @@ pub struct Registered {
     pub health: health::HealthMetrics,
     pub history: history::HistoryMetrics,
     pub memory: memory::MemoryMetrics,
+    pub admission: admission::AdmissionMetrics,
     pub tables: TableMetrics,
     pub repair: RepairMetrics,
     pub routing: RoutingMetrics,
@@ -499,6 +501,7 @@ impl Metrics {
             health: health::HealthMetrics::new(&mut registry),
             history: history::HistoryMetrics::new(&mut registry),
             memory: memory::MemoryMetrics::new(&mut registry),
+            admission: admission::AdmissionMetrics::new(&mut registry),
             tables: TableMetrics::new(&mut registry),
             registry: Mutex::new(registry),
         }))

@@ -1,7 +1,7 @@
 //! The memory that each operation of the bridge needs, and its reply when there is none.
 
 use slipring_item::MAX_ITEM_BYTES;
-use slipring_memory::{Demand, Grant, ITEM_RESERVE, Memory, PAGE_RESERVE, SMALL_BYTES, Shortage, Tenant};
+use slipring_memory::{Demand, Grant, ITEM_RESERVE, Memory, PAGE_RESERVE, SMALL_BYTES, Shortage, Tenant, Work};
 use slipring_messages::client::{GetError, PutError};
 use slipring_messages::index::{QueryIndexError, ReadIndexError};
 use slipring_messages::modify::ModifyError;
@@ -51,7 +51,7 @@ impl Need {
             Operation::ListTables | Operation::DescribeTables => Self::Nothing,
             _ if operation.is_for(&Role::Client) || operation == Operation::RunStatement => {
                 let outline = Outline::of(payload);
-                Self::Client(tenant(&outline), demand(operation, &outline))
+                Self::Client(tenant(&outline), demand(operation, &outline, payload.len()))
             }
             _ => Self::Nothing,
         }
@@ -91,19 +91,31 @@ fn tenant(outline: &Outline<'_>) -> Tenant {
 }
 
 /// An operation that is not named here counts as one that reads a page.
-fn demand(operation: Operation, outline: &Outline<'_>) -> Demand {
+fn demand(operation: Operation, outline: &Outline<'_>, bytes: usize) -> Demand {
+    let work = work(operation, outline, bytes);
     // A change is copied for each attempt to reach its sequencer.
     let values = outline.footprint.in_flight() + outline.footprint.structure;
     match operation {
         Operation::Put | Operation::Delete | Operation::Get | Operation::Modify => {
-            Demand { values, reply: ITEM_RESERVE }
+            Demand { values, reply: ITEM_RESERVE, work }
         }
         Operation::TransactGet | Operation::TransactWrite => {
             let items = outline.longest_sequence;
             let unusual = items.saturating_sub(USUAL_ITEMS_MAX);
-            Demand { values: values + unusual * ITEM_RESERVE, reply: items * ITEM_RESERVE }
+            Demand { values: values + unusual * ITEM_RESERVE, reply: items * ITEM_RESERVE, work }
         }
-        _ => Demand { values, reply: PAGE_RESERVE },
+        _ => Demand { values, reply: PAGE_RESERVE, work },
+    }
+}
+
+fn work(operation: Operation, outline: &Outline<'_>, bytes: usize) -> Option<Work> {
+    match operation {
+        Operation::Put | Operation::Delete | Operation::Modify => Some(Work::write(1, bytes)),
+        Operation::TransactWrite => Some(Work::transaction(outline.longest_sequence, bytes)),
+        Operation::Get => Some(Work::read(1)),
+        Operation::TransactGet => Some(Work::read(outline.longest_sequence)),
+        Operation::Scan | Operation::Query | Operation::QueryIndex | Operation::SearchVectors => Some(Work::page()),
+        _ => None,
     }
 }
 

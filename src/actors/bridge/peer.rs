@@ -6,6 +6,9 @@
 //! replies by their ids. If it dies, so does the process. If the connection breaks, all requests in
 //! flight fail at once, although they may still arrive. `Links` ends it when the other node leaves
 //! the cluster, and from then on it refuses every request.
+//!
+//! While the connection is backed up (`dynamo::flow::link_flow`), it refuses requests without sending
+//! them. So no sender, however eagerly it retries, queues a repeat behind its own first copy.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -18,6 +21,7 @@ use rand::rngs::StdRng;
 use serde::de::IgnoredAny;
 use slipring_dynamo::deadline::{Deadline, PeerClock};
 use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::flow::link_flow::LinkFlow;
 use slipring_memory::{MEMORY_SETTING, Shares};
 use slipring_messages::cluster::{ClusterIdentity, MemberAddress, PeerDown, PeerUp};
 use slipring_messages::detection::LinkMeasured;
@@ -41,8 +45,14 @@ use super::peer_register::PeerRegister;
 use crate::boot_clock::BootClock;
 use crate::cluster_time::ClusterTime;
 
-/// How often requests in flight are checked for timeouts.
+/// How often requests in flight are checked for timeouts, and get a mark behind them.
 const DEADLINE_TICK: Duration = Duration::from_millis(20);
+
+/// Tells the pings for marks from the link's own pings.
+const MARK_BIT: u64 = 1 << 62;
+
+/// The limit that a link names while it is backed up.
+const BACKED_UP: &str = "the requests that a link can carry in time, in bytes";
 
 /// The dependencies and settings of a [`Peer`].
 pub struct PeerParts {
@@ -101,6 +111,9 @@ pub struct Peer {
     takes_bundles: bool,
     /// What is known of the clock at the other end of the current connection.
     peer_clock: PeerClock,
+    flow: LinkFlow,
+    /// The instant from which the times of `flow` count.
+    began: Instant,
     next_id: u64,
     /// Each batch under the id of its first request.
     waiting: BTreeMap<u64, Waiting>,
@@ -122,6 +135,8 @@ impl Peer {
     pub fn new(parts: PeerParts) -> Self {
         Self {
             peer_clock: PeerClock::accepted_by(parts.clock.now()),
+            flow: LinkFlow::new(parts.request_timeout),
+            began: Instant::now(),
             parts,
             outbox: None,
             takes_bundles: false,
@@ -161,12 +176,15 @@ impl Peer {
         let first = self.next_id;
         self.next_id += requests.len() as u64;
         let is_bundled = self.takes_bundles && requests.len() > 1;
-        let overdue_at = Instant::now() + self.parts.request_timeout;
+        let now = Instant::now();
+        let overdue_at = now + self.parts.request_timeout;
+        let room = self.check_flow(operation, now - self.began);
+        let queued_before = self.queued_bytes();
         let mut waiting = Waiting { overdue_at, is_open: SmallVec::with_capacity(requests.len()), open: 0, answer };
         for (at, (payload, deadline)) in requests.enumerate() {
             let id = if is_bundled { PartId::in_batch(first, at) } else { PartId::alone(first + at as u64) };
             let time = deadline.map(|deadline| self.peer_clock.translate(deadline));
-            let sent = self.send(id, operation, &Timed { payload, time });
+            let sent = room.clone().and_then(|()| self.send(id, operation, &Timed { payload, time }));
             waiting.is_open.push(sent.is_ok());
             match sent {
                 Ok(()) => waiting.open += 1,
@@ -177,12 +195,37 @@ impl Peer {
             }
         }
         if waiting.open > 0 {
+            self.flow.queued(first, waiting.open, self.queued_bytes().saturating_sub(queued_before));
             self.waiting.insert(first, waiting);
+        }
+    }
+
+    fn queued_bytes(&self) -> usize {
+        self.outbox.as_ref().map_or(0, Outbox::queued_bytes)
+    }
+
+    /// The logs bound their own messages, and these end work that has begun. Probes must show how
+    /// the link is.
+    fn check_flow(&self, operation: Operation, now: Duration) -> Result<(), LinkError> {
+        let is_exempt = matches!(operation, Operation::StepPartitionLog | Operation::StepLog | Operation::Gossip);
+        if is_exempt || self.outbox.is_none() || !self.flow.is_backed_up(now) {
+            return Ok(());
+        }
+        Err(Overloaded { limit: BACKED_UP.to_owned(), max: self.flow.window_bytes(now) as u64 }.into())
+    }
+
+    fn tick_flow(&mut self) {
+        if let Some(id) = self.flow.tick(self.began.elapsed())
+            && let Some(outbox) = &self.outbox
+        {
+            // A ping always fits into a frame.
+            let _ = outbox.push(FrameKind::Ping, 0, MARK_BIT | id, &self.parts.register.watermark());
         }
     }
 
     /// Passes on the replies in a frame. A late one finds that its request has timed out.
     fn take_replies(&mut self, frame: &Frame) {
+        self.flow.answered(frame.id, self.began.elapsed());
         let Some((&first, waiting)) = self.waiting.range_mut(..=frame.id).next_back() else { return };
         for part in frame.parts().flatten() {
             let at = usize::try_from(part.id.number().wrapping_sub(first)).unwrap_or(usize::MAX);
@@ -203,7 +246,11 @@ impl Peer {
         }
     }
 
-    fn read_peer_clock(&mut self, pong: &Frame) {
+    fn take_pong(&mut self, pong: &Frame) {
+        // The answers to the register's probes have a higher bit.
+        if pong.id / MARK_BIT == 1 {
+            self.flow.answered(pong.id - MARK_BIT, self.began.elapsed());
+        }
         if let Ok((IgnoredAny, Some(shown))) = decode_timed(pong.operation, &pong.payload) {
             self.peer_clock.heard(shown, self.parts.clock.now());
         }
@@ -245,11 +292,13 @@ impl Peer {
         }
     }
 
-    /// Keeps one timeout check scheduled while any request is in flight.
+    /// Keeps one check scheduled while any request may be in flight.
     fn look_for_overdue(&mut self, ctx: &mut Context<Self>) {
-        if !self.waiting.is_empty() && !std::mem::replace(&mut self.looks, true) {
+        let is_needed = !self.waiting.is_empty() || self.flow.owes_ping();
+        if is_needed && !std::mem::replace(&mut self.looks, true) {
             ctx.run_later(DEADLINE_TICK, |peer, ctx| {
                 peer.looks = false;
+                peer.tick_flow();
                 peer.expire();
                 peer.look_for_overdue(ctx);
             });
@@ -329,6 +378,7 @@ impl Handler<LinkUp> for Peer {
             return;
         }
         self.outbox = Some(outbox);
+        self.flow = LinkFlow::new(self.parts.request_timeout);
         self.peer_clock = PeerClock::accepted_by(self.parts.clock.now());
         self.takes_bundles = level >= FeatureLevel::BUNDLES;
         self.parts.up.do_send(PeerUp { node: self.parts.peer.member.id.clone(), worker: self.parts.worker });
@@ -379,7 +429,7 @@ impl Handler<FramesArrived> for Peer {
         for frame in &frames {
             match frame.kind {
                 FrameKind::Reply => self.take_replies(frame),
-                FrameKind::Pong => self.read_peer_clock(frame),
+                FrameKind::Pong => self.take_pong(frame),
                 FrameKind::Request | FrameKind::Ping => {}
             }
         }

@@ -259,7 +259,11 @@ impl Running {
     /// The memory for the reply stays reserved until the other side has taken it.
     fn reply(&self, outbox: &Outbox, operation: Operation, answer: &dyn Payload) {
         push_reply(outbox, operation, self.id, answer);
-        if let Some(permit) = self.take_grant().reply {
+        let grant = self.take_grant();
+        if let Some(pass) = grant.pass {
+            pass.end();
+        }
+        if let Some(permit) = grant.reply {
             outbox.keep_until_written(permit);
         }
     }

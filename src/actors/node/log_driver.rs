@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use actix::{Handler, Message, MessageResult, Recipient, ResponseFuture, WeakAddr};
 use slipring_dynamo::leaders::freshness::{POLL_TIMEOUT, Poll};
-use slipring_dynamo::leaders::log::{LogId, Position};
+use slipring_dynamo::leaders::log::LogId;
 use slipring_dynamo::leaders::progress_journal::ShardReport;
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::record_key::RecordKey;
@@ -32,7 +32,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Node;
-use super::logs::{Effect, Fetching, Logs, Sent, TICK};
+use super::logs::{Effect, Feeding, Fetching, Logs, Sent, TICK};
 use super::lookups::Demand;
 use super::node_parts::StorageKey;
 
@@ -68,7 +68,7 @@ pub(super) struct LogDriver {
 /// The result of an effect.
 enum Reply {
     Step(Sent, Result<LogReply, LogError>),
-    Feed((LogId, Position), Result<(), FeedError>),
+    Feed(Feeding, Result<(), FeedError>),
     Fetch(Fetching, Vec<NodeId>),
 }
 
@@ -129,7 +129,7 @@ impl LogDriver {
         spawn_boxed(async move { reply.give(answer.await.unwrap_or(Err(LinkError::Stopped.into()))) });
     }
 
-    fn feed(&self, receipts: Vec<(LogId, Position)>, feeds: Vec<FeedShard>) {
+    fn feed(&self, receipts: Vec<Feeding>, feeds: Vec<FeedShard>) {
         let Some(attached) = &self.attached else { return };
         let deliver = self.reply_sink();
         let answers = Answers::new(move |at: usize, reply| deliver(Reply::Feed(receipts[at], reply)));
@@ -319,7 +319,7 @@ impl Handler<Replied> for Node {
         for reply in replies {
             match reply {
                 Reply::Step(sent, reply) => self.logs.replied(sent, reply),
-                Reply::Feed((id, last), reply) => self.logs.fed(id, last, &reply),
+                Reply::Feed(receipt, reply) => self.logs.fed(receipt, &reply),
                 Reply::Fetch(receipt, sources) => self.logs.fetched(receipt, sources),
             }
         }

@@ -24,7 +24,7 @@ use slipring_messages::modify::{ChangeItem, Modified, Modify, ModifyError, Seque
 use slipring_messages::replica::StaleEpoch;
 use slipring_messages::together::{ReplyTo, Together};
 use slipring_system::boxed_task::spawn_boxed;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::batching::waves::Waves;
 use crate::boot_clock::BootClock;
@@ -78,7 +78,10 @@ enum Hop {
 /// What comes before the next attempt of a change that was certainly not applied.
 enum Wait {
     ForRing(StaleEpoch),
+    /// Nothing was sent, so the next attempt may follow soon.
     Pause,
+    /// The change has crossed a link in vain, and so may the next attempt.
+    BackOff,
 }
 
 /// Sends changes to their sequencers. Those for the same one share a message, a task and a timer.
@@ -131,6 +134,7 @@ async fn until_final(
     overdue_at: Instant,
     mut first: Option<Attempt>,
 ) -> Attempt {
+    let began = Instant::now();
     let mut misses = 0;
     loop {
         let mut attempt = match first.take() {
@@ -141,9 +145,16 @@ async fn until_final(
             },
         };
         misses += usize::from(attempt.answer == Err(ModifyError::Link(LinkError::Unreachable)));
+        if let Err(ModifyError::Link(LinkError::Overloaded(limit))) = &attempt.answer
+            && began.elapsed() > overdue_at.saturating_duration_since(began) / 4
+        {
+            // The rest of the time would not suffice on such a link, and the change has had no effect.
+            return Attempt { answer: Err(limit.clone().into()), ..attempt };
+        }
         match wait_after(&attempt.answer) {
             Some(Wait::ForRing(stale)) => paths.catch_up(stale, overdue_at).await,
             Some(Wait::Pause) => sleep(RETRY_PAUSE).await,
+            Some(Wait::BackOff) => paths.back_off(attempt.epoch, began, overdue_at).await,
             None => return attempt,
         }
         if Instant::now() >= overdue_at {
@@ -190,12 +201,11 @@ fn may_still_arrive(answer: &Answer) -> bool {
 fn wait_after(answer: &Answer) -> Option<Wait> {
     match answer.as_ref().err()? {
         ModifyError::Stale(stale) => Some(Wait::ForRing(*stale)),
-        ModifyError::NotFirst
-        | ModifyError::Link(LinkError::Unreachable | LinkError::Overloaded(_))
-        | ModifyError::Write(PutError::RingMoved) => Some(Wait::Pause),
+        ModifyError::Link(LinkError::Unreachable | LinkError::Overloaded(_)) => Some(Wait::Pause),
+        ModifyError::NotFirst | ModifyError::Write(PutError::RingMoved) => Some(Wait::BackOff),
         // This node knows the table. Either the sequencer has not heard of it yet, or this node
         // will soon hear that it is dropped.
-        ModifyError::NoSuchTable { .. } => Some(Wait::Pause),
+        ModifyError::NoSuchTable { .. } => Some(Wait::BackOff),
         _ => None,
     }
 }
@@ -286,6 +296,15 @@ impl SequencerPaths {
             }
             sleep(RETRY_PAUSE).await;
         }
+    }
+
+    /// Pauses for half as long as the attempts have taken so far, or until the ring changes. The
+    /// pause leaves time for another attempt.
+    async fn back_off(&self, epoch: u64, began: Instant, overdue_at: Instant) {
+        sleep(RETRY_PAUSE).await;
+        let time_left = overdue_at.saturating_duration_since(Instant::now());
+        let pause = (began.elapsed().min(time_left) / 2).saturating_sub(RETRY_PAUSE);
+        let _ = timeout(pause, self.views.of_epoch(epoch + 1)).await;
     }
 
     async fn catch_up(&self, StaleEpoch { epoch }: StaleEpoch, overdue_at: Instant) {

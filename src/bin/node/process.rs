@@ -192,8 +192,9 @@ pub fn run(mut config: Config, metrics: Metrics, mut options: Options) -> Result
     let readers = (!options.in_memory).then(|| ReaderPool::start(Arc::clone(&storage), config.storage.reader_threads));
     let readers = readers.transpose()?.map(|pool| Arc::new(pool) as Arc<dyn Readers>);
     let http_connections_max = files.http;
+    let memory = memory_of(&config, config.node.workers);
     let node = Opened {
-        memory: memory_of(&config, config.node.workers),
+        memory: if options.in_memory { memory.without_gates() } else { memory },
         keys,
         triggers,
         config: Arc::new(config),

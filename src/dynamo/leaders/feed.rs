@@ -36,7 +36,7 @@ impl FedEntry {
         Some(Self { position, key, changes: entry.changes() })
     }
 
-    pub(crate) fn bytes(&self) -> usize {
+    pub fn bytes(&self) -> usize {
         self.changes.iter().map(|change| self.key.len() + change.bytes()).sum()
     }
 }
@@ -123,6 +123,11 @@ impl Feed {
     pub fn failed(&mut self) {
         self.failures = self.failures.saturating_add(1);
         self.state = State::Paused(self.failures.min(PAUSE_TICKS_MAX));
+    }
+
+    /// Takes back the entries that were due, because their shard has too much in flight.
+    pub fn postpone(&mut self) {
+        self.state = State::Paused(1);
     }
 
     pub fn failures(&self) -> u32 {

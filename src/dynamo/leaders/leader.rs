@@ -3,6 +3,8 @@
 //!
 //! Entries go out at once. News of a commit or a trim travels with the next entries, or once the
 //! log is quiet, unless a request is waiting for it. A log without entries sends nothing.
+//!
+//! After a failure, the leader probes before it sends more, so that it never adds to an overload.
 
 use std::collections::VecDeque;
 
@@ -37,6 +39,9 @@ pub struct Leader {
 #[derive(Clone, Debug, Default)]
 struct Progress {
     link: Link,
+    flow: Flow,
+    /// Whether it gets no entries for now, because it has too much of other logs in flight.
+    is_held_back: bool,
     /// Counts the restarts of the stream, so that a burst of failures causes only one.
     round: u64,
     sent: u64,
@@ -46,6 +51,32 @@ struct Progress {
     lacks_news: bool,
     stored: u64,
     applied: u64,
+}
+
+/// Which entries a follower may be sent. News goes out in every state.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Flow {
+    /// All that it has not been sent.
+    #[default]
+    Streaming,
+    /// None, because those of a message that has timed out may still be on their way. The reply to
+    /// an empty message tells whether they have arrived.
+    InDoubt,
+    /// One, because it has refused the last ones.
+    Probing,
+    /// None, until it has taken that one.
+    AwaitingProbe,
+}
+
+impl Progress {
+    fn entries_max(&self) -> usize {
+        match self.flow {
+            _ if self.is_held_back => 0,
+            Flow::Streaming => usize::MAX,
+            Flow::Probing => 1,
+            Flow::InDoubt | Flow::AwaitingProbe => 0,
+        }
+    }
 }
 
 /// A message for a follower.
@@ -140,6 +171,18 @@ impl Leader {
         }
     }
 
+    /// Says which followers get no entries with the next messages.
+    pub fn hold_back(&mut self, is_held_back: impl Fn(&NodeId) -> bool) {
+        for (node, replica) in self.voters.nodes().iter().zip(&mut self.replicas) {
+            replica.is_held_back = is_held_back(node);
+        }
+    }
+
+    /// Whether an entry could be committed without these followers.
+    pub fn has_majority_without(&self, is_left_out: impl Fn(&NodeId) -> bool) -> bool {
+        self.voters.is_majority(|voter| voter == self.local || !is_left_out(&self.voters.nodes()[voter]))
+    }
+
     /// Returns the messages that are due.
     pub fn appends<'a>(&'a mut self, log: &'a PartitionLog) -> impl Iterator<Item = DueAppend<'a>> {
         let Self { ballot, voters, local, replicas, awaited, .. } = self;
@@ -148,14 +191,19 @@ impl Leader {
         followers.filter_map(move |(voter, (follower, replica))| {
             let previous = log.position(replica.sent).unwrap_or(base);
             let is_awaited = replica.told.is_none_or(|(told, _)| told < committed.min(*awaited));
-            let urgency = if previous.index < last || is_awaited { Urgency::Now } else { Urgency::Soon };
+            let has_entries = previous.index < last && replica.entries_max() > 0;
+            let urgency = if has_entries || is_awaited { Urgency::Now } else { Urgency::Soon };
             if replica.link != Link::Open || (urgency == Urgency::Soon && !replica.lacks_news) {
                 return None;
             }
-            replica.sent = last;
+            let unsent = log.after(previous.index).take(replica.entries_max());
+            let entries: Vec<Entry> = unsent.map(|(_, entry)| entry.clone()).collect();
+            if has_entries && replica.flow == Flow::Probing {
+                replica.flow = Flow::AwaitingProbe;
+            }
+            replica.sent = previous.index + entries.len() as u64;
             replica.told = Some((committed, base.index));
             replica.lacks_news = false;
-            let entries = log.after(previous.index).map(|(_, entry)| entry.clone()).collect();
             let append = Append { ballot: *ballot, previous, entries, committed, trimmed: base.index };
             Some(DueAppend { follower, receipt: Receipt { voter, round: replica.round }, append, urgency })
         })
@@ -163,6 +211,10 @@ impl Leader {
 
     /// Counts a follower's reply.
     pub fn acknowledged(&mut self, log: &mut PartitionLog, receipt: Receipt, stored: u64, applied: u64) {
+        let replica = &mut self.replicas[receipt.voter];
+        if replica.round == receipt.round && replica.flow != Flow::Probing && stored >= replica.sent {
+            replica.flow = Flow::Streaming;
+        }
         self.count(log, receipt.voter, stored, applied);
     }
 
@@ -181,11 +233,22 @@ impl Leader {
         }
     }
 
-    /// Sends the log to a follower again, from the base, as soon as `link` allows.
-    pub fn failed(&mut self, Receipt { voter, round }: Receipt, link: Link) {
+    /// Counts a message that a follower has not taken. It is probed as soon as `link` allows. An open
+    /// link means that its log does not match, so it gets this one from the base.
+    pub fn failed(&mut self, receipt: Receipt, link: Link) {
+        let stored = self.replicas[receipt.voter].stored;
+        self.restart(receipt, link, Flow::Probing, if link == Link::Open { 0 } else { stored });
+    }
+
+    /// Counts a message without a reply, which the follower may yet take.
+    pub fn timed_out(&mut self, receipt: Receipt) {
+        self.restart(receipt, Link::Down, Flow::InDoubt, self.replicas[receipt.voter].sent);
+    }
+
+    fn restart(&mut self, Receipt { voter, round }: Receipt, link: Link, flow: Flow, sent: u64) {
         let replica = &mut self.replicas[voter];
         if replica.round == round {
-            *replica = Progress { link, round: round + 1, sent: 0, told: None, ..*replica };
+            *replica = Progress { link, flow, round: round + 1, sent: sent.min(replica.sent), told: None, ..*replica };
         }
     }
 
@@ -251,6 +314,7 @@ impl Leader {
             if std::mem::take(&mut replica.link) != Link::Open && log.is_empty() {
                 // It has hints by now, and asks by itself if it still holds entries.
                 replica.told = news;
+                replica.flow = Flow::Probing;
             }
             is_busy |= replica.told != news;
             replica.lacks_news = is_quiet && replica.told != news;

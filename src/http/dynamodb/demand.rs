@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use slipring_item::expression::MAX_SUBSTITUTED_BYTES;
 use slipring_item::footprint::{Footprint, NODE_BYTES, SLOT_BYTES};
 use slipring_item::partiql::{CHARS_MAX, possible_tables, without_leading_comments};
-use slipring_memory::Extent;
+use slipring_memory::{Extent, Work};
 
 use super::Operation;
 use super::json::Json;
@@ -49,6 +49,26 @@ pub(super) fn extent(operation: Operation, json: &Json<'_>) -> Extent {
             items => Extent::Distinct(items),
         },
     }
+}
+
+/// Returns what a request of this size asks of the cluster, if it is for items.
+pub(super) fn work(operation: Operation, json: &Json<'_>, bytes: usize, is_read: bool) -> Option<Work> {
+    use Operation::{
+        BatchExecuteStatement, BatchGetItem, BatchWriteItem, DeleteItem, ExecuteStatement, ExecuteTransaction, GetItem,
+        PutItem, Query, Scan, SearchVectors, TransactGetItems, TransactWriteItems, UpdateItem,
+    };
+    let work = match operation {
+        GetItem => Work::read(1),
+        BatchGetItem | TransactGetItems => Work::read(items(json)),
+        BatchExecuteStatement | ExecuteTransaction if is_read => Work::read(items(json)),
+        Query | Scan | SearchVectors => Work::page(),
+        ExecuteStatement if is_read => Work::page(),
+        PutItem | UpdateItem | DeleteItem | ExecuteStatement => Work::write(1, bytes),
+        BatchWriteItem | BatchExecuteStatement => Work::write(items(json), bytes),
+        TransactWriteItems | ExecuteTransaction => Work::transaction(items(json), bytes),
+        _ => return None,
+    };
+    Some(work)
 }
 
 /// Returns all tables whose items a request may read. It is empty if they cannot be told.

@@ -3,10 +3,11 @@
 use std::cell::Cell;
 
 use slipring_item::footprint::{Footprint, NODE_BYTES};
-use slipring_memory::{Demand, ITEM_RESERVE, Memory, Permit, Shortage, Tenant};
+use slipring_memory::{Demand, ITEM_RESERVE, Memory, PAGE_RESERVE, Permit, Shortage, Tenant, Work};
 
 use super::failure::KvError;
 use crate::request_scope::waiting_for_memory;
+use crate::running::Running;
 
 pub(super) struct Allowance<'a> {
     memory: &'a Memory,
@@ -25,24 +26,28 @@ impl<'a> Allowance<'a> {
         tree.in_flight() + tree.structure / 2
     }
 
-    /// Admits a write, and returns the permit for its values.
-    pub(super) async fn admit_write(&self, values: usize) -> Result<Option<Permit>, KvError> {
-        let admitted = self.memory.admit(self.tenant, Demand { values, reply: ITEM_RESERVE });
-        let grant = match waiting_for_memory(admitted).await {
+    /// Admits a write whose body has this size.
+    pub(super) async fn admit_write(&self, values: usize, body_bytes: usize) -> Result<Running, KvError> {
+        self.admit(Demand { values, reply: ITEM_RESERVE, work: Some(Work::write(1, body_bytes)) }).await
+    }
+
+    pub(super) async fn admit_get(&self) -> Result<Running, KvError> {
+        self.admit(Demand { values: 0, reply: ITEM_RESERVE, work: Some(Work::read(1)) }).await
+    }
+
+    pub(super) async fn admit_page(&self) -> Result<Running, KvError> {
+        self.admit(Demand { values: 0, reply: PAGE_RESERVE, work: Some(Work::page()) }).await
+    }
+
+    async fn admit(&self, demand: Demand) -> Result<Running, KvError> {
+        let mut grant = match waiting_for_memory(self.memory.admit(self.tenant, demand)).await {
             Ok(grant) => grant,
             Err(Shortage::Busy(limit)) => return Err(KvError::Overloaded(limit)),
             Err(too_large) => return Err(KvError::ItemTooLarge { reason: too_large.to_string() }),
         };
+        let running = Running::take_from(&mut grant, self.memory);
         self.reply.set(grant.reply);
-        Ok(grant.values)
-    }
-
-    /// Reserves the memory for a read.
-    pub(super) async fn reserve(&self, bytes: usize) -> Result<(), KvError> {
-        let taken = self.memory.replies.take(self.tenant, bytes);
-        let permit = waiting_for_memory(taken).await.map_err(KvError::Overloaded)?;
-        self.reply.set(Some(permit));
-        Ok(())
+        Ok(running)
     }
 
     /// Takes the permit for the reply. A long poll drops it between its reads.

@@ -172,16 +172,14 @@ impl KvEndpoint {
             }
             Method::PUT => {
                 // A compressed body stays compressed while it waits.
-                let values = Allowance::values_of(&body::unpacked(request, &body.bytes)?);
-                let running = self.entrance.begin(allowance.admit_write(values).await?);
-                let reply = asked.put(&body::unpacked(request, &body.bytes)?).await;
-                running.end();
-                reply
+                let (values, bytes) = {
+                    let text = body::unpacked(request, &body.bytes)?;
+                    (Allowance::values_of(&text), text.len())
+                };
+                let running = allowance.admit_write(values, bytes).await?;
+                running.during(asked.put(&body::unpacked(request, &body.bytes)?)).await
             }
-            Method::DELETE => {
-                allowance.admit_write(0).await?;
-                asked.delete().await
-            }
+            Method::DELETE => allowance.admit_write(0, 0).await?.during(asked.delete()).await,
             _ => Err(KvError::MethodNotAllowed),
         }
     }

@@ -17,7 +17,6 @@ use std::time::Duration;
 
 use slipring_dynamo::versions::context::Context;
 use slipring_item::{Action, Conflict, Item, Key, KeyError, KeyValue, Mode, Modification, Step, TableSchema};
-use slipring_memory::{ITEM_RESERVE, PAGE_RESERVE};
 use slipring_messages::TraceId;
 use slipring_messages::client::{Delete, Get, GetReply, Put, PutError, PutReply, Query};
 use slipring_messages::cluster::View;
@@ -73,8 +72,8 @@ impl KvRequest<'_> {
             let view = self.store.view_with(&name).await?;
             let table = known(&view, &name)?;
             check_n(&view, table, asked.basics)?;
-            self.allowance.reserve(PAGE_RESERVE).await?;
-            let body = search::page(self.store, self.trace, &view, table, &asked).await?;
+            let running = self.allowance.admit_page().await?;
+            let body = running.during(search::page(self.store, self.trace, &view, table, &asked)).await?;
             return Ok(KvReply::Body { body, context: None, tag: None });
         }
         let address = Address::parse(self.path)?;
@@ -89,8 +88,8 @@ impl KvRequest<'_> {
             AddressedItems::Range(partition) => {
                 let asked = RangeParameters::parse(self.query)?;
                 check_n(&view, table, asked.basics)?;
-                self.allowance.reserve(PAGE_RESERVE).await?;
-                self.get_range(table, partition, &asked).await
+                let running = self.allowance.admit_page().await?;
+                running.during(self.get_range(table, partition, &asked)).await
             }
         }
     }
@@ -226,9 +225,9 @@ impl KvRequest<'_> {
     }
 
     async fn look(&self, get: &Get) -> Result<GetReply, KvError> {
-        self.allowance.reserve(ITEM_RESERVE).await?;
+        let running = self.allowance.admit_get().await?;
         self.permit.confirm(slipring_access::Action::GET_ITEM)?;
-        let answer = self.store.get.ask(get.clone());
+        let answer = running.during(self.store.get.ask(get.clone()));
         Ok(answer.await.map_err(|_| KvError::NotServing)??)
     }
 

@@ -52,8 +52,8 @@ async fn full_uses(scene: &Scene) -> Vec<String> {
 }
 
 /// The load must fill the `expected` uses, or it would prove nothing about their bounds.
-fn assert_bounded(schema: &TableSchema, expected: &[&str]) {
-    assert_holds(&small_plan(), &async |scene| {
+fn assert_bounded(plan: &Plan, schema: &TableSchema, expected: &[&str]) {
+    assert_holds(plan, &async |scene| {
         // Answered writes would soon use this up if they still counted.
         scene.cluster.configure(|config| config.limits.inflight_requests = 4 * CLIENTS);
         scene.cut_power().await;
@@ -84,12 +84,15 @@ fn assert_bounded(schema: &TableSchema, expected: &[&str]) {
 
 #[test]
 fn a_follower_with_slow_syncs_fills_neither_its_own_memory_nor_its_leaders() {
-    assert_bounded(&TableSchema::kv().with_leader(), &["unsynced_writes"]);
+    // Each worker has its own window and each log its own probe, so it takes many to fill a follower.
+    let plan = Plan { workers: 4, partitions: 128, ..small_plan() };
+    assert_bounded(&plan, &TableSchema::kv().with_leader(), &["unsynced_writes"]);
 }
 
 #[test]
 fn a_replica_with_slow_syncs_fills_neither_its_own_memory_nor_its_coordinators() {
     assert_bounded(
+        &small_plan(),
         &TableSchema { conflict: Conflict::Lww, ..TableSchema::kv() },
         &["unsynced_writes", "trailing_writes"],
     );

@@ -11,14 +11,16 @@ use slipring_messages::replica::{CompareReplica, ReadReplica, ReadReplicaError, 
 use slipring_messages::streams::FeedShard;
 use slipring_messages::together::{Answers, ReplyTo};
 
+use super::windows::Charge;
+
 /// Work that needs another actor, a reader or another part of the shard.
 pub(crate) enum Effect {
     /// Each reply goes to `Logs::replied`, with the receipt of its step.
     Send { peer: NodeId, receipts: Vec<Sent>, steps: Vec<StepPartitionLog> },
     /// Another node's step goes on to the peer, and its reply goes back.
     Relay { peer: NodeId, step: StepPartitionLog, reply: ReplyTo<Result<LogReply, LogError>> },
-    /// Each reply goes to `Logs::fed`, with the log and the last position of its feed.
-    Feed { receipts: Vec<(LogId, Position)>, feeds: Vec<FeedShard> },
+    /// Each reply goes to `Logs::fed`, with the receipt of its feed.
+    Feed { receipts: Vec<Feeding>, feeds: Vec<FeedShard> },
     /// The reply goes to `Logs::fetched`.
     Fetch { receipt: Fetching, request: FetchRecords },
     /// The record on disk goes to `Logs::found`. An entry of this size waits for it.
@@ -64,7 +66,15 @@ pub(crate) enum Sent {
 #[derive(Clone, Copy)]
 pub(crate) enum Request {
     Promise { voter: usize },
-    Append(Receipt),
+    Append(Receipt, Charge),
+}
+
+/// A feed of a log's entries, up to the `last` one.
+#[derive(Clone, Copy)]
+pub(crate) struct Feeding {
+    pub(super) id: LogId,
+    pub(super) last: Position,
+    pub(super) charge: Charge,
 }
 
 /// A fetch that began under this fence, when the log had this base.

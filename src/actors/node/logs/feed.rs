@@ -1,18 +1,21 @@
 //! A leader sends the changes of its committed entries to their stream. `dynamo::leaders::feed`
 //! says which ones.
 
-use slipring_dynamo::leaders::log::{LogId, Position};
+use slipring_dynamo::leaders::feed::FedEntry;
+use slipring_dynamo::leaders::log::LogId;
 use slipring_dynamo::streams::shard::shard_fed_by;
 use slipring_item::{TableId, shard_key};
 use slipring_messages::streams::{DrainFeed, FeedError, FeedShard};
 use tracing::warn;
 
 use super::Logs;
+use super::effect::Feeding;
 use super::replica::{Log, Role};
 
 impl Logs {
-    /// Takes a shard's reply to the entries up to `last`.
-    pub(crate) fn fed(&mut self, id: LogId, last: Position, reply: &Result<(), FeedError>) {
+    /// Takes a shard's reply to a feed.
+    pub(crate) fn fed(&mut self, Feeding { id, last, charge }: Feeding, reply: &Result<(), FeedError>) {
+        self.feed_windows.release(charge, reply.is_ok());
         let Some(log) = self.all.get_mut(id) else { return };
         match reply {
             Ok(()) => log.feed.acknowledged(&log.state, last),
@@ -22,7 +25,7 @@ impl Logs {
     }
 
     /// Returns what a log has for its stream, and the receipt for it.
-    pub(super) fn due_feed(&mut self, id: LogId) -> Option<((LogId, Position), FeedShard)> {
+    pub(super) fn due_feed(&mut self, id: LogId) -> Option<(Feeding, FeedShard)> {
         let ring = self.topology.as_ref()?.ring();
         let Log { role: Role::Leader(leader), state, feed, readable, .. } = self.all.get_mut(id)? else {
             return None;
@@ -41,10 +44,14 @@ impl Logs {
         };
         let shard = shard_key(stream.0, shard_fed_by(id.partition, settings.shards), 0);
         let (source, target) = (id.partition, ring.partition_of(&shard.partition_bytes()));
-        Some((
-            (id, last),
-            FeedShard { stream, source, target, entries, failures: feed.failures(), hops: 0, lost_before: None },
-        ))
+        if self.feed_windows.is_full(&target) {
+            feed.postpone();
+            return None;
+        }
+        let charge = self.feed_windows.charge(&target, entries.iter().map(FedEntry::bytes).sum());
+        let failures = feed.failures();
+        let request = FeedShard { stream, source, target, entries, failures, hops: 0, lost_before: None };
+        Some((Feeding { id, last, charge }, request))
     }
 
     /// Makes room in a table's logs at the expense of the streams that have been turned off.

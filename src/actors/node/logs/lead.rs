@@ -2,7 +2,7 @@
 
 use slipring_dynamo::leaders::candidate::Candidate;
 use slipring_dynamo::leaders::leader::{DueAppend, Leader, Link, Urgency};
-use slipring_dynamo::leaders::log::{Ballot, LogId, Rejection};
+use slipring_dynamo::leaders::log::{Ballot, Entry, LogId, Rejection};
 use slipring_dynamo::leaders::voters::Voters;
 use slipring_dynamo::node_id::NodeId;
 use slipring_messages::LinkError;
@@ -82,10 +82,13 @@ impl Logs {
                 }
             }
             Role::Leader(leader) => {
+                // The ticks bring the log back here until the window has room.
+                leader.hold_back(|follower| self.follower_windows.is_full(follower));
                 for DueAppend { follower, receipt, append, urgency } in leader.appends(state) {
                     let ballot = append.ballot;
+                    let charge = self.follower_windows.charge(follower, append.entries.iter().map(Entry::bytes).sum());
                     let step = LogStep::Append { append, is_paused: self.paused_for_snapshot };
-                    add(follower, ballot, Request::Append(receipt), step, urgency);
+                    add(follower, ballot, Request::Append(receipt, charge), step, urgency);
                 }
             }
         }
@@ -105,6 +108,9 @@ impl Logs {
     }
 
     fn follower_replied(&mut self, id: LogId, ballot: Ballot, request: Request, reply: Result<LogReply, LogError>) {
+        if let Request::Append(_, charge) = request {
+            self.follower_windows.release(charge, reply.is_ok());
+        }
         if let Err(LogError::Stale(stale)) = &reply {
             self.heard_of(stale.epoch);
         }
@@ -124,10 +130,13 @@ impl Logs {
                 self.after_splice(id, accepted);
             }
             (Role::Candidate(candidate), Request::Promise { voter }, _) => candidate.failed(voter),
-            (Role::Leader(leader), Request::Append(receipt), Ok(LogReply::Stored { matched, applied })) => {
+            (Role::Leader(leader), Request::Append(receipt, _), Ok(LogReply::Stored { matched, applied })) => {
                 leader.acknowledged(&mut log.state, receipt, matched, applied);
             }
-            (Role::Leader(leader), Request::Append(receipt), reply) => {
+            (Role::Leader(leader), Request::Append(receipt, _), Err(LogError::Link(LinkError::TimedOut))) => {
+                leader.timed_out(receipt);
+            }
+            (Role::Leader(leader), Request::Append(receipt, _), reply) => {
                 leader.failed(receipt, reply.as_ref().err().map_or(Link::Down, link_after));
             }
             (Role::Follower | Role::Candidate(_), ..) => {}

@@ -31,6 +31,7 @@ mod slots;
 mod tests;
 mod unapplied;
 mod waiting;
+mod windows;
 mod writer;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -62,6 +63,7 @@ use slipring_storage::{ReadError, Space};
 use slipring_wire::frame::PEER_FRAME_MIN_BYTES;
 use slots::{Queue, Slots, Visit};
 use tracing::error;
+use windows::Windows;
 use writer::LogWriter;
 
 use super::NodeLimits;
@@ -70,7 +72,7 @@ use super::record_store::RecordStore;
 use super::votes::Votes;
 use crate::load::client_load::ClientLoad;
 
-pub(super) use effect::{Effect, Fetching, Read, ReadReply, Sent};
+pub(super) use effect::{Effect, Feeding, Fetching, Read, ReadReply, Sent};
 pub use segments::regroup_logs;
 
 /// The pace of retries and of news that no request waits for.
@@ -109,6 +111,9 @@ pub(super) struct Logs {
     /// The entries that leaders have sent, until they become pending records.
     unapplied: Meter,
     outgoing: Outgoing,
+    follower_windows: Windows<NodeId>,
+    /// By the partition that stores a stream's shard.
+    feed_windows: Windows<PartitionId>,
     /// Numbers the reads that wait for a log.
     last_read: u64,
     reads: BTreeMap<u64, WaitingRead>,
@@ -201,6 +206,8 @@ impl Logs {
             is_batch_due: false,
             unapplied: Meter::unlimited(),
             outgoing: Outgoing::default(),
+            follower_windows: Windows::default(),
+            feed_windows: Windows::default(),
             last_read: 0,
             reads: BTreeMap::new(),
             effects: VecDeque::new(),
@@ -289,6 +296,8 @@ impl Logs {
         self.is_due |= self.has_deferred_work();
         self.is_batch_due |= !self.all.queued(Queue::Unsaved).is_empty();
         self.outgoing.tick();
+        self.follower_windows.tick();
+        self.feed_windows.tick();
         let active = self.all.take(Queue::Active);
         self.writer.tick(active.is_empty());
         for id in active {

@@ -1,6 +1,8 @@
 //! The read and the write of a turn, at the leader of its log.
 
+use slipring_dynamo::leaders::leader::Leader;
 use slipring_dynamo::leaders::log::{Entry, LogId};
+use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::versions::hlc::HlcTime;
 use slipring_dynamo::versions::minter::Ground;
@@ -16,6 +18,7 @@ use tokio::time::Instant;
 use super::Logs;
 use super::replica::{Log, Role, Then, Until, Waiter};
 use super::reserve::may_use_reserve;
+use super::windows::Windows;
 use crate::node::node_parts::Found;
 use crate::node::record_store::RecordStore;
 
@@ -110,6 +113,15 @@ impl Logs {
         {
             return Err(LeadError::Retry);
         }
+        // The steps of a transaction are never throttled here, because others wait for its end.
+        let is_plain = may_be_asynchronous && entry.write.is_some() && !table.stores_transactions;
+        if is_plain
+            && !table.is_asynchronous
+            && let Err(limit) = check_followers(leader, &self.follower_windows)
+        {
+            let write = Box::new(ProposeWrite { changes: entry.captured, ..propose });
+            return Err(LeadError::Backlog { limit, write });
+        }
         let is_crowded = state.bytes() + entry.bytes() > max_bytes / 2;
         if is_crowded {
             leader.hurry(state.last().index + 1);
@@ -165,6 +177,15 @@ impl Logs {
             self.metrics.memory.log_bytes.inc_by(after as i64 - before as i64);
         }
     }
+}
+
+/// Fails if the followers have so much in flight that another entry would be committed too late.
+fn check_followers(leader: &Leader, windows: &Windows<NodeId>) -> Result<(), Overloaded> {
+    let Some(size) = leader.followers().find_map(|(follower, _)| windows.full_size(follower)) else { return Ok(()) };
+    if leader.has_majority_without(|follower| windows.is_full(follower)) {
+        return Ok(());
+    }
+    Err(Overloaded { limit: "the writes that the replicas can store in time, in bytes".to_owned(), max: size as u64 })
 }
 
 /// Returns a version that supersedes all that the leader has read.

@@ -61,12 +61,15 @@ pub(super) enum Reply {
     Stored { matched: u64, applied: u64, is_whole: bool },
     Rejected(Rejection),
     Failed(Link),
+    TimedOut,
 }
 
 /// All that lies outside the replicas.
 pub(super) struct World {
     pub(super) voters: Voters,
     pub(super) history: History,
+    /// The replica whose window is full.
+    pub(super) held_back: Option<usize>,
     /// The leader that each fence appoints.
     appointed: Vec<usize>,
     /// The messages in flight with their recipients, the oldest first.
@@ -142,7 +145,7 @@ impl Cluster {
             ambush: one_of([20, 200, 700]),
         };
         let (voters, history) = (settled_voters(count), History::default());
-        let world = World { voters, history, appointed: vec![0], network: Vec::new(), mistake };
+        let world = World { voters, history, held_back: None, appointed: vec![0], network: Vec::new(), mistake };
         let replicas = (0..usize::from(count)).map(Replica::new).collect();
         Self { rng, faults, world, replicas, isolated: None, last_version: 0 }
     }
@@ -197,6 +200,9 @@ impl Cluster {
         if self.happens(self.faults.isolation) {
             self.isolated = self.happens(700).then_some(at);
         }
+        if self.happens(self.faults.isolation) {
+            self.world.held_back = self.happens(500).then_some(at);
+        }
         if self.happens(self.faults.appointment) {
             self.appoint(at)?;
         }
@@ -224,7 +230,8 @@ impl Cluster {
         if is_cut || self.happens(self.faults.loss) {
             // A link reports every request that stays unanswered.
             let Some(sent) = sent else { return Ok(to) };
-            self.replicas[sent.from].receive(&mut self.world, Message::Reply(sent, Reply::Failed(Link::Down)))?;
+            let failure = if self.happens(500) { Reply::TimedOut } else { Reply::Failed(Link::Down) };
+            self.replicas[sent.from].receive(&mut self.world, Message::Reply(sent, failure))?;
             return Ok(sent.from);
         }
         if !is_reply && self.happens(50) {
@@ -292,6 +299,7 @@ impl Cluster {
 
     /// Ends the faults. The log must come to rest, take a write, and come to rest again.
     fn settle(&mut self) -> Checked {
+        self.world.held_back = None;
         self.replicas.iter_mut().for_each(|replica| replica.follow(&mut self.world));
         self.come_to_rest()?;
         let (leader, acknowledged) = (self.world.leader(self.world.fence()), self.world.history.acknowledged);

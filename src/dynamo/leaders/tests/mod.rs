@@ -2,6 +2,7 @@
 //! that a seed chooses, and checks the claims of the parent module after every step.
 
 mod cluster;
+mod flow;
 mod history;
 mod replica;
 mod voters;

@@ -328,6 +328,7 @@ impl Replica {
                 }
             }
             (Role::Leader(leader), Some(receipt), Reply::Failed(link)) => leader.failed(receipt, link),
+            (Role::Leader(leader), Some(receipt), Reply::TimedOut) => leader.timed_out(receipt),
             (Role::Leader(leader), Some(receipt), _) => leader.failed(receipt, Link::Open),
             (Role::Follower | Role::Candidate(_), ..) => {}
         }
@@ -400,6 +401,7 @@ impl Replica {
                 }
             }
             Role::Leader(leader) => {
+                leader.hold_back(|follower| world.voters.number(follower) == world.held_back);
                 for DueAppend { follower, receipt, append, .. } in leader.appends(&self.log) {
                     let to = world.voters.number(follower).unwrap();
                     let sent = Sent { from, to, life, ballot: append.ballot, receipt: Some(receipt) };

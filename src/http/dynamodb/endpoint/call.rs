@@ -1,6 +1,7 @@
 //! Takes an authenticated request from its body to its reply, within the node's memory.
 
 use std::collections::BTreeSet;
+use std::pin::pin;
 
 use actix_web::HttpRequest;
 use futures_util::FutureExt as _;
@@ -22,6 +23,7 @@ use crate::dynamodb::{ApiError, Operation, Request};
 use crate::entrance::{Entrance, client_address};
 use crate::held_reply;
 use crate::request_scope::{self, waiting_for_memory};
+use crate::running::Running;
 use crate::tracked::Tracked;
 
 /// The longest name of a table.
@@ -53,11 +55,10 @@ impl<'a, 't> Call<'a, 't> {
     }
 
     pub(super) async fn run(&mut self, api: &impl Api, body: Body, caller: &Caller<'_>) -> Result<Reply, ApiError> {
-        let (request, grant) = self.admit(api, body).await?;
+        let (request, mut grant) = self.admit(api, body).await?;
         let authorized = self.authorize(&request)?;
-        let running = self.entrance.begin(grant.values);
-        let reply = api.run(request, caller).await;
-        running.end();
+        let running = Running::take_from(&mut grant, &self.entrance.memory);
+        let reply = running.during(pin!(api.run(request, caller))).await;
         let reply = reply.inspect_err(|error| authorized.report_failure(error.name()))?;
         held_reply::reserve(self.http, grant.reply, reply.as_bytes().len(), self.tracked.is_read)
             .map_err(Shortage::Busy)?;
@@ -67,25 +68,26 @@ impl<'a, 't> Call<'a, 't> {
     /// A request that has to wait keeps only its body meanwhile, and is parsed again afterwards.
     async fn admit(&mut self, api: &impl Api, body: Body) -> Result<(Request, Grant), ApiError> {
         let memory = &self.entrance.memory;
-        let (tenant, values, extent, tables) = {
+        let (tenant, values, work, extent, tables) = {
             let text = body::unpacked(self.http, &body.bytes)?;
             let json = parse(&text, memory)?;
             self.look_over(&json);
             let tenant = self.entrance.tenant(self.key.map_or("", AccessKey::id), &self.tracked.table);
             request_scope::note_tenant(tenant);
             let values = demand::value_bytes(&json);
+            let work = demand::work(self.operation, &json, text.len(), self.tracked.is_read);
             let extent = demand::extent(self.operation, &json);
             let tables = if memory.needs_sizes(extent) { demand::tables(&json) } else { BTreeSet::new() };
             if let Some(sizes) = record_sizes(api, &tables).now_or_never()
                 && let Some(grant) =
-                    memory.try_admit(tenant, Demand { values, reply: memory.reserve_for(extent, sizes) })
+                    memory.try_admit(tenant, Demand { values, work, reply: memory.reserve_for(extent, sizes) })
             {
                 return Ok((Request::from_json(self.operation, json)?, grant));
             }
-            (tenant, values, extent, tables)
+            (tenant, values, work, extent, tables)
         };
         let reply = memory.reserve_for(extent, record_sizes(api, &tables).await);
-        let grant = Box::pin(waiting_for_memory(memory.admit(tenant, Demand { values, reply }))).await?;
+        let grant = Box::pin(waiting_for_memory(memory.admit(tenant, Demand { values, reply, work }))).await?;
         let text = body::unpacked(self.http, &body.bytes)?;
         Ok((Request::read(self.operation, &text)?, grant))
     }

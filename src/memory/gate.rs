@@ -1,0 +1,206 @@
+//! Admits only as many requests of clients as the cluster can finish in time. The others wait here,
+//! where access keys take turns, and where a request can still be refused without any effect.
+//!
+//! `dynamo::flow` decides how many that are.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use slipring_dynamo::fair_share::capacity_for;
+use slipring_dynamo::flow::isolation::Isolation;
+use slipring_dynamo::flow::work_limit::{Finished, WorkLimit, work_of};
+use slipring_messages::Overloaded;
+use slipring_messages::health::GateUse;
+use tokio::time::Instant;
+
+use super::ledger::Tenant;
+use super::pool::{Permit, Pool};
+
+/// The limit that a throttled client is told about.
+const LIMIT: &str = "the work that the cluster can finish in time, in bytes";
+
+/// A page counts as this many items, because its size is unknown until it is read.
+const PAGE_ITEMS: usize = 8;
+
+/// What a request for items asks of the cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Work {
+    pub(super) kind: Kind,
+    bytes: usize,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    Read,
+    Write,
+    Transaction,
+}
+
+impl Work {
+    pub fn read(items: usize) -> Self {
+        Self { kind: Kind::Read, bytes: work_of(items, 0) }
+    }
+
+    pub fn page() -> Self {
+        Self::read(PAGE_ITEMS)
+    }
+
+    pub fn write(items: usize, request_bytes: usize) -> Self {
+        Self { kind: Kind::Write, bytes: work_of(items, request_bytes) }
+    }
+
+    pub fn transaction(items: usize, request_bytes: usize) -> Self {
+        Self { kind: Kind::Transaction, bytes: work_of(items, request_bytes) }
+    }
+}
+
+/// The gate for reads, or the one for writes. Clones share it.
+#[derive(Clone, Debug)]
+pub(super) struct Gate(Arc<Shared>);
+
+#[derive(Debug)]
+struct Shared {
+    pool: Pool,
+    limits: Mutex<Limits>,
+    /// The instant from which the times of the limits count.
+    began: Instant,
+}
+
+#[derive(Debug)]
+struct Limits {
+    work: WorkLimit,
+    isolation: Isolation,
+    /// The lower of the two.
+    bytes: usize,
+}
+
+/// The place of an admitted request. Dropping it frees the place.
+#[derive(Debug)]
+pub struct Pass {
+    gate: Gate,
+    _permit: Permit,
+    work: Work,
+    in_flight: usize,
+    admitted_at: Instant,
+}
+
+impl Gate {
+    /// `least_bytes` is the work that a flood may have in flight beside a modest key.
+    pub(super) fn new(request_timeout: Duration, least_bytes: usize) -> Self {
+        let work = WorkLimit::new(request_timeout);
+        let limits = Limits { work, isolation: Isolation::new(least_bytes), bytes: work.bytes() };
+        let refusal = Overloaded { limit: LIMIT.to_owned(), max: 0 };
+        let pool = Pool::of_work(capacity_for(limits.bytes), request_timeout / 2, refusal);
+        Self(Arc::new(Shared { pool, limits: Mutex::new(limits), began: Instant::now() }))
+    }
+
+    fn limits(&self) -> MutexGuard<'_, Limits> {
+        self.0.limits.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Keeps the queues behind the gate short for a while, because a modest key has sent a request.
+    pub(super) fn protect(&self) {
+        self.limits().isolation.protect(self.0.began.elapsed());
+    }
+
+    /// Returns `None` if the request has to wait.
+    pub(super) fn try_pass(&self, tenant: Tenant, work: Work) -> Option<Pass> {
+        let permit = self.0.pool.try_take(tenant, work.bytes)?;
+        Some(self.admitted(permit, work))
+    }
+
+    /// Waits for the request's turn, for a limited time.
+    pub(super) async fn pass(&self, tenant: Tenant, work: Work) -> Result<Pass, Overloaded> {
+        match self.0.pool.take(tenant, work.bytes).await {
+            Ok(permit) => Ok(self.admitted(permit, work)),
+            Err(refusal) => Err(Overloaded { max: self.limits().bytes as u64, ..refusal }),
+        }
+    }
+
+    fn admitted(&self, permit: Permit, work: Work) -> Pass {
+        Pass { gate: self.clone(), _permit: permit, work, in_flight: self.0.pool.used(), admitted_at: Instant::now() }
+    }
+
+    pub(super) fn report(&self, name: &'static str) -> GateUse {
+        let limit_bytes = self.limits().bytes as u64;
+        GateUse { name, limit_bytes, used_bytes: self.0.pool.used() as u64, throttled: self.0.pool.throttled() }
+    }
+}
+
+impl Pass {
+    /// Ends a request that the cluster has worked on, so that its time counts for the limit.
+    pub fn end(self) {
+        let now = Instant::now();
+        let mut took = now - self.admitted_at;
+        if self.work.kind == Kind::Transaction {
+            // Its many round trips take long between distant nodes, even without any load.
+            took = took * 2 / 3;
+        }
+        let finished = Finished { work: self.work.bytes, in_flight: self.in_flight, took };
+        let now = now - self.gate.0.began;
+        let mut limits = self.gate.limits();
+        let recent = limits.work.observe(finished);
+        limits.isolation.observe(finished, recent, now);
+        limits.bytes = limits.work.bytes().min(limits.isolation.bytes(recent, now).unwrap_or(usize::MAX));
+        self.gate.0.pool.set_capacity(capacity_for(limits.bytes));
+    }
+
+    /// Keeps the place of a request whose client has hung up, because the cluster goes on with it.
+    pub async fn abandon(self) {
+        let target = self.gate.limits().work.target();
+        tokio::time::sleep_until(self.admitted_at + target).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::sleep;
+
+    use super::*;
+
+    const TIMEOUT: Duration = Duration::from_secs(2);
+
+    fn fill(gate: &Gate, tenant: Tenant) -> Vec<Pass> {
+        std::iter::from_fn(|| gate.try_pass(tenant, Work::write(1, 1_000))).collect()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_request_is_throttled_if_its_turn_does_not_come_in_half_of_the_timeout() {
+        let gate = Gate::new(TIMEOUT, 0);
+        let _running = fill(&gate, Tenant::default());
+        let began = Instant::now();
+        let refusal = gate.pass(Tenant::default(), Work::write(1, 0)).await.unwrap_err();
+        assert_eq!((refusal.limit.as_str(), began.elapsed()), (LIMIT, TIMEOUT / 2));
+        assert_eq!(gate.report("writes").throttled, 1);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn fast_requests_widen_the_gate_and_slow_ones_narrow_it() {
+        let gate = Gate::new(TIMEOUT, 0);
+        let round = async |took| {
+            let running = fill(&gate, Tenant::default());
+            let admitted = running.len();
+            sleep(took).await;
+            running.into_iter().for_each(Pass::end);
+            admitted
+        };
+        let first = round(TIMEOUT / 100).await;
+        let second = round(TIMEOUT).await;
+        let third = round(TIMEOUT).await;
+        assert!(second > 4 * first && third < second / 2, "{first}, {second}, {third}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_flood_leaves_room_for_other_keys_and_for_its_keys_other_tables() {
+        let gate = Gate::new(TIMEOUT, 0);
+        let _flood = fill(&gate, Tenant::of_key("import", 2, "orders"));
+        assert!(gate.try_pass(Tenant::of_key("shop", 2, "orders"), Work::write(1, 1_000)).is_some());
+        assert!(gate.try_pass(Tenant::of_key("import", 2, "users"), Work::write(1, 1_000)).is_some());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_request_that_is_larger_than_the_limit_passes() {
+        let gate = Gate::new(TIMEOUT, 0);
+        assert!(gate.try_pass(Tenant::default(), Work::write(25, 16 << 20)).is_some());
+    }
+}
