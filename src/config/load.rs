@@ -47,15 +47,17 @@ impl<'a> Document<'a> {
         }
         // Report only the syntax errors, because the table that the parser recovers after an error
         // is unreliable.
-        let malformed = |error: &toml::de::Error| {
+        let mut problems: Vec<Problem> = Vec::new();
+        for error in &errors {
             let offset = error.span().map_or(0, |span| span.start);
+            let origin = Some(self.origin(offset));
+            // One mistake can cause several errors on its line, and the first is the most accurate.
+            if problems.last().is_some_and(|last| last.origin == origin) {
+                continue;
+            }
             let reason = self.line_at(offset).and_then(lookalike).unwrap_or_else(|| error.message().to_owned());
-            let fault = Fault::Malformed { reason };
-            Problem { origin: Some(self.origin(offset)), fault }
-        };
-        let mut problems: Vec<Problem> = errors.iter().map(malformed).collect();
-        // One mistake can cause several errors on its line, and the first is the most accurate.
-        problems.dedup_by(|later, first| later.origin == first.origin);
+            problems.push(Problem { origin, fault: Fault::Malformed { reason } });
+        }
         Err(problems)
     }
 
