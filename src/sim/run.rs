@@ -1,5 +1,5 @@
 //! One run, from its seed to its report. It injects faults, heals them, checks that the cluster
-//! serves again, and checks that no data was lost. Then its liveness phase follows.
+//! serves again, and checks that no data was lost. Its liveness and overload phases follow.
 
 use std::path::Path;
 use std::rc::Rc;
@@ -112,30 +112,33 @@ pub fn run(seed: u64, defect: Option<Defect>) -> Result<Report, SimError> {
         }
         Some(defect) if defect.concerns_operator() => plan = Plan { defect: Some(defect), ..Plan::of_operator(seed) },
         Some(defect) => defect.prepare(&mut plan),
-        None => return run_both_phases(seed, &plan.with_slow_reads(seed)),
+        None => return run_all_phases(seed, &plan.with_slow_reads(seed)),
     }
     run_plan(seed, &plan)
 }
 
 /// Like [`run`] without a defect, but about a third of the seeds get zones.
 pub fn run_with_drawn_zones(seed: u64) -> Result<Report, SimError> {
-    run_both_phases(seed, &Plan::drawn_from(seed).with_slow_reads(seed).with_drawn_zones(seed))
+    run_all_phases(seed, &Plan::drawn_from(seed).with_slow_reads(seed).with_drawn_zones(seed))
 }
 
 /// Each phase has its own cluster and timeline, so a phase that fails is reported alone.
-fn run_both_phases(seed: u64, plan: &Plan) -> Result<Report, SimError> {
+fn run_all_phases(seed: u64, plan: &Plan) -> Result<Report, SimError> {
     let mut report = run_plan(seed, plan)?;
     if !report.violations.is_empty() {
         return Ok(report);
     }
-    let second = run_liveness(seed)?;
-    if !second.violations.is_empty() {
-        return Ok(second);
+    for run_phase in [run_liveness, |seed| run_overload(seed, Overload::drawn_from(seed))] {
+        let phase = run_phase(seed)?;
+        if !phase.violations.is_empty() {
+            return Ok(phase);
+        }
+        report.trace_hash ^= phase.trace_hash;
+        report.simulated_ms += phase.simulated_ms;
+        report.events += phase.events;
+        report.liveness = report.liveness.or(phase.liveness);
+        report.overload = report.overload.or(phase.overload);
     }
-    report.trace_hash ^= second.trace_hash;
-    report.simulated_ms += second.simulated_ms;
-    report.events += second.events;
-    report.liveness = second.liveness;
     Ok(report)
 }
 

@@ -1,7 +1,40 @@
 //! An overload ends when its cause ends, and the cluster works meanwhile.
 
 use super::seed;
-use crate::{Overload, run_overload};
+use crate::{Overload, OverloadFigures, run_overload};
+
+fn assert_endures(name: &str) {
+    let report = run_overload(seed(), name.parse().unwrap()).unwrap();
+    assert!(report.violations.is_empty(), "{}", report.explain());
+}
+
+#[test]
+fn leaders_recover_from_saturated_links() {
+    assert_endures("links-leader");
+}
+
+#[test]
+fn a_leaderless_table_recovers_from_saturated_disks_beside_retries() {
+    assert_endures("disks-leaderless-retries");
+}
+
+#[test]
+fn saturated_processors_recover_beside_a_modest_key() {
+    assert_endures("processors-leader-modest");
+}
+
+#[test]
+#[ignore = "slow"]
+fn every_variant_of_the_matrix_recovers() {
+    println!("{}", OverloadFigures::heading());
+    let mut violations = Vec::new();
+    for overload in Overload::matrix() {
+        let report = run_overload(seed(), overload).unwrap();
+        println!("{}", report.overload.unwrap());
+        violations.extend(report.violations.iter().map(|violation| format!("{overload}: {}", violation.what)));
+    }
+    assert!(violations.is_empty(), "{}", violations.join("\n"));
+}
 
 #[test]
 fn an_overload_phase_repeats_itself() {
