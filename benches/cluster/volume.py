@@ -73,7 +73,7 @@ def main() -> None:
     if rows := list(transfers(options)):
         paragraphs.append(f"Moving {options.gb:g} GB, in {options.items:,} items of {options.item_bytes:,} bytes:")
         paragraphs.append(table(TRANSFER_HEADINGS, rows))
-    publish(paragraphs, options.document, "volume")
+    publish(paragraphs, options.document, options.markers)
 
 
 def arguments() -> Options:
@@ -89,6 +89,7 @@ def arguments() -> Options:
     parser.add_argument("--time-limit", type=float, default=3_600, help="seconds after which a refill is cut short")
     parser.add_argument("--dir", type=Path, help="a folder on the disk to measure")
     parser.add_argument("--document", type=Path, help="write the report between the markers of this file")
+    parser.add_argument("--markers", default="volume", help="the name of those markers")
     options = parser.parse_args()
     if not OVERHEAD_BYTES < options.item_bytes <= ITEM_MAX_BYTES:
         parser.error(f"--item-bytes must be above {OVERHEAD_BYTES}, and at most {ITEM_MAX_BYTES}")
@@ -97,6 +98,8 @@ def arguments() -> Options:
         parser.error("--gb must be enough for one item, and --rate must be above 0")
     if "mongodb" in options.jobs and not shutil.which("mongod"):
         parser.error("the job mongodb needs mongod in the PATH")
+    if "mongodb" in options.jobs and not (options.programs / "slipring-bench").exists():
+        parser.error("the job mongodb needs slipring-bench among the programs")
     return options
 
 
