@@ -478,3 +478,14 @@ fn the_wait_grows_with_each_relapse_until_they_are_forgotten() {
     });
     assert_eq!(waits_s, [10, 30, 90, 270, 300, 300, 10]);
 }
+
+#[test]
+fn a_node_is_not_congested_beside_peers_that_have_queues_too() {
+    let is_sick_beside = |peers_ms| {
+        let mut cluster = Cluster::of(3);
+        cluster.change_link(1, 2, |link| link.queue = steady(peers_ms));
+        cluster.afflict(0, Symptom::Congested, steady(900));
+        cluster.judged().is_sick(&node(0))
+    };
+    assert_eq!([20, 180].map(is_sick_beside), [true, false]);
+}

@@ -68,6 +68,10 @@ impl Trial {
 
     pub(super) fn is_far_better(self, peer: Reading, suspect: Reading) -> bool {
         let peer_ms = if self.had_it { peer.recurring_ms } else { peer.peak_ms };
+        if self.rule.symptom == Symptom::Congested && !self.had_it {
+            // A peer with a queue of its own is full too, and could take over nothing.
+            return peer_ms <= self.rule.floor_ms / RATIO;
+        }
         peer_ms < self.rule.floor_ms / 2 || peer_ms <= self.delay_ms(suspect) / RATIO
     }
 
@@ -80,7 +84,9 @@ impl Trial {
 
     fn is_at_least_as_busy(self, peer: Reading, suspect: Reading) -> bool {
         let is_light = self.counts_grown_load() && suspect.work < LIGHT_BYTES_PER_S * READING_S;
-        is_light || peer.work >= suspect.work
+        // Equal network cards fill at about the same load, but their queues can differ widely.
+        let margin = if self.rule.symptom == Symptom::SlowNetwork { suspect.work / 4 } else { 0 };
+        is_light || peer.work >= suspect.work.saturating_add(margin)
     }
 
     /// Whether the readings come from [`LoadSamples`](super::LoadSamples).
