@@ -8,6 +8,9 @@ use std::time::Duration;
 /// This much may always be in flight, so that a receiver can show its speed.
 pub const WINDOW_MIN_BYTES: usize = 256 << 10;
 
+/// A receiver that has kept its window exceeded gets no benefit of the doubt for this many spans.
+const STRICT_SPANS: u32 = 5;
+
 /// The window of one receiver. Times count from any fixed instant.
 #[derive(Clone, Copy, Debug)]
 pub struct SendWindow {
@@ -18,11 +21,19 @@ pub struct SendWindow {
     confirmed_at: Duration,
     /// When the window was first exceeded, unless half of it has been free since.
     exceeded_at: Option<Duration>,
+    strict_until: Duration,
 }
 
 impl SendWindow {
     pub fn new(span: Duration) -> Self {
-        Self { span, in_flight: 0, confirmed: 0.0, confirmed_at: Duration::ZERO, exceeded_at: None }
+        Self {
+            span,
+            in_flight: 0,
+            confirmed: 0.0,
+            confirmed_at: Duration::ZERO,
+            exceeded_at: None,
+            strict_until: Duration::ZERO,
+        }
     }
 
     pub fn sent(&mut self, bytes: usize, now: Duration) {
@@ -41,6 +52,9 @@ impl SendWindow {
 
     /// Records that these bytes were refused, or that their reply is lost.
     pub fn failed(&mut self, bytes: usize, now: Duration) {
+        if self.is_full(now) {
+            self.strict_until = now + self.span * STRICT_SPANS;
+        }
         self.in_flight -= bytes;
         if self.exceeded_at.is_some() && self.in_flight < self.size(now) / 2 {
             self.exceeded_at = None;
@@ -48,9 +62,16 @@ impl SendWindow {
     }
 
     /// Whether nothing more may be sent. A burst has half a span to prove that the receiver is
-    /// faster than its window says.
+    /// faster than its window says, unless that has just been disproved. All that was held back
+    /// would otherwise go out at once.
     pub fn is_full(&self, now: Duration) -> bool {
-        self.exceeded_at.is_some_and(|since| now >= since + self.span / 2) && self.is_exceeded(now)
+        let is_overdue = self.exceeded_at.is_some_and(|since| now >= since + self.span / 2);
+        (is_overdue || now < self.strict_until) && self.is_exceeded(now)
+    }
+
+    /// Returns how large the next message should be at most.
+    pub fn room(&self, now: Duration) -> usize {
+        if now < self.strict_until { self.size(now).saturating_sub(self.in_flight) } else { usize::MAX }
     }
 
     /// Returns how many bytes may be in flight.
@@ -139,6 +160,16 @@ mod tests {
         window.sent(100 * WINDOW_MIN_BYTES, SPAN);
         assert!(!window.is_full(SPAN + SPAN / 3));
         assert!(window.is_full(SPAN + SPAN / 2));
+    }
+
+    #[test]
+    fn a_receiver_that_has_failed_a_burst_gets_no_second_one() {
+        let mut window = SendWindow::new(SPAN);
+        window.sent(2 * WINDOW_MIN_BYTES, Duration::ZERO);
+        window.failed(2 * WINDOW_MIN_BYTES, SPAN);
+        assert_eq!(window.room(SPAN), WINDOW_MIN_BYTES);
+        window.sent(2 * WINDOW_MIN_BYTES, SPAN);
+        assert!(window.is_full(SPAN));
     }
 
     #[test]

@@ -32,11 +32,10 @@ impl Logs {
         };
         // A single replica commits its entries while they are on their way to its disk.
         let decided = if leader.is_alone() { readable.index } else { state.committed() };
-        let (stream, entries) = feed.due(state, decided)?;
-        let last = entries.last()?.position;
+        let (stream, mut entries) = feed.due(state, decided)?;
         let Some(settings) = self.streams.get(&stream) else {
             if self.live_tables.is_dropped(stream) {
-                feed.acknowledged(state, last);
+                feed.acknowledged(state, entries.last()?.position);
             } else {
                 feed.failed();
             }
@@ -48,7 +47,9 @@ impl Logs {
             feed.postpone();
             return None;
         }
-        let charge = self.feed_windows.charge(&target, entries.iter().map(FedEntry::bytes).sum());
+        let bytes = cut_to_fit(&mut entries, self.feed_windows.room(&target));
+        let last = entries.last()?.position;
+        let charge = self.feed_windows.charge(&target, bytes);
         let failures = feed.failures();
         let request = FeedShard { stream, source, target, entries, failures, hops: 0, lost_before: None };
         Some((Feeding { id, last, charge }, request))
@@ -91,4 +92,15 @@ impl Logs {
     pub(crate) fn has_stream(&self, table: TableId) -> bool {
         self.tables.get(&table).is_some_and(|table| table.stream.is_some())
     }
+}
+
+/// Keeps the entries up to the one that fills the room, and returns their size.
+fn cut_to_fit(entries: &mut Vec<FedEntry>, room: usize) -> usize {
+    let mut bytes = 0;
+    entries.retain(|entry| {
+        let is_kept = bytes <= room;
+        bytes += if is_kept { entry.bytes() } else { 0 };
+        is_kept
+    });
+    bytes
 }

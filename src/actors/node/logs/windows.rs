@@ -45,6 +45,10 @@ impl<Receiver: Ord + Clone> Windows<Receiver> {
         window.is_full(self.now).then(|| window.size(self.now))
     }
 
+    pub(super) fn room(&self, receiver: &Receiver) -> usize {
+        self.places.get(receiver).map_or(usize::MAX, |place| self.windows[*place].room(self.now))
+    }
+
     pub(super) fn charge(&mut self, receiver: &Receiver, bytes: usize) -> Charge {
         let place = self.places.get(receiver).copied().unwrap_or_else(|| self.add(receiver));
         self.windows[place].sent(bytes, self.now);
