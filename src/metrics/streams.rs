@@ -71,7 +71,8 @@ impl StreamMetrics {
         (stalled > 0).then(|| {
             format!(
                 "{backlog} write(s) in {stalled} partition(s) cannot reach their stream, and such a partition refuses \
-                 writes once its log is full: see `streams`, or give them up with `alter TABLE --no-stream`"
+                 writes once its log is full: see `streams`; if the shard stays down, `alter TABLE --no-stream` \
+                 gives them up"
             )
         })
     }

@@ -239,13 +239,14 @@ fn warnings_of_ring(view: &View) -> Vec<Warning> {
 fn warning_of_hints(hints: &[HintsPending]) -> Option<String> {
     let keys: u64 = hints.iter().map(|pending| pending.keys).sum();
     let hints_wait = if keys == 1 { "hint waits" } else { "hints wait" };
-    (keys > 0).then(|| format!("{keys} {hints_wait} for nodes that were away: see `hints`"))
+    (keys > 0).then(|| format!("{keys} {hints_wait} for nodes that were away or slow: see `hints`"))
 }
 
 fn warnings_of_refusals(node: &NodeId, Refusals { requests, connections }: Refusals) -> Vec<Warning> {
     let mut warnings = Vec::new();
     if requests > 0 {
-        let message = format!("{node} has throttled {requests} request(s) in the last minute: add memory or nodes");
+        let message =
+            format!("{node} has throttled {requests} request(s) in the last minute: their errors name the limit");
         warnings.push(WarningCode::Throttling.says(message));
     }
     if connections > 0 {
