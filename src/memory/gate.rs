@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use slipring_dynamo::fair_share::capacity_for;
 use slipring_dynamo::flow::isolation::Isolation;
-use slipring_dynamo::flow::work_limit::{Finished, WorkLimit, work_of};
+use slipring_dynamo::flow::work_limit::{Average, Finished, WorkLimit, work_of};
 use slipring_messages::Overloaded;
 use slipring_messages::health::GateUse;
 use tokio::time::Instant;
@@ -17,7 +17,7 @@ use super::ledger::Tenant;
 use super::pool::{Permit, Pool};
 
 /// The limit that a throttled client is told about.
-const LIMIT: &str = "the work that the cluster can finish in time, in bytes";
+const LIMIT: &str = "the work that the cluster can finish within limits.request_timeout_ms, in bytes";
 
 /// A page counts as this many items, because its size is unknown until it is read.
 const PAGE_ITEMS: usize = 8;
@@ -56,7 +56,11 @@ impl Work {
 
 /// The gate for reads, or the one for writes. Clones share it.
 #[derive(Clone, Debug)]
-pub(super) struct Gate(Arc<Shared>);
+pub(super) struct Gate {
+    own: Arc<Shared>,
+    /// The other one of the two.
+    rival: Arc<Shared>,
+}
 
 #[derive(Debug)]
 struct Shared {
@@ -84,46 +88,62 @@ pub struct Pass {
     admitted_at: Instant,
 }
 
-impl Gate {
-    /// `least_bytes` is the work that a flood may have in flight beside a modest key.
-    pub(super) fn new(request_timeout: Duration, least_bytes: usize) -> Self {
+impl Shared {
+    fn new(request_timeout: Duration, least_bytes: usize) -> Self {
         let work = WorkLimit::new(request_timeout);
-        let limits = Limits { work, isolation: Isolation::new(least_bytes), bytes: work.bytes() };
+        let limits = Limits { work, isolation: Isolation::new(least_bytes), bytes: work.bytes(None) };
         let refusal = Overloaded { limit: LIMIT.to_owned(), max: 0 };
         let pool = Pool::of_work(capacity_for(limits.bytes), request_timeout / 2, refusal);
-        Self(Arc::new(Shared { pool, limits: Mutex::new(limits), began: Instant::now() }))
+        Self { pool, limits: Mutex::new(limits), began: Instant::now() }
     }
 
     fn limits(&self) -> MutexGuard<'_, Limits> {
-        self.0.limits.lock().unwrap_or_else(PoisonError::into_inner)
+        self.limits.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the average of the requests, if some are being held back.
+    fn held_back(&self) -> Option<Average> {
+        if self.pool.is_short() { self.limits().work.recent() } else { None }
+    }
+}
+
+impl Gate {
+    /// `least_bytes` is the work that a flood may have in flight beside a modest key.
+    pub(super) fn pair(request_timeout: Duration, least_bytes: usize) -> (Self, Self) {
+        let [one, other] = [(); 2].map(|()| Arc::new(Shared::new(request_timeout, least_bytes)));
+        (Self { own: Arc::clone(&one), rival: Arc::clone(&other) }, Self { own: other, rival: one })
+    }
+
+    pub(super) fn set_distance(&self, round_trip: Duration) {
+        self.own.limits().work.set_distance(round_trip);
     }
 
     /// Keeps the queues behind the gate short for a while, because a modest key has sent a request.
     pub(super) fn protect(&self) {
-        self.limits().isolation.protect(self.0.began.elapsed());
+        self.own.limits().isolation.protect(self.own.began.elapsed());
     }
 
     /// Returns `None` if the request has to wait.
     pub(super) fn try_pass(&self, tenant: Tenant, work: Work) -> Option<Pass> {
-        let permit = self.0.pool.try_take(tenant, work.bytes)?;
+        let permit = self.own.pool.try_take(tenant, work.bytes)?;
         Some(self.admitted(permit, work))
     }
 
     /// Waits for the request's turn, for a limited time.
     pub(super) async fn pass(&self, tenant: Tenant, work: Work) -> Result<Pass, Overloaded> {
-        match self.0.pool.take(tenant, work.bytes).await {
+        match self.own.pool.take(tenant, work.bytes).await {
             Ok(permit) => Ok(self.admitted(permit, work)),
-            Err(refusal) => Err(Overloaded { max: self.limits().bytes as u64, ..refusal }),
+            Err(refusal) => Err(Overloaded { max: self.own.limits().bytes as u64, ..refusal }),
         }
     }
 
     fn admitted(&self, permit: Permit, work: Work) -> Pass {
-        Pass { gate: self.clone(), _permit: permit, work, in_flight: self.0.pool.used(), admitted_at: Instant::now() }
+        Pass { gate: self.clone(), _permit: permit, work, in_flight: self.own.pool.used(), admitted_at: Instant::now() }
     }
 
     pub(super) fn report(&self, name: &'static str) -> GateUse {
-        let limit_bytes = self.limits().bytes as u64;
-        GateUse { name, limit_bytes, used_bytes: self.0.pool.used() as u64, throttled: self.0.pool.throttled() }
+        let limit_bytes = self.own.limits().bytes as u64;
+        GateUse { name, limit_bytes, used_bytes: self.own.pool.used() as u64, throttled: self.own.pool.throttled() }
     }
 }
 
@@ -137,17 +157,18 @@ impl Pass {
             took = took * 2 / 3;
         }
         let finished = Finished { work: self.work.bytes, in_flight: self.in_flight, took };
-        let now = now - self.gate.0.began;
-        let mut limits = self.gate.limits();
+        let now = now - self.gate.own.began;
+        let rival = self.gate.rival.held_back();
+        let mut limits = self.gate.own.limits();
         let recent = limits.work.observe(finished);
         limits.isolation.observe(finished, recent, now);
-        limits.bytes = limits.work.bytes().min(limits.isolation.bytes(recent, now).unwrap_or(usize::MAX));
-        self.gate.0.pool.set_capacity(capacity_for(limits.bytes));
+        limits.bytes = limits.work.bytes(rival).min(limits.isolation.bytes(recent, now).unwrap_or(usize::MAX));
+        self.gate.own.pool.set_capacity(capacity_for(limits.bytes));
     }
 
     /// Keeps the place of a request whose client has hung up, because the cluster goes on with it.
     pub async fn abandon(self) {
-        let target = self.gate.limits().work.target();
+        let target = self.gate.own.limits().work.target();
         tokio::time::sleep_until(self.admitted_at + target).await;
     }
 }
@@ -166,7 +187,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_request_is_throttled_if_its_turn_does_not_come_in_half_of_the_timeout() {
-        let gate = Gate::new(TIMEOUT, 0);
+        let (gate, _) = Gate::pair(TIMEOUT, 0);
         let _running = fill(&gate, Tenant::default());
         let began = Instant::now();
         let refusal = gate.pass(Tenant::default(), Work::write(1, 0)).await.unwrap_err();
@@ -176,7 +197,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn fast_requests_widen_the_gate_and_slow_ones_narrow_it() {
-        let gate = Gate::new(TIMEOUT, 0);
+        let (gate, _) = Gate::pair(TIMEOUT, 0);
         let round = async |took| {
             let running = fill(&gate, Tenant::default());
             let admitted = running.len();
@@ -192,7 +213,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_flood_leaves_room_for_other_keys_and_for_its_keys_other_tables() {
-        let gate = Gate::new(TIMEOUT, 0);
+        let (gate, _) = Gate::pair(TIMEOUT, 0);
         let _flood = fill(&gate, Tenant::of_key("import", 2, "orders"));
         assert!(gate.try_pass(Tenant::of_key("shop", 2, "orders"), Work::write(1, 1_000)).is_some());
         assert!(gate.try_pass(Tenant::of_key("import", 2, "users"), Work::write(1, 1_000)).is_some());
@@ -200,7 +221,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_request_that_is_larger_than_the_limit_passes() {
-        let gate = Gate::new(TIMEOUT, 0);
+        let (gate, _) = Gate::pair(TIMEOUT, 0);
         assert!(gate.try_pass(Tenant::default(), Work::write(25, 16 << 20)).is_some());
     }
 }

@@ -143,8 +143,8 @@ impl Default for Memory {
 
 impl Memory {
     pub fn new(shares: Shares, request_timeout: Duration) -> Self {
-        let gate = || Gate::new(request_timeout, shares.flood);
-        Self::with(shares, request_timeout, Some(Gates { reads: gate(), writes: gate() }))
+        let (reads, writes) = Gate::pair(request_timeout, shares.flood);
+        Self::with(shares, request_timeout, Some(Gates { reads, writes }))
     }
 
     /// Returns new pools for an in-memory node, whose requests are slow only if a test delays them.
@@ -229,6 +229,14 @@ impl Memory {
         }
         grant.reply = Some(self.replies.take(tenant, demand.reply).await?);
         Ok(grant)
+    }
+
+    /// Says how long a round trip to a typical peer takes without any load.
+    pub fn set_distance(&self, round_trip: Duration) {
+        if let Some(gates) = &self.gates {
+            gates.reads.set_distance(round_trip);
+            gates.writes.set_distance(round_trip);
+        }
     }
 
     pub fn report_gates(&self) -> Vec<GateUse> {

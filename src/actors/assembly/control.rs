@@ -323,6 +323,7 @@ fn start_health_monitor(
         links: detector.clone().recipient(),
         ring: ring.clone().recipient(),
         sheds_sick_nodes: blueprint.config.failure_detection.shed_sick_nodes,
+        memory: blueprint.memory.clone(),
         metrics: metrics.clone(),
     };
     let monitor = HealthMonitor::new(parts).start();

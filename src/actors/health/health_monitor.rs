@@ -16,6 +16,7 @@ use slipring_dynamo::health::{
 };
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::trouble::disk_delay;
+use slipring_memory::Memory;
 use slipring_messages::admin::AdminError;
 use slipring_messages::cluster::{LinksChanged, View, ViewChanged};
 use slipring_messages::detection::{DiagnosisChanged, SampleLinks, ShareVitals};
@@ -39,6 +40,7 @@ pub(crate) struct HealthParts {
     pub(crate) links: Recipient<SampleLinks>,
     pub(crate) ring: Recipient<DiagnosisChanged>,
     pub(crate) sheds_sick_nodes: bool,
+    pub(crate) memory: Memory,
     pub(crate) metrics: Metrics,
 }
 
@@ -86,6 +88,7 @@ impl HealthMonitor {
     }
 
     fn end_sample(&mut self, links: BTreeMap<NodeId, LinkVitals>, ctx: &mut Context<Self>) {
+        self.parts.memory.set_distance(median_distance(&links));
         self.pauses.add(std::mem::take(&mut self.paused), 0);
         let vitals = Vitals { pauses: self.pauses.reading(), links, ..self.parts.disk.sample() };
         self.parts.metrics.reads.delay_s.set(disk_delay(&vitals).as_secs_f64());
@@ -146,6 +149,12 @@ impl HealthMonitor {
         }
         zones
     }
+}
+
+fn median_distance(links: &BTreeMap<NodeId, LinkVitals>) -> Duration {
+    let mut distances: Vec<Duration> = links.values().filter_map(|link| link.distance).collect();
+    distances.sort_unstable();
+    distances.get(distances.len() / 2).copied().unwrap_or_default()
 }
 
 impl Actor for HealthMonitor {

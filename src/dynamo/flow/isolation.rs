@@ -49,7 +49,9 @@ impl Isolation {
 
     /// `recent` includes the finished request.
     pub fn observe(&mut self, finished: Finished, recent: Average, now: Duration) {
-        if finished.in_flight.saturating_sub(finished.work) <= IDLE_BYTES {
+        // A flood's requests come in waves, whose first ones find nothing ahead of them.
+        let in_flight = finished.in_flight.max(recent.in_flight as usize);
+        if in_flight.saturating_sub(finished.work) <= IDLE_BYTES {
             let took_s = finished.took.as_secs_f64().max(IDLE_MIN_S);
             let idle_s = self.idle_s.get_or_insert(took_s);
             *idle_s += IDLE_WEIGHT * (took_s - *idle_s);
@@ -98,6 +100,18 @@ mod tests {
         isolation.protect(SECOND);
         assert_eq!(isolation.bytes(recent, SECOND), Some(LEAST));
         assert_eq!(isolation.bytes(recent, SECOND + LINGER), None);
+    }
+
+    #[test]
+    fn the_first_request_of_a_wave_does_not_show_the_idle_time() {
+        let mut isolation = idle_in(2);
+        isolation.protect(SECOND);
+        let recent = observe(&mut isolation, 400 * WORK, 150, SECOND);
+        for _ in 0..100 {
+            let took = Duration::from_millis(150);
+            isolation.observe(Finished { work: WORK, in_flight: WORK, took }, recent, SECOND);
+        }
+        assert_eq!(isolation.bytes(recent, SECOND), Some(LEAST));
     }
 
     #[test]

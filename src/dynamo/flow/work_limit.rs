@@ -13,6 +13,12 @@ const ITEM_BYTES: usize = 4 << 10;
 /// begin, and lets nodes that share a bottleneck converge on equal parts.
 const HEADROOM_BYTES: usize = 256 << 10;
 
+/// The average covers at least this much work.
+const AVERAGED_MIN_BYTES: f64 = (64 << 10) as f64;
+
+/// A request passes a shared bottleneck at most this many times as often as one of another kind.
+const PASSES_MAX: f64 = 4.0;
+
 /// Returns the work of a request, in bytes.
 pub fn work_of(items: usize, request_bytes: usize) -> usize {
     items.max(1) * ITEM_BYTES + request_bytes
@@ -29,10 +35,8 @@ pub struct Finished {
 
 #[derive(Clone, Copy, Debug)]
 pub struct WorkLimit {
+    timeout_s: f64,
     target_s: f64,
-    /// No request counts as slower than this. The requests that wait for a dead node would
-    /// otherwise throttle the majority that does not need it.
-    slowest_s: f64,
     /// The average of about as many requests as are in flight together.
     recent: Option<Average>,
 }
@@ -54,7 +58,15 @@ impl Average {
 impl WorkLimit {
     /// Creates the limit for requests that fail after this time.
     pub fn new(timeout: Duration) -> Self {
-        Self { target_s: timeout.as_secs_f64() / 5.0, slowest_s: timeout.as_secs_f64() / 2.0, recent: None }
+        let mut limit = Self { timeout_s: timeout.as_secs_f64(), target_s: 0.0, recent: None };
+        limit.set_distance(Duration::ZERO);
+        limit
+    }
+
+    /// Allows for two round trips of this length, because distance is no sign of load.
+    pub fn set_distance(&mut self, round_trip: Duration) {
+        let queueing_s = self.timeout_s / 5.0;
+        self.target_s = queueing_s + (2.0 * round_trip.as_secs_f64()).min(queueing_s);
     }
 
     pub fn target(&self) -> Duration {
@@ -64,20 +76,32 @@ impl WorkLimit {
     /// Returns the new average.
     pub fn observe(&mut self, finished: Finished) -> Average {
         let in_flight = finished.in_flight as f64;
-        // A clock may be too coarse to time a request.
-        let took_s = finished.took.as_secs_f64().max(1e-6).min(self.slowest_s);
+        // A clock may be too coarse to time a request. And the requests that wait for a dead node
+        // must not throttle the majority that does not need it.
+        let took_s = finished.took.as_secs_f64().max(1e-6).min(self.timeout_s / 2.0);
         let recent = self.recent.get_or_insert(Average { in_flight, took_s });
         // A single large request must not decide alone.
-        let weight = (finished.work as f64 / in_flight.max(HEADROOM_BYTES as f64)).min(0.5);
+        let weight = (finished.work as f64 / in_flight.max(AVERAGED_MIN_BYTES)).min(0.5);
         recent.in_flight += weight * (in_flight - recent.in_flight);
         recent.took_s += weight * (took_s - recent.took_s);
         *recent
     }
 
-    pub fn bytes(&self) -> usize {
-        let Some(recent) = self.recent else { return HEADROOM_BYTES };
+    pub fn recent(&self) -> Option<Average> {
+        self.recent
+    }
+
+    /// `rival` is the average of another kind of requests, if those are being held back. Both kinds
+    /// then go by the slower one. Otherwise the faster one would fill a shared queue until it reaches
+    /// the target itself, and the slower one would starve.
+    pub fn bytes(&self, rival: Option<Average>) -> usize {
+        let Some(own) = self.recent else { return HEADROOM_BYTES };
+        let took_s = rival.map_or(own.took_s, |rival| rival.took_s.clamp(own.took_s, PASSES_MAX * own.took_s));
+        let recent = Average { took_s, ..own };
         // The headroom shrinks fast, because on a slow cluster it alone can be too much.
-        let headroom = HEADROOM_BYTES as f64 * (self.target_s / recent.took_s).min(1.0).powi(2);
+        let headroom = HEADROOM_BYTES as f64 * (self.target_s / took_s).min(1.0).powi(3);
+        // The faster kind needs less in flight for the same rate.
+        let headroom = headroom * own.took_s / took_s;
         (recent.done_in(self.target_s) + headroom) as usize
     }
 }
@@ -99,7 +123,7 @@ mod tests {
         let mut running = BTreeMap::new();
         let (mut now, mut number, mut served, mut longest) = (Duration::ZERO, 0, 0, Duration::ZERO);
         while now < Duration::from_secs(20) {
-            while running.len() * work < limit.bytes() && running.len() < 2_000 {
+            while running.len() * work < limit.bytes(None) && running.len() < 2_000 {
                 number += 1;
                 running.insert((end_of(number, now), number), (now, (running.len() + 1) * work));
             }
@@ -142,10 +166,31 @@ mod tests {
     }
 
     #[test]
+    fn reads_yield_to_slow_writes_only_if_they_are_slow_themselves() {
+        let in_flight = 1_000 * ITEM_BYTES;
+        let writes = Some(Average { in_flight: in_flight as f64, took_s: 0.9 });
+        let limits = |took_ms| {
+            let mut reads = WorkLimit::new(TIMEOUT);
+            reads.observe(Finished { work: ITEM_BYTES, in_flight, took: Duration::from_millis(took_ms) });
+            [reads.bytes(None), reads.bytes(writes)].map(|bytes| bytes > in_flight)
+        };
+        assert_eq!([limits(300), limits(20)], [[true, false], [true, true]]);
+    }
+
+    #[test]
+    fn distance_alone_limits_nothing() {
+        let mut limit = WorkLimit::new(TIMEOUT);
+        limit.set_distance(Duration::from_millis(300));
+        let in_flight = 1_000 * ITEM_BYTES;
+        limit.observe(Finished { work: ITEM_BYTES, in_flight, took: Duration::from_millis(600) });
+        assert!(limit.bytes(None) > in_flight);
+    }
+
+    #[test]
     fn a_light_load_leaves_room_for_a_hundred_times_as_much() {
         let mut limit = WorkLimit::new(TIMEOUT);
         let work = work_of(1, 1_000);
         limit.observe(Finished { work, in_flight: work, took: Duration::from_millis(2) });
-        assert!(limit.bytes() > 100 * work);
+        assert!(limit.bytes(None) > 100 * work);
     }
 }

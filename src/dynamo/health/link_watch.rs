@@ -90,6 +90,7 @@ impl LinkWatch {
         self.missing_since_ms = (is_alive && !self.is_connected).then(|| self.missing_since_ms.unwrap_or(now_ms));
         let is_down = self.missing_since_ms.is_some_and(|since_ms| now_ms.saturating_sub(since_ms) >= DOWN_AFTER_MS);
         let vitals = LinkVitals {
+            distance: self.shortest,
             network: self.network.reading(),
             queue: self.queue.reading(),
             is_flapping: self.is_flapping,

@@ -51,6 +51,9 @@ pub struct LinkVitals {
     pub(crate) is_flapping: bool,
     /// Whether the link has been down for some seconds, although the peer is alive.
     pub(crate) is_down: bool,
+    /// The shortest round trip, if it is known. It stays on the node that has measured it.
+    #[serde(skip)]
+    pub distance: Option<Duration>,
 }
 
 /// A delay over the last few seconds.

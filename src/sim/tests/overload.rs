@@ -24,6 +24,11 @@ fn saturated_processors_recover_beside_a_modest_key() {
 }
 
 #[test]
+fn a_flood_of_reads_does_not_starve_leaderless_writes() {
+    assert_endures("processors-leaderless-reads-retries");
+}
+
+#[test]
 #[ignore = "slow"]
 fn every_variant_of_the_matrix_recovers() {
     println!("{}", OverloadFigures::heading());
