@@ -18,7 +18,7 @@ pub struct LoadSamples {
     /// How many samples in a row have been prompt.
     prompt_samples: u64,
     /// The bytes of the last reading whose samples were all prompt.
-    prompt_bytes: Option<u64>,
+    prompt_bytes: u64,
 }
 
 impl LoadSamples {
@@ -26,7 +26,7 @@ impl LoadSamples {
         self.samples.add(delay, bytes);
         self.prompt_samples = if delay < PROMPT { self.prompt_samples + 1 } else { 0 };
         if self.is_prompt() {
-            self.prompt_bytes = Some(self.samples.reading().work);
+            self.prompt_bytes = self.samples.reading().work;
         }
     }
 
@@ -35,11 +35,10 @@ impl LoadSamples {
         *self = Self { prompt_bytes: self.prompt_bytes, ..Self::default() };
     }
 
-    /// The reading of a delay has no work, unless that has grown by more than a quarter since
-    /// the device was last prompt.
+    /// The reading of a delay has no work, unless that has grown by more than a quarter.
     pub fn reading(&self) -> Reading {
         let reading = self.samples.reading();
-        let has_grown = self.prompt_bytes.is_some_and(|bytes| reading.work > bytes + bytes / 4);
+        let has_grown = reading.work > self.prompt_bytes + self.prompt_bytes / 4;
         if self.is_prompt() || has_grown { reading } else { Reading { work: 0, ..reading } }
     }
 

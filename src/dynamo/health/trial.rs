@@ -84,9 +84,7 @@ impl Trial {
 
     fn is_at_least_as_busy(self, peer: Reading, suspect: Reading) -> bool {
         let is_light = self.counts_grown_load() && suspect.work < LIGHT_BYTES_PER_S * READING_S;
-        // Equal network cards fill at about the same load, but their queues can differ widely.
-        let margin = if self.rule.symptom == Symptom::SlowNetwork { suspect.work / 4 } else { 0 };
-        is_light || peer.work >= suspect.work.saturating_add(margin)
+        is_light || peer.work >= suspect.work
     }
 
     /// Whether the readings come from [`LoadSamples`](super::LoadSamples).
