@@ -19,11 +19,13 @@ use tokio::task::unconstrained;
 
 use super::processor::Processor;
 
+/// By node and worker.
+type Ports = BTreeMap<(usize, usize), UnboundedSender<Call>>;
+
 /// The ports of all workers of all nodes. Clones share them.
 #[derive(Clone)]
 pub(crate) struct HttpPorts {
-    /// By node and worker.
-    ports: Rc<RefCell<BTreeMap<(usize, usize), UnboundedSender<Call>>>>,
+    ports: Rc<RefCell<Ports>>,
     /// Without any, no signature is required.
     keys: Vec<AccessKey>,
 }
