@@ -274,6 +274,15 @@ async fn late_steps_of_one_attempt_leave_the_record_of_the_next_alone() {
     assert_eq!(events.take(), ["record"]);
 }
 
+#[actix::test]
+async fn a_deadline_follows_a_clock_that_has_stepped_back() {
+    let (cx, _) = started(&[accounts()], &[accounts()]);
+    let mut transaction = deletion(&cx, None);
+    transaction.deadline_ms = NOW_MS + 3_600_000;
+    let id = transaction.draw_id(&cx.view());
+    assert!(id.is_overdue(transaction.deadline_ms, NOW_MS + 60_000));
+}
+
 fn mark_sick(view: &mut View, node: &NodeId) {
     view.diagnosis = Diagnosis { nodes: [(node.clone(), Symptom::SlowNetwork)].into(), ..Diagnosis::default() }.into();
 }

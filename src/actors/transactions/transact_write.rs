@@ -172,12 +172,15 @@ impl<'a> WriteTransaction<'a> {
     /// the replicas. Any healthy sequencer comes next. A token that is the record's key leaves no
     /// choice.
     pub(super) fn draw_id(&mut self, view: &View) -> TransactionId {
+        let now_ms = (self.cx.wall)();
+        // The clock may have stepped back. Others notice a wrong deadline only by the id's time.
+        self.deadline_ms = self.deadline_ms.min(now_ms.saturating_add(self.time_left_ms().into()));
         let tables = view.transaction_tables();
         let generation = tables.current_generation();
         let token = self.request.token.as_ref();
         let mut draw = || {
             self.drawn = self.drawn.wrapping_add(NEXT_DRAW);
-            TransactionId::in_generation(generation, (self.cx.wall)(), self.drawn, token)
+            TransactionId::in_generation(generation, now_ms, self.drawn, token)
         };
         if token.is_some() && generation > 0 {
             return draw();
