@@ -154,6 +154,8 @@ pub struct Swim {
     next_timer: u64,
     announce_at: Duration,
     appeal_at: Duration,
+    /// The last suspicion of this process that it has refuted, and when.
+    refuted: Option<(KnownLife, Duration)>,
     suspect_probe_interval: Option<Duration>,
     states: BTreeMap<NodeId, PeerState>,
 }
@@ -173,6 +175,7 @@ impl Swim {
             next_timer: 0,
             announce_at: Duration::ZERO,
             appeal_at: Duration::ZERO,
+            refuted: None,
             // The indirect probes must have some time before the next probe begins.
             suspect_probe_interval: speed.suspect_probe_interval.map(|it| it.max(speed.probe_timeout * 3 / 2)),
         }
@@ -293,6 +296,12 @@ impl Swim {
             turn.note(outcome);
             turn.effects.renewed = true;
         } else if let Some(incarnation) = known.suspected.filter(|_| known.generation == own.generation) {
+            // A refutation goes to several peers. If these are suspects too, each message would
+            // otherwise cause several more.
+            if self.refuted.is_some_and(|(last, at)| last == known && self.now < at + GOSSIP_INTERVAL) {
+                return;
+            }
+            self.refuted = Some((known, self.now));
             let suspicion = Member::new(own, incarnation, State::Suspect);
             let outcome = self.foca.apply_many(std::iter::once(suspicion), true, &mut *turn);
             turn.note(outcome);

@@ -383,3 +383,13 @@ fn a_member_that_refutes_a_suspicion_keeps_its_generation() {
     assert_eq!(world.state(1, 0), PeerState::Up);
     assert_eq!(world.swims[0].as_ref().unwrap().own().generation, 1 << 32);
 }
+
+#[test]
+fn a_suspicion_that_arrives_many_times_at_once_is_refuted_once() {
+    let mut world = World::new(3, 0);
+    world.run(Duration::from_secs(2));
+    let suspect = world.swims[0].as_mut().unwrap();
+    let known = KnownLife { generation: suspect.own().generation, suspected: Some(0) };
+    let answers = [(); 3].map(|()| !suspect.receive(&node(1), &[], known).datagrams.is_empty());
+    assert_eq!(answers, [true, false, false]);
+}
