@@ -2,8 +2,8 @@
 //!
 //! ```text
 //!   the console ──▶ console ─┐
-//!   HTTP, native clients ────┴─▶ bodies ─▶ gate ─▶ values ─▶ replies ──▶ forwarded ─▶ replica reads
-//!                                on the node that a client asks          on the nodes that it asks
+//!   HTTP, native clients ────┴─▶ bodies ─▶ gate ─▶ values ─▶ replies ─▶ forwarded ─▶ replica reads
+//!                                on the node that a client asks         on the nodes that it asks
 //! ```
 //!
 //! The reads and the calls of triggers count as replies. Each of the two also has a smaller pool of
@@ -192,8 +192,8 @@ impl Memory {
         sizes.map_or(extent.worst_case(), |sizes| extent.within(&sizes, &self.shares))
     }
 
-    /// Returns the gate at which a request arrives. The reads of a modest key suffer from a flood of
-    /// writes too, so it is protected at both.
+    /// Returns the gate at which a request arrives. The reads of a modest key suffer from a flood
+    /// of writes too, so it is protected at both.
     fn arrive(&self, tenant: Tenant, work: Option<Work>) -> Option<(&Gate, Work)> {
         let (gates, work) = self.gates.as_ref().zip(work)?;
         if tenant.key().is_some() && self.replies.is_modest(tenant) {

@@ -7,8 +7,8 @@
 //! flight fail at once, although they may still arrive. `Links` ends it when the other node leaves
 //! the cluster, and from then on it refuses every request.
 //!
-//! While the connection is backed up (`dynamo::flow::link_flow`), it refuses requests without sending
-//! them. So no sender, however eagerly it retries, queues a repeat behind its own first copy.
+//! While the connection is backed up (`dynamo::flow::link_flow`), it refuses requests without
+//! sending them. So no sender queues a repeat behind its own first copy.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;

@@ -148,7 +148,7 @@ async fn until_final(
         if let Err(ModifyError::Link(LinkError::Overloaded(limit))) = &attempt.answer
             && began.elapsed() > overdue_at.saturating_duration_since(began) / 4
         {
-            // The rest of the time would not suffice on such a link, and the change has had no effect.
+            // The time left would not suffice on such a link, and the change has had no effect.
             return Attempt { answer: Err(limit.clone().into()), ..attempt };
         }
         match wait_after(&attempt.answer) {

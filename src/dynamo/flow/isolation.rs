@@ -1,7 +1,7 @@
 //! Lowers a node's limit of work while a modest access key shares the node with a flood.
 //!
-//! Keys take turns only at the entrance. Behind it, every request waits in the same queues, so these
-//! must be short. The flood then waits at the entrance instead, and loses little throughput.
+//! Keys take turns only at the entrance. Behind it, every request waits in the same queues, so
+//! these must be short. The flood then waits at the entrance instead, and loses little throughput.
 
 use std::time::Duration;
 

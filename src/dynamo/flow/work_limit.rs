@@ -92,8 +92,8 @@ impl WorkLimit {
     }
 
     /// `rival` is the average of another kind of requests, if those are being held back. Both kinds
-    /// then go by the slower one. Otherwise the faster one would fill a shared queue until it reaches
-    /// the target itself, and the slower one would starve.
+    /// then go by the slower one. Otherwise the faster one would fill a shared queue until it
+    /// reaches the target itself, and the slower one would starve.
     pub fn bytes(&self, rival: Option<Average>) -> usize {
         let Some(own) = self.recent else { return HEADROOM_BYTES };
         let took_s = rival.map_or(own.took_s, |rival| rival.took_s.clamp(own.took_s, PASSES_MAX * own.took_s));

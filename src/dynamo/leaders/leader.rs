@@ -233,8 +233,8 @@ impl Leader {
         }
     }
 
-    /// Counts a message that a follower has not taken. It is probed as soon as `link` allows. An open
-    /// link means that its log does not match, so it gets this one from the base.
+    /// Counts a message that a follower has not taken. It is probed as soon as `link` allows. An
+    /// open link means that its log does not match, so it gets this one from the base.
     pub fn failed(&mut self, receipt: Receipt, link: Link) {
         let stored = self.replicas[receipt.voter].stored;
         self.restart(receipt, link, Flow::Probing, if link == Link::Open { 0 } else { stored });

@@ -84,7 +84,7 @@ fn assert_bounded(plan: &Plan, schema: &TableSchema, expected: &[&str]) {
 
 #[test]
 fn a_follower_with_slow_syncs_fills_neither_its_own_memory_nor_its_leaders() {
-    // Each worker has its own window and each log its own probe, so it takes many to fill a follower.
+    // Each worker has a window and each log a probe, so it takes many to fill a follower.
     let plan = Plan { workers: 4, partitions: 128, ..small_plan() };
     assert_bounded(&plan, &TableSchema::kv().with_leader(), &["unsynced_writes"]);
 }

@@ -7,7 +7,7 @@ use slipring_dynamo::flow::send_window::SendWindow;
 
 use super::TICK;
 
-/// It is well below the second after which a log counts as stalled, and trims what a follower lacks.
+/// It is well below the second after which a log stalls, and trims what a follower lacks.
 const SPAN: Duration = Duration::from_millis(600);
 
 /// The windows of the receivers of one kind. Their time passes in ticks.
