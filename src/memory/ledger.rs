@@ -44,7 +44,7 @@ pub(super) enum Sharing {
     LeavingRoom,
     /// They get all of it, and take turns.
     InTurns,
-    /// Like `LeavingRoom`, but whoever has any room may take any amount. A large request so waits
+    /// Like `LeavingRoom`, but a tenant with any room may take any amount. So a large request waits
     /// no longer than a small one, however small the capacity gets.
     Overdrawing,
 }

@@ -1,6 +1,6 @@
 //! Bounds the work in flight, so that an overload ends when its cause ends.
 //!
-//! Work that waits in a queue for longer than its timeout is done for nobody, and is then repeated.
+//! Work that waits in a queue for longer than its timeout is wasted, and is then repeated.
 //! So each queue may hold only what it has recently worked off in a fraction of that timeout.
 //!
 //! ```text
