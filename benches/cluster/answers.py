@@ -23,6 +23,16 @@ COSTS = {
     "`PutItem` with a stream": "streamed put",
     "transaction of two puts": "transact-write",
 }
+BESIDE_MONGODB = {
+    "scan with a filter": "scan",
+    "query of 500 items": "long query",
+    "query of 20 items": "short query",
+    "index query of 20 items": "index query",
+    "batch of 100 gets": "batch get",
+    "update": "update",
+    "transaction of two updates": "transaction",
+    "batch of 25 new items": "batch put",
+}
 PHASES = {
     "a new cluster with one small table": "new",
     "the aged cluster": "aged",
@@ -173,6 +183,30 @@ def costs(report: Report) -> Iterator[str]:
     for title, line in COSTS.items():
         gets = report.ratio(line, "get", "cpu_us")
         yield row([title, report.text(line, "cpu_us"), f"{gets.median:.1f}"])
+
+
+def beside_mongodb(report: Report) -> Iterator[str]:
+    scan = report.times("Slipring scan", "MongoDB scan", "cpu_us")
+    query = report.times("Slipring long query", "MongoDB long query", "cpu_us")
+    update = report.times("Slipring update", "MongoDB update", "cpu_us")
+    yield paragraph(
+        f"A scan with a filter takes {scan} as much CPU time as in {report.title('MongoDB')}, "
+        f"a query of 500 items {query}, and an update {update}."
+    )
+    yield "| work | Slipring, CPU µs for each item | MongoDB, CPU µs for each item | ratio |"
+    yield "|---|--:|--:|--:|"
+    for title, work in BESIDE_MONGODB.items():
+        lines = [f"Slipring {work}", f"MongoDB {work}"]
+        costs_us = [microseconds(report.median(line, "cpu_us")) for line in lines]
+        ratio = report.ratio(f"Slipring {work}", f"MongoDB {work}", "cpu_us")
+        yield row([title, *costs_us, ratio.text(ratio.digits)])
+
+
+def microseconds(value: float) -> str:
+    """Keeps at least two significant digits, down to a tenth of a microsecond."""
+    if value < 1:
+        return f"{value:.2f}"
+    return f"{value:.1f}" if value < 10 else f"{value:,.0f}"
 
 
 def index_queries(report: Report) -> Iterator[str]:

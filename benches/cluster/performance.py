@@ -55,6 +55,8 @@ class Question(NamedTuple):
     turns: int = 0
     # A long question has one round without a time limit, and runs only if `--only` names it.
     is_long: bool = False
+    # How many time limits its first turn may take, which includes starting and filling the servers.
+    setup_limits: int = 1
 
 
 QUESTIONS = {
@@ -63,6 +65,9 @@ QUESTIONS = {
     "failover": Question(questions.failover, answers.failover, connections=PROBED_KEYS),
     "one-node": Question(questions.one_node, answers.one_node, connections=64, turns=5),
     "costs": Question(questions.costs, answers.costs, connections=32, turns=7),
+    "beside-mongodb": Question(
+        questions.beside_mongodb, answers.beside_mongodb, connections=16, turns=5, setup_limits=3
+    ),
     "index-queries": Question(questions.index_queries, answers.index_queries, connections=32),
     "aged": Question(aged.measure, answers.aged, connections=aged.CONNECTIONS, is_long=True),
 }
@@ -228,7 +233,7 @@ def measure_rounds(name: str, options: Options) -> list[Round]:
 def measure_turns(question: Question, options: Options) -> list[Round]:
     """The first round holds the first turn of each line, and so on."""
     rounds: list[Round] = [{} for _ in range(options.rounds)]
-    signal.alarm(options.time_limit)
+    signal.alarm(options.time_limit * question.setup_limits)
     # Closing the generator stops its servers, also if a check fails.
     with contextlib.closing(question.measure(options)) as lines:
         for line, figures in lines:

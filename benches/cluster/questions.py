@@ -5,6 +5,7 @@ yields one round, for which it starts its servers afresh.
 """
 
 import contextlib
+import importlib.util
 import re
 import shutil
 import subprocess
@@ -158,6 +159,15 @@ def workload(line: str, target: Target, name: str) -> Load:
     return Load(line, target, lambda _: target.workload(name))
 
 
+def beside_mongodb(options: Options) -> Lines:
+    if not importlib.util.find_spec("pymongo"):
+        sys.exit("pymongo is not installed; see benches/cluster/README.md")
+    # Only this question needs pymongo, which that module imports.
+    from beside_mongodb import measure
+
+    yield from measure(options)
+
+
 def index_queries(options: Options) -> Lines:
     for name, (count, has_zones) in SHAPES.items():
         with loaded_nodes(options, count, has_zones) as nodes:
@@ -169,6 +179,7 @@ def peer_versions(question: str, options: Options) -> dict[str, str]:
     programs = {
         "three-nodes": {"etcd": "etcd", "MongoDB": "mongod"},
         "latency": {"etcd": "etcd"},
+        "beside-mongodb": {"MongoDB": "mongod"},
         "one-node": {"Dynoxide": options.dynoxide},
     }
     return {peer: version_of(program) for peer, program in programs.get(question, {}).items()}
