@@ -12,6 +12,7 @@ import datetime
 import hashlib
 import hmac
 import http.client
+import itertools
 import json
 import os
 import random
@@ -20,6 +21,7 @@ import subprocess
 import sys
 import tempfile
 import time
+import urllib.parse
 import urllib.request
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -39,6 +41,25 @@ BUSY, QUIET = 40, 3
 ACCESS_KEY, SECRET = "trainer", "the-secret-of-a-training-cluster"
 SIGNING_CLIENTS, SIGNED_ROUNDS = 4, 600
 DIMENSIONS, VECTORS, SEARCHES = 96, 1_000, 300
+# The table of filtered reads has this many sensors, each with this many readings.
+SENSORS, READINGS = 6, 430
+PLACES = ["cellar", "north hall", "north roof", "south hall", "yard"]
+# Filters of the DynamoDB API, each with its values.
+FILTERS: dict[str, Json] = {
+    "celsius > :warm": {":warm": {"N": "31.5"}},
+    "battery = :full": {":full": {"N": "100"}},
+    "battery BETWEEN :low AND :high AND checked = :yes": {
+        ":low": {"N": "20"},
+        ":high": {"N": "45"},
+        ":yes": {"BOOL": True},
+    },
+    "begins_with(place, :side)": {":side": {"S": "south"}},
+    "contains(remark, :word)": {":word": {"S": "abc"}},
+    "contains(tags, :tag) OR device.firmware < :old": {":tag": {"S": "batch-7"}, ":old": {"N": "1"}},
+}
+PROJECTION = {"ProjectionExpression": "taken, celsius, device.firmware"}
+# Ways to ask for whole items, for parts of them, and for their number.
+SELECTIONS: list[Json] = [{}, PROJECTION, {"Select": "COUNT"}]
 
 # Each table has the size of its values, their number of attributes, and its workloads.
 COMMON = ["get", "get --consistent", "put", "update", "query", "transact-write"]
@@ -112,7 +133,18 @@ class Client:
             sys.exit(f"the training has failed: {operation}: {reply}")
         return reply
 
+    def read_pages(self, operation: str, **request: object) -> int:
+        """Follows a scan or a query to its end, and returns how many items have matched."""
+        count = 0
+        while True:
+            page = self.call(operation, "DynamoDB", **request)
+            count += int(page["Count"])
+            if "LastEvaluatedKey" not in page:
+                return count
+            request["ExclusiveStartKey"] = page["LastEvaluatedKey"]
+
     def create(self, table: str, keys: dict[str, str], **more: object) -> Json:
+        """The first two keys are those of the table, and further ones those of its indexes."""
         schema = [{"AttributeName": name, "KeyType": kind} for name, kind in zip(keys, ["HASH", "RANGE"], strict=False)]
         types = [{"AttributeName": name, "AttributeType": kind} for name, kind in keys.items()]
         definition = {"KeySchema": schema, "AttributeDefinitions": types, "BillingMode": "PAY_PER_REQUEST"}
@@ -148,6 +180,7 @@ def main() -> None:
         work = Path(folder)
         with playground(Playground(options.programs, options.port, nodes=3), work / "three") as cluster:
             train_tables(cluster)
+            train_filters(cluster)
             train_vectors(cluster)
             train_admin(cluster, work)
         keys = work / "keys"
@@ -216,6 +249,115 @@ def read_stream(client: Client, arn: str) -> None:
             iterator = page["Records"] and page.get("NextShardIterator")
     if records < ITEMS:
         sys.exit(f"the training has failed: the stream has only {records} records")
+
+
+def train_filters(cluster: Playground) -> None:
+    """Reads ranges with filters and projections, which the load generator lacks."""
+    print("training on filters and projections", flush=True)
+    index = {
+        "IndexName": "by-place",
+        "KeySchema": [{"AttributeName": "place", "KeyType": "HASH"}],
+        "Projection": {"ProjectionType": "ALL"},
+    }
+    Client(cluster.port).create("readings", {"sensor": "S", "taken": "N", "place": "S"}, GlobalSecondaryIndexes=[index])
+    write_readings(Client(cluster.port))
+    for expression, selection in itertools.product(FILTERS, SELECTIONS):
+        port = cluster.port + random.randrange(cluster.nodes)
+        client = Client(port)
+        scan_readings(client, expression, selection)
+        query_readings(client, expression, selection)
+        query_places(client, expression, selection)
+        select_readings(client)
+        search_readings(port)
+
+
+def write_readings(client: Client) -> None:
+    puts = [{"PutRequest": {"Item": reading(number)}} for number in range(SENSORS * READINGS)]
+    for first in range(0, len(puts), 20):
+        left = {"readings": puts[first : first + 20]}
+        while left:
+            left = client.call("BatchWriteItem", RequestItems=left)["UnprocessedItems"]
+
+
+def reading(number: int) -> Json:
+    taken, sensor = divmod(number, SENSORS)
+    return {
+        "sensor": {"S": f"sensor-{sensor}"},
+        "taken": {"N": str(1_700_000_000 + 60 * taken)},
+        "place": {"S": PLACES[number % len(PLACES)]},
+        "celsius": {"N": f"{random.uniform(-10, 35):.2f}"},
+        "battery": {"N": str(number % 101)},
+        "checked": {"BOOL": number % 4 == 0},
+        "remark": {"S": random.randbytes(random.randrange(10, 300)).hex()},
+        "tags": {"SS": ["raw", f"batch-{number % 23}"]},
+        "device": {"M": {"model": {"S": "probe"}, "firmware": {"N": str(number % 17)}}},
+    }
+
+
+def scan_readings(client: Client, expression: str, selection: Json) -> None:
+    filtered = {"FilterExpression": expression, "ExpressionAttributeValues": FILTERS[expression]}
+    client.read_pages("Scan", TableName="readings", **filtered, **selection, Limit=900)
+    matches = client.read_pages("Scan", TableName="readings", **filtered, **selection, ConsistentRead=True)
+    items = client.read_pages("Scan", TableName="readings", **selection, ConsistentRead=True)
+    if not 0 < matches < items or items != SENSORS * READINGS:
+        sys.exit(f"the training has failed: {expression} has matched {matches} of {items} readings")
+
+
+def query_readings(client: Client, expression: str, selection: Json) -> None:
+    for sensor in range(SENSORS):
+        values = {":sensor": {"S": f"sensor-{sensor}"}}
+        query = {
+            "TableName": "readings",
+            "KeyConditionExpression": "sensor = :sensor",
+            "ScanIndexForward": sensor % 2 == 0,
+            "ConsistentRead": sensor % 3 == 0,
+            "Limit": random.randrange(200, READINGS),
+        }
+        client.read_pages("Query", **query, **selection, ExpressionAttributeValues=values)
+        values |= FILTERS[expression]
+        client.read_pages("Query", **query, **selection, ExpressionAttributeValues=values, FilterExpression=expression)
+
+
+def query_places(client: Client, expression: str, selection: Json) -> None:
+    # A filter may not name the key of the index.
+    if "place" in expression:
+        return
+    for place in PLACES:
+        query = {
+            "TableName": "readings",
+            "IndexName": "by-place",
+            "KeyConditionExpression": "place = :place",
+            "FilterExpression": expression,
+            "ExpressionAttributeValues": {":place": {"S": place}} | FILTERS[expression],
+            "Limit": random.randrange(30, 400),
+        }
+        client.read_pages("Query", **query, **selection)
+
+
+def select_readings(client: Client) -> None:
+    """One statement becomes a query, and the other a scan."""
+    statements = {
+        "SELECT * FROM readings WHERE sensor = ? AND celsius < 0": {"S": f"sensor-{random.randrange(SENSORS)}"},
+        "SELECT taken, celsius FROM readings WHERE battery < ?": {"N": str(random.randrange(1, 10))},
+    }
+    for statement, parameter in statements.items():
+        request = {"Statement": statement, "Parameters": [parameter]}
+        page = client.call("ExecuteStatement", "DynamoDB", **request)
+        while "NextToken" in page:
+            page = client.call("ExecuteStatement", "DynamoDB", **request, NextToken=page["NextToken"])
+
+
+def search_readings(port: int) -> None:
+    """The KV API answers the first search by a scan, and the second from the index."""
+    for condition in ['celsius > 33 and contains(tags, "raw")', 'place = "yard" and battery < 15']:
+        parameters = {"where": condition, "limit": "150"}
+        while True:
+            url = f"http://{HOST}:{port}/kv/readings?{urllib.parse.urlencode(parameters)}"
+            with urllib.request.urlopen(url, timeout=60) as response:
+                page = json.load(response)
+            if page["next"] is None:
+                break
+            parameters["cursor"] = page["next"]
 
 
 def train_vectors(cluster: Playground) -> None:
