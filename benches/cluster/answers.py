@@ -5,8 +5,9 @@ import textwrap
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+from cluster_sizes import MANY_PARTITIONS, PARTITIONS, SIZES
 from questions import LATENCY_RATES
-from report import row
+from report import row, table
 from turns import Spread, extremes, quartiles
 from workloads import Figures
 
@@ -32,6 +33,17 @@ BESIDE_MONGODB = {
     "update": "update",
     "transaction of two updates": "transaction",
     "batch of 25 new items": "batch put",
+}
+SIZED_COSTS = {
+    "`PutItem`": "put",
+    "`GetItem`": "get",
+    "`GetItem` with `ConsistentRead`": "consistent get",
+    "`Query` of 20 items": "query",
+    "`Scan` of 100 items": "scan",
+    "`Scan` of a table of ten items": "small scan",
+    "transaction of two puts": "transaction",
+    "`PutItem` with a stream": "streamed put",
+    "`Query` of 20 items in a global index": "index query",
 }
 PHASES = {
     "a new cluster with one small table": "new",
@@ -219,6 +231,30 @@ def index_queries(report: Report) -> Iterator[str]:
     yield "|---|--:|"
     for cluster in report.lines:
         yield row([cluster, report.text(cluster, "cpu_us")])
+
+
+def cluster_sizes(report: Report) -> Iterator[str]:
+    clusters = [f"{size} nodes" for size in SIZES]
+    smallest = clusters[0]
+    largest = clusters[-1]
+    put = report.times(f"{largest} put", f"{smallest} put", "cpu_us")
+    get = report.times(f"{largest} get", f"{smallest} get", "cpu_us")
+    index = report.times(f"{largest} index query", f"{smallest} index query", "cpu_us")
+    scan = report.times(f"{MANY_PARTITIONS} partitions", f"{PARTITIONS} partitions", "cpu_us")
+    yield paragraph(
+        f"On {largest}, a put takes {put} as much CPU time as on {smallest}, a get {get}, and a query of a global "
+        f"index {index}. On three nodes, a scan of a table of ten items takes {scan} as much with "
+        f"{MANY_PARTITIONS:,} partitions as with {PARTITIONS}."
+    )
+
+    def cells(title: str, line: str, figure: str, digits: int = 0) -> list[str]:
+        figures = [report.text(f"{cluster} {line}", figure, digits) for cluster in clusters]
+        return [title, *figures]
+
+    rows = [cells(title, line, "cpu_us") for title, line in SIZED_COSTS.items()]
+    rows.append(cells("*one idle node: % of a core*", "idle", "cpu_percent", digits=1))
+    rows.append(cells("*one idle node: bytes sent per second*", "idle", "bytes_per_s"))
+    yield table(["CPU time of all nodes for one request, in µs", *clusters], rows)
 
 
 def aged(report: Report) -> Iterator[str]:

@@ -10,7 +10,7 @@ import statistics
 import sys
 import time
 from collections import Counter
-from collections.abc import Callable, Iterator, Sized
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
@@ -21,6 +21,7 @@ from bulk_items import BATCH_ITEMS, TABLE
 from compare import say
 from compare_dynamodb import ask
 from leader_tables import NODES, cpu_s, slipring
+from mongo_client import MongoClient, mongo_client
 from turns import Load, in_turns
 from work_clients import (
     DEFINITION,
@@ -28,11 +29,10 @@ from work_clients import (
     INDEX_KEY_ITEMS,
     ITEMS,
     MATCHING_ITEMS,
-    Client,
     SlipringClient,
+    counted,
     filtered_value,
     index_key,
-    mongo_client,
     partition_key,
 )
 from workloads import Figures, Lines, Options, Target
@@ -50,6 +50,7 @@ NEW_STEP = 61_803_399
 # MongoDB would otherwise spend CPU time on logging each request that takes 100 ms.
 SLOW_MS = 100_000
 
+Client = SlipringClient | MongoClient
 # It makes one request, or all those of one scan, and returns by how much their CPU time is to be divided.
 Work = Callable[[Client], int]
 
@@ -223,12 +224,6 @@ def put_batch(client: Client, batches: Iterator[int]) -> int:
     numbers = [ITEMS + serial * NEW_STEP % NEW_NUMBERS for serial in range(first, first + BATCH_ITEMS)]
     client.put(numbers)
     return BATCH_ITEMS
-
-
-def counted(found: Sized, expected: int) -> int:
-    if len(found) != expected:
-        sys.exit(f"a read has found {len(found):,} items instead of {expected:,}")
-    return expected
 
 
 def check_writes(side: Side) -> None:

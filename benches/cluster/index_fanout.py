@@ -18,7 +18,7 @@ from workloads import SMALL_VALUE_BYTES, Target, scratch
 
 # The number of nodes, and whether they are in three zones.
 SHAPES = {"3 nodes": (3, False), "12 nodes": (12, False), "12 nodes in three zones": (12, True)}
-FIRST_HTTP_PORT = BASE_PORT + 20
+NODES_MAX = 40
 ITEMS = 10_000
 
 
@@ -47,23 +47,38 @@ def cpu_us(options: argparse.Namespace, count: int, has_zones: bool) -> float:
 
 @contextlib.contextmanager
 def loaded_nodes(options: argparse.Namespace, count: int, has_zones: bool) -> Iterator[Target]:
-    ports = range(FIRST_HTTP_PORT, FIRST_HTTP_PORT + count)
     with scratch(options) as work, LargeCluster(work, options.programs, BASE_PORT) as cluster:
-        cluster.settings["CLUSTER__FOUNDERS"] = json.dumps([cluster.bridge(n) for n in range(count)])
-        for n in range(count):
-            if has_zones:
-                cluster.settings["NODE__ZONE"] = f"zone-{n % 3}"
-            cluster.start(n)
-        cluster.wait_for("the nodes reach each other", lambda: cluster.sum("peer_up") == count**2)
-        cluster.wait_for("the nodes are ready", lambda: all(map(cluster.is_healthy, range(count))))
-        nodes = Target(options, cluster, ports, ITEMS, SMALL_VALUE_BYTES)
+        cluster.found(count, has_zones)
+        nodes = Target(options, cluster, cluster.http_ports, ITEMS, SMALL_VALUE_BYTES)
         nodes.load()
         yield nodes
 
 
 class LargeCluster(Cluster):
+    """Up to `NODES_MAX` nodes. Their HTTP ports follow the ports of that many bridges."""
+
+    base_port: int
+
+    @property
+    def http_ports(self) -> list[int]:
+        return [self.http_port(n) for n in self.running]
+
     def http_port(self, n: int) -> int:
-        return FIRST_HTTP_PORT + n
+        return self.base_port + NODES_MAX + n
+
+    def found(self, count: int, has_zones: bool = False) -> None:
+        """Starts the nodes, and waits until they serve."""
+        self.settings["CLUSTER__FOUNDERS"] = json.dumps([self.bridge(n) for n in range(count)])
+        for n in range(count):
+            if has_zones:
+                self.settings["NODE__ZONE"] = f"zone-{n % 3}"
+            self.start(n)
+        self.wait_for("the nodes are ready", self.serves)
+        self.wait_for("the nodes reach each other", lambda: self.sum("peer_up") == count**2)
+
+    def serves(self) -> bool:
+        self.check_running()
+        return all(map(self.is_healthy, self.running))
 
 
 if __name__ == "__main__":

@@ -24,6 +24,7 @@ from typing import NamedTuple
 
 import aged
 import answers
+import cluster_sizes
 import questions
 from answers import Report, Round
 from compare import ROOT, machine, say
@@ -69,6 +70,9 @@ QUESTIONS = {
         questions.beside_mongodb, answers.beside_mongodb, connections=16, turns=5, setup_limits=3
     ),
     "index-queries": Question(questions.index_queries, answers.index_queries, connections=32),
+    "cluster-sizes": Question(
+        cluster_sizes.measure, answers.cluster_sizes, connections=cluster_sizes.IN_FLIGHT, is_long=True
+    ),
     "aged": Question(aged.measure, answers.aged, connections=aged.CONNECTIONS, is_long=True),
 }
 

@@ -1,17 +1,15 @@
-"""The items of the question `beside-mongodb`, and two clients that make the same requests of Slipring and MongoDB.
+"""The items of the question `beside-mongodb`, and a client that makes its requests of Slipring.
 
 An item is known by its number. Each read returns what it has found, so that the caller can check it.
 """
 
-import contextlib
 import json
+import sys
 import time
 import uuid
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence, Sized
 from typing import Any
 
-import mongodb
-import pymongo  # type: ignore[import-not-found, unused-ignore]
 from bulk_items import BATCH_ITEMS, HEAD, OVERHEAD_BYTES, PATIENCE_S, RETRY_PAUSE_S, TABLE, Connection, value
 
 Json = dict[str, Any]
@@ -68,7 +66,10 @@ def item(number: int) -> dict[str, str | int]:
     }
 
 
-# --- Slipring ---
+def counted(found: Sized, expected: int) -> int:
+    if len(found) != expected:
+        sys.exit(f"a read has found {len(found):,} items instead of {expected:,}")
+    return expected
 
 
 def typed(attributes: Mapping[str, str | int]) -> Json:
@@ -112,9 +113,9 @@ class SlipringClient:
                 raise RuntimeError(f"{operation} has failed: {text[:500]!r}")
             time.sleep(RETRY_PAUSE_S)
 
-    def scanned(self, **request: object) -> Iterator[Json]:
+    def scanned(self, table: str = TABLE, **request: object) -> Iterator[Json]:
         while True:
-            page = self.call("Scan", TableName=TABLE, **request)
+            page = self.call("Scan", TableName=table, **request)
             yield from page["Items"]
             if "LastEvaluatedKey" not in page:
                 return
@@ -168,74 +169,3 @@ class SlipringClient:
         """Returns for each item how often it has been updated."""
         items = self.scanned(ProjectionExpression="c", ConsistentRead=True)
         return [int(one["c"]["N"]) if one else 0 for one in items]
-
-
-# --- MongoDB ---
-
-
-def document_id(number: int) -> str:
-    return f"{partition_key(number)}/{sort_key(number)}"
-
-
-class MongoClient:
-    """A pool of connections to the primary, for all threads. Only the write concern differs from the defaults."""
-
-    def __init__(self, driver: Any) -> None:
-        self.driver = driver
-        self.items = driver["bench"][TABLE]
-
-    def create_index(self) -> None:
-        self.items.create_index("g")
-
-    def load(self, numbers: Sequence[int]) -> None:
-        """Inserts, because upserts would take more than a minute."""
-        documents = [{"_id": document_id(number), **item(number)} for number in numbers]
-        self.items.insert_many(documents)
-
-    def scan(self, n: int) -> list[Json]:
-        return list(self.items.find({"n": n}))
-
-    def query(self, p: str, limit: int) -> list[Json]:
-        # In ASCII, "0" follows "/".
-        ids = {"$gt": f"{p}/", "$lt": f"{p}0"}
-        return list(self.items.find({"_id": ids}, limit=limit, batch_size=limit))
-
-    def query_index(self, g: str) -> list[Json]:
-        return list(self.items.find({"g": g}))
-
-    def get(self, numbers: Sequence[int]) -> list[Json]:
-        ids = [document_id(number) for number in numbers]
-        return list(self.items.find({"_id": {"$in": ids}}))
-
-    def update(self, number: int) -> None:
-        wanted = {"_id": document_id(number)}
-        self.items.find_one_and_update(wanted, {"$inc": {"c": 1}}, return_document=pymongo.ReturnDocument.AFTER)
-
-    def transact(self, numbers: Sequence[int]) -> None:
-        def update_all(session: object) -> None:
-            for number in numbers:
-                self.items.update_one({"_id": document_id(number)}, {"$inc": {"c": 1}}, session=session)
-
-        with self.driver.start_session() as session:
-            session.with_transaction(update_all)
-
-    def put(self, numbers: Sequence[int]) -> None:
-        upserts = [pymongo.ReplaceOne({"_id": document_id(number)}, item(number), upsert=True) for number in numbers]
-        self.items.bulk_write(upserts, ordered=False)
-
-    def counters(self) -> list[int]:
-        """Returns for each item how often it has been updated."""
-        documents = self.items.find({}, {"_id": False, "c": True})
-        return [document.get("c", 0) for document in documents]
-
-
-@contextlib.contextmanager
-def mongo_client() -> Iterator[MongoClient]:
-    """Connects to the replica set of `mongodb.replica_set`."""
-    primary = f"127.0.0.1:{mongodb.PORTS[0]}"
-    timeout_ms = PATIENCE_S * 1000
-    with pymongo.MongoClient(primary, w="majority", journal=True, socketTimeoutMS=timeout_ms) as driver:
-        yield MongoClient(driver)
-
-
-Client = SlipringClient | MongoClient
