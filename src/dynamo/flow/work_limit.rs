@@ -11,7 +11,14 @@ const ITEM_BYTES: usize = 4 << 10;
 
 /// Each node may have this much in flight beyond what it has shown to be possible. That lets it
 /// begin, and lets nodes that share a bottleneck converge on equal parts.
-const HEADROOM_BYTES: usize = 256 << 10;
+const HEADROOM_BYTES: usize = 64 << 10;
+
+/// Between distant nodes, the limit grows slowly, so the headroom is up to this many times larger.
+/// It is not for all, because a slow cluster could not work it off within the timeout.
+const DISTANT_HEADROOM_TIMES: f64 = 4.0;
+
+/// The round trip from which nodes get all of that.
+const DISTANT: Duration = Duration::from_millis(60);
 
 /// The average covers at least this much work.
 const AVERAGED_MIN_BYTES: f64 = (64 << 10) as f64;
@@ -37,6 +44,7 @@ pub struct Finished {
 pub struct WorkLimit {
     timeout_s: f64,
     target_s: f64,
+    headroom: f64,
     /// The average of about as many requests as are in flight together.
     recent: Option<Average>,
 }
@@ -58,7 +66,7 @@ impl Average {
 impl WorkLimit {
     /// Creates the limit for requests that fail after this time.
     pub fn new(timeout: Duration) -> Self {
-        let mut limit = Self { timeout_s: timeout.as_secs_f64(), target_s: 0.0, recent: None };
+        let mut limit = Self { timeout_s: timeout.as_secs_f64(), target_s: 0.0, headroom: 0.0, recent: None };
         limit.set_distance(Duration::ZERO);
         limit
     }
@@ -67,6 +75,8 @@ impl WorkLimit {
     pub fn set_distance(&mut self, round_trip: Duration) {
         let queueing_s = self.timeout_s / 5.0;
         self.target_s = queueing_s + (2.0 * round_trip.as_secs_f64()).min(queueing_s);
+        let times = DISTANT_HEADROOM_TIMES * round_trip.div_duration_f64(DISTANT);
+        self.headroom = HEADROOM_BYTES as f64 * times.clamp(1.0, DISTANT_HEADROOM_TIMES);
     }
 
     pub fn target(&self) -> Duration {
@@ -95,11 +105,11 @@ impl WorkLimit {
     /// then go by the slower one. Otherwise the faster one would fill a shared queue until it
     /// reaches the target itself, and the slower one would starve.
     pub fn bytes(&self, rival: Option<Average>) -> usize {
-        let Some(own) = self.recent else { return HEADROOM_BYTES };
+        let Some(own) = self.recent else { return self.headroom as usize };
         let took_s = rival.map_or(own.took_s, |rival| rival.took_s.clamp(own.took_s, PASSES_MAX * own.took_s));
         let recent = Average { took_s, ..own };
         // The headroom shrinks fast, because on a slow cluster it alone can be too much.
-        let headroom = HEADROOM_BYTES as f64 * (self.target_s / took_s).min(1.0).powi(3);
+        let headroom = self.headroom * (self.target_s / took_s).min(1.0).powi(3);
         // The faster kind needs less in flight for the same rate.
         let headroom = headroom * own.took_s / took_s;
         (recent.done_in(self.target_s) + headroom) as usize
@@ -184,6 +194,15 @@ mod tests {
         let in_flight = 1_000 * ITEM_BYTES;
         limit.observe(Finished { work: ITEM_BYTES, in_flight, took: Duration::from_millis(600) });
         assert!(limit.bytes(None) > in_flight);
+    }
+
+    #[test]
+    fn the_first_requests_of_a_burst_do_not_outlast_the_timeout_of_a_slow_cluster() {
+        let mut limit = WorkLimit::new(TIMEOUT);
+        let (work, took) = (work_of(1, 100), Duration::from_millis(50));
+        limit.observe(Finished { work, in_flight: work, took });
+        let admitted = limit.bytes(None) / work;
+        assert!(took * admitted as u32 <= TIMEOUT, "{admitted} requests");
     }
 
     #[test]
