@@ -4,14 +4,13 @@ use std::sync::Arc;
 
 use actix::Recipient;
 use slipring_messages::backup::BackupRecipients;
-use slipring_messages::client::{
-    Delete, EventualQuery, EventualScan, Get, GetFromPrimaries, Put, Query, QueryRanges, Scan,
-};
+use slipring_messages::client::{Delete, Get, GetFromPrimaries, Put, Query, Scan};
 use slipring_messages::cluster::{TakeLeave, View};
 use slipring_messages::counts::CountItems;
-use slipring_messages::index::{DescribeIndexes, EventualIndexQuery, QueryIndex};
+use slipring_messages::index::{DescribeIndexes, QueryIndex};
 use slipring_messages::metadata::ChangeTables;
 use slipring_messages::modify::{ChangeItem, Modify, ReadSurely};
+use slipring_messages::sift::{Sift, SiftMany};
 use slipring_messages::streams::StreamRecipients;
 use slipring_messages::together::Together;
 use slipring_messages::transaction::{PassTransaction, TransactGet, TransactWrite, WriteItems};
@@ -63,14 +62,10 @@ pub struct WorkerDoors {
     pub change: Recipient<Together<ChangeItem>>,
     /// Write transactions whose replies may leave out the items.
     pub write_items: Recipient<WriteItems>,
-    /// Queries that need not see the latest writes.
-    pub eventual_query: Recipient<EventualQuery>,
-    /// Scans that need not see the latest writes.
-    pub eventual_scan: Recipient<EventualScan>,
-    /// Queries of an index that need not see the latest writes.
-    pub eventual_index_query: Recipient<EventualIndexQuery>,
-    /// Queries of several partition keys.
-    pub query_ranges: Recipient<QueryRanges>,
+    /// Queries and scans with their filters and projections.
+    pub sift: Recipient<Sift>,
+    /// Such queries of several partition keys.
+    pub sift_many: Recipient<SiftMany>,
     /// Counts the items of a table.
     pub count_items: Recipient<CountItems>,
     /// Reads that see every acknowledged write.

@@ -114,8 +114,9 @@ impl ItemCounter {
 
     async fn count_here(&self, read: ReadCounts) -> PartialCounts {
         let table = TableSchema::stored_id(&read.table).unwrap_or_default();
-        let logs = read.partitions.iter().map(|&partition| LogId { partition, table }).collect();
-        let entries = Drained::Index { logs, prefix: Bytes::new(), may_lag: false };
+        let logs = read.partitions.iter().map(|&partition| LogId { partition, table });
+        let ranges = logs.map(|log| (log, Bytes::new())).collect();
+        let entries = Drained::Ranges { ranges, may_lag: false };
         let requests = self.shards.iter().map(async |shard| {
             if read.awaits_logs {
                 shard.drain.send(DrainLogs { entries: entries.clone(), patience: DRAIN_PATIENCE }).await.ok()?;

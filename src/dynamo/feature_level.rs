@@ -63,6 +63,8 @@ impl FeatureLevel {
     pub const MEASURED_TASKS: Self = Self::ABORT_MARKS;
     /// A bulletin has its member's trouble.
     pub const TROUBLES: Self = Self::ABORT_MARKS;
+    /// A replica that answers a query or a scan alone also filters and projects.
+    pub const SIFTED_READS: Self = Self::ABORT_MARKS;
 
     /// The level of this version.
     pub const CURRENT: Self = Self::ABORT_MARKS;

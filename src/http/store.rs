@@ -16,14 +16,13 @@ use slipring_config::Dialect;
 use slipring_dynamo::census::RecordSizes;
 use slipring_messages::TraceId;
 use slipring_messages::backup::BackupRecipients;
-use slipring_messages::client::{
-    Delete, EventualQuery, EventualScan, Get, GetError, GetFromPrimaries, Put, Query, QueryRanges, Scan,
-};
+use slipring_messages::client::{Delete, Get, GetError, GetFromPrimaries, Put, Query, Scan};
 use slipring_messages::cluster::View;
 use slipring_messages::counts::CountItems;
-use slipring_messages::index::{DescribeIndexes, EventualIndexQuery, QueryIndex};
+use slipring_messages::index::DescribeIndexes;
 use slipring_messages::metadata::{ChangeTables, ConfirmMetadata};
 use slipring_messages::modify::{ChangeItem, Modify, ReadSurely};
+use slipring_messages::sift::{Sift, SiftMany};
 use slipring_messages::streams::StreamRecipients;
 use slipring_messages::transaction::{TransactGet, WriteItems};
 use slipring_messages::vectors::SearchVectors;
@@ -47,14 +46,10 @@ pub struct Store {
     pub get: Gathering<Get>,
     /// Gets that only primaries answer, never fallbacks.
     pub get_from_primaries: Gathering<GetFromPrimaries>,
-    /// Queries that need not see the latest writes.
-    pub eventual_query: Recipient<EventualQuery>,
-    /// Scans that need not see the latest writes.
-    pub eventual_scan: Recipient<EventualScan>,
-    /// Queries of an index that need not see the latest writes.
-    pub eventual_index_query: Recipient<EventualIndexQuery>,
-    /// Queries of several partition keys.
-    pub query_ranges: Recipient<QueryRanges>,
+    /// Queries and scans with their filters and projections.
+    pub sift: Recipient<Sift>,
+    /// Such queries of several partition keys.
+    pub sift_many: Recipient<SiftMany>,
     /// Counts the items of a table.
     pub count_items: Recipient<CountItems>,
     /// Quorum deletes.
@@ -63,8 +58,6 @@ pub struct Store {
     pub surely: Recipient<ReadSurely>,
     /// Queries of one partition key.
     pub query: Recipient<Query>,
-    /// Queries of an index.
-    pub query_index: Recipient<QueryIndex>,
     /// Searches of a vector index.
     pub search_vectors: Recipient<SearchVectors>,
     /// Reports the build progress of indexes.
@@ -124,21 +117,16 @@ impl Traces {
 impl Store {
     /// Connects the APIs to the actors of a worker.
     pub fn new(doors: WorkerDoors, blueprint: &Blueprint, first_trace: u64, census: Census) -> Self {
-        let WorkerDoors {
-            clients, get_from_primaries, eventual_query, surely, indexes, backups, streams, views, ..
-        } = doors;
+        let WorkerDoors { clients, get_from_primaries, surely, indexes, backups, streams, views, .. } = doors;
         Self {
             put: Gathering::new(clients.put),
             get: Gathering::new(clients.get),
             get_from_primaries: Gathering::new(get_from_primaries),
-            eventual_query,
-            eventual_scan: doors.eventual_scan,
-            eventual_index_query: doors.eventual_index_query,
-            query_ranges: doors.query_ranges,
+            sift: doors.sift,
+            sift_many: doors.sift_many,
             count_items: doors.count_items,
             delete: clients.delete,
             query: clients.query,
-            query_index: clients.query_index,
             search_vectors: clients.search_vectors,
             indexes,
             backups,

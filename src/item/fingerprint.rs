@@ -18,6 +18,13 @@ impl Fingerprint {
         let bytes = hex::decode(text).ok()?;
         Some(Self(bytes.try_into().ok()?))
     }
+
+    pub(crate) fn of_encoded(item: &[u8]) -> Self {
+        let digest = Sha256::digest(item);
+        let mut half = [0; 16];
+        half.copy_from_slice(&digest[..16]);
+        Self(half)
+    }
 }
 
 impl fmt::Display for Fingerprint {
@@ -30,10 +37,7 @@ impl Item {
     /// Returns the fingerprint of the item with all its attributes.
     #[must_use]
     pub fn fingerprint(&self) -> Fingerprint {
-        let digest = Sha256::digest(self.to_bytes());
-        let mut half = [0; 16];
-        half.copy_from_slice(&digest[..16]);
-        Fingerprint(half)
+        Fingerprint::of_encoded(&self.to_bytes())
     }
 }
 

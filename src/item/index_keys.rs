@@ -106,6 +106,25 @@ impl IndexKeys {
             .all(|(part, max_bytes)| value_in_encoded(item, part).is_some_and(|value| value.fits(max_bytes)))
     }
 
+    /// Like [`of_item`](Self::of_item), for an encoded item.
+    #[doc(hidden)]
+    pub fn valid_key_of(&self, item: &[u8]) -> Option<Bytes> {
+        self.encode(|part, max_bytes| value_in_encoded(item, part).filter(|value| value.fits(max_bytes)))
+    }
+
+    /// Returns the attributes from which a valid key was made, or `None` if it is damaged.
+    #[doc(hidden)]
+    pub fn attributes_of(&self, key: &[u8]) -> Option<Item> {
+        let mut item = Item::default();
+        let mut rest = key;
+        for part in self.attributes() {
+            let (value, after) = decode(rest).ok()?;
+            item.insert(part.name.clone(), value.into());
+            rest = after;
+        }
+        Some(item)
+    }
+
     fn encode(&self, value_of: impl Fn(&KeyAttribute, usize) -> Option<KeyValue>) -> Option<Bytes> {
         let mut bytes = Vec::with_capacity(USUAL_KEY_BYTES);
         for (part, max_bytes) in self.with_limits() {

@@ -16,7 +16,7 @@
 //! count a few bytes more or less. The 100 bytes that the guide adds for billing are not part of an
 //! item's size.
 
-use super::number::Number;
+use super::number::{Number, number_size};
 use super::value::{AttributeValue, Item};
 
 /// The overhead of a list or map, in bytes.
@@ -60,7 +60,7 @@ impl Number {
     #[must_use]
     pub fn size(&self) -> usize {
         let (before, behind) = self.digits_around_the_dot();
-        1 + (before.div_ceil(2) + behind.div_ceil(2)) as usize + usize::from(self.is_negative())
+        number_size(before as usize, behind as usize, self.is_negative())
     }
 }
 

@@ -14,8 +14,15 @@ pub const ITEM_RESERVE: usize = ITEM_COPIES * MAX_ITEM_BYTES;
 /// The worst case of a query or a scan: a slice from each of two replicas, and the page.
 pub const PAGE_RESERVE: usize = 12 << 20;
 
-/// The most items that a page of the DynamoDB API asks the replicas for at once.
+/// The most items that a page of the DynamoDB API asks a quorum for at once.
 pub const SLICE_ITEMS: u32 = 300;
+
+/// The most items that it asks for at once if one replica filters and projects them.
+pub const SIFTED_ITEMS: u32 = 4_096;
+
+/// Such a slice has at most a page of items, and this much for each as a frame and in memory.
+const SIFTED_BYTES: usize = 1 << 20;
+const ROW_BYTES: usize = 200;
 
 /// Each of two replicas sends a slice, which arrives as a frame and is then decoded.
 const SLICE_COPIES: usize = 4;
@@ -53,7 +60,9 @@ impl Extent {
             Self::Any(items) => items.saturating_mul(shares.item_min + ITEM_COPIES * largest(1)),
             Self::Page(limit) => {
                 let slice = limit.min(SLICE_ITEMS as usize) + SLICE_EXCESS;
-                shares.item_min + SLICE_COPIES * largest(slice) + largest(limit).min(PAGE_BYTES)
+                let rows = limit.min(SIFTED_ITEMS as usize);
+                let sifted = largest(rows).min(SIFTED_BYTES) + rows * ROW_BYTES;
+                shares.item_min + sifted.max(SLICE_COPIES * largest(slice)) + largest(limit).min(PAGE_BYTES)
             }
         };
         bytes.min(self.worst_case())

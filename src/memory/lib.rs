@@ -39,7 +39,7 @@ use std::time::Duration;
 
 use thiserror::Error;
 
-pub use self::extent::{Extent, ITEM_RESERVE, PAGE_RESERVE, SLICE_ITEMS};
+pub use self::extent::{Extent, ITEM_RESERVE, PAGE_RESERVE, SIFTED_ITEMS, SLICE_ITEMS};
 use self::gate::{Gate, Kind};
 pub use self::gate::{Pass, Work};
 pub use self::ledger::Tenant;

@@ -157,15 +157,21 @@ pub struct ReadIndex {
 }
 
 /// A replica's records in a range of an index.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct IndexSlice {
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct IndexSlice<R = Siblings> {
     /// The records, in the requested order.
-    pub found: Vec<(EntryPlace, Siblings)>,
+    pub found: Vec<(EntryPlace, R)>,
     /// The last position that the slice covers. `None` if it reaches the end of the range.
     pub covers_up_to: Option<Bytes>,
     /// Whether the replica holds a write that the slice may lack. A consistent read asks again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_behind: bool,
+}
+
+impl<R> Default for IndexSlice<R> {
+    fn default() -> Self {
+        Self { found: Vec::new(), covers_up_to: None, is_behind: false }
+    }
 }
 
 /// Reads the next due items that this node holds in some partitions. They are only candidates,

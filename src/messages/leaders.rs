@@ -273,9 +273,11 @@ pub enum Drained {
     Snapshot(Option<BTreeSet<TableId>>),
     /// Those of this table, and the decisions of transactions.
     Archive(TableId),
-    /// Those of these logs whose keys begin with `prefix`. A reader that `may_lag` does without
+    /// Those of these logs whose keys begin with their prefix. A reader that `may_lag` does without
     /// those that a distant zone has yet to decide.
-    Index { logs: Vec<LogId>, prefix: Bytes, may_lag: bool },
+    Ranges { ranges: Vec<(LogId, Bytes)>, may_lag: bool },
+    /// All up to these, which the shard may not have received yet. Its records must be complete.
+    Through(Vec<(LogId, Position)>),
 }
 
 /// Fetches the records of some tables that other replicas of a partition hold and this node lacks.

@@ -33,6 +33,8 @@ pub mod restore;
 pub mod ring;
 pub mod search;
 pub mod settings;
+pub mod sieve;
+pub mod sift;
 pub mod statement;
 pub mod storage;
 pub mod streams;

@@ -283,15 +283,21 @@ pub struct ScanReplica {
 }
 
 /// The reply to [`ScanReplica`].
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct ScanSlice {
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ScanSlice<R = Siblings> {
     /// The records, in the requested order.
-    pub records: Vec<(RecordKey, Siblings)>,
+    pub records: Vec<(RecordKey, R)>,
     /// The last key that the slice covers. `None` if it reaches the end of the range.
     pub covers_up_to: Option<RecordKey>,
     /// Set for a leader table if the slice may lack records, because their copies are damaged.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_gaps: bool,
+}
+
+impl<R> Default for ScanSlice<R> {
+    fn default() -> Self {
+        Self { records: Vec::new(), covers_up_to: None, has_gaps: false }
+    }
 }
 
 /// Reads ranges of a table one after the other, as [`ScanReplica`] does, until a limit is reached.

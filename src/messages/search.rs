@@ -21,6 +21,7 @@ use slipring_item::{CodecError, IndexKeys, Item, Key, TableSchema};
 use super::TraceId;
 use super::client::{Query, QueryReply, Scan, ScanCursor, ScanReply};
 use super::index::{QueryIndex, QueryIndexReply};
+use super::sieve::{Shows, Sieve};
 
 /// A search in progress.
 #[derive(Clone, Debug)]
@@ -54,6 +55,27 @@ pub enum Slice {
     Index(QueryIndex),
     /// In the whole table.
     Scan(Scan),
+}
+
+impl Slice {
+    pub fn set_limit(&mut self, limit: u32) {
+        match self {
+            Self::Key(query) => query.limit = limit,
+            Self::Index(query) => query.limit = limit,
+            Self::Scan(scan) => scan.limit = limit,
+        }
+    }
+
+    /// Makes this the request for what follows its own reply.
+    pub fn go_on(&mut self, place: SearchPlace) {
+        match (self, place) {
+            (Self::Key(Query { range, .. }) | Self::Index(QueryIndex { range, .. }), SearchPlace::After(last)) => {
+                *range = std::mem::take(range).after(last);
+            }
+            (Self::Scan(scan), SearchPlace::Scanned(cursor)) => scan.cursor = Some(cursor),
+            (slice, place) => unreachable!("{place:?} is not a place of {slice:?}"),
+        }
+    }
 }
 
 /// The items of a slice.
@@ -174,6 +196,29 @@ impl Search {
             let item = version.value.as_deref().map(Item::from_bytes).transpose()?;
             matches.extend(item.filter(|item| self.condition.holds(item)).map(|item| (version, item)));
         }
+        Ok(self.listed_at(place, matches))
+    }
+
+    /// Returns the sieve that lets the matching siblings pass.
+    pub fn sieve(&self) -> Sieve {
+        Sieve { filter: Some(self.condition.clone()), shows: Shows::Versions, index: None }
+    }
+
+    /// Like [`matches`](Self::matches), for siblings that have passed the [sieve](Self::sieve).
+    pub fn passed(
+        &self,
+        place: Option<&EntryPlace>,
+        versions: Vec<Version>,
+    ) -> Result<Vec<(Version, Item)>, CodecError> {
+        let mut matches = Vec::new();
+        for version in versions {
+            let item = version.value.as_deref().map(Item::from_bytes).transpose()?;
+            matches.extend(item.map(|item| (version, item)));
+        }
+        Ok(self.listed_at(place, matches))
+    }
+
+    fn listed_at(&self, place: Option<&EntryPlace>, mut matches: Vec<(Version, Item)>) -> Vec<(Version, Item)> {
         if let (Some(place), Some(keys)) = (place, &self.index_keys) {
             let entries = matches.iter().filter_map(|(_, item)| keys.of_entry(item));
             let first = if self.descends { entries.max() } else { entries.min() };
@@ -181,7 +226,7 @@ impl Search {
                 matches.clear();
             }
         }
-        Ok(matches)
+        matches
     }
 
     /// Returns the position after `item`, so that a search can stop in the middle of a slice.

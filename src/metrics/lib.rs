@@ -55,8 +55,9 @@ use slipring_dynamo::latency::{BUCKETS, LatencyCounts, Served, bucket_of};
 use slipring_dynamo::node_id::NodeId;
 use slipring_messages::LinkError;
 use slipring_messages::client::{GetError, GetReply, PutError, PutReply, QueryReply, ScanReply};
-use slipring_messages::index::{QueryIndexError, QueryIndexReply};
+use slipring_messages::index::QueryIndexError;
 use slipring_messages::modify::{Modified, ModifyError};
+use slipring_messages::sift::Rows;
 use slipring_messages::vectors::{Neighbours, SearchError};
 use tokio::time::Instant;
 
@@ -161,7 +162,7 @@ impl Outcome {
     }
 
     /// Classifies the reply to an index query.
-    pub fn of_index_query(reply: &Result<QueryIndexReply, QueryIndexError>) -> Self {
+    pub fn of_index_query<T>(reply: &Result<T, QueryIndexError>) -> Self {
         match reply {
             Ok(_) => Self::Ok,
             Err(QueryIndexError::Read(error)) => Self::of_read_error(error),
@@ -194,6 +195,7 @@ impl ReadReply for GetReply {}
 impl ReadReply for ScanReply {}
 impl ReadReply for QueryReply {}
 impl ReadReply for Vec<QueryReply> {}
+impl<P> ReadReply for Vec<Rows<P>> {}
 
 #[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
 struct RequestLabels {

@@ -21,6 +21,7 @@ pub struct ReadMetrics {
     pub refused: Counter,
     pub failed: Counter,
     pub large_queued: Counter,
+    pub sifted: Counter,
     pub write_batches: Counter,
     pub writes: Counter,
     pub recounted: Counter,
@@ -49,6 +50,11 @@ impl ReadMetrics {
                 &metrics.write_batches,
             ),
             ("disk_writes", "Puts and deletes in the batches for the storage engine", &metrics.writes),
+            (
+                "records_sifted",
+                "Records that this replica filtered and projected, because it answered a query or a scan alone",
+                &metrics.sifted,
+            ),
             ("large_reads_queued", "Queries, scans and batch gets that waited for their turn", &metrics.large_queued),
             (
                 "records_recounted",

@@ -48,4 +48,4 @@ pub use readers::pool::ReaderPool;
 pub use readers::{Priority, ReadJob, Readers};
 pub use space::Space;
 pub use space_gate::{SpaceProbe, SpaceReading};
-pub use traits::{SCAN_PAGE_BYTES, ScanPage, ScanRange, Storage, StorageView, Usage};
+pub use traits::{SCAN_PAGE_BYTES, ScanPage, ScanRange, Storage, StorageView, Usage, Visitor};

@@ -1,6 +1,6 @@
 //! The `Storage` trait and its types. The contract tests in `tests` check both engines against it.
 
-use std::ops::{Bound, Range};
+use std::ops::{Bound, ControlFlow, Range};
 
 use bytes::Bytes;
 use slipring_dynamo::key_range::StorageRange;
@@ -10,6 +10,12 @@ use super::{Batch, CommitError, MAX_KEY_BYTES, Persist, ReadError, Space};
 /// A scan page ends after this many bytes of keys and values, even below its entry limit. So a page
 /// exceeds this size by at most one item.
 pub const SCAN_PAGE_BYTES: usize = 4 * 1024 * 1024;
+
+/// How many entries a [`Storage::visit`] that is made of scans reads at once.
+const VISITED_AT_ONCE: usize = 64;
+
+/// Gets the key of an entry and its verified value, or `None` if that is damaged.
+pub type Visitor<'a> = dyn FnMut(&[u8], Option<&[u8]>) -> ControlFlow<()> + 'a;
 
 /// An embedded engine.
 ///
@@ -34,6 +40,40 @@ pub trait Storage: Send + Sync + 'static {
     /// [`ReadError::Corrupt`] if a whole block of keys is unreadable, so that the scan cannot step
     /// over it. Scans of ranges that do not touch the block still work.
     fn scan(&self, space: Space, range: ScanRange<'_>, limit: usize) -> Result<ScanPage, ReadError>;
+
+    /// Like [`scan`](Self::scan), but lends each entry to `visitor` instead of copying it. It ends
+    /// early if that breaks. Returns whether the range has further entries.
+    ///
+    /// # Errors
+    ///
+    /// Those of a scan.
+    fn visit(
+        &self,
+        space: Space,
+        range: ScanRange<'_>,
+        limit: usize,
+        visitor: &mut Visitor<'_>,
+    ) -> Result<bool, ReadError> {
+        let (mut left, mut last) = (limit.max(1), None::<Bytes>);
+        while left > 0 {
+            let rest = last.as_deref().map_or(range, |last| range.after(last));
+            let page = self.scan(space, rest, left.min(VISITED_AT_ONCE))?;
+            let mut entries: Vec<_> = page.entries.iter().map(|(key, value)| (key, Some(value.as_ref()))).collect();
+            entries.extend(page.corrupt.iter().map(|key| (key, None)));
+            entries.sort_by(|(one, _), (other, _)| if range.descends() { other.cmp(one) } else { one.cmp(other) });
+            for (at, (key, value)) in entries.iter().enumerate() {
+                if visitor(key, *value).is_break() {
+                    return Ok(at + 1 < entries.len() || page.resume_after.is_some());
+                }
+            }
+            left -= entries.len();
+            last = page.resume_after;
+            if last.is_none() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
 
     /// Like [`scan`](Self::scan) of [`Space::Indexes`], for a range that is read again and again.
     /// The engine may keep its entries in memory. A page may then differ in length, and the last

@@ -18,8 +18,8 @@ use slipring_dynamo::deadline::Deadline;
 use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_messages::{
     access, admin, archive, backup, balancing, client, console, counts, detection, garbage, health, hints, history,
-    index, leaders, lives, load, metadata, modify, progress, repair, replica, ring, statement, streams, transaction,
-    vectors,
+    index, leaders, lives, load, metadata, modify, progress, repair, replica, ring, sieve, sift, statement, streams,
+    transaction, vectors,
 };
 
 use super::handshake::Role;
@@ -367,4 +367,10 @@ operations! {
     ReadProgress = 204 for Peer(MEASURED_TASKS), progress::ReadProgress => Vec<progress::MeasuredTask>, slipring_messages::LinkError;
     /// Describe the progress of all members' moves, refills and drops.
     DescribeProgress = 205 for Admin, progress::DescribeProgress => progress::ClusterProgress, admin::AdminError;
+    /// Filter and project ranges of a table.
+    SiftRanges = 206 for Peer(SIFTED_READS), sift::SiftRanges => Vec<replica::ScanSlice<sieve::Sifted>>, replica::ReadReplicaError;
+    /// Filter and project a slice of an index.
+    SiftIndex = 207 for Peer(SIFTED_READS), sift::SiftIndex => index::IndexSlice<sieve::Sifted>, index::ReadIndexError;
+    /// List the partitions that hold records of a table, with the ends of their logs.
+    SurveyPartitions = 208 for Peer(SIFTED_READS), sift::SurveyPartitions => sift::Occupied, replica::ReadReplicaError;
 }

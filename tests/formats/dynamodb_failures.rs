@@ -10,8 +10,10 @@ use actix::{Actor, Context, Handler};
 use bytes::Bytes;
 use slipring::config::{Config, Dialect};
 use slipring::dynamo::node_id::NodeId;
+use slipring::dynamo::record_key::RecordKey;
 use slipring::dynamo::replicas::copies::Quorum;
 use slipring::dynamo::ring::Member;
+use slipring::dynamo::ring::PartitionId;
 use slipring::dynamo::ring::claim::claim;
 use slipring::dynamo::ring::topology::Topology;
 use slipring::dynamo::versions::context::Context as Seen;
@@ -32,16 +34,15 @@ use slipring::messages::backup::{
     StartBackupTask,
 };
 use slipring::messages::client::{
-    Delete, EventualQuery, EventualScan, Get, GetError, GetFromPrimaries, GetReply, Put, PutError, PutReply, Query,
-    QueryRanges, QueryReply, Scan, ScanReply, WriteOutcome,
+    Delete, Get, GetError, GetFromPrimaries, GetReply, Put, PutError, PutReply, Query, QueryReply, Scan, ScanReply,
+    WriteOutcome,
 };
 use slipring::messages::cluster::{MemberAddress, View};
 use slipring::messages::counts::{CountItems, ItemCounts};
-use slipring::messages::index::{
-    DescribeIndexes, EventualIndexQuery, IndexRow, QueryIndex, QueryIndexError, QueryIndexReply,
-};
+use slipring::messages::index::{DescribeIndexes, IndexRow, QueryIndexError};
 use slipring::messages::metadata::{ChangeError, ChangeTables, ConfirmMetadata};
 use slipring::messages::modify::{ChangeItem, Modified, Modify, ModifyError, ReadSurely};
+use slipring::messages::sift::{Row, RowPlace, Rows, Sift, SiftMany, Sifting};
 use slipring::messages::streams::{
     DescribeStreams, Gaps, ListGaps, ListPeriods, Period, ReadStream, SettleTransactions, StreamDescription,
     StreamError, StreamPage, StreamRecipients,
@@ -284,17 +285,14 @@ fn store(failure: Failure) -> Store {
         put: Gathering::new(behind.clone().recipient()),
         get: Gathering::new(behind.clone().recipient()),
         get_from_primaries: Gathering::new(behind.clone().recipient()),
-        eventual_query: behind.clone().recipient(),
-        eventual_scan: behind.clone().recipient(),
-        eventual_index_query: behind.clone().recipient(),
-        query_ranges: behind.clone().recipient(),
+        sift: behind.clone().recipient(),
+        sift_many: behind.clone().recipient(),
         count_items: behind.clone().recipient(),
         surely: behind.clone().recipient(),
         transact_write: behind.clone().recipient(),
         transact_get: behind.clone().recipient(),
         delete: behind.clone().recipient(),
         query: behind.clone().recipient(),
-        query_index: behind.clone().recipient(),
         search_vectors: behind.clone().recipient(),
         indexes: behind.clone().recipient(),
         backups: BackupRecipients {
@@ -472,11 +470,28 @@ impl Handler<Delete> for Behind {
     }
 }
 
-impl Handler<QueryRanges> for Behind {
-    type Result = Result<Vec<QueryReply>, GetError>;
+impl Behind {
+    /// Puts the damaged item through the sieve, as a coordinator does.
+    fn sift<P>(&self, sifting: &Sifting) -> Result<Rows<P>, GetError> {
+        let verdict = self.read(|version| sifting.sieve.sifter().judge(vec![version]))?;
+        let place = RowPlace::Table(RecordKey::new(PartitionId(0), "t", b"key"));
+        Ok(Rows { rows: vec![Row { place, verdict: verdict.map_err(|_| GetError::Damaged)? }], next: None })
+    }
+}
 
-    fn handle(&mut self, _: QueryRanges, _: &mut Context<Self>) -> Self::Result {
-        self.read(|version| vec![QueryReply { items: vec![vec![version]], next: None }])
+impl Handler<Sift> for Behind {
+    type Result = Result<Rows, QueryIndexError>;
+
+    fn handle(&mut self, sift: Sift, _: &mut Context<Self>) -> Self::Result {
+        Ok(self.sift(&sift.sifting)?)
+    }
+}
+
+impl Handler<SiftMany> for Behind {
+    type Result = Result<Vec<Rows<Bytes>>, GetError>;
+
+    fn handle(&mut self, sift: SiftMany, _: &mut Context<Self>) -> Self::Result {
+        Ok(vec![self.sift(&sift.sifting)?])
     }
 }
 
@@ -488,43 +503,11 @@ impl Handler<CountItems> for Behind {
     }
 }
 
-impl Handler<EventualQuery> for Behind {
-    type Result = Result<QueryReply, GetError>;
-
-    fn handle(&mut self, eventual: EventualQuery, ctx: &mut Self::Context) -> Self::Result {
-        self.handle(eventual.query, ctx)
-    }
-}
-
-impl Handler<EventualScan> for Behind {
-    type Result = Result<ScanReply, GetError>;
-
-    fn handle(&mut self, eventual: EventualScan, ctx: &mut Self::Context) -> Self::Result {
-        self.handle(eventual.scan, ctx)
-    }
-}
-
-impl Handler<EventualIndexQuery> for Behind {
-    type Result = Result<QueryIndexReply, QueryIndexError>;
-
-    fn handle(&mut self, eventual: EventualIndexQuery, ctx: &mut Self::Context) -> Self::Result {
-        self.handle(eventual.query, ctx)
-    }
-}
-
 impl Handler<Query> for Behind {
     type Result = Result<QueryReply, GetError>;
 
     fn handle(&mut self, _: Query, _: &mut Context<Self>) -> Self::Result {
         self.read(|version| QueryReply { items: vec![vec![version]], next: None })
-    }
-}
-
-impl Handler<QueryIndex> for Behind {
-    type Result = Result<QueryIndexReply, QueryIndexError>;
-
-    fn handle(&mut self, _: QueryIndex, _: &mut Context<Self>) -> Self::Result {
-        Ok(self.read(|_| QueryIndexReply { items: Vec::new(), next: None, cost: None })?)
     }
 }
 

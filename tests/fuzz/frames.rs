@@ -120,6 +120,9 @@ const DECODERS: &[(u16, Decode)] = decoders![
     progress::ReadSizes,
     progress::ReadProgress,
     progress::DescribeProgress,
+    slipring::messages::sift::SiftRanges,
+    slipring::messages::sift::SiftIndex,
+    slipring::messages::sift::SurveyPartitions,
 ];
 
 fn decode_message<M: BridgeRequest>(kind: FrameKind, payload: &[u8]) -> Parsed {

@@ -39,6 +39,7 @@ use slipring_messages::replica::{
 use slipring_messages::restore::RestorePage;
 use slipring_messages::ring::{ChangeRing, CommitPlan, DescribePlan, DescribeTasks, StageNode, TendMove};
 use slipring_messages::settings::{ChangeSetting, DescribeSettings};
+use slipring_messages::sift::{SiftIndex, SiftRanges, SurveyPartitions};
 use slipring_messages::statement::RunStatement;
 use slipring_messages::streams::{DescribeStreams, DrainFeed, FeedShard, ReadStream, StreamRecipients};
 use slipring_messages::together::Together;
@@ -78,6 +79,7 @@ pub(super) fn routes(
         .each::<ReadStream>(streams.read.clone())
         .each::<DescribeStreams>(streams.describe.clone())
         .together::<ScanRanges>(coordinator.clone())
+        .together::<SurveyPartitions>(coordinator.clone())
         .each::<PollProgress>(control.poller.clone())
         .together::<ReadCounts>(counter.clone())
         .each::<CountItems>(counter.clone())
@@ -173,6 +175,8 @@ fn with_shards(routes: Routes, Foundation { blueprint, shards, sequencers, .. }:
         .by_partition::<CompareReplica>(all(shards), |request| request.key.partition())
         .by_partition::<ScanReplica>(all(shards), |request| request.partition)
         .by_partition::<ReadIndex>(all(shards), |request| any_shard(request.trace))
+        .by_partition::<SiftRanges>(all(shards), SiftRanges::first_partition)
+        .by_partition::<SiftIndex>(all(shards), |request| any_shard(request.read.trace))
         .by_partition::<RankEntries>(all(shards), |request| any_shard(request.read.trace))
         .by_partition::<SequenceModify>(all(sequencers), |request| request.partition)
         .by_partition::<StepPartitionLog>(all(shards), |request| request.log.partition)

@@ -82,6 +82,7 @@ pub fn start_worker(
     let coordinator = coordinator.with_sequencer(sequencers[worker].clone().recipient());
     let polls = shards.iter().map(|shard| shard.clone().recipient()).collect();
     let coordinator = coordinator.with_follower_reads(polls, Arc::clone(&control.progress));
+    let coordinator = coordinator.with_readers(blueprint.readers.clone());
     let coordinator = coordinator.with_trailing(blueprint.memory.trailing.clone());
     let coordinator = coordinator.with_unfilled(Arc::clone(&blueprint.unfilled)).start();
     links.do_send(FollowLinks::new(coordinator.clone().recipient(), ReplicaRecipients::of));
@@ -137,10 +138,8 @@ pub fn start_worker(
         get_from_primaries,
         change: sequencer.clone().recipient(),
         write_items: transactions.recipient(),
-        eventual_query: coordinator.clone().recipient(),
-        eventual_scan: coordinator.clone().recipient(),
-        eventual_index_query: coordinator.clone().recipient(),
-        query_ranges: coordinator.clone().recipient(),
+        sift: coordinator.clone().recipient(),
+        sift_many: coordinator.clone().recipient(),
         count_items: counter.recipient(),
         surely: coordinator.recipient(),
         indexes,

@@ -36,9 +36,12 @@ impl Need {
             // Repair knows the sizes of the records that it asks for, and bounds them itself.
             Operation::ReadReplica if is_background(payload) => Self::Nothing,
             Operation::ReadReplica | Operation::CompareReplica => Self::ReplicaRead(connection, MAX_ITEM_BYTES),
-            Operation::ScanReplica | Operation::ScanRanges | Operation::ReadIndex | Operation::RankEntries => {
-                Self::ReplicaRead(connection, PAGE_RESERVE / 3)
-            }
+            Operation::ScanReplica
+            | Operation::ScanRanges
+            | Operation::SiftRanges
+            | Operation::ReadIndex
+            | Operation::SiftIndex
+            | Operation::RankEntries => Self::ReplicaRead(connection, PAGE_RESERVE / 3),
             Operation::SequenceModify => {
                 let outline = Outline::of(payload);
                 match outline.footprint.in_flight() {
@@ -143,10 +146,14 @@ pub(super) fn refusal(operation: Operation, shortage: Shortage) -> Option<Box<dy
         Operation::TransactWrite => reply(TransactError::Overloaded(limit)),
         Operation::TransactGet => reply(TransactGetError::Overloaded(limit)),
         Operation::RunStatement => reply(StatementFailure { kind: StatementFailureKind::Overloaded, reason }),
-        Operation::ReadReplica | Operation::CompareReplica | Operation::ScanReplica | Operation::ScanRanges => {
-            reply(ReadReplicaError::from(LinkError::Overloaded(limit)))
+        Operation::ReadReplica
+        | Operation::CompareReplica
+        | Operation::ScanReplica
+        | Operation::ScanRanges
+        | Operation::SiftRanges => reply(ReadReplicaError::from(LinkError::Overloaded(limit))),
+        Operation::ReadIndex | Operation::SiftIndex | Operation::RankEntries => {
+            reply(ReadIndexError::from(LinkError::Overloaded(limit)))
         }
-        Operation::ReadIndex | Operation::RankEntries => reply(ReadIndexError::from(LinkError::Overloaded(limit))),
         _ => None,
     }
 }

@@ -31,12 +31,13 @@ use slipring_dynamo::versions::siblings::{Siblings, Version};
 use slipring_item::{Conflict, IndexKeys};
 use slipring_messages::TraceId;
 use slipring_messages::client::{FailureReason, GetError, ReplicaFailure};
-use slipring_messages::index::{
-    IndexCost, IndexSlice, IndexedItem, QueryIndex, QueryIndexError, QueryIndexReply, ReadIndex, ReadIndexError,
-};
-use slipring_wire::budget::PageBudget;
+use slipring_messages::index::{IndexCost, IndexSlice, QueryIndex, QueryIndexError, ReadIndex, ReadIndexError};
+use slipring_messages::replica::ReadReplicaError;
+use slipring_messages::sieve::Sifted;
+use slipring_messages::sift::{RowPlace, Rows, SiftIndex, SiftOrder};
 use tokio::time::{Instant, sleep};
 
+use super::collector::Collector;
 use super::coordinate_get::coordinate_get;
 use super::coordination::{Coordination, Terms, any_shard};
 use super::hedged_reads::{ask_tracked, read_cover, read_quorum};
@@ -44,6 +45,7 @@ use super::read_routing::newest_ring;
 use super::replicas::{KeyRead, page_order, resolved};
 use super::settle_intents::{holds_intent, settle};
 use super::sources::{Alone, Sources};
+use super::survey::Survey;
 
 /// The most records requested from a replica at once.
 const SLICE_MAX: u32 = 256;
@@ -74,46 +76,59 @@ struct Search {
 }
 
 /// Entries with their records, and the index position up to which the list is complete.
-type Found = (Vec<(EntryPlace, Siblings)>, Option<Bytes>);
+type Found = (Vec<(EntryPlace, Sifted)>, Option<Bytes>);
 
-pub(crate) async fn coordinate_index(
+/// The next entries that a search wants.
+struct Quota<'a> {
+    range: &'a KeyRange,
+    limit: u32,
+    /// For a replica that may answer alone.
+    order: Option<SiftOrder>,
+}
+
+/// Returns the next rows, and what they have cost.
+pub(super) async fn coordinate_index(
     mut cx: Rc<Coordination>,
     query: QueryIndex,
     is_eventual: bool,
-    mut budget: PageBudget,
-) -> Result<QueryIndexReply, QueryIndexError> {
+    mut found: Collector<'_>,
+) -> Result<(Rows<Bytes>, IndexCost), QueryIndexError> {
     let search = Search::new(&cx, &query, is_eventual)?;
     let now = Instant::now();
     let half_time = now + cx.deadline.saturating_duration_since(now) / 2;
-    let mut items = Vec::<IndexedItem>::new();
     let mut range = query.range;
     let mut merge = Merge::default();
-    let reply = |items, next| QueryIndexReply { items, next, cost: query.reports_cost.then(|| search.cost.get()) };
+    let survey =
+        search.named_partition.and_then(|_| Survey::new(&cx, search.trace, &search.table, search.terms, false));
+    let mut survey = survey.filter(|survey| survey.spares_replicas(&cx));
     cx.metrics.indexes.pages.inc();
-    loop {
-        let room = query.limit.max(1).saturating_sub(u32::try_from(items.len()).unwrap_or(u32::MAX)).min(SLICE_MAX);
-        let (found, covers_up_to) = search.next(&mut cx, &mut merge, &range, room).await?;
+    let next = 'slices: loop {
+        let limit = found.room().min(SLICE_MAX as usize) as u32;
+        let quota = Quota { range: &range, limit, order: cx.sift_order(found.sifting()) };
+        // The first slice has shown that the read is long.
+        let alone = match found.rows.len() >= SLICE_MAX as usize {
+            true => Box::pin(search.of_one_replica(&cx, &mut survey, &quota)).await,
+            false => None,
+        };
+        let (entries, covers_up_to) = match alone {
+            Some(alone) => alone,
+            None => search.next(&mut cx, &mut merge, &quota).await?,
+        };
         let now_ms = (cx.wall)();
-        for (place, siblings) in found {
-            let versions = search.shown(&cx, &place, &siblings, now_ms).await?;
-            if versions.is_empty() {
-                continue;
+        for (place, record) in entries {
+            if !search.take(&cx, &mut found, place, record, now_ms).await? {
+                break 'slices found.rows.last().map(|row| row.place.as_bytes().clone());
             }
-            if !budget.admit_record(place.as_bytes(), &siblings) {
-                let next = items.last().map(|item| item.place.as_bytes().clone());
-                return Ok(reply(items, next));
-            }
-            items.push(IndexedItem { place, versions });
         }
-        let Some(last) = covers_up_to else { return Ok(reply(items, None)) };
-        let is_enough = items.len() >= query.limit.max(1) as usize || budget.is_mostly_used();
+        let Some(last) = covers_up_to else { break None };
         // Skipping many entries of other partitions is slow. Return a partial page well before the
         // deadline, and let the client continue from it.
-        if is_enough || Instant::now() >= half_time {
-            return Ok(reply(items, Some(last)));
+        if found.is_full() || Instant::now() >= half_time {
+            break Some(last);
         }
         range = range.after(last);
-    }
+    };
+    Ok((Rows { rows: found.rows, next }, search.cost.get()))
 }
 
 impl Search {
@@ -129,9 +144,11 @@ impl Search {
         // All items with the same value of the table's partition key lie in one partition.
         let only =
             keys.fixed_value(&table.partition_key.name, &query.range.prefix).map(|value| ring.partition_of(&value));
-        let is_wanted =
-            |partition: &PartitionId| (first..end).contains(partition) && only.is_none_or(|only| only == *partition);
-        let partitions: PartitionSet = ring.partition_ids().filter(is_wanted).collect();
+        let asked = PartitionSet::between(first, end.min(PartitionId(ring.partitions())));
+        let partitions = match only {
+            Some(only) => asked.shared_with(&PartitionSet::from_iter([only])),
+            None => asked,
+        };
         let stays_in_zone = is_eventual && table.has_leader() && cx.view.keeps_reads_in_zone();
         let named_partition = (first.0.checked_add(1) == Some(end.0) && !stays_in_zone).then_some(first);
         let mut terms = cx.terms(table, query.r, None)?;
@@ -157,15 +174,14 @@ impl Search {
     async fn next(
         &self,
         cx: &mut Rc<Coordination>,
-        merge: &mut Merge<Siblings>,
-        range: &KeyRange,
-        limit: u32,
+        merge: &mut Merge<Sifted>,
+        quota: &Quota<'_>,
     ) -> Result<Found, QueryIndexError> {
         let built_by = Instant::now() + INDEX_BUILD_TIMEOUT;
         loop {
             let read = match self.named_partition {
-                Some(partition) => self.of_replicas(cx, partition, range, limit).await,
-                None => self.of_nodes(cx, merge, range, limit).await,
+                Some(partition) => self.of_replicas(cx, partition, quota).await,
+                None => self.of_nodes(cx, merge, quota).await,
             };
             match read {
                 Err(QueryIndexError::Building { .. }) if Instant::now() < built_by.min(cx.deadline) => {
@@ -181,10 +197,10 @@ impl Search {
     async fn of_nodes(
         &self,
         cx: &mut Rc<Coordination>,
-        merge: &mut Merge<Siblings>,
-        range: &KeyRange,
-        limit: u32,
+        merge: &mut Merge<Sifted>,
+        quota: &Quota<'_>,
     ) -> Result<Found, QueryIndexError> {
+        let &Quota { range, limit, .. } = quota;
         let needed = if self.terms.has_leader() { self.terms.quorum.r() } else { 1 };
         let all = self.sources.partitions.len();
         loop {
@@ -201,7 +217,8 @@ impl Search {
             let read = |node: NodeId, partitions: PartitionSet| {
                 let planned = wanted.iter().find(|one| one.node == node && one.partitions == partitions);
                 let limit = planned.map_or_else(|| share(limit, partitions.len(), all), |one| one.limit);
-                async move { self.ask_until_current(current, &node, &partitions, range, limit).await }
+                let order = quota.order.clone().filter(|_| self.sources.may_lag(&node, &partitions));
+                async move { self.ask_until_current(current, &node, &partitions, Quota { range, limit, order }).await }
             };
             let awaited = wanted.iter().map(|one| (one.node.clone(), one.partitions.clone())).collect();
             let covered = read_cover(current, &self.sources, merge.cover(), awaited, read).await;
@@ -223,18 +240,21 @@ impl Search {
         &self,
         cx: &mut Rc<Coordination>,
         partition: PartitionId,
-        range: &KeyRange,
-        limit: u32,
+        quota: &Quota<'_>,
     ) -> Result<Found, QueryIndexError> {
+        let &Quota { range, limit, .. } = quota;
         let partitions = PartitionSet::from_iter([partition]);
         let kind = self.sources.kind;
         loop {
             let current: &Coordination = cx;
             let (order, needed) = page_order(current, kind, &self.table, partition, self.terms);
-            let read = |node| self.ask_until_current(current, node, &partitions, range, limit);
-            let tally = read_quorum(current, kind, &order, needed, read, |_: &IndexSlice| false).await;
+            let read = |node| {
+                let order = quota.order.clone().filter(|_| needed == 1);
+                self.ask_until_current(current, node, &partitions, Quota { range, limit, order })
+            };
+            let tally = read_quorum(current, kind, &order, needed, read, |_| false).await;
             if tally.verdict() == Verdict::Reached {
-                let slices: Vec<IndexSlice> = tally.into_answers().collect();
+                let slices: Vec<IndexSlice<Sifted>> = tally.into_answers().collect();
                 let count = slices.len();
                 return self.agreed(cx, merged(slices, range), range, |_| count).await;
             }
@@ -243,6 +263,27 @@ impl Search {
             let Some(stale) = newest_ring(tally.failures().map(|(_, error)| error)) else { return Err(refused) };
             *cx = cx.caught_up(stale, &self.table).await.ok_or(refused)?;
         }
+    }
+
+    /// Reads one replica of the named partition, once that has caught up with a majority. If that
+    /// fails, it gives the survey up.
+    async fn of_one_replica(&self, cx: &Coordination, kept: &mut Option<Survey>, quota: &Quota<'_>) -> Option<Found> {
+        let (partition, order, mut survey) = (self.named_partition?, quota.order.clone()?, kept.take()?);
+        let partitions = PartitionSet::from_iter([partition]);
+        if !survey.learn(cx, &partitions).await {
+            return None;
+        }
+        let order = SiftOrder { log_ends: survey.ends_of(&partitions), ..order };
+        let (nodes, _) = page_order(cx, self.sources.kind, &self.table, partition, self.terms);
+        let read = async |node| {
+            let message = self.message(cx, partitions.clone(), quota, false);
+            let slice = self.ask(cx, node, message, Some(order.clone())).await?;
+            if slice.is_behind { Err(ReadIndexError::Read(ReadReplicaError::Unfilled)) } else { Ok(slice) }
+        };
+        let tally = read_quorum(cx, self.sources.kind, &nodes, 1, |node| read(node), |_| false).await;
+        let slice = tally.into_answers().next()?;
+        *kept = Some(survey);
+        Some((slice.found, slice.covers_up_to))
     }
 
     /// Accepts the records on which all replicas agree. The others are read by key, because a
@@ -261,9 +302,10 @@ impl Search {
         let mut agreed = Vec::new();
         let mut disputed = BTreeSet::new();
         for copies in found.chunk_by(|(one, _), (other, _)| one == other) {
-            let are_equal = copies.windows(2).all(|pair| pair[0].1.fingerprint() == pair[1].1.fingerprint());
+            let are_equal = copies.windows(2).all(|pair| agree(&pair[0].1, &pair[1].1));
             if are_equal && copies.len() == replicas(copies[0].0.partition()) {
-                agreed.push(copies[0].clone());
+                let sifted = copies.iter().find(|(_, record)| !matches!(record, Sifted::Whole(_)));
+                agreed.push(sifted.unwrap_or(&copies[0]).clone());
             } else {
                 disputed.insert(copies[0].0.record(&self.table));
             }
@@ -277,7 +319,7 @@ impl Search {
             let (key, siblings) = read?;
             // The item may have moved again, to a place that no replica has named.
             let places = self.places_of(&key, &siblings).filter(|place| range.contains(place.as_bytes()));
-            agreed.extend(places.map(|place| (place, siblings.clone())));
+            agreed.extend(places.map(|place| (place, siblings.clone().into())));
         }
         let (mut agreed, covers_up_to) =
             merged(vec![IndexSlice { found: agreed, covers_up_to, is_behind: false }], range);
@@ -290,31 +332,35 @@ impl Search {
         values.flat_map(|value| self.keys.of_stored(value)).map(|index_key| EntryPlace::new(&index_key, key))
     }
 
-    fn message(
-        &self,
-        cx: &Coordination,
-        partitions: PartitionSet,
-        range: &KeyRange,
-        limit: u32,
-        may_lag: bool,
-    ) -> ReadIndex {
+    fn message(&self, cx: &Coordination, partitions: PartitionSet, quota: &Quota<'_>, may_lag: bool) -> ReadIndex {
         ReadIndex {
             trace: self.trace,
             epoch: cx.epoch(),
             table: self.table.clone(),
             index: self.keys.id(),
             partitions,
-            range: range.clone(),
-            limit,
+            range: quota.range.clone(),
+            limit: quota.limit,
             may_lag,
         }
     }
 
-    async fn ask(&self, cx: &Coordination, node: &NodeId, message: ReadIndex) -> Result<IndexSlice, ReadIndexError> {
-        let recipient = cx.replicas.of(node, any_shard(self.trace)).map(|replica| &replica.index);
+    async fn ask(
+        &self,
+        cx: &Coordination,
+        node: &NodeId,
+        read: ReadIndex,
+        order: Option<SiftOrder>,
+    ) -> Result<IndexSlice<Sifted>, ReadIndexError> {
+        let (kind, replica) = (self.sources.kind, cx.replicas.of(node, any_shard(self.trace)));
         self.cost.update(|cost| IndexCost::new(cost.nodes_asked + 1, cost.items_loaded));
         cx.metrics.indexes.nodes_asked.inc();
-        let slice = ask_tracked(cx, self.sources.kind, node, recipient, message).await;
+        let slice = match order {
+            Some(order) => {
+                ask_tracked(cx, kind, node, replica.map(|replica| &replica.sift_index), SiftIndex { read, order }).await
+            }
+            None => ask_tracked(cx, kind, node, replica.map(|replica| &replica.index), read).await.map(unsifted),
+        };
         let items = slice.as_ref().map_or(0, |slice| slice.found.len() as u64);
         self.cost.update(|cost| IndexCost::new(cost.nodes_asked, cost.items_loaded + items));
         cx.metrics.indexes.items_loaded.inc_by(items);
@@ -327,20 +373,39 @@ impl Search {
         cx: &Coordination,
         node: &NodeId,
         partitions: &PartitionSet,
-        range: &KeyRange,
-        limit: u32,
-    ) -> Result<IndexSlice, ReadIndexError> {
+        quota: Quota<'_>,
+    ) -> Result<IndexSlice<Sifted>, ReadIndexError> {
         let may_lag = || match self.named_partition {
             Some(_) => !self.terms.awaits_log(),
             None => self.sources.may_lag(node, partitions),
         };
         let stays_in_zone = cx.view.keeps_reads_in_zone() && may_lag();
         loop {
-            let slice = self.ask(cx, node, self.message(cx, partitions.clone(), range, limit, stays_in_zone)).await?;
+            let message = self.message(cx, partitions.clone(), &quota, stays_in_zone);
+            let slice = self.ask(cx, node, message, quota.order.clone()).await?;
             if !slice.is_behind || may_lag() {
                 return Ok(slice);
             }
             sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    /// Adds the row of an entry, if its item is visible there. Returns `false` if it does not fit.
+    async fn take(
+        &self,
+        cx: &Rc<Coordination>,
+        found: &mut Collector<'_>,
+        place: EntryPlace,
+        record: Sifted,
+        now_ms: u64,
+    ) -> Result<bool, GetError> {
+        match record {
+            Sifted::Gone => Ok(true),
+            Sifted::Judged(verdict) => Ok(found.add(RowPlace::Index(place), verdict)),
+            Sifted::Whole(siblings) => {
+                let visible = self.shown(cx, &place, &siblings, now_ms).await?;
+                Ok(visible.is_empty() || found.add_record(RowPlace::Index(place), &siblings, visible).await?)
+            }
         }
     }
 
@@ -388,11 +453,24 @@ pub(super) fn not_read(
     GetError::QuorumNotReached { needed, got: 0, failures }.into()
 }
 
+fn unsifted(IndexSlice { found, covers_up_to, is_behind }: IndexSlice) -> IndexSlice<Sifted> {
+    let found = found.into_iter().map(|(place, siblings)| (place, siblings.into())).collect();
+    IndexSlice { found, covers_up_to, is_behind }
+}
+
+/// A replica that has sifted its record may answer alone, so no other one contradicts it.
+fn agree(one: &Sifted, other: &Sifted) -> bool {
+    match (one, other) {
+        (Sifted::Whole(one), Sifted::Whole(other)) => one.fingerprint() == other.fingerprint(),
+        _ => true,
+    }
+}
+
 /// Merges slices in the order of the range, up to the position that all of them cover.
-fn merged(slices: Vec<IndexSlice>, range: &KeyRange) -> Found {
+fn merged(slices: Vec<IndexSlice<Sifted>>, range: &KeyRange) -> Found {
     let covered = slices.iter().filter_map(|slice| slice.covers_up_to.clone());
     let covers_up_to = covered.reduce(|one, other| range.nearer(one, other));
-    let is_covered = |(place, _): &(EntryPlace, Siblings)| {
+    let is_covered = |(place, _): &(EntryPlace, Sifted)| {
         covers_up_to.as_ref().is_none_or(|last| range.reaches(place.as_bytes(), last))
     };
     let mut found: Vec<_> = slices.into_iter().flat_map(|slice| slice.found).filter(is_covered).collect();

@@ -4,21 +4,32 @@
 //! the emptier the ranges, the more are read at once. A page ends early when half its time is up.
 
 use std::rc::Rc;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use slipring_dynamo::key_range::KeyRange;
 use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::replicas::read_kind::ReadKind;
 use slipring_dynamo::ring::PartitionId;
-use slipring_dynamo::versions::siblings::Version;
-use slipring_messages::client::{GetError, Query, QueryRanges, QueryReply, Scan, ScanCursor, ScanReply};
+use slipring_dynamo::versions::siblings::{Siblings, Version};
+use slipring_memory::SLICE_ITEMS;
+use slipring_messages::client::{GetError, Query, QueryRanges, Scan, ScanCursor};
+use slipring_messages::index::QueryIndexError;
+use slipring_messages::search::{SearchPlace, Slice};
+use slipring_messages::sieve::Sifted;
+use slipring_messages::sift::{RowPlace, Rows, Sift, Sifting};
+use slipring_storage::Readers;
 use slipring_wire::budget::PageBudget;
 use tokio::time::Instant;
 
+use super::collector::Collector;
+use super::coordinate_index::coordinate_index;
 use super::coordination::Coordination;
-use super::range_reads::{Merged, Range, RangePeers, RangeReader};
+use super::range_reads::{Merged, Quota, Range, RangePeers, RangeReader};
+use super::replicas::resolved;
 use super::settle_intents::{holds_intent, settle};
 
-/// The most records requested from a replica at once.
+/// The most records that a replica sends whole at once.
 const SLICE_MAX: usize = 2_000;
 
 /// A slice has room for this many tombstones for each one that the page has passed.
@@ -27,8 +38,8 @@ const SLICE_GROWTH: usize = 4;
 /// If a slice ends with this many tombstones, the replicas pass the following ones by themselves.
 const SEEK_AFTER: usize = 6;
 
-/// The most ranges that are read at once.
-const RANGES_MAX: usize = 256;
+/// A scan asks which partitions are vacant if it would otherwise read this many that are.
+const VACANCIES_MIN: usize = 16;
 
 /// The ranges that are read at once should hold at least this many records.
 const RECORDS_AHEAD_MIN: usize = 16;
@@ -38,13 +49,50 @@ const RECORDS_AHEAD_MIN: usize = 16;
 pub(super) struct Pager {
     pub(super) budget: PageBudget,
     pub(super) peers: RangePeers,
+    pub(super) readers: Option<Arc<dyn Readers>>,
+}
+
+/// How a request wants its range to be read.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Reading<'a> {
+    pub(super) sifting: Option<&'a Sifting>,
+    pub(super) is_eventual: bool,
+}
+
+impl Reading<'_> {
+    pub(super) const EVENTUAL: Self = Self { sifting: None, is_eventual: true };
 }
 
 impl Pager {
-    pub(super) async fn scan(self, cx: Rc<Coordination>, scan: Scan, is_eventual: bool) -> Result<ScanReply, GetError> {
+    pub(super) fn collector<'a>(&self, limit: u32, sifting: Option<&'a Sifting>) -> Collector<'a> {
+        Collector::new(limit, self.budget, sifting, self.readers.clone())
+    }
+
+    pub(super) async fn sift(self, cx: Rc<Coordination>, sift: Sift) -> Result<Rows, QueryIndexError> {
+        let reading = Reading { sifting: Some(&sift.sifting), is_eventual: sift.is_eventual };
+        Ok(match sift.slice {
+            Slice::Key(query) => self.query(cx, query, reading).await?.map_next(SearchPlace::After),
+            Slice::Scan(scan) => self.scan(cx, scan, reading).await?.map_next(SearchPlace::Scanned),
+            Slice::Index(query) => {
+                let rows = self.collector(query.limit, reading.sifting);
+                let (rows, _) = Box::pin(coordinate_index(cx, query, reading.is_eventual, rows)).await?;
+                rows.map_next(SearchPlace::After)
+            }
+        })
+    }
+
+    pub(super) async fn scan(
+        self,
+        cx: Rc<Coordination>,
+        scan: Scan,
+        reading: Reading<'_>,
+    ) -> Result<Rows<ScanCursor>, GetError> {
         let end = scan.until.map_or(u32::MAX, |until| until.0).min(cx.view.ring().partitions());
+        let mut page = Page::new(self.collector(scan.limit, reading.sifting));
+        page.partitions = end.saturating_sub(scan.cursor.as_ref().map_or(0, |cursor| cursor.partition.0)) as usize;
+        page.is_long = ReadKind::page(scan.limit) == ReadKind::LongPage;
         let mut reader = RangeReader::new(cx, self.peers, scan.trace, &scan.table, scan.r)?;
-        if is_eventual && reader.cx.view.keeps_reads_in_zone() {
+        if reading.is_eventual && reader.cx.view.keeps_reads_in_zone() {
             reader.trust_current_replicas();
         }
         let start = scan.cursor.unwrap_or(ScanCursor { partition: PartitionId(0), after: None });
@@ -52,36 +100,39 @@ impl Pager {
         let mut ranges = (start.partition.0..end).map(|partition| {
             (PartitionId(partition), after.take().into_iter().fold(KeyRange::default(), KeyRange::after))
         });
-        let page = Page::fill(reader, &mut ranges, scan.limit, self.budget).await?;
+        page.fill(reader, &mut ranges).await?;
         let partition = PartitionId(start.partition.0 + page.range_ends.len() as u32);
         let next = (partition.0 < end).then_some(ScanCursor { partition, after: page.last });
-        Ok(ScanReply { items: page.items, next })
+        Ok(Rows { rows: page.found.rows, next })
     }
 
     pub(super) async fn query(
         self,
         cx: Rc<Coordination>,
         query: Query,
-        is_eventual: bool,
-    ) -> Result<QueryReply, GetError> {
+        reading: Reading<'_>,
+    ) -> Result<Rows<Bytes>, GetError> {
         let partition = cx.view.ring().partition_of(&query.partition_key);
+        let mut page = Page::new(self.collector(query.limit, reading.sifting));
         let mut reader = RangeReader::new(cx, self.peers, query.trace, &query.table, query.r)?;
         if !query.range.prefix.starts_with(&query.partition_key) {
             let reason = "the range of a query must lie within its partition key".to_owned();
             return Err(GetError::InvalidKey { reason });
         }
-        if is_eventual {
+        if reading.is_eventual {
             reader.trust_current_replicas();
         }
-        let page = Page::fill(reader, &mut std::iter::once((partition, query.range)), query.limit, self.budget).await?;
-        Ok(QueryReply { items: page.items, next: page.last.as_ref().map(item_key) })
+        page.fill(reader, &mut std::iter::once((partition, query.range))).await?;
+        Ok(Rows { rows: page.found.rows, next: page.last.as_ref().map(item_key) })
     }
 
     pub(super) async fn query_ranges(
         self,
         cx: Rc<Coordination>,
         query: QueryRanges,
-    ) -> Result<Vec<QueryReply>, GetError> {
+        sifting: Option<&Sifting>,
+    ) -> Result<Vec<Rows<Bytes>>, GetError> {
+        let mut page = Page::new(self.collector(query.limit, sifting));
         let mut reader = RangeReader::new(cx, self.peers, query.trace, &query.table, query.r)?;
         if query.is_eventual {
             reader.terms = reader.terms.without_awaiting_leader();
@@ -89,15 +140,15 @@ impl Pager {
         if query.is_eventual && reader.cx.view.keeps_reads_in_zone() {
             reader.trust_current_replicas();
         }
-        let page = Page::fill(reader, &mut query.ranges.into_iter(), query.limit, self.budget).await?;
-        let mut items = page.items.into_iter();
+        page.fill(reader, &mut query.ranges.into_iter()).await?;
+        let mut rows = page.found.rows.into_iter();
         let mut replies = Vec::new();
         let mut begin = 0;
         for end in page.range_ends {
-            replies.push(QueryReply { items: items.by_ref().take(end - begin).collect(), next: None });
+            replies.push(Rows { rows: rows.by_ref().take(end - begin).collect(), next: None });
             begin = end;
         }
-        replies.extend(page.last.map(|last| QueryReply { items: items.collect(), next: Some(item_key(&last)) }));
+        replies.extend(page.last.map(|last| Rows { rows: rows.collect(), next: Some(item_key(&last)) }));
         Ok(replies)
     }
 }
@@ -107,10 +158,9 @@ fn item_key(key: &RecordKey) -> Bytes {
 }
 
 /// The visible items of the first ranges.
-#[derive(Default)]
-struct Page {
-    items: Vec<Vec<Version>>,
-    /// The number of items at the end of each finished range.
+struct Page<'a> {
+    found: Collector<'a>,
+    /// The number of rows at the end of each finished range.
     range_ends: Vec<usize>,
     /// The last key that is covered in the next range, if that is begun.
     last: Option<RecordKey>,
@@ -118,103 +168,163 @@ struct Page {
     passed: usize,
     /// How many of those came since the last item or the beginning of the range.
     passed_in_a_row: usize,
-    limit: usize,
-    budget: PageBudget,
-    has_left_out: bool,
+    /// Whether many records are known to follow.
+    is_long: bool,
+    /// How many partitions a scan may read. It is 0 for a query.
+    partitions: usize,
 }
 
-impl Page {
+impl<'a> Page<'a> {
+    fn new(found: Collector<'a>) -> Self {
+        Self { found, range_ends: Vec::new(), last: None, passed: 0, passed_in_a_row: 0, is_long: false, partitions: 0 }
+    }
+
     /// The page always gets beyond the beginning of the first range.
-    async fn fill(
-        mut reader: RangeReader,
-        ranges: &mut dyn Iterator<Item = Range>,
-        limit: u32,
-        budget: PageBudget,
-    ) -> Result<Self, GetError> {
-        let mut page = Self { limit: limit.max(1) as usize, budget, ..Self::default() };
+    async fn fill(&mut self, mut reader: RangeReader, ranges: &mut dyn Iterator<Item = Range>) -> Result<(), GetError> {
         let half_time = reader.half_time();
         // A seek takes two rounds, for which a slow disk leaves no time later on.
         let seek_until = half_time - half_time.saturating_duration_since(Instant::now()) / 2;
         let now_ms = (reader.cx.wall)();
         let mut ahead = Vec::new();
         loop {
-            let width = page.ranges_at_once();
+            let quota = self.quota();
+            let (ranges_max, records) = reader.plan(&quota);
+            let width = self.ranges_for(records as usize).clamp(1, ranges_max);
             ahead.extend((&mut *ranges).take(width.saturating_sub(ahead.len())));
             if ahead.is_empty() {
-                return Ok(page);
+                return Ok(());
             }
-            let finished_before = page.range_ends.len();
-            let slices = if page.passed_in_a_row >= SEEK_AFTER && Instant::now() < seek_until {
-                vec![Box::pin(reader.read_past_tombstones(&ahead[0], page.limit_after_seek())).await?]
+            let finished_before = self.range_ends.len();
+            let slices = if self.passed_in_a_row >= SEEK_AFTER && Instant::now() < seek_until {
+                vec![Box::pin(reader.read_past_tombstones(&ahead[0], &self.after_seek(quota))).await?]
             } else {
-                reader.read(&ahead[..width.min(ahead.len())], page.slice_limit(), page.budget).await?
+                reader.read(&ahead[..width.min(ahead.len())], &quota).await?
             };
             for merged in slices {
-                page.take(&reader, merged, now_ms).await?;
-                if page.last.is_some() || page.is_full() {
+                self.take(&reader, merged, now_ms).await?;
+                if self.last.is_some() || self.found.is_full() {
                     break;
                 }
             }
             // A page without items would look like the end of the range to a stream's leader.
-            let may_end_early = !(reader.stores_stream && page.items.is_empty());
-            if page.is_full() || (may_end_early && Instant::now() >= half_time) {
-                return Ok(page);
+            let may_end_early = !(reader.stores_stream && self.found.rows.is_empty());
+            if self.found.is_full() || (may_end_early && Instant::now() >= half_time) {
+                return Ok(());
             }
-            ahead.drain(..page.range_ends.len() - finished_before);
-            if let Some(last) = &page.last {
+            self.is_long |= self.found.rows.len() >= SLICE_ITEMS as usize;
+            ahead.drain(..self.range_ends.len() - finished_before);
+            if let Some(last) = &self.last {
                 let (_, range) = &mut ahead[0];
                 *range = range.clone().after(item_key(last));
             }
         }
     }
 
-    fn is_full(&self) -> bool {
-        self.has_left_out || self.items.len() == self.limit || self.budget.is_mostly_used()
-    }
-
-    fn slice_limit(&self) -> u32 {
-        let room = self.limit - self.items.len();
-        (room + self.passed * SLICE_GROWTH).min(SLICE_MAX) as u32
+    fn quota(&self) -> Quota {
+        let (room, sifting) = (self.found.room(), self.found.sifting());
+        let for_tombstones = self.passed * SLICE_GROWTH;
+        // A replica that sifts knows where the page is full. Whole records might not fit into it.
+        let copies = if sifting.is_some() { room.min(SLICE_ITEMS as usize) } else { room };
+        Quota {
+            copies: (copies + for_tombstones).min(SLICE_MAX) as u32,
+            sifted: (room + for_tombstones).min(room.max(SLICE_MAX)) as u32,
+            sifting,
+            budget: self.found.budget,
+            is_long: self.is_long,
+            is_sparse: self.is_sparse(),
+        }
     }
 
     /// The tombstones at a queue's head say nothing about the records behind them.
-    fn limit_after_seek(&self) -> u32 {
-        let most = if self.items.is_empty() { self.limit + SEEK_AFTER * SLICE_GROWTH } else { SLICE_MAX };
-        (self.slice_limit() as usize).min(most) as u32
+    fn after_seek(&self, quota: Quota) -> Quota {
+        if !self.found.rows.is_empty() {
+            return quota;
+        }
+        let most = u32::try_from(self.found.limit() + SEEK_AFTER * SLICE_GROWTH).unwrap_or(u32::MAX);
+        Quota { copies: quota.copies.min(most), sifted: quota.sifted.min(most), ..quota }
     }
 
-    /// Returns how many ranges should hold the next slice, judging by those so far.
-    fn ranges_at_once(&self) -> usize {
-        let wanted = RECORDS_AHEAD_MIN.max(self.slice_limit() as usize);
-        let records = self.items.len() + self.passed;
-        (wanted * self.range_ends.len() / (records + 1)).clamp(1, RANGES_MAX)
+    /// Returns how many ranges should hold this many records, judging by those so far.
+    fn ranges_for(&self, records: usize) -> usize {
+        RECORDS_AHEAD_MIN.max(records) * self.range_ends.len() / (self.records_so_far() + 1)
     }
 
-    /// Adds the visible versions of the records that fit, with intents resolved.
+    fn records_so_far(&self) -> usize {
+        self.found.rows.len() + self.passed
+    }
+
+    /// Whether the partitions so far had fewer records than one each, and many more are to be read.
+    fn is_sparse(&self) -> bool {
+        let left = self.partitions.saturating_sub(self.range_ends.len());
+        self.records_so_far() < self.range_ends.len() && left.min(self.ranges_for(self.found.room())) >= VACANCIES_MIN
+    }
+
+    /// Adds the rows of the records that fit.
     async fn take(&mut self, reader: &RangeReader, merged: Merged, now_ms: u64) -> Result<(), GetError> {
-        for (key, siblings) in merged.records {
-            let mut visible: Vec<Version> = siblings.visible(now_ms).cloned().collect();
-            let has_room = self.items.len() < self.limit;
-            if has_room && holds_intent(&visible) {
-                visible = settle(&reader.cx, reader.trace, &key, visible).await?;
+        self.found.rows.reserve(merged.records.len());
+        let rows_before = self.found.rows.len();
+        let mut last_passed = None;
+        for (key, record) in merged.records {
+            let taken = match record {
+                Sifted::Gone => Taken::Passed(key),
+                Sifted::Judged(verdict) => Taken::of(self.found.add(RowPlace::Table(key), verdict)),
+                Sifted::Whole(siblings) => self.take_whole(reader, key, *siblings, now_ms).await?,
+            };
+            match taken {
+                Taken::Passed(key) => {
+                    self.passed += 1;
+                    self.passed_in_a_row += 1;
+                    last_passed = Some(key);
+                }
+                Taken::Added => {
+                    self.passed_in_a_row = 0;
+                    last_passed = None;
+                }
+                Taken::LeftOut => {
+                    let last_added = self.found.rows[rows_before..].last().and_then(|row| row.place.record());
+                    self.last = last_passed.or(last_added.cloned()).or(self.last.take());
+                    return Ok(());
+                }
             }
-            if visible.is_empty() {
-                self.passed += 1;
-                self.passed_in_a_row += 1;
-            } else if has_room && self.budget.admit_record(key.key(), &siblings) {
-                self.items.push(visible);
-                self.passed_in_a_row = 0;
-            } else {
-                self.has_left_out = true;
-                return Ok(());
-            }
-            self.last = Some(key);
         }
         self.last = merged.covers_up_to;
         if self.last.is_none() {
-            self.range_ends.push(self.items.len());
+            self.range_ends.push(self.found.rows.len());
             self.passed_in_a_row = 0;
         }
         Ok(())
+    }
+
+    /// Adds the visible versions of a record, with intents resolved.
+    async fn take_whole(
+        &mut self,
+        reader: &RangeReader,
+        key: RecordKey,
+        siblings: Siblings,
+        now_ms: u64,
+    ) -> Result<Taken, GetError> {
+        let siblings = resolved(siblings, reader.conflict);
+        let mut visible: Vec<Version> = siblings.visible(now_ms).cloned().collect();
+        if self.found.has_room() && holds_intent(&visible) {
+            visible = Box::pin(settle(&reader.cx, reader.trace, &key, visible)).await?;
+        }
+        if visible.is_empty() {
+            return Ok(Taken::Passed(key));
+        }
+        Ok(Taken::of(self.found.add_record(RowPlace::Table(key), &siblings, visible).await?))
+    }
+}
+
+/// What a page has done with a record.
+enum Taken {
+    Added,
+    /// Its item is deleted or expired.
+    Passed(RecordKey),
+    LeftOut,
+}
+
+impl Taken {
+    fn of(fits: bool) -> Self {
+        if fits { Self::Added } else { Self::LeftOut }
     }
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use actix::dev::ToEnvelope;
 use actix::{Actor, Addr, Handler, Message, Recipient};
+use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_dynamo::leaders::log::LogId;
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::record_key::RecordKey;
@@ -27,6 +28,7 @@ use slipring_messages::modify::Modify;
 use slipring_messages::replica::{
     CompareReplica, ConfirmWrite, CoordinateWrite, ReadReplica, ScanReplica, StaleEpoch, WriteReplica,
 };
+use slipring_messages::sift::{SiftIndex, SiftOrder, SiftRanges, Sifting, SurveyPartitions};
 use slipring_messages::together::Together;
 use slipring_messages::vectors::RankEntries;
 use slipring_messages::{LinkError, TraceId};
@@ -53,6 +55,11 @@ pub struct ReplicaRecipients {
     pub compare: Recipient<Together<CompareReplica>>,
     pub scan: Recipient<Together<ScanReplica>>,
     pub index: Recipient<Together<ReadIndex>>,
+    /// These two also filter and project.
+    pub sift: Recipient<Together<SiftRanges>>,
+    pub sift_index: Recipient<Together<SiftIndex>>,
+    /// A shard answers only for its own partitions.
+    pub survey: Recipient<Together<SurveyPartitions>>,
     /// Compares the entries of a vector index with a query.
     pub rank: Recipient<Together<RankEntries>>,
 }
@@ -69,6 +76,9 @@ impl ReplicaRecipients {
             + Handler<Together<CompareReplica>>
             + Handler<Together<ScanReplica>>
             + Handler<Together<ReadIndex>>
+            + Handler<Together<SiftRanges>>
+            + Handler<Together<SiftIndex>>
+            + Handler<Together<SurveyPartitions>>
             + Handler<Together<RankEntries>>,
         A::Context: ToEnvelope<A, Together<CoordinateWrite>>
             + ToEnvelope<A, Together<WriteReplica>>
@@ -77,6 +87,9 @@ impl ReplicaRecipients {
             + ToEnvelope<A, Together<CompareReplica>>
             + ToEnvelope<A, Together<ScanReplica>>
             + ToEnvelope<A, Together<ReadIndex>>
+            + ToEnvelope<A, Together<SiftRanges>>
+            + ToEnvelope<A, Together<SiftIndex>>
+            + ToEnvelope<A, Together<SurveyPartitions>>
             + ToEnvelope<A, Together<RankEntries>>,
     {
         Self {
@@ -87,6 +100,9 @@ impl ReplicaRecipients {
             compare: address.clone().recipient(),
             scan: address.clone().recipient(),
             index: address.clone().recipient(),
+            sift: address.clone().recipient(),
+            sift_index: address.clone().recipient(),
+            survey: address.clone().recipient(),
             rank: address.clone().recipient(),
         }
     }
@@ -277,6 +293,12 @@ impl Coordination {
         }
         self.metrics.leaders.single_replica_reads.inc();
         Terms { mode: Mode::FollowerRead { behind }, ..terms }
+    }
+
+    /// Returns the order for a replica that may answer alone, if all members can sift.
+    pub(super) fn sift_order(&self, sifting: Option<Sifting>) -> Option<SiftOrder> {
+        let sifting = sifting.filter(|_| self.view.feature_level >= FeatureLevel::SIFTED_READS)?;
+        Some(SiftOrder { sifting, now_ms: (self.wall)(), log_ends: Vec::new() })
     }
 
     /// The ring epoch that replica messages carry.

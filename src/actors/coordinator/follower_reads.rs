@@ -86,6 +86,10 @@ impl CurrentReplicas {
         self.partitions.get(node).is_some_and(|partitions| partitions.contains(partition))
     }
 
+    pub(super) fn contains_all(&self, node: &NodeId, partitions: &PartitionSet) -> bool {
+        self.partitions.get(node).map_or(partitions.is_empty(), |current| partitions.is_within(current))
+    }
+
     pub(super) fn insert(&mut self, node: &NodeId, partition: PartitionId) {
         self.partitions.entry(node.clone()).or_default().insert(partition);
     }

@@ -1,5 +1,6 @@
 //! Coordinates client reads and writes, from the request to the reply.
 
+mod collector;
 mod confirmations;
 pub(super) mod coordinate_get;
 pub(super) mod coordinate_gets;
@@ -23,4 +24,5 @@ pub mod replication_coordinator;
 mod scan_ranges;
 pub(super) mod settle_intents;
 mod sources;
+mod survey;
 pub mod write_gate;

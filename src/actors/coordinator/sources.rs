@@ -22,7 +22,7 @@ use super::follower_reads::CurrentReplicas;
 
 /// The replicas that may answer alone.
 pub(super) enum Alone {
-    /// Any replica may, however far behind it is.
+    /// Any replica may, because the read does not mind its lag or tells it how far to catch up.
     Any,
     Current(Rc<CurrentReplicas>),
     Never,
@@ -62,7 +62,11 @@ pub(super) struct Sources {
 impl Sources {
     /// Whether the node's answer for these partitions counts although it lacks an undecided entry.
     pub(super) fn may_lag(&self, node: &NodeId, partitions: &PartitionSet) -> bool {
-        partitions.iter().all(|partition| self.suffices(node, partition))
+        match &self.alone {
+            Alone::Any => true,
+            Alone::Current(current) => current.contains_all(node, partitions),
+            Alone::Never => partitions.is_empty(),
+        }
     }
 
     pub(super) fn suffices(&self, node: &NodeId, partition: PartitionId) -> bool {

@@ -14,6 +14,7 @@ use std::time::Duration;
 use actix::{Handler, Message, Recipient, ResponseFuture};
 use bytes::Bytes;
 use slipring_messages::replica::ReadReplicaError;
+use slipring_messages::sieve::Sieve;
 use slipring_messages::together::Answers;
 use slipring_messages::{LinkError, Overloaded, TraceId};
 use slipring_storage::{Priority, Readers, Space, Storage};
@@ -132,6 +133,14 @@ pub(super) fn priority_of(trace: TraceId) -> Priority {
     if trace == TraceId::BACKGROUND { Priority::Background } else { Priority::Request }
 }
 
+pub(super) fn page_priority(trace: TraceId, sieve: Option<&Sieve>) -> Priority {
+    match priority_of(trace) {
+        Priority::Background => Priority::Background,
+        _ if sieve.is_some_and(Sieve::is_costly) => Priority::CostlyPage,
+        _ => Priority::Page,
+    }
+}
+
 impl Node {
     /// Makes the shard leave its reads of the engine to these readers.
     pub(crate) fn with_readers(mut self, link: Option<ShardReaders>) -> Self {
@@ -185,7 +194,7 @@ impl Node {
         then: impl FnOnce(&mut Self, T) + Send + 'static,
     ) {
         match priority {
-            Priority::Request => self.metrics.reads.for_requests.inc(),
+            Priority::Request | Priority::Page | Priority::CostlyPage => self.metrics.reads.for_requests.inc(),
             Priority::Background => self.metrics.reads.in_background.inc(),
         };
         let Some(inbox) = &self.disk_reads.inbox else {
@@ -208,7 +217,7 @@ impl Node {
     /// it should return what it has.
     pub(super) fn read_page<T: Send + 'static>(
         &mut self,
-        trace: TraceId,
+        priority: Priority,
         read: impl FnOnce(&dyn Storage, Option<Instant>) -> Result<T, ReadReplicaError> + Send + 'static,
         then: impl FnOnce(&mut Self, Result<T, ReadReplicaError>) + Send + 'static,
     ) {
@@ -221,7 +230,7 @@ impl Node {
             _ => read(storage, timeout.map(|timeout| Instant::now() + timeout / PAGES_PER_TIMEOUT)),
         };
         self.disk_reads.backlog_bytes += REQUEST_BYTES;
-        self.read_disk(priority_of(trace), read_in_time, |node, page| {
+        self.read_disk(priority, read_in_time, |node, page| {
             node.disk_reads.backlog_bytes -= REQUEST_BYTES;
             node.note_failure(&page);
             then(node, page);

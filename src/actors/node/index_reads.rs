@@ -1,24 +1,25 @@
 //! Serves queries by index: it scans a range of entries, and reads the record of each.
 
-use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use actix::{AsyncContext as _, Handler, Message};
+use actix::{AsyncContext as _, Context, Handler, Message};
 use bytes::Bytes;
-use futures_util::future::{OptionFuture, join_all};
 use slipring_dynamo::indexes::entry::{EntryPlace, IndexOwner, OWNER_BYTES};
 use slipring_dynamo::leaders::log::LogId;
 use slipring_dynamo::ring::PartitionId;
 use slipring_item::{IndexKeys, TableSchema};
 use slipring_messages::index::{IndexSlice, ReadIndex, ReadIndexError};
-use slipring_messages::leaders::{DrainLogs, Drained};
+use slipring_messages::leaders::Drained;
 use slipring_messages::replica::{ReadReplicaError, StoredRecord};
+use slipring_messages::sieve::Sifted;
+use slipring_messages::sift::{SiftIndex, SiftOrder};
 use slipring_messages::together::{ReplyTo, Together};
 use slipring_storage::{ScanRange, Space, Storage};
 use slipring_system::boxed_task::spawn_boxed;
 use slipring_wire::budget::PageBudget;
 use tokio::time::Instant;
 
+use super::disk_reads::page_priority;
 use super::indexes::ShardIndex;
 use super::lookups::decode_record;
 use super::slices::is_due;
@@ -32,8 +33,27 @@ const SLICE_MAX_BYTES: usize = 1024 * 1024;
 
 /// A slice never leaves out a damaged record, because it may be the only one that is asked for.
 enum Sliced {
-    Whole(IndexSlice),
+    Whole(IndexSlice<Sifted>),
     Damaged(PartitionId),
+}
+
+/// Where a slice goes. Only a read that has an order is sifted.
+enum IndexReply {
+    Records(ReplyTo<Result<IndexSlice, ReadIndexError>>),
+    Sifted(ReplyTo<Result<IndexSlice<Sifted>, ReadIndexError>>),
+}
+
+impl IndexReply {
+    fn give(self, slice: Result<IndexSlice<Sifted>, ReadIndexError>) {
+        let records = |IndexSlice { found, covers_up_to, is_behind }| {
+            let whole = |(place, record): (EntryPlace, Sifted)| Some((place, record.into_whole()?));
+            IndexSlice { found: found.into_iter().filter_map(whole).collect(), covers_up_to, is_behind }
+        };
+        match self {
+            Self::Records(reply) => reply.give(slice.map(records)),
+            Self::Sifted(reply) => reply.give(slice),
+        }
+    }
 }
 
 /// A read that has waited for the logs, in vain if it `is_behind`.
@@ -41,8 +61,9 @@ enum Sliced {
 #[rtype(result = "()")]
 struct IndexRead {
     read: ReadIndex,
+    order: Option<SiftOrder>,
     is_behind: bool,
-    reply: ReplyTo<Result<IndexSlice, ReadIndexError>>,
+    reply: IndexReply,
 }
 
 impl Node {
@@ -58,22 +79,45 @@ impl Node {
             1 => read.partitions.clone(),
             _ => indexes.upcoming().partitions(index.owner, &read.range).shared_with(&read.partitions),
         };
-        let mut by_shard: BTreeMap<usize, Vec<LogId>> = BTreeMap::new();
-        for partition in partitions.iter() {
-            by_shard.entry(partition.shard_of(self.records.shards())).or_default().push(LogId { partition, table });
-        }
-        let entries = |logs| Drained::Index { logs, prefix: prefix.clone(), may_lag: read.may_lag };
-        Some(by_shard.into_iter().map(|(shard, logs)| (shard, entries(logs))).collect())
+        let ranges = partitions.iter().map(|partition| (LogId { partition, table }, prefix.clone()));
+        Some(self.by_shard(ranges, |ranges| Drained::Ranges { ranges, may_lag: read.may_lag }))
     }
 
     /// Returns the wait for the entries that a read could miss, if there are any. It yields whether
-    /// some have still not been applied.
+    /// all have been applied.
     pub(super) fn drain_logs_for(&self, read: &ReadIndex) -> Option<impl Future<Output = bool> + use<>> {
-        let awaited = self.awaited_entries(read).filter(|awaited| !awaited.is_empty())?;
-        let patience = self.logs.index_patience(read.may_lag);
-        let drain = |(shard, entries)| Some(self.log_driver.shard(shard)?.send(DrainLogs { entries, patience }));
-        let drained = join_all(awaited.into_iter().map(drain).map(OptionFuture::from));
-        Some(async move { drained.await.into_iter().any(|drained| drained != Some(Ok(true))) })
+        self.drain_logs(self.awaited_entries(read)?, self.logs.index_patience(read.may_lag))
+    }
+
+    fn read_index_after_logs(&mut self, mut asked: IndexRead, ctx: &Context<Self>) {
+        let IndexRead { read, order, .. } = &asked;
+        self.metrics.load.count_replica_operation(read.trace);
+        if let Err(refused) = self.check_epochs(read) {
+            return asked.reply.give(Err(refused));
+        }
+        let awaited = match order.as_ref().filter(|order| !order.log_ends.is_empty()) {
+            Some(order) => self.entries_through(&read.table, order),
+            None => self.awaited_entries(read).unwrap_or_default(),
+        };
+        if awaited.is_empty() {
+            return self.read_index(asked);
+        }
+        let Some(drained) = self.drain_logs(awaited, self.logs.index_patience(read.may_lag)) else {
+            return self.read_drained_index(asked);
+        };
+        let node = ctx.address();
+        spawn_boxed(async move {
+            asked.is_behind = !drained.await;
+            node.do_send(asked);
+        });
+    }
+
+    fn read_drained_index(&mut self, mut waited: IndexRead) {
+        let ReadIndex { partitions, table, .. } = &waited.read;
+        // A log that has skipped ahead has dropped the entries instead of applying them.
+        waited.is_behind |= partitions.iter().any(|partition| self.records.votes().lacks_a_record(partition, table));
+        waited.is_behind &= self.logs.do_readers_wait();
+        self.read_index(waited);
     }
 
     /// The entries of a moved partition or a dropped index may have been deleted during a read.
@@ -83,17 +127,13 @@ impl Node {
     }
 
     fn check_epochs(&self, read: &ReadIndex) -> Result<(), ReadIndexError> {
-        if self.ring.is_current(read.epoch) {
-            return Ok(());
-        }
-        let stale = read.partitions.iter().find_map(|partition| self.ring.refuses(partition, read.epoch));
-        let stale = stale.or_else(|| self.ring.refuses_table(&read.table, read.epoch));
+        let stale = self.ring.refuses_any(&read.partitions, &read.table, read.epoch);
         stale.map_or(Ok(()), |stale| Err(stale.into()))
     }
 
     pub(super) fn readable_index(&self, read: &ReadIndex) -> Result<ShardIndex, ReadIndexError> {
         self.check_epochs(read)?;
-        read.partitions.iter().try_for_each(|partition| self.records.votes().check_partition(partition))?;
+        self.records.votes().check_partitions(&read.partitions)?;
         let table = TableSchema::stored_id(&read.table).unwrap_or_default();
         self.records
             .indexes()
@@ -102,19 +142,24 @@ impl Node {
             .ok_or(ReadIndexError::Building)
     }
 
-    fn read_index(&mut self, IndexRead { read, is_behind, reply }: IndexRead) {
+    fn read_index(&mut self, IndexRead { read, order, is_behind, reply }: IndexRead) {
         let index = match self.readable_index(&read) {
             Ok(index) => index,
             Err(refused) => return reply.give(Err(refused)),
         };
-        let (trace, budget) = (read.trace, self.limits.page_budget().at_most(SLICE_MAX_BYTES));
-        let read =
-            move |storage: &dyn Storage, due_at| Ok((read_slice(storage, &index, &read, budget, due_at)?, index, read));
-        self.read_page(trace, read, move |node, found| {
+        let priority = page_priority(read.trace, order.as_ref().map(|order| &*order.sifting.sieve));
+        let (is_sifted, budget) = (order.is_some(), self.limits.page_budget().at_most(SLICE_MAX_BYTES));
+        let read = move |storage: &dyn Storage, due_at| {
+            Ok((read_slice(storage, &index, &read, order.as_ref(), budget, due_at)?, index, read))
+        };
+        self.read_page(priority, read, move |node, found| {
             let checked = found.map_err(ReadIndexError::from).and_then(|(sliced, index, read)| {
                 node.check_still_readable(&read, &index)?;
                 match sliced {
-                    Sliced::Whole(slice) => Ok(IndexSlice { is_behind, ..slice }),
+                    Sliced::Whole(slice) => {
+                        node.metrics.reads.sifted.inc_by(if is_sifted { slice.found.len() as u64 } else { 0 });
+                        Ok(IndexSlice { is_behind, ..slice })
+                    }
                     Sliced::Damaged(partition) => {
                         node.records.note_damaged(partition, 1);
                         Err(ReadReplicaError::Corrupt.into())
@@ -130,6 +175,7 @@ fn read_slice(
     storage: &dyn Storage,
     index: &ShardIndex,
     read: &ReadIndex,
+    order: Option<&SiftOrder>,
     mut budget: PageBudget,
     due_at: Option<Instant>,
 ) -> Result<Sliced, ReadReplicaError> {
@@ -140,6 +186,7 @@ fn read_slice(
     // Otherwise an item whose index key changes meanwhile would be under neither key.
     let view = storage.view();
     let mut slice = IndexSlice::default();
+    let mut sifter = order.map(|order| (order.sifting.sieve.sifter(), order.now_ms));
     let mut last = None::<Bytes>;
     // One entry more than the limit shows whether the range ends there.
     let mut count = ENTRIES_MAX.min(read.limit as usize + 1);
@@ -162,7 +209,11 @@ fn read_slice(
             if !budget.admit_record(place.as_bytes(), &stored.siblings) {
                 return Ok(ended_early(slice));
             }
-            slice.found.push((place, stored.siblings));
+            let record = match &mut sifter {
+                Some((sifter, now_ms)) => sifter.sift_decoded(stored.siblings, *now_ms),
+                None => stored.siblings.into(),
+            };
+            slice.found.push((place, record));
         }
         last = page.resume_after;
         if last.is_none() || count == ENTRIES_MAX || slice.found.len() >= read.limit as usize {
@@ -179,7 +230,7 @@ fn belongs_at(place: &EntryPlace, keys: &IndexKeys, record: &StoredRecord) -> bo
 }
 
 /// Marks the slice as covering the index only up to its last record.
-fn ended_early(slice: IndexSlice) -> Sliced {
+fn ended_early(slice: IndexSlice<Sifted>) -> Sliced {
     Sliced::Whole(IndexSlice { covers_up_to: slice.found.last().map(|(place, _)| place.as_bytes().clone()), ..slice })
 }
 
@@ -192,17 +243,19 @@ impl Handler<Together<ReadIndex>> for Node {
 
     fn handle(&mut self, Together { requests, answers }: Together<ReadIndex>, ctx: &mut Self::Context) {
         for (at, read) in requests.into_iter().enumerate() {
-            self.metrics.load.count_replica_operation(read.trace);
-            let reply = answers.to(at);
-            let Some(drained) = self.drain_logs_for(&read) else {
-                self.read_index(IndexRead { read, is_behind: false, reply });
-                continue;
-            };
-            let node = ctx.address();
-            spawn_boxed(async move {
-                let is_behind = drained.await;
-                node.do_send(IndexRead { read, is_behind, reply });
-            });
+            let reply = IndexReply::Records(answers.to(at));
+            self.read_index_after_logs(IndexRead { read, order: None, is_behind: false, reply }, ctx);
+        }
+    }
+}
+
+impl Handler<Together<SiftIndex>> for Node {
+    type Result = ();
+
+    fn handle(&mut self, Together { requests, answers }: Together<SiftIndex>, ctx: &mut Self::Context) {
+        for (at, SiftIndex { read, order }) in requests.into_iter().enumerate() {
+            let reply = IndexReply::Sifted(answers.to(at));
+            self.read_index_after_logs(IndexRead { read, order: Some(order), is_behind: false, reply }, ctx);
         }
     }
 }
@@ -210,11 +263,7 @@ impl Handler<Together<ReadIndex>> for Node {
 impl Handler<IndexRead> for Node {
     type Result = ();
 
-    fn handle(&mut self, mut waited: IndexRead, _: &mut Self::Context) {
-        let ReadIndex { partitions, table, .. } = &waited.read;
-        // A log that has skipped ahead has dropped the entries instead of applying them.
-        waited.is_behind |= partitions.iter().any(|partition| self.records.votes().lacks_a_record(partition, table));
-        waited.is_behind &= self.logs.do_readers_wait();
-        self.read_index(waited);
+    fn handle(&mut self, waited: IndexRead, _: &mut Self::Context) {
+        self.read_drained_index(waited);
     }
 }

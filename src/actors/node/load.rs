@@ -46,6 +46,10 @@ impl LoadCounts {
     pub(super) fn count_scan(&mut self, partition: PartitionId, slice: &Result<ScanSlice, ReadReplicaError>) {
         let records = slice.as_ref().map(|slice| slice.records.as_slice()).unwrap_or_default();
         let bytes: usize = records.iter().map(|(_, siblings)| siblings.payload_bytes()).sum();
+        self.count_slice(partition, bytes);
+    }
+
+    pub(super) fn count_slice(&mut self, partition: PartitionId, bytes: usize) {
         self.count(partition, LoadCount { reads: 1, writes: 0, bytes: bytes as u64 });
     }
 }

@@ -13,6 +13,7 @@
 mod change_log;
 mod counts;
 mod disk_reads;
+mod drains;
 mod due_lists;
 mod garbage;
 mod hint_handoff;
@@ -37,8 +38,10 @@ mod restored_pages;
 mod ring;
 mod seek;
 mod sequencer_ceiling;
+mod sifts;
 mod slices;
 mod standstill;
+mod surveys;
 mod sweep;
 #[cfg(test)]
 mod tests;

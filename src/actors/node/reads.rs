@@ -3,6 +3,7 @@
 
 use actix::{Handler, ResponseFuture};
 use slipring_dynamo::record_key::RecordKey;
+use slipring_dynamo::ring::PartitionId;
 use slipring_dynamo::versions::siblings::Siblings;
 use slipring_messages::TraceId;
 use slipring_messages::leaders::{DrainLogs, Drained};
@@ -10,6 +11,7 @@ use slipring_messages::replica::{CompareReplica, ReadReplica, ReadReplicaError, 
 use slipring_messages::together::{Answers, Together};
 use slipring_storage::Storage;
 
+use super::disk_reads::page_priority;
 use super::logs::{Read, ReadReply};
 use super::lookups::Demand;
 use super::node_parts::{Found, Record, StorageKey};
@@ -34,6 +36,9 @@ impl Node {
             // The last changes of a dropped table may still be on their way to the disk.
             Read::Drain(DrainLogs { entries: Drained::Archive(_), .. }, reply) => {
                 self.records.when_durable(move |_| reply.give(0, true))
+            }
+            Read::Drain(DrainLogs { entries: Drained::Through(ends), .. }, reply) => {
+                reply.give(0, self.logs.demand_complete(&ends));
             }
             Read::Drain(_, reply) => reply.give(0, true),
         }
@@ -85,24 +90,40 @@ impl Node {
     }
 
     fn check_scan(&self, scan: &ScanReplica) -> Result<(), ReadReplicaError> {
-        let stale = self.ring.refuses(scan.partition, scan.epoch);
-        if let Some(stale) = stale.or_else(|| self.ring.refuses_table(&scan.table, scan.epoch)) {
+        self.check_range(scan.partition, &scan.table, scan.epoch, scan.is_consistent)
+    }
+
+    /// Fails if this replica may not serve a range of the table in this partition.
+    pub(super) fn check_range(
+        &self,
+        partition: PartitionId,
+        table: &str,
+        epoch: u64,
+        is_consistent: bool,
+    ) -> Result<(), ReadReplicaError> {
+        let stale = self.ring.refuses(partition, epoch);
+        if let Some(stale) = stale.or_else(|| self.ring.refuses_table(table, epoch)) {
             return Err(stale.into());
         }
-        self.records.votes().check_partition(scan.partition)?;
-        if scan.is_consistent && self.records.votes().lacks_a_record(scan.partition, &scan.table) {
+        self.records.votes().check_partition(partition)?;
+        if is_consistent && self.records.votes().lacks_a_record(partition, table) {
             Err(ReadReplicaError::Unfilled)
         } else {
             Ok(())
         }
     }
 
+    /// Whether a slice of a leader table may lack records, if this many of its own were damaged.
+    pub(super) fn has_gaps(&self, partition: PartitionId, table: &str, damaged: usize) -> bool {
+        let lacks_records = damaged > 0 || self.records.votes().lacks_a_record(partition, table);
+        lacks_records && self.logs.are_kept_for(table)
+    }
+
     /// Checks the scan again after its read, because the partition may have moved away meanwhile.
     fn finish_scan(&mut self, scan: &ScanReplica, scanned: Scanned) -> Result<ScanSlice, ReadReplicaError> {
         self.records.note_damaged(scan.partition, scanned.damaged);
         self.check_scan(scan)?;
-        let lacks_records = scanned.damaged > 0 || self.records.votes().lacks_a_record(scan.partition, &scan.table);
-        Ok(ScanSlice { has_gaps: lacks_records && self.logs.are_kept_for(&scan.table), ..scanned.slice })
+        Ok(ScanSlice { has_gaps: self.has_gaps(scan.partition, &scan.table, scanned.damaged), ..scanned.slice })
     }
 
     fn seek(&mut self, scan: ScanReplica, reply: ReadReply<ScanSlice>) {
@@ -110,7 +131,7 @@ impl Node {
         let mut seek = Seek::new(&range, scan.range.descends, &self.dead_runs);
         let watch = self.disk_reads.watch();
         let read = move |storage: &dyn Storage, due_at| Ok((seek.run(storage, due_at).map_err(unreadable)?, seek));
-        self.read_page(scan.trace, read, move |node, read| {
+        self.read_page(page_priority(scan.trace, None), read, move |node, read| {
             let overtaken = node.disk_reads.end_watch(watch);
             reply.give(read.and_then(|(first, seek)| {
                 seek.finish(&mut node.dead_runs, overtaken.records());
@@ -130,7 +151,7 @@ impl Node {
         }
         let (trace, partition, budget) = (scan.trace, scan.partition, self.limits.page_budget());
         let read = move |storage: &dyn Storage, due_at| Ok((read_slice(storage, &scan, budget, due_at)?, scan));
-        self.read_page(trace, read, move |node, read| {
+        self.read_page(page_priority(trace, None), read, move |node, read| {
             let slice = read.and_then(|(scanned, scan)| node.finish_scan(&scan, scanned));
             // The periodic sweeps would make an idle cluster look busy.
             if trace != TraceId::BACKGROUND {

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use slipring_dynamo::indexes::partition_set::PartitionSet;
 use slipring_dynamo::meta_keys;
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::record_key::RecordKey;
@@ -125,6 +126,15 @@ impl KnownRing {
             return None;
         }
         self.refuses(key.partition(), epoch).or_else(|| self.refuses_table(key.table(), epoch))
+    }
+
+    /// Like [`refuses_key`](Self::refuses_key), for a table's keys in any of these partitions.
+    pub(super) fn refuses_any(&self, partitions: &PartitionSet, table: &str, epoch: u64) -> Option<StaleEpoch> {
+        if self.is_current(epoch) {
+            return None;
+        }
+        let stale = partitions.iter().find_map(|partition| self.refuses(partition, epoch));
+        stale.or_else(|| self.refuses_table(table, epoch))
     }
 
     /// Promises to refuse requests to the partition with an older epoch from now on.

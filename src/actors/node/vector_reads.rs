@@ -9,12 +9,11 @@ use bytes::Bytes;
 use slipring_dynamo::indexes::entry::{EntryPlace, IndexOwner};
 use slipring_dynamo::indexes::ranking::Candidate;
 use slipring_item::vector::Point;
-use slipring_messages::TraceId;
 use slipring_messages::index::ReadIndexError;
 use slipring_messages::replica::ReadReplicaError;
 use slipring_messages::together::{ReplyTo, Together};
 use slipring_messages::vectors::{RankEntries, RankedSlice};
-use slipring_storage::{ScanRange, Storage};
+use slipring_storage::{Priority, ScanRange, Storage};
 use slipring_system::boxed_task::spawn_boxed;
 use tokio::time::Instant;
 
@@ -48,7 +47,7 @@ impl Node {
         };
         let (owner, mut budget) = (index.owner, self.limits.page_budget());
         let read = move |storage: &dyn Storage, due_at| Ok((rank_slice(storage, owner, &asked, due_at)?, asked));
-        self.read_page(TraceId::BACKGROUND, read, move |node, found| {
+        self.read_page(Priority::Background, read, move |node, found| {
             let checked = found.map_err(ReadIndexError::from).and_then(|(mut slice, asked)| {
                 node.check_still_readable(&asked.read, &index)?;
                 slice.is_behind = is_behind && node.logs.do_searches_wait();
@@ -124,7 +123,7 @@ impl Handler<Together<RankEntries>> for Node {
             };
             let node = ctx.address();
             spawn_boxed(async move {
-                let is_behind = drained.await;
+                let is_behind = !drained.await;
                 node.do_send(Ranks { is_behind, ..ranks });
             });
         }

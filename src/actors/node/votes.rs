@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use slipring_dynamo::indexes::partition_set::PartitionSet;
 use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::ring::PartitionId;
 use slipring_messages::replica::{ReadReplicaError, Slot, StorageRefusal};
@@ -25,6 +26,13 @@ impl Votes {
     pub(super) fn check_partition(&self, partition: PartitionId) -> Result<(), ReadReplicaError> {
         let is_unfilled = self.0.as_ref().is_some_and(|unfilled| unfilled.contains(partition));
         if is_unfilled { Err(ReadReplicaError::Unfilled) } else { Ok(()) }
+    }
+
+    pub(super) fn check_partitions(&self, partitions: &PartitionSet) -> Result<(), ReadReplicaError> {
+        if self.0.as_ref().is_none_or(|unfilled| unfilled.is_empty()) {
+            return Ok(());
+        }
+        partitions.iter().try_for_each(|partition| self.check_partition(partition))
     }
 
     /// Fails if the copy is unfilled, and so must not count toward a read quorum.

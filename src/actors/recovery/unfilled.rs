@@ -69,6 +69,10 @@ impl Unfilled {
         self.contains(key.partition()) || (self.has_any.load(Ordering::Acquire) && self.lock().records.contains(key))
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        !self.has_any.load(Ordering::Acquire)
+    }
+
     pub(crate) fn partitions(&self) -> Vec<PartitionId> {
         self.lock().partitions.iter().copied().collect()
     }

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::tally::Count;
+use crate::indexes::partition_set::PartitionSet;
 use crate::record_key::RecordKey;
 use crate::ring::PartitionId;
 
@@ -18,7 +19,8 @@ pub struct TableTotal {
 #[derive(Debug, Default)]
 pub struct Totals {
     partitions: BTreeMap<PartitionId, Count>,
-    tables: BTreeMap<String, TableTotal>,
+    /// Each with the partitions that have a record of it.
+    tables: BTreeMap<String, (TableTotal, PartitionSet)>,
 }
 
 impl Totals {
@@ -27,13 +29,17 @@ impl Totals {
         let change = after.unwrap_or_default() - before.unwrap_or_default();
         *self.partitions.entry(prefix.partition()).or_default() += change;
         let table = prefix.table();
-        let total = match self.tables.get_mut(table) {
-            Some(total) => total,
+        let (total, occupied) = match self.tables.get_mut(table) {
+            Some(known) => known,
             None => self.tables.entry(table.to_owned()).or_default(),
         };
         total.count += change;
         total.partitions += u32::from(after.is_some());
         total.partitions -= u32::from(before.is_some());
+        match after {
+            Some(_) => occupied.insert(prefix.partition()),
+            None => occupied.remove(prefix.partition()),
+        }
         if total.partitions == 0 {
             self.tables.remove(table);
         }
@@ -43,10 +49,15 @@ impl Totals {
         self.partitions.get(&partition).copied().map(not_negative).unwrap_or_default()
     }
 
+    /// Returns the partitions that have a record of the table with this storage name, if any has.
+    pub fn partitions_of(&self, table: &str) -> Option<&PartitionSet> {
+        self.tables.get(table).map(|(_, occupied)| occupied)
+    }
+
     /// Returns the tables that have any record, by their storage names.
     pub fn of_tables(&self) -> impl Iterator<Item = (&str, TableTotal)> {
         let shown = |total: &TableTotal| TableTotal { count: not_negative(total.count), ..*total };
-        self.tables.iter().map(move |(table, total)| (table.as_str(), shown(total)))
+        self.tables.iter().map(move |(table, (total, _))| (table.as_str(), shown(total)))
     }
 }
 

@@ -98,6 +98,11 @@ impl EntryPlace {
         PartitionId(u32::from_be_bytes(*self.parts().1))
     }
 
+    /// The item's key, as `Key::to_bytes` encodes it.
+    pub fn item_key(&self) -> &[u8] {
+        self.parts().2
+    }
+
     /// Returns the record's key. `table` is the storage name of its table.
     pub fn record(&self, table: &str) -> RecordKey {
         RecordKey::new(self.partition(), table, self.parts().2)

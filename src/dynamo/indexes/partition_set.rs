@@ -12,12 +12,32 @@ const BITS: u32 = u64::BITS;
 pub struct PartitionSet(Vec<u64>);
 
 impl PartitionSet {
+    /// Returns the partitions from `first` up to, but without, `end`.
+    pub fn between(PartitionId(first): PartitionId, PartitionId(end): PartitionId) -> Self {
+        let below = |number: u32, word: u32| match number.saturating_sub(word * BITS) {
+            count @ ..BITS => (1 << count) - 1,
+            _ => u64::MAX,
+        };
+        Self((0..end.div_ceil(BITS)).map(|word| below(end, word) & !below(first, word)).collect())
+    }
+
     pub fn insert(&mut self, PartitionId(number): PartitionId) {
         let at = (number / BITS) as usize;
         if self.0.len() <= at {
             self.0.resize(at + 1, 0);
         }
         self.0[at] |= 1 << (number % BITS);
+    }
+
+    pub fn remove(&mut self, PartitionId(number): PartitionId) {
+        if let Some(bits) = self.0.get_mut((number / BITS) as usize) {
+            *bits &= !(1 << (number % BITS));
+        }
+    }
+
+    pub fn add_all(&mut self, other: &Self) {
+        self.0.resize(self.0.len().max(other.0.len()), 0);
+        self.0.iter_mut().zip(&other.0).for_each(|(bits, others)| *bits |= others);
     }
 
     pub fn contains(&self, PartitionId(number): PartitionId) -> bool {
@@ -34,8 +54,17 @@ impl PartitionSet {
 
     /// Returns the partitions in ascending order.
     pub fn iter(&self) -> impl Iterator<Item = PartitionId> {
-        let count = u32::try_from(self.0.len()).unwrap_or(u32::MAX).saturating_mul(BITS);
-        (0..count).map(PartitionId).filter(|partition| self.contains(*partition))
+        let words = (0..).step_by(BITS as usize).zip(&self.0);
+        words.flat_map(|(first, &bits): (u32, &u64)| {
+            let without_lowest = |bits: &u64| Some(bits & bits.wrapping_sub(1));
+            let remainders = std::iter::successors(Some(bits), without_lowest).take_while(|bits| *bits != 0);
+            remainders.map(move |bits| PartitionId(first + bits.trailing_zeros()))
+        })
+    }
+
+    pub fn is_within(&self, other: &Self) -> bool {
+        let others = other.0.iter().chain(std::iter::repeat(&0));
+        self.0.iter().zip(others).all(|(bits, others)| bits & !others == 0)
     }
 
     /// Returns the set difference.
@@ -77,7 +106,20 @@ mod tests {
             prop_assert_eq!(set(&one).is_empty(), one.is_empty());
             prop_assert_eq!(numbers(set(&one).without(&set(&other))), &one - &other);
             prop_assert_eq!(numbers(set(&one).shared_with(&set(&other))), &one & &other);
+            let mut changed = set(&one);
+            changed.add_all(&set(&other));
+            prop_assert_eq!(numbers(changed.clone()), &one | &other);
+            other.iter().for_each(|number| changed.remove(PartitionId(*number)));
+            prop_assert_eq!(numbers(changed), &one - &other);
+            prop_assert!(set(&(&one & &other)).is_within(&set(&other)));
+            prop_assert_eq!(set(&one).is_within(&set(&other)), one.is_subset(&other));
             prop_assert_eq!(numbers(set(&one)), one);
+        }
+
+        #[test]
+        fn a_range_has_the_partitions_between_its_ends(first in 0..200_u32, end in 0..200_u32) {
+            let set = PartitionSet::between(PartitionId(first), PartitionId(end));
+            prop_assert!(set.iter().eq((first..end).map(PartitionId)));
         }
     }
 }

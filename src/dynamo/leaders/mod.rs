@@ -45,6 +45,10 @@
 //! majority that committed the entry before the read. So a write that cannot commit blocks no read.
 //! Nor does a broken link: a replica that hears nothing asks its leader through each other node.
 //!
+//! A long read needs the records of only one replica. It first asks a majority where their logs
+//! end. The most recent of those logs has every entry that was committed before. So any complete
+//! replica may answer, once it has applied an entry with that index, or one of a higher ballot.
+//!
 //! # Complete replicas
 //!
 //! Because of skips, holding a log does not mean holding its data. So each replica stores one fact

@@ -18,10 +18,12 @@ pub enum ReadKind {
     ShortPage,
     LongPage,
     VectorSearch,
+    /// A question about partitions, which needs no disk.
+    Survey,
 }
 
 impl ReadKind {
-    pub const ALL: [Self; 4] = [Self::Item, Self::ShortPage, Self::LongPage, Self::VectorSearch];
+    pub const ALL: [Self; 5] = [Self::Item, Self::ShortPage, Self::LongPage, Self::VectorSearch, Self::Survey];
 
     /// Returns the kind of a read of at most `limit` records from a table, an index or a stream.
     pub fn page(limit: u32) -> Self {
@@ -41,7 +43,7 @@ impl ReadKind {
     pub fn budget(self) -> HedgeBudget {
         let saved = match self {
             Self::Item => 1_000.0,
-            Self::ShortPage | Self::LongPage => 100.0,
+            Self::ShortPage | Self::LongPage | Self::Survey => 100.0,
             Self::VectorSearch => 20.0,
         };
         HedgeBudget::new(HEDGE_SHARE, saved)

@@ -26,16 +26,14 @@ use slipring_messages::backup::{
     StartBackupTask,
 };
 use slipring_messages::client::{
-    Delete, EventualQuery, EventualScan, Get, GetError, GetFromPrimaries, GetReply, Put, PutError, PutReply, Query,
-    QueryRanges, QueryReply, Scan, ScanReply,
+    Delete, Get, GetError, GetFromPrimaries, GetReply, Put, PutError, PutReply, Query, QueryReply, Scan, ScanReply,
 };
 use slipring_messages::cluster::{MemberAddress, View};
 use slipring_messages::counts::{CountItems, ItemCounts};
-use slipring_messages::index::{
-    DescribeIndexes, EventualIndexQuery, IndexRow, QueryIndex, QueryIndexError, QueryIndexReply,
-};
+use slipring_messages::index::{DescribeIndexes, IndexRow, QueryIndexError};
 use slipring_messages::metadata::{ChangeError, ChangeTables, ConfirmMetadata};
 use slipring_messages::modify::{ChangeItem, Modified, Modify, ModifyError, ReadSurely};
+use slipring_messages::sift::{Rows, Sift, SiftMany};
 use slipring_messages::streams::{
     DescribeStreams, Gaps, ListGaps, ListPeriods, Period, ReadStream, SettleTransactions, StreamDescription,
     StreamError, StreamPage, StreamRecipients,
@@ -91,14 +89,11 @@ pub(super) fn open() -> (Shared, Door) {
         get: Gathering::new(replica.clone().recipient()),
         get_from_primaries: Gathering::new(replica.clone().recipient()),
         change: Gathering::new(replica.clone().recipient()),
-        eventual_query: replica.clone().recipient(),
-        eventual_scan: replica.clone().recipient(),
-        eventual_index_query: replica.clone().recipient(),
-        query_ranges: unused.clone().recipient(),
+        sift: unused.clone().recipient(),
+        sift_many: unused.clone().recipient(),
         count_items: unused.clone().recipient(),
         delete: replica.clone().recipient(),
         query: replica.clone().recipient(),
-        query_index: replica.clone().recipient(),
         indexes: replica.clone().recipient(),
         backups: BackupRecipients {
             is_ready: true,
@@ -165,7 +160,12 @@ refuse! {
 
 refuse! {
     GetError = GetError::Unavailable { reason: "unused".to_owned() };
-    QueryRanges => Vec<QueryReply>
+    SiftMany => Vec<Rows<Bytes>>
+}
+
+refuse! {
+    QueryIndexError = GetError::Unavailable { reason: "unused".to_owned() }.into();
+    Sift => Rows
 }
 
 refuse! {
@@ -310,30 +310,6 @@ impl Handler<Together<Get>> for Replica {
     }
 }
 
-impl Handler<EventualQuery> for Replica {
-    type Result = Result<QueryReply, GetError>;
-
-    fn handle(&mut self, eventual: EventualQuery, ctx: &mut Self::Context) -> Self::Result {
-        self.handle(eventual.query, ctx)
-    }
-}
-
-impl Handler<EventualScan> for Replica {
-    type Result = Result<ScanReply, GetError>;
-
-    fn handle(&mut self, eventual: EventualScan, ctx: &mut Self::Context) -> Self::Result {
-        self.handle(eventual.scan, ctx)
-    }
-}
-
-impl Handler<EventualIndexQuery> for Replica {
-    type Result = Result<QueryIndexReply, QueryIndexError>;
-
-    fn handle(&mut self, eventual: EventualIndexQuery, ctx: &mut Self::Context) -> Self::Result {
-        self.handle(eventual.query, ctx)
-    }
-}
-
 impl Handler<Query> for Replica {
     type Result = Result<QueryReply, GetError>;
 
@@ -429,14 +405,6 @@ impl Handler<ChangeTables> for Replica {
 
     fn handle(&mut self, _: ChangeTables, _: &mut Self::Context) -> Self::Result {
         Err(ChangeError::NoLeader)
-    }
-}
-
-impl Handler<QueryIndex> for Replica {
-    type Result = Result<QueryIndexReply, QueryIndexError>;
-
-    fn handle(&mut self, query: QueryIndex, _: &mut Self::Context) -> Self::Result {
-        Err(QueryIndexError::NoSuchIndex { table: query.table, index: query.index })
     }
 }
 

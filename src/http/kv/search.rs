@@ -1,5 +1,7 @@
 //! Finds the items of a table that match a condition, page by page.
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 use slipring_dynamo::versions::siblings::Version;
 use slipring_item::expression::{Access, Condition};
@@ -7,7 +9,8 @@ use slipring_item::{Item, Key, TableSchema};
 use slipring_messages::TraceId;
 use slipring_messages::cluster::View;
 use slipring_messages::index::QueryIndexError;
-use slipring_messages::search::{Found, Search, SearchPlace, Slice};
+use slipring_messages::search::{Search, SearchPlace};
+use slipring_messages::sift::{Row, Rows, Sift, Sifting};
 
 use super::failure::KvError;
 use super::parameters::SearchParameters;
@@ -15,8 +18,9 @@ use super::{cursor, document};
 use crate::large_reads::LargeRead;
 use crate::store::Store;
 
-/// The maximum number of items in one read from the replicas.
-const SLICE: u32 = 300;
+/// The number of items in the first read from the replicas. It doubles up to the second figure.
+const SLICE_FIRST: u32 = 300;
+const SLICE_MAX: u32 = 2_000;
 
 /// A page ends after this many items have been evaluated, however few matched.
 const READ_MAX: usize = 10_000;
@@ -60,21 +64,27 @@ pub(super) async fn page(
     let partition_of = |key: &Key| view.ring().partition_of(&key.partition_bytes());
     let (mut items, mut read, limit) = (Vec::new(), 0, asked.limit as usize);
     let mut bytes = 0;
+    let sifting = Sifting { sieve: Arc::new(search.sieve()), max_size: usize::MAX };
     let next = 'pages: loop {
-        let found = match ask(store, search.slice(trace, SLICE, asked.basics.timeout_ms)).await? {
-            Some(found) => found,
-            None if may_read_all && items.is_empty() => {
+        let slice = search.slice(trace, (read as u32).clamp(SLICE_FIRST, SLICE_MAX), asked.basics.timeout_ms);
+        let sift = Sift { slice, sifting: sifting.clone(), is_eventual: false };
+        let Rows { rows, next } = match store.sift.send(sift).await.map_err(|_| KvError::NotServing)? {
+            Err(QueryIndexError::Building { .. }) if may_read_all && items.is_empty() => {
                 search.read_all();
                 continue;
             }
-            None => return Err(KvError::unavailable("the index is still being built; `tasks` shows how far it is")),
+            Err(QueryIndexError::Building { .. }) => {
+                return Err(KvError::unavailable("the index is still being built; `tasks` shows how far it is"));
+            }
+            found => found?,
         };
-        let (mut left, next) = (found.items.len(), found.next);
+        let mut left = rows.len();
         read += left;
-        for (place, versions) in found.items {
+        for Row { place, verdict } in rows {
             left -= 1;
+            let place = place.into_entry();
             let (versions, matches): (Vec<Version>, Vec<Item>) =
-                search.matches(place.as_ref(), versions)?.into_iter().unzip();
+                search.passed(place.as_ref(), verdict.into_versions())?.into_iter().unzip();
             let Some(item) = matches.first() else { continue };
             let siblings = asked.basics.form.siblings(&versions)?;
             bytes += siblings.len();
@@ -135,17 +145,4 @@ fn index_of(search: &Search) -> Option<String> {
         Access::Index(index, _) => Some(index.clone()),
         Access::Key(_) | Access::Scan => None,
     }
-}
-
-/// Reads one slice. Returns `None` if the index is still being built.
-async fn ask(store: &Store, slice: Slice) -> Result<Option<Found>, KvError> {
-    let stopping = |_| KvError::NotServing;
-    Ok(Some(match slice {
-        Slice::Key(query) => store.query.send(query).await.map_err(stopping)??.into(),
-        Slice::Index(query) => match store.query_index.send(query).await.map_err(stopping)? {
-            Err(QueryIndexError::Building { .. }) => return Ok(None),
-            reply => reply?.into(),
-        },
-        Slice::Scan(scan) => store.scan.send(scan).await.map_err(stopping)??.into(),
-    }))
 }

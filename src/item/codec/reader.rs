@@ -64,6 +64,13 @@ impl<'a> Reader<'a> {
         Ok(number)
     }
 
+    /// Returns the size of a number, by DynamoDB's rules.
+    pub(super) fn skip_number(&mut self) -> Result<usize, CodecError> {
+        let (size, rest) = Number::skip_key_bytes(self.rest).ok_or(CodecError::Truncated)?;
+        self.rest = rest;
+        Ok(size)
+    }
+
     /// Reads a byte string without copying it.
     #[inline]
     pub(super) fn slice(&mut self) -> Result<&'a [u8], CodecError> {
@@ -73,7 +80,18 @@ impl<'a> Reader<'a> {
         Ok(slice)
     }
 
+    #[inline]
     fn varint(&mut self) -> Result<usize, CodecError> {
+        match self.rest {
+            [byte @ ..0x80, rest @ ..] => {
+                self.rest = rest;
+                Ok(usize::from(*byte))
+            }
+            _ => self.long_varint(),
+        }
+    }
+
+    fn long_varint(&mut self) -> Result<usize, CodecError> {
         let mut value = 0_u64;
         // Nine bytes hold 63 bits, more than any length in memory has.
         for shift in (0..63).step_by(7) {

@@ -32,6 +32,27 @@ impl Item {
         Ok(None)
     }
 
+    /// Sets each value to that of the attribute with its name. The names must ascend.
+    pub(crate) fn decode_named(bytes: &[u8], named: &mut [(&str, Option<AttributeValue>)]) -> Result<(), CodecError> {
+        for (_, value) in named.iter_mut() {
+            *value = None;
+        }
+        let mut reader = Reader::open(bytes)?;
+        let mut wanted = named.iter_mut().peekable();
+        for _ in 0..reader.count()? {
+            let name = reader.slice()?;
+            while wanted.next_if(|(next, _)| next.as_bytes() < name).is_some() {}
+            match wanted.next_if(|(next, _)| next.as_bytes() == name) {
+                Some((_, value)) => *value = Some(take_value(&mut reader, 1)?),
+                None => drop(skip_value(&mut reader, 1)?),
+            }
+            if wanted.peek().is_none() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
     /// Whether an encoded item has an attribute. Its value is not decoded.
     pub(crate) fn encoded_has(bytes: &[u8], name: &str) -> Result<bool, CodecError> {
         let mut reader = Reader::open(bytes)?;
@@ -84,10 +105,10 @@ fn skip_value(reader: &mut Reader<'_>, level: usize) -> Skipped {
     }
     Ok(match reader.byte()? {
         TAG_S | TAG_B => reader.slice()?.len(),
-        TAG_N => reader.number()?.size(),
+        TAG_N => reader.skip_number()?,
         TAG_FALSE | TAG_TRUE | TAG_NULL => 1,
         TAG_SS | TAG_BS => skip_all(reader, |reader| Ok(reader.slice()?.len()))?,
-        TAG_NS => skip_all(reader, |reader| Ok(reader.number()?.size()))?,
+        TAG_NS => skip_all(reader, |reader| reader.skip_number())?,
         TAG_L => DOCUMENT_BYTES + skip_all(reader, |reader| Ok(ELEMENT_BYTES + skip_value(reader, level + 1)?))?,
         TAG_M => DOCUMENT_BYTES + skip_all(reader, |reader| Ok(ELEMENT_BYTES + skip_entry(reader, level + 1)?))?,
         tag => return Err(CodecError::UnknownTag { tag }),

@@ -10,24 +10,68 @@ use std::borrow::Cow;
 use std::cmp::Ordering;
 
 use super::ast::{Comparator, Condition, Operand, Source, Test};
+use super::document_path::DocumentPath;
+use crate::fingerprint::Fingerprint;
 use crate::number::Number;
 use crate::value::{AttributeValue, Item};
+
+/// What a condition can ask of an item, whether or not all of that is decoded.
+pub(super) trait Attributes {
+    fn at(&self, path: &DocumentPath) -> Option<&AttributeValue>;
+
+    fn fingerprint(&self) -> Fingerprint;
+}
+
+impl Attributes for Item {
+    fn at(&self, path: &DocumentPath) -> Option<&AttributeValue> {
+        path.find(self)
+    }
+
+    fn fingerprint(&self) -> Fingerprint {
+        Self::fingerprint(self)
+    }
+}
 
 impl Condition {
     /// Returns whether the condition holds. Pass an empty item for one that does not exist.
     #[must_use]
     pub fn holds(&self, item: &Item) -> bool {
+        self.holds_for(item)
+    }
+
+    pub(super) fn holds_for(&self, item: &impl Attributes) -> bool {
         match self {
             Self::Test(test) => test.holds(item),
-            Self::Not(condition) => !condition.holds(item),
-            Self::All(conditions) => conditions.iter().all(|condition| condition.holds(item)),
-            Self::Any(conditions) => conditions.iter().any(|condition| condition.holds(item)),
+            Self::Not(condition) => !condition.holds_for(item),
+            Self::All(conditions) => conditions.iter().all(|condition| condition.holds_for(item)),
+            Self::Any(conditions) => conditions.iter().any(|condition| condition.holds_for(item)),
+        }
+    }
+
+    /// Counts the tests whose time grows with the size of the item, however small the request is.
+    #[doc(hidden)]
+    pub fn passes(&self) -> usize {
+        match self {
+            Self::Test(test) => test.passes(),
+            Self::Not(condition) => condition.passes(),
+            Self::All(conditions) | Self::Any(conditions) => conditions.iter().map(Self::passes).sum(),
         }
     }
 }
 
 impl Test {
-    fn holds(&self, item: &Item) -> bool {
+    fn passes(&self) -> usize {
+        let is_size = |operand: &&Operand| matches!(operand, Operand::SizeOf(_));
+        match self {
+            Self::Compare { left, right, .. } => [left, right].into_iter().filter(is_size).count(),
+            Self::Between { operand, lower, upper } => [operand, lower, upper].into_iter().filter(is_size).count(),
+            Self::In { operand, alternatives } => alternatives.iter().chain([operand]).filter(is_size).count(),
+            Self::Contains { .. } | Self::Is(_) => 1,
+            Self::Exists(_) | Self::NotExists(_) | Self::HasType { .. } | Self::BeginsWith { .. } => 0,
+        }
+    }
+
+    fn holds(&self, item: &impl Attributes) -> bool {
         match self {
             Self::Compare { left, comparator, right } => comparator.holds(left.of(item), right.of(item)),
             Self::Between { operand, lower, upper } => {
@@ -39,8 +83,8 @@ impl Test {
                 let value = operand.of(item);
                 value.is_some() && alternatives.iter().any(|alternative| alternative.of(item) == value)
             }
-            Self::Exists(path) => path.find(item).is_some(),
-            Self::NotExists(path) => path.find(item).is_none(),
+            Self::Exists(path) => item.at(path).is_some(),
+            Self::NotExists(path) => item.at(path).is_none(),
             Self::HasType { operand, expected } => {
                 operand.of(item).is_some_and(|value| value.type_name() == expected.name())
             }
@@ -54,12 +98,17 @@ impl Test {
 /// The value of an operand. It is borrowed, except for a size, which needs no allocation.
 type Found<'a> = Option<Cow<'a, AttributeValue>>;
 
-fn both(one: &Operand, other: &Operand, item: &Item, relation: fn(&AttributeValue, &AttributeValue) -> bool) -> bool {
+fn both(
+    one: &Operand,
+    other: &Operand,
+    item: &impl Attributes,
+    relation: fn(&AttributeValue, &AttributeValue) -> bool,
+) -> bool {
     one.of(item).is_some_and(|one| other.of(item).is_some_and(|other| relation(&one, &other)))
 }
 
 impl Operand {
-    fn of<'a>(&'a self, item: &'a Item) -> Found<'a> {
+    fn of<'a>(&'a self, item: &'a impl Attributes) -> Found<'a> {
         match self {
             Self::Of(source) => source.of(item).map(Cow::Borrowed),
             Self::SizeOf(source) => size(source.of(item)?).map(|size| Cow::Owned(AttributeValue::N(size))),
@@ -68,9 +117,9 @@ impl Operand {
 }
 
 impl Source {
-    pub(super) fn of<'a>(&'a self, item: &'a Item) -> Option<&'a AttributeValue> {
+    pub(super) fn of<'a>(&'a self, item: &'a impl Attributes) -> Option<&'a AttributeValue> {
         match self {
-            Self::Path(path) => path.find(item),
+            Self::Path(path) => item.at(path),
             Self::Value(value) => Some(value),
         }
     }

@@ -82,7 +82,12 @@ impl DocumentPath {
     /// Returns the value at this path in `item`, if there is one.
     #[must_use]
     pub fn find<'a>(&self, item: &'a Item) -> Option<&'a AttributeValue> {
-        self.steps.iter().try_fold(item.get(&self.attribute)?, |value, step| step.from(value))
+        self.find_within(item.get(&self.attribute)?)
+    }
+
+    /// Follows the steps from the value of the top-level attribute.
+    pub(super) fn find_within<'a>(&self, root: &'a AttributeValue) -> Option<&'a AttributeValue> {
+        self.steps.iter().try_fold(root, |value, step| step.from(value))
     }
 
     /// Returns whether `other` is this path or lies inside it.

@@ -33,6 +33,7 @@ mod comparison_operator;
 mod condition;
 mod condition_parser;
 mod document_path;
+mod encoded_filter;
 mod error;
 mod index_condition;
 mod key_condition;
@@ -60,6 +61,8 @@ pub use ast::{
     Source, Test, Update, UpdateStyle,
 };
 pub use document_path::{DocumentPath, MAX_LIST_INDEX, MAX_PATH_ELEMENTS, PathOutOfBounds, PathStep};
+#[doc(hidden)]
+pub use encoded_filter::EncodedFilter;
 pub use error::{Bounds, ExpressionError, ExpressionKind, Paths, PlaceholderMap, Problem, Section};
 pub use index_condition::IndexCondition;
 pub use key_condition::{

@@ -16,7 +16,7 @@
 //! other number takes 2 bytes plus one for each pair, so 3 to 21. The scheme is SQLite4's key
 //! encoding, with the magnitude fitted to DynamoDB's range.
 
-use super::{MAX_DIGITS, MIN_MAGNITUDE, Number};
+use super::{MAX_DIGITS, MIN_MAGNITUDE, Number, number_size};
 
 const NEGATIVE: u8 = 0x40;
 const ZERO: u8 = 0x80;
@@ -84,6 +84,23 @@ impl Number {
         let exponent = magnitude + 1 - 2 * pair_count;
         let number = Self::from_parts(sign * digits, exponent);
         number.map(|number| (number, rest)).map_err(|_| NumberBytesError::Invalid { byte: *lead })
+    }
+
+    /// Returns the [size](Self::size) of the number at the beginning of `bytes`, and the bytes that
+    /// follow it. It checks only that the number ends.
+    pub(crate) fn skip_key_bytes(bytes: &[u8]) -> Option<(usize, &[u8])> {
+        let (mask, magnitude, pairs) = match bytes {
+            [ZERO, rest @ ..] => return Some((Self::ZERO.size(), rest)),
+            [POSITIVE, magnitude, pairs @ ..] => (0x00, magnitude, pairs),
+            [NEGATIVE, magnitude, pairs @ ..] => (0xFF, magnitude, pairs),
+            _ => return None,
+        };
+        let last = pairs.iter().position(|byte| (byte ^ mask).is_multiple_of(2))?;
+        let is_padded = ((pairs[last] ^ mask) / 2).is_multiple_of(10);
+        let digits = 2 * (last + 1) - usize::from(is_padded);
+        let whole_places = i64::from(magnitude ^ mask) + MIN_MAGNITUDE + 1;
+        let before = usize::try_from(whole_places).unwrap_or(0).min(digits);
+        Some((number_size(before, digits - before, mask != 0), &pairs[last + 1..]))
     }
 }
 

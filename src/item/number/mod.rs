@@ -146,6 +146,11 @@ impl Number {
     }
 }
 
+/// Returns the size by DynamoDB's rules, from the significant digits before and behind the dot.
+pub(super) fn number_size(before: usize, behind: usize, is_negative: bool) -> usize {
+    1 + before.div_ceil(2) + behind.div_ceil(2) + usize::from(is_negative)
+}
+
 impl From<i64> for Number {
     fn from(integer: i64) -> Self {
         // Nineteen digits are within both limits, so the fallback is never used.
@@ -179,8 +184,12 @@ impl PartialOrd for Number {
 
 impl fmt::Display for Number {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.exponent == 0 {
-            return fmt::Display::fmt(&self.coefficient, f);
+        // Most numbers are small integers, which print much faster than 128 bits do.
+        let scale = u32::try_from(self.exponent).ok().and_then(|zeros| 10_i64.checked_pow(zeros));
+        if let (Ok(digits), Some(scale)) = (i64::try_from(self.coefficient), scale)
+            && let Some(integer) = digits.checked_mul(scale)
+        {
+            return fmt::Display::fmt(&integer, f);
         }
         let digits = self.coefficient.unsigned_abs().to_string();
         let plain = match usize::try_from(self.exponent) {

@@ -27,7 +27,7 @@ impl Readers for SimulatedReaders {
         let mut rng = self.rng.lock().unwrap_or_else(PoisonError::into_inner);
         let total_ms = self.faults.read_ms(rng.random_range(self.latency.min_ms..=self.latency.max_ms));
         let (before_ms, storage) = (rng.random_range(0..=total_ms), Arc::clone(&self.storage));
-        let running = (priority == Priority::Request).then(|| self.for_requests.begin());
+        let running = (priority != Priority::Background).then(|| self.for_requests.begin());
         // The task belongs to the calling process, so it pauses and dies with it.
         tokio::task::spawn_local(async move {
             sleep(Duration::from_millis(before_ms)).await;

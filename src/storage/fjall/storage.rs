@@ -32,7 +32,7 @@ use super::rests::Rests;
 use super::snapshot::Snapshot;
 use super::write_buffer_size::WriteBufferSize;
 use crate::space_gate::{SpaceGate, SpaceRequest};
-use crate::traits::{KeyBounds, PageBuilder};
+use crate::traits::{KeyBounds, PageBuilder, Visitor};
 use crate::{
     Batch, CommitError, EngineOptions, MAX_KEY_BYTES, Persist, ReadError, ScanPage, ScanRange, Space, SpaceProbe,
     SpaceReading, Storage, StorageView, Usage, frame,
@@ -310,6 +310,32 @@ impl Storage for FjallStorage {
         scan_latest(engine.as_ref().ok_or_else(|| closed(space))?, space, range, limit)
     }
 
+    fn visit(
+        &self,
+        space: Space,
+        range: ScanRange<'_>,
+        limit: usize,
+        visitor: &mut Visitor<'_>,
+    ) -> Result<bool, ReadError> {
+        let engine = self.engine();
+        let engine = engine.as_ref().ok_or_else(|| closed(space))?;
+        let Some(bounds) = range.bounds() else { return Ok(false) };
+        let mut entries = engine.keyspace(space).range(bounds);
+        let mut next = || if range.descends() { entries.next_back() } else { entries.next() };
+        let mut last = None::<Slice>;
+        for _ in 0..limit.max(1) {
+            let Some(entry) = next() else { return Ok(false) };
+            let read = read_entry(entry, |entry: fjall::Guard, on_key| entry.into_inner_if(on_key));
+            let (key, stored) = read.map_err(|error| read_error(space, last.as_deref().unwrap_or_default(), error))?;
+            let value = stored.as_ref().and_then(|stored| frame::payload(space, &key, stored).ok());
+            if visitor(&key, value).is_break() {
+                break;
+            }
+            last = Some(key);
+        }
+        Ok(next().is_some())
+    }
+
     fn scan_cached_entries(&self, range: ScanRange<'_>, limit: usize) -> Result<ScanPage, ReadError> {
         // A scan of memory never blocks, so it would keep its core from threads that serve clients.
         std::thread::yield_now();
@@ -488,17 +514,22 @@ fn scan_entries<E, I: DoubleEndedIterator<Item = E>>(
 
 /// Key and verified value of a scanned entry; no value when it is damaged.
 fn open_entry<E>(space: Space, entry: E, read: ReadEntry<E>) -> fjall::Result<(Bytes, Option<Bytes>)> {
+    let (key, stored) = read_entry(entry, read)?;
+    Ok((Bytes::copy_from_slice(&key), stored.and_then(|stored| open_value(space, &key, stored).ok())))
+}
+
+/// Returns the key and the frame of a scanned entry, or no frame if that is unreadable.
+fn read_entry<E>(entry: E, read: ReadEntry<E>) -> fjall::Result<(Slice, Option<Slice>)> {
     // The callback is the only way to get the key of an entry whose separated value is unreadable.
     let seen = Cell::new(None);
     let read = read(entry, &|key| {
         seen.set(Some(key.clone()));
         true
     });
-    let (key, stored) = match (read, seen.into_inner()) {
-        (Err(error), Some(key)) if is_damage(&error) => (key, None),
-        (read, _) => read?,
-    };
-    Ok((Bytes::copy_from_slice(&key), stored.and_then(|stored| open_value(space, &key, stored).ok())))
+    match (read, seen.into_inner()) {
+        (Err(error), Some(key)) if is_damage(&error) => Ok((key, None)),
+        (read, _) => read,
+    }
 }
 
 fn open_value(space: Space, key: &[u8], stored: Slice) -> Result<Bytes, ReadError> {

@@ -12,8 +12,12 @@ use super::Storage;
 /// Which reads go first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Priority {
-    /// A client is waiting for the read.
+    /// A client is waiting for a single record.
     Request,
+    /// A client is waiting for many records.
+    Page,
+    /// A page whose filter can keep a processor busy for long.
+    CostlyPage,
     /// Repair, moves, backups, index builds, expiry and garbage collection.
     Background,
 }

@@ -41,7 +41,8 @@ struct State {
 impl ReaderPool {
     /// Starts a pool of at most `threads` threads.
     pub fn start(storage: Arc<dyn Storage>, threads: usize) -> io::Result<Self> {
-        let (queue, spare, began) = (ReadQueue::new(), (1..threads).collect(), vec![None; threads.max(1)]);
+        let queue = ReadQueue::new(threads, thread::available_parallelism().map_or(1, usize::from));
+        let (spare, began) = ((1..threads).collect(), vec![None; threads.max(1)]);
         let state = Mutex::new(State { queue, idle: Vec::new(), spare, waking: Some(0), began, is_closed: false });
         let alarms = (0..threads.max(1)).map(|_| Condvar::new()).collect();
         let shared = Arc::new(Shared { storage, state, alarms });
@@ -101,7 +102,7 @@ impl Shared {
         loop {
             state.waking = None;
             while let Some((priority, job)) = state.queue.start() {
-                state.began[number] = (priority == Priority::Request).then(Instant::now);
+                state.began[number] = (priority != Priority::Background).then(Instant::now);
                 self.wake_another(state);
                 let deliver = job(self.storage.as_ref());
                 deliver();

@@ -3,7 +3,7 @@
 mod disks;
 mod trees;
 
-use std::ops::Bound;
+use std::ops::{Bound, ControlFlow};
 
 use bytes::Bytes;
 
@@ -279,6 +279,27 @@ fn a_sync_commit_carries_the_buffered_ones_before_it<D: Disk>() {
     assert_eq!(get(&engine, Space::Records, b"then").unwrap(), "2");
 }
 
+fn a_visit_lends_the_entries_of_a_scan<D: Disk>() {
+    let disk = D::new();
+    let engine = disk.open();
+    let mut batch = Batch::default();
+    (0..150_u8).for_each(|number| batch.put(Space::Records, vec![number], vec![number; 3]));
+    engine.commit(&batch, Persist::Sync).unwrap();
+    disk.corrupt(&engine, Space::Records, &[70]);
+    for (limit, wanted, descends) in [(150, 200, false), (149, 200, true), (200, 150, true), (200, 64, false)] {
+        let mut visited = Vec::new();
+        let mut visitor = |key: &[u8], value: Option<&[u8]>| {
+            assert_eq!(value, (key != [70]).then_some(&[key[0]; 3][..]));
+            visited.push(key[0]);
+            if visited.len() == wanted { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        };
+        let range = if descends { ScanRange::all().descending() } else { ScanRange::all() };
+        let has_more = engine.visit(Space::Records, range, limit, &mut visitor).unwrap();
+        let expected = (0..150).map(|at| if descends { 149 - at } else { at }).take(limit.min(wanted));
+        assert_eq!((visited, has_more), (expected.collect(), limit.min(wanted) < 150));
+    }
+}
+
 fn a_damaged_value_is_an_error_and_does_not_end_a_scan<D: Disk>() {
     let disk = D::new();
     let engine = disk.open();
@@ -387,6 +408,7 @@ macro_rules! contract_of {
             a_batch_that_no_engine_takes_changes_nothing
             a_scan_goes_in_key_order_through_its_range
             pages_joined_are_the_whole_scan
+            a_visit_lends_the_entries_of_a_scan
             large_values_come_back_and_end_a_page_early
             empty_spaces_are_empty_also_after_a_restart
             synced_writes_survive_a_crash

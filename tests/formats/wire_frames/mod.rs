@@ -19,6 +19,7 @@ mod progress;
 mod recorded;
 mod samples;
 mod settings;
+mod sifts;
 mod statements;
 mod streams;
 mod timelines;
@@ -158,6 +159,9 @@ const NUMBERS: &[(&str, u16)] = &[
     ("ReadSizes", 203),
     ("ReadProgress", 204),
     ("DescribeProgress", 205),
+    ("SiftRanges", 206),
+    ("SiftIndex", 207),
+    ("SurveyPartitions", 208),
 ];
 
 const FRAME_MAX_BYTES: usize = 1 << 20;
@@ -326,6 +330,7 @@ fn record_operations() -> Records {
     settings::operations(&mut records);
     progress::operations(&mut records);
     batched_reads::operations(&mut records);
+    sifts::operations(&mut records);
     records
 }
 

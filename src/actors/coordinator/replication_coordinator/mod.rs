@@ -5,6 +5,8 @@
 //! versions (a replica does) or about reachability (`RingManager` does). If it dies, requests in
 //! flight are lost, but acknowledged writes are not.
 
+mod pages;
+
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -26,22 +28,19 @@ use slipring_memory::Meter;
 use slipring_messages::Overloaded;
 use slipring_messages::admin::AdminError;
 use slipring_messages::client::{
-    Delete, DescribeTables, EventualQuery, EventualScan, FailureReason, Get, GetError, GetFromPrimaries, GetReply,
-    ListTables, Put, PutError, PutReply, Query, QueryRanges, QueryReply, ReplicaFailure, Scan, ScanReply, Where,
-    WhereReply,
+    Delete, DescribeTables, FailureReason, Get, GetError, GetFromPrimaries, GetReply, ListTables, Put, PutError,
+    PutReply, ReplicaFailure, Where, WhereReply,
 };
 use slipring_messages::cluster::{LinksChanged, ReadView, View, ViewChanged, WallClock};
-use slipring_messages::index::{EventualIndexQuery, QueryIndex, QueryIndexError, QueryIndexReply};
 use slipring_messages::leaders::{CountKeys, PollReplicas};
 use slipring_messages::load::RankKeys;
 use slipring_messages::metadata::HeardOfRing;
 use slipring_messages::modify::{Modify, ReadSurely, WriteSequenced};
-use slipring_messages::replica::{ScanRanges, StaleEpoch};
+use slipring_messages::replica::StaleEpoch;
 use slipring_messages::together::{Answers, Together};
-use slipring_messages::transaction::ReadRecords;
 use slipring_messages::vectors::{Neighbours, SearchError, SearchVectors};
-use slipring_metrics::{Metrics, Outcome, ReadReply};
-use slipring_system::boxed_task::spawn_boxed;
+use slipring_metrics::{Metrics, Outcome};
+use slipring_storage::Readers;
 use slipring_util::calendar::millis;
 use slipring_wire::budget::PageBudget;
 use tokio::sync::watch;
@@ -49,7 +48,6 @@ use tokio::time::Instant;
 
 use super::coordinate_get::coordinate_get;
 use super::coordinate_gets::{GetAnswers, PlacedRead, ReadGroup, coordinate_gets, reply};
-use super::coordinate_index::coordinate_index;
 use super::coordinate_put::{
     KeyWrite, PlacedWrite, PutAnswers, WriteGroup, coordinate_put, coordinate_puts, put_back, remove_version,
 };
@@ -63,7 +61,6 @@ use super::item_checks::check_index_rules;
 use super::leader_tables::PlainWrite;
 use super::read_routing::ReadRouting;
 use super::replicas::KeyRead;
-use super::scan_ranges::scan_ranges;
 use super::settle_intents::{holds_intent, not_put_back, settle};
 use super::write_gate::WriteGate;
 use crate::boot_clock::BootClock;
@@ -157,6 +154,11 @@ impl ReplicationCoordinator {
     /// Keeps the replies to scans and queries within frames of this size.
     pub(crate) fn with_frame_max_bytes(self, frame_max_bytes: usize) -> Self {
         Self { pager: Pager { budget: PageBudget::for_frame(frame_max_bytes), ..self.pager }, ..self }
+    }
+
+    /// Sets the threads that apply a costly filter to what a quorum has returned.
+    pub(crate) fn with_readers(self, readers: Option<Arc<dyn Readers>>) -> Self {
+        Self { pager: Pager { readers, ..self.pager }, ..self }
     }
 
     pub(crate) fn with_trailing(self, trailing: Meter) -> Self {
@@ -571,133 +573,6 @@ impl Handler<Together<GetFromPrimaries>> for ReplicationCoordinator {
         self.get_all(requests.into_iter().map(|get| get.0).collect(), answers, |cx, read| {
             cx.eventually(read.terms.strictly(), read.key.table(), read.key.partition())
         });
-    }
-}
-
-impl ReplicationCoordinator {
-    /// Admits a scan or a query, and counts it as this kind of request.
-    fn read_page<T: ReadReply + 'static>(
-        &self,
-        kind: &'static str,
-        timeout_ms: Option<u32>,
-        read: impl AsyncFnOnce(Pager, Rc<Coordination>) -> Result<T, GetError> + 'static,
-    ) -> ResponseFuture<Result<T, GetError>> {
-        let (begun, pager) = (self.begin(1, timeout_ms), self.pager.clone());
-        let measured = self.metrics.request(kind);
-        Box::pin(async move {
-            let reply = match begun {
-                Ok(cx) => read(pager, cx).await,
-                Err(overloaded) => Err(overloaded.into()),
-            };
-            measured.finish(Outcome::of_get(&reply));
-            reply
-        })
-    }
-}
-
-impl Handler<Scan> for ReplicationCoordinator {
-    type Result = ResponseFuture<Result<ScanReply, GetError>>;
-
-    fn handle(&mut self, scan: Scan, _: &mut Self::Context) -> Self::Result {
-        self.read_page("scan", scan.timeout_ms, async |pager, cx| pager.scan(cx, scan, false).await)
-    }
-}
-
-impl Handler<EventualScan> for ReplicationCoordinator {
-    type Result = ResponseFuture<Result<ScanReply, GetError>>;
-
-    fn handle(&mut self, EventualScan { scan }: EventualScan, _: &mut Self::Context) -> Self::Result {
-        self.read_page("scan", scan.timeout_ms, async |pager, cx| pager.scan(cx, scan, true).await)
-    }
-}
-
-/// An internal scan, which is not counted as a client request.
-impl Handler<ReadRecords> for ReplicationCoordinator {
-    type Result = ResponseFuture<Result<ScanReply, GetError>>;
-
-    fn handle(&mut self, ReadRecords(scan): ReadRecords, _: &mut Self::Context) -> Self::Result {
-        let (begun, pager) = (self.begin(1, scan.timeout_ms), self.pager.clone());
-        Box::pin(async move { pager.scan(begun?, scan, false).await })
-    }
-}
-
-impl Handler<Query> for ReplicationCoordinator {
-    type Result = ResponseFuture<Result<QueryReply, GetError>>;
-
-    fn handle(&mut self, query: Query, _: &mut Self::Context) -> Self::Result {
-        self.read_page("query", query.timeout_ms, async |pager, cx| pager.query(cx, query, false).await)
-    }
-}
-
-impl Handler<EventualQuery> for ReplicationCoordinator {
-    type Result = ResponseFuture<Result<QueryReply, GetError>>;
-
-    fn handle(&mut self, EventualQuery { query }: EventualQuery, _: &mut Self::Context) -> Self::Result {
-        self.read_page("query", query.timeout_ms, async |pager, cx| pager.query(cx, query, true).await)
-    }
-}
-
-impl Handler<QueryRanges> for ReplicationCoordinator {
-    type Result = ResponseFuture<Result<Vec<QueryReply>, GetError>>;
-
-    fn handle(&mut self, query: QueryRanges, _: &mut Self::Context) -> Self::Result {
-        self.read_page("query", None, async |pager, cx| pager.query_ranges(cx, query).await)
-    }
-}
-
-/// Another coordinator asks this node as a replica. The ranges may belong to any of its shards.
-impl Handler<Together<ScanRanges>> for ReplicationCoordinator {
-    type Result = ();
-
-    fn handle(&mut self, Together { requests, answers }: Together<ScanRanges>, _: &mut Self::Context) {
-        let (budget, time_slice) = (self.pager.budget, self.request_timeout / 8);
-        for (at, scan) in requests.into_iter().enumerate() {
-            let (replicas, reply) = (Rc::clone(&self.replicas), answers.to(at));
-            spawn_boxed(async move { reply.give(scan_ranges(&replicas, scan, budget, time_slice).await) });
-        }
-    }
-}
-
-impl Handler<LinksChanged<Recipient<Together<ScanRanges>>>> for ReplicationCoordinator {
-    type Result = ();
-
-    fn handle(&mut self, changed: LinksChanged<Recipient<Together<ScanRanges>>>, _: &mut Self::Context) {
-        self.pager.peers = Rc::new(changed.0);
-    }
-}
-
-impl ReplicationCoordinator {
-    fn query_index(
-        &self,
-        query: QueryIndex,
-        is_eventual: bool,
-    ) -> ResponseFuture<Result<QueryIndexReply, QueryIndexError>> {
-        let (begun, budget) = (self.begin(1, query.timeout_ms), self.pager.budget);
-        let measured = self.metrics.request("query");
-        Box::pin(async move {
-            let reply = match begun {
-                Ok(cx) => coordinate_index(cx, query, is_eventual, budget).await,
-                Err(overloaded) => Err(overloaded.into()),
-            };
-            measured.finish(Outcome::of_index_query(&reply));
-            reply
-        })
-    }
-}
-
-impl Handler<QueryIndex> for ReplicationCoordinator {
-    type Result = ResponseFuture<Result<QueryIndexReply, QueryIndexError>>;
-
-    fn handle(&mut self, query: QueryIndex, _: &mut Self::Context) -> Self::Result {
-        self.query_index(query, false)
-    }
-}
-
-impl Handler<EventualIndexQuery> for ReplicationCoordinator {
-    type Result = ResponseFuture<Result<QueryIndexReply, QueryIndexError>>;
-
-    fn handle(&mut self, EventualIndexQuery { query }: EventualIndexQuery, _: &mut Self::Context) -> Self::Result {
-        self.query_index(query, true)
     }
 }
 

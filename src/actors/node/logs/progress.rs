@@ -43,10 +43,14 @@ impl Logs {
         self.distant = distant;
         for (id, expected) in behind {
             // The partition may have moved since the round began.
-            if self.voters(id).is_some_and(|voters| voters.number(&self.local).is_some()) {
+            if self.is_voter(id) {
                 self.catch_up(id, expected);
             }
         }
+    }
+
+    pub(super) fn is_voter(&self, id: LogId) -> bool {
+        self.voters(id).is_some_and(|voters| voters.number(&self.local).is_some())
     }
 
     /// Whether this replica learns the fate of an entry only from a distant zone.

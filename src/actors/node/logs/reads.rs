@@ -5,12 +5,14 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use slipring_dynamo::leaders::log::{LogId, Position};
 use slipring_dynamo::record_key::RecordKey;
 use slipring_item::TableSchema;
 use slipring_messages::LinkError;
 use slipring_messages::leaders::{DrainLogs, Drained};
 use slipring_messages::replica::{CompareReplica, ReadReplica, ScanReplica, Slot};
+use slipring_messages::sift::SiftRanges;
 use tokio::time::Instant;
 
 use super::Logs;
@@ -53,7 +55,7 @@ impl Read {
 
     fn may_lag(&self) -> bool {
         match self {
-            Self::Drain(drain, _) => matches!(drain.entries, Drained::Index { may_lag: true, .. }),
+            Self::Drain(drain, _) => matches!(drain.entries, Drained::Ranges { may_lag: true, .. }),
             _ => !self.is_consistent(),
         }
     }
@@ -95,13 +97,15 @@ impl Logs {
             return Some(read);
         }
         let is_for_snapshot = matches!(read, Read::Drain(DrainLogs { entries: Drained::Snapshot(_), .. }, _));
+        let is_from_own_log = !matches!(read, Read::Drain(DrainLogs { entries: Drained::Through(_), .. }, _));
         self.metrics.leaders.waiting_reads.inc_by(u64::from(!is_for_snapshot));
         self.last_read += 1;
         let number = self.last_read;
         let deadline = Instant::now() + read.patience();
         self.reads.insert(number, WaitingRead { read, logs: awaited.len() });
         for Awaited { id, position } in awaited {
-            let until = Until::Harmless { position, read: number };
+            self.all.get_or_create(id);
+            let until = Until::Harmless { position, read: is_from_own_log.then_some(number) };
             self.wait(id, Waiter { until, deadline, then: Then::Read(number) });
             self.prod(id);
         }
@@ -118,10 +122,52 @@ impl Logs {
         (position > log.readable).then_some(Awaited { position, ..awaited })
     }
 
+    /// Whether a drain of these entries would succeed at once.
+    pub(crate) fn is_drained(&self, entries: &Drained) -> bool {
+        let is_complete = match entries {
+            Drained::Through(ends) => self.are_complete(ends),
+            _ => true,
+        };
+        is_complete && self.awaited_by_drain(entries).is_empty()
+    }
+
+    fn are_complete(&self, ends: &[(LogId, Position)]) -> bool {
+        ends.iter().all(|(id, _)| self.complete_through(*id).is_some())
+    }
+
+    /// Like [`are_complete`](Self::are_complete), but begins to complete the records that are not.
+    pub(crate) fn demand_complete(&mut self, ends: &[(LogId, Position)]) -> bool {
+        for &(id, end) in ends {
+            if self.complete_through(id).is_none() && self.is_voter(id) {
+                self.catch_up(id, end);
+            }
+        }
+        self.are_complete(ends)
+    }
+
     /// Returns how long an index read waits. Any other than one that `may_lag` asks again after
     /// that, and would never catch up with a busy log if a commit took longer.
     pub(crate) fn index_patience(&self, may_lag: bool) -> Duration {
         if may_lag || self.distant.is_empty() { BRIEF_WAIT } else { DISTANT_WAIT }
+    }
+
+    /// Returns how long a read of ranges waits. One with the ends of logs can turn to a quorum.
+    pub(crate) fn range_patience(&self, SiftRanges { scan, order }: &SiftRanges) -> Duration {
+        if scan.is_consistent && order.log_ends.is_empty() {
+            LONG_WAIT
+        } else {
+            self.index_patience(!scan.is_consistent)
+        }
+    }
+
+    /// Returns where the log ends, unless this replica has lost it.
+    pub(crate) fn end_of(&self, id: LogId) -> Option<Position> {
+        (!self.votes.lacks_logs(id.partition)).then(|| self.progress(id).last)
+    }
+
+    /// Whether the log has no entry that the records on disk may lack.
+    pub(crate) fn is_in_records(&self, id: LogId) -> bool {
+        self.all.get(id).is_none_or(|log| log.state.last() == log.readable)
     }
 
     /// Ends a read's wait for one log.
@@ -165,8 +211,15 @@ impl Logs {
             Drained::Archive(table) => {
                 self.all.ids().filter(|id| id.table == *table || decides(id)).filter_map(whole).collect()
             }
-            Drained::Index { logs, prefix, .. } => {
-                logs.iter().filter_map(|id| self.awaited(*id, |key| key.key().starts_with(prefix))).collect()
+            Drained::Ranges { ranges, .. } => {
+                let awaited = |(id, prefix): &(LogId, Bytes)| self.awaited(*id, |key| key.key().starts_with(prefix));
+                ranges.iter().filter_map(awaited).collect()
+            }
+            Drained::Through(ends) => {
+                // The read fails at once on records that are incomplete.
+                let is_behind = |id, end| self.complete_through(id).is_some_and(|through| through < end);
+                let behind = ends.iter().filter(|&&(id, end)| is_behind(id, end));
+                behind.map(|&(id, position)| Awaited { id, position }).collect()
             }
         }
     }

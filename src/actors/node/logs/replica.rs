@@ -125,8 +125,9 @@ pub(super) enum Until {
     /// This node has taken the log over.
     Leading,
     /// The entry is in the records on disk, discarded, or known to have been uncommitted after the
-    /// read with this number began.
-    Harmless { position: Position, read: u64 },
+    /// read with this number began. The last proves nothing to a read that has no number, because
+    /// its entry is from another replica's log.
+    Harmless { position: Position, read: Option<u64> },
     /// A proposed entry is on the leader's disk, or committed.
     Stored(Position),
     /// A proposed entry is committed.
@@ -211,7 +212,7 @@ impl Log {
         let Some(before) = self.state.position(stalled.index.saturating_sub(1)) else { return };
         for waiter in &mut self.waiters {
             if let Until::Harmless { position, read } = &mut waiter.until
-                && *read <= last_read
+                && read.is_some_and(|read| read <= last_read)
             {
                 *position = before.min(*position);
             }

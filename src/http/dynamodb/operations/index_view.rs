@@ -9,6 +9,7 @@ use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::ring::PartitionId;
 use slipring_item::expression::{Condition, DocumentPath, IndexCondition, KeySpan, KeyTerms, Projection};
 use slipring_item::{IndexKeys, IndexSchema, Item, Key, KeyValue, Projected};
+use slipring_messages::sieve::IndexLens;
 
 use super::table::{Table, check_size};
 use crate::dynamodb::error::ApiError;
@@ -64,6 +65,17 @@ impl<'a> IndexView<'a> {
         is_named || self.table.key_names().chain(self.key_names()).any(|key| key == attribute)
     }
 
+    pub(super) fn lens(&self) -> IndexLens {
+        let named = match &self.schema.projection {
+            Projected::All => None,
+            Projected::KeysOnly => Some(&[][..]),
+            Projected::Include(names) => Some(&names[..]),
+        };
+        let keys = || self.table.key_names().chain(self.key_names()).map(str::to_owned);
+        let projected = named.map(|names| names.iter().cloned().chain(keys()).collect());
+        IndexLens { keys: self.keys.clone(), projected, is_local: !self.is_global }
+    }
+
     /// Refuses a query's filter on attributes that a global index lacks. As in DynamoDB, a scan is
     /// not refused for that: its filter sees them as absent.
     pub(super) fn check_filter(&self, filter: Option<&Condition>) -> Result<(), ApiError> {
@@ -95,7 +107,7 @@ impl<'a> IndexView<'a> {
     }
 
     /// Returns the attributes of a `LastEvaluatedKey`: the keys of the table and of the index.
-    pub(super) fn place_attributes(&self, item: &Item) -> Item {
+    fn place_attributes(&self, item: &Item) -> Item {
         let names = self.table.key_names().chain(self.key_names());
         names.filter_map(|name| Some((name.to_owned(), item.get(name)?.clone()))).collect()
     }

@@ -1,13 +1,14 @@
-//! Collects the items of a query or scan until the page is full. An item is decoded only if a
-//! filter or a nested projection needs its attributes.
+//! Collects the rows of a query or scan until the page is full.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use slipring_dynamo::versions::siblings::Version;
 use slipring_item::expression::{Condition, Projection};
-use slipring_item::{CodecError, Item, Key, Projected};
-use slipring_memory::SLICE_ITEMS;
+use slipring_item::{Item, Key};
+use slipring_memory::SIFTED_ITEMS;
+use slipring_messages::sieve::{Shows, Sieve, Verdict};
+use slipring_messages::sift::{Row, Sifting};
 use tokio::time::Instant;
 
 use super::capacity::Cost;
@@ -17,7 +18,7 @@ use super::{capacity, failures};
 use crate::dynamodb::endpoint::Reply;
 use crate::dynamodb::error::ApiError;
 use crate::dynamodb::json_out::JsonWriter;
-use crate::dynamodb::requests::ReturnConsumedCapacity;
+use crate::dynamodb::requests::{ReturnConsumedCapacity, Select};
 use crate::request_scope;
 
 /// The size limit of a page, measured by `Item::size`.
@@ -32,6 +33,7 @@ pub(super) struct PageSpec<'a> {
     pub(super) index: Option<&'a IndexView<'a>>,
     pub(super) filter: Option<Condition>,
     pub(super) projection: Option<Projection>,
+    pub(super) select: Option<Select>,
     /// The maximum number of items to evaluate.
     pub(super) limit: Option<u32>,
 }
@@ -39,24 +41,41 @@ pub(super) struct PageSpec<'a> {
 /// The items that a request has evaluated so far.
 pub(super) struct Page<'a> {
     pub(super) table: &'a Table,
-    wanted: PageSpec<'a>,
+    index: Option<&'a IndexView<'a>>,
+    sieve: Arc<Sieve>,
+    limit: Option<u32>,
     items: Vec<Bytes>,
     scanned: u32,
     bytes: usize,
-    /// The last evaluated item, or the key of a deleted one after it.
-    last: Option<Bytes>,
+    /// The last evaluated item, or a deleted one after it.
+    last: Option<Position>,
     is_full: bool,
     began: Instant,
 }
 
+/// The keys of an item, as bytes.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct Position {
+    key: Bytes,
+    index_key: Option<Bytes>,
+}
+
 impl<'a> Page<'a> {
-    pub(super) fn new(table: &'a Table, wanted: PageSpec<'a>) -> Self {
-        if let Some(index) = wanted.index {
+    pub(super) fn new(table: &'a Table, PageSpec { index, filter, projection, select, limit }: PageSpec<'a>) -> Self {
+        if let Some(index) = index {
             request_scope::note_index(&index.schema.name);
         }
+        let shows = match projection {
+            Some(projection) => Shows::Parts(projection),
+            None if select == Some(Select::Count) => Shows::Nothing,
+            None if index.is_some_and(|index| !index.wants_all) => Shows::Projected,
+            None => Shows::Whole,
+        };
         Self {
             table,
-            wanted,
+            index,
+            sieve: Arc::new(Sieve { filter, shows, index: index.map(IndexView::lens) }),
+            limit,
             items: Vec::new(),
             scanned: 0,
             bytes: 0,
@@ -67,7 +86,7 @@ impl<'a> Page<'a> {
     }
 
     pub(super) fn index(&self) -> Option<&'a IndexView<'a>> {
-        self.wanted.index
+        self.index
     }
 
     pub(super) fn is_full(&self) -> bool {
@@ -82,7 +101,7 @@ impl<'a> Page<'a> {
     /// Returns what it costs to read items of this size.
     pub(super) fn cost(&self, bytes: usize, consistent: Option<bool>) -> Cost {
         let units = capacity::of_read(bytes, consistent);
-        match self.wanted.index {
+        match self.index {
             Some(index) => Cost::of_index(&index.schema.name, index.is_global, units),
             None => units.into(),
         }
@@ -90,93 +109,69 @@ impl<'a> Page<'a> {
 
     /// Returns how many items to read next.
     pub(super) fn room(&self) -> u32 {
-        self.wanted.limit.map_or(SLICE_ITEMS, |limit| limit.saturating_sub(self.scanned).clamp(1, SLICE_ITEMS))
+        self.limit.map_or(SIFTED_ITEMS, |limit| limit.saturating_sub(self.scanned).clamp(1, SIFTED_ITEMS))
     }
 
-    /// Evaluates a slice of items. Returns where to continue, unless the page is full or no items
-    /// remain.
-    pub(super) fn take<P>(
-        &mut self,
-        slice: impl IntoIterator<Item = Vec<Version>>,
-        next: Option<P>,
-    ) -> Result<Option<P>, ApiError> {
-        for versions in slice {
-            let newest = versions.into_iter().max_by_key(|version| version.rank());
-            let Some(bytes) = newest.and_then(|version| version.value) else { continue };
-            if self.wanted.index.is_some_and(|index| !index.keys.has_valid_key(&bytes)) {
-                continue;
-            }
-            let (size, shown) = self.evaluate(&bytes).map_err(failures::damaged)?;
-            if self.scanned > 0 && self.bytes + size > PAGE_MAX_BYTES {
+    /// Returns what the next read should do with its items.
+    pub(super) fn sifting(&self) -> Sifting {
+        Sifting { sieve: Arc::clone(&self.sieve), max_size: PAGE_MAX_BYTES.saturating_sub(self.bytes) }
+    }
+
+    /// Adds the rows of a slice, until the page is full.
+    pub(super) fn take(&mut self, rows: Vec<Row>) {
+        let mut last = None;
+        for Row { place, verdict } in rows {
+            let Verdict::Evaluated { size, shown, index_key } = verdict else { continue };
+            if self.scanned > 0 && self.bytes + size as usize > PAGE_MAX_BYTES {
                 self.is_full = true;
-                return Ok(None);
+                break;
             }
-            self.bytes += size;
+            self.bytes += size as usize;
             self.scanned += 1;
-            self.last = Some(bytes);
             self.items.extend(shown);
-            if self.wanted.limit == Some(self.scanned) {
+            last = Some((place, index_key));
+            if self.limit == Some(self.scanned) {
                 self.is_full = true;
-                return Ok(None);
+                break;
             }
         }
-        Ok(next)
+        if let Some((place, index_key)) = last {
+            self.last = Some(Position { key: Bytes::copy_from_slice(place.item_key()), index_key });
+        }
     }
 
-    /// Like [`take`](Self::take), for a slice in the table's order that covers the keys up to
-    /// `covered`. A short slice has run out of time, and ends a page that is late too.
-    pub(super) fn take_in_time(&mut self, slice: Vec<Vec<Version>>, covered: Option<&[u8]>) -> Result<(), ApiError> {
-        let is_late = slice.len() < self.room() as usize && self.began.elapsed() >= PASSING_MAX;
-        let covered = self.take(slice, covered)?;
+    /// Like [`take`](Self::take), for a slice that covers the table's keys up to `covered`. A short
+    /// slice has run out of time, and ends a page that is late too.
+    pub(super) fn take_in_time(&mut self, rows: Vec<Row>, covered: Option<&[u8]>) {
+        let is_late = rows.len() < self.room() as usize && self.began.elapsed() >= PASSING_MAX;
+        self.take(rows);
         // A place in an index needs attributes that a deleted item no longer has.
-        if let Some(key) = covered.filter(|_| is_late && self.wanted.index.is_none()) {
-            let key = Key::from_bytes(key).map_err(failures::damaged)?;
-            self.last = Some(self.table.key_attributes(&key).to_bytes());
+        if let Some(key) = covered.filter(|_| is_late && !self.is_full && self.index.is_none()) {
+            self.last = Some(Position { key: Bytes::copy_from_slice(key), index_key: None });
             self.is_full = true;
         }
-        Ok(())
     }
 
     /// Returns a value that changes whenever the page gets further.
-    pub(super) fn position(&self) -> Option<Bytes> {
+    pub(super) fn position(&self) -> Option<Position> {
         self.last.clone()
     }
 
     /// Returns the keys after which the next page resumes.
-    fn place(&self, stored: &[u8]) -> Result<Item, ApiError> {
-        let item = &Item::from_bytes(stored).map_err(failures::damaged)?;
-        match self.wanted.index {
-            Some(index) => Ok(index.place_attributes(item)),
-            None => Ok(self.table.key_attributes(&self.table.key_of(item).map_err(failures::damaged)?)),
+    fn place(&self, Position { key, index_key }: &Position) -> Result<Item, ApiError> {
+        let mut place = self.table.key_attributes(&Key::from_bytes(key).map_err(failures::damaged)?);
+        if let (Some(index), Some(index_key)) = (self.index, index_key) {
+            let attributes = index.keys.attributes_of(index_key).ok_or_else(|| failures::damaged(()))?;
+            for (name, value) in attributes {
+                place.insert(name, value);
+            }
         }
-    }
-
-    /// Returns the size that an item counts as, and its projection unless the filter rejects it.
-    fn evaluate(&self, stored: &Bytes) -> Result<(usize, Option<Bytes>), CodecError> {
-        let PageSpec { index, filter, projection, .. } = &self.wanted;
-        let narrow_index = index.filter(|index| index.schema.projection != Projected::All);
-        let projected =
-            narrow_index.map(|index| Item::select_encoded(stored, |name| index.projects(name))).transpose()?;
-        let in_index = projected.as_ref().unwrap_or(stored);
-        let size = Item::size_of_encoded(in_index)?;
-        // A local index reads the attributes that it lacks from the table.
-        let seen = if index.is_some_and(|index| index.is_global) { in_index } else { stored };
-        if let Some(filter) = filter
-            && !filter.holds(&Item::from_bytes(seen)?)
-        {
-            return Ok((size, None));
-        }
-        let shown = match projection {
-            Some(projection) => projection.apply_to_encoded(seen)?,
-            None if narrow_index.is_some_and(|index| !index.wants_all) => in_index.clone(),
-            None => stored.clone(),
-        };
-        Ok((size, Some(shown)))
+        Ok(place)
     }
 
     pub(super) fn finish(self, consistent: Option<bool>) -> Result<Found, ApiError> {
         request_scope::note_items(self.scanned.into(), self.items.len() as u64);
-        let last = self.last.as_deref().filter(|_| self.is_full).map(|last| self.place(last)).transpose()?;
+        let last = self.last.as_ref().filter(|_| self.is_full).map(|last| self.place(last)).transpose()?;
         let cost = self.cost(self.bytes, consistent);
         Ok(Found { items: self.items, scanned: self.scanned, last, cost })
     }

@@ -12,7 +12,9 @@ use slipring_item::expression::{
 use slipring_item::{Key, KeyValue};
 use slipring_messages::client;
 use slipring_messages::client::ScanCursor;
-use slipring_messages::index::{EventualIndexQuery, QueryIndex};
+use slipring_messages::index::QueryIndex;
+use slipring_messages::search::{SearchPlace, Slice};
+use slipring_messages::sift::{Rows, Sift};
 
 use super::index_view::IndexView;
 use super::page::{Found, Page, PageSpec};
@@ -75,7 +77,8 @@ impl Store {
             let (filter, limit) = (filter.or(old_filter), query.limit);
             index.check_projection(projection.as_ref())?;
             index.check_filter(filter.as_ref())?;
-            let mut page = Page::new(&table, PageSpec { index: Some(&index), filter, projection, limit });
+            let mut page =
+                Page::new(&table, PageSpec { index: Some(&index), filter, projection, select: query.select, limit });
             self.read_index(&mut page, &index, range, partitions, query.consistent_read).await?;
             return page.finish(query.consistent_read);
         }
@@ -92,7 +95,7 @@ impl Store {
             range = range.after(start_within(&table, &keys, start)?.to_bytes());
         }
         let (filter, limit) = (filter.or(old_filter), query.limit);
-        let mut page = Page::new(&table, PageSpec { index: None, filter, projection, limit });
+        let mut page = Page::new(&table, PageSpec { index: None, filter, projection, select: query.select, limit });
         self.read_partition(&mut page, &keys.partition, range, query.consistent_read).await?;
         page.finish(query.consistent_read)
     }
@@ -102,31 +105,37 @@ impl Store {
         &self,
         page: &mut Page<'_>,
         partition: &KeyValue,
-        mut range: KeyRange,
+        range: KeyRange,
         consistent: Option<bool>,
     ) -> Result<(), ApiError> {
         let table = page.table;
         let partition_key = Key { partition: partition.clone(), sort: None }.partition_bytes();
+        let query = client::Query {
+            trace: self.traces.current(),
+            table: table.binding(),
+            partition_key,
+            range,
+            limit: page.room(),
+            r: table.replicas_to_read(consistent),
+            timeout_ms: None,
+        };
+        self.fill(page, Slice::Key(query), consistent).await
+    }
+
+    /// Reads the slice, and those that follow it, until the page is full.
+    async fn fill(&self, page: &mut Page<'_>, mut slice: Slice, consistent: Option<bool>) -> Result<(), ApiError> {
         loop {
-            let message = client::Query {
-                trace: self.traces.current(),
-                table: table.binding(),
-                partition_key: partition_key.clone(),
-                range: range.clone(),
-                limit: page.room(),
-                r: table.replicas_to_read(consistent),
-                timeout_ms: None,
+            let sift = Sift { slice: slice.clone(), sifting: page.sifting(), is_eventual: consistent != Some(true) };
+            let Rows { rows, next } = self.sift.send(sift).await?.map_err(failures::of_index_query)?;
+            let covered = match (&slice, &next) {
+                (Slice::Key(_), Some(SearchPlace::After(key))) => Some(key.as_ref()),
+                (Slice::Scan(_), Some(SearchPlace::Scanned(cursor))) => cursor.after.as_ref().map(RecordKey::key),
+                _ => None,
             };
-            let reply = match consistent {
-                Some(true) => self.query.send(message).await?,
-                _ => self.eventual_query.send(client::EventualQuery { query: message }).await?,
-            };
-            let reply = reply.map_err(failures::of_get)?;
-            page.take_in_time(reply.items, reply.next.as_deref())?;
-            match reply.next.filter(|_| !page.is_full()) {
-                Some(last) => range = range.after(last),
-                None => return Ok(()),
-            }
+            page.take_in_time(rows, covered);
+            let Some(next) = next.filter(|_| !page.is_full()) else { return Ok(()) };
+            slice.go_on(next);
+            slice.set_limit(page.room());
         }
     }
 
@@ -157,7 +166,10 @@ impl Store {
         let index = scan.index_name.as_ref();
         let index = index.map(|name| IndexView::find(&table, name, scan.select, scan.consistent_read)).transpose()?;
         index.as_ref().map_or(Ok(()), |index| index.check_projection(projection.as_ref()))?;
-        let mut page = Page::new(&table, PageSpec { index: index.as_ref(), filter, projection, limit: scan.limit });
+        let mut page = Page::new(
+            &table,
+            PageSpec { index: index.as_ref(), filter, projection, select: scan.select, limit: scan.limit },
+        );
         self.read_segment(&mut page, &segment, scan.exclusive_start_key.as_ref(), scan.consistent_read).await?;
         page.finish(scan.consistent_read)
     }
@@ -183,28 +195,16 @@ impl Store {
             let start = index.map_or(Ok(start.clone()), |index| index.start_in_table(start))?;
             cursor = segment.resumed(table, &start)?;
         }
-        loop {
-            let message = client::Scan {
-                trace: self.traces.current(),
-                table: table.binding(),
-                cursor: Some(cursor.clone()),
-                until: Some(until),
-                limit: page.room(),
-                r: table.replicas_to_read(consistent),
-                timeout_ms: None,
-            };
-            let reply = match consistent {
-                Some(true) => self.scan.send(message).await?,
-                _ => self.eventual_scan.send(client::EventualScan { scan: message }).await?,
-            };
-            let reply = reply.map_err(failures::of_get)?;
-            let covered = reply.next.as_ref().and_then(|next| next.after.as_ref());
-            page.take_in_time(reply.items, covered.map(RecordKey::key))?;
-            match reply.next.filter(|_| !page.is_full()) {
-                Some(next) => cursor = next,
-                None => return Ok(()),
-            }
-        }
+        let scan = client::Scan {
+            trace: self.traces.current(),
+            table: table.binding(),
+            cursor: Some(cursor),
+            until: Some(until),
+            limit: page.room(),
+            r: table.replicas_to_read(consistent),
+            timeout_ms: None,
+        };
+        self.fill(page, Slice::Scan(scan), consistent).await
     }
 
     /// Fills the page with items in the order of an index.
@@ -212,32 +212,22 @@ impl Store {
         &self,
         page: &mut Page<'_>,
         index: &IndexView<'_>,
-        mut range: KeyRange,
+        range: KeyRange,
         partitions: Option<[PartitionId; 2]>,
         consistent: Option<bool>,
     ) -> Result<(), ApiError> {
-        loop {
-            let message = QueryIndex {
-                trace: self.traces.current(),
-                table: page.table.binding(),
-                index: index.schema.name.clone(),
-                partitions,
-                range: range.clone(),
-                limit: page.room(),
-                r: page.table.replicas_to_read(consistent),
-                timeout_ms: None,
-                reports_cost: false,
-            };
-            let reply = match consistent {
-                Some(true) => self.query_index.send(message).await?,
-                _ => self.eventual_index_query.send(EventualIndexQuery { query: message }).await?,
-            };
-            let reply = reply.map_err(failures::of_index_query)?;
-            match page.take(reply.items.into_iter().map(|item| item.versions), reply.next)? {
-                Some(last) => range = range.after(last),
-                None => return Ok(()),
-            }
-        }
+        let query = QueryIndex {
+            trace: self.traces.current(),
+            table: page.table.binding(),
+            index: index.schema.name.clone(),
+            partitions,
+            range,
+            limit: page.room(),
+            r: page.table.replicas_to_read(consistent),
+            timeout_ms: None,
+            reports_cost: false,
+        };
+        self.fill(page, Slice::Index(query), consistent).await
     }
 }
 

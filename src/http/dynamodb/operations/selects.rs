@@ -12,7 +12,8 @@ use slipring_dynamo::key_range::KeyRange;
 use slipring_item::expression::{Condition, KeySelection, KeySpan};
 use slipring_item::partiql::{CHARS_MAX, Select};
 use slipring_item::{IndexKeys, Item, Key, KeyValue};
-use slipring_messages::client::{QueryRanges, QueryReply};
+use slipring_messages::client::QueryRanges;
+use slipring_messages::sift::{self, SiftMany};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::capacity::Cost;
@@ -97,8 +98,13 @@ impl Store {
         let (part, start) = resumed(request.next_token.as_deref(), belongs_to)?;
         let kind = if plan.is_some() { LargeRead::Query } else { LargeRead::Scan };
         let _turn = self.large_reads.admit(kind).await.map_err(failures::of_get)?;
-        let wanted =
-            PageSpec { index: index.as_ref(), filter: condition.cloned(), projection: None, limit: request.limit };
+        let wanted = PageSpec {
+            index: index.as_ref(),
+            filter: condition.cloned(),
+            projection: None,
+            select: None,
+            limit: request.limit,
+        };
         let mut page = Page::new(table, wanted);
         let (end, cost) = match &plan {
             Some(plan) => self.read_by_key(&mut page, plan, (part, start), consistent).await?,
@@ -169,7 +175,7 @@ impl Store {
         page: &Page<'_>,
         reads: &[RangeRead<'_>],
         consistent: Option<bool>,
-    ) -> Result<Vec<QueryReply>, ApiError> {
+    ) -> Result<Vec<sift::Rows<Bytes>>, ApiError> {
         let placed = |read: &RangeRead<'_>| {
             let key = Key { partition: read.partition.clone(), sort: None };
             (page.table.partition_of(&key), read.range.clone())
@@ -182,7 +188,7 @@ impl Store {
             r: page.table.replicas_to_read(consistent),
             is_eventual: consistent != Some(true),
         };
-        self.query_ranges.send(query).await?.map_err(failures::of_get)
+        self.sift_many.send(SiftMany { query, sifting: page.sifting() }).await?.map_err(failures::of_get)
     }
 
     /// Adds a range to the page. Its `beginning` may have been read ahead.
@@ -190,15 +196,16 @@ impl Store {
         &self,
         page: &mut Page<'_>,
         read: &RangeRead<'_>,
-        beginning: Option<QueryReply>,
+        beginning: Option<sift::Rows<Bytes>>,
         consistent: Option<bool>,
     ) -> Result<(), ApiError> {
         let mut range = read.range.clone();
         if let Some(index) = page.index() {
             return self.read_index(page, index, range, index.partitions(read.partition), consistent).await;
         }
-        if let Some(QueryReply { items, next }) = beginning {
-            let Some(last) = page.take(items, next)? else { return Ok(()) };
+        if let Some(sift::Rows { rows, next }) = beginning {
+            page.take(rows);
+            let Some(last) = next.filter(|_| !page.is_full()) else { return Ok(()) };
             range = range.after(last);
         }
         self.read_partition(page, read.partition, range, consistent).await

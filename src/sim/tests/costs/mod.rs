@@ -8,6 +8,7 @@ mod copies;
 mod index_builds;
 mod progress;
 mod requests;
+mod sifts;
 mod slow_replicas;
 mod table_life;
 mod zone_reads;

@@ -1,0 +1,205 @@
+//! The coordinator's handlers of queries and scans.
+
+use std::rc::Rc;
+
+use actix::{Handler, Recipient, ResponseFuture};
+use bytes::Bytes;
+use slipring_messages::Overloaded;
+use slipring_messages::client::{
+    EventualQuery, EventualScan, GetError, Query, QueryRanges, QueryReply, Scan, ScanReply,
+};
+use slipring_messages::cluster::LinksChanged;
+use slipring_messages::index::{EventualIndexQuery, IndexedItem, QueryIndex, QueryIndexError, QueryIndexReply};
+use slipring_messages::replica::ScanRanges;
+use slipring_messages::search::Slice;
+use slipring_messages::sift::{Row, Rows, Sift, SiftMany, SurveyPartitions};
+use slipring_messages::together::Together;
+use slipring_messages::transaction::ReadRecords;
+use slipring_metrics::{Outcome, ReadReply};
+use slipring_system::boxed_task::spawn_boxed;
+
+use super::ReplicationCoordinator;
+use crate::coordinator::coordinate_index::coordinate_index;
+use crate::coordinator::coordinate_scan::{Pager, Reading};
+use crate::coordinator::coordination::Coordination;
+use crate::coordinator::scan_ranges::scan_ranges;
+use crate::coordinator::survey::survey_shards;
+
+impl ReplicationCoordinator {
+    /// Admits a scan or a query, and counts it as this kind of request.
+    fn admit_page<T: 'static, E: From<Overloaded> + 'static>(
+        &self,
+        kind: &'static str,
+        timeout_ms: Option<u32>,
+        outcome: fn(&Result<T, E>) -> Outcome,
+        read: impl AsyncFnOnce(Pager, Rc<Coordination>) -> Result<T, E> + 'static,
+    ) -> ResponseFuture<Result<T, E>> {
+        let (begun, pager) = (self.begin(1, timeout_ms), self.pager.clone());
+        let measured = self.metrics.request(kind);
+        Box::pin(async move {
+            let reply = match begun {
+                Ok(cx) => read(pager, cx).await,
+                Err(overloaded) => Err(overloaded.into()),
+            };
+            measured.finish(outcome(&reply));
+            reply
+        })
+    }
+
+    fn read_page<T: ReadReply + 'static>(
+        &self,
+        kind: &'static str,
+        timeout_ms: Option<u32>,
+        read: impl AsyncFnOnce(Pager, Rc<Coordination>) -> Result<T, GetError> + 'static,
+    ) -> ResponseFuture<Result<T, GetError>> {
+        self.admit_page(kind, timeout_ms, Outcome::of_get, read)
+    }
+
+    fn query_index(
+        &self,
+        query: QueryIndex,
+        is_eventual: bool,
+    ) -> ResponseFuture<Result<QueryIndexReply, QueryIndexError>> {
+        self.admit_page("query", query.timeout_ms, Outcome::of_index_query, async move |pager, cx| {
+            let (reports_cost, found) = (query.reports_cost, pager.collector(query.limit, None));
+            let (Rows { rows, next }, cost) = coordinate_index(cx, query, is_eventual, found).await?;
+            let item =
+                |row: Row| Some(IndexedItem { place: row.place.into_entry()?, versions: row.verdict.into_versions() });
+            Ok(QueryIndexReply {
+                items: rows.into_iter().filter_map(item).collect(),
+                next,
+                cost: reports_cost.then_some(cost),
+            })
+        })
+    }
+}
+
+impl Handler<Scan> for ReplicationCoordinator {
+    type Result = ResponseFuture<Result<ScanReply, GetError>>;
+
+    fn handle(&mut self, scan: Scan, _: &mut Self::Context) -> Self::Result {
+        self.read_page("scan", scan.timeout_ms, async |pager, cx| {
+            pager.scan(cx, scan, Reading::default()).await.map(ScanReply::from)
+        })
+    }
+}
+
+impl Handler<EventualScan> for ReplicationCoordinator {
+    type Result = ResponseFuture<Result<ScanReply, GetError>>;
+
+    fn handle(&mut self, EventualScan { scan }: EventualScan, _: &mut Self::Context) -> Self::Result {
+        self.read_page("scan", scan.timeout_ms, async |pager, cx| {
+            pager.scan(cx, scan, Reading::EVENTUAL).await.map(ScanReply::from)
+        })
+    }
+}
+
+/// An internal scan, which is not counted as a client request.
+impl Handler<ReadRecords> for ReplicationCoordinator {
+    type Result = ResponseFuture<Result<ScanReply, GetError>>;
+
+    fn handle(&mut self, ReadRecords(scan): ReadRecords, _: &mut Self::Context) -> Self::Result {
+        let (begun, pager) = (self.begin(1, scan.timeout_ms), self.pager.clone());
+        Box::pin(async move { pager.scan(begun?, scan, Reading::default()).await.map(ScanReply::from) })
+    }
+}
+
+impl Handler<Query> for ReplicationCoordinator {
+    type Result = ResponseFuture<Result<QueryReply, GetError>>;
+
+    fn handle(&mut self, query: Query, _: &mut Self::Context) -> Self::Result {
+        self.read_page("query", query.timeout_ms, async |pager, cx| {
+            pager.query(cx, query, Reading::default()).await.map(QueryReply::from)
+        })
+    }
+}
+
+impl Handler<EventualQuery> for ReplicationCoordinator {
+    type Result = ResponseFuture<Result<QueryReply, GetError>>;
+
+    fn handle(&mut self, EventualQuery { query }: EventualQuery, _: &mut Self::Context) -> Self::Result {
+        self.read_page("query", query.timeout_ms, async |pager, cx| {
+            pager.query(cx, query, Reading::EVENTUAL).await.map(QueryReply::from)
+        })
+    }
+}
+
+impl Handler<QueryRanges> for ReplicationCoordinator {
+    type Result = ResponseFuture<Result<Vec<QueryReply>, GetError>>;
+
+    fn handle(&mut self, query: QueryRanges, _: &mut Self::Context) -> Self::Result {
+        self.read_page("query", None, async |pager, cx| {
+            let ranges = pager.query_ranges(cx, query, None).await?;
+            Ok(ranges.into_iter().map(QueryReply::from).collect())
+        })
+    }
+}
+
+impl Handler<Sift> for ReplicationCoordinator {
+    type Result = ResponseFuture<Result<Rows, QueryIndexError>>;
+
+    fn handle(&mut self, sift: Sift, _: &mut Self::Context) -> Self::Result {
+        let (kind, timeout_ms) = match &sift.slice {
+            Slice::Key(query) => ("query", query.timeout_ms),
+            Slice::Index(query) => ("query", query.timeout_ms),
+            Slice::Scan(scan) => ("scan", scan.timeout_ms),
+        };
+        self.admit_page(kind, timeout_ms, Outcome::of_index_query, async |pager, cx| pager.sift(cx, sift).await)
+    }
+}
+
+impl Handler<SiftMany> for ReplicationCoordinator {
+    type Result = ResponseFuture<Result<Vec<Rows<Bytes>>, GetError>>;
+
+    fn handle(&mut self, SiftMany { query, sifting }: SiftMany, _: &mut Self::Context) -> Self::Result {
+        self.read_page("query", None, async move |pager, cx| pager.query_ranges(cx, query, Some(&sifting)).await)
+    }
+}
+
+/// Another coordinator asks this node as a replica. The ranges may belong to any of its shards.
+impl Handler<Together<ScanRanges>> for ReplicationCoordinator {
+    type Result = ();
+
+    fn handle(&mut self, Together { requests, answers }: Together<ScanRanges>, _: &mut Self::Context) {
+        let (budget, time_slice) = (self.pager.budget, self.request_timeout / 8);
+        for (at, scan) in requests.into_iter().enumerate() {
+            let (replicas, reply) = (Rc::clone(&self.replicas), answers.to(at));
+            spawn_boxed(async move { reply.give(scan_ranges(&replicas, scan, budget, time_slice).await) });
+        }
+    }
+}
+
+impl Handler<Together<SurveyPartitions>> for ReplicationCoordinator {
+    type Result = ();
+
+    fn handle(&mut self, Together { requests, answers }: Together<SurveyPartitions>, _: &mut Self::Context) {
+        for (at, survey) in requests.into_iter().enumerate() {
+            let (replicas, reply) = (Rc::clone(&self.replicas), answers.to(at));
+            spawn_boxed(async move { reply.give(survey_shards(replicas, survey).await) });
+        }
+    }
+}
+
+impl Handler<LinksChanged<Recipient<Together<ScanRanges>>>> for ReplicationCoordinator {
+    type Result = ();
+
+    fn handle(&mut self, changed: LinksChanged<Recipient<Together<ScanRanges>>>, _: &mut Self::Context) {
+        self.pager.peers = Rc::new(changed.0);
+    }
+}
+
+impl Handler<QueryIndex> for ReplicationCoordinator {
+    type Result = ResponseFuture<Result<QueryIndexReply, QueryIndexError>>;
+
+    fn handle(&mut self, query: QueryIndex, _: &mut Self::Context) -> Self::Result {
+        self.query_index(query, false)
+    }
+}
+
+impl Handler<EventualIndexQuery> for ReplicationCoordinator {
+    type Result = ResponseFuture<Result<QueryIndexReply, QueryIndexError>>;
+
+    fn handle(&mut self, EventualIndexQuery { query }: EventualIndexQuery, _: &mut Self::Context) -> Self::Result {
+        self.query_index(query, true)
+    }
+}

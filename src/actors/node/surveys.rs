@@ -1,0 +1,48 @@
+//! Says which partitions hold anything of a table, and where their logs end. It reads no disk.
+
+use actix::Handler;
+use slipring_dynamo::leaders::log::LogId;
+use slipring_item::TableSchema;
+use slipring_messages::replica::ReadReplicaError;
+use slipring_messages::sift::{Occupied, SurveyPartitions};
+use slipring_messages::together::Together;
+
+use super::Node;
+
+impl Node {
+    fn survey(
+        &self,
+        SurveyPartitions { epoch, table, partitions, .. }: &SurveyPartitions,
+    ) -> Result<Occupied, ReadReplicaError> {
+        if let Some(stale) = self.ring.refuses_any(partitions, table, *epoch) {
+            return Err(stale.into());
+        }
+        let votes = self.records.votes();
+        votes.check_partitions(partitions)?;
+        let tallied = self.records.census().totals().partitions_of(table);
+        let id = TableSchema::stored_id(table).unwrap_or_default();
+        let mut occupied = Occupied::new();
+        for partition in partitions.iter().filter(|partition| self.records.owns(*partition)) {
+            let log = LogId { partition, table: id };
+            let is_vacant = !tallied.is_some_and(|tallied| tallied.contains(partition))
+                && self.logs.is_in_records(log)
+                && self.records.is_counted(partition)
+                && !votes.lacks_a_record(partition, table);
+            if !is_vacant {
+                occupied.push((partition, self.logs.end_of(log).ok_or(ReadReplicaError::Unfilled)?));
+            }
+        }
+        Ok(occupied)
+    }
+}
+
+impl Handler<Together<SurveyPartitions>> for Node {
+    type Result = ();
+
+    fn handle(&mut self, Together { requests, answers }: Together<SurveyPartitions>, _: &mut Self::Context) {
+        for (at, survey) in requests.iter().enumerate() {
+            self.metrics.load.count_replica_operation(survey.trace);
+            answers.give(at, self.survey(survey));
+        }
+    }
+}

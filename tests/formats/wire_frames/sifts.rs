@@ -1,0 +1,75 @@
+//! The messages with which one replica filters and projects.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use slipring::dynamo::indexes::entry::EntryPlace;
+use slipring::dynamo::key_range::KeyRange;
+use slipring::dynamo::leaders::log::{Ballot, Position};
+use slipring::dynamo::record_key::RecordKey;
+use slipring::dynamo::ring::PartitionId;
+use slipring::dynamo::versions::siblings::Siblings;
+use slipring::item::expression::{Condition, DocumentPath, Projection};
+use slipring::item::{IndexKeys, KeyAttribute, KeyKind};
+use slipring::messages::TraceId;
+use slipring::messages::index::{IndexSlice, ReadIndex, ReadIndexError};
+use slipring::messages::replica::{ReadReplicaError, ScanRanges, ScanSlice};
+use slipring::messages::sieve::{IndexLens, Shows, Sieve, Sifted, Verdict};
+use slipring::messages::sift::{SiftIndex, SiftOrder, SiftRanges, Sifting, SurveyPartitions};
+
+use super::Records;
+
+const TABLE: &str = "orders#4";
+const PARTITION: PartitionId = PartitionId(17);
+const END: Position = Position { ballot: Ballot { fence: 3, attempt: 1 }, index: 12 };
+
+fn keys() -> IndexKeys {
+    IndexKeys { partition: vec![KeyAttribute { name: "city".to_owned(), kind: KeyKind::S }], sort: Vec::new() }
+}
+
+fn order(shows: Shows) -> SiftOrder {
+    let index = IndexLens { keys: keys(), projected: Some(["city".to_owned()].into()), is_local: true };
+    let sieve = Sieve { filter: Some(Condition::from_plain_text("n = 7").unwrap()), shows, index: Some(index) };
+    let sifting = Sifting { sieve: Arc::new(sieve), max_size: 1 << 20 };
+    SiftOrder { sifting, now_ms: 1_000, log_ends: vec![(PARTITION, END)] }
+}
+
+pub fn operations(records: &mut Records) {
+    let (trace, epoch, table) = (TraceId(7), 3, TABLE.to_owned());
+    let key = RecordKey::new(PARTITION, TABLE, b"k");
+    let evaluated = Verdict::Evaluated { size: 9, shown: Some("item".into()), index_key: Some(Bytes::from("Oslo")) };
+    let judged = [Verdict::Hidden, evaluated, Verdict::Versions(Vec::new())].map(Sifted::Judged);
+    let all: Vec<Sifted> = judged.into_iter().chain([Sifted::Gone, Siblings::default().into()]).collect();
+
+    let ranges = vec![(PARTITION, KeyRange::default())];
+    let scan =
+        ScanRanges { trace, epoch, table: table.clone(), ranges, limit: 300, max_bytes: 4096, is_consistent: true };
+    let parts = Shows::Parts(Projection::new(vec![DocumentPath::attribute("city")]));
+    let found = all.iter().map(|record| (key.clone(), record.clone())).collect();
+    let slice = ScanSlice { records: found, covers_up_to: Some(key.clone()), has_gaps: false };
+    records.operation(
+        &SiftRanges { scan: scan.clone(), order: order(parts) },
+        &vec![slice],
+        &[ReadReplicaError::Unfilled],
+    );
+    for (name, shows) in [("whole", Shows::Whole), ("count", Shows::Nothing), ("versions", Shows::Versions)] {
+        records.another(name, &SiftRanges { scan: scan.clone(), order: order(shows) });
+    }
+
+    let (partitions, range) = ([PARTITION].into_iter().collect(), KeyRange::default());
+    let read = ReadIndex {
+        trace,
+        epoch,
+        table: table.clone(),
+        index: keys().id(),
+        partitions,
+        range,
+        limit: 20,
+        may_lag: false,
+    };
+    let slice = IndexSlice { found: vec![(EntryPlace::new(b"Oslo", &key), Sifted::Gone)], ..IndexSlice::default() };
+    records.operation(&SiftIndex { read, order: order(Shows::Projected) }, &slice, &[ReadIndexError::Building]);
+
+    let survey = SurveyPartitions { trace, epoch, table, partitions: [PARTITION].into_iter().collect() };
+    records.operation(&survey, &vec![(PARTITION, END)], &[ReadReplicaError::Unfilled]);
+}
