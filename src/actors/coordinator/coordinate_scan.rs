@@ -3,6 +3,8 @@
 //! The reads grow with what they pass in vain: the more tombstones, the longer the next slice, and
 //! the emptier the ranges, the more are read at once. A page ends early when half its time is up.
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -12,6 +14,7 @@ use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::replicas::read_kind::ReadKind;
 use slipring_dynamo::ring::PartitionId;
 use slipring_dynamo::versions::siblings::{Siblings, Version};
+use slipring_item::{TableId, TableSchema};
 use slipring_memory::SLICE_ITEMS;
 use slipring_messages::client::{GetError, Query, QueryRanges, Scan, ScanCursor};
 use slipring_messages::index::QueryIndexError;
@@ -50,6 +53,9 @@ pub(super) struct Pager {
     pub(super) budget: PageBudget,
     pub(super) peers: RangePeers,
     pub(super) readers: Option<Arc<dyn Readers>>,
+    /// The tables in which the last query that asked for many items has found them. A limit alone
+    /// says little about the size of a collection.
+    pub(super) with_long_queries: Rc<RefCell<BTreeSet<TableId>>>,
 }
 
 /// How a request wants its range to be read.
@@ -122,7 +128,20 @@ impl Pager {
         if reading.is_eventual {
             reader.trust_current_replicas();
         }
+        let table = TableSchema::stored_id(&reader.table).filter(|_| query.limit > SLICE_ITEMS);
+        page.is_long = table.is_some_and(|table| self.with_long_queries.borrow().contains(&table));
+        if page.is_long {
+            reader.survey_unless_current(partition);
+        }
         page.fill(reader, &mut std::iter::once((partition, query.range))).await?;
+        if let Some(table) = table {
+            let mut tables = self.with_long_queries.borrow_mut();
+            if page.found.rows.len() >= SLICE_ITEMS as usize {
+                tables.insert(table)
+            } else {
+                tables.remove(&table)
+            };
+        }
         Ok(Rows { rows: page.found.rows, next: page.last.as_ref().map(item_key) })
     }
 

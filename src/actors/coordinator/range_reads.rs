@@ -145,6 +145,14 @@ impl RangeReader {
         self.trusts_current = self.terms.has_leader();
     }
 
+    /// Lets a survey spare a replica, if an eventually consistent read would need a majority.
+    pub(super) fn survey_unless_current(&mut self, partition: PartitionId) {
+        if self.trusts_current {
+            let terms = self.cx.eventually(self.terms, &self.table, partition);
+            self.trusts_current = terms.or_majority().is_some();
+        }
+    }
+
     pub(super) fn half_time(&self) -> Instant {
         let now = Instant::now();
         now + self.cx.deadline.saturating_duration_since(now) / 2

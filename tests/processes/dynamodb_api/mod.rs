@@ -4,6 +4,7 @@ mod changes_in_turn;
 mod clients;
 mod compatibility;
 mod exports_and_imports;
+mod filtered_scans;
 mod hostile_requests;
 mod indexes;
 mod items_expire;

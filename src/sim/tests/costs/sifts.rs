@@ -220,6 +220,20 @@ fn a_scan_reads_each_record_once_and_sends_none_that_it_rejects() {
     });
 }
 
+#[test]
+fn a_long_query_reads_each_record_once_even_if_its_log_is_rarely_read() {
+    measure(&plan(8), async |scene| {
+        put_all(scene, 0, &Vec::from_iter((0..LONG).map(|sort| key("long", sort))), "v").await;
+        let values = json!({":k": {"S": "long"}});
+        let query =
+            json!({"TableName": TABLE, "KeyConditionExpression": "k = :k", "ExpressionAttributeValues": values});
+        scene.call(Operation::Query, query.clone()).await;
+        rest().await;
+        let cost = scene.cost_of(scene.call(Operation::Query, query)).await;
+        assert!(cost.records_read < u64::from(LONG) + 40, "{cost:?}");
+    });
+}
+
 /// The node 0 gets the entries of the other leaders late, but the replies to its own requests in time.
 #[test]
 fn a_replica_that_lags_shows_every_acknowledged_write() {
