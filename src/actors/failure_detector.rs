@@ -13,7 +13,7 @@ use actix::{Actor, Addr, AsyncContext, Context, Handler, MessageResult, Recipien
 use bytes::{Bytes, BytesMut};
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
-use slipring_dynamo::failure_detection::link_matrix::{LinkMatrix, LinkRow, ROW_INTERVAL};
+use slipring_dynamo::failure_detection::link_matrix::{LinkMatrix, LinkRow, Occasion, ROW_INTERVAL};
 use slipring_dynamo::failure_detection::own_time::{OwnTime, TICK};
 use slipring_dynamo::failure_detection::standing::Standings;
 use slipring_dynamo::failure_detection::swim::{DetectionSpeed, Effects, Life, PeerState, Swim, Transition};
@@ -82,7 +82,7 @@ impl FailureDetector {
             time: OwnTime::starting_at(Duration::ZERO, parts.speed.probe_timeout),
             swim: Swim::new(parts.own.clone(), parts.members.clone(), parts.speed, rng),
             standings: Standings::new(peers, parts.control_thread + 1),
-            matrix: LinkMatrix::default(),
+            matrix: LinkMatrix::new(parts.own.node.clone()),
             watches: BTreeMap::new(),
             rows: 0,
             row_due: Duration::ZERO,
@@ -132,6 +132,7 @@ impl FailureDetector {
         if self.row_due <= now {
             self.row_due = now + ROW_INTERVAL;
             self.describe_links(now);
+            self.push_rows(now, own);
         }
         let effects = self.swim.tick(own_now);
         self.apply_effects(effects, None, own);
@@ -143,6 +144,16 @@ impl FailureDetector {
         let Life { node, generation } = self.swim.own().clone();
         let row = LinkRow { from: node, revision: (generation, self.rows), links: self.standings.sights() };
         self.matrix.take(row, now);
+    }
+
+    /// Sends one row to each peer that cannot wait for the next gossip.
+    fn push_rows(&mut self, now: Duration, own: &Addr<Self>) {
+        let peers = self.parts.peers.keys();
+        let due: Vec<NodeId> =
+            peers.filter(|node| self.matrix.due_for(node, Occasion::Push, now).is_some()).cloned().collect();
+        for node in due {
+            self.send(&node, Vec::new(), own);
+        }
     }
 
     /// Sends the datagrams and reports the state changes. Datagrams for `asking` are returned
@@ -221,7 +232,7 @@ impl FailureDetector {
     }
 
     fn rumours_for(&mut self, node: &NodeId, datagrams: Vec<Bytes>) -> Rumours {
-        let row = self.matrix.next_to_pass_on(self.now());
+        let row = self.matrix.next_for(node, self.now());
         let from = self.parts.own.node.clone();
         let rumours = Rumours { from, datagrams, known: self.swim.known(node), row };
         let mut frame = BytesMut::new();
@@ -281,6 +292,7 @@ impl Handler<PeerUp> for FailureDetector {
             self.watches.entry(node.clone()).or_default().connected(millis(self.began.elapsed()));
         }
         if worker == self.parts.control_thread {
+            self.matrix.reconnected(&node);
             let effects = self.swim.introduce_to(&node);
             self.apply_effects(effects, None, &ctx.address());
         }

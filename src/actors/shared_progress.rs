@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 use std::time::Duration;
 
-use slipring_dynamo::leaders::progress_board::ProgressBoard;
+use slipring_dynamo::leaders::progress_board::{ProgressBoard, Scope};
 
 use crate::boot_clock::BootClock;
 
@@ -32,6 +32,10 @@ impl SharedProgress {
 
     pub(crate) fn board(&self) -> RwLockReadGuard<'_, ProgressBoard> {
         self.board.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn prepare_round(&self, scope: &Scope) {
+        self.board.write().unwrap_or_else(PoisonError::into_inner).prepare_for(scope);
     }
 
     pub(crate) fn end_round<T>(&self, record: impl FnOnce(&mut ProgressBoard) -> T) -> T {

@@ -16,8 +16,9 @@ use slipring::console::simulator;
 use slipring::dynamo::failure_detection::swim::DetectionSpeed;
 use slipring::sim::experiment::Experiment;
 use slipring::sim::{
-    Cast, Defect, Delay, Overload, OverloadFigures, Plan, Report, SimError, measure_detection, measure_sickness,
-    measure_zones, run, run_liveness, run_overload, run_plan, run_triggers, run_with_drawn_zones, sweep_with,
+    Cast, Defect, Delay, FleetCosts, Overload, OverloadFigures, Plan, Report, SimError, measure_detection,
+    measure_fleet, measure_sickness, measure_zones, run, run_fleet, run_liveness, run_overload, run_plan, run_triggers,
+    run_with_drawn_zones, sweep_with,
 };
 
 #[global_allocator]
@@ -94,6 +95,19 @@ enum Command {
     },
     /// Measure the round trips between three zones, and how long the loss of one stops writes
     Zones {
+        /// The seed: the same one gives the same outcome
+        #[arg(long, default_value_t = 1)]
+        seed: u64,
+    },
+    /// Count the messages and bytes of requests in clusters of several sizes, and print a table
+    Fleet {
+        /// How many nodes; several, by commas
+        #[arg(long, value_delimiter = ',', default_value = "3,12,48")]
+        #[arg(value_parser = clap::value_parser!(u8).range(3..=200))]
+        nodes: Vec<u8>,
+        /// Let each cluster grow, lose a zone and be restarted node by node instead (exit code 9)
+        #[arg(long)]
+        life: bool,
         /// The seed: the same one gives the same outcome
         #[arg(long, default_value_t = 1)]
         seed: u64,
@@ -209,6 +223,8 @@ fn main() -> ExitCode {
         Command::Sickness { seed } => sickness(seed),
         Command::Overload { variants, seed, timeline } => overload(variants, seed, timeline),
         Command::Zones { seed } => zones(seed),
+        Command::Fleet { nodes, life: false, seed } => fleet_costs(&nodes, seed),
+        Command::Fleet { nodes, life: true, seed } => fleet_lives(&nodes, seed),
         Command::Serve { listen } => return serve(listen),
         Command::Worker => return simulator::work(),
     };
@@ -411,6 +427,34 @@ fn overload(variants: Vec<Overload>, seed: u64, timeline: bool) -> Result<bool, 
 fn zones(seed: u64) -> Result<bool, SimError> {
     println!("{}", measure_zones(seed)?);
     Ok(true)
+}
+
+fn fleet_costs(sizes: &[u8], seed: u64) -> Result<bool, SimError> {
+    println!("{}", FleetCosts::heading());
+    for has_zones in [false, true] {
+        for &nodes in sizes {
+            match measure_fleet(seed, nodes.into(), has_zones)? {
+                Ok(costs) => println!("{costs}"),
+                Err(what) => {
+                    println!("on {nodes} nodes, {what}");
+                    return Ok(false);
+                }
+            }
+        }
+    }
+    Ok(true)
+}
+
+fn fleet_lives(sizes: &[u8], seed: u64) -> Result<bool, SimError> {
+    let mut has_held = true;
+    for &nodes in sizes {
+        let Report { writes, acknowledged, reads, simulated_ms, violations, .. } = run_fleet(seed, nodes.into())?;
+        let seconds = simulated_ms / 1_000;
+        println!("{nodes} nodes: {writes} writes, {acknowledged} acknowledged, {reads} reads in {seconds} s");
+        violations.iter().for_each(|violation| println!("{}", violation.what));
+        has_held &= violations.is_empty();
+    }
+    Ok(has_held)
 }
 
 fn replay(seed: u64, timeline: bool, variant: &Variant) -> Result<bool, SimError> {

@@ -332,7 +332,7 @@ declare_config! {
             unit "requests per worker", within Rule::Integer { min: 1, max: 1_000_000 },
             choose "Use four times the product of a worker's throughput and latency.";
         /// The number of connections that the bridge and HTTP each serve at a time. More are
-        /// refused as `overloaded`.
+        /// refused as `overloaded`. The links between members do not count.
         connections: usize = 1024,
             unit "connections", within Rule::Integer { min: 1, max: 1_000_000 },
             choose "Use more than all clients open together. If the open-file limit is too low, the node serves \

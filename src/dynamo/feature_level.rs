@@ -65,6 +65,10 @@ impl FeatureLevel {
     pub const TROUBLES: Self = Self::ABORT_MARKS;
     /// A replica that answers a query or a scan alone also filters and projects.
     pub const SIFTED_READS: Self = Self::ABORT_MARKS;
+    /// The shards of a new stream are spread over the nodes.
+    pub const PLACED_SHARDS: Self = Self::ABORT_MARKS;
+    /// A member polls only the logs that it holds, and vouches for its own replicas.
+    pub const VOUCHERS: Self = Self::ABORT_MARKS;
 
     /// The level of this version.
     pub const CURRENT: Self = Self::ABORT_MARKS;

@@ -68,8 +68,8 @@ pub struct Stream {
     pub is_open: bool,
 }
 
-/// Returns the key under which a shard stores what has this number. It includes the stream's id, so
-/// that different streams get different leaders.
+/// Returns the key under which an unsalted shard stores what has this number.
+/// It includes the stream's id, so that different streams get different leaders.
 #[doc(hidden)]
 pub fn shard_key(stream: u32, shard: u16, number: u64) -> Key {
     Key { partition: KeyValue::S(format!("{stream}/{shard}")), sort: Some(KeyValue::N(Number::from(number))) }

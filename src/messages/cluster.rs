@@ -12,6 +12,7 @@ use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::replicas::copies::{Quorum, Quorums};
 use slipring_dynamo::ring::topology::{Topology, Transition};
 use slipring_dynamo::ring::{PartitionId, Ring, RingError};
+use slipring_dynamo::streams::places::ShardPlaces;
 use slipring_item::{
     IndexId, IndexKeyRules, Stream, TableBinding, TableDefinition, TableId, TableName, TableSchema, TransactionTables,
     VectorIndexes,
@@ -108,6 +109,7 @@ pub struct View {
     /// The tables, in the order of their names. They include the hidden ones.
     pub tables: Arc<Vec<TableSchema>>,
     pub vector_indexes: Arc<VectorIndexes>,
+    pub shard_places: Arc<ShardPlaces>,
     pub settings: Arc<ClusterSettings>,
     /// The sick nodes and links.
     pub diagnosis: Arc<Diagnosis>,
@@ -135,6 +137,11 @@ impl View {
     /// reads and, during a move, also those that take writes.
     pub fn holders(&self, partition: PartitionId) -> Vec<&NodeId> {
         self.topology.holders(partition, self.widest())
+    }
+
+    /// Returns the partition that stores a shard of a stream.
+    pub fn partition_of_shard(&self, stream: TableId, shard: u16) -> PartitionId {
+        self.shard_places.of(stream, shard).partition(self.ring())
     }
 
     /// Returns whether `node` belongs to the cluster.
@@ -394,6 +401,7 @@ impl View {
             reachable: members.iter().map(|member| member.id.clone()).collect(),
             tables: Arc::new(vec![TableSchema::kv()]),
             vector_indexes: Arc::default(),
+            shard_places: Arc::default(),
             settings: Arc::default(),
             diagnosis: Arc::default(),
         }

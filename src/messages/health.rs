@@ -185,6 +185,9 @@ codes! {
     RequestsFailing = "requests_failing",
     RequestsSlow = "requests_slow",
     DiskSlow = "disk_slow",
+    StreamBehind = "stream_behind",
+    TombstonesKept = "tombstones_kept",
+    FewPartitions = "few_partitions",
     #[serde(other)]
     Other = "other",
 }
@@ -214,6 +217,8 @@ impl WarningCode {
                 | Self::ZoneChanged
                 | Self::FilesDiffer
                 | Self::KeyWithoutRole
+                | Self::StreamBehind
+                | Self::TombstonesKept
         )
     }
 
@@ -234,6 +239,7 @@ impl WarningCode {
             Self::KeyFile | Self::KeyWithoutRole => Some("keys need attention"),
             Self::AwaitingRecovery | Self::RolledBack => Some("a recovery needs attention"),
             Self::WritesLost => Some("writes may be lost"),
+            Self::StreamBehind => Some("a stream cannot keep up"),
             Self::StreamGap => Some("a stream has lost records"),
             Self::TriggerFile | Self::TriggerStuck | Self::TriggerGap => Some("triggers need attention"),
             Self::FilesDiffer => Some("the members' files differ"),

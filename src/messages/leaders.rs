@@ -15,10 +15,11 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use slipring_dynamo::leaders::freshness::{Poll, ReplicaProgress};
 use slipring_dynamo::leaders::log::{Append, Ballot, Captured, LogId, Position, Rejection, Tail};
-use slipring_dynamo::leaders::progress_journal::{Cursor, ProgressReport, ShardReport};
+use slipring_dynamo::leaders::progress_journal::{Cursor, Holder, ProgressReport, ShardReport};
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::ring::PartitionId;
+use slipring_dynamo::streams::lag::ShardId;
 use slipring_dynamo::versions::siblings::{Change, Siblings};
 use slipring_dynamo::versions::version::VersionVector;
 use slipring_item::{StreamView, TableId};
@@ -229,10 +230,13 @@ pub struct PollProgress {
     /// The ring epoch that the sender knows. A member with another one refuses.
     pub epoch: u64,
     pub cursor: Cursor,
+    /// `None` asks for all logs, as every sender does below `FeatureLevel::VOUCHERS`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub holder: Option<Holder>,
 }
 
 /// One shard's part of a [`PollProgress`].
-#[derive(Clone, Copy, Debug, Message)]
+#[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<ShardReport, LogError>")]
 pub struct ReportProgress {
     pub epoch: u64,
@@ -240,6 +244,7 @@ pub struct ReportProgress {
     pub seen: u64,
     /// The most logs in the reply.
     pub limit: usize,
+    pub holder: Option<Holder>,
 }
 
 /// What a round of [`PollProgress`] has found for one shard.
@@ -316,6 +321,8 @@ pub struct LedLog {
     pub unfed: u64,
     /// For how long the stream has taken none of them.
     pub unfed_for: Duration,
+    /// The shard that they are for.
+    pub awaited_shard: Option<ShardId>,
 }
 
 /// Describes the leaders of the leader tables, with one row for each table and leader.

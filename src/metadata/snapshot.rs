@@ -48,8 +48,10 @@ impl Serialize for Metadata {
             feature_level,
             vector_indexes,
             settings,
+            shard_places,
         } = self;
-        let in_use = [!feature_level.is_base(), !vector_indexes.is_empty(), !settings.is_empty()];
+        let in_use =
+            [!feature_level.is_base(), !vector_indexes.is_empty(), !settings.is_empty(), !shard_places.is_empty()];
         let later_fields = in_use.iter().rposition(|is_used| *is_used).map_or(0, |last| last + 1);
         let mut fields = serializer.serialize_struct("Metadata", FIRST_FIELDS + later_fields)?;
         fields.serialize_field("epoch", revision)?;
@@ -69,6 +71,9 @@ impl Serialize for Metadata {
         }
         if later_fields > 2 {
             fields.serialize_field("settings", settings)?;
+        }
+        if later_fields > 3 {
+            fields.serialize_field("shard_places", shard_places)?;
         }
         fields.end()
     }

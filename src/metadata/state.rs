@@ -9,6 +9,7 @@ use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::replicas::copies::{Quorum, Quorums};
 use slipring_dynamo::ring::topology::{CancelError, Level, Topology, Transition, with_shrinking};
 use slipring_dynamo::ring::{PartitionId, Ring};
+use slipring_dynamo::streams::places::ShardPlaces;
 use slipring_item::vector::check_definitions;
 use slipring_item::{
     Leadership, Mode, SettingChange, TableBinding, TableId, TableName, TableSchema, VectorIndex, VectorIndexes,
@@ -54,6 +55,9 @@ pub struct Metadata {
     /// Empty below `FeatureLevel::CLUSTER_SETTINGS`.
     #[serde(default)]
     pub(super) settings: ClusterSettings,
+    /// Empty below `FeatureLevel::PLACED_SHARDS`.
+    #[serde(default)]
+    pub(super) shard_places: ShardPlaces,
 }
 
 /// Distinguishes a dropped table from one that this node has not heard of yet.
@@ -104,6 +108,7 @@ impl Metadata {
             feature_level: FeatureLevel::BASE,
             vector_indexes: VectorIndexes::default(),
             settings: ClusterSettings::default(),
+            shard_places: ShardPlaces::default(),
         }
     }
 
@@ -641,7 +646,7 @@ impl Metadata {
     }
 
     /// N, R and W of a table.
-    fn numbers(&self, schema: &TableSchema) -> [u8; 3] {
+    pub(super) fn numbers(&self, schema: &TableSchema) -> [u8; 3] {
         schema.quorum_numbers(self.defaults)
     }
 
@@ -724,6 +729,7 @@ impl Metadata {
         let id = self.tables.remove(at).id;
         self.vector_indexes.set(id, Vec::new());
         self.tables.retain(|table| table.stream().is_none_or(|stream| stream.table != id.0));
+        self.forget_places_of_dropped_streams();
         Ok(true)
     }
 

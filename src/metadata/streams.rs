@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::streams::places::ShardPlaces;
 use slipring_item::{Stream, StreamSettings, TableId, TableName, TableSchema};
 
 use super::command_error::CommandError;
@@ -11,6 +13,10 @@ impl Metadata {
     /// Returns the hidden tables that store the streams of a table.
     pub fn streams_of(&self, table: TableId) -> impl Iterator<Item = (&TableSchema, &Stream)> {
         TableSchema::streams_among(&self.tables).filter(move |(_, stream)| stream.table == table.0)
+    }
+
+    pub fn shard_places(&self) -> &ShardPlaces {
+        &self.shard_places
     }
 
     /// No write can precede this stream, so the leaders need no new ballots.
@@ -45,7 +51,13 @@ impl Metadata {
 
     pub(super) fn drop_closed_stream(&mut self, id: TableId) -> bool {
         let is_it = |table: &mut TableSchema| table.id == id && table.stream().is_some_and(|stream| !stream.is_open);
-        self.tables.extract_if(.., is_it).count() > 0
+        let is_dropped = self.tables.extract_if(.., is_it).count() > 0;
+        self.forget_places_of_dropped_streams();
+        is_dropped
+    }
+
+    pub(super) fn forget_places_of_dropped_streams(&mut self) {
+        self.shard_places.retain(|stream| self.tables.iter().any(|table| table.id == stream));
     }
 
     /// Keeps a leader that has not heard of the change from committing any more writes.
@@ -61,7 +73,13 @@ impl Metadata {
         // The time names the stream in its ARN.
         let after_earlier = self.streams_of(table.id).map(|(_, earlier)| earlier.settings.created_ms + 1);
         let settings = StreamSettings { created_ms: after_earlier.fold(settings.created_ms, u64::max), ..settings };
-        self.create(&table.for_its_stream(TableId(self.next_table), settings)).map(drop)
+        let [n, ..] = self.numbers(table);
+        let stream = TableId(self.next_table);
+        self.create(&table.for_its_stream(stream, settings))?;
+        if self.feature_level >= FeatureLevel::PLACED_SHARDS {
+            self.shard_places.choose(stream, settings.shards, &self.topology, n.into());
+        }
+        Ok(())
     }
 
     fn why_no_stream(&self, table: &TableSchema, settings: StreamSettings) -> Option<String> {

@@ -628,6 +628,22 @@ fn a_stream_follows_its_table_and_cannot_be_named() {
 }
 
 #[test]
+fn shards_get_places_only_once_all_members_know_them_and_lose_them_with_their_table() {
+    use slipring_dynamo::feature_level::FeatureLevel;
+
+    for (level, has_places) in [(FeatureLevel::TABLE_FENCES, false), (FeatureLevel::PLACED_SHARDS, true)] {
+        let mut metadata = founded().with_feature_level(level);
+        let orders = table("orders").with_leader();
+        let create = TableChange::CreateWithStream(orders.clone(), StreamSettings { shards: 12, ..STREAM });
+        metadata.apply(1, &Command::ChangeTables(create)).unwrap();
+        assert_eq!(!metadata.shard_places().is_empty(), has_places);
+        assert_eq!(Metadata::from_bytes(&metadata.to_bytes()).as_ref(), Some(&metadata));
+        metadata.apply(2, &drop_table(orders.name)).unwrap();
+        assert!(metadata.shard_places().is_empty());
+    }
+}
+
+#[test]
 fn a_table_is_not_created_without_the_stream_that_it_asks_for() {
     let mut metadata = founded();
     let create = TableChange::CreateWithStream(table("orders").with_leader(), StreamSettings { shards: 17, ..STREAM });

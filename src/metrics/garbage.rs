@@ -8,9 +8,11 @@ use slipring_dynamo::tombstones::collection::{Kept, KeptCounts};
 
 use super::registry::Registry;
 
+const MEMBER_UNKNOWN: &str = "member_unknown";
+
 /// The label of each reason for which a tombstone is kept.
 const REASONS: [&str; 8] =
-    ["young", "left_to_another", "member_unknown", "hinted", "differs", "settling", "waiting", "ring_moves"];
+    ["young", "left_to_another", MEMBER_UNKNOWN, "hinted", "differs", "settling", "waiting", "ring_moves"];
 
 /// Expired values and tombstones.
 #[derive(Clone, Default)]
@@ -48,6 +50,11 @@ impl GarbageMetrics {
             let of_it = kept.iter().filter(|(why, ..)| label(why) == reason).map(|(.., count)| count.records);
             self.tombstones.get_or_create(&ReasonLabel { reason }).set(of_it.sum::<u64>().cast_signed());
         }
+    }
+
+    /// Whether the last walk kept a tombstone because a member did not answer.
+    pub fn waits_for_a_member(&self) -> bool {
+        self.tombstones.get(&ReasonLabel { reason: MEMBER_UNKNOWN }).is_some_and(|kept| kept.get() > 0)
     }
 }
 

@@ -1,5 +1,7 @@
 //! Metrics of streams.
 
+use std::sync::{Arc, Mutex, PoisonError};
+
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 
@@ -18,6 +20,8 @@ pub struct StreamMetrics {
     pub bytes: Gauge,
     pub backlog: Gauge,
     pub stalled: Gauge,
+    slow_shards: Gauge,
+    slow_shard_warnings: Arc<Mutex<Vec<String>>>,
 }
 
 impl StreamMetrics {
@@ -61,9 +65,20 @@ impl StreamMetrics {
                 "Logs led by this node whose stream has accepted no records for 10 s",
                 &metrics.stalled,
             ),
+            ("stream_slow_shards", "Shards that hold up the writes of this node's logs", &metrics.slow_shards),
         ];
         gauges.into_iter().for_each(|(name, help, gauge)| registry.register(name, help, gauge.clone()));
         metrics
+    }
+
+    /// Takes a warning for each shard that cannot keep up.
+    pub fn set_slow_shards(&self, warnings: Vec<String>) {
+        self.slow_shards.set(i64::try_from(warnings.len()).unwrap_or(i64::MAX));
+        *self.slow_shard_warnings.lock().unwrap_or_else(PoisonError::into_inner) = warnings;
+    }
+
+    pub fn warnings_of_slow_shards(&self) -> Vec<String> {
+        self.slow_shard_warnings.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     pub fn warning(&self) -> Option<String> {

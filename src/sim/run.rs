@@ -155,6 +155,19 @@ pub fn run_liveness(seed: u64) -> Result<Report, SimError> {
     }))?
 }
 
+/// Runs the life of a large cluster, which is founded with this many nodes in three zones.
+pub fn run_fleet(seed: u64, nodes: usize) -> Result<Report, SimError> {
+    let plan = super::fleet::growing_plan(nodes);
+    in_virtual_time(Box::pin(async {
+        let mut ward = Ward::open(seed, &plan, |_| {}).await?;
+        super::fleet::live(&mut ward, &plan.zones).await;
+        ward.close().await;
+        let (writes, acknowledged, reads) = ward.clients.counts();
+        let report = report(seed, &plan, &ward.cluster, &ward.stage);
+        Ok(Report { writes, acknowledged, reads, ..report })
+    }))?
+}
+
 /// Runs only an overload phase. A seed's own is [`Overload::drawn_from`].
 pub fn run_overload(seed: u64, overload: Overload) -> Result<Report, SimError> {
     let plan = overload.plan();

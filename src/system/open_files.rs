@@ -3,7 +3,7 @@
 //! ```text
 //!   the process itself   64, and 16 for each worker
 //!   engine               a quarter, at most 900
-//!   peers                an eighth, at most 1024
+//!   peers                an eighth
 //!   HTTP                 up to two thirds of what is left
 //!   bridge               the rest
 //! ```
@@ -27,10 +27,6 @@ const PER_WORKER: usize = 16;
 
 /// The most files that the engine keeps open, however many it has.
 const ENGINE_MAX: usize = 900;
-
-/// The most files for links in both directions. It is enough for a hundred nodes with four workers
-/// each.
-const PEERS_MAX: usize = 1024;
 
 /// The fewest connections per listener, so that an operator can still connect.
 const CONNECTIONS_MIN: usize = 8;
@@ -57,7 +53,7 @@ impl OpenFiles {
     pub fn divide(limit: u64, workers: usize, connections: usize) -> Self {
         let own = OWN + PER_WORKER * workers;
         let rest = usize::try_from(limit).unwrap_or(usize::MAX).saturating_sub(own);
-        let (engine, peers) = ((rest / 4).min(ENGINE_MAX), (rest / 8).min(PEERS_MAX));
+        let (engine, peers) = ((rest / 4).min(ENGINE_MAX), rest / 8);
         let clients = rest - engine - peers;
         let http = connections.min(clients / 3 * 2).max(CONNECTIONS_MIN.min(connections));
         let bridge = connections.min(clients.saturating_sub(http)).max(CONNECTIONS_MIN.min(connections));
@@ -100,6 +96,8 @@ mod tests {
     fn a_usual_machine_gives_what_is_configured() {
         let files = OpenFiles::divide(524_288, 4, 1024);
         assert_eq!((files.engine, files.http, files.bridge, files.missing), (900, 1024, 1024, 0));
+        let links_of_100_nodes_with_64_workers = 2 * 99 * 65;
+        assert!(files.peers >= links_of_100_nodes_with_64_workers);
     }
 
     #[test]

@@ -350,6 +350,7 @@ fn view() -> View {
         sloppy: true,
         feature_level: Default::default(),
         vector_indexes: Default::default(),
+        shard_places: Default::default(),
         settings: Default::default(),
         diagnosis: Arc::default(),
         reachable: [id].into(),

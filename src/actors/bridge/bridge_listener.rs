@@ -56,7 +56,7 @@ const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 /// than the dialling side's own timeout, which closes such a link first.
 const PEER_SILENCE: Duration = UNDER_WAY_MAX;
 
-/// Peers and admins may exceed the connection limit by half of it, and by at least this many.
+/// Admins and handshakes may exceed the connection limit by half of it, and by at least this many.
 const RESERVED_MIN: usize = 64;
 
 /// The processes of other members that are connected, over all workers.
@@ -93,9 +93,9 @@ pub struct ListenerParts {
     pub surroundings: Rc<Surroundings>,
     /// The maximum size of a frame, in bytes.
     pub frame_max_bytes: usize,
-    /// Clients are refused once the process has more open connections than this.
+    /// Clients are refused once `connections` exceeds this.
     pub connections_max: usize,
-    /// The number of open connections of the process.
+    /// The number of open connections of the process, without the links of members.
     pub connections: Arc<AtomicUsize>,
     /// The connected processes of other members.
     pub connected: ConnectedPeers,
@@ -218,7 +218,7 @@ impl ListenerState {
     }
 
     async fn receive(&self, mut stream: Box<dyn ByteStream>, from: String) {
-        let (counted, max) = (Counted::enter(&self.parts), self.parts.connections_max);
+        let (mut counted, max) = (Counted::enter(&self.parts), self.parts.connections_max);
         if counted.number > max.saturating_add(RESERVED_MIN.max(max / 2)) {
             return;
         }
@@ -238,7 +238,12 @@ impl ListenerState {
         let enter = |hello: &Hello, claim| self.enter(hello, claim, greeted_at.get(), &from, &outbox);
         let shaken = accept_warily(stream.as_mut(), self.parts.secret.as_ref(), claim.as_ref(), admit, enter);
         match timeout(HANDSHAKE_TIMEOUT, shaken).await {
-            Ok(Ok((hello, entered))) => self.serve(stream, from, hello, outbox, entered, accepted_at).await,
+            Ok(Ok((hello, entered))) => {
+                if matches!(hello.role, Role::Peer { .. }) {
+                    counted.leave_limit();
+                }
+                self.serve(stream, from, hello, outbox, entered, accepted_at).await;
+            }
             Ok(Err(HandshakeError::Io(error))) => debug!(from, %error, "a connection was not completed"),
             Ok(Err(error)) => {
                 self.parts.metrics.refused_connections.inc();
@@ -451,19 +456,28 @@ async fn linger(stream: &mut dyn ByteStream) {
 struct Counted<'a> {
     parts: &'a ListenerParts,
     number: usize,
+    counts_toward_limit: bool,
 }
 
 impl<'a> Counted<'a> {
     fn enter(parts: &'a ListenerParts) -> Self {
         parts.metrics.connections.inc();
-        Self { parts, number: parts.connections.fetch_add(1, Ordering::Relaxed) + 1 }
+        let number = parts.connections.fetch_add(1, Ordering::Relaxed) + 1;
+        Self { parts, number, counts_toward_limit: true }
+    }
+
+    /// Stops counting toward the limit. The size of the cluster decides how many links it has.
+    fn leave_limit(&mut self) {
+        if std::mem::take(&mut self.counts_toward_limit) {
+            self.parts.connections.fetch_sub(1, Ordering::Relaxed);
+        }
     }
 }
 
 impl Drop for Counted<'_> {
     fn drop(&mut self) {
         self.parts.metrics.connections.dec();
-        self.parts.connections.fetch_sub(1, Ordering::Relaxed);
+        self.leave_limit();
     }
 }
 

@@ -270,6 +270,7 @@ mod tests {
             sloppy: true,
             feature_level: Default::default(),
             vector_indexes: Default::default(),
+            shard_places: Default::default(),
             settings: Default::default(),
             diagnosis: Arc::default(),
             reachable: BTreeSet::new(),

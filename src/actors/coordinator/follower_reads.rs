@@ -16,6 +16,7 @@ use actix::Recipient;
 use slipring_dynamo::indexes::partition_set::PartitionSet;
 use slipring_dynamo::leaders::freshness::{Freshness, PollPace, STALENESS_MAX};
 use slipring_dynamo::leaders::log::LogId;
+use slipring_dynamo::leaders::progress_board::Vouched;
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::ring::PartitionId;
 use slipring_item::TableId;
@@ -68,6 +69,12 @@ impl Log {
         for (began, poll) in board.polls(id, rounds - self.rounds) {
             self.freshness.polled(began, &poll);
             self.is_settled = self.freshness.is_settled_by(&poll, now);
+        }
+        for Vouched { current, is_unanimous } in board.vouched(id, rounds - self.rounds) {
+            self.is_settled = is_unanimous && current.iter().any(|(_, until)| now < *until);
+            for (node, until) in current {
+                self.freshness.set_current(&node, until);
+            }
         }
         self.rounds = rounds;
     }

@@ -101,6 +101,10 @@ impl Observations {
             all.extend(coded(WarningCode::TooFewMembers, warning_of_copies(view)));
         }
         all.extend(warnings_of_ring(view));
+        all.extend(coded(
+            WarningCode::FewPartitions,
+            warning_of_partitions(view.ring().partitions(), view.ring().owners()),
+        ));
         all.extend(self.outlook().warnings());
         all.extend(changed_zone(view, self.zone.as_deref()));
         if self.usage.refuses_puts {
@@ -116,6 +120,10 @@ impl Observations {
         all.extend(coded(WarningCode::Imbalance, warning_of_balance(&self.imbalance)));
         all.extend(coded(WarningCode::Backups, metrics.backups.warnings()));
         all.extend(coded(WarningCode::StreamStuck, metrics.streams.warning()));
+        all.extend(coded(WarningCode::StreamBehind, metrics.streams.warnings_of_slow_shards()));
+        if metrics.garbage.waits_for_a_member() {
+            all.extend(coded(WarningCode::TombstonesKept, warning_of_tombstones(view)));
+        }
         all.extend(metrics.triggers.warnings(&view.local, self.now_ms));
         all.extend(coded(WarningCode::TriggerStuck, warnings_of_stand_ins(&view.local, &self.findings)));
         all.extend(coded(WarningCode::FilesDiffer, self.findings.describe_differences()));
@@ -234,6 +242,32 @@ fn warnings_of_ring(view: &View) -> Vec<Warning> {
         warnings.push(WarningCode::SubstituteLeaders.says(message));
     }
     warnings
+}
+
+/// Warns if the partitions are too few to be shared out within a quarter of the mean.
+fn warning_of_partitions(partitions: u32, nodes: usize) -> Option<String> {
+    let partitions = partitions as usize;
+    let most = partitions.div_ceil(nodes.max(1));
+    let is_uneven = partitions < nodes || 4 * most * nodes > 5 * partitions;
+    is_uneven.then(|| {
+        format!(
+            "the cluster has outgrown its {partitions} partitions, so some of its {nodes} nodes lead {most} and others \
+             {}: found a new cluster with a larger ring.partitions, and copy the tables with `sync`",
+            partitions / nodes
+        )
+    })
+}
+
+fn warning_of_tombstones(view: &View) -> Option<String> {
+    let members = view.members.iter().map(|known| &known.member.id);
+    let absent: Vec<&str> = members.filter(|node| !view.reachable.contains(*node)).map(NodeId::as_str).collect();
+    (!absent.is_empty()).then(|| {
+        format!(
+            "no tombstone is removed without {}, so deleted items keep some space and slow down scans: bring every \
+             member back, or replace it",
+            absent.join(", ")
+        )
+    })
 }
 
 fn warning_of_hints(hints: &[HintsPending]) -> Option<String> {
@@ -416,7 +450,9 @@ mod tests {
     use slipring_messages::hints::HintsPending;
     use slipring_messages::repair::{PeerRepair, RepairStatus};
 
-    use super::{warning_of_balance, warning_of_conversions, warnings_of_majority, warnings_of_quorum};
+    use super::{
+        warning_of_balance, warning_of_conversions, warning_of_partitions, warnings_of_majority, warnings_of_quorum,
+    };
 
     fn node(name: &str) -> NodeId {
         NodeId::new(name).unwrap()
@@ -513,6 +549,7 @@ mod tests {
             sloppy: true,
             feature_level: Default::default(),
             vector_indexes: Default::default(),
+            shard_places: Default::default(),
             settings: Default::default(),
             diagnosis: Arc::default(),
             reachable: reachable.iter().map(|name| node(name)).collect(),
@@ -554,5 +591,13 @@ mod tests {
         };
         assert!(warning(Some(Conversion::default())).unwrap().starts_with("the conversion of kv"));
         assert_eq!(warning(None), None);
+    }
+
+    #[test]
+    fn a_cluster_has_outgrown_its_partitions_once_they_cannot_be_shared_evenly() {
+        let warns = |nodes| warning_of_partitions(256, nodes).is_some();
+        assert!(!(1..=64).any(warns));
+        assert!([120, 200, 257].into_iter().all(warns));
+        assert!(warning_of_partitions(32, 24).unwrap().contains("some of its 24 nodes lead 2 and others 1"));
     }
 }

@@ -7,17 +7,19 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{Actor, AsyncContext as _, Context, Handler, Recipient, ResponseFuture};
+use actix::{
+    Actor, ActorFutureExt as _, AsyncContext as _, Context, Handler, Recipient, ResponseFuture, WrapFuture as _,
+};
 use futures_util::future::join_all;
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::ring::PartitionId;
-use slipring_item::{TableId, TableSchema};
+use slipring_dynamo::streams::lag::{Backlog, ShardId, ShardLags};
+use slipring_item::{StreamSettings, TableId, TableSchema};
 use slipring_messages::admin::AdminError;
 use slipring_messages::cluster::{View, ViewChanged};
 use slipring_messages::home::{DescribeHome, HomeDescription};
 use slipring_messages::leaders::{DescribeLeaders, LeaderRow, LedLog, LogsSummary, SurveyLogs};
 use slipring_metrics::Metrics;
-use slipring_system::boxed_task::spawn_boxed;
 
 /// How often the gauges of the logs are set.
 const GAUGE_INTERVAL: Duration = Duration::from_secs(1);
@@ -29,6 +31,7 @@ const STALLED_AFTER: Duration = Duration::from_secs(10);
 pub(crate) struct LeaderMonitor {
     view: Arc<View>,
     shards: Vec<Recipient<SurveyLogs>>,
+    shard_lags: ShardLags,
     metrics: Metrics,
 }
 
@@ -37,7 +40,7 @@ type Appointments = BTreeMap<Option<NodeId>, (u32, u64)>;
 
 impl LeaderMonitor {
     pub(crate) fn new(view: Arc<View>, shards: Vec<Recipient<SurveyLogs>>, metrics: Metrics) -> Self {
-        Self { view, shards, metrics }
+        Self { view, shards, shard_lags: ShardLags::default(), metrics }
     }
 
     fn survey(&self, with_idle: bool) -> impl Future<Output = Vec<LedLog>> + use<> {
@@ -45,23 +48,52 @@ impl LeaderMonitor {
         async move { surveys.await.into_iter().flatten().flatten().collect() }
     }
 
-    fn set_gauges(&self) {
+    fn sample(&mut self, ctx: &mut Context<Self>) {
         if !self.view.has_leader_tables() {
             self.metrics.streams.stalled.set(0);
+            self.judge_shards(&[]);
             return;
         }
-        let (survey, view, metrics) = (self.survey(false), Arc::clone(&self.view), self.metrics.clone());
-        spawn_boxed(async move {
-            let logs = survey.await;
-            let LogsSummary { uncommitted, lags, .. } = summary(&logs);
-            let stalled = logs.iter().filter(|log| log.unfed_for >= STALLED_AFTER).count();
-            metrics.streams.stalled.set(i64::try_from(stalled).unwrap_or(i64::MAX));
-            metrics.streams.backlog.set(logs.iter().map(|log| log.unfed).sum::<u64>().cast_signed());
-            let others = view.members.iter().map(|known| &known.member.id).filter(|node| **node != view.local);
-            metrics.leaders.set_lags(&others.map(|node| (node.clone(), 0)).chain(lags).collect());
-            metrics.leaders.uncommitted.set(uncommitted.cast_signed());
-        });
+        ctx.spawn(self.survey(false).into_actor(self).map(|logs, monitor, _| {
+            monitor.set_gauges(&logs);
+            monitor.judge_shards(&logs);
+        }));
     }
+
+    fn set_gauges(&self, logs: &[LedLog]) {
+        let Self { view, metrics, .. } = self;
+        let LogsSummary { uncommitted, lags, .. } = summary(logs);
+        let stalled = logs.iter().filter(|log| log.unfed_for >= STALLED_AFTER).count();
+        metrics.streams.stalled.set(i64::try_from(stalled).unwrap_or(i64::MAX));
+        metrics.streams.backlog.set(logs.iter().map(|log| log.unfed).sum::<u64>().cast_signed());
+        let others = view.members.iter().map(|known| &known.member.id).filter(|node| **node != view.local);
+        metrics.leaders.set_lags(&others.map(|node| (node.clone(), 0)).chain(lags).collect());
+        metrics.leaders.uncommitted.set(uncommitted.cast_signed());
+    }
+
+    fn judge_shards(&mut self, logs: &[LedLog]) {
+        // A shard that takes nothing at all is down, and has a warning of its own.
+        let moving = logs.iter().filter(|log| log.unfed_for < STALLED_AFTER / 2);
+        self.shard_lags.sample(moving.filter_map(|log| {
+            let committed = log.unfed.saturating_sub(log.uncommitted);
+            Some((log.awaited_shard?, Backlog { uncommitted: log.uncommitted, committed, waited: log.unfed_for }))
+        }));
+        let slow_shards = self.shard_lags.slow_shards().into_iter();
+        let warnings = slow_shards.filter_map(|shard| warning_of_slow_shard(&self.view, shard));
+        self.metrics.streams.set_slow_shards(warnings.collect());
+    }
+}
+
+fn warning_of_slow_shard(view: &View, (stream, shard): ShardId) -> Option<String> {
+    let (stored, stream_settings) = view.stream(stream)?;
+    let table = &view.tables.iter().find(|table| table.id.0 == stream_settings.table)?.name;
+    let node = view.sequencer(view.partition_of_shard(stream, shard), Some(stored))?;
+    let more = stream_settings.settings.shards.saturating_mul(2).clamp(4, StreamSettings::SHARDS_MAX);
+    Some(format!(
+        "shard {shard} of the stream of `{table}` cannot keep up on {node}, and slows the table's writes: unless that \
+         node is sick or one key is hot, turn the stream off, and on again with `alter {table} --shards {more} \
+         --stream VIEW`"
+    ))
 }
 
 fn appointments(view: &View, n: usize, only: Option<PartitionId>) -> Appointments {
@@ -109,7 +141,7 @@ impl Actor for LeaderMonitor {
 
     fn started(&mut self, ctx: &mut Self::Context) {
         ctx.set_mailbox_capacity(0);
-        ctx.run_interval(GAUGE_INTERVAL, |monitor, _| monitor.set_gauges());
+        ctx.run_interval(GAUGE_INTERVAL, Self::sample);
     }
 }
 

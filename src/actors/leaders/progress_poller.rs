@@ -105,14 +105,16 @@ impl ProgressPoller {
 
     fn begin_round(&mut self, scope: Arc<Scope>, ctx: &mut Context<Self>) {
         self.phase = Phase::InRound;
+        self.parts.progress.prepare_round(&scope);
         let began = self.parts.progress.now();
         let asked = scope.topology.nodes().into_iter().filter(|node| self.parts.view.is_prompt(node));
-        let polls = join_all(asked.map(|node| self.poll(node.clone(), scope.topology.epoch())));
+        let polls = join_all(asked.map(|node| self.poll(node.clone(), &scope)));
         ctx.spawn(polls.into_actor(self).map(move |replies, poller, _| poller.end_round(began, scope, replies)));
     }
 
-    fn poll(&self, node: NodeId, epoch: u64) -> impl Future<Output = Option<Reply>> + use<> {
-        let poll = PollProgress { epoch, cursor: self.parts.progress.board().cursor(&node) };
+    fn poll(&self, node: NodeId, scope: &Scope) -> impl Future<Output = Option<Reply>> + use<> {
+        let cursor = self.parts.progress.board().cursor(&node);
+        let poll = PollProgress { epoch: scope.topology.epoch(), cursor, holder: scope.holder().cloned() };
         let report: ResponseFuture<Result<ProgressReport, LogError>> = if node == self.parts.view.local {
             self.report(&poll)
         } else {
@@ -131,14 +133,17 @@ impl ProgressPoller {
         let process = self.parts.process;
         let limit = CHANGES_MAX.div_ceil(self.parts.shards.len());
         let replies = join_all(self.parts.shards.iter().enumerate().map(|(number, shard)| {
-            shard.report.send(ReportProgress { epoch: poll.epoch, seen: poll.cursor.seen_of(process, number), limit })
+            let seen = poll.cursor.seen_of(process, number);
+            shard.report.send(ReportProgress { epoch: poll.epoch, seen, limit, holder: poll.holder.clone() })
         }));
+        let progress = &self.parts.progress;
+        let voucher = poll.holder.as_ref().and_then(|_| progress.board().voucher(progress.now()));
         Box::pin(async move {
             let mut shards = Vec::new();
             for reply in replies.await {
                 shards.push(reply.unwrap_or(Err(LinkError::Stopped.into()))?);
             }
-            Ok(ProgressReport { process, shards })
+            Ok(ProgressReport { process, shards, voucher })
         })
     }
 
@@ -184,7 +189,10 @@ fn scope_of(view: &View) -> Option<Arc<Scope>> {
     let is_polled = |table: &&TableSchema| table.leadership().is_some_and(|leadership| leadership.conversion.is_none());
     let with_quorums = |table: &TableSchema| (table.id, view.quorums(&table.storage_name(), None, None));
     let tables: BTreeMap<_, _> = view.listed_tables().filter(is_polled).map(with_quorums).collect();
-    (!tables.is_empty()).then(|| Arc::new(Scope { topology: Arc::clone(&view.topology), tables }))
+    if tables.is_empty() {
+        return None;
+    }
+    Some(Arc::new(Scope::new(view.local.clone(), Arc::clone(&view.topology), tables, view.feature_level)))
 }
 
 impl Actor for ProgressPoller {

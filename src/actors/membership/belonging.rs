@@ -3,8 +3,8 @@
 //!
 //! ```text
 //!   its address differs from the metadata ──▶ RingChange::Readdress
-//!   it reaches no member ──▶ asks the next member, as an admin would
-//!                        ──▶ newer metadata without this node? ──▶ LeftCluster
+//!   it reaches no majority ──▶ asks the next absent member, as an admin would
+//!                          ──▶ newer metadata without this node? ──▶ LeftCluster
 //! ```
 //!
 //! A member that was replaced while it was down is never notified: the others refuse its links, and
@@ -31,7 +31,7 @@ use slipring_wire::transport::{ByteStream, Connector};
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
-/// How often a node that reaches no other asks the next member.
+/// How often a node that reaches no majority asks the next member.
 const ASK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The timeout for querying one member.
@@ -94,8 +94,9 @@ impl Belonging {
 
     fn look(&mut self, ctx: &mut Context<Self>) {
         self.tell_address(ctx);
-        let View { local, reachable, .. } = &*self.parts.view;
-        if self.is_asking || reachable.iter().any(|node| node != local) {
+        // Nodes that were removed together still reach each other.
+        let View { members, reachable, .. } = &*self.parts.view;
+        if self.is_asking || 2 * reachable.len() > members.len() {
             return;
         }
         let Some(member) = self.next_member().cloned() else { return };
@@ -131,10 +132,10 @@ impl Belonging {
         }));
     }
 
-    /// Picks the other members round-robin.
+    /// Picks the unreachable members round-robin.
     fn next_member(&self) -> Option<&MemberAddress> {
-        let View { local, members, .. } = &*self.parts.view;
-        let others = || members.iter().filter(|known| known.member.id != *local);
+        let View { members, reachable, .. } = &*self.parts.view;
+        let others = || members.iter().filter(|known| !reachable.contains(&known.member.id));
         let after = |known: &&MemberAddress| self.asked.as_ref().is_none_or(|asked| known.member.id > *asked);
         others().find(after).or_else(|| others().next())
     }

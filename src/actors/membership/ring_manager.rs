@@ -188,6 +188,7 @@ impl Handler<MetadataChanged> for RingManager {
         self.publish(View {
             tables,
             vector_indexes: Arc::new(metadata.vector_indexes.clone()),
+            shard_places: Arc::new(metadata.shard_places().clone()),
             settings: Arc::new(metadata.settings().clone()),
             members,
             feature_level,

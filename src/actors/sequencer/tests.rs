@@ -90,6 +90,7 @@ fn view(local: &NodeId, changes: &[(&NodeId, bool)]) -> Arc<View> {
         sloppy: true,
         feature_level: Default::default(),
         vector_indexes: Default::default(),
+        shard_places: Default::default(),
         settings: Default::default(),
         diagnosis: Arc::default(),
         reachable: members.iter().map(|member| member.id.clone()).collect::<BTreeSet<_>>(),

@@ -8,10 +8,11 @@ use slipring_dynamo::leaders::log::LogId;
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::streams::block::{Block, HEAD_NUMBER, Head, Stored};
+use slipring_dynamo::streams::places::ShardPlace;
 use slipring_dynamo::streams::shard::Shard;
 use slipring_dynamo::versions::siblings::Version;
 use slipring_dynamo::versions::version::{Dot, Span, VersionVector};
-use slipring_item::{TableId, TableSchema, shard_key};
+use slipring_item::{TableId, TableSchema};
 use slipring_messages::TraceId;
 use slipring_messages::client::{GetError, Query};
 use slipring_messages::cluster::View;
@@ -24,6 +25,7 @@ const LOADED_BLOCKS: u32 = 128;
 pub(super) struct StoredShard {
     pub(super) log: LogId,
     pub(super) number: u16,
+    place: ShardPlace,
     /// When the stream was turned on.
     pub(super) created_ms: u64,
     /// The storage name of the stream's table, which is also its binding.
@@ -50,11 +52,12 @@ pub(super) struct Slice {
 
 impl StoredShard {
     pub(super) fn of(view: &View, stream: &TableSchema, number: u16) -> Self {
-        let partition = view.ring().partition_of(&shard_key(stream.id.0, number, 0).partition_bytes());
+        let place = view.shard_places.of(stream.id, number);
         let created_ms = stream.stream().map_or(0, |stream| stream.settings.created_ms);
         Self {
-            log: LogId { partition, table: stream.id },
+            log: LogId { partition: place.partition(view.ring()), table: stream.id },
             number,
+            place,
             table: stream.storage_name().into_owned(),
             created_ms,
             r: None,
@@ -77,12 +80,12 @@ impl StoredShard {
     }
 
     pub(super) fn record_key(&self, number: u64) -> RecordKey {
-        RecordKey::new(self.log.partition, &self.table, &shard_key(self.stream().0, self.number, number).to_bytes())
+        RecordKey::new(self.log.partition, &self.table, &self.place.key(number).to_bytes())
     }
 
     /// Reads about `limit` blocks, beginning with the one that holds the record `from`.
     pub(super) async fn read(&self, query: &Recipient<Query>, from: u64, limit: u32) -> Result<Slice, GetError> {
-        let first = shard_key(self.stream().0, self.number, from);
+        let first = self.place.key(from);
         let range = KeyRange { from: Bound::Included(first.to_bytes()), ..KeyRange::prefix(first.partition_bytes()) };
         let (trace, table, partition_key) = (TraceId::default(), self.table.clone(), first.partition_bytes());
         let reply = query.send(Query { trace, table, partition_key, range, limit, r: self.r, timeout_ms: None }).await;

@@ -71,7 +71,7 @@ impl Feed {
 
     /// Returns the last index that may be trimmed.
     pub fn trimmable(&mut self, log: &PartitionLog) -> u64 {
-        let first_open = self.open(log).next().map_or(u64::MAX, |(index, ..)| index);
+        let first_open = self.first_open(log).map_or(u64::MAX, |(index, _)| index);
         self.taken = self.taken.max(log.committed().min(first_open - 1));
         self.taken
     }
@@ -153,6 +153,11 @@ impl Feed {
     /// Counts the entries whose changes may be missing from their stream.
     pub fn backlog(&self, log: &PartitionLog) -> usize {
         self.open(log).count()
+    }
+
+    /// Returns the index and the stream of the first such entry.
+    pub fn first_open(&self, log: &PartitionLog) -> Option<(u64, TableId)> {
+        self.open(log).next().map(|(index, _, stream)| (index, stream))
     }
 
     /// Whether the log holds no change that this stream lacks.

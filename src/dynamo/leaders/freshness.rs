@@ -6,8 +6,8 @@
 //! before a poll is at or before the most recent entry of any majority that answers. Under load, a
 //! replica is complete through that entry by the next poll.
 //!
-//! A cluster with several zones polls all logs all the time (`progress_board`), because there even
-//! a rare read should not ask a majority.
+//! In a cluster with several zones, each replica polls its fellows all the time (`progress_board`),
+//! because there even a rare read should not ask a majority.
 //!
 //! Each replica is judged by itself, so one that is down or behind does not disqualify the others.
 //! Times come from the coordinator's boot clock alone, which goes on while its machine sleeps.
@@ -29,7 +29,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// A poll does without the replicas that have not answered by then.
 pub const POLL_TIMEOUT: Duration = Duration::from_millis(800);
 
-/// For fewer reads than this, a poll costs more messages than it saves.
+/// For fewer reads than this within [`STALENESS_MAX`], a poll costs more messages than it saves.
 const READS_PER_POLL_MIN: u32 = 4;
 
 /// How far one replica of a log has come.
@@ -69,18 +69,23 @@ impl Poll {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct PollPace {
     polled_at: Option<Duration>,
-    reads_since_poll: u32,
+    /// The reads since the last poll, or since `counted_from`.
+    reads: u32,
+    counted_from: Duration,
 }
 
 impl PollPace {
     /// Counts a read, and returns whether a poll is due.
     pub fn count_read(&mut self, now: Duration) -> bool {
-        self.reads_since_poll = self.reads_since_poll.saturating_add(1);
+        if self.reads == 0 || self.counted_from + STALENESS_MAX <= now {
+            (self.reads, self.counted_from) = (0, now);
+        }
+        self.reads = self.reads.saturating_add(1);
         let is_too_soon = self.polled_at.is_some_and(|polled_at| now < polled_at + POLL_INTERVAL);
-        if is_too_soon || self.reads_since_poll < READS_PER_POLL_MIN {
+        if is_too_soon || self.reads < READS_PER_POLL_MIN {
             return false;
         }
-        *self = Self { polled_at: Some(now), reads_since_poll: 0 };
+        (self.polled_at, self.reads) = (Some(now), 0);
         true
     }
 }
@@ -119,10 +124,15 @@ impl Freshness {
             let reached =
                 self.target.iter().chain(&newest).filter(|(bound, _)| progress.complete_through >= Some(*bound));
             let Some(until) = reached.map(|(_, polled_at)| *polled_at + STALENESS_MAX).max() else { continue };
-            self.current_until.retain(|(known, _)| known != node);
-            self.current_until.push((node.clone(), until));
+            self.set_current(node, until);
         }
         self.target = newest.or(self.target);
+    }
+
+    /// Takes a replica's own word that it is current until then.
+    pub fn set_current(&mut self, node: &NodeId, until: Duration) {
+        self.current_until.retain(|(known, _)| known != node);
+        self.current_until.push((node.clone(), until));
     }
 }
 
@@ -176,6 +186,16 @@ mod tests {
             let current = reader.read(second, [Some(progress(second, Some(second))), follower, follower]);
             assert_eq!(current.contains(&1), second >= 3);
         }
+    }
+
+    #[test]
+    fn reads_that_are_too_rare_to_gain_from_a_poll_cause_none() {
+        let polls = |pause: Duration| {
+            let mut pace = PollPace::default();
+            (0..100).filter(|read| pace.count_read(pause * *read)).count()
+        };
+        assert_eq!(polls(Duration::from_secs(1)), 25);
+        assert_eq!(polls(Duration::from_secs(2)), 0);
     }
 
     #[test]

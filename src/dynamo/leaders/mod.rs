@@ -91,3 +91,4 @@ pub mod substitutes;
 #[cfg(test)]
 mod tests;
 pub mod voters;
+pub mod voucher;

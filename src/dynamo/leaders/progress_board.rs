@@ -1,4 +1,4 @@
-//! What a node knows of all replicas of all logs, from its last few rounds of polls.
+//! What a node knows of the replicas of all logs, from its last few rounds of polls.
 //!
 //! ```text
 //!   each member's journal ── what has changed ──▶ board ── a poll of one log ──▶ freshness
@@ -6,17 +6,22 @@
 //!
 //! A member that answers a round without naming a log says that the log is as it was. So one round
 //! polls every log, and costs only what has changed. A log is judged only when it is read.
+//!
+//! For the logs that this node does not hold, it has only the members' `voucher`s.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
 use slipring_item::TableId;
+use xxhash_rust::xxh3::xxh3_64;
 
-use super::freshness::{Poll, ReplicaProgress};
+use super::freshness::{Poll, ReplicaProgress, STALENESS_MAX};
 use super::log::{LogId, Position};
-use super::progress_journal::{Cursor, ProgressReport};
+use super::progress_journal::{Cursor, Holder, ProgressReport};
 use super::voters::Voters;
+use super::voucher::Voucher;
+use crate::feature_level::FeatureLevel;
 use crate::indexes::partition_set::PartitionSet;
 use crate::node_id::NodeId;
 use crate::replicas::copies::Quorums;
@@ -37,7 +42,42 @@ const CATCH_UPS_MAX: usize = 16;
 #[derive(Debug)]
 pub struct Scope {
     pub topology: Arc<Topology>,
-    pub tables: BTreeMap<TableId, Quorums>,
+    local: NodeId,
+    tables: BTreeMap<TableId, Quorums>,
+    /// `None` if the round polls every partition.
+    holder: Option<Holder>,
+    polled: PartitionSet,
+    /// It is the same on all members that know the same ring and tables.
+    digest: u64,
+}
+
+impl Scope {
+    pub fn new(
+        local: NodeId,
+        topology: Arc<Topology>,
+        tables: BTreeMap<TableId, Quorums>,
+        level: FeatureLevel,
+    ) -> Self {
+        let n = tables.values().map(|quorums| quorums.before.n().max(quorums.now.n())).max().unwrap_or(1);
+        let is_polled = |id: &PartitionId| level < FeatureLevel::VOUCHERS || topology.holds(&local, *id, n);
+        let polled: PartitionSet = topology.ring().partition_ids().filter(is_polled).collect();
+        let holder = (polled.len() < topology.ring().partitions()).then(|| Holder { node: local.clone(), n });
+        let mut described = topology.epoch().to_le_bytes().to_vec();
+        for (table, Quorums { before, now }) in &tables {
+            for number in [u64::from(table.0), before.n() as u64, now.n() as u64] {
+                described.extend(number.to_le_bytes());
+            }
+        }
+        Self { topology, local, tables, holder, polled, digest: xxh3_64(&described) }
+    }
+
+    pub fn holder(&self) -> Option<&Holder> {
+        self.holder.as_ref()
+    }
+
+    fn voters(&self, id: LogId) -> Option<Voters> {
+        Some(Voters::of(&self.topology, id.partition, *self.tables.get(&id.table)?))
+    }
 }
 
 #[derive(Debug, Default)]
@@ -47,6 +87,11 @@ pub struct ProgressBoard {
     rounds: VecDeque<Round>,
     /// The logs that have changed since this node was last seen to have all of them.
     changed: BTreeSet<LogId>,
+    /// The logs in which some member has reported an entry that this node's records may lack.
+    /// Unlike in `changed`, the entry need not be on a majority: it may get there unseen.
+    ahead: BTreeSet<LogId>,
+    /// Until when this node's own replicas are current, and in which partitions they may not be.
+    own: Option<(Duration, PartitionSet)>,
 }
 
 /// The sum of a member's reports.
@@ -69,6 +114,14 @@ struct Answer {
     unfilled: PartitionSet,
     /// The progress of the changed logs before this round.
     replaced: BTreeMap<LogId, ReplicaProgress>,
+    voucher: Option<Voucher>,
+}
+
+impl Answer {
+    /// Whether the answer shows how far the member has come in the logs of this partition.
+    fn covers(&self, partition: PartitionId) -> bool {
+        !self.has_more && !self.unfilled.contains(partition)
+    }
 }
 
 impl Member {
@@ -80,7 +133,7 @@ impl Member {
     fn take(&mut self, report: ProgressReport) -> Answer {
         let shards = report.shards.iter().map(|shard| shard.through).collect();
         self.cursor = Cursor { process: report.process, shards };
-        let mut answer = Answer::default();
+        let mut answer = Answer { voucher: report.voucher, ..Answer::default() };
         for shard in report.shards {
             answer.has_more |= shard.has_more;
             shard.unfilled.iter().for_each(|partition| answer.unfilled.insert(partition));
@@ -94,6 +147,14 @@ impl Member {
 }
 
 impl ProgressBoard {
+    /// Starts over if the next round polls more partitions, because the cursors have passed their
+    /// changes.
+    pub fn prepare_for(&mut self, scope: &Scope) {
+        if self.rounds.back().is_some_and(|last| !scope.polled.is_within(&last.scope.polled)) {
+            *self = Self::default();
+        }
+    }
+
     /// Returns what the next round sends to this member.
     pub fn cursor(&self, node: &NodeId) -> Cursor {
         self.members.get(node).map(|member| member.cursor.clone()).unwrap_or_default()
@@ -108,6 +169,7 @@ impl ProgressBoard {
             }
             let answer = self.members.entry(node.clone()).or_default().take(report);
             self.changed.extend(answer.replaced.keys());
+            self.ahead.extend(answer.replaced.keys());
             answers.insert(node, answer);
         }
         let before = self.rounds.back().map(|round| Arc::clone(&round.scope));
@@ -118,6 +180,73 @@ impl ProgressBoard {
         if let Some(before) = before.filter(|before| !Arc::ptr_eq(before, &scope)) {
             self.forget_departed(&before, &scope);
         }
+        self.judge_own_replicas(&scope);
+    }
+
+    /// Finds the partitions in which this node may lack what a majority held a round ago.
+    fn judge_own_replicas(&mut self, scope: &Scope) {
+        let Self { members, ahead, .. } = self;
+        ahead.retain(|id| {
+            let complete_through = members.get(&scope.local).and_then(|own| own.progress(*id).complete_through);
+            let is_ahead = |member: &Member| Some(member.progress(*id).last) > complete_through;
+            scope.polled.contains(id.partition) && members.values().any(is_ahead)
+        });
+        let newest = self.rounds.len() - 1;
+        let previous = newest.saturating_sub(1);
+        let mut except = Self::unpolled_partitions(&self.rounds[newest]);
+        for &id in self.ahead.iter().filter(|id| scope.tables.contains_key(&id.table)) {
+            let complete_through = self.reply(newest, &scope.local, id).and_then(|own| own.complete_through);
+            let mut bounds = [newest, previous].into_iter().filter_map(|at| self.poll(at, id)?.bound());
+            let is_replica = scope.voters(id).is_some_and(|voters| voters.number(&scope.local).is_some());
+            if is_replica && !bounds.any(|bound| complete_through >= Some(bound)) {
+                except.insert(id.partition);
+            }
+        }
+        self.own = Some((self.rounds[previous].began + STALENESS_MAX, except));
+    }
+
+    /// Returns the partitions for which this node or a majority has not answered the round.
+    fn unpolled_partitions(Round { scope, answers, .. }: &Round) -> PartitionSet {
+        let mut all_quorums: Vec<Quorums> = Vec::new();
+        for quorums in scope.tables.values() {
+            if !all_quorums.contains(quorums) {
+                all_quorums.push(*quorums);
+            }
+        }
+        let is_polled = |partition: PartitionId| {
+            let has_answered = |node: &NodeId| answers.get(node).is_some_and(|answer| answer.covers(partition));
+            let has_majority = |quorums: &Quorums| {
+                let voters = Voters::of(&scope.topology, partition, *quorums);
+                voters.number(&scope.local).is_none() || voters.is_majority(|at| has_answered(&voters.nodes()[at]))
+            };
+            has_answered(&scope.local) && all_quorums.iter().all(has_majority)
+        };
+        scope.polled.iter().filter(|partition| !is_polled(*partition)).collect()
+    }
+
+    /// Returns this node's word on its own replicas.
+    pub fn voucher(&self, now: Duration) -> Option<Voucher> {
+        let (until, except) = self.own.as_ref()?;
+        let scope = self.rounds.back()?.scope.digest;
+        Some(Voucher { scope, lasts: until.checked_sub(now)?, except: except.clone() })
+    }
+
+    /// Returns the word of a log's replicas in the last `count` rounds, the oldest first. It is
+    /// empty for the rounds that have polled the log itself.
+    pub fn vouched(&self, id: LogId, count: usize) -> impl Iterator<Item = Vouched> {
+        let rounds = self.rounds.range(self.rounds.len().saturating_sub(count)..);
+        rounds.filter(move |round| !round.scope.polled.contains(id.partition)).filter_map(move |round| {
+            let mut vouched = Vouched { current: Vec::new(), is_unanimous: true };
+            for node in round.scope.voters(id)?.nodes() {
+                let Some(answer) = round.answers.get(node) else { continue };
+                let voucher = answer.voucher.as_ref().filter(|voucher| voucher.scope == round.scope.digest);
+                match voucher.filter(|voucher| !voucher.except.contains(id.partition) && answer.covers(id.partition)) {
+                    Some(voucher) => vouched.current.push((node.clone(), round.began + voucher.lasts)),
+                    None => vouched.is_unanimous = false,
+                }
+            }
+            Some(vouched)
+        })
     }
 
     fn forget_member(&mut self, node: &NodeId) {
@@ -150,7 +279,10 @@ impl ProgressBoard {
 
     fn poll(&self, at: usize, id: LogId) -> Option<Poll> {
         let scope = &self.rounds[at].scope;
-        let voters = Voters::of(&scope.topology, id.partition, *scope.tables.get(&id.table)?);
+        if !scope.polled.contains(id.partition) {
+            return None;
+        }
+        let voters = scope.voters(id)?;
         let reply = |node: &NodeId| Some((node.clone(), self.reply(at, node, id)?));
         let replies = voters.nodes().iter().filter_map(reply).collect();
         Some(Poll { voters, replies })
@@ -159,7 +291,7 @@ impl ProgressBoard {
     /// Returns how far a replica had come in one round, if its answer has shown that.
     fn reply(&self, at: usize, node: &NodeId, id: LogId) -> Option<ReplicaProgress> {
         let answer = self.rounds[at].answers.get(node)?;
-        if answer.has_more || answer.unfilled.contains(id.partition) {
+        if !answer.covers(id.partition) {
             return None;
         }
         let replaced = self.rounds.range(at + 1..).find_map(|later| later.answers.get(node)?.replaced.get(&id));
@@ -206,6 +338,15 @@ impl ProgressBoard {
     }
 }
 
+/// What the replicas of one log have said of themselves in one round.
+#[derive(Debug)]
+pub struct Vouched {
+    /// The time until which each is current.
+    pub current: Vec<(NodeId, Duration)>,
+    /// Whether every replica that has answered is among them.
+    pub is_unanimous: bool,
+}
+
 /// How far this node trails a majority in one log.
 enum Lag {
     None,
@@ -244,7 +385,7 @@ mod tests {
         let members = [0, 1, 2].map(|at| ring::Member { id: node(at), zone: None, weight: 1 });
         let topology = Arc::new(Topology::settled(claim(None, &members, 8, 3).unwrap()));
         let quorums = Quorums::from(Quorum::new(3, 2, 2).unwrap());
-        Arc::new(Scope { topology, tables: BTreeMap::from([(table, quorums)]) })
+        Arc::new(Scope::new(node(0), topology, BTreeMap::from([(table, quorums)]), FeatureLevel::CURRENT))
     }
 
     #[derive(Default)]
@@ -262,8 +403,8 @@ mod tests {
         }
 
         fn report(&self, cursor: &Cursor) -> ProgressReport {
-            let shard = self.journal.report(cursor.seen_of(self.process, 0), 2);
-            ProgressReport { process: self.process, shards: vec![shard] }
+            let shard = self.journal.report(cursor.seen_of(self.process, 0), 2, |_| true);
+            ProgressReport { process: self.process, shards: vec![shard], voucher: None }
         }
     }
 
@@ -315,6 +456,54 @@ mod tests {
             poll_all(&mut board, &replicas);
             poll_all(&mut board, &replicas);
             prop_assert!(reports(&board, &replicas).iter().all(|(_, report)| report.shards[0].changes.is_empty()));
+        }
+    }
+
+    proptest! {
+        /// Each second, one entry may be written to some replicas, and some replies get lost.
+        #[test]
+        fn a_voucher_never_covers_a_replica_that_lacks_a_write_older_than_the_bound(
+            steps in prop::collection::vec((any::<[bool; 3]>(), 0..2_u32, 0..5_usize), 1..30),
+        ) {
+            let mut board = ProgressBoard::default();
+            let mut replicas: [Replica; 3] = Default::default();
+            let mut committed = Vec::new();
+            for (second, (written, partition, lost)) in (0_u64..).zip(steps) {
+                (0..3).filter(|at| written[*at]).for_each(|at| replicas[at].write(partition));
+                committed.push([0, 1].map(|partition| {
+                    let mut indexes = [0, 1, 2].map(|at| replicas[at].indexes[partition]);
+                    indexes.sort_unstable();
+                    indexes[1]
+                }));
+                let mut arrived = reports(&board, &replicas);
+                arrived.retain(|(from, _)| *from != node(lost));
+                let now = Duration::from_secs(second);
+                board.record(now, scope(TABLE), arrived);
+                let voucher = board.voucher(now).unwrap();
+                let judged_at = (now + voucher.lasts).saturating_sub(STALENESS_MAX).as_secs() as usize;
+                for partition in (0..2).filter(|partition| !voucher.except.contains(PartitionId(*partition))) {
+                    let partition = partition as usize;
+                    prop_assert!(replicas[0].indexes[partition] >= committed[judged_at][partition]);
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_node_that_holds_no_replica_takes_the_word_of_those_that_know_its_tables() {
+        let replicas: [Replica; 3] = Default::default();
+        let mut of_replica = ProgressBoard::default();
+        poll_all(&mut of_replica, &replicas);
+        for (table, current) in [(TABLE, vec![(node(0), Duration::from_secs(23))]), (TableId(8), vec![])] {
+            let Scope { topology, tables, .. } = Arc::into_inner(scope(table)).unwrap();
+            let scope = Arc::new(Scope::new(node(3), topology, tables, FeatureLevel::CURRENT));
+            let mut board = ProgressBoard::default();
+            let mut arrived = reports(&board, &replicas);
+            arrived[0].1.voucher = of_replica.voucher(Duration::from_secs(2));
+            board.record(Duration::from_secs(20), scope, arrived);
+            let id = LogId { partition: PartitionId(0), table };
+            assert_eq!(board.polls(id, 1).count(), 0);
+            assert_eq!(board.vouched(id, 1).next().unwrap().current, current);
         }
     }
 

@@ -7,7 +7,10 @@ use serde::{Deserialize, Serialize};
 
 use super::freshness::ReplicaProgress;
 use super::log::LogId;
+use super::voucher::Voucher;
 use crate::indexes::partition_set::PartitionSet;
+use crate::node_id::NodeId;
+use crate::ring::PartitionId;
 
 /// How much of a node's journals a poller has seen.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,11 +27,22 @@ impl Cursor {
     }
 }
 
+/// A poller that wants only the logs of the partitions that it holds.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Holder {
+    pub node: NodeId,
+    /// The most replicas that a polled table has.
+    pub n: usize,
+}
+
 /// The logs of a node that have changed since the last poll.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProgressReport {
     pub process: u64,
     pub shards: Vec<ShardReport>,
+    /// Only for a [`Holder`]. It takes the place of the logs that the report leaves out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub voucher: Option<Voucher>,
 }
 
 /// One shard's part of a report. A log that no report has named is empty.
@@ -70,15 +84,20 @@ impl ProgressJournal {
         }
     }
 
-    /// Returns at most `limit` changes after the one with the number `seen`.
-    pub fn report(&self, seen: u64, limit: usize) -> ShardReport {
+    /// Returns at most `limit` wanted changes after the one with the number `seen`.
+    pub fn report(&self, seen: u64, limit: usize, is_wanted: impl Fn(PartitionId) -> bool) -> ShardReport {
         let mut report = ShardReport { through: seen, ..ShardReport::default() };
-        let mut later = self.changes.range((Bound::Excluded(seen), Bound::Unbounded));
-        for (number, change) in later.by_ref().take(limit) {
+        for (number, change) in self.changes.range((Bound::Excluded(seen), Bound::Unbounded)) {
+            let (id, _) = change;
+            if is_wanted(id.partition) {
+                if report.changes.len() == limit {
+                    report.has_more = true;
+                    break;
+                }
+                report.changes.push(*change);
+            }
             report.through = *number;
-            report.changes.push(*change);
         }
-        report.has_more = later.next().is_some();
         report
     }
 }

@@ -27,8 +27,10 @@
 
 pub mod block;
 pub mod gaps;
+pub mod lag;
 pub mod page;
 pub mod periods;
+pub mod places;
 pub mod retention;
 pub mod shard;
 #[cfg(test)]

@@ -210,6 +210,7 @@ fn view() -> Arc<View> {
         sloppy: true,
         feature_level: Default::default(),
         vector_indexes: Default::default(),
+        shard_places: Default::default(),
         settings: Default::default(),
         diagnosis: Arc::default(),
         reachable: BTreeSet::from([member.id]),

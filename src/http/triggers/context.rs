@@ -10,8 +10,7 @@ use rand::rngs::StdRng;
 use slipring_actors::blueprint::Blueprint;
 use slipring_config::Trigger;
 use slipring_dynamo::bulletins::{Announcement, Findings};
-use slipring_dynamo::ring::PartitionId;
-use slipring_item::{TableId, shard_key};
+use slipring_item::TableId;
 use slipring_memory::{Memory, PAGE_RESERVE, Permit, Tenant};
 use slipring_messages::TraceId;
 use slipring_messages::bulletins::Announce;
@@ -100,7 +99,7 @@ impl Context {
 
     /// Returns the worker that leads a shard, if this node does.
     pub(super) fn worker_of(&self, stream: TableId, shard: u16) -> &(Store, TriggerRecipients) {
-        &self.workers[partition_of(&self.view(), stream, shard).shard_of(self.workers.len())]
+        &self.workers[self.view().partition_of_shard(stream, shard).shard_of(self.workers.len())]
     }
 
     /// Waits for the memory to read a page.
@@ -152,8 +151,4 @@ impl Context {
 /// The triggers of one server hang together, so they share one part of the memory.
 fn receiver_of(trigger: &Trigger) -> Tenant {
     Tenant::of(&trigger.url.origin().ascii_serialization(), "")
-}
-
-pub(super) fn partition_of(view: &View, stream: TableId, shard: u16) -> PartitionId {
-    view.ring().partition_of(&shard_key(stream.0, shard, 0).partition_bytes())
 }

@@ -17,7 +17,7 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
-use super::context::{Context, partition_of};
+use super::context::Context;
 use super::delivered::{await_delivery, seed_ends};
 use super::slot::{Assignment, Slot};
 
@@ -165,7 +165,7 @@ fn leader_of(trigger: &Trigger, view: &View, streams: &[(TableId, u16)]) -> Resu
         (Some(_), None) => Err(format!("the table `{name}` has no stream")),
         (Some(_), Some(&(newest, _))) => {
             let stored = view.stream(newest).map(|(stored, _)| stored);
-            let leader = view.sequencer(partition_of(view, newest, 0), stored);
+            let leader = view.sequencer(view.partition_of_shard(newest, 0), stored);
             leader.cloned().ok_or_else(|| format!("the stream of `{name}` has no leader"))
         }
     }

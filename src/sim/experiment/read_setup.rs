@@ -10,7 +10,7 @@ use super::plan::{
 };
 
 /// The limit on nodes, because all of them run on one thread.
-pub(super) const NODES_MAX: u64 = 64;
+pub(super) const NODES_MAX: u64 = 128;
 
 /// The limit on a latency or pause, because requests time out beyond it.
 const WAIT_MAX_MS: u64 = 1_000;

@@ -97,7 +97,7 @@ impl Ward {
         }
     }
 
-    async fn ask<M: BridgeRequest>(&self, node: usize, request: &M) -> Option<M::Reply>
+    pub(crate) async fn ask<M: BridgeRequest>(&self, node: usize, request: &M) -> Option<M::Reply>
     where
         M::Error: std::error::Error + 'static,
     {

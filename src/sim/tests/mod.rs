@@ -8,6 +8,7 @@ mod behind;
 mod costs;
 mod detours;
 mod disks;
+mod fleet;
 mod full_disks;
 mod home;
 mod indexes;

@@ -20,6 +20,8 @@ const TRIGGER_CODES: [WarningCode; 3] = [WarningCode::TriggerFile, WarningCode::
 const SICKNESS_CODES: [WarningCode; 2] = [WarningCode::NodeSick, WarningCode::LinkSick];
 const ZONE_CODES: [WarningCode; 3] = [WarningCode::ZoneRisk, WarningCode::ZoneChanged, WarningCode::ZoneMissing];
 const FILE_CODES: [WarningCode; 2] = [WarningCode::FilesDiffer, WarningCode::KeyWithoutRole];
+const FLEET_CODES: [WarningCode; 3] =
+    [WarningCode::StreamBehind, WarningCode::TombstonesKept, WarningCode::FewPartitions];
 const TROUBLE_CODES: [WarningCode; 3] =
     [WarningCode::RequestsFailing, WarningCode::RequestsSlow, WarningCode::DiskSlow];
 
@@ -30,12 +32,15 @@ pub fn operations(records: &mut Records) {
     replies.used_bytes = Some(8);
     let mut report = HealthReport::default();
     let later_codes =
-        [&RECOVERY_CODES[..], &TRIGGER_CODES, &SICKNESS_CODES, &ZONE_CODES, &FILE_CODES, &TROUBLE_CODES].concat();
+        [&RECOVERY_CODES[..], &TRIGGER_CODES, &SICKNESS_CODES, &ZONE_CODES, &FILE_CODES, &TROUBLE_CODES, &FLEET_CODES]
+            .concat();
     let first_codes = WarningCode::ALL.iter().filter(|code| !later_codes.contains(code));
     report.warnings = first_codes.map(|code| code.says("why")).collect();
     report.memory.budget_bytes = 512;
     report.memory.uses.push(replies);
     records.operation(&DescribeHealth, &report, &[AdminError::Stopping]);
+    report.warnings = FLEET_CODES.iter().map(|code| code.says("why")).collect();
+    records.another_answer(&DescribeHealth, "fleet", &report);
     report.warnings = RECOVERY_CODES.iter().map(|code| code.says("why")).collect();
     records.another_answer(&DescribeHealth, "recovery", &report);
     report.warnings = TRIGGER_CODES.iter().map(|code| code.says("why")).collect();

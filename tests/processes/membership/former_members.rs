@@ -21,6 +21,29 @@ fn a_node_that_was_replaced_while_it_was_down_ends() {
     assert!(log.contains("this node is no longer a member"), "{log}");
 }
 
+/// They reach each other, so neither is alone.
+#[test]
+fn two_nodes_that_were_removed_while_they_were_down_end() {
+    let mut cluster = Cluster::start(5);
+    cluster.kill(&[3, 4]);
+    for node in ["n3", "n4"] {
+        let remove = || admin(&cluster.nodes[0], &["cluster", "remove", node]).status.success();
+        cluster.nodes[0].wait_until("stages the removal", remove);
+    }
+    ask(&cluster.nodes[0], &["cluster", "commit"]);
+    cluster.nodes[0].wait_until("has no tasks", || ask(&cluster.nodes[0], &["tasks"]) == serde_json::json!([]));
+    // Each would otherwise learn of its removal before the other is up.
+    cluster.kill(&[0, 1, 2]);
+    for node in [3, 4] {
+        cluster.nodes[node].start();
+    }
+    cluster.nodes[3].wait_until_sees("n4", true);
+    cluster.nodes[0].start();
+    for node in [3, 4] {
+        assert_eq!(cluster.nodes[node].wait_until_ended(), Some(0));
+    }
+}
+
 /// It would be joined, partitions would wait for it, and then it could not begin.
 #[test]
 fn a_node_with_another_number_of_replicas_says_so_before_it_is_joined() {

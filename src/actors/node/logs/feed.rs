@@ -3,8 +3,9 @@
 
 use slipring_dynamo::leaders::feed::FedEntry;
 use slipring_dynamo::leaders::log::LogId;
+use slipring_dynamo::streams::lag::ShardId;
 use slipring_dynamo::streams::shard::shard_fed_by;
-use slipring_item::{TableId, shard_key};
+use slipring_item::TableId;
 use slipring_messages::streams::{DrainFeed, FeedError, FeedShard};
 use tracing::warn;
 
@@ -41,8 +42,8 @@ impl Logs {
             }
             return None;
         };
-        let shard = shard_key(stream.0, shard_fed_by(id.partition, settings.shards), 0);
-        let (source, target) = (id.partition, ring.partition_of(&shard.partition_bytes()));
+        let shard = self.shard_places.of(stream, shard_fed_by(id.partition, settings.shards));
+        let (source, target) = (id.partition, shard.partition(ring));
         if self.feed_windows.is_full(&target) {
             feed.postpone();
             return None;
@@ -53,6 +54,13 @@ impl Logs {
         let failures = feed.failures();
         let request = FeedShard { stream, source, target, entries, failures, hops: 0, lost_before: None };
         Some((Feeding { id, last, charge }, request))
+    }
+
+    /// Returns the shard that a log's oldest unfed entry is for.
+    pub(super) fn awaited_shard(&self, id: LogId) -> Option<ShardId> {
+        let Log { state, feed, .. } = self.all.get(id)?;
+        let (_, stream) = feed.first_open(state)?;
+        Some((stream, shard_fed_by(id.partition, self.streams.get(&stream)?.shards)))
     }
 
     /// Makes room in a table's logs at the expense of the streams that have been turned off.

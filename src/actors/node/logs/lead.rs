@@ -157,6 +157,7 @@ impl Logs {
                 lags: lags.collect(),
                 unfed: feed.backlog(state) as u64,
                 unfed_for: TICK * feed.waited_ticks(),
+                awaited_shard: self.awaited_shard(id),
             })
         };
         if with_idle {

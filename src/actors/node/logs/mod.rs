@@ -52,6 +52,7 @@ use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::replicas::copies::Quorums;
 use slipring_dynamo::ring::PartitionId;
 use slipring_dynamo::ring::topology::Topology;
+use slipring_dynamo::streams::places::ShardPlaces;
 use slipring_item::{StreamSettings, StreamView, TableId, TableSchema};
 use slipring_memory::Meter;
 use slipring_messages::cluster::View;
@@ -102,6 +103,7 @@ pub(super) struct Logs {
     feature_level: FeatureLevel,
     /// The open and the closed streams.
     streams: BTreeMap<TableId, StreamSettings>,
+    shard_places: ShardPlaces,
     /// The partitions whose idle logs have yet to follow the ring, by their place in a move.
     unreviewed: BTreeMap<u32, PartitionId>,
     handover: Handover,
@@ -200,6 +202,7 @@ impl Logs {
             backlog: Backlog::default(),
             feature_level: FeatureLevel::default(),
             streams: BTreeMap::new(),
+            shard_places: ShardPlaces::default(),
             unreviewed: BTreeMap::new(),
             handover: Handover::default(),
             writer,
@@ -318,6 +321,7 @@ impl Logs {
         };
         let indexed = metadata.tables().iter().filter(|table| table.has_leader() && has_index(table));
         self.indexed = indexed.map(|table| (table.id, table.partition_key.name.clone())).collect();
+        self.shard_places.clone_from(metadata.shard_places());
         self.streams.clear();
         for (stored, stream) in TableSchema::streams_among(metadata.tables()) {
             self.streams.insert(stored.id, stream.settings);

@@ -11,13 +11,14 @@ use super::Logs;
 impl Logs {
     /// The epochs must be equal, so that both nodes agree on the replicas of every log.
     pub(crate) fn report_progress(&mut self, asked: ReportProgress) -> Result<ShardReport, LogError> {
-        if self.topology.as_ref().map(|topology| topology.epoch()) != Some(asked.epoch) {
-            return Err(LogError::NotReady);
-        }
+        let topology = self.topology.clone().filter(|topology| topology.epoch() == asked.epoch);
+        let topology = topology.ok_or(LogError::NotReady)?;
         for id in self.all.take_changed(asked.limit) {
             self.record_progress(id);
         }
-        let mut report = self.journal.report(asked.seen, asked.limit);
+        let holder = asked.holder.as_ref();
+        let is_wanted = |partition| holder.is_none_or(|holder| topology.holds(&holder.node, partition, holder.n));
+        let mut report = self.journal.report(asked.seen, asked.limit, is_wanted);
         report.has_more |= self.all.has_changed();
         report.unfilled = self.votes.unfilled_partitions().into_iter().collect();
         Ok(report)

@@ -5,6 +5,7 @@
 mod background;
 mod ceilings;
 mod copies;
+mod fleet;
 mod index_builds;
 mod progress;
 mod requests;

@@ -130,7 +130,7 @@ impl SimNode {
 /// All nodes of a run.
 pub struct Cluster {
     config: Config,
-    network: Network,
+    pub(crate) network: Network,
     trace: Trace,
     rng: StdRng,
     plan: Plan,
