@@ -8,7 +8,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde_json::{Value as Json, json};
 use slipring_http::dynamodb::Operation;
 use slipring_metadata::TableChange;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::plan;
 use super::traffic::{Traffic, Volume};
@@ -157,12 +157,14 @@ async fn measure(ward: &mut Ward, traffic: &Mutex<Traffic>, has_zones: bool) -> 
     let mut requests = Vec::new();
     for request in Request::ALL {
         take_traffic();
+        let began = Instant::now();
         let mut of_clients = Volume::default();
         for number in 0..REQUESTS {
             of_clients = of_clients + send(ward, request, number).await?;
         }
         sleep(AFTERMATH).await;
-        requests.push((request, (of_clients + take_traffic().beyond(&idle)) / REQUESTS as f64));
+        let of_nodes = take_traffic().beyond(&idle, began.elapsed().div_duration_f64(WATCHED));
+        requests.push((request, (of_clients + of_nodes) / REQUESTS as f64));
     }
 
     ward.kill(nodes - 1).await;

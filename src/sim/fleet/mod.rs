@@ -8,6 +8,8 @@ mod traffic;
 pub(crate) use costs::Request;
 pub use costs::{FleetCosts, measure_fleet};
 pub(crate) use life::live;
+#[cfg(test)]
+pub(crate) use traffic::Volume;
 
 use crate::liveness::steady_plan;
 use crate::world::swarm::Plan;

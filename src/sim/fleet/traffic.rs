@@ -10,6 +10,9 @@ use crate::world::wiretap::{Heard, Listener};
 /// A frame's length, kind, operation and id.
 const HEADER_BYTES: usize = 15;
 
+/// An operation is frequent if the idle cluster has sent this many of its messages.
+const FREQUENT_MESSAGES: f64 = 500.0;
+
 /// Messages and their bytes. Requests and replies count alike, and so does each part of a bundle.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Volume {
@@ -41,17 +44,19 @@ impl Traffic {
         self.0.values().copied().fold(Volume::default(), Volume::add)
     }
 
-    /// Leaves out the operations of an idle cluster, whose noise would drown a few requests. Of
+    /// Takes away what an idle cluster sends in `periods` times the time of `idle`.
+    ///
+    /// The noise of its frequent operations would drown a few requests, so they are left out. Of
     /// these, only the polls of progress grow with the requests, so their growth counts.
-    pub(super) fn beyond(&self, idle: &Self) -> Volume {
+    pub(super) fn beyond(&self, idle: &Self, periods: f64) -> Volume {
         let mut sum = Volume::default();
         for (operation, volume) in &self.0 {
-            match idle.0.get(operation) {
-                None => sum = sum + *volume,
-                Some(usual) if *operation == Operation::PollProgress.number() => {
-                    sum.bytes += volume.bytes - volume.messages * usual.bytes / usual.messages;
-                }
-                Some(_) => {}
+            let usual = idle.0.get(operation).copied().unwrap_or_default();
+            if *operation == Operation::PollProgress.number() && usual.messages > 0.0 {
+                sum.bytes += volume.bytes - volume.messages * usual.bytes / usual.messages;
+            } else if usual.messages < FREQUENT_MESSAGES {
+                sum.messages += volume.messages - periods * usual.messages;
+                sum.bytes += volume.bytes - periods * usual.bytes;
             }
         }
         sum

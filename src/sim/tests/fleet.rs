@@ -101,10 +101,10 @@ fn a_shard_that_cannot_keep_up_is_named_until_it_has_caught_up() {
             let end = Instant::now() + time;
             let client = async |number| {
                 while Instant::now() < end {
-                    tokio::join!(put(scene, number), sleep(Duration::from_millis(200)));
+                    tokio::join!(put(scene, number), sleep(Duration::from_millis(400)));
                 }
             };
-            join_all((0..8).map(client)).await;
+            join_all((0..40).map(client)).await;
         };
         write_for(scene, Duration::from_secs(15)).await;
         assert_eq!(any_warning(scene, 0..8, WarningCode::StreamBehind).await, None);
@@ -112,7 +112,7 @@ fn a_shard_that_cannot_keep_up_is_named_until_it_has_caught_up() {
         let metadata = scene.stage.roster.newest();
         let (stream, _) = TableSchema::streams_among(metadata.tables()).next().unwrap();
         let partition = metadata.shard_places().of(stream.id, 0).partition(metadata.topology().ring());
-        let slow = |node| Sickness { ailment: Ailment::SlowSyncs { added_ms: 400 }, node, peer: None };
+        let slow = |node| Sickness { ailment: Ailment::SlowSyncs { added_ms: 500 }, node, peer: None };
         let replicas = scene.cluster.primaries(partition).into_iter();
         let afflictions: Vec<_> =
             replicas.map(|node| slow(node).strike(&scene.cluster, &scene.stage.network)).collect();

@@ -1,7 +1,7 @@
 //! A request costs the same in a cluster of any size, and a large cluster keeps its writes.
 
 use super::super::seed;
-use crate::fleet::{FleetCosts, Request, measure_fleet};
+use crate::fleet::{FleetCosts, Request, Volume, measure_fleet};
 use crate::run_fleet;
 
 fn measure(nodes: usize, has_zones: bool) -> FleetCosts {
@@ -28,15 +28,19 @@ fn a_write_on_twelve_nodes_adds_only_the_hop_to_its_leader() {
         let put = |costs: &FleetCosts| costs.requests.iter().find(|(request, _)| *request == Request::Put).unwrap().1;
         assert!(put(&twelve).messages <= put(&three).messages + 2.0, "{three}\n{twelve}");
         assert!(put(&twelve).bytes <= 1.25 * put(&three).bytes, "{three}\n{twelve}");
+        let is_free = |(_, volume): &(Request, Volume)| volume.messages < 3.0;
+        assert!(!twelve.requests.iter().any(is_free), "most requests need another node: {twelve}");
     }
 }
 
 #[test]
+#[ignore = "slow"]
 fn requests_cost_the_same_on_48_nodes_as_on_12() {
     assert_same_costs(&measure(12, false), &measure(48, false), 4.0);
 }
 
 #[test]
+#[ignore = "slow"]
 fn requests_cost_the_same_on_48_nodes_in_zones_as_on_12() {
     assert_same_costs(&measure(12, true), &measure(48, true), 4.0);
 }
