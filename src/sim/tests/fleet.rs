@@ -1,5 +1,6 @@
 //! Rules that hold for three nodes hold for many.
 
+use std::cell::Cell;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -97,14 +98,17 @@ fn each_of_eight_nodes_appends_one_of_eight_shards() {
 fn a_shard_that_cannot_keep_up_is_named_until_it_has_caught_up() {
     assert_holds(&Plan { partitions: 32, ..plan(8) }, &async |scene: &mut Scene| {
         create_with_stream(scene, 1).await;
+        // A put that changes nothing has no record.
+        let next_key = Cell::new(0);
         let write_for = async |scene: &Scene, time: Duration| {
             let end = Instant::now() + time;
-            let client = async |number| {
+            let client = async |_| {
                 while Instant::now() < end {
+                    let number = next_key.replace(next_key.get() + 1);
                     tokio::join!(put(scene, number), sleep(Duration::from_millis(400)));
                 }
             };
-            join_all((0..40).map(client)).await;
+            join_all((0..24).map(client)).await;
         };
         write_for(scene, Duration::from_secs(15)).await;
         assert_eq!(any_warning(scene, 0..8, WarningCode::StreamBehind).await, None);
