@@ -167,9 +167,12 @@ fn joins_and_leaves_move_at_most_a_fifth_more_than_they_must() {
 fn a_wrong_file_says_where_and_what_would_be_right() {
     let table = [
         ("[cluster]\nnodez = 3", "e.toml:2: unknown key cluster.nodez: did you mean cluster.nodes?"),
-        ("[cluster]\nnodes = 65", "e.toml:2: cluster.nodes = 65 is out of range: must be 1..=64"),
-        ("[cluster]\nnodes = -1", "e.toml:2: cluster.nodes = -1 is out of range: must be 1..=64"),
-        ("[cluster]\nnodes = \"3\"", "e.toml:2: cluster.nodes = \"3\" has the wrong type: must be an integer (1..=64)"),
+        ("[cluster]\nnodes = 129", "e.toml:2: cluster.nodes = 129 is out of range: must be 1..=128"),
+        ("[cluster]\nnodes = -1", "e.toml:2: cluster.nodes = -1 is out of range: must be 1..=128"),
+        (
+            "[cluster]\nnodes = \"3\"",
+            "e.toml:2: cluster.nodes = \"3\" has the wrong type: must be an integer (1..=128)",
+        ),
         (
             "[cluster]\npartitions = 100",
             "e.toml:2: cluster.partitions = 100 is out of range: must be a power of two in 8..=4096",
@@ -232,8 +235,8 @@ fn a_wrong_file_says_where_and_what_would_be_right() {
             "e.toml:3: unknown key cluster: the sections are experiment, balance",
         ),
         (
-            "[experiment]\nkind = \"movement\"\n[movement]\nnodes = [3, 65]",
-            "e.toml:4: movement.nodes = [3, 65] is out of range: must be one or more of 1..=64",
+            "[experiment]\nkind = \"movement\"\n[movement]\nnodes = [3, 129]",
+            "e.toml:4: movement.nodes = [3, 129] is out of range: must be one or more of 1..=128",
         ),
         ("[cluster]\nnodes = = 3", "e.toml:2: is not valid TOML: "),
     ];
