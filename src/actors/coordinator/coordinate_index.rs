@@ -280,7 +280,7 @@ impl Search {
             let slice = self.ask(cx, node, message, Some(order.clone())).await?;
             if slice.is_behind { Err(ReadIndexError::Read(ReadReplicaError::Unfilled)) } else { Ok(slice) }
         };
-        let tally = read_quorum(cx, self.sources.kind, &nodes, 1, |node| read(node), |_| false).await;
+        let tally = read_quorum(cx, self.sources.kind, &nodes, 1, read, |_| false).await;
         let slice = tally.into_answers().next()?;
         *kept = Some(survey);
         Some((slice.found, slice.covers_up_to))

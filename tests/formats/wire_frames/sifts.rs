@@ -29,7 +29,8 @@ fn keys() -> IndexKeys {
 
 fn order(shows: Shows) -> SiftOrder {
     let index = IndexLens { keys: keys(), projected: Some(["city".to_owned()].into()), is_local: true };
-    let sieve = Sieve { filter: Some(Condition::from_plain_text("n = 7").unwrap()), shows, index: Some(index) };
+    let sieve =
+        Sieve { filter: Some(Condition::from_plain_text("n = 7").expect("it is valid")), shows, index: Some(index) };
     let sifting = Sifting { sieve: Arc::new(sieve), max_size: 1 << 20 };
     SiftOrder { sifting, now_ms: 1_000, log_ends: vec![(PARTITION, END)] }
 }
