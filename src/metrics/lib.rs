@@ -55,7 +55,7 @@ use slipring_dynamo::latency::{BUCKETS, LatencyCounts, Served, bucket_of};
 use slipring_dynamo::node_id::NodeId;
 use slipring_messages::LinkError;
 use slipring_messages::client::{GetError, GetReply, PutError, PutReply, QueryReply, ScanReply};
-use slipring_messages::index::QueryIndexError;
+use slipring_messages::index::{QueryIndexError, QueryIndexReply};
 use slipring_messages::modify::{Modified, ModifyError};
 use slipring_messages::sift::Rows;
 use slipring_messages::vectors::{Neighbours, SearchError};
@@ -162,7 +162,12 @@ impl Outcome {
     }
 
     /// Classifies the reply to an index query.
-    pub fn of_index_query<T>(reply: &Result<T, QueryIndexError>) -> Self {
+    pub fn of_index_query(reply: &Result<QueryIndexReply, QueryIndexError>) -> Self {
+        Self::of_page(reply)
+    }
+
+    /// Returns the outcome of a query or a scan, of a table or an index.
+    pub fn of_page<T>(reply: &Result<T, QueryIndexError>) -> Self {
         match reply {
             Ok(_) => Self::Ok,
             Err(QueryIndexError::Read(error)) => Self::of_read_error(error),

@@ -202,7 +202,7 @@ fn of_clients(clients: &ClientRecipients, meter: RequestMeter) -> Routes {
         .each_counted::<Delete>(tables, &clients.delete, |delete| &delete.table, Outcome::of_put)
         .each_counted::<Scan>(tables, &clients.scan, |scan| &scan.table, Outcome::of_get)
         .each_counted::<Query>(tables, &clients.query, |query| &query.table, Outcome::of_get)
-        .each_counted::<QueryIndex>(tables, &clients.query_index, |query| &query.table, Outcome::of_index_query)
+        .each_counted::<QueryIndex>(tables, &clients.query_index, |query| &query.table, Outcome::of_page)
         .each_counted::<SearchVectors>(tables, &clients.search_vectors, |search| &search.table, Outcome::of_search)
         .each_counted::<Modify>(tables, &clients.modify, |modify| &modify.table, Outcome::of_modify)
         .each_counted::<TransactWrite>(tables, &clients.transact_write, |_| "", of_transact_write)

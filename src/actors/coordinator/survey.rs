@@ -1,8 +1,8 @@
 //! Asks a quorum which partitions hold anything of a table, and where their logs end.
 //!
 //! A scan then skips the vacant partitions. And one replica can answer a long consistent read of a
-//! leader table, once it has caught up with those ends. `dynamo::leaders` has the argument. A survey
-//! takes a round trip, so a short read does without it.
+//! leader table, once it has caught up with those ends. `dynamo::leaders` has the argument. A
+//! survey takes a round trip, so a short read does without it.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;

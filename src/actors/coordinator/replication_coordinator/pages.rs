@@ -60,7 +60,7 @@ impl ReplicationCoordinator {
         query: QueryIndex,
         is_eventual: bool,
     ) -> ResponseFuture<Result<QueryIndexReply, QueryIndexError>> {
-        self.admit_page("query", query.timeout_ms, Outcome::of_index_query, async move |pager, cx| {
+        self.admit_page("query", query.timeout_ms, Outcome::of_page, async move |pager, cx| {
             let (reports_cost, found) = (query.reports_cost, pager.collector(query.limit, None));
             let (Rows { rows, next }, cost) = coordinate_index(cx, query, is_eventual, found).await?;
             let item =
@@ -144,7 +144,7 @@ impl Handler<Sift> for ReplicationCoordinator {
             Slice::Index(query) => ("query", query.timeout_ms),
             Slice::Scan(scan) => ("scan", scan.timeout_ms),
         };
-        self.admit_page(kind, timeout_ms, Outcome::of_index_query, async |pager, cx| pager.sift(cx, sift).await)
+        self.admit_page(kind, timeout_ms, Outcome::of_page, async |pager, cx| pager.sift(cx, sift).await)
     }
 }
 

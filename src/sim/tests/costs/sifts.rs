@@ -234,7 +234,7 @@ fn a_long_query_reads_each_record_once_even_if_its_log_is_rarely_read() {
     });
 }
 
-/// The node 0 gets the entries of the other leaders late, but the replies to its own requests in time.
+/// Node 0 gets the other leaders' entries late, but the replies to its own requests in time.
 #[test]
 fn a_replica_that_lags_shows_every_acknowledged_write() {
     measure(&Plan { delay: Delay { min_ms: 1, max_ms: 1 }, ..plan(8) }, async |scene| {
