@@ -115,7 +115,7 @@ impl Life<'_> {
         Err(format!("it takes more than {} s until {what}", EVENT_MAX.as_secs()))
     }
 
-    /// Lets the clients work for a step, and checks whom the cluster has sidelined meanwhile.
+    /// Lets the clients work for a step, and checks which nodes were sidelined meanwhile.
     async fn work(&mut self) {
         let nodes = Vec::from_iter(self.running.keys().copied());
         tokio::join!(self.ward.clients.work(&nodes, STEP), sleep(STEP));
