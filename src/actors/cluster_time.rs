@@ -79,17 +79,13 @@ impl ClusterTime {
     pub fn heard(&self, peer: &NodeId, shown_ms: u64, round_trip: Duration) {
         let round_trip_ms = millis(round_trip);
         self.clocks().heard(peer, shown_ms, round_trip_ms, self.monotonic_ms());
-        self.look();
+        self.find_middle();
     }
 
-    /// Compares all clocks anew.
+    /// Compares all clocks anew, for the metrics and the log. That is too much work for each pong.
     pub fn look(&self) {
-        let (own_ms, now_ms) = (self.own_ms(), self.monotonic_ms());
-        let (middle, errors) = {
-            let clocks = self.clocks();
-            (clocks.middle(own_ms, now_ms), clocks.errors(own_ms, now_ms))
-        };
-        self.middle.store(middle.unwrap_or(ALONE), Ordering::Relaxed);
+        self.find_middle();
+        let errors = self.errors();
         self.metrics.clocks.show(&errors);
         if let Some(own) = errors.first() {
             self.tell(own);
@@ -99,6 +95,11 @@ impl ClusterTime {
     /// Returns the error of each known clock, this node's first.
     pub fn errors(&self) -> Vec<ClockError> {
         self.clocks().errors(self.own_ms(), self.monotonic_ms())
+    }
+
+    fn find_middle(&self) {
+        let middle = self.clocks().middle(self.own_ms(), self.monotonic_ms());
+        self.middle.store(middle.unwrap_or(ALONE), Ordering::Relaxed);
     }
 
     /// Logs once when this node's clock goes wrong, and once when it is right again.

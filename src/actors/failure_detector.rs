@@ -182,6 +182,9 @@ impl FailureDetector {
 
     fn tell(&mut self, Transition { node, from, to }: &Transition) {
         self.standings.state_changed(node, *to);
+        if *to == PeerState::Down {
+            self.matrix.forget(node);
+        }
         let metrics = &self.parts.metrics;
         metrics.detection.peer_state(node, to.label(), PeerState::ALL.map(PeerState::label));
         match (from, to) {

@@ -11,7 +11,7 @@ use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::replicas::copies::Quorums;
 use slipring_dynamo::ring::preference_list::replicas_of;
 use slipring_dynamo::ring::topology::Phase;
-use slipring_dynamo::ring::zone_numbers;
+use slipring_dynamo::ring::{Member, zone_numbers};
 use slipring_dynamo::survival::{Survival, Votes};
 use slipring_dynamo::triggers::reach;
 use slipring_dynamo::versions::wall_clocks::ClockError;
@@ -28,6 +28,12 @@ use slipring_util::calendar::{millis, utc};
 use super::sickness;
 use super::troubles::Troubles;
 use crate::survival::{Outlook, Reach, changed_zone};
+
+/// With this many partitions for each node, the load is even within 7 %.
+const PARTITIONS_PER_NODE: u64 = 16;
+
+/// The greatest `ring.partitions`.
+const PARTITIONS_MAX: u64 = 16_384;
 
 /// The state of a node at one moment.
 pub(crate) struct Observations {
@@ -103,7 +109,7 @@ impl Observations {
         all.extend(warnings_of_ring(view));
         all.extend(coded(
             WarningCode::FewPartitions,
-            warning_of_partitions(view.ring().partitions(), view.ring().owners()),
+            warning_of_partitions(view.ring().partitions(), view.ring().members()),
         ));
         all.extend(self.outlook().warnings());
         all.extend(changed_zone(view, self.zone.as_deref()));
@@ -245,17 +251,21 @@ fn warnings_of_ring(view: &View) -> Vec<Warning> {
 }
 
 /// Warns if the partitions are too few to be shared out within a quarter of the mean.
-fn warning_of_partitions(partitions: u32, nodes: usize) -> Option<String> {
-    let partitions = partitions as usize;
-    let most = partitions.div_ceil(nodes.max(1));
-    let is_uneven = partitions < nodes || 4 * most * nodes > 5 * partitions;
-    is_uneven.then(|| {
-        format!(
-            "the cluster has outgrown its {partitions} partitions, so some of its {nodes} nodes lead {most} and others \
-             {}: found a new cluster with a larger ring.partitions, and copy the tables with `sync`",
-            partitions / nodes
-        )
-    })
+fn warning_of_partitions(partitions: u32, members: &[Member]) -> Option<String> {
+    let partitions = u64::from(partitions);
+    let weights = members.iter().map(|member| u64::from(member.weight));
+    let total: u64 = weights.clone().sum();
+    let exceeds_its_share = |weight: u64| {
+        let most = (partitions * weight).div_ceil(total);
+        4 * most * total > 5 * partitions * weight
+    };
+    let lightest = weights.filter(|weight| exceeds_its_share(*weight)).min()?;
+    let enough = (PARTITIONS_PER_NODE * total / lightest).next_power_of_two().min(PARTITIONS_MAX);
+    Some(format!(
+        "the cluster has outgrown its {partitions} partitions, so some of its {} nodes lead over a quarter more than \
+         their share: found a new cluster with ring.partitions = {enough}, and copy the tables with `sync` or a backup",
+        members.len()
+    ))
 }
 
 fn warning_of_tombstones(view: &View) -> Option<String> {
@@ -595,9 +605,18 @@ mod tests {
 
     #[test]
     fn a_cluster_has_outgrown_its_partitions_once_they_cannot_be_shared_evenly() {
-        let warns = |nodes| warning_of_partitions(256, nodes).is_some();
+        let members = |weights: &[u32]| -> Vec<Member> {
+            let member = |(number, weight): (usize, &u32)| Member {
+                id: node(&format!("n{number}")),
+                zone: None,
+                weight: *weight,
+            };
+            weights.iter().enumerate().map(member).collect()
+        };
+        let warns = |nodes| warning_of_partitions(256, &members(&vec![1; nodes])).is_some();
         assert!(!(1..=64).any(warns));
         assert!([120, 200, 257].into_iter().all(warns));
-        assert!(warning_of_partitions(32, 24).unwrap().contains("some of its 24 nodes lead 2 and others 1"));
+        assert!(warning_of_partitions(32, &members(&[1; 24])).unwrap().contains("ring.partitions = 512"));
+        assert_eq!(warning_of_partitions(8, &members(&[2, 2, 1, 1, 1, 1])), None);
     }
 }

@@ -129,6 +129,11 @@ impl LinkMatrix {
         self.rows.retain(|from, _| members.contains(from));
     }
 
+    /// Drops the row of a node that has died, because the row still calls its links up.
+    pub fn forget(&mut self, node: &NodeId) {
+        self.rows.remove(node);
+    }
+
     /// Makes all rows due again for a peer with a new link, which may have missed them.
     pub fn reconnected(&mut self, peer: &NodeId) {
         for known in self.rows.values_mut() {

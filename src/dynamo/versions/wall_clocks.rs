@@ -72,8 +72,9 @@ impl WallClocks {
     pub fn middle(&self, own_ms: u64, now_ms: u64) -> Option<i64> {
         let peers = self.fresh(now_ms).map(|(_, reading)| reading.offset_ms);
         let mut offsets: Vec<i64> = peers.chain([offset(own_ms, now_ms)]).collect();
-        offsets.sort_unstable();
-        (offsets.len() > 1).then(|| offsets[offsets.len() / 2])
+        let count = offsets.len();
+        let (_, median, _) = offsets.select_nth_unstable(count / 2);
+        (count > 1).then_some(*median)
     }
 
     /// Compares each node's clock with the median, this node's first.

@@ -1,7 +1,7 @@
 //! Reads a TOML file key by key, and reports each problem with its file and line.
 //!
 //! ```text
-//!   Reading ── section("cluster") ──▶ Part ── whole("nodes", 1..=64, 3) ──▶ 4
+//!   Reading ── section("cluster") ──▶ Part ── whole("nodes", 1..=128, 3) ──▶ 4
 //!      ▲                                │
 //!      └── problems ◀── wrong type, out of range; unknown (not read before `finish`)
 //! ```
