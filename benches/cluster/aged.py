@@ -19,9 +19,10 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from cluster import Cluster
-from compare import say
 from relay import HOST, relay
-from workloads import Figures, Lines, Options, scratch
+from report import say
+from rounds import Figures, Lines
+from workloads import Options, scratch
 
 Json = dict[str, Any]
 T = TypeVar("T")

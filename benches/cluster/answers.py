@@ -1,6 +1,5 @@
 """Turns stored reports into the answers and tables of the performance page and the README."""
 
-import statistics
 import textwrap
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -8,8 +7,7 @@ from dataclasses import dataclass
 from cluster_sizes import MANY_PARTITIONS, PARTITIONS, SIZES
 from questions import LATENCY_RATES
 from report import row, table
-from turns import Spread, extremes, quartiles
-from workloads import Figures
+from rounds import Figures, Rounds, Spread, extremes, quartiles
 
 PAGE_WIDTH = 100
 
@@ -63,7 +61,7 @@ Round = dict[str, Figures]
 
 
 @dataclass(frozen=True)
-class Report:
+class Report(Rounds[str]):
     """Every round of one question, and the conditions under which they ran."""
 
     date: str
@@ -80,31 +78,17 @@ class Report:
     # Whether the servers kept running, so that the lines of a round are neighbouring turns.
     in_turns: bool = False
 
-    @property
-    def lines(self) -> list[str]:
-        return list(self.rounds[0])
-
     def title(self, server: str) -> str:
         """Names a server with its version, or with the kind of its build."""
         if server in self.peers:
             return f"{server} {self.peers[server]}"
         return f"Slipring, {'plain' if server == 'plain' else self.build} build"
 
-    def values(self, line: str, figure: str) -> list[float]:
-        return [lines[line][figure] for lines in self.rounds]
-
-    def median(self, line: str, figure: str) -> float:
-        return statistics.median(self.values(line, figure))
-
     def spread(self, values: list[float]) -> Spread:
         return quartiles(values) if self.in_turns else extremes(values)
 
-    def text(self, line: str, figure: str, digits: int = 0) -> str:
-        return f"{self.median(line, figure):,.{digits}f}"
-
     def ratio(self, line: str, base: str, figure: str) -> Spread:
-        """Divides within each round, where both lines have met nearly the same machine."""
-        return self.spread([lines[line][figure] / lines[base][figure] for lines in self.rounds])
+        return self.spread(self.ratios(figure, line, base))
 
     def is_tie(self, line: str, base: str, figure: str) -> bool:
         ratio = self.ratio(line, base, figure)

@@ -18,10 +18,10 @@ from functools import partial
 
 import mongodb
 from bulk_items import BATCH_ITEMS, TABLE
-from compare import say
-from compare_dynamodb import ask
-from leader_tables import NODES, cpu_s, slipring
+from cluster import NODES, ask, cpu_s, slipring
 from mongo_client import MongoClient, mongo_client
+from report import say
+from rounds import Figures, Lines
 from turns import Load, in_turns
 from work_clients import (
     DEFINITION,
@@ -35,7 +35,7 @@ from work_clients import (
     index_key,
     partition_key,
 )
-from workloads import Figures, Lines, Options, Target
+from workloads import Options, Target
 
 LOAD_ITEMS = 1_000
 LOAD_PATIENCE_S = 30

@@ -19,13 +19,13 @@ from pathlib import Path
 from typing import NamedTuple
 
 from bulk_items import BATCH_ITEMS, OVERHEAD_BYTES, TABLE, Connection, value
-from compare import say
-from compare_dynamodb import ask
+from cluster import BASE_PORT, ask, cpu_s
 from index_fanout import LargeCluster
-from leader_tables import BASE_PORT, cpu_s
+from report import say
+from rounds import Figures, Lines
 from streams import STREAM
 from work_clients import DEFINITION, INDEX, TEXT_BYTES, Json, SlipringClient, counted, typed
-from workloads import Figures, Lines, Options, scratch
+from workloads import Options, scratch
 
 SIZES = [3, 12, 24]
 PARTITIONS = 256

@@ -12,7 +12,6 @@ It needs Linux. Everything listens on 127.0.0.1 only, and is stopped at the end.
 
 import argparse
 import contextlib
-import json
 import os
 import re
 import shutil
@@ -26,31 +25,23 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
-from cluster import Cluster
-from compare import BENCH, bench, say
-from compare_dynamodb import ask
-from leader_tables import BASE_PORT, cpu_s
+from cluster import BASE_PORT, BENCH, ID_TABLE, Cluster, ask, bench, cpu_s
 from memory_limit import counter
-from report import row
+from report import row, say
+from rounds import Figures, Spread, quartiles
 from streams import STREAM
-from turns import Spread, quartiles, value_bytes
-from workloads import PORTS, Figures, Options, settle
+from turns import value_bytes
+from workloads import PORTS, Options, settle
 
 VARIABLE = re.compile(r"(?P<name>[A-Za-z_]\w*)=(?P<value>.*)", re.DOTALL)
 CONNECTIONS = 64
 WARMUP_S = 0.5
 
-KEY_SCHEMA = [{"AttributeName": "id", "KeyType": "HASH"}]
-PLAIN_TABLE = {
-    "BillingMode": "PAY_PER_REQUEST",
-    "KeySchema": KEY_SCHEMA,
-    "AttributeDefinitions": [{"AttributeName": "id", "AttributeType": "S"}],
-}
-INDEX = {"IndexName": "by-id", "KeySchema": KEY_SCHEMA, "Projection": {"ProjectionType": "ALL"}}
+INDEX = {"IndexName": "by-id", "KeySchema": ID_TABLE["KeySchema"], "Projection": {"ProjectionType": "ALL"}}
 TABLES: dict[str, Mapping[str, object]] = {
-    "plain": PLAIN_TABLE,
-    "indexed": {**PLAIN_TABLE, "GlobalSecondaryIndexes": [INDEX]},
-    "streamed": {**PLAIN_TABLE, "StreamSpecification": STREAM},
+    "plain": ID_TABLE,
+    "indexed": {**ID_TABLE, "GlobalSecondaryIndexes": [INDEX]},
+    "streamed": {**ID_TABLE, "StreamSpecification": STREAM},
 }
 # Every cluster has this table. It gets its load over the native protocol.
 NATIVE_TABLE = "kv"
@@ -202,23 +193,13 @@ def builds_of(words: list[str]) -> Iterator[Build]:
 
 @contextlib.contextmanager
 def running(build: Build, base_port: int, options: Options) -> Iterator[Cluster]:
-    nodes = range(options.nodes)
     with (
         tempfile.TemporaryDirectory(dir=options.dir) as work,
         Cluster(Path(work), build.folder.resolve(), base_port) as cluster,
     ):
-        cluster.settings["CLUSTER__FOUNDERS"] = json.dumps([cluster.bridge(n) for n in nodes])
         cluster.variables = build.variables
-        for n in nodes:
-            cluster.start(n)
-        cluster.wait_for("the nodes serve", lambda: is_serving(cluster))
+        cluster.found(options.nodes)
         yield cluster
-
-
-def is_serving(cluster: Cluster) -> bool:
-    cluster.check_running()
-    are_connected = cluster.sum("peer_up") == len(cluster.running) ** 2
-    return are_connected and all(map(cluster.is_healthy, cluster.running))
 
 
 def fill(cluster: Cluster, table: str, options: Options) -> None:

@@ -6,14 +6,11 @@ It needs Linux. Everything listens on 127.0.0.1 only.
 
 import argparse
 import contextlib
-import json
-import statistics
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 
-from cluster import Cluster
-from leader_tables import BASE_PORT, spread
+from cluster import BASE_PORT, Cluster
+from rounds import Lines, checked, in_rounds, spread
 from workloads import SMALL_VALUE_BYTES, Target, scratch
 
 # The number of nodes, and whether they are in three zones.
@@ -30,19 +27,16 @@ def main() -> None:
     parser.add_argument("--connections", type=int, default=32)
     parser.set_defaults(warmup=0.5, consistent=False, dir=None)
     options = parser.parse_args()
-    rounds = [{name: cpu_us(options, *shape) for name, shape in SHAPES.items()} for _ in range(options.rounds)]
+    rounds = in_rounds("index queries", options.rounds, lambda _: index_queries(options))
     print("| cluster | CPU time of all nodes | ratio to 3 nodes | range |\n|---|--:|--:|--:|")
     for name in SHAPES:
-        median = statistics.median(one[name] for one in rounds)
-        print(spread(f"{name} | {median:,.0f} µs", [one[name] / one["3 nodes"] for one in rounds]))
+        print(spread(f"{name} | {rounds.text(name, 'cpu_us')} µs", rounds.ratios("cpu_us", name, "3 nodes")))
 
 
-def cpu_us(options: argparse.Namespace, count: int, has_zones: bool) -> float:
-    with loaded_nodes(options, count, has_zones) as nodes:
-        figures = nodes.workload("index-query")
-    if figures["failed"]:
-        sys.exit("some queries have failed")
-    return figures["cpu_us"]
+def index_queries(options: argparse.Namespace) -> Lines:
+    for name, (count, has_zones) in SHAPES.items():
+        with loaded_nodes(options, count, has_zones) as nodes:
+            yield name, checked(name, nodes.workload("index-query"))
 
 
 @contextlib.contextmanager
@@ -59,26 +53,8 @@ class LargeCluster(Cluster):
 
     base_port: int
 
-    @property
-    def http_ports(self) -> list[int]:
-        return [self.http_port(n) for n in self.running]
-
     def http_port(self, n: int) -> int:
         return self.base_port + NODES_MAX + n
-
-    def found(self, count: int, has_zones: bool = False) -> None:
-        """Starts the nodes, and waits until they serve."""
-        self.settings["CLUSTER__FOUNDERS"] = json.dumps([self.bridge(n) for n in range(count)])
-        for n in range(count):
-            if has_zones:
-                self.settings["NODE__ZONE"] = f"zone-{n % 3}"
-            self.start(n)
-        self.wait_for("the nodes are ready", self.serves)
-        self.wait_for("the nodes reach each other", lambda: self.sum("peer_up") == count**2)
-
-    def serves(self) -> bool:
-        self.check_running()
-        return all(map(self.is_healthy, self.running))
 
 
 if __name__ == "__main__":

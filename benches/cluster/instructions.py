@@ -21,9 +21,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
 
-from compare import BENCH, bench, say
-from leader_tables import create_table
-from report import row
+from cluster import BENCH, bench, create_table
+from report import row, say
 from workloads import Options, node_command, scratch, server
 
 REQUESTS = {"GetItem": ["--gets"], "PutItem": []}
@@ -121,7 +120,7 @@ def profiled_node(options: Options) -> Iterator[Profiler]:
         output = work / "profile"
         wrapper = [*VARIABLES, *CALLGRIND, f"--callgrind-out-file={output}"]
         with server(options, work, node_command(options, work, wrapper), ITEMS) as node:
-            create_table(f"127.0.0.1:{options.base_port}", "bench")
+            create_table(options.base_port, "bench")
             replace(node, table="bench").wait_for_table(has_index=False)
             load(options, 0.1, "--gets")  # This writes every key once.
             profiler = Profiler(node.pids[0], output, options.keep)

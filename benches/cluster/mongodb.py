@@ -4,12 +4,11 @@ import contextlib
 import shutil
 import socket
 import struct
-import subprocess
 import tempfile
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
-from compare import BENCH, Processes
+from cluster import BENCH, Processes, succeeds
 
 PORTS = [17620, 17621, 17622]
 # A member would otherwise take half of the machine's memory for its cache.
@@ -30,28 +29,23 @@ def replica_set(folder: Path, programs: Path) -> Iterator[Processes]:
             data.mkdir()
             command = ["mongod", "--replSet", "bench", "--dbpath", data, "--wiredTigerCacheSizeGB", CACHE_GIB]
             command += ["--bind_ip", "127.0.0.1", "--port", port, "--nounixsocket", "--quiet"]
-            members.start(f"mongod-{port}", command)
-        members.wait_for(lambda: succeeds([*load, "--initiate"], program))
-        members.wait_for(lambda: succeeds([*load, "--outstanding", "1", "--duration", "0.5", "--warmup", "0"], program))
+            members.launch(f"mongod-{port}", command)
+        members.wait_for("the replica set exists", lambda: succeeds([*load, "--initiate"], program))
+        probe = [*load, "--outstanding", "1", "--duration", "0.5", "--warmup", "0"]
+        members.wait_for("the replica set takes writes", lambda: succeeds(probe, program))
         yield members
-        for member in members.running.values():
-            member.kill()  # Otherwise, each member waits 15 seconds for its clients to leave.
-
-
-def succeeds(arguments: list[str], program: Path) -> bool:
-    return subprocess.run([program, *arguments], capture_output=True, check=False).returncode == 0
+        members.kill_all()  # Otherwise, each member waits 15 seconds for its clients to leave.
 
 
 def restart_empty(members: Processes, port: int) -> None:
     """Kills a member, and starts it again without its data."""
     name = f"mongod-{port}"
-    member = members.running[name]
-    member.kill()
-    member.wait()
+    command = members.running[name].args
+    members.kill(name)
     data = members.work / str(port)
     shutil.rmtree(data)
     data.mkdir()
-    members.start(name, member.args)
+    members.launch(name, command)
 
 
 def drop_probes() -> None:

@@ -6,16 +6,13 @@ Needs cargo. Everything listens on 127.0.0.1 only, and is stopped at the end.
 
 import argparse
 import signal
-import subprocess
 import sys
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from cluster import Cluster
-from compare import BENCH, ROOT, bench
-from leader_tables import BASE_PORT, NODES, create_table
+from cluster import BASE_PORT, BENCH, NODES, Cluster, bench, build, create_table
 
 OVERLOAD = 5
 CLIENTS = 960
@@ -30,7 +27,7 @@ def main() -> None:
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("stopped"))
     if not options.no_build:
-        subprocess.run(["cargo", "build", "--release", "--bins"], cwd=ROOT, check=True)
+        build()
     print("| item | best puts per second | overloaded / best | errors | quiet p99, alone and overloaded |")
     print("|---|--:|--:|---|--:|")
     for value_bytes in (1_000, 100_000):
@@ -47,7 +44,7 @@ def measure(options: argparse.Namespace, value_bytes: int) -> str:
         cluster.start_all()
         cluster.wait_for("the nodes serve", lambda: all(map(cluster.is_healthy, NODES)))
         for table in ("busy", "quiet"):
-            create_table(cluster.http(0), table)
+            create_table(cluster.http_port(0), table)
 
         def load(table: str, *more: object) -> dict[str, Any]:
             target = ["dynamodb", "--connect", ",".join(map(cluster.http, NODES)), "--table", table]

@@ -25,13 +25,15 @@ from typing import NamedTuple
 import aged
 import answers
 import cluster_sizes
+import index_fanout
 import questions
 from answers import Report, Round
-from compare import ROOT, machine, say
-from compare_dynamodb import RIVALS
-from leader_tables import PROBED_KEYS
-from report import fill
-from workloads import Figures, Lines, Options
+from cluster import ROOT, machine
+from peers import DYNOXIDE
+from questions import PROBED_KEYS
+from report import fill, say
+from rounds import Lines, checked, in_rounds
+from workloads import Options
 
 PAGE = "docs/reference/performance.md"
 README = "README.md"
@@ -69,7 +71,7 @@ QUESTIONS = {
     "beside-mongodb": Question(
         questions.beside_mongodb, answers.beside_mongodb, connections=16, turns=5, setup_limits=3
     ),
-    "index-queries": Question(questions.index_queries, answers.index_queries, connections=32),
+    "index-queries": Question(index_fanout.index_queries, answers.index_queries, connections=32),
     "cluster-sizes": Question(
         cluster_sizes.measure, answers.cluster_sizes, connections=cluster_sizes.IN_FLIGHT, is_long=True
     ),
@@ -124,7 +126,7 @@ def arguments() -> Options:
     parser.add_argument("--duration", type=float, help=f"seconds per load (default {DURATION_S}, or {TURN_S} in turns)")
     parser.add_argument("--time-limit", type=int, default=90, help="seconds until a round or turn fails (default 90)")
     parser.add_argument("--dir", type=Path, default=ROOT / "target", help="a folder on the disk to measure")
-    parser.add_argument("--dynoxide", type=Path, default=RIVALS / "bin" / "dynoxide", help="the program of Dynoxide")
+    parser.add_argument("--dynoxide", type=Path, default=DYNOXIDE, help="the program of Dynoxide")
     parser.add_argument("--aged-data", type=Path, help="a new folder that keeps the aged cluster for later runs")
     parser.add_argument("--allow-dirty", action="store_true", help="measure although the checkout has changes")
     parser.add_argument("--allow-busy", action="store_true", help="measure although the machine is busy")
@@ -225,13 +227,13 @@ def settings(question: Question, options: Options) -> Options:
 
 
 def measure_rounds(name: str, options: Options) -> list[Round]:
-    rounds = []
-    for number in range(options.rounds):
-        say(f"{name}: round {number + 1} of {options.rounds}")
+    def one_round(number: int) -> Lines:
         signal.alarm(options.time_limit)
         lines = dict(QUESTIONS[name].measure(questions.changed(options, round=number)))
-        rounds.append({line: checked(line, figures) for line, figures in lines.items()})
-    return rounds
+        for line, figures in lines.items():
+            yield line, checked(line, figures)
+
+    return in_rounds(name, options.rounds, one_round).rounds
 
 
 def measure_turns(question: Question, options: Options) -> list[Round]:
@@ -245,13 +247,6 @@ def measure_turns(question: Question, options: Options) -> list[Round]:
             unfinished = next(one for one in rounds if line not in one)
             unfinished[line] = checked(line, figures)
     return rounds
-
-
-def checked(line: str, figures: Figures) -> Figures:
-    """Returns the figures as a report stores them, if all their requests have succeeded."""
-    if figures.get("failed") or figures.get("rate") == 0:
-        sys.exit(f"{line}: requests have failed, or none was answered in time")
-    return {name: round(value, 3) for name, value in figures.items()}
 
 
 # --- the reports and the pages ---

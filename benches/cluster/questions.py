@@ -8,24 +8,25 @@ import contextlib
 import importlib.util
 import re
 import shutil
+import signal
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
 
 import mongodb
-from cluster import Cluster
-from index_fanout import SHAPES, loaded_nodes
-from leader_tables import BASE_PORT, ETCD_PORTS, FAULTS, NODES, etcd, outage_s, slipring
-from streams import STREAM
+from cluster import BASE_PORT, NODES, ask, slipring
+from peers import ETCD_PORTS, etcd
+from rounds import Figures, Lines
+from streams import STREAM, streamed_puts
 from turns import Load, in_turns, value_bytes
 from workloads import (
     PLAIN_TABLE,
     PORTS,
     SMALL_VALUE_BYTES,
-    Figures,
-    Lines,
     Options,
     Target,
     dynoxide_command,
@@ -39,6 +40,14 @@ LATENCY_RATES = [300, 1000]
 # The commands of slipring-bench for the servers that do not speak the DynamoDB API.
 PEER_COMMANDS = {"etcd": ["etcd"], "MongoDB": ["mongodb"]}
 ONE_NODE_WORKLOADS = ["get", "query", "put"]
+PROBED_KEYS, PROBE_TIMEOUT_S = 16, 0.1
+# The signal of each fault, and whether it hits the leader of the metadata log.
+FAULTS = {
+    "a node is killed": (signal.SIGKILL, False),
+    "the leader of the metadata log is killed": (signal.SIGKILL, True),
+    "a node is paused": (signal.SIGSTOP, False),
+    "the leader of the metadata log is paused": (signal.SIGSTOP, True),
+}
 
 
 def three_nodes(options: Options) -> Lines:
@@ -66,8 +75,7 @@ def latency(options: Options) -> Lines:
 @contextlib.contextmanager
 def filled_nodes(options: Options, programs: Path, base_port: int) -> Iterator[Target]:
     with slipring(options.dir, programs, base_port) as cluster:
-        ports = [cluster.http_port(n) for n in NODES]
-        yield filled(Target(options, cluster, ports, options.items), "dynamodb")
+        yield filled(Target(options, cluster, cluster.http_ports, options.items), "dynamodb")
 
 
 @contextlib.contextmanager
@@ -109,6 +117,32 @@ def failover(options: Options) -> Lines:
         yield fault, {"pause_s": outage_s(options.dir, fault, delay_s, options.programs)}
 
 
+def outage_s(folder: Path, fault: str, delay_s: float, programs: Path) -> float:
+    """The delay varies where the fault falls between two heartbeats."""
+    fault_signal, hits_metadata_leader = FAULTS[fault]
+    with slipring(folder, programs) as cluster, ThreadPoolExecutor(PROBED_KEYS) as clients:
+        victim = next(n for n in NODES if cluster.metric(n, "metadata_leader") == hits_metadata_leader)
+        survivor = cluster.http_port((victim + 1) % len(NODES))
+
+        def write_all() -> None:
+            list(clients.map(lambda key: put_until_done(survivor, "bench", key), range(PROBED_KEYS)))
+
+        write_all()
+        time.sleep(delay_s)
+        cluster.running[victim].send_signal(fault_signal)
+        begun = time.monotonic()
+        write_all()
+        return time.monotonic() - begun
+
+
+def put_until_done(port: int, table: str, key: int) -> None:
+    for _ in range(600):
+        if ask(port, "PutItem", PROBE_TIMEOUT_S, TableName=table, Item={"id": {"S": str(key)}}):
+            return
+        time.sleep(0.02)
+    sys.exit(f"the node on port {port} takes no writes")
+
+
 def one_node(options: Options) -> Lines:
     with contextlib.ExitStack() as stack:
         targets: dict[str, Target] = {}
@@ -124,9 +158,8 @@ def one_node(options: Options) -> Lines:
 
 def costs(options: Options) -> Lines:
     with slipring(options.dir, options.programs) as cluster:
-        ports = [cluster.http_port(n) for n in NODES]
         # The reads have a table of their own, so that the writes between their turns leave its cached items alone.
-        read = Target(options, cluster, ports, options.items, SMALL_VALUE_BYTES, table="read")
+        read = Target(options, cluster, cluster.http_ports, options.items, SMALL_VALUE_BYTES, table="read")
         read.load(PLAIN_TABLE)
         plain = replace(read, table="plain")
         plain.load(PLAIN_TABLE)
@@ -140,19 +173,14 @@ def costs(options: Options) -> Lines:
             workload("get", read, "get"),
             workload("indexed put", indexed, "put"),
             workload("put", plain, "put"),
-            Load("streamed put", streamed, lambda _: streamed_puts(cluster, streamed)),
+            Load(
+                "streamed put",
+                streamed,
+                lambda _: streamed_puts(cluster, options.duration, lambda: streamed.workload("put")),
+            ),
             workload("transact-write", plain, "transact-write"),
         ]
         yield from in_turns(loads, options.rounds)
-
-
-def streamed_puts(cluster: Cluster, streamed: Target) -> Figures:
-    before = cluster.sum("stream_written_records_total")
-    figures = streamed.workload("put")
-    records = cluster.sum("stream_written_records_total") - before
-    if records < 0.9 * figures["rate"] * streamed.options.duration:
-        sys.exit("the puts have made too few records")
-    return figures
 
 
 def workload(line: str, target: Target, name: str) -> Load:
@@ -166,12 +194,6 @@ def beside_mongodb(options: Options) -> Lines:
     from beside_mongodb import measure
 
     yield from measure(options)
-
-
-def index_queries(options: Options) -> Lines:
-    for name, (count, has_zones) in SHAPES.items():
-        with loaded_nodes(options, count, has_zones) as nodes:
-            yield name, nodes.workload("index-query")
 
 
 def peer_versions(question: str, options: Options) -> dict[str, str]:

@@ -7,6 +7,10 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 
+def say(text: str) -> None:
+    print(text, file=sys.stderr, flush=True)
+
+
 def measured_on(date: datetime.date) -> str:
     return f"Measured on {date:%Y-%m-%d} with {os.cpu_count()} CPUs"
 

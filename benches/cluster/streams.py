@@ -9,18 +9,20 @@ import datetime
 import http.client
 import json
 import signal
-import statistics
-import subprocess
 import sys
 import time
+from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import Any
 
-from compare import BENCH, ROOT, bench
-from leader_tables import NODES, Result, load, slipring, spread
+from cluster import BENCH, Cluster, build, slipring
 from report import measured_on, publish
+from rounds import Figures, Lines, checked, in_rounds, spread
+from workloads import Target, cost_table
 
 PROBES = 200
+PLAIN, STREAMED = "without a stream", "with a stream"
 STREAM = {"StreamEnabled": True, "StreamViewType": "NEW_AND_OLD_IMAGES"}
 
 
@@ -31,36 +33,40 @@ def main() -> None:
     parser.add_argument("--dir", type=Path, default=BENCH.parent, help="a folder on the disk to measure")
     parser.add_argument("--document", type=Path, help="write the result there, between its markers")
     parser.add_argument("--no-build", action="store_true", help="use the programs that are there")
+    parser.set_defaults(programs=BENCH.parent, items=10_000, connections=64, warmup=1)
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("stopped"))
     if not options.no_build:
-        subprocess.run(["cargo", "build", "--release", "--bins"], cwd=ROOT, check=True)
-    rounds = [(puts(options, has_stream=False), puts(options, has_stream=True)) for _ in range(options.rounds)]
+        build()
+    rounds = in_rounds("puts", options.rounds, lambda _: puts(options))
     today = datetime.datetime.now(datetime.UTC).date()
-    lines = ["| PutItem | per second | p99 | CPU time of all three servers |", "|---|--:|--:|--:|"]
-    for name, results in zip(["without a stream", "with a stream"], zip(*rounds, strict=True), strict=True):
-        per_second, p99_ms, cpu_us = map(statistics.median, zip(*results, strict=True))
-        lines.append(f"| {name} | {per_second:,.0f} | {p99_ms:.1f} ms | {cpu_us:,.0f} µs |")
-    lines += ["\n| figure | median | range |", "|---|--:|--:|"]
-    lines.append(spread("CPU time with a stream / without", [on.cpu_us / off.cpu_us for off, on in rounds]))
+    lines = [cost_table("PutItem", rounds), "\n| figure | median | range |", "|---|--:|--:|"]
+    lines.append(spread("CPU time with a stream / without", rounds.ratios("cpu_us", STREAMED, PLAIN)))
     lines.append(spread("ms from a put's reply until another node has returned its record", delays_ms(options.dir)))
     heading = f"{measured_on(today)}, in {options.rounds} rounds."
     publish([heading, "\n".join(lines)], options.document, "streams")
 
 
-def puts(options: argparse.Namespace, *, has_stream: bool) -> Result:
-    with slipring(options.dir) as cluster:
-        target = ["dynamodb", "--connect", ",".join(map(cluster.http, NODES))]
-        if has_stream:
-            connection = http.client.HTTPConnection(cluster.http(0))
-            call(connection, "UpdateTable", TableName="bench", StreamSpecification=STREAM)
-        bench([*target, "--gets", "--duration", 0.1])  # This writes every key once.
-        before = cluster.sum("stream_written_records_total")
-        result = load(cluster, [*target, "--write", "changing-put", "--no-preload"], options.duration)
-        records = cluster.sum("stream_written_records_total") - before
-        if has_stream and records < 0.9 * result.per_second * options.duration:
-            sys.exit("the puts have made too few records")
-        return result
+def puts(options: argparse.Namespace) -> Lines:
+    for line in [PLAIN, STREAMED]:
+        with slipring(options.dir) as cluster:
+            if line == STREAMED:
+                connection = http.client.HTTPConnection(cluster.http(0))
+                call(connection, "UpdateTable", TableName="bench", StreamSpecification=STREAM)
+            nodes = Target(options, cluster, cluster.http_ports, options.items)
+            nodes.run("dynamodb", "--gets", duration_s=0.1)  # This writes every key once.
+            load = partial(nodes.run, "dynamodb", "--write", "changing-put", "--no-preload")
+            figures = streamed_puts(cluster, options.duration, load) if line == STREAMED else load()
+            yield line, checked(line, figures)
+
+
+def streamed_puts(cluster: Cluster, duration_s: float, load: Callable[[], Figures]) -> Figures:
+    before = cluster.sum("stream_written_records_total")
+    figures = load()
+    records = cluster.sum("stream_written_records_total") - before
+    if records < 0.9 * figures["rate"] * duration_s:
+        sys.exit("the puts have made too few records")
+    return figures
 
 
 def delays_ms(folder: Path) -> list[float]:

@@ -15,9 +15,7 @@ import threading
 import time
 from pathlib import Path
 
-from compare import Processes, node_config
-from compare_dynamodb import ask
-from leader_tables import BASE_PORT
+from cluster import BASE_PORT, Processes, ask, lone_node_command
 from streams import call
 from workloads import scratch
 
@@ -36,10 +34,10 @@ def main() -> None:
     options = parser.parse_args()
     with scratch(options) as work, Processes(work) as processes:
         for port in (SOURCE, TARGET):
-            config = work / f"{port}.toml"
-            config.write_text(node_config(work.resolve() / str(port), 0, [port + 1], port))
-            processes.start(str(port), [options.programs / "slipring-node", "--config", config])
-        processes.wait_for(lambda: ask(SOURCE, "ListTables") and ask(TARGET, "ListTables"))
+            folder = work / str(port)
+            folder.mkdir()
+            processes.launch(port, lone_node_command(options.programs / "slipring-node", folder, port))
+        processes.wait_for("the nodes serve", lambda: ask(SOURCE, "ListTables") and ask(TARGET, "ListTables"))
         admin = Admin(options.programs / "slipring-admin", work)
         print("| items | import, items/s | sync, items/s | sync / import | peak memory of sync, MiB |")
         print("|--:|--:|--:|--:|--:|")
@@ -47,8 +45,8 @@ def main() -> None:
             print(measure_copy(admin, items), flush=True)
         table = f"items-{options.items[0]}"
         check_verify(admin, table)
-        processes.start("sync", [admin.program, *admin.sync("run", table), "--enable-stream", "--repair"])
-        processes.wait_for(lambda: "following" in (work / "sync.log").read_text())
+        processes.launch("sync", [admin.program, *admin.sync("run", table), "--enable-stream", "--repair"])
+        processes.wait_for("the job follows", lambda: "following" in (work / "sync.log").read_text())
         print(measure_delay(table, options.duration))
 
 

@@ -17,9 +17,7 @@ from concurrent.futures import ThreadPoolExecutor
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-from cluster import Cluster
-from compare import BENCH
-from leader_tables import BASE_PORT, NODES, create_table
+from cluster import BASE_PORT, BENCH, NODES, Cluster, create_table
 from streams import STREAM, call
 
 WRITERS = 20
@@ -84,7 +82,7 @@ def main() -> None:
 
 
 def create_with_stream(cluster: Cluster, table: str) -> None:
-    create_table(cluster.http(0), table)
+    create_table(cluster.http_port(0), table)
     call(http.client.HTTPConnection(cluster.http(0)), "UpdateTable", TableName=table, StreamSpecification=STREAM)
 
 

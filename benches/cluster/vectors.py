@@ -19,7 +19,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from leader_tables import BASE_PORT, cpu_s, spread
+from cluster import BASE_PORT, cpu_s
+from rounds import spread
 from workloads import Target, node_command, scratch, server
 
 TABLE = "vectors"

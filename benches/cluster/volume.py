@@ -32,11 +32,9 @@ from typing import NamedTuple, Self
 
 import mongodb
 from bulk_items import OVERHEAD_BYTES, TABLE, Answer, delete, key, put, steady_clients, value, write_all
-from cluster import Cluster, SingleNode, single_node
-from compare import say
-from leader_tables import NODES, cpu_s, create_table
+from cluster import NODES, Cluster, SingleNode, cpu_s, create_table, single_node
 from memory_limit import counter
-from report import measured_on, publish, table
+from report import measured_on, publish, say, table
 from workloads import settle
 
 Options = argparse.Namespace
@@ -288,17 +286,10 @@ class DefaultCluster(Cluster):
     def member_settings(self, n: int) -> dict[str, str]:
         return {name: setting for name, setting in super().member_settings(n).items() if name != "NODE__WORKERS"}
 
-    def pids(self) -> list[int]:
-        return [process.pid for process in self.running.values()]
-
-    def is_connected(self) -> bool:
-        self.check_running()
-        return bool(self.sum("peer_up") == len(NODES) ** 2)
-
     def calm_down(self) -> None:
         self.wait_for("the nodes reach each other", self.is_connected)
         self.wait_for("all hints are delivered", lambda: self.hints() == 0)
-        settle(self.pids(), SETTLE_PATIENCE_S, sample_s=2)
+        settle(self.pids, SETTLE_PATIENCE_S, sample_s=2)
 
 
 @contextlib.contextmanager
@@ -308,7 +299,7 @@ def loaded_cluster(options: Options) -> Iterator[DefaultCluster]:
         with DefaultCluster(Path(work), options.programs, BASE_PORT, **settings) as cluster:
             cluster.start_all()
             cluster.wait_for("the nodes reach each other", cluster.is_connected)
-            create_table(cluster.http(0), TABLE)
+            create_table(cluster.http_port(0), TABLE)
             say(f"loading {options.items:,} items into three nodes")
             ports = [cluster.http_port(n) for n in NODES]
             write_all(ports, range(options.items), lambda number: put(number, options.item_bytes))
@@ -325,7 +316,7 @@ def refill(cluster: DefaultCluster, options: Options, rate: float) -> list[str]:
         shutil.rmtree(cluster.directory(WIPED))
         time.sleep(FAILOVER_S)
         cluster.start(WIPED)
-        watch = Stopwatch(cluster.pids())
+        watch = Stopwatch(cluster.pids)
         part = wait_for_refill(cluster, options.time_limit)
         spent = watch.read()
     if not rate:
@@ -363,7 +354,7 @@ def restore(cluster: DefaultCluster, options: Options) -> list[str]:
     cluster.calm_down()
     backup("create", "whole", "--table", TABLE)
     cluster.calm_down()
-    watch = Stopwatch(cluster.pids())
+    watch = Stopwatch(cluster.pids)
     backup("restore", "whole", "--table", f"{TABLE}=restored")
     return transfer_row("restore", watch.read(), options)
 
@@ -423,10 +414,10 @@ def initial_sync(options: Options) -> list[str]:
         for first in range(0, options.items, step):
             numbers = range(first, min(first + step, options.items))
             mongodb.insert(TABLE, [{"_id": key(number), "v": value(number, options.item_bytes)} for number in numbers])
-        settle([member.pid for member in members.running.values()], SETTLE_PATIENCE_S, sample_s=2)
+        settle(members.pids, SETTLE_PATIENCE_S, sample_s=2)
         port = mongodb.PORTS[WIPED]
         mongodb.restart_empty(members, port)
-        watch = Stopwatch([member.pid for member in members.running.values()])
+        watch = Stopwatch(members.pids)
         while not mongodb.is_secondary(port):
             if watch.read().wall_s > options.time_limit:
                 sys.exit(f"MongoDB's initial sync has not ended within {options.time_limit:g} s")

@@ -17,28 +17,24 @@ import argparse
 import contextlib
 import datetime
 import itertools
-import json
 import math
 import os
 import shutil
 import signal
 import socket
-import statistics
-import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from cluster import Cluster
-from compare import BENCH, ROOT, Processes, machine, node_config, say, start_redis
-from compare_dynamodb import RIVALS, ask, install
-from leader_tables import NODES, cpu_s, create_table, spread
+import peers
+from cluster import BENCH, NODES, ROOT, Processes, ask, bench, build, cpu_s, lone_node_command, machine, slipring
 from memory_limit import anonymous_mib, counter, evict, memory_limit
-from report import around, publish, table
+from report import around, publish, say, table
+from rounds import Figures, Lines, Rounds, in_rounds, spread
 
 MIB = 2**20
 PORTS = 6
@@ -125,9 +121,8 @@ INDEXED_TABLE = {
 }
 
 Options = argparse.Namespace
-Figures = dict[str, float]
-Lines = Generator[tuple[str, Figures], None, None]
-Round = dict[tuple[str, str], Figures]  # The key is a part and one of its lines.
+Part = Callable[[Options], Lines]
+Results = Rounds[tuple[str, str]]  # The key is a part and one of its lines.
 
 
 def main() -> None:
@@ -136,24 +131,26 @@ def main() -> None:
     prepare(options)
     host = machine(options.dir, os.getloadavg()[0])
     with contextlib.ExitStack() as stack:
-        parts: dict[str, Callable[[Options], Lines]]
+        parts: dict[str, Part]
         parts = {"bare": bare, "memory": memory, "dynoxide": dynoxide, "three": three, "redis": redis}
         if "disk" in options.parts:
             limited = stack.enter_context(memory_limit(options.memory_mib * MIB))
             folder = load_large_table(options, options.keep or stack.enter_context(scratch(options)))
             parts["disk"] = lambda options: disk(options, folder, limited)
-        rounds: list[Round] = [{} for _ in range(options.rounds)]
-        for number, results in enumerate(rounds, 1):
-            for part in options.parts:
-                for line, figures in parts[part](options):
-                    results[part, line] = figures
-                    say(f"round {number}, {part}, {line}: " + ", ".join(f"{k} {v:g}" for k, v in figures.items()))
+        rounds = in_rounds("workloads", options.rounds, lambda _: one_round(options, parts))
     setup = "\n".join(describe(options, host, rounds))
     ratios = "\n".join(ratio_table(rounds))
     tables = [part_table(part, rounds) for part in options.parts]
     publish([setup, ratios, *tables], options.document, "workloads")
-    if any(figures.get("failed") for results in rounds for figures in results.values()):
+    if any(any(rounds.values(line, "failed")) for line in rounds.lines):
         sys.exit("some operations have failed")
+
+
+def one_round(options: Options, parts: Mapping[str, Part]) -> Iterator[tuple[tuple[str, str], Figures]]:
+    for part in options.parts:
+        for line, figures in parts[part](options):
+            say(f"{part}, {line}: " + ", ".join(f"{k} {v:g}" for k, v in figures.items()))
+            yield (part, line), figures
 
 
 def arguments() -> Options:
@@ -196,23 +193,19 @@ def prepare(options: Options) -> None:
             sys.exit(f"port {port} is not free; choose another --base-port")
     options.dir.mkdir(parents=True, exist_ok=True)
     if not options.programs:
-        subprocess.run(["cargo", "build", "--release", "--bins"], cwd=ROOT, check=True)
+        build()
     options.programs = (options.programs or BENCH.parent).resolve()
     if not options.dynoxide:
-        install(Options(servers=options.parts))
-        options.dynoxide = RIVALS / "bin" / "dynoxide"
+        peers.install(options.parts)
+        options.dynoxide = peers.DYNOXIDE
 
 
 # --- putting load on a server ---
 
 
-def bench(options: Options, *arguments: object) -> Figures:
+def figures_of(options: Options, *arguments: object) -> Figures:
     """Runs slipring-bench. The latencies at a fixed rate have names of their own, such as `get_p99_ms`."""
-    command = [str(word) for word in (options.programs / "slipring-bench", *arguments, "--json")]
-    ran = subprocess.run(command, capture_output=True, text=True, check=False)
-    if not ran.stdout:
-        sys.exit(f"{' '.join(command)}\n{ran.stderr}")
-    report = json.loads(ran.stdout)
+    report = bench(arguments, options.programs / BENCH.name, timeout_s=None)
     lines = report["operations"]
     errors = [error for line in lines for error in line["errors"].items()]
     if errors:
@@ -236,7 +229,7 @@ class Target:
     """Running servers, and the items that they hold."""
 
     options: Options
-    servers: Processes | Cluster
+    servers: Processes
     ports: Sequence[int]
     items: int
     value_bytes: int = VALUE_BYTES
@@ -244,7 +237,7 @@ class Target:
 
     @property
     def pids(self) -> list[int]:
-        return [process.pid for process in self.servers.running.values()]
+        return self.servers.pids
 
     def run(self, *command: object, duration_s: float | None = None) -> Figures:
         options = self.options
@@ -257,7 +250,7 @@ class Target:
             "duration": duration_s or options.duration,
             "warmup": options.warmup,
         }
-        return bench(options, *command, *(f"--{flag}={value}" for flag, value in flags.items()))
+        return figures_of(options, *command, *(f"--{flag}={value}" for flag, value in flags.items()))
 
     def workload(self, *arguments: object, duration_s: float | None = None) -> Figures:
         attributes = self.options.attributes if self.value_bytes == VALUE_BYTES else 1
@@ -279,11 +272,11 @@ class Target:
 
     def wait_for_table(self, *, has_index: bool = True) -> None:
         index = {"IndexName": "by-tag"} if has_index else {}
-        deadline = time.monotonic() + 60
-        while not all(ask(port, "Scan", TableName=self.table, Limit=1, **index) for port in self.ports):
-            if time.monotonic() > deadline:
-                sys.exit("the table was not ready within a minute")
-            time.sleep(0.1)
+
+        def is_served(port: int) -> bool:
+            return bool(ask(port, "Scan", TableName=self.table, Limit=1, **index))
+
+        self.servers.wait_for("the table is ready", lambda: all(map(is_served, self.ports)))
 
     def settle(self, patience_s: int = 5) -> None:
         settle(self.pids, patience_s)
@@ -314,8 +307,8 @@ def scratch(options: Options) -> Iterator[Path]:
 def server(options: Options, work: Path, command: Sequence[object], items: int) -> Iterator[Target]:
     """Runs a command that serves HTTP on the base port."""
     with Processes(work) as processes:
-        processes.start("server", command)
-        processes.wait_for(lambda: ask(options.base_port, "ListTables"))
+        processes.launch("server", command)
+        processes.wait_for("the server answers", lambda: ask(options.base_port, "ListTables"))
         try:
             yield Target(options, processes, [options.base_port], items)
         finally:
@@ -325,11 +318,10 @@ def server(options: Options, work: Path, command: Sequence[object], items: int) 
 
 def node_command(options: Options, work: Path, wrapper: Sequence[str] = (), **storage: object) -> list[object]:
     """`wrapper` can hold further variables, and then a program that runs the node."""
-    config = work / "node.toml"
-    config.write_text(node_config(work.resolve() / "data", 0, [options.base_port + 1], options.base_port))
     settings = [f"SLIPRING__STORAGE__{key.upper()}={value}" for key, value in storage.items()]
     settings.append(f"SLIPRING__NODE__WORKERS={options.workers}")
-    return ["env", *settings, *wrapper, options.programs / "slipring-node", "--config", config]
+    node = lone_node_command(options.programs / "slipring-node", work, options.base_port)
+    return ["env", *settings, *wrapper, *node]
 
 
 def dynoxide_command(options: Options, work: Path) -> list[object]:
@@ -397,7 +389,7 @@ def direct_reads(options: Options, files: list[Path]) -> Lines:
     by_size = sorted((path for path in files if path.suffix != ".jnl"), key=lambda path: path.stat().st_size)
     for depth in DISK_DEPTHS:
         flags = ["--outstanding", depth, "--duration", options.duration]
-        yield f"direct-{depth}", bench(options, "disk-reads", *flags, *by_size[-DISK_FILES_MAX:])
+        yield f"direct-{depth}", figures_of(options, "disk-reads", *flags, *by_size[-DISK_FILES_MAX:])
 
 
 def with_bytes_read(node: Target, workload: str) -> Figures:
@@ -426,12 +418,8 @@ def cached_keys(node: Target, disk_rate: float) -> Lines:
 
 def three(options: Options) -> Lines:
     settings = {"NODE__WORKERS": str(max(1, options.workers // len(NODES)))}
-    with scratch(options) as work, Cluster(work, options.programs, options.base_port, **settings) as cluster:
-        cluster.start_all()
-        cluster.wait_for("the nodes reach each other", lambda: cluster.sum("peer_up") == len(NODES) ** 2)
-        create_table(cluster.http(0), "bench")
-        cluster.wait_for("all nodes lead", lambda: all(cluster.metric(n, "leader_partitions") for n in NODES))
-        nodes = Target(options, cluster, [cluster.http_port(n) for n in NODES], options.items)
+    with slipring(options.dir, options.programs, options.base_port, **settings) as cluster:
+        nodes = Target(options, cluster, cluster.http_ports, options.items)
         small = replace(nodes, value_bytes=SMALL_VALUE_BYTES)
         small.load()
         for name in ("get", "query", "index-query"):
@@ -444,16 +432,14 @@ def three(options: Options) -> Lines:
 
 
 def redis(options: Options) -> Lines:
-    with scratch(options) as work, Processes(work) as processes:
-        start_redis(processes, [options.base_port + n for n in NODES])
-        time.sleep(1)  # A new replica gets writes only after its first acknowledgement, which is sent each second.
+    with peers.redis(options.dir, options.base_port) as processes:
         yield "set", Target(options, processes, [options.base_port], options.items).run("redis")
 
 
 # --- the report ---
 
 
-def describe(options: Options, host: str, rounds: list[Round]) -> Iterator[str]:
+def describe(options: Options, host: str, rounds: Results) -> Iterator[str]:
     yield f"Measured on {datetime.datetime.now(datetime.UTC).date()} with {host}."
     yield f"The figures are medians of {options.rounds} round(s) of {options.duration:g} s per measurement,"
     yield f"with {options.connections} connections. A single node has {options.workers} worker thread(s)."
@@ -461,7 +447,7 @@ def describe(options: Options, host: str, rounds: list[Round]) -> Iterator[str]:
     if options.consistent:
         yield "Reads use `ConsistentRead`, except from the index."
     if "disk" in options.parts:
-        peak_mib = max(results["disk", "peak"]["anonymous_mib"] for results in rounds)
+        peak_mib = max(rounds.values(("disk", "peak"), "anonymous_mib"))
         yield f"The table on disk has {options.disk_items:,}, and its node may use {options.memory_mib} MiB"
         yield f"including the page cache. That node's anonymous memory peaked at {peak_mib:.0f} MiB."
     if "three" in options.parts:
@@ -470,28 +456,35 @@ def describe(options: Options, host: str, rounds: list[Round]) -> Iterator[str]:
         yield "Dynoxide is compared in memory only, because it would take too long to load the larger table."
 
 
-def ratio_table(rounds: list[Round]) -> Iterator[str]:
+def ratio_table(rounds: Results) -> Iterator[str]:
     yield "| ratio within a round | median | range |"
     yield "|---|--:|--:|"
-    for title, (figure, above, below) in RATIOS.items():
-        pairs = [(results.get(above, {}).get(figure), results.get(below, {}).get(figure)) for results in rounds]
-        if ratios := [ours / theirs for ours, theirs in pairs if ours is not None and theirs]:
+    for title, compared in RATIOS.items():
+        if ratios := rounds.ratios(*compared):
             yield spread(title, ratios)
 
 
-def part_table(part: str, rounds: list[Round]) -> str:
-    lines = {line: [results[part, line] for results in rounds] for line in LINES if (part, line) in rounds[0]}
-    columns = [column for column in COLUMNS if any(column in run for runs in lines.values() for run in runs)]
+def part_table(part: str, rounds: Results) -> str:
+    lines = {(part, line): title for line, title in LINES.items() if (part, line) in rounds.lines}
+    columns = [column for column in COLUMNS if any(rounds.values(line, column) for line in lines)]
     rows = []
-    for line, runs in lines.items():
-        failed = sum(run["failed"] for run in runs)
-        rows.append([LINES[line], *(median_cell(column, runs) for column in columns), f"{failed:,}"])
+    for line, title in lines.items():
+        failed = sum(rounds.values(line, "failed"))
+        rows.append([title, *(median_cell(rounds, line, column) for column in columns), f"{failed:,}"])
     return table([PARTS[part], *(COLUMNS[column][0] for column in columns), "failed"], rows)
 
 
-def median_cell(column: str, runs: list[Figures]) -> str:
-    values = [run[column] for run in runs if column in run]
-    return COLUMNS[column][1].format(statistics.median(values)) if values else ""
+def median_cell(rounds: Results, line: tuple[str, str], column: str) -> str:
+    return COLUMNS[column][1].format(rounds.median(line, column)) if rounds.values(line, column) else ""
+
+
+def cost_table(heading: str, rounds: Rounds[str]) -> str:
+    """Reports loads on three servers."""
+    rows = []
+    for line in rounds.lines:
+        p99_ms = rounds.median(line, "p99_ms")
+        rows.append([line, rounds.text(line, "rate"), f"{p99_ms:.1f} ms", f"{rounds.text(line, 'cpu_us')} µs"])
+    return table([heading, "per second", "p99", "CPU time of all three servers"], rows)
 
 
 if __name__ == "__main__":
