@@ -8,7 +8,7 @@ x-node: &node
 
 x-settings: &settings
   SLIPRING__CLUSTER__FOUNDERS: '["a:7400", "b:7400", "c:7400"]'
-  # Taken from your shell, if it is set: see docs/operate/installing.md#starting-a-restored-node.
+  # Taken from your shell, if it is set: see docs/operate/snapshots.md#services-and-containers.
   SLIPRING__CLUSTER__RESTORED:
   SLIPRING__BRIDGE__LISTEN: 0.0.0.0:7400
   SLIPRING__HTTP__LISTEN: 0.0.0.0:8000

@@ -57,7 +57,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} reports that acknowledged writes may be lost"
-          action: "run slipring-admin status within the hour, and check the tables (docs/operate/failures.md#timelines)"
+          action: "run slipring-admin status within the hour, and check the tables (docs/operate/snapshots.md#timelines)"
       - alert: SlipringRequestsSlow
         expr: max by (job) (slipring_warnings{code="requests_slow"}) > 0
         for: 15m
@@ -154,6 +154,13 @@ groups:
         annotations:
           summary: "the last backup of {{ $labels.instance }} has failed, or a scheduled one is overdue"
           action: "slipring-admin status says why"
+      - alert: SlipringBackupsStopped
+        expr: max by (job) (slipring_warnings{code="backups_stopped"}) > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "no running member takes the cluster's scheduled backups"
+          action: "set backup.interval_s on all members (docs/operate/backup.md#scheduled-backups)"
       - alert: SlipringArchiveStuck
         expr: slipring_archives_failing > 0
         for: 5m
@@ -201,6 +208,13 @@ groups:
         annotations:
           summary: "the members have different keys or triggers: a revoked key may still work, a restore fail, or a trigger fall behind"
           action: "slipring-admin status names the file and the odd member (docs/operate/monitoring.md#alerts)"
+      - alert: SlipringSettingsDiffer
+        expr: max by (job) (slipring_warnings{code="settings_differ"}) > 0
+        for: 30m
+        labels: {severity: ticket}
+        annotations:
+          summary: "the members have different values of a setting that must be equal on all of them"
+          action: "slipring-admin status names the setting and the odd member (docs/operate/changing-a-setting.md)"
       - alert: SlipringTriggerGap
         expr: slipring_warnings{code="trigger_gap"} > 0
         labels: {severity: ticket}

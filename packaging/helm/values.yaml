@@ -13,7 +13,7 @@ replicas: 3
 founders: 3
 
 # The pods whose volume was restored from a snapshot, as in [db-2@2026-12-31]. Each restore needs a new
-# label. A change restarts no pod: see docs/operate/installing.md#starting-a-restored-node.
+# label. A change restarts no pod: see docs/operate/snapshots.md#services-and-containers.
 restored: []
 
 # The sections and keys of node.toml, for all nodes. The chart sets the names, addresses and paths.

@@ -5,6 +5,9 @@ use std::fmt;
 
 use slipring_item::partiql::{Statement, Verb};
 
+/// How the ARN of an object in S3 begins.
+const S3_ARN: &str = "arn:aws:s3:::";
+
 /// The role of an access key. Each role includes those before it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
@@ -44,9 +47,11 @@ impl fmt::Display for Role {
 /// Something that a key may be allowed to do. Policies go by its name, and other keys by its role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Action {
-    /// The name without `dynamodb:`.
+    /// The name without `dynamodb:`, or with the prefix of another service.
     pub name: &'static str,
     pub role: Role,
+    /// Whether the request's own action implies this one, so that only a `Deny` refuses it.
+    pub is_implied: bool,
 }
 
 impl Action {
@@ -72,6 +77,7 @@ impl Action {
     pub const DELETE_TABLE: Self = Self::new("DeleteTable", Role::Admin);
     pub const UPDATE_TIME_TO_LIVE: Self = Self::new("UpdateTimeToLive", Role::Admin);
     pub const UPDATE_CONTINUOUS_BACKUPS: Self = Self::new("UpdateContinuousBackups", Role::Admin);
+    pub const TAG_RESOURCE: Self = Self::new("TagResource", Role::Admin);
     pub const CREATE_BACKUP: Self = Self::new("CreateBackup", Role::Admin);
     pub const RESTORE_FROM_BACKUP: Self = Self::new("RestoreTableFromBackup", Role::Admin);
     pub const RESTORE_TO_POINT_IN_TIME: Self = Self::new("RestoreTableToPointInTime", Role::Admin);
@@ -80,8 +86,17 @@ impl Action {
     pub const DESCRIBE_CLUSTER: Self = Self::new("DescribeCluster", Role::Read);
     pub const MANAGE_CLUSTER: Self = Self::new("ManageCluster", Role::Admin);
 
+    /// What an export and an import need on [`Resource::Objects`].
+    pub const PUT_OBJECT: Self = Self::new("s3:PutObject", Role::Admin);
+    pub const GET_OBJECT: Self = Self::new("s3:GetObject", Role::Admin);
+
+    /// A put with its own time to live removes the item later.
+    pub const EXPIRE_ITEM: Self = Self::DELETE_ITEM.implied();
+
     /// The actions that no operation of the API is named after.
-    pub const WITHOUT_OPERATION: [Self; 5] = [
+    pub const WITHOUT_OPERATION: [Self; 7] = [
+        Self::PUT_OBJECT,
+        Self::GET_OBJECT,
         Self::CONDITION_CHECK_ITEM,
         Self::PARTIQL_SELECT,
         Self::PARTIQL_INSERT,
@@ -89,7 +104,7 @@ impl Action {
         Self::PARTIQL_DELETE,
     ];
 
-    /// What a restore needs on its target, beside its own action.
+    /// What a restore needs on its target.
     const TO_FILL_A_TABLE: [Self; 7] = [
         Self::GET_ITEM,
         Self::PUT_ITEM,
@@ -101,7 +116,16 @@ impl Action {
     ];
 
     pub(crate) const fn new(name: &'static str, role: Role) -> Self {
-        Self { name, role }
+        Self { name, role, is_implied: false }
+    }
+
+    pub const fn implied(self) -> Self {
+        Self { is_implied: true, ..self }
+    }
+
+    /// Returns the name as a policy has it, such as `dynamodb:GetItem`.
+    pub fn full_name(self) -> String {
+        if self.name.contains(':') { self.name.to_owned() } else { format!("dynamodb:{}", self.name) }
     }
 
     pub const fn on(self, resource: Resource<'_>) -> Need<'_> {
@@ -114,7 +138,7 @@ impl Action {
 
     /// Returns the needs of a restore with this action.
     pub fn restoring<'a>(self, source: Resource<'a>, target: &'a str) -> Vec<Need<'a>> {
-        let mut needs = vec![self.on(source), self.on_table(target)];
+        let mut needs = vec![self.on(source)];
         needs.extend(Self::TO_FILL_A_TABLE.map(|action| action.on_table(target)));
         needs
     }
@@ -128,8 +152,10 @@ pub enum Resource<'a> {
     Table(Cow<'a, str>, Part<'a>),
     /// The request can show tables that it does not name.
     AllTables,
-    /// The nodes, and their bucket. Only a role on all tables reaches them.
+    /// The nodes. Only a role on all tables reaches them.
     Cluster,
+    /// All objects in S3 whose `BUCKET/KEY` begins with this text.
+    Objects(String),
 }
 
 /// What a resource has after the name of its table.
@@ -140,8 +166,8 @@ pub enum Part<'a> {
     Backup(Cow<'a, str>),
     /// The rest of an ARN, such as `stream/LABEL`.
     Path(Cow<'a, str>),
-    /// Every stream that the table has or has had.
-    AllStreams,
+    /// Every part of one kind, such as each `stream` that the table has or has had.
+    All(&'static str),
 }
 
 impl<'a> Resource<'a> {
@@ -166,10 +192,30 @@ impl<'a> Resource<'a> {
         }
     }
 
+    /// Reads a resource that an operator has typed, which may also be a prefix in S3.
+    pub fn typed(text: &'a str) -> Self {
+        match text.strip_prefix(S3_ARN) {
+            Some(path) if path.contains('/') => Self::Objects(path.trim_end_matches('*').to_owned()),
+            Some(bucket) => Self::Objects(format!("{bucket}/")),
+            None => Self::named_by(text),
+        }
+    }
+
+    /// Returns the path that AWS checks for a list. Its stars are plain characters.
+    pub fn path_of_list(&self, action: &str) -> Option<String> {
+        let table = self.table_name().unwrap_or("*");
+        match action {
+            "ListTables" => Some("table/*".to_owned()),
+            "ListStreams" => Some(format!("table/{table}/stream/*")),
+            "ListBackups" => Some(format!("table/{table}/backup/*")),
+            _ => None,
+        }
+    }
+
     pub fn table_name(&self) -> Option<&str> {
         match self {
             Self::Table(name, _) => Some(name),
-            Self::Unnamed | Self::AllTables | Self::Cluster => None,
+            Self::Unnamed | Self::AllTables | Self::Cluster | Self::Objects(_) => None,
         }
     }
 
@@ -179,6 +225,7 @@ impl<'a> Resource<'a> {
             Self::Unnamed => return Resource::Unnamed,
             Self::AllTables => return Resource::AllTables,
             Self::Cluster => return Resource::Cluster,
+            Self::Objects(prefix) => return Resource::Objects(prefix),
             Self::Table(table, part) => (table, part),
         };
         let part = match part {
@@ -186,7 +233,7 @@ impl<'a> Resource<'a> {
             Part::Index(name) => Part::Index(owned(name)),
             Part::Backup(name) => Part::Backup(owned(name)),
             Part::Path(path) => Part::Path(owned(path)),
-            Part::AllStreams => Part::AllStreams,
+            Part::All(kind) => Part::All(kind),
         };
         Resource::Table(owned(table), part)
     }
@@ -200,7 +247,8 @@ impl fmt::Display for Resource<'_> {
             Self::Table(table, Part::Index(index)) => write!(f, "table/{table}/index/{index}"),
             Self::Table(table, Part::Backup(backup)) => write!(f, "table/{table}/backup/{backup}"),
             Self::Table(table, Part::Path(path)) => write!(f, "table/{table}/{path}"),
-            Self::Table(table, Part::AllStreams) => write!(f, "table/{table}/stream/*"),
+            Self::Table(table, Part::All(kind)) => write!(f, "table/{table}/{kind}/*"),
+            Self::Objects(prefix) => write!(f, "{S3_ARN}{prefix}*"),
         }
     }
 }
@@ -213,6 +261,11 @@ pub struct Need<'a> {
 }
 
 impl Need<'_> {
+    /// Returns the resource as a policy must name it.
+    pub fn path(&self) -> String {
+        self.resource.path_of_list(self.action.name).unwrap_or_else(|| self.resource.to_string())
+    }
+
     pub fn into_owned(self) -> Need<'static> {
         Need { action: self.action, resource: self.resource.into_owned() }
     }

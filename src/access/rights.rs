@@ -64,17 +64,17 @@ pub enum Reason {
 
 /// The first need of a request that its key does not meet. It prints in DynamoDB's words.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-#[error("User: {key} is not authorized to perform: dynamodb:{action} on resource: {resource} because {reason}")]
+#[error("User: {key} is not authorized to perform: {} on resource: {resource} because {reason}", action.full_name())]
 pub struct Denial {
     pub(crate) key: String,
-    pub action: &'static str,
+    pub action: Action,
     pub resource: String,
     pub reason: Reason,
 }
 
 impl Denial {
     pub fn new(key: &str, need: &Need<'_>, reason: Reason) -> Self {
-        Self { key: key.to_owned(), action: need.action.name, resource: need.resource.to_string(), reason }
+        Self { key: key.to_owned(), action: need.action, resource: need.path(), reason }
     }
 }
 
@@ -126,6 +126,12 @@ impl Rights {
         self.grant == Grant::Everything
     }
 
+    /// Returns a role that stands among the key's tables, and so counts as the name of a table.
+    pub fn role_among_tables(&self) -> Option<Role> {
+        let Grant::Role(_, tables) = &self.grant else { return None };
+        tables.iter().find_map(|table| Role::named(table))
+    }
+
     /// Whether the key may describe this table.
     pub fn covers(&self, table: &str) -> bool {
         self.allows(&Action::DESCRIBE_TABLE.on_table(table))
@@ -137,7 +143,14 @@ impl Rights {
     }
 
     pub fn allows(&self, need: &Need<'_>) -> bool {
-        self.decide(need.action.name, need.action.role, &need.resource).is_ok()
+        self.check(need).is_ok()
+    }
+
+    pub fn check(&self, need: &Need<'_>) -> Result<(), Reason> {
+        match self.decide(need.action.name, need.action.role, &need.resource) {
+            Err(Reason::NoStatement) if need.action.is_implied => Ok(()),
+            verdict => verdict.map(drop),
+        }
     }
 
     /// Decides on an action, for which a key without policies needs the role `needed`.
@@ -175,8 +188,13 @@ fn check_tables(tables: &[String], resource: &Resource<'_>) -> Result<(), Reason
     match resource {
         _ if tables.is_empty() => Ok(()),
         Resource::Unnamed => Ok(()),
-        Resource::AllTables | Resource::Cluster if tables.iter().any(|own| own == "*") => Ok(()),
-        Resource::AllTables | Resource::Cluster => Err(Reason::SomeTables),
+        Resource::AllTables | Resource::Cluster | Resource::Objects(_) => {
+            if tables.iter().any(|own| own == "*") {
+                Ok(())
+            } else {
+                Err(Reason::SomeTables)
+            }
+        }
         Resource::Table(table, _) => {
             let matches = |own: &String| own.strip_suffix('*').map_or(own == table, |prefix| table.starts_with(prefix));
             if tables.iter().any(matches) { Ok(()) } else { Err(Reason::Table { table: table.to_string() }) }
@@ -215,6 +233,17 @@ mod tests {
         let rights = Rights::of_policies(Policies::new(vec![all.unwrap()]).unwrap());
         assert!(rights.allows(&Action::DELETE_TABLE.on_table("orders")));
         assert!(!rights.allows(&Action::DESCRIBE_CLUSTER.on(Resource::Cluster)));
+    }
+
+    #[test]
+    fn only_a_deny_refuses_an_implied_action() {
+        let may_expire = |effect: &str, action: &str| {
+            let text = format!(r#"{{"Statement": {{"Effect": "{effect}", "Action": "{action}", "Resource": "*"}}}}"#);
+            let policies = Policies::new(vec![Policy::parse("p.json", &text).unwrap()]).unwrap();
+            Rights::of_policies(policies).allows(&Action::EXPIRE_ITEM.on_table("orders"))
+        };
+        assert!(may_expire("Allow", "dynamodb:PutItem"));
+        assert!(!may_expire("Deny", "dynamodb:DeleteItem"));
     }
 
     #[test]

@@ -1,19 +1,21 @@
 //! The role that each operation of the DynamoDB API needs, and what it needs that role for.
 
-use super::need::Action;
 use super::need::Role::{self, Admin, Read, Write};
-use Subject::{Cluster, Elements, Table, TableOrAll, TableOrNone};
+use super::need::{Action, Part, Resource};
+use Subject::{Cluster, Elements, PartOfTable, Table, TableOrAll, TableOrNone};
 
 /// What a key must have a right to for an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Subject {
-    /// The table that the request names, or a part of it.
+    /// The table that the request names, or one of its indexes.
     Table,
+    /// A part of this kind, such as a `stream`, and never the table itself.
+    PartOfTable(&'static str),
     /// The table that the request names, or else all tables.
     TableOrAll,
     /// The table that the request names, if it names one.
     TableOrNone,
-    /// The whole cluster, beside the table.
+    /// The table, and objects in a bucket. A role must cover the whole cluster.
     Cluster,
     /// Each of the request's elements, which has an action of its own.
     Elements,
@@ -36,24 +38,24 @@ impl Rule {
         Self::new("BatchWriteItem", Write, Table),
         Self::new("CreateBackup", Admin, Table),
         Self::new("CreateTable", Admin, Table),
-        Self::new("DeleteBackup", Admin, Table),
+        Self::new("DeleteBackup", Admin, PartOfTable("backup")),
         Self::new("DeleteItem", Write, Table),
         Self::new("DeleteTable", Admin, Table),
-        Self::new("DescribeBackup", Read, Table),
+        Self::new("DescribeBackup", Read, PartOfTable("backup")),
         Self::new("DescribeContinuousBackups", Read, Table),
         Self::new("DescribeEndpoints", Read, TableOrNone),
-        Self::new("DescribeExport", Read, Table),
-        Self::new("DescribeImport", Read, Table),
+        Self::new("DescribeExport", Read, PartOfTable("export")),
+        Self::new("DescribeImport", Read, PartOfTable("import")),
         Self::new("DescribeLimits", Read, TableOrNone),
-        Self::new("DescribeStream", Read, Table),
+        Self::new("DescribeStream", Read, PartOfTable("stream")),
         Self::new("DescribeTable", Read, Table),
         Self::new("DescribeTimeToLive", Read, Table),
         Self::new("ExecuteStatement", Read, Elements),
         Self::new("ExecuteTransaction", Read, Elements),
         Self::new("ExportTableToPointInTime", Admin, Cluster),
         Self::new("GetItem", Read, Table),
-        Self::new("GetRecords", Read, Table),
-        Self::new("GetShardIterator", Read, Table),
+        Self::new("GetRecords", Read, PartOfTable("stream")),
+        Self::new("GetShardIterator", Read, PartOfTable("stream")),
         Self::new("ImportTable", Admin, Cluster),
         Self::new("ListBackups", Read, TableOrAll),
         Self::new("ListExports", Read, TableOrAll),
@@ -63,7 +65,7 @@ impl Rule {
         Self::new("ListTagsOfResource", Read, Table),
         Self::new("PutItem", Write, Table),
         Self::new("Query", Read, Table),
-        Self::new("RestoreTableFromBackup", Admin, Table),
+        Self::new("RestoreTableFromBackup", Admin, PartOfTable("backup")),
         Self::new("RestoreTableToPointInTime", Admin, Table),
         Self::new("Scan", Read, Table),
         Self::new("SearchVectors", Read, Table),
@@ -114,6 +116,14 @@ impl Rule {
         match find(Self::IMPLEMENTED, operation) {
             Some(rule) => Some(rule),
             None => find(Self::ABSENT, operation),
+        }
+    }
+
+    /// Returns what the requests of an operation concern if an operator names this resource.
+    pub fn resource_meant<'a>(operation: &str, typed: &'a str) -> Resource<'a> {
+        match (Self::of(operation).map(|rule| rule.subject), Resource::typed(typed)) {
+            (Some(PartOfTable(kind)), Resource::Table(table, Part::Whole)) => Resource::Table(table, Part::All(kind)),
+            (_, resource) => resource,
         }
     }
 }

@@ -30,8 +30,8 @@ use tracing::warn;
 
 use super::access::AccessCheck;
 use super::cluster_time::ClusterTime;
+use super::health::configuration::Configured;
 use super::health::warnings::{Observations, Refusals};
-use super::survival::changed_zone;
 use crate::backup::blocking::Blocking;
 use crate::bridge::peer_register::PeerRegister;
 use crate::disk_usage::DiskUsage;
@@ -87,8 +87,7 @@ pub struct AdminSession {
     started: Instant,
     /// The totals at each refresh of the last minute, and at the one before.
     refusals: VecDeque<Refusals>,
-    /// `node.zone`.
-    zone: Option<String>,
+    configured: Option<Configured>,
     findings: LatestFindings,
 }
 
@@ -100,7 +99,7 @@ impl AdminSession {
             parts,
             started: Instant::now(),
             refusals: [Refusals::default()].into(),
-            zone: None,
+            configured: None,
             findings: LatestFindings::default(),
         }
     }
@@ -110,12 +109,12 @@ impl AdminSession {
         Self { findings, ..self }
     }
 
-    /// Sets the configured zone, and logs a warning if the cluster has recorded another one.
-    pub(crate) fn in_zone(self, zone: Option<&str>, view: &View) -> Self {
-        if let Some(warning) = changed_zone(view, zone) {
+    /// Has the warnings include the settings that the cluster has fixed otherwise, and logs those.
+    pub(crate) fn configured(self, configured: Configured, view: &View) -> Self {
+        for warning in configured.warnings(view) {
             warn!("{}", warning.message);
         }
-        Self { zone: zone.map(str::to_owned), ..self }
+        Self { configured: Some(configured), ..self }
     }
 
     fn memory(&self) -> MemoryReport {
@@ -133,7 +132,7 @@ impl AdminSession {
     fn observe(&self) -> impl Future<Output = Result<Observations, AdminError>> + use<> {
         let parts = self.parts.clone();
         let usage = self.usage.clone().read();
-        let zone = self.zone.clone();
+        let configured = self.configured.clone();
         let findings = self.findings.get();
         let now = self.total_refusals();
         let before = self.refusals.back().unwrap_or(&now);
@@ -155,9 +154,10 @@ impl AdminSession {
                 doubles: parts.register.doubles(),
                 clocks: parts.time.errors(),
                 last_minute,
-                zone,
+                configured,
                 findings,
                 keys_without_role: parts.access.keys_without_role(),
+                doubts_about_keys: parts.access.doubts(),
                 request_timeout: parts.memory.request_timeout,
                 is_durable: parts.storage.is_durable(),
                 rolled_back: parts.register.rolled_back_peers(),

@@ -123,15 +123,22 @@ impl Blueprint {
         let replication = &self.config.replication;
         let number = |count: usize| u8::try_from(count).unwrap_or(u8::MAX);
         let local = self.local.member.member.id.clone();
-        let quorum = Quorum::new(number(replication.n), number(replication.r), number(replication.w))?;
+        let mut quorum = Quorum::new(number(replication.n), number(replication.r), number(replication.w))?;
+        let stored = stored_metadata(self.storage.as_ref())?;
+        // The file of the node that founded the cluster has no N, but its first metadata has.
+        if let (None, Some(stored)) = (&self.founded.joined, &stored)
+            && stored.topology().ring().n() != replication.n
+        {
+            let [n, r, w] = stored.default_quorum();
+            quorum = Quorum::new(n, r, w)?;
+        }
         let begins_with = self.founded.metadata(quorum)?;
-        let metadata =
-            stored_metadata(self.storage.as_ref())?.filter(|stored| stored.revision() > begins_with.revision());
+        let metadata = stored.filter(|stored| stored.revision() > begins_with.revision());
         let metadata = metadata.unwrap_or(begins_with);
         if !metadata.members().contains_key(&local) {
             return Err(ViewError::Left { cluster: self.founded.identity.name.clone() });
         }
-        let (found, configured) = (metadata.topology().ring().n(), replication.n);
+        let (found, configured) = (metadata.topology().ring().n(), quorum.n());
         if found != configured {
             return Err(ViewError::OtherReplicas { found, configured });
         }

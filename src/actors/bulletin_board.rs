@@ -1,7 +1,7 @@
 //! Exchanges this node's bulletin with its peers, and publishes what follows from all of them.
 //!
-//! A change is sent at once. The exchange is also repeated now and then, so that a peer's restart
-//! needs no other notice. If this actor dies, so does the process.
+//! A change is sent at once, and a node that starts greets every peer. The exchange is also repeated
+//! now and then, because an absent member's files count from the last one. If this actor dies, so does the process.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -76,7 +76,7 @@ impl BulletinBoard {
             _ if !self.view.reachable.contains(node) => false,
             Some(Exchange::Done { version, .. }) if *version < self.bulletins.version() => true,
             Some(Exchange::Done { at, .. }) => self.bulletins.concern(node) && at.elapsed() >= REPEAT_AFTER,
-            None => self.bulletins.concern(node),
+            None => true,
         }
     }
 

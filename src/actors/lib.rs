@@ -31,6 +31,7 @@ pub mod node;
 mod progress;
 pub mod recovery;
 pub mod sequencer;
+mod settings_keeper;
 pub(crate) mod shared_progress;
 mod streams;
 mod survival;

@@ -185,39 +185,74 @@ impl Folder {
     /// Makes a location encrypt and decrypt its files if the node has keys. A location is wholly
     /// encrypted or wholly plain, so the other kind is refused.
     pub fn with_encryption(self, encryption: &Encryption) -> Result<Self, FolderError> {
-        let is_encrypted = self.has(encrypted::MARKER)?;
+        let is_marked = self.has(encrypted::MARKER)?;
         if encryption.keys.is_empty() {
-            return if is_encrypted { Err(FolderError::NeedsKey { path: self.path }) } else { Ok(self) };
+            return if is_marked { Err(FolderError::NeedsKey { path: self.path }) } else { Ok(self) };
         }
-        // Another node may have begun to write meanwhile, but it stores the marker first.
-        if !is_encrypted && self.has_records()? && !self.has(encrypted::MARKER)? {
+        // A copy of the recent files lacks the marker, which the next write stores again.
+        if !is_marked && self.first_record()?.is_some_and(|beginning| beginning != encrypted::MAGIC) {
             return Err(FolderError::NotEncrypted { path: self.path });
         }
-        Ok(Self { files: Box::new(Encrypted::new(self.files, encryption, is_encrypted)), ..self })
+        Ok(Self { files: Box::new(Encrypted::new(self.files, encryption, is_marked)), ..self })
     }
 
-    /// Whether the location has a file that a node would read.
-    fn has_records(&self) -> Result<bool, FolderError> {
+    /// Keeps a node without a key from writing beside encrypted files that have lost their marker.
+    pub fn refuse_if_encrypted(&self) -> Result<(), FolderError> {
+        match self.first_record()? {
+            Some(beginning) => self.plain(beginning).map(drop),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the beginning of some file that a node would read, if the location has one.
+    fn first_record(&self) -> Result<Option<Vec<u8>>, FolderError> {
+        let manifests = self.contents()?.backups.into_iter().map(|name| format!("{name}{SUFFIX}"));
+        if let Some(beginning) = self.first_beginning(manifests)? {
+            return Ok(Some(beginning));
+        }
         for name in [ARCHIVES, TRANSFERS, PENDING] {
             let folder = match self.within(name) {
                 Err(error) if error.finding() == Finding::Absent => continue,
                 folder => folder?,
             };
-            if folder.has_any_file()? {
-                return Ok(true);
+            if let Some(beginning) = folder.first_file()? {
+                return Ok(Some(beginning));
             }
         }
-        Ok(!self.contents()?.backups.is_empty())
+        Ok(None)
     }
 
-    fn has_any_file(&self) -> Result<bool, FolderError> {
+    fn first_file(&self) -> Result<Option<Vec<u8>>, FolderError> {
         let folders = self.folders()?;
         for name in &folders {
-            if self.within(name)?.has_any_file()? {
-                return Ok(true);
+            if let Some(beginning) = self.within(name)?.first_file()? {
+                return Ok(Some(beginning));
             }
         }
-        Ok(self.names()?.iter().any(|name| !folders.contains(name) && !name.starts_with(UNFINISHED)))
+        let names = self.names()?.into_iter();
+        self.first_beginning(names.filter(|name| !folders.contains(name) && !name.starts_with(UNFINISHED)))
+    }
+
+    /// Skips the files that have just been deleted, or are too damaged to tell.
+    fn first_beginning(&self, names: impl Iterator<Item = String>) -> Result<Option<Vec<u8>>, FolderError> {
+        let is_cut_off = |beginning: &[u8]| beginning != encrypted::MAGIC && encrypted::MAGIC.starts_with(beginning);
+        for name in names {
+            match self.part(&name, 0, encrypted::MAGIC.len()) {
+                Ok(beginning) if !is_cut_off(&beginning) => return Ok(Some(beginning)),
+                Err(error) if error.finding() == Finding::Unknown => return Err(error),
+                Ok(_) | Err(_) => {}
+            }
+        }
+        Ok(None)
+    }
+
+    /// An encrypted file that is read without a key must not pass for a damaged one.
+    fn plain(&self, bytes: Vec<u8>) -> Result<Vec<u8>, FolderError> {
+        if bytes.starts_with(encrypted::MAGIC) {
+            Err(FolderError::NeedsKey { path: self.path.clone() })
+        } else {
+            Ok(bytes)
+        }
     }
 
     /// Returns the ids of the keys that reads of this folder have needed so far.
@@ -302,7 +337,7 @@ impl Folder {
             }
             other => self.failed(&file_name, other),
         })?;
-        Manifest::from_file(name, &text)
+        Manifest::from_file(name, &self.plain(text)?)
             .map_err(|error| FolderError::Manifest { path: self.path.join(file_name), error })
     }
 
@@ -404,7 +439,7 @@ impl Folder {
     }
 
     pub(super) fn whole(&self, name: &str, max_bytes: u64) -> Result<Vec<u8>, FolderError> {
-        self.files.whole(name, max_bytes).map_err(|error| self.failed(name, error))
+        self.plain(self.files.whole(name, max_bytes).map_err(|error| self.failed(name, error))?)
     }
 
     pub(super) fn part(&self, name: &str, offset: u64, bytes: usize) -> Result<Vec<u8>, FolderError> {

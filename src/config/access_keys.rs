@@ -26,6 +26,8 @@ const FILE_MAX_BYTES: usize = 1 << 20;
 /// A shorter secret could be guessed.
 const SECRET_MIN_BYTES: usize = 16;
 
+const QUOTES: [char; 6] = ['"', '\'', '\u{201c}', '\u{201d}', '\u{2018}', '\u{2019}'];
+
 /// An access key. `Debug` does not show its secret.
 #[derive(Clone, PartialEq, Eq)]
 pub struct AccessKeyPair {
@@ -48,7 +50,7 @@ pub enum AccessKeysError {
     /// The file cannot be read, or other users can read it.
     #[error(transparent)]
     File(#[from] SecretError),
-    /// The file is not UTF-8, or is too long.
+    /// The file is no text, or is too long.
     #[error("is not a text of at most {FILE_MAX_BYTES} bytes")]
     NotText,
     /// A line is not a key.
@@ -60,7 +62,7 @@ pub enum AccessKeysError {
     /// The words after a secret are not a role and tables.
     #[error(
         "line {line} may have only a role (read, write or admin) and then tables (`orders`, `shop-*`) after its secret, \
-         or else `policy=FILE`, and also `rate=N`, but no comment"
+         or else `policy=FILE`, and also `rate=N`"
     )]
     Rights {
         /// The number of the line, from 1.
@@ -122,14 +124,40 @@ fn read_policy_text(path: &Path) -> Result<String, String> {
 
 pub(super) fn read_key_file(path: &Path) -> Result<String, AccessKeysError> {
     let bytes = read_private(path, FILE_MAX_BYTES + 1)?;
-    let text = String::from_utf8(bytes).ok().filter(|text| text.len() <= FILE_MAX_BYTES);
-    text.ok_or(AccessKeysError::NotText)
+    decode(&bytes).ok().filter(|_| bytes.len() <= FILE_MAX_BYTES).ok_or(AccessKeysError::NotText)
 }
 
 /// The lines that are neither empty nor comments, with their numbers from 1.
 pub(super) fn key_lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
     let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
     (1..).zip(lines).filter(|(_, line)| !line.is_empty() && !line.starts_with('#'))
+}
+
+/// Splits a line into words, up to its comment. The first `literal` words may begin with `#`.
+pub(super) fn words_of(line: &str, literal: usize) -> impl Iterator<Item = &str> {
+    let numbered = line.split_whitespace().enumerate();
+    numbered.take_while(move |(at, word)| *at < literal || !word.starts_with('#')).map(|(_, word)| word)
+}
+
+/// Describes the keys whose lines load, but probably do not mean what they say.
+pub fn doubts_about(keys: &[AccessKeyPair]) -> Vec<String> {
+    let is_quoted = |word: &str| word.starts_with(QUOTES) && word.ends_with(QUOTES);
+    let mut doubts = Vec::new();
+    for AccessKeyPair { id, secret, rights } in keys {
+        if let Some(second) = rights.role_among_tables() {
+            doubts.push(format!(
+                "the access key `{id}` has the role `{}` on all of its tables, because `{second}` counts as the name \
+                 of a table: a key has one role, so use two keys or a policy",
+                rights.role()
+            ));
+        }
+        if is_quoted(id) || is_quoted(secret) {
+            doubts.push(format!(
+                "the quotes count as a part of the id or the secret of the access key `{id}`: remove them"
+            ));
+        }
+    }
+    doubts
 }
 
 /// `read` returns the text of a policy file, or what is wrong with that file.
@@ -139,7 +167,7 @@ fn keys_of(text: &str, read: impl Fn(&str) -> Result<String, String>) -> Result<
     let mut ids = BTreeSet::new();
     let mut first_without_role = None;
     for (line, words) in key_lines(text) {
-        let mut words = words.split_whitespace();
+        let mut words = words_of(words, 2);
         let (Some(id), Some(secret)) = (words.next(), words.next()) else {
             return Err(AccessKeysError::Line { line });
         };
@@ -273,6 +301,28 @@ mod tests {
         let pairs: Vec<_> = keys.iter().map(|key| (key.id.as_str(), key.secret.as_str())).collect();
         assert_eq!(pairs, [("AKID", "0123456789abcdef"), ("OTHER", "fedcba9876543210")]);
         assert!(!format!("{keys:?}").contains("0123"), "secrets are not shown");
+    }
+
+    #[test]
+    fn a_comment_may_follow_a_key_whose_secret_begins_like_one() {
+        assert_eq!(keys_of("a #123456789abcdef read orders # admin"), keys_of("a #123456789abcdef read orders"));
+        assert_eq!(keys_of("a #123456789abcdef read").unwrap()[0].secret, "#123456789abcdef");
+    }
+
+    #[test]
+    fn a_key_file_loads_in_utf_16() {
+        let (file, text) = (tempfile::NamedTempFile::new().unwrap(), "\u{feff}a 0123456789abcdef read\r\n");
+        std::fs::write(file.path(), Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes))).unwrap();
+        assert_eq!(super::read_access_keys(file.path()), keys_of(text));
+    }
+
+    #[test]
+    fn a_second_role_and_quotes_load_with_a_warning() {
+        let doubts = |line| super::doubts_about(&keys_of(line).unwrap()).concat();
+        assert!(doubts("shop 0123456789abcdef write orders read payroll").contains("`read` counts as the name"));
+        assert!(doubts("\"shop\" 0123456789abcdef read").contains("the quotes"));
+        assert!(!doubts("shop '0123456789abcdef' read").contains("0123"));
+        assert_eq!(doubts("shop 0123456789abcdef write orders readings"), "");
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::path::Path;
 
-use super::access_keys::{AccessKeysError, key_lines, read_key_file};
+use super::access_keys::{AccessKeysError, key_lines, read_key_file, words_of};
 
 /// A key of 256 bits. `Debug` does not show it.
 #[derive(Clone, PartialEq, Eq)]
@@ -22,7 +22,8 @@ pub(super) fn read(path: &Path) -> Result<Vec<BackupKeyBytes>, AccessKeysError> 
 
 fn keys_of(text: &str) -> Result<Vec<BackupKeyBytes>, AccessKeysError> {
     let mut keys = Vec::new();
-    for (line, digits) in key_lines(text) {
+    for (line, words) in key_lines(text) {
+        let digits = Vec::from_iter(words_of(words, 1)).join(" ");
         let mut key = [0; 32];
         hex::decode_to_slice(digits, &mut key).map_err(|_| AccessKeysError::BackupKeyLine { line })?;
         keys.push(BackupKeyBytes(key));
@@ -36,7 +37,7 @@ mod tests {
 
     #[test]
     fn keys_keep_their_order_and_are_never_shown() {
-        let keys = keys_of(&format!("\u{feff}# new\r\n{}\r\n\r\n {}", "AB".repeat(32), "cd".repeat(32))).unwrap();
+        let keys = keys_of(&format!("\u{feff}# new\r\n{}\r\n\r\n {} # old", "AB".repeat(32), "cd".repeat(32))).unwrap();
         assert_eq!(Vec::from_iter(keys.iter().map(|key| key.0)), [[0xAB; 32], [0xCD; 32]]);
         assert!(!format!("{keys:?}").contains("171"));
     }

@@ -10,7 +10,7 @@
 use std::fmt;
 use std::path::Path;
 
-use super::access_keys::{AccessKeysError, key_lines, read_key_file};
+use super::access_keys::{AccessKeysError, key_lines, read_key_file, words_of};
 
 /// The access key of a bucket. `Debug` shows only its id.
 #[derive(Clone, PartialEq, Eq)]
@@ -31,7 +31,7 @@ impl BucketKey {
 
     fn parse(text: &str) -> Result<Self, AccessKeysError> {
         let (line, text) = key_lines(text).next().ok_or(AccessKeysError::BucketLine { line: 1 })?;
-        let mut words = text.split_whitespace().map(str::to_owned);
+        let mut words = words_of(text, 2).map(str::to_owned);
         // The id and the token are sent in HTTP headers.
         let fits_header = |word: &String| word.bytes().all(|byte| byte.is_ascii_graphic());
         match (words.next(), words.next(), words.next(), words.next()) {
@@ -57,7 +57,7 @@ mod tests {
     fn a_key_may_have_a_short_secret_and_a_session_token() {
         let key =
             |token: Option<&str>| BucketKey { id: "id".into(), secret: "a//b".into(), token: token.map(Into::into) };
-        assert_eq!(BucketKey::parse("# mine\nid a//b\r\n"), Ok(key(None)));
+        assert_eq!(BucketKey::parse("# mine\nid a//b # new\r\n"), Ok(key(None)));
         assert_eq!(BucketKey::parse("id a//b Fwo+G/Z=\n"), Ok(key(Some("Fwo+G/Z="))));
         assert_eq!(format!("{:?}", key(Some("token"))), "BucketKey { id: \"id\", .. }");
     }

@@ -26,7 +26,7 @@ pub fn variables_for_settings(env: &BTreeMap<String, String>) -> Vec<String> {
     warnings(env, |variable, name| advice_on_setting(name).filter(|_| !variable.starts_with(ENVIRONMENT_PREFIX)))
 }
 
-/// Returns a warning for each changed setting that such a node does not use.
+/// Returns a warning for each changed setting that such a node does not use as it was meant.
 pub fn settings(config: &Config, is_in_memory: bool) -> Vec<String> {
     let has_tls = config.tls.bridge != TlsMode::Off || config.tls.http != TlsMode::Off;
     let mut warnings = Vec::new();
@@ -40,6 +40,7 @@ pub fn settings(config: &Config, is_in_memory: bool) -> Vec<String> {
             warnings.push(format!("{} has no effect {circumstance}", key.path));
         }
     }
+    warnings.extend(super::home::warnings(config));
     warnings
 }
 

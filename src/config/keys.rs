@@ -47,7 +47,8 @@ declare_config! {
         zone: Option<String> = None,
             unit "", within Rule::Name { optional: true },
             choose "Replicas are placed in different zones if there are enough. Set it on all nodes or on none.";
-        /// This node's share of the partitions, relative to the other nodes.
+        /// This node's share of the partitions, relative to the other nodes. Once the node is a
+        /// member, only `cluster weight` changes it.
         weight: u32 = 1,
             unit "", within Rule::Integer { min: 1, max: 64 },
             choose "Leave it at 1 if the machines are alike. A node with 2 gets twice the partitions of a node with \
@@ -86,7 +87,7 @@ declare_config! {
         founders: Vec<String> = Vec::new(),
             unit "", within Rule::Addresses,
             choose "Give every node the same list of advertised addresses, and no seeds. After the first start, \
-                change members with `slipring-admin cluster`.";
+                change members with `slipring-admin cluster`, and replace this list with seeds when you do.";
         /// The nodes whose data directory was restored from a snapshot. Such a node starts once for
         /// each new label as with `--restored`.
         restored: Vec<String> = Vec::new(),
@@ -125,7 +126,7 @@ declare_config! {
         /// members, the limit is at least 8 MiB, which fits any write of a leader table.
         frame_max_bytes: usize = 16 << 20,
             unit "bytes", within Rule::Integer { min: MIB, max: 64 * MIB },
-            choose "Use the same value on every node. It limits the memory of one connection, and must fit the \
+            choose "It limits the memory of one connection, and must fit the \
                 largest item with all its siblings.";
         /// Whether a node with a secret accepts `slipring-admin` and Rust clients before version
         /// 0.6.0, which must be told the cluster's name and id before they prove the secret.
@@ -407,7 +408,7 @@ declare_config! {
             choose "It must be at least `rate_min`. Between the two, hints yield to clients like all background work.";
     }
 
-    /// How quickly a node detects that another is down. Use the same values on every node.
+    /// How quickly a node detects that another is down.
     [failure_detection] FailureDetectionSection {
         /// The time between probes. Each probe goes to the next member.
         probe_interval_ms: u64 = 500,
@@ -430,7 +431,7 @@ declare_config! {
             choose "Make it longer than the longest pause of a healthy node. It is most of the detection time. A \
                 broken connection is avoided at once regardless.";
         /// Whether a node that is far slower than its peers gives up its leaderships and fails
-        /// `/health`.
+        /// `/health`. `settings set` overrides it on all members.
         shed_sick_nodes: bool = true,
             unit "", within Rule::Switch,
             choose "Turn it off if a slow node must keep leading. `status` still names such a node, and reads \
@@ -480,7 +481,7 @@ declare_config! {
             choose "If all clocks jump ahead, values that expired wrongly come back once the clocks are corrected, \
                 provided that they are still on disk. Shorten it if expired values use much disk space.";
         /// The minimum age at which a tombstone is removed, once no node has the versions that it
-        /// deleted. Use the same value on every node.
+        /// deleted.
         tombstones_min_age_s: u64 = 86_400,
             unit "s", within Rule::Integer { min: 1, max: 10 * 365 * 86_400 },
             choose "Make it longer than the age of any data directory copy that you might start a node from, because \
@@ -489,12 +490,12 @@ declare_config! {
 
     /// The streams of tables.
     [streams] StreamsSection {
-        /// How long a stream keeps its records. Use the same value on every node.
+        /// How long a stream keeps its records. `settings set` overrides it on all members.
         retention_s: u64 = 86_400,
             unit "s", within Rule::Integer { min: 1, max: 365 * 86_400 },
             choose "Make it longer than any outage of a consumer. DynamoDB keeps records for 24 hours.";
         /// The most bytes that one stream keeps, divided evenly among its shards. Beyond that, its
-        /// oldest records are removed early. Use the same value on every node.
+        /// oldest records are removed early. `settings set` overrides it on all members.
         max_bytes: u64 = 10 << 30,
             unit "bytes", within Rule::Integer { min: MIB, max: 10_000 * GIB },
             choose "Allow for all changes within `streams.retention_s`. Each replica of a shard needs this space.";
@@ -504,7 +505,7 @@ declare_config! {
             choose "Keep 1, because many consumers read only the first shard. More shards spread the work of a busy \
                 stream over the nodes, and over its consumers.";
         /// How long a shard of the DynamoDB API stays open before its child follows it. 0 means
-        /// that shards never close. Use the same value on every node.
+        /// that shards never close.
         shard_lifetime_s: u64 = 0,
             unit "s", within Rule::Integer { min: 0, max: 365 * 86_400 },
             choose "Set it for consumers that read only closed shards, such as Singer's `tap-dynamodb`. DynamoDB \
@@ -554,8 +555,8 @@ declare_config! {
         /// midnight UTC, or to 1970 if they exceed a day. 0 disables scheduled backups.
         interval_s: u64 = 0,
             unit "s", within Rule::Integer { min: 0, max: 366 * 86_400 },
-            choose "Set it on one node only, because a backup covers the whole cluster. Backups are incremental, so \
-                3600 (hourly) is cheap.";
+            choose "Set it on all nodes, which then take one backup per period between them. Backups are \
+                incremental, so 3600 (hourly) is cheap.";
         /// How many of the latest scheduled backups are kept. Manual backups are never deleted
         /// automatically.
         keep_last: usize = 3,
@@ -596,8 +597,7 @@ declare_config! {
         /// rebalance` would help, and "auto" moves partitions.
         placement: Placement = Placement::Propose,
             unit "", within Rule::Choice(Placement::CHOICES),
-            choose "Use the same value on every node, because the metadata leader acts on it. Review some proposals \
-                before you choose \"auto\". Data moves at the rates of anti-entropy.";
+            choose "Review some proposals before you choose \"auto\". Data moves at the rates of anti-entropy.";
         /// How long a node must be continuously out of balance before the cluster reacts.
         patience_s: u64 = 60,
             unit "s", within Rule::Integer { min: 1, max: 7 * 86_400 },
@@ -605,7 +605,7 @@ declare_config! {
         /// How much replica requests count in a node's load, relative to the other two weights.
         requests_weight: u32 = 4,
             unit "", within Rule::Integer { min: 0, max: 1_000 },
-            choose "Use the same value on every node. If all three weights are 0, only requests count.";
+            choose "If all three weights are 0, only requests count.";
         /// How much the bytes of replica requests count in a node's load.
         bytes_weight: u32 = 2,
             unit "", within Rule::Integer { min: 0, max: 1_000 },

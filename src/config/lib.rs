@@ -18,6 +18,7 @@ mod bucket_key;
 pub mod declare;
 mod dialect;
 mod file_text;
+mod home;
 #[doc(hidden)]
 pub mod ignored;
 mod in_memory;
@@ -28,6 +29,7 @@ mod problem;
 pub mod reference;
 mod relations;
 mod rule;
+mod scope;
 mod secret;
 mod setting;
 #[cfg(test)]
@@ -39,7 +41,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::path::Path;
 
-pub use access_keys::{AccessKeyPair, AccessKeysError, read_access_keys};
+pub use access_keys::{AccessKeyPair, AccessKeysError, doubts_about, read_access_keys};
 pub use backup_keys::BackupKeyBytes;
 pub use bucket_key::BucketKey;
 pub use dialect::Dialect;
@@ -56,6 +58,7 @@ pub use load::Document;
 pub use nearest::nearest;
 pub use problem::{ConfigError, Fault, Origin, Problem, Suggestion};
 pub use rule::Rule;
+pub use scope::Scope;
 pub use secret::{SECRET_MAX_BYTES, SECRET_MIN_BYTES, Secret, SecretError};
 pub use setting::{Durability, LogFormat, LoggedRequests, Placement, ReadOrder, Setting, TlsMode};
 pub use tls_files::{TlsFileError, TlsFiles};
@@ -76,7 +79,7 @@ impl Config {
     /// Reads the file at `path`, or starts from the defaults without one. Then applies the
     /// overrides in `env` and validates the result.
     ///
-    /// Variables that do not begin with [`ENVIRONMENT_PREFIX`] are ignored.
+    /// Of the variables that do not begin with [`ENVIRONMENT_PREFIX`], only `HOME` counts.
     ///
     /// # Errors
     ///

@@ -168,6 +168,9 @@ impl Loading {
                 }
             }
         }
+        if let Some(home) = env.get("HOME").filter(|home| !home.is_empty()) {
+            super::home::expand(&mut self.config, Path::new(home));
+        }
     }
 
     /// Sets `key` to `value`, or reports why the value is invalid. `quoted` is the text for the

@@ -3,7 +3,7 @@
 
 use std::fmt::Write;
 
-use super::{Key, SECTIONS, Setting};
+use super::{Key, SECTIONS, Scope, Setting};
 
 /// The width at which `config/node.toml` breaks its comments, in columns.
 const COMMENT_COLUMNS: usize = 100;
@@ -12,6 +12,9 @@ const EXAMPLE_HEADER: &str = "\
 # Every key of a Slipring node, with its default: a node without a file runs with exactly this.
 # Start it with   slipring-node --config config/node.toml        (--check shows the effective configuration)
 # Override a key  SLIPRING__HTTP__LISTEN=127.0.0.1:9000 slipring-node --config config/node.toml
+#
+# The scope of a key is \"fixed\" (set it before the first start), \"cluster\" (give all members the same value)
+# or \"node\" (each may have its own).
 #
 # Generated from the declarations in src/config/keys.rs: SLIPRING_BLESS=1 cargo test --test formats config_reference
 ";
@@ -26,21 +29,21 @@ const GUIDES: &[(&str, &str)] = &[
     ("tls", "[TLS](../operate/security.md#tls)"),
     ("ring", "[partitions](../operate/sizing.md#partitions-and-open-files)"),
     ("replication", "[quorums](../use/consistency.md#quorums-and-durability)"),
-    ("routing", "[read routing](../operate/failures.md#read-routing)"),
+    ("routing", "[read routing](../internals/sick-nodes.md#read-routing)"),
     ("storage", "[sizing](../operate/sizing.md)"),
     ("limits", "[overload](../operate/sizing.md#overload)"),
-    ("hinted_handoff", "[hinted handoff](../operate/failures.md#hinted-handoff)"),
-    ("failure_detection", "[failure detection](../operate/failures.md#failure-detection)"),
-    ("anti_entropy", "[anti-entropy](../operate/failures.md#anti-entropy)"),
-    ("garbage", "[expiry](../use/tables.md#expiry) and [tombstones](../operate/failures.md#tombstones)"),
+    ("hinted_handoff", "[hinted handoff](../operate/repair.md#hinted-handoff)"),
+    ("failure_detection", "[failure detection](../operate/repair.md#failure-detection)"),
+    ("anti_entropy", "[anti-entropy](../operate/repair.md#anti-entropy)"),
+    ("garbage", "[expiry](../use/tables.md#expiry) and [tombstones](../operate/repair.md#tombstones)"),
     ("streams", "[streams](../use/streams.md) and [triggers](../use/triggers.md)"),
     ("backup", "[backups](../operate/backup.md)"),
     ("balancing", "[rebalancing](../operate/members.md#rebalancing)"),
     ("log", "[logs](../operate/monitoring.md#logs)"),
 ];
 
-/// A Markdown table per section: key, type and unit, default, allowed values, and what it does.
-/// Only [`example_toml`] says how to choose a value.
+/// A Markdown table per section: key, scope, type and unit, default, allowed values, and what it
+/// does. Only [`example_toml`] says how to choose a value.
 pub fn markdown() -> String {
     let mut text = String::new();
     // Writing to a String cannot fail, here and below.
@@ -48,11 +51,12 @@ pub fn markdown() -> String {
         let guide = GUIDES.iter().find(|(name, _)| *name == section.name);
         let see = guide.map(|(_, links)| format!(" See {links}.")).unwrap_or_default();
         let _ = writeln!(text, "### `[{}]`\n\n{}{see}\n", section.name, section.doc);
-        text.push_str("| key | type | default | allowed | what it does |\n");
-        text.push_str("|---|---|---|---|---|\n");
+        text.push_str("| key | scope | type | default | allowed | what it does |\n");
+        text.push_str("|---|---|---|---|---|---|\n");
         for key in section.keys {
             let cells = [
                 format!("`{}`", key.name),
+                Scope::of(key).to_string(),
                 type_and_unit(key),
                 with_size(key, &format!("`{}`", key.default_setting())),
                 allowed(key),
@@ -75,7 +79,7 @@ pub fn example_toml() -> String {
         let _ = write!(text, "\n{}[{}]\n", comment(section.doc), section.name);
         for key in section.keys {
             let _ = write!(text, "\n{}{}", comment(key.doc), comment(key.choose));
-            let kind = format!("({}: {})", type_and_unit(key), allowed(key));
+            let kind = format!("({}: {}; scope: {})", type_and_unit(key), allowed(key), Scope::of(key));
             let _ = write!(text, "{}", comment(&kind));
             let _ = writeln!(text, "{} = {}", key.name, key.default_setting());
         }

@@ -54,6 +54,7 @@ pub(super) fn remedies(code: WarningCode) -> Vec<Remedy> {
         Code::ZoneRisk | Code::ZoneChanged | Code::ZoneMissing => open("Nodes", "nodes"),
         Code::RequestsFailing | Code::RequestsSlow => open("History", "history?last=5m"),
         Code::DiskSlow | Code::DiskStalled => open("Nodes", "nodes"),
+        Code::SettingsDiffer | Code::SettingIgnored => open("Settings", "settings"),
         Code::LinkSick => open("Links", "nodes#links"),
         Code::Backups | Code::WritesLost => open("Backups", "backups"),
         Code::StreamStuck | Code::StreamGap | Code::TriggerStuck | Code::TriggerGap => open("Tables", "tables"),

@@ -66,6 +66,9 @@ fn own_needs(command: &Command) -> Result<Vec<Need<'_>>, NotOffered> {
         Command::Count(count) => Action::SCAN.on_table(&count.table),
         Command::Get(get) => Action::GET_ITEM.on_table(&get.key.table),
         Command::Where(key) => Action::GET_ITEM.on_table(&key.table),
+        Command::Put(put) if put.ttl.is_some() => {
+            return Ok([Action::PUT_ITEM, Action::EXPIRE_ITEM].map(|action| action.on_table(&put.key.table)).into());
+        }
         Command::Put(put) => Action::PUT_ITEM.on_table(&put.key.table),
         Command::Delete(delete) => Action::DELETE_ITEM.on_table(&delete.key.table),
         Command::Create(create) => Action::CREATE_TABLE.on_table(&create.table),
@@ -112,6 +115,7 @@ fn own_needs(command: &Command) -> Result<Vec<Need<'_>>, NotOffered> {
         | Command::Top(_)
         | Command::History(_)
         | Command::Events(_)
+        | Command::Slow(_)
         | Command::Metrics { .. }
         | Command::Task(TaskCommand::Show { .. })
         | Command::Cluster(ClusterCommand::Plan | ClusterCommand::Home(_))
@@ -146,7 +150,7 @@ pub(crate) const DESCRIBE_CLUSTER: Need<'static> = Action::DESCRIBE_CLUSTER.on(R
 pub(crate) const MANAGE_CLUSTER: Need<'static> = Action::MANAGE_CLUSTER.on(Resource::Cluster);
 
 pub(crate) fn to_read_streams(table: &str) -> Need<'_> {
-    Action::GET_RECORDS.on(Resource::Table(table.into(), Part::AllStreams))
+    Action::GET_RECORDS.on(Resource::Table(table.into(), Part::All("stream")))
 }
 
 fn to_alter(alter: &AlterArguments) -> Vec<Need<'_>> {

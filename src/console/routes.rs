@@ -13,6 +13,7 @@ use slipring_http::relay::{Chunks, Reply, Request};
 use super::html::layout::{self, Page};
 use super::html::outcome::Outcome;
 use super::pages::frame;
+use super::pages::pulse::Pulse;
 use super::permissions::{DESCRIBE_CLUSTER, MANAGE_CLUSTER, to_read_streams};
 use super::reply;
 use super::state::State;
@@ -62,7 +63,7 @@ impl Needs {
     }
 }
 
-static ROUTES: [(&str, Needs, Serves); 36] = [
+static ROUTES: [(&str, Needs, Serves); 37] = [
     ("", Needs::Cluster, Serves::Page(|it| Box::pin(pages::overview::show(it)))),
     ("history", Needs::Cluster, Serves::Page(|it| Box::pin(pages::history::show(it)))),
     ("items", Needs::Table(&[]), Serves::Page(|it| Box::pin(pages::items::show(it)))),
@@ -72,6 +73,7 @@ static ROUTES: [(&str, Needs, Serves); 36] = [
     ("stream", Needs::Streams, Serves::Page(|it| Box::pin(pages::stream::show(it)))),
     ("ring", Needs::Cluster, Serves::Page(|it| Box::pin(pages::ring::show(it)))),
     ("nodes", Needs::Cluster, Serves::Page(|it| Box::pin(pages::nodes::show(it)))),
+    ("node", Needs::Cluster, Serves::Page(|it| Box::pin(pages::node::show(it)))),
     ("load", Needs::Cluster, Serves::Page(|it| Box::pin(pages::load::show(it)))),
     ("repair", Needs::Cluster, Serves::Page(|it| Box::pin(pages::repair::show(it)))),
     ("backups", Needs::Cluster, Serves::Page(|it| Box::pin(pages::backups::show(it)))),
@@ -80,7 +82,7 @@ static ROUTES: [(&str, Needs, Serves); 36] = [
     ("simulator", Needs::Cluster, Serves::Page(|it| Box::pin(async { Ok(it.state.simulator.page(&it.query)) }))),
     ("simulate", Needs::Cluster, Serves::Post(|it| Box::pin(actions::simulate(it)))),
     ("simulation", Needs::Cluster, Serves::Get(|it| Box::pin(async { Ok(it.state.simulator.download(&it.query)) }))),
-    ("pulse", Needs::Key, Serves::Get(|it| Box::pin(async { Ok(reply::html(frame::peers(it).await)) }))),
+    ("pulse", Needs::Key, Serves::Get(|it| Box::pin(async { Ok(reply::html(Pulse::take(it).await.alone())) }))),
     ("size", Needs::Table(&[]), Serves::Get(|it| Box::pin(pages::sizes::show(it)))),
     ("replicas", Needs::Table(&[Action::GET_ITEM]), Serves::Get(|it| Box::pin(pages::item::show_replicas(it)))),
     ("record", Needs::Streams, Serves::Get(|it| Box::pin(pages::stream::show_record(it)))),
@@ -142,10 +144,10 @@ async fn serve(visit: &Visit, needs: &Needs, serves: &Serves) -> Reply {
     }
     match serves {
         Serves::Page(handler) => {
-            let (page, peers) = tokio::join!(admitted(visit, needs, *handler), frame::peers(visit));
+            let (page, pulse) = tokio::join!(admitted(visit, needs, *handler), Pulse::take(visit));
             let status = page.as_ref().map_or_else(|problem| status_of(visit, problem), |_| StatusCode::OK);
             let page = page.unwrap_or_else(|problem| frame::of_problem(&problem));
-            reply::html(frame::page(visit, &page, &peers)).with_status(status)
+            reply::html(frame::page(visit, &page, &pulse)).with_status(status)
         }
         Serves::Get(handler) | Serves::Post(handler) => admitted(visit, needs, *handler)
             .await

@@ -8,6 +8,7 @@ use std::time::Duration;
 use slipring_actors::access::AccessCheck;
 use slipring_admin::connection::link::Link;
 use slipring_admin::connection::session::{Session, now_ms};
+use slipring_admin::view::status::StatusView;
 use slipring_config::{AccessKeyPair, Config};
 use slipring_http::Health;
 use slipring_memory::Memory;
@@ -58,6 +59,7 @@ pub(crate) struct State {
     pub(crate) jobs: Jobs,
     pub(crate) simulator: Simulator,
     pub(crate) survey: Recent<Survey>,
+    pub(crate) status: Recent<StatusView>,
     pub(crate) backups: Recent<Vec<BackupSummary>>,
     clock: Arc<OnceLock<Clock>>,
     link: Rc<RefCell<Option<Arc<Link>>>>,
@@ -65,9 +67,9 @@ pub(crate) struct State {
 
 impl State {
     pub(crate) fn new(parts: ConsoleParts, clock: Arc<OnceLock<Clock>>) -> Self {
-        let (jobs, survey, backups, link) = Default::default();
+        let (jobs, survey, status, backups, link) = Default::default();
         let simulator = Simulator::new(&parts.config.console, &parts.metrics);
-        Self { parts, jobs, simulator, survey, backups, clock, link }
+        Self { parts, jobs, simulator, survey, status, backups, clock, link }
     }
 
     pub(crate) fn now_ms(&self) -> u64 {

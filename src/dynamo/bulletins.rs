@@ -3,7 +3,7 @@
 //! have ended, and their troubles.
 //!
 //! Each member has one *bulletin*, which only it changes, and which travels whole. A member with
-//! nothing to say starts no exchange.
+//! nothing to say repeats no exchange.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -25,6 +25,9 @@ const ABSENT_FILES_COUNT: Duration = Duration::from_secs(300);
 
 /// The end of a deleted shard is announced for this long.
 const SHARD_END_SHOWN: Duration = Duration::from_secs(30);
+
+/// A member that takes scheduled backups has this entry in its [`SharedFile::Configuration`].
+pub const BACKUP_SCHEDULE: &str = "backup.interval_s";
 
 /// A stream, and the number of one of its shards.
 pub type ShardId = (TableId, u16);
@@ -65,8 +68,10 @@ impl Bulletin {
         if self.trouble.is_none() { FeatureLevel::BULLETINS } else { FeatureLevel::TROUBLES }
     }
 
+    /// The configuration does not count, because it changes only with a start, which sends it.
     fn is_empty(&self) -> bool {
-        self.files.values().all(Entries::is_empty) && !self.concerns_triggers() && self.trouble.is_none()
+        let mut files = self.files.iter().filter(|(name, _)| *name != SharedFile::Configuration.setting());
+        files.all(|(_, entries)| entries.is_empty()) && !self.concerns_triggers() && self.trouble.is_none()
     }
 
     fn concerns_triggers(&self) -> bool {
@@ -100,6 +105,8 @@ pub struct Findings {
     pub running: BTreeMap<String, TableId>,
     /// The reachable members that have any trouble.
     pub troubles: BTreeMap<NodeId, Trouble>,
+    /// Whether a reachable member takes scheduled backups.
+    has_backup_schedule: bool,
 }
 
 impl Findings {
@@ -114,7 +121,19 @@ impl Findings {
     }
 
     pub fn describe_differences(&self) -> impl Iterator<Item = String> {
-        self.differences.iter().flat_map(|(file, differences)| differences.describe(*file))
+        let files = self.differences.iter().filter(|(file, _)| **file != SharedFile::Configuration);
+        files.flat_map(|(file, differences)| differences.describe(*file))
+    }
+
+    /// Names the members whose cluster-wide settings differ, unless the cluster overrides these.
+    pub fn describe_settings(&self, is_overridden: impl Fn(&str) -> bool) -> Vec<String> {
+        let differences = self.differences.get(&SharedFile::Configuration).cloned().unwrap_or_default();
+        differences.without(|name| name == BACKUP_SCHEDULE || is_overridden(name)).describe(SharedFile::Configuration)
+    }
+
+    /// Whether the node has heard from its peers, and none that runs takes scheduled backups.
+    pub fn lacks_backup_schedule(&self) -> bool {
+        self.compared.contains(&SharedFile::Configuration) && !self.has_backup_schedule
     }
 }
 
@@ -231,6 +250,8 @@ impl Bulletins {
         let of_peers = self.peers.iter().map(|(peer, heard)| (peer, &heard.bulletin));
         for (node, bulletin) in of_peers.filter(|(peer, _)| reachable.contains(peer)).chain([(&self.local, &self.own)])
         {
+            let configuration = bulletin.files.get(SharedFile::Configuration.setting());
+            findings.has_backup_schedule |= configuration.is_some_and(|entries| entries.contains_key(BACKUP_SCHEDULE));
             if !bulletin.trouble.is_none() {
                 findings.troubles.insert(node.clone(), bulletin.trouble);
             }
@@ -306,6 +327,36 @@ mod tests {
         a.hear(node("b"), started("b", "old").own, second(20));
         edit(&mut a, "new", 25);
         assert_eq!([is_agreed(&a, true, 25), is_agreed(&a, false, 25)], [false, true]);
+    }
+
+    fn configured(name: &str, keys: &[&str]) -> Bulletins {
+        let mut bulletins = Bulletins::new(node(name), 1);
+        let entries = keys.iter().map(|key| ((*key).to_owned(), Digest::of(b"10"))).collect();
+        bulletins.announce(Announcement::File(SharedFile::Configuration, entries), second(0));
+        bulletins
+    }
+
+    #[test]
+    fn a_setting_that_differs_is_named_unless_the_cluster_overrides_it() {
+        let (mut a, b) = (configured("a", &[]), configured("b", &["streams.retention_s", BACKUP_SCHEDULE]));
+        a.hear(node("b"), b.own, second(1));
+        let findings = a.findings(&[node("b")].into(), &[node("b")].into(), second(1));
+        let expected = "the setting `streams.retention_s` is different on b, compared with a: \
+                        give all members the same value, see `settings`";
+        assert_eq!(findings.describe_settings(|_| false), [expected]);
+        assert!(findings.describe_settings(|name| name == "streams.retention_s").is_empty());
+        assert!(findings.describe_differences().next().is_none() && !a.concern(&node("b")));
+    }
+
+    #[test]
+    fn a_backup_schedule_counts_while_its_member_runs() {
+        let mut a = configured("a", &[]);
+        let lacks = |a: &Bulletins, up: &[NodeId]| {
+            a.findings(&[node("b")].into(), &up.iter().cloned().collect(), second(1)).lacks_backup_schedule()
+        };
+        assert!(!lacks(&a, &[node("b")]), "b has not answered yet");
+        a.hear(node("b"), configured("b", &[BACKUP_SCHEDULE]).own, second(1));
+        assert_eq!([lacks(&a, &[node("b")]), lacks(&a, &[])], [false, true]);
     }
 
     fn slow_disk(delay_ms: u32) -> Announcement {

@@ -69,6 +69,8 @@ impl FeatureLevel {
     pub const PLACED_SHARDS: Self = Self::ABORT_MARKS;
     /// A member polls only the logs that it holds, and vouches for its own replicas.
     pub const VOUCHERS: Self = Self::ABORT_MARKS;
+    /// Members keep copies of each other's history.
+    pub const SHARED_HISTORY: Self = Self::ABORT_MARKS;
 
     /// The level of this version.
     pub const CURRENT: Self = Self::ABORT_MARKS;

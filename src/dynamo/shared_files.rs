@@ -20,17 +20,25 @@ pub enum SharedFile {
     /// With their policies.
     AccessKeys,
     BackupKeys,
+    /// The key that encrypts, as the only entry.
+    FirstBackupKey,
+    /// The cluster-wide keys of the configuration that do not have their defaults.
+    Configuration,
 }
 
 impl SharedFile {
-    pub(crate) const ALL: [Self; 3] = [Self::Triggers, Self::AccessKeys, Self::BackupKeys];
+    pub(crate) const ALL: [Self; 5] =
+        [Self::Triggers, Self::AccessKeys, Self::BackupKeys, Self::FirstBackupKey, Self::Configuration];
 
-    /// Returns the setting that names the file. It also identifies the file between nodes.
+    /// Returns what members must have in common, mostly as the setting that names the file. It also
+    /// identifies the file between nodes.
     pub(crate) const fn setting(self) -> &'static str {
         match self {
             Self::Triggers => "streams.triggers_file",
             Self::AccessKeys => "http.access_keys_file",
             Self::BackupKeys => "backup.encryption_key_file",
+            Self::FirstBackupKey => "first line in backup.encryption_key_file",
+            Self::Configuration => "configuration",
         }
     }
 
@@ -39,7 +47,8 @@ impl SharedFile {
         match self {
             Self::Triggers => "trigger",
             Self::AccessKeys => "access key",
-            Self::BackupKeys => "backup key",
+            Self::BackupKeys | Self::FirstBackupKey => "backup key",
+            Self::Configuration => "setting",
         }
     }
 }
@@ -75,8 +84,11 @@ pub(crate) struct Differences {
 
 impl Differences {
     pub(crate) fn among(copies: &BTreeMap<&NodeId, &Entries>) -> Self {
-        let names: BTreeSet<&String> = copies.values().flat_map(|entries| entries.keys()).collect();
         let mut differences = Self::default();
+        if copies.values().is_sorted_by(|one, next| one == next) {
+            return differences;
+        }
+        let names: BTreeSet<&String> = copies.values().flat_map(|entries| entries.keys()).collect();
         for name in names {
             let mut versions: BTreeMap<Option<&Digest>, Vec<NodeId>> = BTreeMap::new();
             for (&member, entries) in copies {
@@ -98,6 +110,11 @@ impl Differences {
         self.groups.get(name).is_some_and(|groups| groups.iter().filter(|group| group.has_entry).count() > 1)
     }
 
+    pub(crate) fn without(mut self, is_exempt: impl Fn(&str) -> bool) -> Self {
+        self.groups.retain(|name, _| !is_exempt(name));
+        self
+    }
+
     /// Names the odd members. Entries that divide the members alike share one sentence.
     pub(crate) fn describe(&self, file: SharedFile) -> Vec<String> {
         let mut alike: BTreeMap<&[Group], Vec<&str>> = BTreeMap::new();
@@ -112,6 +129,8 @@ fn describe(file: SharedFile, groups: &[Group], names: &[&str]) -> String {
     let list = |group: &Group| Vec::from_iter(group.members.iter().map(NodeId::as_str)).join(", ");
     let usual = &groups[0];
     let oddity = |odd: &Group| match (odd.has_entry, usual.has_entry) {
+        // A member that lacks a setting has its default.
+        _ if file == SharedFile::Configuration => format!("different on {}", list(odd)),
         (true, true) => format!("different on {}", list(odd)),
         (true, false) => format!("present on {}", list(odd)),
         (false, _) => format!("missing on {}", list(odd)),
@@ -119,16 +138,16 @@ fn describe(file: SharedFile, groups: &[Group], names: &[&str]) -> String {
     let oddities: Vec<String> = groups[1..].iter().map(oddity).collect();
     let quoted: Vec<String> = names.iter().take(NAMED_MAX).map(|name| format!("`{name}`")).collect();
     let subject = match names.len() {
+        _ if file == SharedFile::FirstBackupKey => "the key that encrypts backups is".to_owned(),
         1 => format!("the {} {} is", file.noun(), quoted[0]),
         ..=NAMED_MAX => format!("the {}s {} are", file.noun(), quoted.join(", ")),
         all => format!("the {}s {} and {} more are", file.noun(), quoted.join(", "), all - NAMED_MAX),
     };
-    format!(
-        "{subject} {}, compared with {}: give all members the same {}",
-        oddities.join(" and "),
-        list(usual),
-        file.setting()
-    )
+    let remedy = match file {
+        SharedFile::Configuration => "give all members the same value, see `settings`".to_owned(),
+        _ => format!("give all members the same {}", file.setting()),
+    };
+    format!("{subject} {}, compared with {}: {remedy}", oddities.join(" and "), list(usual))
 }
 
 #[cfg(test)]

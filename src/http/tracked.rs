@@ -12,15 +12,19 @@ use std::time::Duration;
 
 use actix_web::HttpRequest;
 use slipring_actors::access::Account;
+use slipring_dynamo::history::waits::{Stage, Wait, culprit};
+use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::trouble::Fate;
 use slipring_messages::Overloaded;
+use slipring_messages::history::SlowRequest;
+use slipring_util::calendar::millis;
 use tokio::time::Instant;
 use tracing::{Level, event};
 
 use super::body::{self, Body};
 use super::connections::connection_slots;
 use super::entrance::{Answered, Entrance, LOGGED_BYTES_MAX, claimed_key, client_address};
-use super::request_log::{Problem, RequestLog, amazon_trace, application_trace};
+use super::request_log::{PROBLEMS_PER_SECOND, Problem, RequestLog, amazon_trace, application_trace};
 use super::request_scope::{self, Notes};
 
 /// A verbose line has this much of a body, a path or a message.
@@ -64,6 +68,8 @@ pub(super) struct Tracked<'a> {
     /// The account of its verified key.
     account: Option<Arc<Account>>,
     request_bytes: Option<usize>,
+    /// How long its body has taken to arrive, once it has.
+    receiving: Option<Duration>,
     /// The beginning of the body, if the log is verbose.
     body: Option<String>,
     is_reported: bool,
@@ -79,6 +85,7 @@ impl<'a> Tracked<'a> {
             is_over_rate: false,
             account: None,
             request_bytes: None,
+            receiving: None,
             body: None,
             is_reported: false,
         }
@@ -86,6 +93,7 @@ impl<'a> Tracked<'a> {
 
     pub(super) fn note_body(&mut self, body: &Body) {
         self.request_bytes = Some(body.bytes.len());
+        self.receiving = Some(self.arrived_at.elapsed());
         if self.arrival.entrance.request_log.is_verbose
             && !body.bytes.is_empty()
             && let Ok(unpacked) = body::unpacked(self.arrival.http, &body.bytes)
@@ -148,6 +156,9 @@ impl<'a> Tracked<'a> {
         if is_slow {
             entrance.tables.slow.inc();
         }
+        if problem.is_some() && entrance.listing_pace.admit(PROBLEMS_PER_SECOND, now.into_std()).is_some() {
+            self.list(ending, took);
+        }
         if let Some(left_out) = entrance.request_log.admit(problem, &entrance.problem_pace, now.into_std()) {
             // The message of a refusal may quote values.
             let has_message = entrance.request_log.is_verbose || problem == Some(Problem::Failed);
@@ -155,6 +166,34 @@ impl<'a> Tracked<'a> {
             let message = message.or_else(request_scope::unprocessed_reason);
             self.log(problem, ending, took, message.as_deref(), left_out);
         }
+    }
+
+    /// Returns what has held the request up.
+    fn culprit(&self, ending: Option<Ending>, took: Duration) -> Wait {
+        let notes = request_scope::notes();
+        let slow_requests = &self.arrival.entrance.metrics.slow_requests;
+        let mut waits =
+            request_scope::trace().map(|it| slow_requests.waits_of(it, self.arrived_at)).unwrap_or_default();
+        let own = [(Stage::Client, self.receiving.unwrap_or_default()), (Stage::Admission, notes.waited)];
+        waits.extend(own.map(|(stage, lasted)| Wait { node: None, stage, lasted, is_over: true }));
+        culprit(&waits, took, fate(ending, notes) == Fate::Served)
+    }
+
+    /// Adds the request to the list that `slow` shows.
+    fn list(&self, ending: Option<Ending>, took: Duration) {
+        let Arrival { entrance, id, operation, has_table, .. } = self.arrival;
+        let wait = self.culprit(ending, took);
+        let mut request = SlowRequest::default();
+        request.id = id.to_string();
+        request.operation = operation.to_owned();
+        request.table = has_table(&self.table).then(|| self.table.clone());
+        request.status = ending.map(|ending| ending.status);
+        request.error = ending.and_then(|ending| ending.error).map(str::to_owned);
+        request.took_ms = millis(took);
+        request.waited_for = wait.node;
+        request.stage = wait.stage.name().to_owned();
+        request.stage_ms = millis(wait.lasted);
+        entrance.metrics.slow_requests.record(request);
     }
 
     fn log(
@@ -176,6 +215,7 @@ impl<'a> Tracked<'a> {
         let trace_id = header("traceparent").and_then(application_trace);
         let trace_id = trace_id.or_else(|| amazon_trace(header("x-amzn-trace-id")?));
         let notes = request_scope::notes();
+        let wait = problem.map(|_| self.culprit(ending, took));
         macro_rules! line {
             ($level:expr, $text:literal) => {
                 event!(
@@ -192,6 +232,9 @@ impl<'a> Tracked<'a> {
                     reason = reason.map(|reason| cut(reason, VERBOSE_BYTES_MAX)),
                     took_ms = milliseconds(took),
                     waited_ms = milliseconds(notes.waited),
+                    waited_for = wait.as_ref().and_then(|wait| wait.node.as_ref()).map(NodeId::as_str),
+                    stage = wait.as_ref().map(|wait| wait.stage.name()),
+                    stage_ms = wait.as_ref().map(|wait| milliseconds(wait.lasted)),
                     scanned = notes.scanned,
                     returned = notes.returned,
                     unprocessed = notes.unprocessed,

@@ -141,6 +141,11 @@ pub struct ListArchives {
 #[rtype(result = "Result<BTreeMap<u64, String>, AdminError>")]
 pub struct ListForeignArchives;
 
+/// Asks why each archive that [`ListArchives`] leaves out cannot be read.
+#[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<Vec<String>, AdminError>")]
+pub struct ListUnreadableArchives;
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ArchiveSummary {
     /// The latest schema of the archived table.

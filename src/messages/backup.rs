@@ -392,6 +392,8 @@ impl ShownBackup {
 pub struct BackupRecipients {
     /// Whether this node has a backup location.
     pub is_ready: bool,
+    /// `BUCKET/PREFIX/`, if that location is in a bucket.
+    pub objects: Option<String>,
     pub start: Recipient<StartBackupTask>,
     pub describe: Recipient<DescribeBackupTask>,
     pub list: Recipient<ListBackups>,

@@ -188,6 +188,9 @@ codes! {
     StreamBehind = "stream_behind",
     TombstonesKept = "tombstones_kept",
     FewPartitions = "few_partitions",
+    SettingsDiffer = "settings_differ",
+    SettingIgnored = "setting_ignored",
+    BackupsStopped = "backups_stopped",
     #[serde(other)]
     Other = "other",
 }
@@ -219,6 +222,9 @@ impl WarningCode {
                 | Self::KeyWithoutRole
                 | Self::StreamBehind
                 | Self::TombstonesKept
+                | Self::SettingsDiffer
+                | Self::SettingIgnored
+                | Self::BackupsStopped
         )
     }
 
@@ -234,7 +240,7 @@ impl WarningCode {
             Self::RequestsFailing => Some("requests fail"),
             Self::RequestsSlow => Some("requests are slow"),
             Self::DiskStalled | Self::DiskErrors | Self::DiskSlow => Some("disks need attention"),
-            Self::Backups => Some("backups need attention"),
+            Self::Backups | Self::BackupsStopped => Some("backups need attention"),
             Self::Certificate => Some("certificates need attention"),
             Self::KeyFile | Self::KeyWithoutRole => Some("keys need attention"),
             Self::AwaitingRecovery | Self::RolledBack => Some("a recovery needs attention"),
@@ -243,6 +249,7 @@ impl WarningCode {
             Self::StreamGap => Some("a stream has lost records"),
             Self::TriggerFile | Self::TriggerStuck | Self::TriggerGap => Some("triggers need attention"),
             Self::FilesDiffer => Some("the members' files differ"),
+            Self::SettingsDiffer => Some("the members' settings differ"),
             _ => None,
         }
     }

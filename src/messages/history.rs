@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 
 use actix::Message;
 use serde::{Deserialize, Serialize};
-use slipring_dynamo::history::counts::{Count, Series};
+use slipring_dynamo::history::counts::{Count, Histogram, Series};
 use slipring_dynamo::history::events::Event;
 use slipring_dynamo::history::intervals::{Period, Point};
+use slipring_dynamo::node_id::NodeId;
 
+use super::LinkError;
 use super::admin::AdminError;
 
 /// Requests the history of this node. The default is the last five minutes of all tables.
@@ -30,4 +32,81 @@ pub struct NodeHistory {
     pub busy_percent: Option<u64>,
     /// In bytes.
     pub disk_growth_per_hour: Option<u64>,
+}
+
+/// Gives a keeper what its sender has counted since its previous reading.
+#[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<(), LinkError>")]
+pub struct ShareReading {
+    pub from: NodeId,
+    pub at_ms: u64,
+    pub measured_ms: u64,
+    pub counts: Vec<(Series, Count)>,
+    pub latencies: Histogram,
+}
+
+/// Requests the copy that the receiver keeps of each of these members' histories, if it keeps one.
+/// A copy has only points and totals.
+#[derive(Clone, Debug, Default, PartialEq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<BTreeMap<NodeId, NodeHistory>, AdminError>")]
+#[non_exhaustive]
+pub struct ReadKeptHistories {
+    pub nodes: Vec<NodeId>,
+    pub read: ReadHistory,
+}
+
+impl ReadKeptHistories {
+    pub fn new(nodes: Vec<NodeId>, read: ReadHistory) -> Self {
+        Self { nodes, read }
+    }
+}
+
+/// Requests the latest slow and failed requests of the receiver's HTTP port.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<SlowReport, AdminError>")]
+pub struct ReadSlowRequests;
+
+/// The answer to [`ReadSlowRequests`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct SlowReport {
+    /// The oldest comes first.
+    pub requests: Vec<SlowRequest>,
+    pub waits: Vec<WaitsForPeer>,
+}
+
+/// A request that was slow, has failed, or was abandoned. It names no key of an item.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct SlowRequest {
+    /// When it has ended.
+    pub at_ms: u64,
+    /// The id that its client has got.
+    pub id: String,
+    pub operation: String,
+    pub table: Option<String>,
+    /// `None` if the client has hung up.
+    pub status: Option<u16>,
+    pub error: Option<String>,
+    pub took_ms: u64,
+    /// The peer that has held it up, if it was one.
+    pub waited_for: Option<NodeId>,
+    pub stage: String,
+    pub stage_ms: u64,
+}
+
+/// A node's recent long waits for one peer, in one stage.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct WaitsForPeer {
+    pub peer: NodeId,
+    pub stage: String,
+    pub count: u64,
+    pub longest_ms: u64,
+}
+
+impl WaitsForPeer {
+    pub fn new(peer: NodeId, stage: String, count: u64, longest_ms: u64) -> Self {
+        Self { peer, stage, count, longest_ms }
+    }
 }

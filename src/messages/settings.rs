@@ -1,4 +1,4 @@
-//! An operator's requests about the settings that the cluster keeps in its metadata.
+//! An operator's requests about the settings of the cluster, and of each node.
 
 use actix::Message;
 use serde::{Deserialize, Serialize};
@@ -61,6 +61,23 @@ fn advice(nearest: Option<&str>) -> String {
 #[rtype(result = "Result<Vec<SettingRow>, AdminError>")]
 pub struct DescribeSettings;
 
+/// Requests the configuration with which the receiver has started.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<Vec<ConfiguredKey>, AdminError>")]
+pub struct DescribeConfiguration;
+
+/// One key of a node's configuration.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ConfiguredKey {
+    pub name: String,
+    /// `fixed`, `cluster` or `node`.
+    pub scope: String,
+    /// As TOML. A secret appears only as the path of its file.
+    pub value: String,
+    pub is_default: bool,
+}
+
 /// One setting and its value.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -94,22 +111,22 @@ pub struct SettingDefinition {
 
 impl SettingRow {
     /// Describes the settings of this version, and then the others that are set.
-    pub fn all(settings: &ClusterSettings) -> Vec<Self> {
-        let known = Setting::ALL.iter().map(|setting| Self::of_known(setting, settings));
+    pub fn all(settings: &ClusterSettings, default_of: impl Fn(&Setting) -> u64) -> Vec<Self> {
+        let known = Setting::ALL.iter().map(|setting| Self::of_known(setting, settings, default_of(setting)));
         let unknown = settings.unknown().map(|(name, number)| Self::of_unknown(name, number));
         known.chain(unknown).collect()
     }
 
-    fn of_known(setting: &Setting, settings: &ClusterSettings) -> Self {
+    fn of_known(setting: &Setting, settings: &ClusterSettings, default: u64) -> Self {
         let shown = |number| SettingValue { number, text: setting.show(number) };
         let definition = SettingDefinition {
-            default: shown(setting.default),
+            default: shown(default),
             meaning: setting.meaning.to_owned(),
             allowed: setting.allowed(),
         };
         Self {
             name: setting.name.to_owned(),
-            value: shown(settings.get(setting)),
+            value: shown(settings.get_or(setting, default)),
             is_set: settings.is_set(setting.name),
             definition: Some(definition),
         }

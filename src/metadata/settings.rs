@@ -4,7 +4,8 @@
 //!   "50MiB" ── Setting::parse ──▶ Command::ChangeSetting ──▶ ClusterSettings ──▶ every View
 //! ```
 //!
-//! A new setting is a constant of [`Setting`] that stands in [`Setting::ALL`].
+//! A new setting is a constant of [`Setting`] that stands in [`Setting::ALL`]. One that has the name
+//! of a key of the nodes' configuration overrides that key, and otherwise defaults to it.
 //!
 //! The log stores any name and any number, because members of different versions know different
 //! settings and ranges, and must still arrive at the same metadata. So the node that takes a change
@@ -37,6 +38,8 @@ pub enum Notation {
     Number,
     /// A whole number of bytes, or of a binary unit as in `50MiB`.
     Size,
+    /// `false` for 0, and `true` for 1.
+    Switch,
 }
 
 impl Setting {
@@ -48,8 +51,47 @@ impl Setting {
         notation: Notation::Size,
     };
 
+    /// A member with `backup.interval_s` turns it on, so that the cluster misses that member.
+    pub const BACKUP_SCHEDULED: Self = Self {
+        name: "backup.scheduled",
+        meaning: "Whether `status` warns while no running member has a backup schedule",
+        default: 0,
+        range: 0..=1,
+        notation: Notation::Switch,
+    };
+
+    pub const SHED_SICK_NODES: Self = Self {
+        name: "failure_detection.shed_sick_nodes",
+        meaning: "Whether a node that is far slower than its peers gives up its leaderships",
+        default: 1,
+        range: 0..=1,
+        notation: Notation::Switch,
+    };
+
+    pub const STREAM_MAX_BYTES: Self = Self {
+        name: "streams.max_bytes",
+        meaning: "The most bytes that one stream keeps",
+        default: 10 << 30,
+        range: MIB..=10_000 << 30,
+        notation: Notation::Size,
+    };
+
+    pub const STREAM_RETENTION_S: Self = Self {
+        name: "streams.retention_s",
+        meaning: "How long a stream keeps its records",
+        default: 86_400,
+        range: 1..=365 * 86_400,
+        notation: Notation::Number,
+    };
+
     /// The settings of this version, sorted by name.
-    pub const ALL: &[Self] = &[Self::BACKGROUND_BYTES_PER_S];
+    pub const ALL: &[Self] = &[
+        Self::BACKGROUND_BYTES_PER_S,
+        Self::BACKUP_SCHEDULED,
+        Self::SHED_SICK_NODES,
+        Self::STREAM_MAX_BYTES,
+        Self::STREAM_RETENTION_S,
+    ];
 
     pub fn named(name: &str) -> Option<&'static Self> {
         Self::ALL.iter().find(|setting| setting.name == name)
@@ -72,6 +114,7 @@ impl Setting {
         match self.notation {
             Notation::Number => format!("a whole number from {least} to {most}"),
             Notation::Size => format!("a whole number of bytes, KiB, MiB or GiB, from {least} to {most}"),
+            Notation::Switch => "true or false".to_owned(),
         }
     }
 }
@@ -79,13 +122,16 @@ impl Setting {
 impl Notation {
     fn suffixes(self) -> &'static [(&'static str, u64)] {
         match self {
-            Self::Number => &[],
+            Self::Number | Self::Switch => &[],
             Self::Size => &SIZE_SUFFIXES,
         }
     }
 
     /// Underscores may group the digits, as they do in a node's file.
     fn parse(self, text: &str) -> Option<u64> {
+        if self == Self::Switch {
+            return text.trim().parse::<bool>().ok().map(u64::from);
+        }
         let text = text.trim().replace('_', "");
         let digits_end = text.find(|sign: char| !sign.is_ascii_digit()).unwrap_or(text.len());
         let (digits, suffix) = text.split_at(digits_end);
@@ -100,6 +146,7 @@ impl Notation {
     fn show(self, value: u64) -> String {
         match self.suffixes().iter().find(|(_, factor)| value > 0 && value.is_multiple_of(*factor)) {
             Some((suffix, factor)) => format!("{}{suffix}", value / factor),
+            None if self == Self::Switch => (value != 0).to_string(),
             None => value.to_string(),
         }
     }
@@ -113,8 +160,13 @@ pub struct ClusterSettings(BTreeMap<String, u64>);
 impl ClusterSettings {
     /// Returns the value in force: the one that was set, or else the default.
     pub fn get(&self, setting: &Setting) -> u64 {
-        let value = self.0.get(setting.name).copied().unwrap_or(setting.default);
-        value.clamp(*setting.range.start(), *setting.range.end())
+        self.get_or(setting, setting.default)
+    }
+
+    /// Returns the value that was set, or else that of this node's configuration.
+    pub fn get_or(&self, setting: &Setting, configured: u64) -> u64 {
+        let set = self.0.get(setting.name);
+        set.map_or(configured, |value| (*value).clamp(*setting.range.start(), *setting.range.end()))
     }
 
     pub fn is_set(&self, name: &str) -> bool {

@@ -112,6 +112,11 @@ impl Metadata {
         }
     }
 
+    /// Returns the N, R and W with which the cluster was founded.
+    pub fn default_quorum(&self) -> [u8; 3] {
+        self.defaults
+    }
+
     /// Sets the level of a new cluster whose founders are known to have it.
     pub fn with_feature_level(self, feature_level: FeatureLevel) -> Self {
         Self { feature_level, ..self }

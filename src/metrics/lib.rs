@@ -30,6 +30,7 @@ mod ring;
 mod routing;
 mod security;
 mod settings;
+mod slow_requests;
 mod statements;
 mod streams;
 mod tables;
@@ -84,6 +85,7 @@ pub use repair::RepairMetrics;
 pub use ring::RingMetrics;
 pub use routing::{PeerRouting, RoutingMetrics};
 pub use security::SecurityMetrics;
+pub use slow_requests::OngoingWait;
 pub use statements::StatementMetrics;
 pub(crate) use streams::StreamMetrics;
 pub use tables::TableMetrics;
@@ -349,6 +351,7 @@ pub struct Registered {
     pub security: SecurityMetrics,
     pub health: health::HealthMetrics,
     pub history: history::HistoryMetrics,
+    pub slow_requests: slow_requests::SlowRequests,
     pub memory: memory::MemoryMetrics,
     pub admission: admission::AdmissionMetrics,
     pub tables: TableMetrics,
@@ -507,6 +510,7 @@ impl Metrics {
             disk: DiskMetrics::new(&mut registry),
             health: health::HealthMetrics::new(&mut registry),
             history: history::HistoryMetrics::new(&mut registry),
+            slow_requests: slow_requests::SlowRequests::new(&mut registry),
             memory: memory::MemoryMetrics::new(&mut registry),
             admission: admission::AdmissionMetrics::new(&mut registry),
             tables: TableMetrics::new(&mut registry),

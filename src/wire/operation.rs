@@ -17,9 +17,9 @@ use serde::de::DeserializeOwned;
 use slipring_dynamo::deadline::Deadline;
 use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_messages::{
-    access, admin, archive, backup, balancing, client, console, counts, detection, garbage, health, hints, history,
-    index, leaders, lives, load, metadata, modify, progress, repair, replica, ring, sieve, sift, statement, streams,
-    transaction, vectors,
+    TraceId, access, admin, archive, backup, balancing, client, console, counts, detection, garbage, health, hints,
+    history, index, leaders, lives, load, metadata, modify, progress, repair, replica, ring, sieve, sift, statement,
+    streams, transaction, vectors,
 };
 
 use super::handshake::Role;
@@ -32,6 +32,11 @@ pub trait BridgeRequest:
     const OPERATION: Operation;
     type Reply: Serialize + DeserializeOwned + Debug + Send + 'static;
     type Error: Serialize + DeserializeOwned + Debug + Send + 'static;
+
+    /// Returns the id of the client's request that waits for this one.
+    fn trace(&self) -> Option<TraceId> {
+        None
+    }
 
     /// Returns the time from which the receiver must not act on the request.
     fn deadline(&self) -> Option<Deadline> {
@@ -65,7 +70,7 @@ impl Caller {
 }
 
 macro_rules! operations {
-    ($($(#[$doc:meta])* $name:ident = $number:literal for $asker:ident $(($level:ident))?, $message:ty => $reply:ty, $error:ty $(, until ($($field:tt)+))?;)*) => {
+    ($($(#[$doc:meta])* $name:ident = $number:literal for $asker:ident $(($level:ident))?, $message:ty => $reply:ty, $error:ty $(, until ($($field:tt)+))? $(, traced by ($($trace:tt)+))?;)*) => {
         /// The operation that a request frame invokes.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         #[repr(u16)]
@@ -122,6 +127,12 @@ macro_rules! operations {
                     Some(&mut self.$($field)+)
                 }
             )?
+
+            $(
+                fn trace(&self) -> Option<TraceId> {
+                    Some(self.$($trace)+)
+                }
+            )?
         })*
     };
 }
@@ -150,15 +161,15 @@ operations! {
     /// Read items in the order of an index.
     QueryIndex = 11 for Client, index::QueryIndex => index::QueryIndexReply, index::QueryIndexError;
     /// Mint a dot.
-    CoordinateWrite = 20 for Peer(BASE), replica::CoordinateWrite => slipring_dynamo::versions::siblings::Siblings, replica::CoordinateWriteError, until (deadline);
+    CoordinateWrite = 20 for Peer(BASE), replica::CoordinateWrite => slipring_dynamo::versions::siblings::Siblings, replica::CoordinateWriteError, until (deadline), traced by (trace);
     /// Store a copy.
-    WriteReplica = 21 for Peer(BASE), replica::WriteReplica => (), replica::WriteReplicaError;
+    WriteReplica = 21 for Peer(BASE), replica::WriteReplica => (), replica::WriteReplicaError, traced by (trace);
     /// Read a copy.
-    ReadReplica = 22 for Peer(BASE), replica::ReadReplica => slipring_dynamo::versions::siblings::Siblings, replica::ReadReplicaError;
+    ReadReplica = 22 for Peer(BASE), replica::ReadReplica => slipring_dynamo::versions::siblings::Siblings, replica::ReadReplicaError, traced by (trace);
     /// Read a page of copies.
-    ScanReplica = 23 for Peer(BASE), replica::ScanReplica => replica::ScanSlice, replica::ReadReplicaError;
+    ScanReplica = 23 for Peer(BASE), replica::ScanReplica => replica::ScanSlice, replica::ReadReplicaError, traced by (trace);
     /// Read a copy, unless it equals the caller's.
-    CompareReplica = 24 for Peer(BASE), replica::CompareReplica => Option<slipring_dynamo::versions::siblings::Siblings>, replica::ReadReplicaError;
+    CompareReplica = 24 for Peer(BASE), replica::CompareReplica => Option<slipring_dynamo::versions::siblings::Siblings>, replica::ReadReplicaError, traced by (trace);
     /// Exchange the failure detector's rumours.
     Gossip = 25 for Peer(BASE), detection::Gossip => detection::Rumours, slipring_messages::LinkError;
     /// Deliver messages of the metadata log.
@@ -168,7 +179,7 @@ operations! {
     /// Propose a command to the metadata log.
     Propose = 28 for Peer(BASE), metadata::Propose => u64, metadata::ProposeError, until (deadline);
     /// Change an item on its sequencer.
-    SequenceModify = 29 for Peer(BASE), modify::SequenceModify => modify::Modified, modify::ModifyError, until (deadline);
+    SequenceModify = 29 for Peer(BASE), modify::SequenceModify => modify::Modified, modify::ModifyError, until (deadline), traced by (modify.trace);
     /// Read the digest of a partition.
     ReadRoot = 30 for Peer(BASE), repair::ReadRoot => repair::RootState, repair::RepairError;
     /// Read the digests of a partition's buckets.
@@ -230,7 +241,7 @@ operations! {
     /// Balance the load.
     Rebalance = 59 for Admin, balancing::Rebalance => balancing::Rebalancing, balancing::RebalanceError;
     /// Read a page of an index.
-    ReadIndex = 61 for Peer(BASE), index::ReadIndex => index::IndexSlice, index::ReadIndexError;
+    ReadIndex = 61 for Peer(BASE), index::ReadIndex => index::IndexSlice, index::ReadIndexError, traced by (trace);
     /// Read the node's progress in building its indexes.
     ReadIndexStates = 62 for Peer(BASE), index::ReadIndexStates => Vec<index::IndexState>, slipring_messages::LinkError;
     /// Check an index against the node's records.
@@ -296,7 +307,7 @@ operations! {
     /// The warnings of a node, with their codes.
     DescribeHealth = 140 for Admin, health::DescribeHealth => health::HealthReport, admin::AdminError;
     /// Wait until a minted write is durable.
-    ConfirmWrite = 141 for Peer(FAILURE_RECOVERY), replica::ConfirmWrite => slipring_dynamo::versions::siblings::Fingerprint, replica::WriteReplicaError;
+    ConfirmWrite = 141 for Peer(FAILURE_RECOVERY), replica::ConfirmWrite => slipring_dynamo::versions::siblings::Fingerprint, replica::WriteReplicaError, traced by (trace);
     /// Read the recent requests and events of a node.
     ReadHistory = 142 for Admin, history::ReadHistory => history::NodeHistory, admin::AdminError;
     /// Read a job of the node's console.
@@ -304,13 +315,13 @@ operations! {
     /// Find the items that are nearest to a vector.
     SearchVectors = 144 for Client, vectors::SearchVectors => vectors::Neighbours, vectors::SearchError;
     /// Rank a slice of a vector index.
-    RankEntries = 145 for Peer(FAILURE_RECOVERY), vectors::RankEntries => vectors::RankedSlice, index::ReadIndexError;
+    RankEntries = 145 for Peer(FAILURE_RECOVERY), vectors::RankEntries => vectors::RankedSlice, index::ReadIndexError, traced by (read.trace);
     /// List the definitions of vector indexes.
     DescribeVectorIndexes = 146 for Admin, vectors::DescribeVectorIndexes => slipring_item::VectorIndexes, admin::AdminError;
     /// Ask whether the node has forgotten writes.
     DescribeDisk = 150 for Peer(TIMELINES), metadata::DescribeDisk => slipring_dynamo::timelines::roll_call::DiskReport, slipring_messages::LinkError;
     /// Read a page of copies from many partitions.
-    ScanRanges = 151 for Peer(BATCHED_READS), replica::ScanRanges => Vec<replica::ScanSlice>, replica::ReadReplicaError;
+    ScanRanges = 151 for Peer(BATCHED_READS), replica::ScanRanges => Vec<replica::ScanSlice>, replica::ReadReplicaError, traced by (trace);
     /// Read the digest of each table in a partition.
     ReadTableDigests = 152 for Peer(BATCHED_READS), repair::ReadTableDigests => Option<repair::TableDigests>, repair::RepairError;
     /// Count a table's items in some of the node's partitions.
@@ -352,7 +363,7 @@ operations! {
     /// List the keys that a backup task has decrypted with.
     ListUsedKeys = 193 for Admin, backup::ListUsedKeys => Vec<String>, admin::AdminError;
     /// Coordinate a transaction on the leader of its record.
-    PassTransaction = 195 for Peer(PASSED_TRANSACTIONS), transaction::PassTransaction => Option<Result<transaction::Transacted, transaction::TransactError>>, slipring_messages::LinkError, until (deadline);
+    PassTransaction = 195 for Peer(PASSED_TRANSACTIONS), transaction::PassTransaction => Option<Result<transaction::Transacted, transaction::TransactError>>, slipring_messages::LinkError, until (deadline), traced by (request.trace);
     /// Read the next stored records of a partition.
     ReadPage = 196 for Peer(RECORD_PAGES), repair::ReadPage => repair::RecordPage, replica::ReadReplicaError;
     /// Store a page of a table that is being restored.
@@ -368,9 +379,19 @@ operations! {
     /// Describe the progress of all members' moves, refills and drops.
     DescribeProgress = 205 for Admin, progress::DescribeProgress => progress::ClusterProgress, admin::AdminError;
     /// Filter and project ranges of a table.
-    SiftRanges = 206 for Peer(SIFTED_READS), sift::SiftRanges => Vec<replica::ScanSlice<sieve::Sifted>>, replica::ReadReplicaError;
+    SiftRanges = 206 for Peer(SIFTED_READS), sift::SiftRanges => Vec<replica::ScanSlice<sieve::Sifted>>, replica::ReadReplicaError, traced by (scan.trace);
     /// Filter and project a slice of an index.
-    SiftIndex = 207 for Peer(SIFTED_READS), sift::SiftIndex => index::IndexSlice<sieve::Sifted>, index::ReadIndexError;
+    SiftIndex = 207 for Peer(SIFTED_READS), sift::SiftIndex => index::IndexSlice<sieve::Sifted>, index::ReadIndexError, traced by (read.trace);
     /// List the partitions that hold records of a table, with the ends of their logs.
-    SurveyPartitions = 208 for Peer(SIFTED_READS), sift::SurveyPartitions => sift::Occupied, replica::ReadReplicaError;
+    SurveyPartitions = 208 for Peer(SIFTED_READS), sift::SurveyPartitions => sift::Occupied, replica::ReadReplicaError, traced by (trace);
+    /// Describe the configuration of the node.
+    DescribeConfiguration = 209 for Admin, slipring_messages::settings::DescribeConfiguration => Vec<slipring_messages::settings::ConfiguredKey>, admin::AdminError;
+    /// Say why some archives cannot be read.
+    ListUnreadableArchives = 210 for Admin, archive::ListUnreadableArchives => Vec<String>, admin::AdminError;
+    /// Keep a copy of a member's latest counts of requests.
+    ShareReading = 211 for Peer(SHARED_HISTORY), history::ShareReading => (), slipring_messages::LinkError;
+    /// Read the copies that the node keeps of other members' histories.
+    ReadKeptHistories = 212 for Admin, history::ReadKeptHistories => std::collections::BTreeMap<slipring_dynamo::node_id::NodeId, history::NodeHistory>, admin::AdminError;
+    /// List the node's latest slow and failed requests.
+    ReadSlowRequests = 213 for Admin, history::ReadSlowRequests => history::SlowReport, admin::AdminError;
 }

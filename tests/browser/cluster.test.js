@@ -49,10 +49,11 @@ inBrowser("the charts of the history use the width of the page", async (tab) => 
 
 inBrowser("a setting is changed and reset", async (tab) => {
   await tab.open("settings");
-  await tab.submit({ opener: "Change", values: { Value: "50MiB" }, button: "Set" });
+  const ceiling = "tr:has-text('background.bytes_per_s')";
+  await tab.submit({ opener: "Change", within: ceiling, values: { Value: "50MiB" }, button: "Set" });
   await tab.sees("50MiB", "#settings-of-the-cluster");
   await tab.inspect("settings");
-  await tab.succeeds("Reset");
+  await tab.succeeds("Reset", ceiling);
   assert.doesNotMatch(admin("settings"), /50MiB/);
 });
 

@@ -131,6 +131,7 @@ inBrowser("each lesson opens on a finished run that shows its subject", async (t
   for (const [label, moment] of Object.entries(LESSONS)) {
     await tab.follow(label);
     await finished(tab);
+    if (label === "Electing a leader") assert.equal(await tab.page.locator(".step.fault.current").count(), 1);
     await stepTo(tab, moment);
     await tab.inspect(`lesson ${label}`);
     await assertSameAsCommandLine(tab);

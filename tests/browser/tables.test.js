@@ -100,6 +100,15 @@ inBrowser("a backup is created, verified, restored and deleted", async (tab) => 
   await tab.submit({ ...recovery, values: { "Name of the new table": "people-latest" } });
   assert.equal(admin("export", "people-latest"), admin("export", "people"));
 
+  admin("archive", "on", "people-latest");
+  admin("drop", "people-latest", "--confirm", "people-latest");
+  admin("create", "people-latest", "--key", "id", "--mode", "leader");
+  admin("archive", "on", "people-latest");
+  await tab.page.reload();
+  const dropped = "#point-in-time-recovery tr:has-text('people-latest'):has-text('ended')";
+  await tab.submit({ ...recovery, within: dropped, values: { "Name of the new table": "people-back" } });
+  assert.equal(admin("export", "people-back"), admin("export", "people"));
+
   const confirmation = { "Type its name to confirm": "nightly" };
   await tab.submit({ opener: "Delete", within: row("nightly"), values: confirmation, button: "Delete" });
   assert.doesNotMatch(admin("backup", "list"), /nightly/);

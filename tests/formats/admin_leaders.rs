@@ -114,8 +114,9 @@ fn a_leader_table_has_a_majority_whatever_the_cluster_has() {
     mode           leader: each partition's leader orders the writes
     followers      synchronous: a write is acknowledged once a majority has stored it
     leaders        partitions led: a 128, b 128; see `leaders acct`
+    protection     deletion protection is off; point-in-time recovery is off
     "#);
-    insta::assert_snapshot!(json(&view), @r#"{"name":"acct","partition_key":{"name":"id","type":"S"},"sort_key":null,"conflict":"lww","mode":"leader","followers":"synchronous","leaders":{"a":128,"b":128},"quorum":{"n":3,"r":2,"w":2},"own_quorum":[],"ttl_attribute":null,"hides_expired":false}"#);
+    insta::assert_snapshot!(json(&view), @r#"{"name":"acct","partition_key":{"name":"id","type":"S"},"sort_key":null,"conflict":"lww","mode":"leader","followers":"synchronous","leaders":{"a":128,"b":128},"quorum":{"n":3,"r":2,"w":2},"own_quorum":[],"ttl_attribute":null,"hides_expired":false,"deletion_protection":false,"recovery_days":null}"#);
 }
 
 #[test]
@@ -130,9 +131,9 @@ fn tables_show_their_modes() {
     "#);
     let states: Vec<_> = views.0.iter().map(|view| (view.followers, view.conversion)).collect();
     assert_eq!(states, [(None, None), (Some("asynchronous"), None), (Some("synchronous"), Some("draining"))]);
-    assert!(text(&views.0[0]).ends_with("\nconflict       lww: the latest write wins\n"));
+    assert!(text(&views.0[0]).contains("\nconflict       lww: the latest write wins\nprotection "));
     assert!(text(&views.0[1]).contains("asynchronous: a write is acknowledged once the leader has stored it"));
-    assert!(text(&views.0[2]).ends_with("\nconversion     draining: `tasks` shows the progress\n"));
+    assert!(text(&views.0[2]).contains("\nconversion     draining: `tasks` shows the progress\n"));
 }
 
 #[test]

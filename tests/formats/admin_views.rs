@@ -468,8 +468,9 @@ fn tables() {
     quorum         n 5, r 2, w 2 (its own n)
     conflict       siblings: concurrent writes are all kept, and a client merges them
     DynamoDB API   cannot see this table; it needs `create --mode leader` or `--mode lww`
+    protection     deletion protection is off; point-in-time recovery is off
     "#);
-    insta::assert_snapshot!(json(&view), @r#"{"name":"kv","partition_key":{"name":"key","type":"S"},"sort_key":null,"conflict":"siblings","mode":"siblings","quorum":{"n":5,"r":2,"w":2},"own_quorum":["n"],"ttl_attribute":null,"hides_expired":false}"#);
+    insta::assert_snapshot!(json(&view), @r#"{"name":"kv","partition_key":{"name":"key","type":"S"},"sort_key":null,"conflict":"siblings","mode":"siblings","quorum":{"n":5,"r":2,"w":2},"own_quorum":["n"],"ttl_attribute":null,"hides_expired":false,"deletion_protection":false,"recovery_days":null}"#);
     insta::assert_snapshot!(text(&TablesView(vec![view])), @r#"
     TABLE  PARTITION KEY  SORT KEY  MODE      QUORUM
     kv     key (S)        -         siblings  n 5, r 2, w 2
@@ -563,6 +564,7 @@ fn top_partitions_by_requests_for_copies() {
           223  a          1050.0   1000.0      50.0  976.5 KiB  40.4 %
             7  b            13.0      0.0      13.0        0 B   0.5 %
     2600.0 requests for copies per second in all
+    a partition that stands out without a hot key holds many busy keys, or the shard of a stream
     "#);
     insta::assert_snapshot!(json(&view), @r#"{"partitions":[{"partition":223,"owner":"a","requests_per_s":1050.0,"reads_per_s":1000.0,"writes_per_s":50.0,"bytes_per_s":1000000.0,"share_percent":40.4},{"partition":7,"owner":"b","requests_per_s":13.0,"reads_per_s":0.0,"writes_per_s":13.0,"bytes_per_s":0.0,"share_percent":0.5}],"requests_per_s":2600.0,"silent":["c"]}"#);
 }

@@ -297,6 +297,7 @@ fn store(failure: Failure) -> Store {
         indexes: behind.clone().recipient(),
         backups: BackupRecipients {
             is_ready: true,
+            objects: None,
             start: behind.clone().recipient(),
             describe: behind.clone().recipient(),
             list: behind.clone().recipient(),

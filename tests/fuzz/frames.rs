@@ -123,6 +123,11 @@ const DECODERS: &[(u16, Decode)] = decoders![
     slipring::messages::sift::SiftRanges,
     slipring::messages::sift::SiftIndex,
     slipring::messages::sift::SurveyPartitions,
+    settings::DescribeConfiguration,
+    slipring::messages::archive::ListUnreadableArchives,
+    slipring::messages::history::ShareReading,
+    slipring::messages::history::ReadKeptHistories,
+    slipring::messages::history::ReadSlowRequests,
 ];
 
 fn decode_message<M: BridgeRequest>(kind: FrameKind, payload: &[u8]) -> Parsed {

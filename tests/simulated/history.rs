@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use serde_json::Value;
-use slipring::messages::history::ReadHistory;
+use slipring::dynamo::node_id::NodeId;
+use slipring::messages::history::{ReadHistory, ReadKeptHistories};
 use slipring::sim::{Plan, Scene, Seen};
 
 use crate::seeded::play;
@@ -54,6 +55,27 @@ fn a_crash_is_recorded_once_and_each_request_only_by_its_coordinator() {
         assert_eq!(node_events_in(&history), expected);
         assert_eq!(puts_in(&history_of(scene, 1).await), 0);
         assert_eq!(node_events_in(&history_of(scene, 2).await), ["node `n2` started"]);
+    });
+    assert_eq!(ending.expect("a run").violations, []);
+}
+
+#[test]
+fn two_other_members_keep_the_requests_of_a_node_that_has_crashed() {
+    let plan = Plan { nodes: 5, n: 3, r: 2, w: 2, faults: Vec::new(), ..Plan::drawn_from(0).without_moves() };
+    let ending = play(&plan, async |scene: &mut Scene| {
+        scene.settle().await;
+        put_five(scene, "before").await;
+        scene.wait(A_READING).await;
+        scene.crash(0).await;
+        scene.settle().await;
+
+        let asked = ReadKeptHistories::new(vec![NodeId::new("n0").expect("a name")], ReadHistory::default());
+        let mut kept = Vec::new();
+        for node in 1..5 {
+            let copies = scene.client("operator", node).ask(&asked).await.expect("it is sent").expect("it is answered");
+            kept.extend(copies.into_values().map(|copy| puts_in(&serde_json::to_value(copy).expect("JSON"))));
+        }
+        assert_eq!(kept, [5, 5]);
     });
     assert_eq!(ending.expect("a run").violations, []);
 }

@@ -60,6 +60,10 @@ impl<'de> Visitor<'de> for JsonVisitor {
         Ok(Json::Object(Vec::new()))
     }
 
+    fn visit_f64<E>(self, _: f64) -> Result<Json, E> {
+        Ok(Json::Object(Vec::new()))
+    }
+
     fn visit_i64<E>(self, _: i64) -> Result<Json, E> {
         Ok(Json::Object(Vec::new()))
     }

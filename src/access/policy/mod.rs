@@ -16,7 +16,7 @@ use std::sync::Arc;
 use slipring_item::TableName;
 pub(crate) use statement::StatementName;
 
-use statement::{Effect, Statement, Target};
+use statement::{Effect, Service, Statement, Target};
 
 use super::need::{Part, Resource};
 
@@ -71,14 +71,30 @@ impl Policies {
         if resource.table_name().is_some_and(|name| TableName::new(name).is_err()) {
             return Verdict::Silent;
         }
-        let action = action.to_ascii_lowercase();
         let path = resource.to_string();
-        let target = match resource {
-            Resource::Table(_, Part::AllStreams) => Target::AllAfter(path.trim_end_matches('*')),
-            _ => Target::One(&path),
+        let verdict = match resource {
+            Resource::Objects(prefix) => {
+                let Some(action) = action.strip_prefix("s3:") else { return Verdict::Silent };
+                self.verdict(Service::S3, action, Target::AllAfter(prefix))
+            }
+            _ if action.contains(':') => Verdict::Silent,
+            Resource::Table(_, Part::All(_)) => {
+                self.verdict(Service::DynamoDb, action, Target::AllAfter(path.trim_end_matches('*')))
+            }
+            _ => self.verdict(Service::DynamoDb, action, Target::One(&path)),
         };
+        let Some(list) = resource.path_of_list(action) else { return verdict };
+        // A grant on the bare table, which AWS would not accept, also allows its lists.
+        match self.verdict(Service::DynamoDb, action, Target::One(&list)) {
+            Verdict::Silent => verdict,
+            as_on_aws => as_on_aws,
+        }
+    }
+
+    fn verdict(&self, service: Service, action: &str, target: Target<'_>) -> Verdict<'_> {
+        let action = action.to_ascii_lowercase();
         let first = |effect| {
-            let mut statements = self.statements().filter(|statement| statement.effect == effect);
+            let mut statements = self.statements().filter(|it| it.effect == effect && it.service == service);
             statements.find(|statement| statement.applies_to(&action, target)).map(|statement| &statement.name)
         };
         match first(Effect::Deny) {
@@ -87,9 +103,14 @@ impl Policies {
         }
     }
 
-    /// Describes all that decides a request, and leaves out names and layout.
+    /// Describes all that decides a request, and leaves out names and layout. A statement for both
+    /// services counts once, as it does on a member of version 0.6.0.
     pub(super) fn meaning(&self) -> String {
-        let describe = |it: &Statement| format!("{:?} {} {};", it.effect, it.actions, it.resources);
-        self.statements().map(describe).collect::<BTreeSet<String>>().into_iter().collect()
+        let describe = |it: &Statement| {
+            let service = if it.service == Service::S3 { "s3 " } else { "" };
+            format!("{service}{:?} {} {};", it.effect, it.actions, it.resources)
+        };
+        let by_statement = self.0.iter().flat_map(|policy| policy.0.chunk_by(|one, next| one.name == next.name));
+        by_statement.map(|parts| describe(&parts[0])).collect::<BTreeSet<String>>().into_iter().collect()
     }
 }

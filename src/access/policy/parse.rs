@@ -1,15 +1,22 @@
-//! Reads a policy. Whatever is not wholly understood is refused, because skipping a part of a
-//! policy can grant what its author has forbidden.
+//! Reads a policy. A statement about DynamoDB that is not wholly understood is refused, because
+//! skipping a part of a policy can grant what its author has forbidden. Such a statement about S3
+//! grants nothing, and denies all that it might. Statements about other services are skipped.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::json::Json;
 use super::pattern::Pattern;
-use super::statement::{Effect, Selection, Statement, StatementName};
+use super::statement::{Effect, Selection, Service, Statement, StatementName};
 
 const VERSIONS: [&str; 2] = ["2012-10-17", "2008-10-17"];
 
-const SERVICE: &str = "dynamodb";
+const SERVICE: &str = Service::DynamoDb.name();
+
+const MEMBERS_OF_STATEMENT: [&str; 7] =
+    ["Sid", "Effect", "Action", "NotAction", "Resource", "NotResource", "Condition"];
+
+/// The members in which `aws iam get-policy-version` and `get-role-policy` print a policy.
+const WRAPPERS: [&str; 3] = ["PolicyVersion", "Document", "PolicyDocument"];
 
 /// An error quotes this many characters of a policy.
 const QUOTED_CHARS_MAX: usize = 120;
@@ -19,13 +26,22 @@ type Members<'a> = BTreeMap<&'a str, &'a Json>;
 /// The error is a sentence that names `file`.
 pub(super) fn statements(file: &str, text: &str) -> Result<Vec<Statement>, String> {
     let json: Json = serde_json::from_str(text).map_err(|error| format!("{file} is not JSON: {error}"))?;
-    let listed = statements_in(&json).map_err(|reason| format!("{file} {reason}"))?;
+    let listed = statements_in(unwrapped(&json)).map_err(|reason| format!("{file} {reason}"))?;
     let mut statements = Vec::new();
     for (number, json) in (1..).zip(listed) {
         let name = StatementName { file: file.to_owned(), number, sid: sid_of(json) };
-        statements.push(statement(name.clone(), json).map_err(|reason| format!("{name} {reason}"))?);
+        statements.extend(statement(&name, json).map_err(|reason| format!("{name} {reason}"))?);
     }
     Ok(statements)
+}
+
+fn unwrapped(json: &Json) -> &Json {
+    let Json::Object(members) = json else { return json };
+    let is_policy = members.iter().any(|(name, _)| name == "Statement");
+    match members.iter().find(|(name, _)| WRAPPERS.contains(&name.as_str())) {
+        Some((_, inner)) if !is_policy => unwrapped(inner),
+        _ => json,
+    }
 }
 
 fn statements_in(policy: &Json) -> Result<&[Json], String> {
@@ -46,23 +62,89 @@ fn sid_of(statement: &Json) -> Option<String> {
     })
 }
 
-fn statement(name: StatementName, json: &Json) -> Result<Statement, String> {
-    let members = members_of(json, &["Sid", "Effect", "Action", "NotAction", "Resource", "NotResource"])?;
+/// Returns what a statement says about each service that it concerns.
+fn statement(name: &StatementName, json: &Json) -> Result<Vec<Statement>, String> {
+    let members = members_of(json, &MEMBERS_OF_STATEMENT)?;
     let effect = match members.get("Effect") {
         Some(Json::Text(effect)) if effect == "Allow" => Effect::Allow,
         Some(Json::Text(effect)) if effect == "Deny" => Effect::Deny,
         _ => return Err("needs the `Effect` \"Allow\" or \"Deny\"".to_owned()),
     };
-    let (mut regions, mut accounts) = (BTreeSet::new(), BTreeSet::new());
-    let actions = selection(&members, ["Action", "NotAction"], action_pattern)?;
-    let resources = selection(&members, ["Resource", "NotResource"], |text| {
+    let mut statements = Vec::new();
+    for service in [Service::DynamoDb, Service::S3] {
+        let actions = selection(&members, ["Action", "NotAction"], |text| action_pattern(service, text))?;
+        if actions.patterns.is_empty() && !actions.is_inverted {
+            continue;
+        }
+        let (mut regions, mut accounts) = (BTreeSet::new(), BTreeSet::new());
+        let resources = match service {
+            Service::DynamoDb => Some(tables(&members, &mut regions, &mut accounts)?),
+            Service::S3 => objects(&members, effect),
+        };
+        if let Some(resources) = resources {
+            statements.push(Statement { name: name.clone(), service, effect, actions, resources, regions, accounts });
+        }
+    }
+    Ok(statements)
+}
+
+/// Reads the resources of DynamoDB, and collects the regions and the accounts that they name.
+fn tables(
+    members: &Members<'_>,
+    regions: &mut BTreeSet<String>,
+    accounts: &mut BTreeSet<String>,
+) -> Result<Selection, String> {
+    if members.contains_key("Condition") {
+        return Err("has a `Condition`, which Slipring does not evaluate".to_owned());
+    }
+    selection(members, ["Resource", "NotResource"], |text| {
         let Some(arn) = Arn::parse(text)? else { return Ok(None) };
         let named = |part: &str| (!matches!(part, "" | "*")).then(|| quoted(part));
         regions.extend(named(arn.region));
         accounts.extend(named(arn.account));
         Ok(Some(Pattern::new(arn.path)))
-    })?;
-    Ok(Statement { name, effect, actions, resources, regions, accounts })
+    })
+}
+
+/// Reads the resources of S3. Returns `None` for an `Allow` with a condition.
+fn objects(members: &Members<'_>, effect: Effect) -> Option<Selection> {
+    if effect == Effect::Allow && members.contains_key("Condition") {
+        return None;
+    }
+    let (json, is_inverted) = match (members.get("Resource"), members.get("NotResource")) {
+        (Some(json), None) => (json, false),
+        (None, Some(json)) => (json, true),
+        _ => return (effect == Effect::Deny).then(|| Selection { is_inverted: true, patterns: Vec::new() }),
+    };
+    // What is unknown matches everything where that refuses more, and otherwise nothing.
+    let is_wider_safer = (effect == Effect::Deny) != is_inverted;
+    let pattern_of = |value: &Json| {
+        let Json::Text(text) = value else { return is_wider_safer.then(|| Pattern::new("*")) };
+        match text.split_once("${") {
+            Some((known, _)) if is_wider_safer => object_pattern(&format!("{known}*")),
+            Some(_) => None,
+            None => object_pattern(text),
+        }
+    };
+    let values = one_or_more("Resource", json).unwrap_or_default();
+    let patterns = values.iter().filter(|value| !is_no_value(value)).filter_map(pattern_of).collect();
+    Some(Selection { is_inverted, patterns })
+}
+
+fn object_pattern(text: &str) -> Option<Pattern> {
+    match arn_parts(text)[..] {
+        [_, _, service, _, _, path] if Pattern::new(service).matches(Service::S3.name()) => Some(Pattern::new(path)),
+        _ => None,
+    }
+}
+
+fn arn_parts(text: &str) -> Vec<&str> {
+    let mut parts: Vec<&str> = text.splitn(6, ':').collect();
+    // A final `*` also stands for the parts that follow.
+    if parts.last() == Some(&"*") {
+        parts.resize(6, "*");
+    }
+    parts
 }
 
 fn members_of<'a>(json: &'a Json, known: &[&str]) -> Result<Members<'a>, String> {
@@ -70,7 +152,6 @@ fn members_of<'a>(json: &'a Json, known: &[&str]) -> Result<Members<'a>, String>
     let mut members = Members::new();
     for (name, value) in listed {
         let complaint = match name.as_str() {
-            "Condition" => "has a `Condition`, which Slipring does not evaluate".to_owned(),
             "Principal" | "NotPrincipal" => format!("has a `{name}`, but only identity policies are supported"),
             _ if !known.contains(&name.as_str()) => {
                 format!("has the member `{}`, and may have only {}", quoted(name), known.join(", "))
@@ -137,7 +218,7 @@ fn is_service_name(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
 }
 
-fn action_pattern(text: &str) -> Result<Option<Pattern>, String> {
+fn action_pattern(wanted: Service, text: &str) -> Result<Option<Pattern>, String> {
     if text == "*" {
         return Ok(Some(Pattern::new("*")));
     }
@@ -145,7 +226,7 @@ fn action_pattern(text: &str) -> Result<Option<Pattern>, String> {
     let is_name = |name: &str| !name.is_empty() && !name.contains([':', ',']);
     match lowered.split_once(':') {
         Some((service, name)) if is_service_name(service) && is_name(name) => {
-            Ok((service == SERVICE).then(|| Pattern::new(name)))
+            Ok((service == wanted.name()).then(|| Pattern::new(name)))
         }
         _ => Err(format!("has the action `{}`, which is not like `dynamodb:GetItem`", quoted(text))),
     }
@@ -161,14 +242,9 @@ struct Arn<'a> {
 impl<'a> Arn<'a> {
     /// Returns `None` for a resource of another service.
     fn parse(text: &'a str) -> Result<Option<Self>, String> {
-        let mut parts: Vec<&str> = text.splitn(6, ':').collect();
-        // A final `*` also stands for the parts that follow.
-        if parts.last() == Some(&"*") {
-            parts.resize(6, "*");
-        }
         let malformed =
             || format!("has the resource `{}`, which is not like `arn:aws:dynamodb:*:*:table/orders`", quoted(text));
-        let (service, region, account, path) = match parts[..] {
+        let (service, region, account, path) = match arn_parts(text)[..] {
             [first, _, service, region, account, path] if first == "arn" || text == "*" => {
                 (service, region, account, path)
             }

@@ -11,6 +11,22 @@ pub(super) enum Effect {
     Deny,
 }
 
+/// The services whose statements have an effect. Exports and imports use S3.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Service {
+    DynamoDb,
+    S3,
+}
+
+impl Service {
+    pub(super) const fn name(self) -> &'static str {
+        match self {
+            Self::DynamoDb => "dynamodb",
+            Self::S3 => "s3",
+        }
+    }
+}
+
 /// The actions or the resources of a statement. Those of other services are left out.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Selection {
@@ -60,11 +76,13 @@ impl fmt::Display for StatementName {
     }
 }
 
+/// What a statement says about one service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Statement {
     pub(super) name: StatementName,
+    pub(super) service: Service,
     pub(super) effect: Effect,
-    /// In lower case, and without `dynamodb:`.
+    /// In lower case, and without the prefix of the service.
     pub(super) actions: Selection,
     pub(super) resources: Selection,
     /// What its ARNs name, apart from `*`.

@@ -70,7 +70,7 @@ fn other_services_never_match() {
 #[test]
 fn all_streams_need_an_allow_of_each_and_a_deny_of_none() {
     let reads_all = |statements: Value| {
-        let streams = Resource::Table("orders".into(), Part::AllStreams);
+        let streams = Resource::Table("orders".into(), Part::All("stream"));
         matches!(policies(&statements).unwrap().decide("GetRecords", &streams), Verdict::Allowed(_))
     };
     let on = |effect: &str, label: &str| json!({"Effect": effect, "Action": "*", "Resource": format!("{ORDERS}/stream/{label}")});
@@ -106,6 +106,76 @@ fn what_is_not_understood_is_refused_with_its_statement_and_its_reason() {
         let error = policies(&json!([sound, second])).unwrap_err();
         assert!(error.starts_with("statement 2 of p.json ") && error.contains(reason), "{error}");
     }
+}
+
+#[test]
+fn a_list_is_checked_against_the_path_that_aws_checks() {
+    let on = |effect: &str, path: &str| json!({"Effect": effect, "Action": "*", "Resource": format!("arn:aws:dynamodb:*:*:table/{path}")});
+    let lists = [
+        ("ListTables", "*"),
+        ("ListStreams", "*"),
+        ("ListStreams", "orders"),
+        ("ListBackups", "*"),
+        ("ListBackups", "orders"),
+    ];
+    let allowed = |statements: Value| lists.map(|(action, resource)| allows(&statements, action, resource));
+    assert_eq!(allowed(on("Allow", "*")), [true; 5]);
+    assert_eq!(allowed(on("Allow", "orders/stream/*")), [false, false, true, false, false]);
+    assert_eq!(allowed(on("Allow", "orders")), [false, false, true, false, true]);
+    let everything = json!({"Effect": "Allow", "Action": "*", "Resource": "*"});
+    assert_eq!(allowed(json!([everything, on("Deny", "*")])), [false; 5]);
+    assert_eq!(
+        allowed(json!([on("Allow", "orders"), on("Deny", "orders/backup/*")])),
+        [false, false, true, false, false]
+    );
+}
+
+#[test]
+fn a_statement_about_another_service_is_skipped_unless_it_has_not_action() {
+    let own = json!({"Effect": "Allow", "Action": "dynamodb:GetItem", "Resource": ORDERS});
+    let foreign = |member: &str| {
+        let condition = json!({"NumericLessThan": {"s3:TlsVersion": 1.2}});
+        json!({"Effect": "Deny", member: "iam:PassRole", "Resource": "${aws:username}", "Condition": condition})
+    };
+    assert!(allows(&json!([own, foreign("Action")]), "GetItem", "orders"));
+    assert!(policies(&json!([own, foreign("NotAction")])).unwrap_err().contains("has a `Condition`"));
+}
+
+#[test]
+fn a_prefix_in_s3_needs_a_plain_allow_of_all_of_it_and_no_deny_of_any() {
+    let on = |effect: &str, path: &str| json!({"Effect": effect, "Action": "s3:Put*", "Resource": format!("arn:aws:s3:::{path}")});
+    let conditional = |mut statement: Value| {
+        statement["Condition"] = json!({"Bool": {"aws:SecureTransport": false}});
+        statement
+    };
+    let cases = [
+        (json!([on("Allow", "exports/*")]), true),
+        (json!([on("Allow", "exports/job/*")]), true),
+        (json!([on("Allow", "exports/job/a*")]), false),
+        (json!([on("Allow", "exports")]), false),
+        (json!([on("Allow", "exports/${aws:username}/*")]), false),
+        (json!([conditional(on("Allow", "exports/*"))]), false),
+        (json!([on("Allow", "*"), on("Deny", "exports/job/secret")]), false),
+        (json!([on("Allow", "*"), on("Deny", "exports/${aws:username}/*")]), false),
+        (json!([on("Allow", "*"), conditional(on("Deny", "exports/*"))]), false),
+        (json!([on("Allow", "*"), on("Deny", "other/*")]), true),
+        (json!([{"Effect": "Allow", "Action": "dynamodb:*", "Resource": "*"}]), false),
+    ];
+    for (statements, expected) in cases {
+        let policies = policies(&statements).unwrap();
+        let verdict = policies.decide("s3:PutObject", &Resource::Objects("exports/job/".to_owned()));
+        assert_eq!(matches!(verdict, Verdict::Allowed(_)), expected, "{statements}");
+    }
+}
+
+#[test]
+fn a_policy_loads_as_the_aws_cli_prints_it() {
+    let policy = json!({"Statement": {"Effect": "Allow", "Action": "*", "Resource": ORDERS}});
+    let managed = json!({"PolicyVersion": {"Document": policy, "VersionId": "v3", "IsDefaultVersion": true}});
+    let inline = json!({"RoleName": "shop", "PolicyName": "orders", "PolicyDocument": policy});
+    let [plain, managed, inline] =
+        [policy, managed, inline].map(|it| Policy::parse("p.json", &it.to_string()).unwrap());
+    assert!(plain == managed && plain == inline);
 }
 
 #[test]

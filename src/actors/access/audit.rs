@@ -64,7 +64,7 @@ impl Record {
 
     fn write(&self, message: &str, error: Option<&str>, denial: Option<&Denial>, left_out: u64) {
         let Details { action, address, backup, new_table, parameters } = &self.details;
-        let needed = denial.map(|denial| format!("dynamodb:{} on {}", denial.action, denial.resource));
+        let needed = denial.map(|denial| format!("{} on {}", denial.action.full_name(), denial.resource));
         let reason = denial.map(|denial| denial.reason.to_string());
         info!(
             target: AUDIT,

@@ -6,7 +6,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use prometheus_client::metrics::counter::Counter;
 use slipring_access::{Denial, Need, Reason, Rights, Role};
-use slipring_config::{AccessKeyPair, Config};
+use slipring_config::{AccessKeyPair, Config, doubts_about};
 use slipring_messages::Overloaded;
 use slipring_metrics::{KeyMetrics, Metrics};
 use tokio::sync::watch;
@@ -147,8 +147,7 @@ impl AccessCheck {
         attempt: &Attempt<'_>,
     ) -> Result<(), Box<Denial>> {
         for need in attempt.needs {
-            let verdict = rights.clone().and_then(|it| it.decide(need.action.name, need.action.role, &need.resource));
-            let Err(reason) = verdict else { continue };
+            let Err(reason) = rights.clone().and_then(|it| it.check(need)) else { continue };
             let denial = Denial::new(key.id, need, reason);
             self.0.denied.inc();
             if let Some(left_out) = self.account(key.id).count_denial(attempt.is_administrative()) {
@@ -192,6 +191,11 @@ impl AccessCheck {
         let unstated: Vec<&AccessKeyPair> = keys.iter().filter(|key| key.rights.is_unstated()).collect();
         if unstated.len() == keys.len() { Vec::new() } else { unstated.iter().map(|key| key.id.clone()).collect() }
     }
+
+    /// Describes the keys whose lines probably do not mean what they say.
+    pub(crate) fn doubts(&self) -> Vec<String> {
+        self.0.keys.as_ref().map(|keys| doubts_about(&keys.borrow())).unwrap_or_default()
+    }
 }
 
 #[cfg(test)]
@@ -218,7 +222,7 @@ mod tests {
         let (check, key) = (AccessCheck::default(), key("secret", &["read", "orders"]));
         let needs = ["orders", "payroll"].map(|table| Action::GET_ITEM.on_table(table));
         let Err(Refusal::Denied(denial)) = check.authorize(attempt(&key, &needs, 10)) else { panic!("it is allowed") };
-        assert_eq!((denial.action, &*denial.resource), ("GetItem", "table/payroll"));
+        assert_eq!((denial.action.name, &*denial.resource), ("GetItem", "table/payroll"));
         assert_eq!(check.account("shop").counters.denied.get(), 1);
 
         assert!(check.authorize(attempt(&key, &needs[..1], 10)).is_ok());

@@ -9,7 +9,7 @@ use std::time::Duration;
 use actix::{Actor, AsyncContext as _, Context, Handler, Recipient};
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use sha2::Sha256;
-use slipring_access::{Resource, Role};
+use slipring_access::{Resource, Role, Rule};
 use slipring_backup::BackupKeys;
 use slipring_config::AccessKeyPair;
 use slipring_dynamo::bulletins::Announcement;
@@ -47,6 +47,8 @@ impl KeyMonitor {
         if ids != self.announced_backup_keys {
             let entries = ids.iter().map(|id| (id.clone(), Digest::of(id.as_bytes()))).collect();
             self.board.do_send(Announce(Announcement::File(SharedFile::BackupKeys, entries)));
+            let first = ids.first().map(|id| ("first".to_owned(), Digest::of(id.as_bytes())));
+            self.board.do_send(Announce(Announcement::File(SharedFile::FirstBackupKey, Entries::from_iter(first))));
             self.announced_backup_keys = ids;
         }
     }
@@ -148,9 +150,12 @@ impl Handler<ExplainAccess> for KeyMonitor {
 
     fn handle(&mut self, asked: ExplainAccess, _: &mut Self::Context) -> Self::Result {
         let Some(key) = self.current_keys().into_iter().find(|key| key.id == asked.key) else { return Ok(None) };
+        let named = asked.resource.as_deref().map(|typed| Rule::resource_meant(&asked.action, typed));
         let resource = match asked.reach {
-            Reach::Resource => asked.resource.as_deref().map_or(Resource::Unnamed, Resource::named_by),
+            Reach::Resource => named.unwrap_or(Resource::Unnamed),
             Reach::AllTables => Resource::AllTables,
+            // The policies decide on a transfer's bucket apart from its table.
+            Reach::Cluster if key.rights.has_policies() => named.unwrap_or(Resource::Unnamed),
             // `Reach::Cluster` needs the most, so it also stands for any later kind.
             _ => Resource::Cluster,
         };

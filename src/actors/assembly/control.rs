@@ -21,6 +21,7 @@ use slipring_messages::console::AttachConsole;
 use slipring_messages::detection::{FollowSilence, ShareVitals};
 use slipring_messages::health::DescribeHealth;
 use slipring_messages::hints::HintedPartitions;
+use slipring_messages::history::ShareReading;
 use slipring_messages::leaders::{CopyLogs, HandOverLeadership, PollProgress};
 use slipring_messages::metadata::{AwaitViewOf, CatchUp, DescribeDisk, FollowMetadata, MetadataChanged};
 use slipring_storage::ReadError;
@@ -41,6 +42,7 @@ use crate::bulletin_board::BulletinBoard;
 use crate::cluster_time::ClusterTime;
 use crate::disk_usage::DiskUsage;
 use crate::failure_detector::{DetectorParts, FailureDetector};
+use crate::health::configuration::Configured;
 use crate::health::disk_watch::DiskWatch;
 use crate::health::health_monitor::{HealthMonitor, HealthParts};
 use crate::hints::hand_over::HintShard;
@@ -65,6 +67,7 @@ use crate::metadata_log::roll_call::RollCall;
 use crate::metadata_log::{MetadataLog, MetadataLogParts};
 use crate::progress::progress_meter::{MeterParts, MeterPeer, ProgressMeter};
 use crate::sequencer::sideliner::Sideliner;
+use crate::settings_keeper::SettingsKeeper;
 use crate::shared_progress::SharedProgress;
 use crate::tombstones::garbage_collector::{GarbageCollector, GarbageParts, GarbageRecipients};
 
@@ -78,6 +81,7 @@ pub struct Control {
     pub(super) board: Addr<BulletinBoard>,
     pub(super) findings: LatestFindings,
     pub(super) keys: Addr<KeyMonitor>,
+    pub(super) settings: Addr<SettingsKeeper>,
     pub(super) admin: Addr<AdminSession>,
     pub(super) repair: Addr<AntiEntropy>,
     pub(super) garbage: Addr<GarbageCollector>,
@@ -201,13 +205,14 @@ pub fn start_control(
     let (access, backup_keys) = (blueprint.access.clone(), blueprint.backup_keys.clone());
     let keys = KeyMonitor::new(access, backup_keys, blueprint.founded.identity.uuid, board.clone().recipient());
     Ok(Control {
-        history: start_history(blueprint, view, &ring, &board),
+        history: start_history(blueprint, view, &ring, &board, &links),
+        settings: start_settings_keeper(blueprint, view, (&ring, &log), &board),
         jobs: JobRelay::default().start(),
         monitor: start_health_monitor(blueprint, view, &ring, &detector, &links),
         ring,
         detector,
         handoff,
-        admin: admin.in_zone(blueprint.local.member.member.zone.as_deref(), view).start(),
+        admin: admin.configured(Configured::of(blueprint), view).start(),
         keys: keys.start(),
         board,
         findings,
@@ -263,10 +268,31 @@ fn start_history(
     view: &Arc<View>,
     ring: &Addr<RingManager>,
     board: &Addr<BulletinBoard>,
+    links: &Addr<Links>,
 ) -> Addr<HistoryRecorder> {
     let recorder = HistoryRecorder::new(blueprint, view, board.clone().recipient()).start();
+    links.do_send(FollowLinks::new(recorder.clone().recipient(), link::<ShareReading>));
     ring.do_send(Subscribe(recorder.clone().recipient()));
     recorder
+}
+
+fn start_settings_keeper(
+    blueprint: &Blueprint,
+    view: &Arc<View>,
+    (ring, log): (&Addr<RingManager>, &Addr<MetadataLog>),
+    board: &Addr<BulletinBoard>,
+) -> Addr<SettingsKeeper> {
+    let keeper = SettingsKeeper {
+        config: Arc::clone(&blueprint.config),
+        view: Arc::clone(view),
+        ring: ring.clone().recipient(),
+        board: board.clone().recipient(),
+        log: log.clone().recipient(),
+        metrics: blueprint.metrics.clone(),
+    };
+    let keeper = keeper.start();
+    ring.do_send(Subscribe(keeper.clone().recipient()));
+    keeper
 }
 
 fn start_progress_meter(

@@ -4,7 +4,9 @@ use actix::dev::ToEnvelope;
 use actix::{Actor, Addr, Handler, Message, Recipient};
 use slipring_messages::access::{AnnounceTruncate, DescribeAccessKeys, ExplainAccess};
 use slipring_messages::admin::{DescribeHints, DescribeNodes, DescribeRing, DescribeStatus, ReadMetrics};
-use slipring_messages::archive::{FindArchive, ForgetChanges, ListArchives, ListForeignArchives, ReadChanges};
+use slipring_messages::archive::{
+    FindArchive, ForgetChanges, ListArchives, ListForeignArchives, ListUnreadableArchives, ReadChanges,
+};
 use slipring_messages::backup::{
     DescribeBackupTask, HoldInstant, ListBackups, ListForeignBackups, ListUsedKeys, PauseWrites, ReadBackupWork,
     ReadBase, ReadHeld, ReleaseHeld, ResumeWrites, ShareBackupFolder, StartBackupTask,
@@ -18,7 +20,7 @@ use slipring_messages::detection::{DescribeLinks, Gossip, ShareVitals};
 use slipring_messages::garbage::{CollectTombstones, DescribeTombstones, ProbeTombstones};
 use slipring_messages::health::{DescribeHealth, DescribePlannedSurvival, DescribeSickness, DescribeSurvival};
 use slipring_messages::hints::HintedPartitions;
-use slipring_messages::history::ReadHistory;
+use slipring_messages::history::{ReadHistory, ReadKeptHistories, ReadSlowRequests, ShareReading};
 use slipring_messages::home::{ChangeHome, DescribeHome};
 use slipring_messages::index::{CheckIndex, CheckOwnIndex, DescribeIndexes, QueryIndex, ReadIndex, ReadIndexStates};
 use slipring_messages::leaders::{CopyLogs, DescribeLeaders, PollProgress, StepPartitionLog};
@@ -38,7 +40,7 @@ use slipring_messages::replica::{
 };
 use slipring_messages::restore::RestorePage;
 use slipring_messages::ring::{ChangeRing, CommitPlan, DescribePlan, DescribeTasks, StageNode, TendMove};
-use slipring_messages::settings::{ChangeSetting, DescribeSettings};
+use slipring_messages::settings::{ChangeSetting, DescribeConfiguration, DescribeSettings};
 use slipring_messages::sift::{SiftIndex, SiftRanges, SurveyPartitions};
 use slipring_messages::statement::RunStatement;
 use slipring_messages::streams::{DescribeStreams, DrainFeed, FeedShard, ReadStream, StreamRecipients};
@@ -120,6 +122,7 @@ pub(super) fn routes(
         .each::<ListBackups>(backups.clone())
         .each::<ListUsedKeys>(backups.clone())
         .each::<ListForeignArchives>(backups.clone())
+        .each::<ListUnreadableArchives>(backups.clone())
         .each::<ListForeignBackups>(backups.clone())
         .together::<ShareBackupFolder>(backups.clone())
         .together::<ReadLoad>(load.clone())
@@ -133,6 +136,9 @@ pub(super) fn routes(
         .each::<ExplainAccess>(control.keys.clone())
         .each::<AnnounceTruncate>(control.keys.clone())
         .each::<ReadHistory>(control.history.clone())
+        .each::<ReadKeptHistories>(control.history.clone())
+        .each::<ReadSlowRequests>(control.history.clone())
+        .from_sender::<ShareReading>(control.history.clone(), |share| &share.from)
         .each::<ReadJob>(control.jobs.clone())
         .each::<ReadMetrics>(admin.clone())
         .each::<DescribeNodes>(ring.clone())
@@ -145,7 +151,8 @@ pub(super) fn routes(
         .each::<DescribeLeaders>(control.leaders.clone())
         .each::<DescribeHome>(control.leaders.clone())
         .each::<ChangeHome>(log.clone())
-        .each::<DescribeSettings>(ring.clone())
+        .each::<DescribeSettings>(control.settings.clone())
+        .each::<DescribeConfiguration>(control.settings.clone())
         .each::<ChangeSetting>(log.clone())
         .each::<DescribeIndexes>(indexer.clone())
         .each::<DescribeVectorIndexes>(indexer.clone())

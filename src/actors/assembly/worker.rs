@@ -240,6 +240,7 @@ fn start_stream_writer(
         announce: control.board.clone().recipient(),
         retention: Retention { max_age_ms: settings.retention_s.saturating_mul(1_000), max_bytes: settings.max_bytes },
         lifetime_ms: (settings.shard_lifetime_s > 0).then(|| settings.shard_lifetime_s.saturating_mul(1_000)),
+        settings: Arc::clone(&view.settings).into(),
         request_timeout: blueprint.request_timeout(),
         wall: Arc::clone(&blueprint.wall),
         metrics: blueprint.metrics.clone(),
@@ -296,8 +297,10 @@ fn attach_restores(foundation: &Foundation, coordinator: &Addr<ReplicationCoordi
 }
 
 fn backup_recipients(Foundation { blueprint, control, .. }: &Foundation) -> BackupRecipients {
+    let folder = |(bucket, prefix)| format!("{bucket}/{prefix}").trim_end_matches('/').to_owned() + "/";
     BackupRecipients {
         is_ready: BackupLocation::configured(&blueprint.config).is_some(),
+        objects: blueprint.config.backup_bucket().map(folder),
         start: control.backups.clone().recipient(),
         describe: control.backups.clone().recipient(),
         list: control.backups.clone().recipient(),

@@ -12,7 +12,7 @@ use slipring_messages::backup::BackupSummary;
 use slipring_messages::cluster::View;
 use tokio::time::{Instant, sleep};
 
-use super::archives::{OpenArchive, begin_archive, configure, find, is_on, maintain_archive, open, open_place};
+use super::archives::{Found, OpenArchive, begin_archive, configure, find, is_on, maintain_archive, open, open_place};
 use super::context::Backups;
 use super::error::{ArchiveError, BackupError, RestoreError};
 use super::lost_archives::{is_lost, replace};
@@ -82,7 +82,7 @@ async fn first_base(backups: &Backups, id: u64) -> Result<(), BackupError> {
 /// Reads all segments of the archives of this name.
 pub(super) async fn verify_archive(backups: &Backups, name: &str) -> Result<BackupSummary, BackupError> {
     let mut summary = BackupSummary { name: name.to_owned(), ..BackupSummary::default() };
-    for archive in archives_of(backups, name, None).await? {
+    for archive in archives_of(backups, name, None).await?.archives {
         summary.taken_at_ms = archive.head.heading.timeline.written_ms;
         let chain = Arc::clone(&archive.chain);
         let Inspection { bytes, problems, .. } = inspect(backups, archive).await?;
@@ -108,9 +108,9 @@ async fn inspect(backups: &Backups, OpenArchive { id, chain, head }: OpenArchive
     Ok(found)
 }
 
-async fn archives_of(backups: &Backups, name: &str, up_to_ms: Option<u64>) -> Result<Vec<OpenArchive>, BackupError> {
+async fn archives_of(backups: &Backups, name: &str, up_to_ms: Option<u64>) -> Result<Found, BackupError> {
     let found = find(backups, &ListArchives { table: Some(name.to_owned()), up_to_ms }).await?;
-    if found.is_empty() {
+    if found.archives.is_empty() {
         return Err(ArchiveError::NotFound { table: name.to_owned() }.into());
     }
     Ok(found)
@@ -123,7 +123,13 @@ pub(super) async fn holding(
     at_ms: Option<u64>,
 ) -> Result<(OpenArchive, u64), BackupError> {
     let mut held = Vec::new();
-    for archive in archives_of(backups, name, at_ms.or(Some(backups.now_ms()))).await?.into_iter().rev() {
+    let Found { archives, mut unreadable } = archives_of(backups, name, at_ms.or(Some(backups.now_ms()))).await?;
+    // Only an active archive is known to be the newest.
+    let is_active = archives.last().is_some_and(|archive| is_on(backups, archive.id));
+    if let Some(cause) = unreadable.pop_if(|_| at_ms.is_none() && !is_active) {
+        return Err(ArchiveError::NewestUnknown { table: name.to_owned(), cause: Box::new(cause) }.into());
+    }
+    for archive in archives.into_iter().rev() {
         if let Some(damage) = archive.head.damage.as_ref().filter(|_| at_ms.is_none()) {
             return Err(ArchiveError::DamagedEnd { damage: damage.clone() }.into());
         }

@@ -261,11 +261,18 @@ async fn delete_if_outlived(
     Ok(())
 }
 
-/// Returns the requested archives, with the active ones last. An unreadable archive is an error
-/// only if it is active or no other one is found.
-pub(super) async fn find(backups: &Backups, asked: &ListArchives) -> Result<Vec<OpenArchive>, BackupError> {
+/// The archives that a request may mean.
+pub(super) struct Found {
+    /// The active ones are last.
+    pub(super) archives: Vec<OpenArchive>,
+    /// Why others cannot be read. Their tables are unknown.
+    pub(super) unreadable: Vec<BackupError>,
+}
+
+/// An unreadable archive is an error only if it is active or no other one is found.
+pub(super) async fn find(backups: &Backups, asked: &ListArchives) -> Result<Found, BackupError> {
     let (place, ids) = open_place(backups).await?;
-    let (mut found, mut failure) = (Vec::new(), None);
+    let (mut found, mut unreadable) = (Vec::new(), Vec::new());
     let name = asked.table.as_deref().map(ArchiveName::parse);
     let is_meant = |table: &str| name.as_ref().is_none_or(|name| name.table == table);
     for id in ids {
@@ -288,14 +295,17 @@ pub(super) async fn find(backups: &Backups, asked: &ListArchives) -> Result<Vec<
             {
                 return Err(error);
             }
-            Err(error) => failure = Some(error),
+            Err(error) => unreadable.push(error),
         }
     }
     if let Some(name) = &name {
         keep_one_cluster(backups, name, &mut found).await;
     }
     found.sort_by_key(|archive| (is_on(backups, archive.id), archive.head.heading.timeline.written_ms));
-    failure.filter(|_| found.is_empty()).map_or(Ok(found), Err)
+    match unreadable.pop_if(|_| found.is_empty()) {
+        Some(error) => Err(error),
+        None => Ok(Found { archives: found, unreadable }),
+    }
 }
 
 async fn keep_one_cluster(backups: &Backups, name: &ArchiveName<'_>, found: &mut Vec<OpenArchive>) {
@@ -343,6 +353,18 @@ pub(super) async fn list_foreign(backups: &Backups) -> Result<BTreeMap<u64, Stri
     Ok(foreign)
 }
 
+/// Says why each archive that `list` leaves out cannot be read.
+pub(super) async fn list_unreadable(backups: &Backups) -> Result<Vec<String>, BackupError> {
+    let mut reasons = Vec::new();
+    if backups.parts.place.is_some() {
+        let (place, ids) = open_place(backups).await?;
+        for id in ids {
+            reasons.extend(open(backups, &place, id).await.err().map(|error| error.to_string()));
+        }
+    }
+    Ok(reasons)
+}
+
 async fn catch_up(
     backups: &Backups,
     place: &Arc<Folder>,
@@ -379,7 +401,7 @@ pub(super) fn is_on(backups: &Backups, id: u64) -> bool {
 
 /// Lists the archives, including those of tables that are archived in another node's location.
 pub(super) async fn list(backups: &Backups, asked: &ListArchives) -> Result<Vec<ArchiveSummary>, BackupError> {
-    let found = if backups.parts.place.is_some() { find(backups, asked).await? } else { Vec::new() };
+    let found = if backups.parts.place.is_some() { find(backups, asked).await?.archives } else { Vec::new() };
     let view = backups.view();
     let is_elsewhere = |table: &&TableSchema| {
         asked.table.as_ref().is_none_or(|name| name == table.name.as_str())

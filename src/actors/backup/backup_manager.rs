@@ -25,7 +25,7 @@ pub use super::context::{AttachClients, BackupParts, RestoreClients};
 use super::context::{Backups, PageRecipient};
 use slipring_messages::admin::AdminError;
 use slipring_messages::archive::{
-    ArchiveSummary, FindArchive, ForgetChanges, ListArchives, ListForeignArchives, ReadChanges,
+    ArchiveSummary, FindArchive, ForgetChanges, ListArchives, ListForeignArchives, ListUnreadableArchives, ReadChanges,
 };
 use slipring_messages::backup::{
     BackupProgress, BackupSummary, BackupTask, DescribeBackupTask, HoldInstant, ListBackups, ListForeignBackups,
@@ -409,6 +409,15 @@ impl Handler<ListForeignArchives> for BackupManager {
     fn handle(&mut self, _: ListForeignArchives, _: &mut Self::Context) -> Self::Result {
         let backups = Rc::clone(&self.0);
         Box::pin(async move { archives::list_foreign(&backups).await.map_err(unreadable) })
+    }
+}
+
+impl Handler<ListUnreadableArchives> for BackupManager {
+    type Result = ResponseFuture<Result<Vec<String>, AdminError>>;
+
+    fn handle(&mut self, _: ListUnreadableArchives, _: &mut Self::Context) -> Self::Result {
+        let backups = Rc::clone(&self.0);
+        Box::pin(async move { archives::list_unreadable(&backups).await.map_err(unreadable) })
     }
 }
 

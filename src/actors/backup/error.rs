@@ -107,6 +107,11 @@ pub(super) enum ArchiveError {
     TimeNotHeld { table: String, at_ms: u64, spans: Vec<[u64; 2]> },
     #[error("the archive of `{table}` ends at {}, and newer changes have not been archived yet: {problem}", utc(*until_ms))]
     Behind { table: String, until_ms: u64, problem: String },
+    #[error(
+        "an archive cannot be read, and it may be the newest of `{table}`: {cause}; make it readable, or name a time \
+         from `archive list`"
+    )]
+    NewestUnknown { table: String, cause: Box<BackupError> },
     #[error("{damage}: name an earlier time, see `archive list`")]
     DamagedEnd { damage: String },
     #[error("{node}: {error}")]
@@ -218,7 +223,7 @@ impl ArchiveError {
             Self::Member { .. } | Self::MembersDiffer { .. } | Self::Unfilled { .. } | Self::Stalled { .. } => {
                 FailureKind::ClusterUnavailable
             }
-            Self::NoBaseYet { cause, .. } => cause.kind(),
+            Self::NoBaseYet { cause, .. } | Self::NewestUnknown { cause, .. } => cause.kind(),
         }
     }
 }

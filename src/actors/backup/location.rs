@@ -138,6 +138,9 @@ impl GuardedLocation {
             folder.mark(is_used)?;
             self.remember_used()?;
         }
+        if self.encryption.keys.is_empty() {
+            folder.refuse_if_encrypted()?;
+        }
         Ok(folder.with_encryption(&self.encryption)?)
     }
 

@@ -22,12 +22,15 @@ use serde::de::IgnoredAny;
 use slipring_dynamo::deadline::{Deadline, PeerClock};
 use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_dynamo::flow::link_flow::LinkFlow;
+use slipring_dynamo::history::waits::{LONG_WAIT, Stage};
 use slipring_memory::{MEMORY_SETTING, Shares};
+use slipring_messages::TraceId;
 use slipring_messages::cluster::{ClusterIdentity, MemberAddress, PeerDown, PeerUp};
 use slipring_messages::detection::LinkMeasured;
 use slipring_messages::together::Together;
 use slipring_messages::{LinkError, Overloaded};
 use slipring_metrics::Metrics;
+use slipring_metrics::OngoingWait;
 use slipring_system::boxed_task::spawn_boxed;
 use slipring_wire::bundle::PartId;
 use slipring_wire::frame::{FRAME_LIMIT, Frame, FrameKind, Payload, Timed, UNSENT_REPLY, decode, decode_timed};
@@ -102,6 +105,18 @@ struct Waiting {
     is_open: SmallVec<[bool; 16]>,
     open: usize,
     answer: ReplyHandler,
+    /// The clients' requests that wait for it.
+    traces: SmallVec<[TraceId; 4]>,
+    /// What they wait for. `None` for background work.
+    stage: Option<Stage>,
+    long_wait: Option<OngoingWait>,
+}
+
+/// One request of a batch.
+struct Outgoing<'a> {
+    payload: &'a dyn Payload,
+    deadline: Option<Deadline>,
+    trace: Option<TraceId>,
 }
 
 /// The link to one peer.
@@ -117,6 +132,8 @@ pub struct Peer {
     next_id: u64,
     /// Each batch under the id of its first request.
     waiting: BTreeMap<u64, Waiting>,
+    /// The batches before this id have been noted as long waits.
+    first_recent: u64,
     /// The number of open requests in all batches.
     inflight: usize,
     /// Whether a timeout check is scheduled. An idle link has none.
@@ -142,6 +159,7 @@ impl Peer {
             takes_bundles: false,
             next_id: 1,
             waiting: BTreeMap::new(),
+            first_recent: 0,
             inflight: 0,
             looks: false,
             link: None,
@@ -170,7 +188,7 @@ impl Peer {
     fn send_all(
         &mut self,
         operation: Operation,
-        requests: &mut dyn ExactSizeIterator<Item = (&dyn Payload, Option<Deadline>)>,
+        requests: &mut dyn ExactSizeIterator<Item = Outgoing<'_>>,
         answer: ReplyHandler,
     ) {
         let first = self.next_id;
@@ -180,8 +198,11 @@ impl Peer {
         let overdue_at = now + self.parts.request_timeout;
         let room = self.check_flow(operation, now - self.began);
         let queued_before = self.queued_bytes();
-        let mut waiting = Waiting { overdue_at, is_open: SmallVec::with_capacity(requests.len()), open: 0, answer };
-        for (at, (payload, deadline)) in requests.enumerate() {
+        let is_open = SmallVec::with_capacity(requests.len());
+        let mut waiting =
+            Waiting { overdue_at, is_open, open: 0, answer, traces: SmallVec::new(), stage: None, long_wait: None };
+        for (at, Outgoing { payload, deadline, trace }) in requests.enumerate() {
+            waiting.traces.extend(trace.filter(|trace| *trace != TraceId::BACKGROUND));
             let id = if is_bundled { PartId::in_batch(first, at) } else { PartId::alone(first + at as u64) };
             let time = deadline.map(|deadline| self.peer_clock.translate(deadline));
             let sent = room.clone().and_then(|()| self.send(id, operation, &Timed { payload, time }));
@@ -194,6 +215,11 @@ impl Peer {
                 }
             }
         }
+        waiting.stage = match operation {
+            Operation::SequenceModify | Operation::PassTransaction => Some(Stage::Leader),
+            Operation::StepPartitionLog => Some(Stage::Follower),
+            _ => (!waiting.traces.is_empty()).then_some(Stage::Replica),
+        };
         if waiting.open > 0 {
             self.flow.queued(first, waiting.open, self.queued_bytes().saturating_sub(queued_before));
             self.waiting.insert(first, waiting);
@@ -296,12 +322,32 @@ impl Peer {
     fn look_for_overdue(&mut self, ctx: &mut Context<Self>) {
         let is_needed = !self.waiting.is_empty() || self.flow.owes_ping();
         if is_needed && !std::mem::replace(&mut self.looks, true) {
-            ctx.run_later(DEADLINE_TICK, |peer, ctx| {
+            let due = Instant::now() + DEADLINE_TICK;
+            ctx.run_later(DEADLINE_TICK, move |peer, ctx| {
                 peer.looks = false;
+                // After a pause of this thread, the replies may be waiting to be read.
+                if due.elapsed() < DEADLINE_TICK {
+                    peer.note_long_waits();
+                }
                 peer.tick_flow();
                 peer.expire();
                 peer.look_for_overdue(ctx);
             });
+        }
+    }
+
+    fn note_long_waits(&mut self) {
+        let now = Instant::now();
+        for (first, waiting) in self.waiting.range_mut(self.first_recent..) {
+            let sent_at = waiting.overdue_at - self.parts.request_timeout;
+            if now - sent_at < LONG_WAIT {
+                return;
+            }
+            self.first_recent = first + 1;
+            if let Some(stage) = waiting.stage {
+                let (peer, traces) = (self.parts.peer.member.id.clone(), waiting.traces.to_vec());
+                waiting.long_wait = Some(self.parts.metrics.slow_requests.wait(Some(peer), stage, traces, sent_at));
+            }
         }
     }
 
@@ -364,7 +410,8 @@ where
             let reply: Result<M::Result, LinkError> = payload.and_then(decoded);
             answers.give(at, reply.unwrap_or_else(|error| Err(error.into())));
         });
-        let mut payloads = requests.iter().map(|request| (request as &dyn Payload, request.deadline()));
+        let mut payloads =
+            requests.iter().map(|payload| Outgoing { payload, deadline: payload.deadline(), trace: payload.trace() });
         self.send_all(M::OPERATION, &mut payloads, answer);
         self.look_for_overdue(ctx);
     }

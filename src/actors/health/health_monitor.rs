@@ -22,6 +22,7 @@ use slipring_messages::cluster::{LinksChanged, View, ViewChanged};
 use slipring_messages::detection::{DiagnosisChanged, SampleLinks, ShareVitals};
 use slipring_messages::health::{DescribeSickness, Sickness};
 use slipring_messages::together::Together;
+use slipring_metadata::Setting;
 use slipring_metrics::Metrics;
 use tokio::time::Instant;
 
@@ -130,7 +131,9 @@ impl HealthMonitor {
         self.heard.retain(|node, at| members.contains(node) && at.elapsed() < REPORT_VALID);
         self.reports.retain(|node, _| self.heard.contains_key(node));
         let sidelined = self.parts.view.topology.sidelined();
-        let diagnosis = judge(&self.diagnosis, &self.history, &members, &self.zones(), sidelined, &self.reports);
+        let mut diagnosis = judge(&self.diagnosis, &self.history, &members, &self.zones(), sidelined, &self.reports);
+        let sheds = self.parts.view.settings.get_or(&Setting::SHED_SICK_NODES, self.parts.sheds_sick_nodes.into());
+        diagnosis.is_shedding_off = sheds == 0;
         self.history.add(&self.diagnosis, &diagnosis);
         if diagnosis != self.diagnosis {
             sickness::log_changes(&self.diagnosis, &diagnosis);

@@ -1,5 +1,6 @@
 //! Measures this node, and compares it with its peers. `dynamo::health` decides which are sick.
 
+pub(crate) mod configuration;
 pub mod disk_health;
 pub(super) mod disk_watch;
 pub(super) mod health_monitor;

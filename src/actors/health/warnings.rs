@@ -25,9 +25,10 @@ use slipring_metrics::{LOSS_SHOWN, Metrics};
 use slipring_storage::Usage;
 use slipring_util::calendar::{millis, utc};
 
+use super::configuration::{self, Configured};
 use super::sickness;
 use super::troubles::Troubles;
-use crate::survival::{Outlook, Reach, changed_zone};
+use crate::survival::{Outlook, Reach};
 
 /// With this many partitions for each node, the load is even within 7 %.
 const PARTITIONS_PER_NODE: u64 = 16;
@@ -52,10 +53,10 @@ pub(crate) struct Observations {
     /// The members that this node refuses, because their disks are older copies.
     pub(crate) rolled_back: Vec<NodeId>,
     pub(crate) now_ms: u64,
-    /// `node.zone`.
-    pub(crate) zone: Option<String>,
+    pub(crate) configured: Option<Configured>,
     pub(crate) findings: Arc<Findings>,
     pub(crate) keys_without_role: Vec<String>,
+    pub(crate) doubts_about_keys: Vec<String>,
     pub(crate) request_timeout: Duration,
     pub(crate) is_durable: bool,
 }
@@ -112,7 +113,8 @@ impl Observations {
             warning_of_partitions(view.ring().partitions(), view.ring().members()),
         ));
         all.extend(self.outlook().warnings());
-        all.extend(changed_zone(view, self.zone.as_deref()));
+        all.extend(self.configured.iter().flat_map(|configured| configured.warnings(view)));
+        all.extend(configuration::warnings_of_members(view, &self.findings));
         if self.usage.refuses_puts {
             all.push(
                 WarningCode::DiskFull.says("the disk is full: writes are refused until there is space, reads go on"),
@@ -137,6 +139,7 @@ impl Observations {
         all.extend(metrics.process.coded_warnings());
         all.extend(metrics.security.warnings(&view.local));
         all.extend(coded(WarningCode::KeyWithoutRole, warning_of_keys(&self.keys_without_role)));
+        all.extend(coded(WarningCode::KeyFile, self.doubts_about_keys.clone()));
         all.extend(warnings_of_refusals(&view.local, self.last_minute));
         all
     }
@@ -255,15 +258,16 @@ fn warning_of_partitions(partitions: u32, members: &[Member]) -> Option<String> 
     let partitions = u64::from(partitions);
     let weights = members.iter().map(|member| u64::from(member.weight));
     let total: u64 = weights.clone().sum();
-    let exceeds_its_share = |weight: u64| {
+    let misses_its_share = |weight: u64| {
+        let least = partitions * weight / total;
         let most = (partitions * weight).div_ceil(total);
-        4 * most * total > 5 * partitions * weight
+        least == 0 || 4 * most * total > 5 * partitions * weight
     };
-    let lightest = weights.filter(|weight| exceeds_its_share(*weight)).min()?;
+    let lightest = weights.filter(|weight| misses_its_share(*weight)).min()?;
     let enough = (PARTITIONS_PER_NODE * total / lightest).next_power_of_two().min(PARTITIONS_MAX);
     Some(format!(
-        "the cluster has outgrown its {partitions} partitions, so some of its {} nodes lead over a quarter more than \
-         their share: found a new cluster with ring.partitions = {enough}, and copy the tables with `sync` or a backup",
+        "the cluster has outgrown its {partitions} partitions, so its {} nodes cannot share the load evenly: found a \
+         new cluster with ring.partitions = {enough}, and copy the tables with `sync` or a backup",
         members.len()
     ))
 }

@@ -1,23 +1,31 @@
 //! Records the node's requests and the cluster's events, and reports them to operators.
 //!
 //! It reads the meters of both HTTP APIs and of the bridge, and compares each view with the one
-//! before. The history is in memory, so it begins with the process. No request depends on it. The
-//! same readings show the node's trouble, which goes into its bulletin.
+//! before. The history is in memory, so it begins with the process, but two other members keep a
+//! copy of its counts. No request depends on it. The same readings show the node's trouble, which
+//! goes into its bulletin.
 
 mod changes;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, AsyncContext as _, Context, Handler, Recipient};
 use slipring_dynamo::bulletins::Announcement;
+use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_dynamo::history::events::{Event, EventKind};
 use slipring_dynamo::history::intervals::{Intervals, Period, Reading};
+use slipring_dynamo::history::keepers::keepers_of;
+use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::trouble::{Measurement, Trouble, TroubleWatch};
 use slipring_messages::admin::AdminError;
 use slipring_messages::bulletins::Announce;
-use slipring_messages::cluster::{View, ViewChanged, WallClock};
-use slipring_messages::history::{NodeHistory, ReadHistory};
+use slipring_messages::cluster::{LinksChanged, View, ViewChanged, WallClock};
+use slipring_messages::history::{
+    NodeHistory, ReadHistory, ReadKeptHistories, ReadSlowRequests, ShareReading, SlowReport,
+};
+use slipring_messages::together::{Answers, Together};
 use slipring_metrics::Metrics;
 use slipring_util::calendar::millis;
 use tokio::time::Instant;
@@ -28,8 +36,14 @@ use super::load::load_monitor::CpuClock;
 
 const READING_INTERVAL_MS: u64 = Period::FiveMinutes.interval_ms();
 
+type Peer = Recipient<Together<ShareReading>>;
+
 pub(crate) struct HistoryRecorder {
+    view: Arc<View>,
     intervals: Intervals,
+    /// The copies of other members' intervals.
+    kept: BTreeMap<NodeId, Intervals>,
+    peers: BTreeMap<NodeId, Peer>,
     changes: Changes,
     started: Instant,
     /// The time of the previous reading, and the processor time until then.
@@ -50,7 +64,10 @@ impl HistoryRecorder {
     pub(crate) fn new(blueprint: &Blueprint, view: &Arc<View>, board: Recipient<Announce>) -> Self {
         let slow_after = Duration::from_millis(blueprint.config.log.slow_request_ms);
         let recorder = Self {
+            view: Arc::clone(view),
             intervals: Intervals::default(),
+            kept: BTreeMap::new(),
+            peers: BTreeMap::new(),
             changes: Changes::since(Arc::clone(view)),
             started: Instant::now(),
             previous: (Instant::now(), (blueprint.cpu)().unwrap_or_default()),
@@ -89,7 +106,27 @@ impl HistoryRecorder {
         reading.measured_ms = millis(since.elapsed());
         reading.busy_ms = millis(spent.saturating_sub(spent_before)) / self.workers as u64;
         self.announce_trouble(&reading);
+        self.share(&reading);
         self.intervals.record(reading);
+    }
+
+    /// A reading that is lost leaves a gap in the copy.
+    fn share(&self, reading: &Reading) {
+        if self.view.feature_level < FeatureLevel::SHARED_HISTORY {
+            return;
+        }
+        let members = Vec::from_iter(self.view.members.iter().map(|known| &known.member));
+        let keepers = keepers_of(&self.view.local, &members).into_iter();
+        for peer in keepers.filter(|node| self.view.reachable.contains(*node)).filter_map(|node| self.peers.get(node)) {
+            let shared = ShareReading {
+                from: self.view.local.clone(),
+                at_ms: reading.at_ms,
+                measured_ms: reading.measured_ms,
+                counts: reading.counts.clone().into_iter().collect(),
+                latencies: reading.latencies.clone(),
+            };
+            peer.do_send(Together { requests: vec![shared], answers: Answers::new(|_, _| {}) });
+        }
     }
 
     fn announce_trouble(&mut self, reading: &Reading) {
@@ -121,9 +158,58 @@ impl Handler<ViewChanged> for HistoryRecorder {
     type Result = ();
 
     fn handle(&mut self, ViewChanged(view): ViewChanged, _: &mut Self::Context) {
+        if view.members != self.view.members {
+            let members = Vec::from_iter(view.members.iter().map(|known| &known.member));
+            self.kept.retain(|node, _| keepers_of(node, &members).contains(&&view.local));
+        }
+        self.view = Arc::clone(&view);
         for (kind, text) in self.changes.up_to(view) {
             self.record(kind, text);
         }
+    }
+}
+
+impl Handler<LinksChanged<Peer>> for HistoryRecorder {
+    type Result = ();
+
+    fn handle(&mut self, LinksChanged(peers): LinksChanged<Peer>, _: &mut Self::Context) {
+        self.peers = peers;
+    }
+}
+
+impl Handler<Together<ShareReading>> for HistoryRecorder {
+    type Result = ();
+
+    fn handle(&mut self, Together { requests, answers }: Together<ShareReading>, _: &mut Self::Context) {
+        for (at, ShareReading { from, at_ms, measured_ms, counts, latencies }) in requests.into_iter().enumerate() {
+            let reading =
+                Reading { at_ms, measured_ms, counts: counts.into_iter().collect(), latencies, ..Reading::default() };
+            self.kept.entry(from).or_default().record(reading);
+            answers.give(at, Ok(()));
+        }
+    }
+}
+
+impl Handler<ReadKeptHistories> for HistoryRecorder {
+    type Result = Result<BTreeMap<NodeId, NodeHistory>, AdminError>;
+
+    fn handle(&mut self, asked: ReadKeptHistories, _: &mut Self::Context) -> Self::Result {
+        let (now_ms, period, table) = ((self.wall)(), asked.read.period, asked.read.table.as_deref());
+        let copy = |intervals: &Intervals| NodeHistory {
+            points: intervals.points(period, table, now_ms),
+            totals: intervals.totals(period, table, now_ms),
+            ..NodeHistory::default()
+        };
+        let wanted = self.kept.iter().filter(|(node, _)| asked.nodes.contains(node));
+        Ok(wanted.map(|(node, intervals)| (node.clone(), copy(intervals))).collect())
+    }
+}
+
+impl Handler<ReadSlowRequests> for HistoryRecorder {
+    type Result = Result<SlowReport, AdminError>;
+
+    fn handle(&mut self, _: ReadSlowRequests, _: &mut Self::Context) -> Self::Result {
+        Ok(self.metrics.slow_requests.report((self.wall)()))
     }
 }
 

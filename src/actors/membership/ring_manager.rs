@@ -16,8 +16,6 @@ use slipring_messages::admin::{AdminError, DescribeNodes, DescribeRing, NodeRow,
 use slipring_messages::cluster::{LeftCluster, MemberAddress, MemberMoved, ReadView, Subscribe, View, ViewChanged};
 use slipring_messages::detection::{DiagnosisChanged, StandingChanged};
 use slipring_messages::metadata::MetadataChanged;
-use slipring_messages::settings::{DescribeSettings, SettingRow};
-use slipring_metadata::Setting;
 use slipring_metrics::Metrics;
 use tracing::{info, warn};
 
@@ -70,12 +68,6 @@ impl RingManager {
         self.metrics.peer_up(node, reachable);
     }
 
-    fn show_settings(&self) {
-        for setting in Setting::ALL {
-            self.metrics.settings.show(setting.name, self.view.settings.get(setting));
-        }
-    }
-
     /// Returns the status label of a member that is up.
     fn stage(&self, node: &NodeId) -> &'static str {
         let topology = &self.view.topology;
@@ -111,7 +103,6 @@ impl Actor for RingManager {
 
     fn started(&mut self, ctx: &mut Self::Context) {
         ctx.set_mailbox_capacity(0);
-        self.show_settings();
         for known in self.view.members.iter() {
             self.metrics.peer_up(&known.member.id, self.view.reachable.contains(&known.member.id));
         }
@@ -195,7 +186,6 @@ impl Handler<MetadataChanged> for RingManager {
             topology: Arc::clone(topology),
             ..View::clone(&self.view)
         });
-        self.show_settings();
     }
 }
 
@@ -240,14 +230,6 @@ impl Handler<DescribeRing> for RingManager {
         let ring = self.view.ring();
         let owners = ring.partition_ids().map(|partition| ring.owner(partition).clone()).collect();
         Ok(RingDescription { epoch: self.view.topology.epoch(), owners, balance: ring.balance() })
-    }
-}
-
-impl Handler<DescribeSettings> for RingManager {
-    type Result = Result<Vec<SettingRow>, AdminError>;
-
-    fn handle(&mut self, _: DescribeSettings, _: &mut Self::Context) -> Self::Result {
-        Ok(SettingRow::all(&self.view.settings))
     }
 }
 

@@ -12,6 +12,7 @@ use std::time::Duration;
 use actix::Recipient;
 use slipring_dynamo::deadline::Deadline;
 use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::history::waits::{LONG_WAIT, Stage};
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::ring::PartitionId;
@@ -23,6 +24,7 @@ use slipring_messages::metadata::HeardOfRing;
 use slipring_messages::modify::{ChangeItem, Modified, Modify, ModifyError, SequenceModify};
 use slipring_messages::replica::StaleEpoch;
 use slipring_messages::together::{ReplyTo, Together};
+use slipring_metrics::Metrics;
 use slipring_system::boxed_task::spawn_boxed;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
@@ -51,6 +53,7 @@ pub(crate) struct SequencerPaths {
     pub(crate) views: Views,
     pub(crate) sequencers: Rc<Sequencers>,
     pub(crate) clock: Arc<BootClock>,
+    pub(crate) metrics: Metrics,
 }
 
 /// A change that waits for its final answer.
@@ -100,12 +103,18 @@ pub(super) fn pass_on(paths: &SequencerPaths, changes: impl Iterator<Item = Pass
     }
     for (hop, group) in by_hop {
         let waves = Waves::ask(paths.recipient(&hop), group.into_iter());
-        actix::spawn(take_answers(paths.clone(), view.topology.epoch(), waves));
+        actix::spawn(take_answers(paths.clone(), view.topology.epoch(), hop, waves));
     }
 }
 
-async fn take_answers(paths: SequencerPaths, epoch: u64, mut waves: Waves<Passing, Modified, ModifyError>) {
+async fn take_answers(paths: SequencerPaths, epoch: u64, hop: Hop, mut waves: Waves<Passing, Modified, ModifyError>) {
+    let began = Instant::now();
     while let Some(wave) = waves.next_in_time(|passing| passing.overdue_at).await {
+        // A link notes the waits for its peer.
+        if matches!(hop, Hop::Shard(_)) && began.elapsed() >= LONG_WAIT {
+            let traces = wave.iter().map(|(passing, _)| passing.change.modify.trace).collect();
+            drop(paths.metrics.slow_requests.wait(None, Stage::Leader, traces, began));
+        }
         for (passing, answer) in wave {
             if wait_after(&answer).is_some() || may_still_arrive(&answer) {
                 spawn_boxed(pass_on_alone(paths.clone(), passing, Some(Attempt { epoch, answer })));
@@ -119,9 +128,13 @@ async fn take_answers(paths: SequencerPaths, epoch: u64, mut waves: Waves<Passin
 /// Goes on with a change whose first attempt has had this answer, or could not be made.
 async fn pass_on_alone(paths: SequencerPaths, passing: Passing, first: Option<Attempt>) {
     let Passing { change, overdue_at, reply } = passing;
+    let (began, missed) = (Instant::now(), paths.remote_sequencer(&change));
     let Attempt { epoch, answer } = until_final(&paths, &change, overdue_at, first).await;
     if may_still_arrive(&answer) && is_of_a_client(&change.modify) {
         let _ = timeout_at(overdue_at, later_turn(&paths, &change, epoch, overdue_at)).await;
+    }
+    if began.elapsed() >= LONG_WAIT {
+        drop(paths.metrics.slow_requests.wait(missed, Stage::Failover, vec![change.modify.trace], began));
     }
     reply.give(answer);
 }
@@ -268,6 +281,13 @@ impl SequencerPaths {
         let recipient = self.recipient(&self.hop(view, node, sequence.partition));
         let late = Err(ModifyError::Link(LinkError::TimedOut));
         timeout_at(overdue_at, ask(recipient, sequence)).await.unwrap_or(late)
+    }
+
+    /// Returns the present sequencer of a change, unless that is this node.
+    fn remote_sequencer(&self, change: &ChangeItem) -> Option<NodeId> {
+        let view = self.views.now();
+        let place = Place::of(&view, &change.modify, change.record_key.clone()).ok()?;
+        place.sequencer(&view).ok().filter(|node| **node != view.local).cloned()
     }
 
     fn hop(&self, view: &View, node: &NodeId, partition: PartitionId) -> Hop {

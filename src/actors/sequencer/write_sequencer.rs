@@ -157,6 +157,7 @@ impl WriteSequencer {
             views: self.views.clone(),
             sequencers: Rc::clone(&self.sequencers),
             clock: Arc::clone(&self.clock),
+            metrics: self.metrics.clone(),
         }
     }
 

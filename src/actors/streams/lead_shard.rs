@@ -4,8 +4,9 @@
 //! It makes one write at a time, under the ballot with which it loaded the shard. After any
 //! failure it loads the shard again.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use actix::Recipient;
@@ -24,7 +25,7 @@ use slipring_messages::leaders::{LeadError, LeaderRead, ProposeWrite, ReadAsLead
 use slipring_messages::metadata::ChangeTables;
 use slipring_messages::streams::{FeedError, FeedShard};
 use slipring_messages::together::Answers;
-use slipring_metadata::TableChange;
+use slipring_metadata::{ClusterSettings, Setting, TableChange};
 use slipring_metrics::Metrics;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::sync::oneshot;
@@ -47,13 +48,36 @@ pub(crate) struct ShardContext {
     pub(crate) query: Recipient<Query>,
     pub(crate) change_tables: Recipient<ChangeTables>,
     pub(crate) announce: Recipient<Announce>,
-    /// How much a whole stream keeps.
+    /// How much a whole stream keeps by this node's configuration.
     pub(crate) retention: Retention,
-    /// How long a period stays open, if periods close.
+    /// How long a period stays open by that configuration, if periods close.
     pub(crate) lifetime_ms: Option<u64>,
+    /// The cluster's settings, which override it.
+    pub(crate) settings: RefCell<Arc<ClusterSettings>>,
     pub(crate) request_timeout: Duration,
     pub(crate) wall: WallClock,
     pub(crate) metrics: Metrics,
+}
+
+/// A shard's head lists at most this many periods, even if the retention is raised.
+const PERIODS_MAX: u64 = 1_000;
+
+impl ShardContext {
+    fn retention_of_shard(&self, shards: u16) -> Retention {
+        let max_bytes = self.settings.borrow().get_or(&Setting::STREAM_MAX_BYTES, self.retention.max_bytes);
+        Retention { max_age_ms: self.max_age_ms(), max_bytes: max_bytes / u64::from(shards) }
+    }
+
+    fn max_age_ms(&self) -> u64 {
+        let configured_s = self.retention.max_age_ms / 1_000;
+        self.settings.borrow().get_or(&Setting::STREAM_RETENTION_S, configured_s) * 1_000
+    }
+
+    pub(super) fn lifetime_of_period_ms(&self) -> Option<u64> {
+        let is_overridden = self.settings.borrow().is_set(Setting::STREAM_RETENTION_S.name);
+        let least_ms = if is_overridden { self.max_age_ms() / PERIODS_MAX } else { 0 };
+        self.lifetime_ms.map(|lifetime_ms| lifetime_ms.max(least_ms))
+    }
 }
 
 /// What a shard's leader is asked to do.
@@ -80,14 +104,13 @@ pub(super) async fn lead_shard(
     next_number: &Cell<Option<u64>>,
     on_end: impl Fn(),
 ) {
-    let retention = Retention { max_bytes: cx.retention.max_bytes / u64::from(shards), ..cx.retention };
     let (mut leading, mut batch, mut is_trimming) = (None, Vec::new(), false);
     let mut readers = Vec::new();
     while is_trimming || jobs.recv_many(&mut batch, usize::MAX).await > 0 {
         batch.extend(std::iter::from_fn(|| jobs.try_recv().ok()));
         leading = match append(leading, &batch).await {
             // The ballot may merely have changed since the last write.
-            None => append(Leading::begin(&cx, &stored, retention).await.ok(), &batch).await,
+            None => append(Leading::begin(&cx, &stored, shards).await.ok(), &batch).await,
             appended => appended,
         };
         if let Some(leading) = &leading {
@@ -105,7 +128,7 @@ pub(super) async fn lead_shard(
         }
         if ticks && leading.is_none() {
             // The feeds may have failed because the disk is full of blocks that are due to go.
-            leading = Leading::begin(&cx, &stored, retention).await.ok();
+            leading = Leading::begin(&cx, &stored, shards).await.ok();
         }
         if let Some(present) = &mut leading {
             match present.tend(ticks, division, ends).await {
@@ -136,24 +159,29 @@ struct Leading<'a> {
     shard: Shard,
     /// The version of the head that was loaded. This node's later versions outrank each other.
     head_seen: VersionVector,
-    retention: Retention,
+    /// How many shards its stream has.
+    shards: u16,
     /// This shard's part of the gauge of bytes.
     shown_bytes: i64,
 }
 
 impl<'a> Leading<'a> {
     /// Commits an empty entry first, so that no earlier write can take effect after the load.
-    async fn begin(cx: &'a ShardContext, stored: &'a StoredShard, retention: Retention) -> Result<Self, Lost> {
+    async fn begin(cx: &'a ShardContext, stored: &'a StoredShard, shards: u16) -> Result<Self, Lost> {
         let LeaderRead { ballot, timeline, .. } = read_as_leader(cx, stored).await?;
         propose(cx, stored, ballot, HEAD_NUMBER, VersionVector::new(), None).await?;
         let loaded = stored.load(&cx.query).await.inspect_err(|error| debug!(%error, "a shard could not be loaded"));
         let Found { value: shard, seen: head_seen } = loaded.map_err(|_| Lost)?;
-        let mut leading = Self { cx, stored, ballot, shard, head_seen, retention, shown_bytes: 0 };
-        let division = Division { created_ms: stored.created_ms, lifetime_ms: cx.lifetime_ms };
+        let mut leading = Self { cx, stored, ballot, shard, head_seen, shards, shown_bytes: 0 };
+        let division = Division { created_ms: stored.created_ms, lifetime_ms: cx.lifetime_of_period_ms() };
         if leading.shard.enter_timeline(timeline, division, (cx.wall)()) {
             leading.checkpoint().await?;
         }
         Ok(leading)
+    }
+
+    fn retention(&self) -> Retention {
+        self.cx.retention_of_shard(self.shards)
     }
 
     async fn write(&self, number: u64, seen: VersionVector, value: Option<&Stored>) -> Result<(), Lost> {
@@ -186,7 +214,7 @@ impl<'a> Leading<'a> {
     }
 
     fn needs_trim(&self) -> bool {
-        self.shard.needs_trim(self.retention, (self.cx.wall)())
+        self.shard.needs_trim(self.retention(), (self.cx.wall)())
     }
 
     async fn tend(&mut self, ticks: bool, division: Option<Division>, ends: bool) -> Result<(), Lost> {
@@ -195,12 +223,12 @@ impl<'a> Leading<'a> {
             self.shard.end(now_ms);
         }
         let closes = division.is_some_and(|division| self.shard.close_period(division, now_ms));
-        let forgets = ticks && self.shard.forget_periods(self.retention, now_ms);
+        let forgets = ticks && self.shard.forget_periods(self.retention(), now_ms);
         if ends || closes || forgets || self.shard.needs_checkpoint() {
             self.checkpoint().await?;
         }
         self.cx.metrics.streams.closed.inc_by(u64::from(closes));
-        while self.shard.is_too_large(self.retention) {
+        while self.shard.is_too_large(self.retention()) {
             self.cx.metrics.streams.evicted.inc();
             self.trim().await?;
         }
@@ -208,7 +236,7 @@ impl<'a> Leading<'a> {
             self.trim().await?;
         }
         self.show(self.shard.head().bytes().cast_signed());
-        let has_expired = |ended_ms| self.retention.has_expired(ended_ms, (self.cx.wall)());
+        let has_expired = |ended_ms| self.retention().has_expired(ended_ms, (self.cx.wall)());
         if ticks && self.stored.number == 0 && self.shard.head().ended_ms.is_some_and(has_expired) {
             let change = TableChange::DropClosedStream { stream: self.stored.stream() };
             // The next tick repeats a change that fails.
@@ -222,7 +250,8 @@ impl<'a> Leading<'a> {
         let (first, swept) = (self.shard.head().first, self.shard.head().swept);
         let oldest = self.stored.read(&self.cx.query, swept, TRIMMED_BLOCKS).await.map_err(|_| Lost)?.blocks;
         let (blocks, seen): (Vec<Block>, Vec<_>) = oldest.into_iter().map(|block| (block.value, block.seen)).unzip();
-        let due = &blocks[..self.shard.trim(&blocks, self.retention, (self.cx.wall)())];
+        let retention = self.retention();
+        let due = &blocks[..self.shard.trim(&blocks, retention, (self.cx.wall)())];
         if self.shard.head().first > first {
             self.checkpoint().await?;
             let head = self.shard.head();

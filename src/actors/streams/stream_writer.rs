@@ -161,7 +161,8 @@ impl StreamWriter {
 
     fn tick(&self) {
         // An earlier version cannot read a head that has periods.
-        let lifetime_ms = self.cx.lifetime_ms.filter(|_| self.view.feature_level >= FeatureLevel::FAILURE_RECOVERY);
+        let lifetime_ms =
+            self.cx.lifetime_of_period_ms().filter(|_| self.view.feature_level >= FeatureLevel::FAILURE_RECOVERY);
         for (&(id, number), led) in &self.led {
             let Some((_, stream)) = self.view.stream(id) else { continue };
             let _ = led.jobs.send(Job::Tick(Division { created_ms: stream.settings.created_ms, lifetime_ms }));
@@ -228,6 +229,7 @@ impl Handler<ViewChanged> for StreamWriter {
     type Result = ();
 
     fn handle(&mut self, ViewChanged(view): ViewChanged, _: &mut Self::Context) {
+        self.cx.settings.replace(Arc::clone(&view.settings));
         self.view = view;
         self.follow_view();
     }
@@ -295,6 +297,7 @@ mod tests {
             announce: other.clone().recipient(),
             retention: Retention { max_age_ms: u64::MAX, max_bytes: u64::MAX },
             lifetime_ms: None,
+            settings: Default::default(),
             request_timeout: Duration::from_secs(5),
             wall: Arc::new(|| 0),
             metrics: Metrics::new(),

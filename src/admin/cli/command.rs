@@ -12,7 +12,7 @@ use super::help_texts::{
     INDEX_HELP, LEADERS_HELP, LINE_HELP, PROGRAM_HELP, PUT_HELP, QUERY_HELP, RECOVER_HELP, SCAN_HELP, SQL_HELP,
     STREAM_HELP, SYNC_HELP, TASK_HELP, TOP_HELP,
 };
-use super::history_command::{EventsArguments, HistoryArguments};
+use super::history_command::{EventsArguments, HistoryArguments, SlowArguments};
 pub use super::index_arguments::{IndexName, KeyAttributeArgument};
 use super::settings_command::SettingsArguments;
 use super::statement_text::SqlArguments;
@@ -216,6 +216,9 @@ pub enum Command {
     /// List what has happened to nodes, leaders, tables and backups
     #[command(after_help = "Examples:\n  events\n  events --last 1h")]
     Events(EventsArguments),
+    /// List the latest slow and failed requests, with the node and the stage that each waited for
+    #[command(after_help = "Examples:\n  slow\n  slow --node b --limit 100")]
+    Slow(SlowArguments),
     /// Import a JSON or CSV file into a table; it is safe to repeat
     #[command(after_help = IMPORT_HELP)]
     Import(ImportArguments),
@@ -668,6 +671,12 @@ pub struct AlterArguments {
     /// Turn the stream off; its records stay readable until they expire
     #[arg(long, group = "alteration")]
     pub no_stream: bool,
+    /// Refuse to drop the table, as DynamoDB's deletion protection does
+    #[arg(long, group = "alteration", conflicts_with = "no_deletion_protection")]
+    pub deletion_protection: bool,
+    /// Allow the table to be dropped again
+    #[arg(long, group = "alteration")]
+    pub no_deletion_protection: bool,
     /// Abandon an unfinished restore, and serve the items that have arrived
     #[arg(long, group = "alteration")]
     pub end_restore: bool,

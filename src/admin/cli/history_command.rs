@@ -1,4 +1,4 @@
-//! The arguments of `history` and `events`.
+//! The arguments of `history`, `events` and `slow`.
 
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
@@ -22,6 +22,21 @@ pub struct EventsArguments {
     /// How far to look back
     #[arg(long, value_name = "PERIOD", default_value = "24h", value_parser = periods())]
     pub(crate) last: Period,
+}
+
+/// The arguments of `slow`.
+#[derive(Clone, Debug, PartialEq, Args)]
+#[non_exhaustive]
+pub struct SlowArguments {
+    /// Only the requests that this node has received or held up
+    #[arg(long, value_name = "NODE")]
+    pub(crate) node: Option<String>,
+    /// Only the request whose id begins like this
+    #[arg(long, value_name = "ID")]
+    pub(crate) id: Option<String>,
+    /// How many requests to list
+    #[arg(long, value_name = "N", default_value_t = 20)]
+    pub(crate) limit: usize,
 }
 
 fn periods() -> impl TypedValueParser<Value = Period> {

@@ -13,6 +13,8 @@ use crate::connection::session::{Session, now_ms};
 use crate::failure::Failure;
 use crate::view::access::{AccessKeysView, VerdictView};
 
+const ALSO_THE_BUCKET: &str = "a key with policies also needs s3:PutObject to export, and s3:GetObject to import";
+
 pub(super) async fn top(session: &Session, limit: usize, format: Format) -> Result<Answer, Failure> {
     let members = session.link.ask(&DescribeNodes).await?;
     let answers = join_all(members.iter().map(|member| session.ask_member(member, &DescribeAccessKeys))).await;
@@ -33,17 +35,22 @@ pub(super) async fn top(session: &Session, limit: usize, format: Format) -> Resu
 pub(super) async fn explain(session: &Session, arguments: &AccessArguments, format: Format) -> Result<Answer, Failure> {
     let action = action_named(&arguments.action).map_err(|text| UsageError::Arguments { text })?;
     let resource = arguments.resource.clone().filter(|resource| resource != "*");
+    if action.name.starts_with("s3:") && !resource.as_deref().is_some_and(|it| it.starts_with("arn:aws:s3:::")) {
+        let text = format!("{} concerns a prefix in a bucket, such as arn:aws:s3:::BUCKET/PREFIX/", action.name);
+        return Err(UsageError::Arguments { text }.into());
+    }
     let subject = Rule::of(action.name).map_or(Subject::Table, |rule| rule.subject);
     let reach = match (subject, &resource) {
         (Subject::Cluster, _) => Reach::Cluster,
         (Subject::TableOrAll, None) => Reach::AllTables,
         (_, Some(_)) | (Subject::TableOrNone, None) => Reach::Resource,
-        (Subject::Table | Subject::Elements, None) => {
+        (Subject::Table | Subject::PartOfTable(_) | Subject::Elements, None) => {
             let text = format!("{0} concerns a table: `access {1} {0} TABLE`", action.name, arguments.key);
             return Err(UsageError::Arguments { text }.into());
         }
     };
-    let shown = resource.as_deref().map_or(Resource::Unnamed, Resource::named_by).to_string();
+    let meant = resource.as_deref().map_or(Resource::Unnamed, |typed| Rule::resource_meant(action.name, typed));
+    let shown = action.on(meant).path();
     let (key, role) = (arguments.key.clone(), action.role.to_string());
     let asked = ExplainAccess::new(key, action.name.to_owned(), role, resource, reach);
     let Some(verdict) = session.link.ask_if_known(&asked).await? else {
@@ -53,12 +60,13 @@ pub(super) async fn explain(session: &Session, arguments: &AccessArguments, form
     let verdict = verdict.ok_or(Failure::NoSuchAccessKey)?;
     let view = VerdictView {
         key: asked.key,
-        action: format!("dynamodb:{}", action.name),
+        action: action.full_name(),
         resource: shown,
         allowed: verdict.is_allowed,
         reason: verdict.reason,
     };
-    Ok(Answer::of(&view, format))
+    let answer = Answer::of(&view, format);
+    Ok(if subject == Subject::Cluster && view.allowed { answer.note(ALSO_THE_BUCKET) } else { answer })
 }
 
 /// Like a policy, this ignores case. The error is advice for the user.

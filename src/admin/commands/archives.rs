@@ -1,7 +1,7 @@
 //! `archive …` and `restore`: point-in-time recovery of a table.
 
-use slipring_item::TableSchema;
-use slipring_messages::archive::{ArchiveSummary, ListArchives, ListForeignArchives};
+use slipring_item::{TableId, TableSchema};
+use slipring_messages::archive::{ArchiveSummary, ListArchives, ListForeignArchives, ListUnreadableArchives};
 use slipring_messages::backup::{BackupTask, FailureKind};
 
 use super::backups::{unless_unknown, watch_task, with_expiry_notes};
@@ -40,7 +40,15 @@ pub(crate) async fn run(session: &Session, command: &ArchiveCommand, format: For
             view.problems = damage;
         }
     }
-    Ok(Answer::of(&ArchivesView(views), format).exit(exit))
+    let answer = Answer::of(&ArchivesView(views), format).exit(exit);
+    Ok(unreadable(session).await.into_iter().fold(answer, Answer::note))
+}
+
+/// Describes the archives that were left out. It only serves an explanation, so a request that
+/// fails gives none.
+async fn unreadable(session: &Session) -> Vec<String> {
+    let reasons = session.link.ask_if_known(&ListUnreadableArchives).await.ok().flatten().unwrap_or_default();
+    reasons.iter().map(|reason| format!("an archive was left out, because it cannot be read: {reason}")).collect()
 }
 
 pub(crate) async fn restore(
@@ -58,43 +66,80 @@ pub(crate) async fn restore(
     };
     let done = match (watch_task(session, task, format).await, at) {
         (Err(Failure::BackupTask { kind: kind @ FailureKind::TimeNotArchived, mut reason }), Some(at_ms)) => {
-            if let Some(end_ms) = end_of_dropped(session, &table, at_ms).await {
+            if let Some(end_ms) = OwnArchives::of(session, &table).await.dropped_by(at_ms) {
                 reason += &format!("; `{table}` was dropped, and the latest possible time is {}", units::utc(end_ms));
             }
+            reason.extend(unreadable(session).await.iter().map(|note| format!("; {note}")));
             return Err(Failure::BackupTask { kind, reason });
         }
         (outcome, _) => outcome?,
     };
-    let is_dropped = at.is_none() && end_of_dropped(session, &table, done.taken_at_ms).await.is_some();
+    let mut notes = Vec::new();
+    if at.is_none() {
+        let is_behind = |problem| format!("newer changes are missing, because they could not be archived: {problem}");
+        notes.extend(done.problems.iter().map(is_behind));
+        notes.extend(OwnArchives::of(session, &table).await.notes_on_latest(&table, done.taken_at_ms));
+    }
+    notes.extend(unreadable(session).await);
     let (at, items) = (units::utc(done.taken_at_ms), done.tables.iter().map(|(_, items)| items).sum());
     let answer = Answer::of(&RestoredView { table: target.clone(), source: done.name, at, items }, format);
-    let is_behind = |problem| format!("newer changes are missing, because they could not be archived: {problem}");
-    let mut answer = done.problems.iter().filter(|_| arguments.at.is_none()).map(is_behind).fold(answer, Answer::note);
-    if is_dropped {
-        let end = units::utc(done.taken_at_ms);
-        answer =
-            answer.note(format!("these are the items of the `{table}` that was dropped, whose archive ends at {end}"));
+    Ok(with_expiry_notes(session, &[&target], notes.into_iter().fold(answer, Answer::note)).await)
+}
+
+/// This cluster's archives of one name, and its present tables.
+#[derive(Default)]
+struct OwnArchives {
+    archives: Vec<ArchiveSummary>,
+    tables: Vec<TableSchema>,
+}
+
+impl OwnArchives {
+    /// They only serve an explanation, so a request that fails gives none.
+    async fn of(session: &Session, table: &str) -> Self {
+        Self::fetch(session, table).await.unwrap_or_default()
     }
-    Ok(with_expiry_notes(session, &[&target], answer).await)
-}
 
-/// Returns the end of a dropped table's archive, if that is the last one by `at_ms`. It only serves
-/// an explanation, so a request that fails gives `None`.
-async fn end_of_dropped(session: &Session, table: &str, at_ms: u64) -> Option<u64> {
-    let mut archives =
-        session.link.ask(&ListArchives { table: Some(table.to_owned()), up_to_ms: None }).await.ok()?.ok()?;
-    // This cluster cannot know what became of the tables of another one.
-    let foreign = unless_unknown(session.link.ask(&ListForeignArchives).await).ok()?;
-    archives.retain(|archive| archive.table.archive_id().is_none_or(|id| !foreign.contains_key(&id)));
-    dropped_by(&archives, &session.tables().await.ok()?, at_ms)
-}
+    async fn fetch(session: &Session, table: &str) -> Option<Self> {
+        let asked = ListArchives { table: Some(table.to_owned()), up_to_ms: None };
+        let mut archives = session.link.ask(&asked).await.ok()?.ok()?;
+        // This cluster cannot know what became of the tables of another one.
+        let foreign = unless_unknown(session.link.ask(&ListForeignArchives).await).ok()?;
+        archives.retain(|archive| archive.table.archive_id().is_none_or(|id| !foreign.contains_key(&id)));
+        Some(Self { archives, tables: session.tables().await.ok()? })
+    }
 
-/// Returns the end of the archive that ended last by `at_ms`, unless its table still exists.
-fn dropped_by(archives: &[ArchiveSummary], tables: &[TableSchema], at_ms: u64) -> Option<u64> {
-    let begun = archives.iter().filter(|archive| archive.spans.first().is_some_and(|[from, _]| *from <= at_ms));
-    let ends = begun.filter_map(|archive| Some((archive.spans.last()?[1], archive.table.id)));
-    let (end_ms, id) = ends.max_by_key(|(end_ms, _)| *end_ms)?;
-    (end_ms <= at_ms && tables.iter().all(|table| table.id != id)).then_some(end_ms)
+    fn is_dropped(&self, id: TableId) -> bool {
+        self.tables.iter().all(|table| table.id != id)
+    }
+
+    /// Returns the end and the table of each archive that had begun by `at_ms`.
+    fn ends(&self, at_ms: u64) -> impl Iterator<Item = (u64, TableId)> {
+        let has_begun = move |archive: &&ArchiveSummary| archive.spans.first().is_some_and(|[from, _]| *from <= at_ms);
+        self.archives.iter().filter(has_begun).filter_map(|archive| Some((archive.spans.last()?[1], archive.table.id)))
+    }
+
+    /// Returns the end of the archive that ended last by `at_ms`, unless its table still exists.
+    fn dropped_by(&self, at_ms: u64) -> Option<u64> {
+        let (end_ms, id) = self.ends(at_ms).max_by_key(|(end_ms, _)| *end_ms)?;
+        (end_ms <= at_ms && self.is_dropped(id)).then_some(end_ms)
+    }
+
+    /// Says which of the tables with this name a restore of the latest time has taken.
+    fn notes_on_latest(&self, table: &str, restored_ms: u64) -> Vec<String> {
+        let mut notes = Vec::new();
+        if self.dropped_by(restored_ms).is_some() {
+            let end = units::utc(restored_ms);
+            notes.push(format!("these are the items of the `{table}` that was dropped, whose archive ends at {end}"));
+        }
+        let restored = self.ends(restored_ms).max_by_key(|(end_ms, _)| *end_ms).map(|(_, id)| id);
+        let earlier = self.ends(restored_ms).filter(|(_, id)| Some(*id) != restored && self.is_dropped(*id));
+        if let Some(end) = earlier.map(|(end_ms, _)| end_ms).max().map(units::utc) {
+            notes.push(format!(
+                "an earlier table `{table}` was dropped: `restore {table} --at {end} --as NEW` brings its items back"
+            ));
+        }
+        notes
+    }
 }
 
 #[cfg(test)]
@@ -102,10 +147,10 @@ mod tests {
     use slipring_item::{TableId, TableSchema};
     use slipring_messages::archive::ArchiveSummary;
 
-    use super::dropped_by;
+    use super::OwnArchives;
 
-    #[test]
-    fn a_drop_explains_only_the_times_from_its_archives_end_to_the_next_archive() {
+    /// A table that was dropped at 20, and its successor.
+    fn archives() -> OwnArchives {
         let table = |id| TableSchema { id: TableId(id), ..TableSchema::kv() };
         let archive = |id, span| ArchiveSummary {
             table: table(id),
@@ -114,8 +159,20 @@ mod tests {
             problem: None,
             vector_indexes: Vec::new(),
         };
-        let archives = [archive(1, [10, 20]), archive(2, [30, 40])];
-        let found = [5, 15, 20, 25, 35, 45].map(|at_ms| dropped_by(&archives, &[table(2)], at_ms));
+        OwnArchives { archives: vec![archive(1, [10, 20]), archive(2, [30, 40])], tables: vec![table(2)] }
+    }
+
+    #[test]
+    fn a_drop_explains_only_the_times_from_its_archives_end_to_the_next_archive() {
+        let found = [5, 15, 20, 25, 35, 45].map(|at_ms| archives().dropped_by(at_ms));
         assert_eq!(found, [None, None, Some(20), Some(20), None, None]);
+    }
+
+    #[test]
+    fn a_restore_of_the_successor_names_the_end_of_the_dropped_table() {
+        let [note] = &archives().notes_on_latest("kv", 39)[..] else { panic!("one note") };
+        assert!(note.contains("`restore kv --at 1970-01-01T00:00:00.020Z --as NEW`"), "{note}");
+        let [note] = &archives().notes_on_latest("kv", 20)[..] else { panic!("one note") };
+        assert!(note.starts_with("these are the items of the `kv` that was dropped"), "{note}");
     }
 }

@@ -15,7 +15,7 @@ use slipring_messages::load::DescribeLoad;
 
 use super::{
     absence, access, archives, backups, count, export, history, import, indexes, keys, leaders, members, query, repair,
-    scan, security, settings, sql, status, streams, sync, tables, tasks, top, triggers, truncate,
+    scan, security, settings, slow, sql, status, streams, sync, tables, tasks, top, triggers, truncate,
 };
 use crate::answer::{Answer, Format};
 use crate::cli::command::{Command, DeleteArguments, GetArguments, KeyArguments, PutArguments, WatchArguments};
@@ -118,6 +118,7 @@ async fn dispatch(session: &Session, command: &Command, format: Format) -> Resul
         Command::Truncate(arguments) => truncate::run(session, arguments, format).await,
         Command::History(arguments) => history::run(session, arguments, format).await,
         Command::Events(arguments) => history::events(session, arguments, format).await,
+        Command::Slow(arguments) => slow::run(session, arguments, format).await,
         Command::Sql(arguments) => sql::run(session, arguments, format).await,
         Command::Index(command) => indexes::run(session, command, format).await,
         Command::Backup(command) => backups::run(session, command, format).await,

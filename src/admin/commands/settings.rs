@@ -1,13 +1,15 @@
-//! `settings`: shows or changes the settings that the cluster keeps in its metadata.
+//! `settings`: shows or changes the cluster's settings, and shows those of each member.
 
+use futures_util::future::join_all;
 use slipring_client::CallError;
-use slipring_messages::admin::DescribeStatus;
-use slipring_messages::settings::{ChangeSetting, ChangeSettingError, DescribeSettings};
+use slipring_messages::admin::{DescribeNodes, DescribeStatus};
+use slipring_messages::settings::{ChangeSetting, ChangeSettingError, DescribeConfiguration, DescribeSettings};
 
 use crate::answer::{Answer, Format};
 use crate::cli::settings_command::{SettingCommand, SettingsArguments};
 use crate::connection::session::Session;
 use crate::failure::Failure;
+use crate::view::configurations::ConfigurationsView;
 use crate::view::settings::SettingsView;
 
 const UNCONFIRMED: &str = "this node cannot confirm its metadata, so these values may be out of date";
@@ -22,7 +24,19 @@ pub(super) async fn run(session: &Session, arguments: &SettingsArguments, format
         Some(SettingCommand::Reset { name }) => session.link.change(&ChangeSetting::reset(name)).await?,
         None => is_current = session.confirm_tables().await.is_ok(),
     }
-    let rows = session.link.ask(&DescribeSettings).await?;
-    let answer = Answer::of(&SettingsView(rows), format);
+    let mut rows = session.link.ask(&DescribeSettings).await?;
+    if let Some(SettingCommand::Set { name, .. } | SettingCommand::Reset { name }) = &arguments.change {
+        rows.retain(|row| row.name == *name);
+    }
+    let members = if arguments.changes_a_setting() { None } else { Some(of_members(session, arguments.all).await?) };
+    let silence = members.as_ref().and_then(ConfigurationsView::silence);
+    let answer = silence.into_iter().fold(Answer::of(&SettingsView::new(rows, members), format), Answer::note);
     Ok(if is_current { answer } else { answer.note(UNCONFIRMED) })
+}
+
+/// Fetches the configuration of each member. Without `all`, it leaves out what none has changed.
+pub async fn of_members(session: &Session, all: bool) -> Result<ConfigurationsView, Failure> {
+    let members = session.link.ask(&DescribeNodes).await?;
+    let replies = join_all(members.iter().map(|member| session.ask_new_member(member, &DescribeConfiguration))).await;
+    Ok(ConfigurationsView::new(members.iter().map(|member| member.name.to_string()).zip(replies), all))
 }

@@ -235,6 +235,9 @@ fn setting_changes(table: &TableSchema, arguments: &AlterArguments) -> Result<Ve
     if arguments.end_restore && table.settings.later.is_restoring {
         changes.push(SettingChange::Restoring(None));
     }
+    if arguments.deletion_protection || arguments.no_deletion_protection {
+        changes.push(SettingChange::DeletionProtected(arguments.deletion_protection));
+    }
     let mut attribute = &table.settings.ttl_attribute;
     if arguments.no_ttl_attribute || arguments.ttl_attribute.is_some() {
         attribute = &arguments.ttl_attribute;

@@ -8,7 +8,7 @@ use slipring_config::Rights;
 use slipring_dynamo::versions::context::Context;
 use slipring_item::{TableBinding, TableSchema, VectorIndexes};
 use slipring_messages::TraceId;
-use slipring_messages::admin::{NodeRow, ReadMetrics, TLS_WARNING};
+use slipring_messages::admin::{DescribeStatus, NodeRow, ReadMetrics, TLS_WARNING};
 use slipring_messages::client::{DescribeTables, GetError, ListTables, Where};
 use slipring_messages::metadata::ConfirmMetadata;
 use slipring_messages::vectors::DescribeVectorIndexes;
@@ -218,6 +218,13 @@ impl Session {
             self.link.forget(&member.address).await;
         }
         reply
+    }
+
+    /// Like [`ask_member`](Self::ask_member), for a request that is new in version 0.7.0. An earlier
+    /// one would close the connection, which other requests share.
+    pub async fn ask_new_member<M: BridgeRequest>(&self, member: &NodeRow, message: &M) -> Option<M::Reply> {
+        let is_new = self.ask_member(member, &DescribeStatus).await?.knows_settings();
+        if is_new { self.ask_member(member, message).await } else { None }
     }
 
     /// Returns a warning if TLS refuses new connections to a member whose open ones still work. The

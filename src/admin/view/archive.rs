@@ -99,6 +99,6 @@ impl View for ArchivesView {
 impl View for RestoredView {
     fn blocks(&self) -> Vec<Block> {
         let items = units::count(self.items, "item");
-        vec![Block::Line(format!("{} is {} as it was at {}: {items}", self.table, self.source, self.at))]
+        vec![Block::Line(format!("restored {} as of {} into {}: {items}", self.source, self.at, self.table))]
     }
 }

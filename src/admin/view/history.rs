@@ -24,11 +24,13 @@ pub struct ClusterHistory {
     /// The node that has run longest comes first.
     nodes: Vec<(String, NodeHistory)>,
     silent: Vec<String>,
+    /// What other members have kept of the silent ones.
+    past: BTreeMap<String, NodeHistory>,
 }
 
 impl ClusterHistory {
     pub(crate) fn new(period: Period, replies: impl Iterator<Item = (String, Option<NodeHistory>)>) -> Self {
-        let mut history = Self { period, nodes: Vec::new(), silent: Vec::new() };
+        let mut history = Self { period, nodes: Vec::new(), silent: Vec::new(), past: BTreeMap::new() };
         for (node, reply) in replies {
             match reply {
                 Some(reply) => history.nodes.push((node, reply)),
@@ -39,6 +41,37 @@ impl ClusterHistory {
         history
     }
 
+    /// Adds a copy of a member's history. Of each interval, the fullest version counts.
+    pub(crate) fn complete(&mut self, node: &str, copy: NodeHistory) {
+        let known = match self.nodes.iter_mut().find(|(name, _)| name == node) {
+            Some((_, own)) => own,
+            None => self.past.entry(node.to_owned()).or_default(),
+        };
+        for (at_ms, point) in copy.points {
+            if known.points.get(&at_ms).is_none_or(|own| own.count.requests < point.count.requests) {
+                known.points.insert(at_ms, point);
+            }
+        }
+        if requests_in(&known.totals) < requests_in(&copy.totals) {
+            known.totals = copy.totals;
+        }
+    }
+
+    /// Keeps only the requests of one member, and all events.
+    pub fn of_node(mut self, node: &str) -> Self {
+        for (_, history) in self.nodes.iter_mut().filter(|(name, _)| name != node) {
+            history.points.clear();
+            history.totals.clear();
+        }
+        self.past.retain(|name, _| name == node);
+        self.silent.retain(|name| name == node);
+        self
+    }
+
+    fn all(&self) -> impl Iterator<Item = (&String, &NodeHistory)> {
+        self.nodes.iter().map(|(node, history)| (node, history)).chain(&self.past)
+    }
+
     pub(crate) fn silence(&self) -> Option<String> {
         let nodes = self.silent.join(", ");
         (!nodes.is_empty()).then(|| format!("the history of {nodes} is missing, because there was no answer"))
@@ -46,12 +79,32 @@ impl ClusterHistory {
 
     /// Says whose requests the figures lack.
     pub fn gaps(&self) -> Vec<String> {
+        let mut gaps = Vec::new();
+        for node in &self.silent {
+            gaps.push(match self.past.contains_key(node) {
+                true => {
+                    format!("node {node} does not answer, so its requests are shown as other members have kept them")
+                }
+                false => format!("the history of {node} is missing, because there was no answer"),
+            });
+        }
+        let interval_ms = self.period.interval_ms();
         let reach_ms = self.nodes.first().map_or(0, |(_, oldest)| oldest.uptime_ms).min(self.period.length_ms());
-        let young = self.nodes.iter().filter(|(_, history)| history.uptime_ms + SAME_START_MS < reach_ms);
-        let gap = |(node, history): &(String, NodeHistory)| {
-            format!("the history of {node} begins with its start, {} ago", duration(history.uptime_ms / 1000))
-        };
-        self.silence().into_iter().chain(young.map(gap)).collect()
+        for (node, history) in self.nodes.iter().filter(|(_, history)| history.uptime_ms + SAME_START_MS < reach_ms) {
+            let has_earlier_points = history.points.len() as u64 > history.uptime_ms / interval_ms + 2;
+            if !has_earlier_points {
+                let age = duration(history.uptime_ms / 1000);
+                gaps.push(format!("the history of {node} begins with its start, {age} ago"));
+            }
+        }
+        gaps
+    }
+
+    /// Returns the course of each member that has one, by name.
+    pub fn points_by_node(&self) -> BTreeMap<&str, Vec<PointRow>> {
+        let rows = |history: &NodeHistory| Vec::from_iter(history.points.iter().map(|(at, it)| PointRow::new(*at, it)));
+        let measured = self.all().filter(|(_, history)| !history.points.is_empty());
+        measured.map(|(node, history)| (node.as_str(), rows(history))).collect()
     }
 
     pub fn events(&self) -> EventsView {
@@ -72,10 +125,10 @@ impl ClusterHistory {
 
     pub fn requests(&self) -> RequestsView {
         let mut totals: BTreeMap<&Series, Count> = BTreeMap::new();
-        for (series, count) in self.nodes.iter().flat_map(|(_, history)| &history.totals) {
+        for (series, count) in self.all().flat_map(|(_, history)| &history.totals) {
             *totals.entry(series).or_default() += *count;
         }
-        let mut nodes: Vec<NodeRow> = self.nodes.iter().map(|(node, history)| NodeRow::new(node, history)).collect();
+        let mut nodes: Vec<NodeRow> = self.all().map(|(node, history)| NodeRow::new(node, history)).collect();
         nodes.sort_by(|one, other| one.node.cmp(&other.node));
         RequestsView {
             last: self.period.name(),
@@ -89,17 +142,17 @@ impl ClusterHistory {
     }
 
     fn points(&self) -> Vec<PointRow> {
-        let mut sums: BTreeMap<u64, (Point, usize)> = BTreeMap::new();
-        for (at_ms, point) in self.nodes.iter().flat_map(|(_, history)| &history.points) {
-            let (sum, nodes) = sums.entry(*at_ms).or_default();
-            sum.add(point);
-            *nodes += 1;
+        let mut sums: BTreeMap<u64, Point> = BTreeMap::new();
+        for (at_ms, point) in self.all().flat_map(|(_, history)| &history.points) {
+            sums.entry(*at_ms).or_default().add(point);
         }
         // Some nodes may be about to take their latest reading.
-        if sums.last_key_value().is_some_and(|(_, (_, nodes))| *nodes < self.nodes.len()) {
+        if let Some(&last_ms) = sums.keys().next_back()
+            && self.nodes.iter().any(|(_, it)| !it.points.is_empty() && !it.points.contains_key(&last_ms))
+        {
             sums.pop_last();
         }
-        sums.iter().map(|(at_ms, (sum, _))| PointRow::new(*at_ms, sum)).collect()
+        sums.iter().map(|(at_ms, sum)| PointRow::new(*at_ms, sum)).collect()
     }
 }
 
@@ -212,11 +265,15 @@ impl NodeRow {
     fn new(node: &str, history: &NodeHistory) -> Self {
         Self {
             node: node.to_owned(),
-            requests: history.totals.iter().map(|(_, count)| count.requests).sum(),
+            requests: requests_in(&history.totals),
             busy_percent: history.busy_percent,
             disk_growth_bytes_per_hour: history.disk_growth_per_hour,
         }
     }
+}
+
+fn requests_in(totals: &[(Series, Count)]) -> u64 {
+    totals.iter().map(|(_, count)| count.requests).sum()
 }
 
 fn operations(totals: &BTreeMap<&Series, Count>) -> Vec<OperationRow> {

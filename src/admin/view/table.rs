@@ -11,7 +11,7 @@ use super::index::DefinitionView;
 use super::restore::RestoreView;
 use super::status::QuorumView;
 use super::tasks::stage_of;
-use super::units::duration;
+use super::units::{count, duration};
 use crate::answer::View;
 use crate::blocks::{Block, Grid};
 
@@ -42,6 +42,13 @@ pub struct TableView {
     pub ttl_attribute: Option<String>,
     /// Whether reads hide expired items that are not deleted yet.
     pub hides_expired: bool,
+    /// Whether the table cannot be dropped.
+    pub deletion_protection: bool,
+    /// How many days back the table can be restored, if it is archived.
+    pub recovery_days: Option<u16>,
+    /// Omitted if there are none.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub tags: BTreeMap<String, String>,
     /// The view type of the table's open stream. Only `describe` fills this in.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stream: Option<String>,
@@ -93,6 +100,9 @@ impl TableView {
             own_quorum: own.iter().filter(|(_, own)| own.is_some()).map(|(name, _)| (*name).to_owned()).collect(),
             ttl_attribute: table.settings.ttl_attribute.clone(),
             hides_expired: table.settings.later.hides_expired,
+            deletion_protection: table.settings.deletion_protected,
+            recovery_days: table.settings.later.archive.map(|archive| archive.days),
+            tags: table.settings.tags.clone(),
             indexes: indexes.map(|index| (index.name.clone(), DefinitionView::new(table, index))).collect(),
             stream: None,
             index_lag_s: BTreeMap::new(),
@@ -145,6 +155,17 @@ impl TableView {
         lines
     }
 
+    /// The lines that say what guards the table against a mistake, and its tags.
+    fn protection_lines(&self) -> impl Iterator<Item = (&'static str, String)> {
+        let deletion = format!("deletion protection is {}", if self.deletion_protection { "on" } else { "off" });
+        let recovery = match self.recovery_days {
+            Some(days) => format!("point-in-time recovery keeps {}", count(days.into(), "day")),
+            None => "point-in-time recovery is off".to_owned(),
+        };
+        let tags = self.tags.iter().map(|(name, value)| ("tag", format!("{name} = {value}")));
+        std::iter::once(("protection", format!("{deletion}; {recovery}"))).chain(tags)
+    }
+
     fn index_text(&self, name: &str, index: &DefinitionView) -> String {
         let lag = match self.index_lag_s.get(name) {
             None => String::new(),
@@ -190,7 +211,7 @@ impl View for TableView {
         let indexes = self.indexes.iter().map(|(name, index)| ("index", self.index_text(name, index)));
         let stream = self.stream.as_ref().map(|view| ("stream", format!("{view}; see `streams {}`", self.name)));
         let lines = lines.into_iter().chain(self.mode_lines()).chain(expiry).chain(stream).chain(indexes);
-        let lines = lines.chain(self.restore.iter().flat_map(RestoreView::lines));
+        let lines = lines.chain(self.protection_lines()).chain(self.restore.iter().flat_map(RestoreView::lines));
         vec![Block::fields(15, lines)]
     }
 }

@@ -285,7 +285,9 @@ impl View for TopPartitionsView {
                 percent(row.share_percent),
             ]);
         }
-        vec![grid.into(), Block::Line(format!("{:.1} requests for copies per second in all", self.requests_per_s))]
+        let total = format!("{:.1} requests for copies per second in all", self.requests_per_s);
+        let hint = "a partition that stands out without a hot key holds many busy keys, or the shard of a stream";
+        vec![grid.into(), Block::Line(total), Block::line(hint)]
     }
 }
 

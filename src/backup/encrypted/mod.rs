@@ -30,7 +30,8 @@ use super::files::{FileError, Files, KeyStanding};
 /// This plain file marks an encrypted location. It is stored before any other.
 pub(super) const MARKER: &str = "slipring-encrypted";
 
-const MAGIC: &[u8] = b"slipring-encrypted 1\n";
+/// Every encrypted file begins with this line.
+pub(super) const MAGIC: &[u8] = b"slipring-encrypted 1\n";
 
 /// What a file has before its stream.
 const PREAMBLE_BYTES: usize = MAGIC.len() + size_of::<KeyId>();

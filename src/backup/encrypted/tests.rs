@@ -65,7 +65,7 @@ proptest! {
         let stored = Folder::in_memory(Path::new("memory"), files.clone());
         let folder = Folder::in_memory(Path::new("memory"), files).with_encryption(&encryption(&[1])).unwrap();
         folder.put("file", &vec![7; length]).unwrap();
-        let mut file = stored.whole("file", u64::MAX).unwrap();
+        let mut file = stored.part("file", 0, 1 << 20).unwrap();
         let at = at.index(file.len());
         if is_cut { file.truncate(at) } else { file[at] ^= 1 }
         stored.delete("file").unwrap();

@@ -4,6 +4,7 @@ use std::io::ErrorKind;
 
 use slipring_messages::transfer::Transfer;
 
+use crate::files::KeyStanding;
 use crate::folder::{Folder, FolderError, TRANSFERS};
 
 const BEGUN: &str = ".begun";
@@ -62,13 +63,24 @@ impl Register {
         self.unowned.as_ref().map_or(Ok(None), |unowned| unowned.find(id))
     }
 
-    /// All transfers, oldest first.
+    /// All transfers, oldest first, except those that were recorded under a key which is gone.
     pub fn all(&self) -> Result<Vec<Transfer>, FolderError> {
         let names = self.folder.names()?;
         let ids = names.iter().filter_map(|name| u64::from_str_radix(name.strip_suffix(BEGUN)?, 16).ok());
-        let mut all: Vec<Transfer> = ids.filter_map(|id| self.find(id).transpose()).collect::<Result<_, _>>()?;
+        let mut all = Vec::new();
+        for id in ids {
+            match self.find(id) {
+                Err(_) if self.lacks_key_of(id) => {}
+                found => all.extend(found?),
+            }
+        }
         all.extend(self.unowned.as_deref().map(Self::all).transpose()?.unwrap_or_default());
         all.sort_by_key(|transfer| (transfer.began_ms, transfer.id));
         Ok(all)
+    }
+
+    fn lacks_key_of(&self, id: u64) -> bool {
+        let standing = |suffix| self.folder.key_standing(&format!("{id:016x}{suffix}"));
+        [BEGUN, ENDED].into_iter().any(|suffix| matches!(standing(suffix), KeyStanding::Missing(_)))
     }
 }

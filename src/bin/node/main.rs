@@ -4,6 +4,7 @@
 #[cfg(target_os = "linux")]
 mod allocator;
 mod certificates;
+mod check;
 mod databases;
 mod dynamodb_local;
 mod end_guard;
@@ -34,9 +35,8 @@ use slipring::console::simulator;
 use slipring::metrics::Metrics;
 use slipring::seed::{LambdaEndpoint, Seed, SeedTriggers};
 
-use certificates::Certificates;
 use dynamodb_local::LocalFlags;
-use log::{Log, LogError, complain, show};
+use log::{Log, LogError, complain};
 use process::Options;
 
 /// The exit code for a wrong argument or configuration, as for the other programs.
@@ -52,7 +52,7 @@ struct Arguments {
     /// The configuration file; without one the defaults hold.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Check the configuration, print what is in effect, and exit.
+    /// Check the configuration, also against the data directory, print what is in effect, and exit.
     #[arg(long)]
     check: bool,
     /// Run a single node for tests, which keeps its data in memory and loses it when it ends.
@@ -268,7 +268,7 @@ fn main() -> ExitCode {
         }
     };
     if arguments.check {
-        return check(&config);
+        return check::run(&config, arguments.in_memory);
     }
     let metrics = Metrics::new();
     let _log = match Log::start(&config, arguments.verbose, &metrics.process) {
@@ -316,18 +316,4 @@ fn warn_of_seed(warnings: &[String]) {
     for warning in warnings {
         complain(&format!("slipring-node: warning: --seed: {warning}"));
     }
-}
-
-/// Checks the certificate as a start would, and prints the configuration.
-fn check(config: &Config) -> ExitCode {
-    match Certificates::load(config).map(|certificates| certificates?.warning()) {
-        Err(error) => {
-            complain(&format!("slipring-node: {error}"));
-            return ExitCode::from(USAGE);
-        }
-        Ok(Some(warning)) => complain(&format!("slipring-node: warning: {warning}")),
-        Ok(None) => {}
-    }
-    show(&config.to_toml());
-    ExitCode::SUCCESS
 }

@@ -362,6 +362,9 @@ impl Opened {
         };
         let blueprint = self.blueprint(workers, local, founded, secret, guard);
         let view = Arc::new(blueprint.first_view()?);
+        if let (Some(directory), None) = (&self.directory, &blueprint.founded.joined) {
+            note_replicas(directory, &view);
+        }
         let (gate, is_open) = watch::channel(self.options.seed.is_none());
         let rollback_guard = recovery::open_disk(&blueprint, self.options.is_restored, rng().random()).await?;
         let mut rolled_back = pin!(rollback_guard.watch(Arc::clone(&blueprint.connected), metrics.clone()));
@@ -723,7 +726,7 @@ impl End {
 }
 
 /// Builds this node's identity from its configuration and its data directory.
-fn identity(config: &Config, directory: u64) -> Result<LocalIdentity, StartError> {
+pub fn identity(config: &Config, directory: u64) -> Result<LocalIdentity, StartError> {
     let member =
         Member { id: NodeId::new(&config.node.name)?, zone: config.node.zone.clone(), weight: config.node.weight };
     Ok(LocalIdentity {
@@ -745,14 +748,28 @@ fn stored_cluster(
     local: &LocalIdentity,
 ) -> Result<Option<FoundedCluster>, StartError> {
     let Some(bytes) = claimed.read_file(StateFile::Cluster)? else { return Ok(None) };
-    let path = config.node.data_dir.join("CLUSTER");
-    let founded: FoundedCluster =
-        serde_json::from_slice(&bytes).map_err(|source| StartError::DamagedClusterFile { path, source })?;
+    let founded = parse_cluster_file(config, &bytes)?;
     check_founded(local, &founded)?;
     // Any quorum will do, because only the shape of the ring is checked here.
     let one = Quorum::new(1, 1, 1).map_err(ViewError::from)?;
     founded.metadata(one).map_err(ViewError::from)?;
     Ok(Some(founded))
+}
+
+pub fn parse_cluster_file(config: &Config, bytes: &[u8]) -> Result<FoundedCluster, StartError> {
+    let path = config.node.data_dir.join("CLUSTER");
+    serde_json::from_slice(bytes).map_err(|source| StartError::DamagedClusterFile { path, source })
+}
+
+/// Leaves the cluster's N where `--check` finds it while the engine is locked. Only the node that
+/// has founded the cluster lacks it in its CLUSTER file.
+fn note_replicas(directory: &DataDirectory, view: &View) {
+    let file = view.quorum.n().to_string().into_bytes();
+    if directory.read_file(StateFile::Replicas).ok().flatten().as_ref() != Some(&file)
+        && let Err(error) = directory.write_file(StateFile::Replicas, &file)
+    {
+        warn!(%error, "--check will not notice a change of replication.n");
+    }
 }
 
 fn cluster_file(founded: &FoundedCluster) -> Result<Vec<u8>, std::io::Error> {

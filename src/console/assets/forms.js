@@ -150,6 +150,8 @@ async function open(opener) {
   // A confirmation that was typed for another subject must not count for this one.
   form.reset();
   if (subject instanceof HTMLInputElement) subject.value = opener.value;
+  const filled = form.elements.namedItem(opener.dataset.field ?? "");
+  if (filled instanceof HTMLInputElement) filled.value = opener.dataset.value ?? "";
   form.querySelector(".result")?.replaceChildren();
   const about = form.querySelector("[data-about]");
   about?.replaceChildren("Loading…");

@@ -2,8 +2,8 @@
 
 import { load, morph, one } from "./dom.js";
 
-/** A page without live content only checks that its node is there. */
-const PULSE_S = 3;
+/** Every page fetches at least the cluster's health this often. */
+const PULSE_S = 2;
 
 /** A node that takes longer than this to answer counts as gone until it does. */
 const SLOW_MS = 5000;
@@ -64,11 +64,16 @@ function showAge() {
 /** A hidden or paused page asks for nothing, so that it costs the node nothing. */
 async function poll() {
   const main = one(document, "#page", HTMLElement);
-  for (;;) {
-    const seconds = main.dataset.refresh;
-    await new Promise((resolve) => setTimeout(resolve, 1000 * Number(seconds ?? PULSE_S)));
+  for (let waited = PULSE_S; ; waited += PULSE_S) {
+    await new Promise((resolve) => setTimeout(resolve, 1000 * PULSE_S));
     if (document.hidden || isPaused || refreshing) continue;
-    await update(seconds ? (main.dataset.source ?? location.href) : "pulse");
+    const { refresh: seconds, source } = main.dataset;
+    const isDue = seconds !== undefined && waited >= Number(seconds);
+    // A whole page has the health in its header.
+    if (!isDue || source) await update("pulse");
+    if (!isDue || refreshing) continue;
+    waited = 0;
+    await update(source ?? location.href);
   }
 }
 

@@ -1,5 +1,6 @@
 // The node renders every page. These scripts only refresh it, and send its forms.
 
+import { startCharts } from "./charts.js";
 import { startForms } from "./forms.js";
 import { startFragments } from "./fragments.js";
 import { startItems } from "./items.js";
@@ -11,6 +12,7 @@ import { startToasts } from "./toasts.js";
 startForms();
 if (document.getElementById("toasts")) {
   startRefreshing();
+  startCharts();
   startToasts();
   startItems();
   startFragments();

@@ -6,6 +6,7 @@ use slipring_admin::view::units::shortened;
 
 use super::parts::{phrase, sentence};
 use super::words::explanation;
+use crate::console::fields::address;
 
 /// Longer output would freeze the browser.
 const TEXT_CHARS_MAX: usize = 500_000;
@@ -17,6 +18,17 @@ pub(crate) struct Rows<'a> {
     pub(crate) link: Option<&'a dyn Fn(&str) -> String>,
     /// Also gets the whole row, and returns its buttons.
     pub(crate) actions: Option<Actions<'a>>,
+}
+
+impl Rows<'_> {
+    /// Makes the first column lead to the pages of its nodes.
+    pub(crate) fn of_nodes() -> Self {
+        Self { link: Some(&address_of_node), actions: None }
+    }
+}
+
+fn address_of_node(node: &str) -> String {
+    address("node", &[("name", node)])
 }
 
 type Actions<'a> = &'a dyn Fn(&str, &[Cell]) -> Markup;

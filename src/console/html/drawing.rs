@@ -35,7 +35,7 @@ impl Axis {
 }
 
 /// Rounds up to 1, 2 or 5 times a power of ten.
-pub(crate) fn round_up(value: f64) -> f64 {
+fn round_up(value: f64) -> f64 {
     let power = 10_f64.powf(value.log10().floor());
     [1.0, 2.0, 5.0].map(|step| step * power).into_iter().find(|top| *top >= value).unwrap_or(10.0 * power)
 }

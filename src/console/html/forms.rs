@@ -32,6 +32,18 @@ pub(crate) fn opener(label: &str, dialog: &str, subject: &str) -> Markup {
     html! { button type="button" "data-opens"=(dialog) value=(subject) { (label) } }
 }
 
+/// Like [`opener`], for a dialog that destroys something.
+pub(crate) fn dangerous_opener(label: &str, dialog: &str, subject: &str) -> Markup {
+    html! { button.danger type="button" "data-opens"=(dialog) value=(subject) { (label) } }
+}
+
+/// Like [`opener`], and also fills in one field of the dialog.
+pub(crate) fn filling_opener(label: &str, dialog: &str, subject: &str, (field, value): (&str, &str)) -> Markup {
+    html! {
+        button type="button" "data-opens"=(dialog) value=(subject) "data-field"=(field) "data-value"=(value) { (label) }
+    }
+}
+
 pub(crate) fn hidden(name: &str, value: &str) -> Markup {
     html! { input type="hidden" name=(name) value=(value); }
 }

@@ -21,6 +21,7 @@ pub(super) fn in_place_of(command: &str, points_to_it: bool) -> Option<Markup> {
         ["links"] => link("links", "nodes#links"),
         ["metadata"] => link("metadata log", "nodes#metadata-log"),
         ["settings"] => link("page of settings", "settings"),
+        ["slow"] => link("slow requests", "history#slow-and-failed-requests"),
         ["hints"] => link("hints", "repair#hints"),
         ["repair", "status"] => link("comparisons", "repair#comparisons"),
         ["top", "nodes"] => link("load by node", "load"),
@@ -47,6 +48,16 @@ pub(super) fn explanation(column: &str) -> Option<&'static str> {
         "TAKEN OVER" => "A leader takes a partition over when it is first used, so an idle one is not counted there.",
         "OF MEAN" => "These requests are the reads and writes of a node's copies. One client request causes several.",
         "BUSY" => "Busy is the processor time of the last five minutes. 100 % is one core for each worker.",
+        "STAGE" => {
+            "A request can wait for its client's body, for admission, for a leader or its failover, for that leader's \
+             follower, or for a replica. Work is the node's own disk or processor."
+        }
+        "LONG WAITS" => {
+            "These waits took 50 ms or more, in the last five minutes. They show what a slow leader waits for."
+        }
+        "SCOPE" => {
+            "A fixed key keeps its first value, a cluster key must be equal on all members, and a node key may differ."
+        }
         "OUTCOME" => "A rejected request was invalid, or its condition did not hold. A failed one could not be served.",
         _ => return None,
     })

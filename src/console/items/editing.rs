@@ -95,6 +95,9 @@ pub(crate) async fn save(visit: &Visit) -> Result<Reply, Problem> {
     let (key, mut item) = draft(&table, &form)?;
     let ttl_ms = apply_ttl(&table, &form, &mut item, visit.state.now_ms())?;
     let line = put_line(&table, &key, &item, &put_options(&table, &form));
+    if ttl_ms.is_some() {
+        let _ = visit.authorize(&"POST /console/save", &[Action::EXPIRE_ITEM.on_table(table.name.as_str())])?;
+    }
     let page = item_address("item", &table, &key);
     let stored = Stored::read(&session, &table, key.clone()).await?;
     let is_seen = stored.tag() == form.text("seen");

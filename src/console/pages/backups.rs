@@ -10,7 +10,9 @@ use slipring_item::TableSchema;
 use slipring_messages::backup::ListBackups;
 
 use crate::console::html::blocks::{Rows, blocks};
-use crate::console::html::forms::{Dialog, button, field, flag, hidden, opener, select, subject};
+use crate::console::html::forms::{
+    Dialog, button, dangerous_opener, field, filling_opener, flag, hidden, opener, select, subject,
+};
 use crate::console::html::layout::Page;
 use crate::console::html::panel::Panel;
 use crate::console::html::parts::{empty, sentence};
@@ -39,13 +41,15 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
             @if is_admin {
                 (button("Verify", "backup verify", &[name]))
                 (opener("Restore", "restore", name))
-                (opener("Delete", "delete", name))
+                (dangerous_opener("Delete", "delete", name))
             }
         }
     };
     let of_archive = |table: &str, row: &[Cell]| {
+        // Several archives may have this name, and only the time tells them apart.
+        let last_span = row[3].text.rsplit_once(" to ").filter(|_| row[1].text != "on");
         html! {
-            (opener("Restore", "recover", table))
+            (filling_opener("Restore", "recover", table, ("--at", last_span.map_or("", |(_, until)| until))))
             (button("Verify", "archive verify", &[table]))
             @if row[1].text == "on" { (opener("Turn off", "archive-off", table)) }
         }
@@ -85,7 +89,7 @@ fn schedule(visit: &Visit, survey: Option<&Survey>) -> Markup {
         ));
     }
     rows.extend(settings.directory.as_ref().map(|directory| ("location", directory.display().to_string())));
-    let how = "the schedule is a setting of one node: `backup.interval_s = 3600` takes a backup every hour.";
+    let how = "the setting `backup.interval_s = 3600`, on all nodes, takes one backup every hour.";
     Panel::new("Schedule")
         .around(&html! { (blocks(&[Block::fields(0, rows)], Rows::default())) p.note { (sentence(how)) } })
 }

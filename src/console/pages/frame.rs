@@ -1,15 +1,11 @@
 //! The header, the navigation and the notices around each page of a node.
 
-use std::time::Duration;
-
 use maud::{Markup, html};
 
+use super::pulse::Pulse;
 use crate::console::html::layout::{Page, document, logo};
 use crate::console::html::parts::error;
 use crate::console::visit::{Problem, Visit};
-
-/// The links to other members may be this old.
-const PEERS_AGE_MAX: Duration = Duration::from_secs(10);
 
 /// The label and the address of each section, and whether it shows the whole cluster.
 const SECTIONS: [(&str, &str, bool); 12] = [
@@ -34,13 +30,14 @@ pub(crate) fn of_problem(problem: &Problem) -> Page {
     if is_transient { page.every(2) } else { page }
 }
 
-pub(crate) fn page(visit: &Visit, page: &Page, peers: &Markup) -> Markup {
+pub(crate) fn page(visit: &Visit, page: &Page, pulse: &Pulse) -> Markup {
     let config = &visit.state.parts.config;
     let body = html! {
         a.skip href="#page" { "Skip to the content" }
         header.top {
             a.brand href="./" { (logo()) "Slipring" }
             p.place { strong { (config.cluster.name) } " through " strong { (config.node.name) } }
+            (pulse.health)
             div.tools {
                 @if page.refresh_s.is_some() {
                     span #age { "live" }
@@ -65,7 +62,7 @@ pub(crate) fn page(visit: &Visit, page: &Page, peers: &Markup) -> Markup {
             div #toasts role="status" {}
             div #offline role="alert" hidden {
                 p { strong { "Node " (config.node.name) " does not answer." } " This page is " span #stale {} " old." }
-                (peers)
+                (pulse.peers)
             }
             div #signed-out role="alert" hidden {
                 p {
@@ -77,15 +74,4 @@ pub(crate) fn page(visit: &Visit, page: &Page, peers: &Markup) -> Markup {
         }
     };
     document(&format!("{} · {}", page.title, config.cluster.name), "console", &body)
-}
-
-/// The other members' consoles, which a page offers when its own node has died.
-pub(crate) async fn peers(visit: &Visit) -> Markup {
-    let survey = visit.survey(PEERS_AGE_MAX).await;
-    let consoles = survey.iter().flat_map(|survey| &survey.consoles);
-    html! {
-        div.live.tools #peers {
-            @for (node, url) in consoles.take(6) { a.button href={ (url) "/console/" } { "Open it on " (node) } }
-        }
-    }
 }

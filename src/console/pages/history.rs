@@ -10,7 +10,7 @@ use slipring_dynamo::history::intervals::Period;
 use crate::console::command_line::CommandLine;
 use crate::console::fields::address;
 use crate::console::html::blocks::{Rows, blocks};
-use crate::console::html::chart::{Charts, Series};
+use crate::console::html::chart::{Charts, Line, Measure};
 use crate::console::html::layout::Page;
 use crate::console::html::panel::Panel;
 use crate::console::html::parts::{sentence, time_of_day};
@@ -19,7 +19,9 @@ use crate::console::visit::{Problem, Visit};
 pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
     let period = Period::named(visit.query.text("last")).unwrap_or(Period::Hour);
     let table = visit.query.get("table");
-    let history = collect(&visit.session(), period, table).await?;
+    let session = visit.session();
+    let (history, slow) = tokio::join!(collect(&session, period, table), slow_requests(visit, &[]));
+    let history = history?;
     let (requests, all_events) = (history.requests(), history.events().0);
     let last = [("--last", period.name())];
     let line = CommandLine::new("history", table.as_slice(), &last);
@@ -31,10 +33,11 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
             }
         } }
         div.large-charts { (charts(visit, &history, &requests, &all_events)) }
+        @if table.is_none() { (slow) }
         (Panel::of("Events", CommandLine::new("events", &[], &last)).around(&events(visit, &all_events)))
         (Panel::of("Errors", line.clone()).around(&by_table(requests.by_error(usize::MAX), period)))
         (Panel::of("By table and operation", line.clone()).around(&by_table(requests.by_operation(), period)))
-        (Panel::of("By node", line).around(&blocks(&[requests.by_node()], Rows::default())))
+        (Panel::of("By node", line).around(&blocks(&[requests.by_node()], Rows::of_nodes())))
     };
     let page = Page::live("History", content).every(if period == Period::FiveMinutes { 2 } else { 10 });
     Ok(match table {
@@ -53,21 +56,36 @@ pub(super) fn by_table(grid: Block, period: Period) -> Markup {
 }
 
 pub(super) fn charts(visit: &Visit, history: &ClusterHistory, requests: &RequestsView, events: &[EventRow]) -> Markup {
-    let rates: [Series; 2] = [("reads", |it| Some(it.reads_per_s)), ("writes", |it| Some(it.writes_per_s))];
-    let errors: [Series; 2] = [("rejected", |it| Some(it.rejected_per_s)), ("failed", |it| Some(it.failed_per_s))];
-    let latency: [Series; 2] = match visit.query.get("table") {
+    let rates: [(&str, Measure); 2] = [("reads", |it| Some(it.reads_per_s)), ("writes", |it| Some(it.writes_per_s))];
+    let errors: [(&str, Measure); 2] =
+        [("rejected", |it| Some(it.rejected_per_s)), ("failed", |it| Some(it.failed_per_s))];
+    let latency: [(&str, Measure); 2] = match visit.query.get("table") {
         None => [("p50", |it| it.p50_ms), ("p99", |it| it.p99_ms)],
         Some(_) => [("mean", |it| it.mean_ms), ("slowest", |it| it.slowest_ms)],
     };
-    let charts = Charts { points: &requests.points, events, period: history.period, now_ms: visit.state.now_ms() };
+    let (points, by_node) = (&requests.points[..], history.points_by_node());
+    let charts = Charts { points, events, period: history.period, now_ms: visit.state.now_ms() };
+    let (tail, measure_of_tail) = latency[1];
     html! {
         div.charts #charts {
-            (charts.chart("Requests per second", rates))
-            (charts.chart("Latency in ms", latency))
-            (charts.chart_with_totals("Errors per second", errors, requests.rejected_and_failed()))
+            (charts.chart("Requests per second", &Line::pair(points, rates)))
+            (charts.chart("Latency in ms", &Line::pair(points, latency)))
+            (charts.chart_with_totals("Errors per second", &Line::pair(points, errors), requests.rejected_and_failed()))
+            @if by_node.len() > 1 {
+                @let all = Line::of_nodes(&by_node, |it| Some(it.reads_per_s + it.writes_per_s));
+                (charts.chart("Requests per second by node", &all))
+                (charts.chart(&format!("Latency by node ({tail}) in ms"), &Line::of_nodes(&by_node, measure_of_tail)))
+            }
             @for gap in history.gaps() { p.note { (sentence(&gap)) "." } }
         }
     }
+}
+
+/// Lists the slow and failed requests. Each leads to the page of the node that has held it up.
+pub(super) async fn slow_requests(visit: &Visit, options: &[(&str, &str)]) -> Markup {
+    Panel::of("Slow and failed requests", CommandLine::new("slow", &[], options))
+        .run_with(visit, Rows::of_nodes())
+        .await
 }
 
 /// Lists events, the latest first.

@@ -10,12 +10,11 @@ use slipring_item::expiry::attribute_expiry_ms;
 use slipring_item::vector::vector_in;
 use slipring_item::{Item, Key, KeyValue, TableSchema, VectorIndex};
 
-use super::frame;
 use crate::console::code::ApiRequest;
 use crate::console::command_line::CommandLine;
 use crate::console::fields::address;
 use crate::console::html::code::programs;
-use crate::console::html::forms::{field, opener};
+use crate::console::html::forms::{dangerous_opener, field};
 use crate::console::html::layout::Page;
 use crate::console::html::panel::Panel;
 use crate::console::html::parts::command;
@@ -77,7 +76,7 @@ fn key_of(visit: &Visit, table: &TableSchema) -> Result<Key, UsageError> {
 pub(crate) async fn show_replicas(visit: &Visit) -> Result<Reply, Problem> {
     let table = visit.session().served_table(visit.table()).await?;
     let replicas = replicas(visit, &table, &key_of(visit, &table)?).await;
-    Ok(reply::html(html! { (replicas) (frame::peers(visit).await) }))
+    Ok(reply::html(replicas))
 }
 
 async fn replicas(visit: &Visit, table: &TableSchema, key: &Key) -> Markup {
@@ -172,7 +171,7 @@ fn form(visit: &Visit, table: &TableSchema, stored: Option<&Stored<'_>>, draft: 
                     button.primary { "Save" }
                     @if let Some(stored) = stored.filter(|stored| !stored.siblings.is_empty()) {
                         a.button href={ (item_address("item", table, &stored.key)) "&duplicate=1" } { "Duplicate" }
-                        (opener("Delete", "delete", ""))
+                        (dangerous_opener("Delete", "delete", ""))
                     }
                 }
                 div.check { @if let Some(stored) = stored {

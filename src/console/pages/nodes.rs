@@ -6,7 +6,7 @@ use slipring_admin::blocks::Cell;
 use slipring_admin::commands::run::nodes;
 use slipring_admin::view::cluster::NodesView;
 
-use super::moves;
+use super::{moves, node};
 use crate::console::html::blocks::{Rows, blocks};
 use crate::console::html::forms::{Dialog, button, field, flag, opener, order, subject};
 use crate::console::html::layout::Page;
@@ -18,8 +18,9 @@ use crate::console::visit::{Problem, Visit};
 
 pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
     let (session, is_admin) = (visit.session(), visit.manages_cluster());
-    let (members, moves, links, metadata, security) = tokio::join!(
+    let (members, machines, moves, links, metadata, security) = tokio::join!(
         nodes(&session),
+        node::machines(&session),
         moves::panels(visit),
         Panel::of("Links", "links").run(visit),
         Panel::of("Metadata log", "metadata").run(visit),
@@ -37,11 +38,12 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
             }
         }
     };
-    let grid = blocks(&members.blocks(), Rows { link: None, actions: is_admin.then_some(&actions) });
+    let grid = blocks(&members.blocks(), Rows { actions: is_admin.then_some(&actions), ..Rows::of_nodes() });
     let content = html! {
         @if is_admin { (playground(visit, &members).await) }
         (Panel::of("Members", "nodes").tools(is_admin, opener("Join a node", "join", "")).around(&grid))
         (moves)
+        (machines)
         @if members.0.iter().any(|member| member.zone.is_some()) { (home(visit).await) }
         div.halves #details { (links) (metadata) }
         (security)

@@ -65,7 +65,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
         }
         (Panel::of("Recent events", "events --last 5m").tools(true, earlier)
             .around(&history::events(visit, &events[events.len().saturating_sub(ROWS_MAX)..])))
-        (Panel::of("Members", "nodes").around(&blocks(&nodes.blocks(), Rows::default())))
+        (Panel::of("Members", "nodes").around(&blocks(&nodes.blocks(), Rows::of_nodes())))
         (Panel::of("This node", "status").around(&blocks(&[Block::fields(0, status.facts())], Rows::default())))
     };
     Ok(Page::live("Overview", content))

@@ -10,7 +10,9 @@ use super::{sizes, stream};
 use crate::console::command_line::CommandLine;
 use crate::console::fields::address;
 use crate::console::html::blocks::Rows;
-use crate::console::html::forms::{Dialog, button, field, hidden, key_attribute, opener, select, subject};
+use crate::console::html::forms::{
+    Dialog, button, dangerous_opener, field, hidden, key_attribute, opener, select, subject,
+};
 use crate::console::html::layout::Page;
 use crate::console::html::panel::Panel;
 use crate::console::html::parts::sentence;
@@ -69,7 +71,11 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
         @if is_admin {
             (opener("Change replication", "alter", name))
             @if table.mode() == Mode::Lww { (opener("Convert to leader", "convert", name)) }
-            @if table != TableSchema::kv() { (opener("Drop", "drop", name)) }
+            @if table.settings.deletion_protected {
+                (button("Allow dropping", "alter --no-deletion-protection", &[name]))
+            } @else if table != TableSchema::kv() {
+                (button("Protect", "alter --deletion-protection", &[name]))
+                (dangerous_opener("Drop", "drop", name)) }
         }
     };
     let index_actions = |_: &str, row: &[Cell]| {
@@ -77,7 +83,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
         html! {
             (button("Verify", "index verify", &[name, index]))
             (button("Repair", "index repair", &[name, index]))
-            (opener("Drop", "drop-index", index))
+            (dangerous_opener("Drop", "drop-index", index))
         }
     };
     let index_tools = html! {
@@ -94,6 +100,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
     );
     let content = html! {
         p.back { a href="tables" { "← All tables" } }
+        p.note { "ARN: " code { "arn:aws:dynamodb:REGION:000000000000:table/" (name) } ", with any region" }
         (definition) (indexes) (expiry(&table, is_admin)) (stream) (triggers)
         @if is_admin { (table_dialogs(&table)) (index_dialogs(&table)) }
     };

@@ -29,6 +29,7 @@ const GRACE: Duration = Duration::from_secs(1);
 pub(crate) struct Occupant {
     number: u64,
     pub(crate) is_spare: bool,
+    pub(crate) is_encrypted: AtomicBool,
     state: Mutex<State>,
     /// Set if its key was refused, so that the connection must not stay open.
     is_unwanted: AtomicBool,
@@ -107,6 +108,7 @@ impl Slots {
             is_spare: self.served.len() >= self.max,
             state: Mutex::new(state),
             is_unwanted: AtomicBool::new(false),
+            is_encrypted: AtomicBool::new(false),
             displaced: Notify::new(),
         });
         let slots = if occupant.is_spare { &mut self.spare } else { &mut self.served };
@@ -192,6 +194,11 @@ pub(crate) struct Current {
 tokio::task_local! {
     /// The connection that the current task serves.
     pub(crate) static CURRENT: Current;
+}
+
+/// Whether the current request has arrived over TLS.
+pub(crate) fn is_encrypted() -> bool {
+    CURRENT.try_with(|current| current.occupant.is_encrypted.load(Ordering::Relaxed)).unwrap_or(false)
 }
 
 /// Counts the current request's connection for its verified key. `keys` is how many the node has.

@@ -344,7 +344,9 @@ async fn serve(
     [served, full, plain]: &[impl Service<Connection>; 3],
 ) {
     let address = stream.peer_addr().ok();
-    let Some(Accepted { stream, lacks_tls }) = begun(stream, site.admission.tls.as_ref(), slot).await else { return };
+    let Some(accepted) = begun(stream, site.admission.tls.as_ref(), slot).await else { return };
+    let Accepted { stream, lacks_tls, is_encrypted } = accepted;
+    slot.occupant.is_encrypted.store(is_encrypted, Ordering::Relaxed);
     let service = match (lacks_tls, slot.occupant.is_spare) {
         (true, _) => plain,
         (false, true) => full,
@@ -385,13 +387,13 @@ async fn begun(stream: StdStream, tls: Option<&TlsPort>, slot: &ConnectionSlot) 
     let accepted = async {
         let Some(tls) = tls else {
             stream.readable().await?;
-            return Ok(Accepted { stream: Box::new(watched(stream)), lacks_tls: false });
+            return Ok(Accepted { stream: Box::new(watched(stream)), lacks_tls: false, is_encrypted: false });
         };
-        let Accepted { stream, lacks_tls } = tls.accept_over(stream, watched).await?;
+        let Accepted { stream, lacks_tls, is_encrypted } = tls.accept_over(stream, watched).await?;
         // Only a read shows whether a request follows the handshake. Larger reads skip this buffer.
         let mut stream = BufReader::with_capacity(1, stream);
         stream.fill_buf().await?;
-        io::Result::Ok(Accepted { stream: Box::new(stream), lacks_tls })
+        io::Result::Ok(Accepted { stream: Box::new(stream), lacks_tls, is_encrypted })
     };
     tokio::select! {
         biased;

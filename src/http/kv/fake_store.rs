@@ -97,6 +97,7 @@ pub(super) fn open() -> (Shared, Door) {
         indexes: replica.clone().recipient(),
         backups: BackupRecipients {
             is_ready: true,
+            objects: None,
             start: unused.clone().recipient(),
             describe: unused.clone().recipient(),
             list: unused.clone().recipient(),

@@ -6,6 +6,7 @@ use slipring_actors::access::{AccessCheck, Attempt, Details, Refusal};
 
 use super::address::{self, Address};
 use super::failure::KvError;
+use super::parameters::PutParameters;
 use crate::dynamodb::signature::AccessKey;
 use crate::entrance::client_address;
 
@@ -30,7 +31,11 @@ impl<'a> Permit<'a> {
         if key.is_none() {
             return Ok(permit);
         }
-        let needs = [action_of(request, has_sort_key)?.on_table(table)];
+        let action = action_of(request, has_sort_key)?;
+        let mut needs = vec![action.on_table(table)];
+        if action == Action::PUT_ITEM && has_time_to_live(request) {
+            needs.push(Action::EXPIRE_ITEM.on_table(table));
+        }
         match check.authorize(permit.attempt(&needs, 1, &|| permit.details())) {
             Ok(_) => Ok(permit),
             Err(Refusal::Denied(denial)) => Err(KvError::AccessDenied(denial)),
@@ -54,6 +59,11 @@ impl<'a> Permit<'a> {
         let action = format!("{} /kv", self.request.method());
         Details { action, address: client_address(self.request), ..Details::default() }
     }
+}
+
+/// A put with malformed parameters is refused later.
+fn has_time_to_live(request: &HttpRequest) -> bool {
+    PutParameters::parse(request.query_string()).is_ok_and(|parameters| parameters.ttl_ms.is_some())
 }
 
 /// A search may read the whole table, whichever index it uses.

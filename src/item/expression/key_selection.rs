@@ -231,7 +231,10 @@ impl Step<'_> {
             Condition::Not(_) => Ok(vec![Interval::everything()]),
             Condition::Test(test) => {
                 let Some(tests) = self.alternatives(test) else { return Ok(vec![Interval::everything()]) };
+                // No key equals a value of another type, or lies in a range of such values.
+                let other_type = SelectionError::Value(KeyConditionError::ValueType);
                 let intervals = tests.into_iter().map(|test| self.interval(test));
+                let intervals = intervals.filter(|interval| interval.as_ref().err() != Some(&other_type));
                 Ok(union(intervals.collect::<Result<_, _>>()?))
             }
         }

@@ -53,6 +53,18 @@ impl KeySpan {
         Self { prefix: prefix.into(), from, to }
     }
 
+    /// Returns whether no key of a table can follow this whole key within the range.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn ends_with(&self, key: &[u8], descends: bool) -> bool {
+        match (descends, &self.from, &self.to) {
+            _ if self.prefix == key => true,
+            (true, Bound::Included(from), _) => from == key,
+            (false, _, Bound::Excluded(to)) => *to == prefix_successor(key.to_vec()),
+            _ => false,
+        }
+    }
+
     /// Returns whether `bytes` lie in the range.
     #[must_use]
     pub fn holds(&self, bytes: &[u8]) -> bool {

@@ -63,18 +63,22 @@ impl VectorIndex {
         }
     }
 
+    /// Whether an entry has this attribute beside its vector.
+    #[doc(hidden)]
+    pub fn projects(&self, table: &TableSchema, name: &str) -> bool {
+        let mut keys = [&table.partition_key].into_iter().chain(&table.sort_key).chain(self.search_attributes());
+        match &self.projection {
+            _ if name == self.attribute => false,
+            Projected::All => true,
+            Projected::Include(names) if names.iter().any(|included| included == name) => true,
+            Projected::Include(_) | Projected::KeysOnly => keys.any(|key| key.name == name),
+        }
+    }
+
     /// Returns what a search shows of an encoded item. The vector is left out unless `wanted` names
     /// it, and is then rounded as in the index.
     pub fn shown(&self, table: &TableSchema, item: &[u8], wanted: Option<&Projection>) -> Result<Bytes, CodecError> {
-        let is_projected = |name: &str| {
-            let mut keys = [&table.partition_key].into_iter().chain(&table.sort_key).chain(self.search_attributes());
-            match &self.projection {
-                Projected::All => true,
-                Projected::Include(names) if names.iter().any(|included| included == name) => true,
-                Projected::Include(_) | Projected::KeysOnly => keys.any(|key| key.name == name),
-            }
-        };
-        let others = Item::select_encoded(item, |name| name != self.attribute && is_projected(name))?;
+        let others = Item::select_encoded(item, |name| self.projects(table, name))?;
         let Some(wanted) = wanted else { return Ok(others) };
         if wanted.paths().iter().all(|path| path.root() != self.attribute) {
             return wanted.apply_to_encoded(&others);

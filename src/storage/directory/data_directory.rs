@@ -36,13 +36,21 @@ const PLAYGROUND: &str = "playground";
 pub enum StateFile {
     /// The cluster as this node last knew it.
     Cluster,
+    /// The cluster's N, on the node that has founded it.
+    Replicas,
 }
 
 impl StateFile {
     const fn name(self) -> &'static str {
         match self {
             Self::Cluster => "CLUSTER",
+            Self::Replicas => "REPLICAS",
         }
+    }
+
+    /// Reads the file in a data directory without its lock, so also beside a running node.
+    pub fn peek(self, root: &Path) -> Result<Option<Vec<u8>>, StateFileError> {
+        read_state_file(root, self)
     }
 }
 
@@ -127,6 +135,17 @@ impl DataDirectory {
             return Err(OpenError::OtherNode { path: root, found: identity.node, expected: node_name.to_owned() });
         }
         Ok(ClaimedDirectory { root, identity, fresh, lock })
+    }
+
+    /// Refuses another node's directory as [`claim`](Self::claim) would, but changes and locks
+    /// nothing.
+    pub fn check_owner(root: &Path, node_name: &str) -> Result<(), OpenError> {
+        match read_identity(root)? {
+            Some(Identity { node, .. }) if node != node_name => {
+                Err(OpenError::OtherNode { path: root.to_owned(), found: node, expected: node_name.to_owned() })
+            }
+            _ => Ok(()),
+        }
     }
 
     /// A random number that distinguishes this directory from all others, even of the same node.

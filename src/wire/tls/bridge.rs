@@ -46,7 +46,7 @@ impl Acceptor for TlsAcceptor {
 }
 
 async fn open(port: TlsPort, stream: TcpStream) -> io::Result<Box<dyn ByteStream>> {
-    let Accepted { mut stream, lacks_tls } = port.accept(stream).await?;
+    let Accepted { mut stream, lacks_tls, .. } = port.accept(stream).await?;
     if lacks_tls {
         // The connection ends whether or not the refusal arrives.
         let _ = accept(stream.as_mut(), None, |_| Err(Refusal::TlsRequired)).await;

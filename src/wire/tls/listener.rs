@@ -31,6 +31,7 @@ pub struct Accepted {
     pub stream: Box<dyn ByteStream>,
     /// Whether the protocol must refuse it, in words that its clients understand.
     pub lacks_tls: bool,
+    pub is_encrypted: bool,
 }
 
 impl TlsPort {
@@ -53,13 +54,13 @@ impl TlsPort {
         stream.set_nodelay(true)?;
         if first != [HANDSHAKE_RECORD] {
             self.plain.inc();
-            return Ok(Accepted { stream: Box::new(layer(stream)), lacks_tls: self.is_required });
+            return Ok(Accepted { stream: Box::new(layer(stream)), lacks_tls: self.is_required, is_encrypted: false });
         }
         let (from, server) = (stream.peer_addr()?, Arc::clone(&self.credentials.borrow().server));
         let stream = TlsAcceptor::from(server).accept(layer(stream)).await.inspect_err(|error| {
             self.failed.inc();
             debug!(%from, %error, "a TLS handshake failed");
         })?;
-        Ok(Accepted { stream: Box::new(stream), lacks_tls: false })
+        Ok(Accepted { stream: Box::new(stream), lacks_tls: false, is_encrypted: true })
     }
 }

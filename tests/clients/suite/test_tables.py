@@ -299,7 +299,7 @@ class ChangedTables(Case):
     def test_what_only_the_service_has_a_use_for_is_shown(self):
         name = self.new_table()
         units = {"MaxReadRequestUnits": 5, "MaxWriteRequestUnits": -1}
-        self.assertEqual(self.update(name, OnDemandThroughput=units)["OnDemandThroughput"], units)
+        self.assertEqual(self.update(name, OnDemandThroughput=units)["OnDemandThroughput"], {"MaxReadRequestUnits": 5})
         warm = {"ReadUnitsPerSecond": 12000, "WriteUnitsPerSecond": 4000}
         self.assertEqual(self.update(name, WarmThroughput=warm)["WarmThroughput"], {**warm, "Status": "ACTIVE"})
         self.assertEqual(self.update(name, SSESpecification={"Enabled": True})["SSEDescription"]["Status"], "ENABLED")

@@ -40,7 +40,7 @@ class Throughput(Case):
         table = self.client.describe_table(TableName=self.table)["Table"]
         for described, expected in ((table, of_table), (table["GlobalSecondaryIndexes"][0], of_its_index)):
             shown = {
-                parameter: {name: described[parameter][name] for name in names}
+                parameter: {name: value for name, value in described[parameter].items() if name in names}
                 for parameter, names in MEMBERS.items() if parameter in described
             }
             self.assertEqual(shown, expected)
@@ -57,7 +57,7 @@ class Throughput(Case):
         self.create("PROVISIONED", units((5, 6), warm=warm), units((20, 30), warm=warm))
         self.update(**BY_REQUEST, **units(on_demand=(1, 2)), **of_index(on_demand=(3, 4)))
         self.update(**units(on_demand=(None, 9)), **of_index(on_demand=(-1, None)))
-        self.assert_shown(units((0, 0), (1, 9), warm), units((0, 0), (-1, 4), warm))
+        self.assert_shown(units((0, 0), (1, 9), warm), units((0, 0), (None, 4), warm))
         self.update(BillingMode="PROVISIONED", **units((7, 8)), **of_index(provisioned=(9, 10)))
         self.assert_shown(units((7, 8), warm=warm), units((9, 10), warm=warm))
         self.update(**BY_REQUEST)

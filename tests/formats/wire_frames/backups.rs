@@ -13,7 +13,7 @@ use slipring::messages::LinkError;
 use slipring::messages::admin::AdminError;
 use slipring::messages::archive::{
     ArchivePresence, ArchiveSummary, ChangeLogError, ChangePage, FindArchive, ForgetChanges, ListArchives,
-    ListForeignArchives, LoggedChange, ReadChanges,
+    ListForeignArchives, ListUnreadableArchives, LoggedChange, ReadChanges,
 };
 use slipring::messages::backup::{
     BackupProgress, BackupSummary, BackupTask, DescribeBackupTask, FailureKind, HeldError, HeldSlice, HoldInstant,
@@ -85,6 +85,7 @@ pub fn folder_operations(records: &mut Records) {
     let name = || "nightly".to_owned();
     let unreadable = AdminError::BackupsUnreadable { reason: "the bucket is away".to_owned() };
     records.operation(&ListForeignBackups, &[(name(), "6f".to_owned())].into(), &[unreadable]);
+    records.operation(&ListUnreadableArchives, &vec!["why".to_owned()], &[AdminError::Stopping]);
     records.operation(&ListForeignArchives, &[(0xBEEF, "6f".to_owned())].into(), &[AdminError::Stopping]);
     let share = ShareBackupFolder { path: "/mnt/backups".to_owned(), is_used: true };
     records.operation(&share, &true, &[LinkError::Stopped]);

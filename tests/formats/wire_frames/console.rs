@@ -1,8 +1,10 @@
 //! A node's history, and the jobs of its console. Their fields are private, so they come from JSON.
 
+use serde_json::{from_value, json};
+use slipring::messages::LinkError;
 use slipring::messages::admin::AdminError;
 use slipring::messages::console::{JobReply, ReadJob};
-use slipring::messages::history::{NodeHistory, ReadHistory};
+use slipring::messages::history::{NodeHistory, ReadHistory, ReadKeptHistories, ReadSlowRequests, ShareReading};
 
 use super::Records;
 
@@ -25,6 +27,21 @@ pub fn operations(records: &mut Records) {
     let request: ReadHistory = serde_json::from_str(r#"{"period": "Day", "table": "t"}"#).expect("a request");
     let history: NodeHistory = serde_json::from_str(HISTORY).expect("a history");
     records.operation(&request, &history, &[AdminError::Stopping]);
+
+    let shared =
+        json!({"from": "n1", "at_ms": 1999, "measured_ms": 2000, "counts": history.totals, "latencies": {"40": 7}});
+    let shared: ShareReading = from_value(shared).expect("a request");
+    records.operation(&shared, &(), &[LinkError::TimedOut]);
+    let kept = ReadKeptHistories::new(vec![shared.from.clone()], request);
+    records.operation(&kept, &[(shared.from, history)].into(), &[AdminError::Stopping]);
+
+    let slow = json!({
+        "at_ms": 1000, "id": "1f", "operation": "PutItem", "table": "t", "status": 503, "error": "E", "took_ms": 800,
+        "waited_for": "n1", "stage": "leader", "stage_ms": 790,
+    });
+    let report =
+        json!({"requests": [slow], "waits": [{"peer": "n1", "stage": "leader", "count": 2, "longest_ms": 790}]});
+    records.operation(&ReadSlowRequests, &from_value(report).expect("a reply"), &[AdminError::Stopping]);
 
     let request = r#"{"key_id": "ops", "id": "1f.a", "part": {"Outcome": {"is_detailed": true}}}"#;
     let request: ReadJob = serde_json::from_str(request).expect("a request");

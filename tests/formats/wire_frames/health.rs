@@ -22,6 +22,8 @@ const ZONE_CODES: [WarningCode; 3] = [WarningCode::ZoneRisk, WarningCode::ZoneCh
 const FILE_CODES: [WarningCode; 2] = [WarningCode::FilesDiffer, WarningCode::KeyWithoutRole];
 const FLEET_CODES: [WarningCode; 3] =
     [WarningCode::StreamBehind, WarningCode::TombstonesKept, WarningCode::FewPartitions];
+const SETTING_CODES: [WarningCode; 3] =
+    [WarningCode::SettingsDiffer, WarningCode::SettingIgnored, WarningCode::BackupsStopped];
 const TROUBLE_CODES: [WarningCode; 3] =
     [WarningCode::RequestsFailing, WarningCode::RequestsSlow, WarningCode::DiskSlow];
 
@@ -31,9 +33,17 @@ pub fn operations(records: &mut Records) {
     replies.limit_bytes = 64;
     replies.used_bytes = Some(8);
     let mut report = HealthReport::default();
-    let later_codes =
-        [&RECOVERY_CODES[..], &TRIGGER_CODES, &SICKNESS_CODES, &ZONE_CODES, &FILE_CODES, &TROUBLE_CODES, &FLEET_CODES]
-            .concat();
+    let later_codes = [
+        &RECOVERY_CODES[..],
+        &TRIGGER_CODES,
+        &SICKNESS_CODES,
+        &ZONE_CODES,
+        &FILE_CODES,
+        &TROUBLE_CODES,
+        &FLEET_CODES,
+        &SETTING_CODES,
+    ]
+    .concat();
     let first_codes = WarningCode::ALL.iter().filter(|code| !later_codes.contains(code));
     report.warnings = first_codes.map(|code| code.says("why")).collect();
     report.memory.budget_bytes = 512;
@@ -41,6 +51,8 @@ pub fn operations(records: &mut Records) {
     records.operation(&DescribeHealth, &report, &[AdminError::Stopping]);
     report.warnings = FLEET_CODES.iter().map(|code| code.says("why")).collect();
     records.another_answer(&DescribeHealth, "fleet", &report);
+    report.warnings = SETTING_CODES.iter().map(|code| code.says("why")).collect();
+    records.another_answer(&DescribeHealth, "settings", &report);
     report.warnings = RECOVERY_CODES.iter().map(|code| code.says("why")).collect();
     records.another_answer(&DescribeHealth, "recovery", &report);
     report.warnings = TRIGGER_CODES.iter().map(|code| code.says("why")).collect();

@@ -162,6 +162,11 @@ const NUMBERS: &[(&str, u16)] = &[
     ("SiftRanges", 206),
     ("SiftIndex", 207),
     ("SurveyPartitions", 208),
+    ("DescribeConfiguration", 209),
+    ("ListUnreadableArchives", 210),
+    ("ShareReading", 211),
+    ("ReadKeptHistories", 212),
+    ("ReadSlowRequests", 213),
 ];
 
 const FRAME_MAX_BYTES: usize = 1 << 20;

@@ -3,7 +3,7 @@
 use serde_json::{from_value, json};
 use slipring::messages::admin::AdminError;
 use slipring::messages::metadata::{ChangeError, Propose};
-use slipring::messages::settings::{ChangeSetting, ChangeSettingError, DescribeSettings};
+use slipring::messages::settings::{ChangeSetting, ChangeSettingError, DescribeConfiguration, DescribeSettings};
 use slipring::metadata::Command;
 
 use super::Records;
@@ -24,6 +24,9 @@ pub fn operations(records: &mut Records) {
     let value = json!({"number": 2_048, "text": "2KiB"});
     let rows = json!([{"name": name(), "value": value, "is_set": true, "definition": definition}]);
     records.operation(&DescribeSettings, &from_value(rows).expect("a reply"), &[AdminError::Stopping]);
+
+    let keys = json!([{"name": "node.workers", "scope": "node", "value": "2", "is_default": false}]);
+    records.operation(&DescribeConfiguration, &from_value(keys).expect("a reply"), &[AdminError::Stopping]);
 
     let command = Command::ChangeSetting { name: name(), value: Some(2_048) };
     records.another("change-setting", &Propose { deadline: None, number: 5, command });

@@ -8,7 +8,8 @@ use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
 use crate::security::roles::write_beside;
-use crate::support::cluster::{Cluster, Node, ask, refusal};
+use crate::support::cluster::{Cluster, Node, admin, ask, refusal};
+use crate::support::dynamodb::Connection;
 
 fn key(digit: char) -> String {
     digit.to_string().repeat(64)
@@ -89,6 +90,105 @@ fn a_new_cluster_restores_a_folder_after_a_rotation() {
     for path in files(folder.path()).iter().filter(|path| !is_marker(path) && path.extension().is_some()) {
         assert!(std::fs::read(path).unwrap().starts_with(b"slipring-encrypted 1\n"), "{path:?}");
     }
+}
+
+#[test]
+fn an_archive_whose_key_is_missing_is_named_and_no_older_one_stands_in_for_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let cluster = started_in(folder.path(), "a");
+    let node = &cluster.nodes[0];
+    fill(node);
+    ask(node, &["archive", "off", "orders"]);
+    write_beside(node, "backup-keys", &key_file("ba"));
+    node.wait_until("has both keys", || key_ids(node).len() == 2);
+    ask(node, &["archive", "on", "orders"]);
+    let missing = key_ids(node)[0].as_str().unwrap().to_owned();
+    drop(cluster);
+
+    let successor = started_in(folder.path(), "a");
+    let node = &successor.nodes[0];
+    let notes = |command: &[&str]| String::from_utf8(admin(node, command).stderr).unwrap();
+    assert!(notes(&["archive", "list"]).contains(&missing));
+    let (_, said) = refusal(node, &["restore", "orders", "--as", "orders"]);
+    assert!(said.contains("may be the newest") && said.contains(&missing), "{said}");
+    let until = ask(node, &["archive", "list"])[0]["spans"][0]["until"].as_str().unwrap().to_owned();
+    assert!(notes(&["restore", "orders", "--at", &until, "--as", "older"]).contains(&missing));
+    assert_eq!(ask(node, &["count", "older"])["items"], 1);
+}
+
+#[test]
+fn encrypted_files_are_known_without_their_marker() {
+    let folder = tempfile::tempdir().unwrap();
+    fill(&started_in(folder.path(), "a").nodes[0]);
+    let marker = folder.path().join("slipring-encrypted");
+    std::fs::remove_file(&marker).unwrap();
+
+    let keyless = started_in(folder.path(), "");
+    for command in [["backup", "verify", "first"], ["backup", "create", "plain"]] {
+        let (_, said) = refusal(&keyless.nodes[0], &command);
+        assert!(said.contains("is encrypted: set backup.encryption_key_file"), "{said}");
+    }
+    let cluster = started_in(folder.path(), "a");
+    ask(&cluster.nodes[0], &["backup", "restore", "first"]);
+    assert_eq!(ask(&cluster.nodes[0], &["count", "orders"])["items"], 1);
+    ask(&cluster.nodes[0], &["backup", "create", "second"]);
+    assert!(marker.exists());
+}
+
+#[test]
+fn exports_are_listed_after_the_key_of_an_older_one_has_gone() {
+    let folder = tempfile::tempdir().unwrap();
+    let cluster = started_in(folder.path(), "a");
+    let node = &cluster.nodes[0];
+    let call = |operation, request| Connection::open(&node.http).unwrap().ask(operation, &request).unwrap().json();
+    let export = |table: &str| {
+        ask(node, &["create", table, "--key", "id", "--mode", "leader"]);
+        ask(node, &["archive", "on", table]);
+        let begun = call("ExportTableToPointInTime", json!({"TableArn": table, "S3Bucket": "exports"}));
+        let arn = begun["ExportDescription"]["ExportArn"].clone();
+        let status = || call("DescribeExport", json!({"ExportArn": arn}))["ExportDescription"]["ExportStatus"].take();
+        node.wait_until("has exported", || status() == "COMPLETED");
+        arn
+    };
+    let (older, old_key) = (export("before"), key_ids(node).remove(0));
+    write_beside(node, "backup-keys", &key_file("b"));
+    node.wait_until("has the new key", || key_ids(node)[0] != old_key);
+    let newer = export("after");
+    let listed = call("ListExports", json!({}))["ExportSummaries"].take();
+    assert_eq!(Vec::from_iter(listed.as_array().expect("a list").iter().map(|it| &it["ExportArn"])), [&newer]);
+    let described = call("DescribeExport", json!({"ExportArn": older})).to_string();
+    assert!(described.contains(old_key.as_str().unwrap()), "{described}");
+}
+
+#[test]
+fn a_member_that_encrypts_with_another_key_is_named() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut cluster = Cluster::prepare(3, &[("backup.directory", &format!("{:?}", folder.path()))]);
+    for (node, digits) in cluster.nodes.iter_mut().zip(["ba", "ba", "ab"]) {
+        let file = write_beside(node, &format!("{}-keys", node.name), &key_file(digits));
+        node.set("backup.encryption_key_file", &file);
+    }
+    cluster.start_all();
+    let node = &cluster.nodes[0];
+    let warns = || ask(node, &["status"])["warnings"].to_string().contains("encrypts backups is different on n2");
+    node.wait_until("warns", warns);
+    write_beside(node, "n2-keys", &key_file("ba"));
+    node.wait_until("is content", || !warns());
+}
+
+#[test]
+fn a_restore_of_an_empty_successor_says_how_to_get_the_dropped_table_back() {
+    let folder = tempfile::tempdir().unwrap();
+    let cluster = started_in(folder.path(), "");
+    let node = &cluster.nodes[0];
+    fill(node);
+    ask(node, &["drop", "orders", "--confirm", "orders"]);
+    ask(node, &["create", "orders", "--key", "id", "--mode", "leader"]);
+    ask(node, &["archive", "on", "orders"]);
+    let said = String::from_utf8(admin(node, &["restore", "orders", "--as", "empty"]).stderr).unwrap();
+    let advice =
+        said.split('`').find(|part| part.starts_with("restore orders --at")).unwrap_or_else(|| panic!("{said}"));
+    assert_eq!(ask(node, &Vec::from_iter(advice.split(' ')))["items"], 1);
 }
 
 #[test]

@@ -87,8 +87,15 @@ mod needs_chromium {
     }
 
     mod alone {
-        use super::{node, passes};
+        use super::{in_a_playground, node, passes};
         use crate::console::simulator::Served;
+
+        #[test]
+        #[ignore = "needs Chromium, Node.js 20 and packages from npm"]
+        fn an_incident() {
+            // Its limit of five seconds needs the cores for itself.
+            in_a_playground("incident.test.js");
+        }
 
         #[test]
         #[ignore = "needs Chromium, Node.js 20 and packages from npm"]

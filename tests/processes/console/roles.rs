@@ -61,7 +61,7 @@ fn every_address_needs_its_role_and_its_table() {
             "" | "ring" | "nodes" | "load" | "repair" | "backups" | "settings" | "history" | "restorable" => {
                 ("read", Reach::AllTables)
             }
-            "simulator" | "simulate" | "simulation" => ("read", Reach::AllTables),
+            "node" | "simulator" | "simulate" | "simulation" => ("read", Reach::AllTables),
             "playground" => ("admin", Reach::AllTables),
             _ => panic!("/console/{path} has no rule here"),
         };

@@ -206,3 +206,39 @@ fn a_page_does_not_go_on_in_a_later_table_of_the_same_name() {
     assert_refused(&songs.call("ExecuteStatement", &request), "its table was dropped");
     assert_eq!(songs.names("songs", 1), "");
 }
+
+#[test]
+fn a_key_of_another_type_finds_nothing() {
+    let songs = Songs::start();
+    for rest in ["artist = 1", "artist = true AND n > 0", "artist = 'a' AND n = '1'"] {
+        assert_eq!(songs.run(&format!("SELECT name FROM songs WHERE {rest}")), json!({"Items": []}), "{rest}");
+    }
+    let mixed = songs.run("SELECT name FROM songs WHERE artist IN [1, 'b'] AND n = 2");
+    assert_eq!(mixed["Items"], json!([{"name": {"S": "b2"}}]));
+}
+
+#[test]
+fn a_select_ends_with_the_last_key_that_it_can_have_and_pays_for_each_key_once() {
+    let songs = Songs::start();
+    let pages = |rest: &str, limit: u32| {
+        let statement = format!("SELECT name FROM songs WHERE artist = 'a' AND {rest}");
+        let mut request =
+            json!({"Statement": statement, "Limit": limit, "ConsistentRead": true, "ReturnConsumedCapacity": "TOTAL"});
+        let mut sizes = Vec::new();
+        loop {
+            let mut page = songs.call("ExecuteStatement", &request);
+            assert_eq!(page["ConsumedCapacity"]["CapacityUnits"], 1.0, "{rest}");
+            sizes.push(page["Items"].as_array().expect("items").len());
+            request["NextToken"] = page["NextToken"].take();
+            if request["NextToken"].is_null() {
+                return sizes;
+            }
+        }
+    };
+    assert_eq!(pages("n = 1", 1), [1]);
+    assert_eq!(pages("n IN [1, 10]", 1), [1, 1]);
+    assert_eq!(pages("n BETWEEN 1 AND 2", 2), [2]);
+    assert_eq!(pages("n >= 2 ORDER BY n DESC", 2), [2]);
+    // A key between 2 and 3 could follow.
+    assert_eq!(pages("n < 3", 2), [2, 0]);
+}

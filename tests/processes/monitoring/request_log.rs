@@ -164,7 +164,57 @@ fn a_slow_request_is_logged_but_a_long_poll_is_not() {
     // The time between the head and the body is the subject here.
     std::thread::sleep(Duration::from_millis(300));
     connection.send("{}").expect("it is sent");
-    assert_eq!(line_of(node, &connection.read().expect("an answer"))["message"], "a request was slow");
+    let line = line_of(node, &connection.read().expect("an answer"));
+    assert_eq!([&line["message"], &line["stage"]], ["a request was slow", "client"]);
     assert!(lines(node).iter().all(|line| line["id"] != poll.headers["x-slipring-trace"]));
     assert!(node.metric_sum("slipring_slow_requests_total") >= 1.0);
+}
+
+#[test]
+fn a_put_that_waits_for_a_stalled_leader_names_it_in_the_log_and_in_the_list() {
+    let cluster = Cluster::start_with(3, &[JSON, ("log.slow_request_ms", "400")]);
+    let (node, stalled) = (&cluster.nodes[0], &cluster.nodes[2]);
+    create_table(&node.http, "orders");
+    let is_led_there = |key: &String| ask(node, &["where", "orders", key])["leadership"]["leader"] == "n2";
+    let mut key = None;
+    node.wait_until("knows a key that n2 leads", || {
+        key = (0..20).map(|number| format!("{MARK}{number}")).find(is_led_there);
+        key.is_some()
+    });
+    let put = json!({"TableName": "orders", "Item": {"id": {"S": key}}});
+    send(node, "PutItem", "", &put);
+
+    stalled.hang();
+    let answer = std::thread::scope(|scope| {
+        let answer = scope.spawn(|| send(node, "PutItem", "", &put));
+        // The length of the stall is the subject here.
+        std::thread::sleep(Duration::from_millis(800));
+        stalled.go_on();
+        answer.join().expect("an answer")
+    });
+    let line = line_of(node, &answer);
+    assert_eq!(json!([line["waited_for"], line["stage"]]), json!(["n2", "leader"]), "{line}");
+    let slow = ask(&cluster.nodes[1], &["slow", "--node", "n2", "--id", &answer.headers["x-amzn-requestid"]]);
+    let listed = &slow["requests"][0];
+    assert_eq!(json!([listed["node"], listed["waited_for"], listed["table"]]), json!(["n0", "n2", "orders"]), "{slow}");
+    assert!(!slow.to_string().contains(MARK) && node.metric_sum("slipring_long_waits_total") >= 1.0);
+}
+
+#[test]
+fn the_requests_of_a_killed_node_stay_in_the_history() {
+    let mut cluster = Cluster::start(3);
+    cluster.wait_for_feature_level();
+    create_table(&cluster.nodes[0].http, "orders");
+    (0..7).for_each(|_| drop(send(&cluster.nodes[2], "PutItem", "", &marked_put())));
+    let puts = |node: &Node| {
+        let history = ask(node, &["history", "orders", "--last", "5m"]);
+        let mut operations = history["operations"].as_array().expect("a list").iter();
+        operations.find(|row| row["operation"] == "PutItem").map(|row| row["requests"].clone())
+    };
+    cluster.nodes[0].wait_until("counts the puts", || puts(&cluster.nodes[0]) == Some(json!(7)));
+    cluster.kill(&[2]);
+    assert_eq!(puts(&cluster.nodes[0]), Some(json!(7)));
+    cluster.nodes[2].start();
+    cluster.wait_until_connected();
+    assert_eq!(puts(&cluster.nodes[2]), Some(json!(7)));
 }

@@ -7,9 +7,9 @@ use super::roles::{
     SECRET, arn, audit_record, call, is_denied, parameters, signed, started_with, statements, write_beside,
 };
 use crate::console::{self, roles::sign_in, run, visit};
-use crate::support::cluster::{Cluster, Node, ask, refusal};
+use crate::support::cluster::{Cluster, Node, ask, lease_port_range, refusal};
 
-/// An action, and the end of an ARN or `*`.
+/// An action, and the end of a table's ARN, a whole ARN in S3, or `*`.
 type Pair = (&'static str, String);
 
 fn on(action: &'static str, rest: &str) -> Pair {
@@ -17,8 +17,12 @@ fn on(action: &'static str, rest: &str) -> Pair {
 }
 
 fn statement(effect: &str, (action, resource): &Pair) -> Value {
-    let resource = resource.strip_prefix("table/").map_or("*".to_owned(), arn);
-    json!({"Effect": effect, "Action": format!("dynamodb:{action}"), "Resource": resource})
+    let resource = resource.strip_prefix("table/").map_or(resource.clone(), arn);
+    json!({"Effect": effect, "Action": full_name(action), "Resource": resource})
+}
+
+fn full_name(action: &str) -> String {
+    if action.contains(':') { action.to_owned() } else { format!("dynamodb:{action}") }
 }
 
 fn policy(statements: &[Value]) -> String {
@@ -55,8 +59,9 @@ fn try_each_pair<T: std::fmt::Debug>(cases: &[(T, Vec<Pair>)], denial: impl Fn(&
         for (at, (action, resource)) in pairs.iter().enumerate() {
             let key = format!("{list}-{at}");
             let said = denial(node, &key, case).unwrap_or_else(|| panic!("{case:?} runs without {action}"));
-            assert!(said.contains(&format!("dynamodb:{action} on resource: {resource} because")), "{case:?}: {said}");
-            audit_record(node, &json!({"key": key, "needed": format!("dynamodb:{action} on {resource}")}));
+            let action = full_name(action);
+            assert!(said.contains(&format!("{action} on resource: {resource} because")), "{case:?}: {said}");
+            audit_record(node, &json!({"key": key, "needed": format!("{action} on {resource}")}));
         }
     }
     assert_eq!(state(), before);
@@ -67,7 +72,7 @@ fn try_each_pair<T: std::fmt::Debug>(cases: &[(T, Vec<Pair>)], denial: impl Fn(&
 
 fn restoring(action: &'static str, source: &str) -> Vec<Pair> {
     let to_fill = ["GetItem", "PutItem", "UpdateItem", "DeleteItem", "Query", "Scan", "BatchWriteItem"];
-    [on(action, source), on(action, "other")].into_iter().chain(to_fill.map(|action| on(action, "other"))).collect()
+    [on(action, source)].into_iter().chain(to_fill.map(|action| on(action, "other"))).collect()
 }
 
 /// Returns requests of an operation on the table `mine`, each with its pairs.
@@ -75,11 +80,15 @@ fn requests(operation: Operation) -> Vec<(Value, Vec<Pair>)> {
     let (name, mut request) = (operation.name(), parameters(operation, "mine"));
     let key = json!({"id": {"S": "a"}});
     let pairs = match operation {
-        // They need a role, as another test shows.
-        Operation::ExportTableToPointInTime | Operation::ImportTable => return Vec::new(),
-        Operation::ListTables | Operation::DescribeLimits | Operation::DescribeEndpoints => {
-            vec![(name, "*".to_owned())]
+        Operation::ExportTableToPointInTime => {
+            request["S3Prefix"] = json!("job");
+            vec![on(name, "mine"), ("s3:PutObject", "arn:aws:s3:::bucket/job/*".to_owned())]
         }
+        Operation::ImportTable => vec![on(name, "mine"), ("s3:GetObject", "arn:aws:s3:::bucket/*".to_owned())],
+        Operation::DescribeLimits | Operation::DescribeEndpoints => vec![(name, "*".to_owned())],
+        Operation::ListTables => vec![on(name, "*")],
+        Operation::ListStreams => vec![on(name, "mine/stream/*")],
+        Operation::ListBackups => vec![on(name, "mine/backup/*")],
         Operation::Query | Operation::Scan => {
             let mut of_index = request.clone();
             (of_index["IndexName"], of_index["TableName"]) = (json!("by-day"), json!(arn("mine")));
@@ -192,10 +201,76 @@ fn a_denied_scan_shows_no_item_on_the_page_and_no_policy_reaches_the_cluster() {
     let of_mine = visit(node, ("GET", "items?table=mine"), &sign_in(node, "0-0"), &[]).body;
     assert!(page("0").contains("kept") && !page("0-0").contains("kept") && !of_mine.contains("kept"));
     assert!(console::roles::is_denied(&run(node, &sign_in(node, "0-0"), "status")));
-    for operation in [Operation::ExportTableToPointInTime, Operation::ImportTable] {
-        let answer = call(node, "0-0", operation.name(), &parameters(operation, "other"));
-        assert!(answer.body.contains("needs a role on all tables"), "{answer:?}");
+}
+
+#[test]
+fn no_policy_reaches_the_backups_of_the_cluster() {
+    let everything = policy(&[json!({"Effect": "Allow", "Action": "*", "Resource": "*"})]);
+    let folder = tempfile::tempdir().unwrap();
+    let key_file = super::write_private(folder.path(), "bucket-key", "id secret\n");
+    // The requests are refused before the node would call that address.
+    let unused = lease_port_range(1);
+    let endpoint = format!("\"http://127.0.0.1:{}\"", unused[0].port);
+    let settings = [
+        ("backup.directory", "\"s3://bucket/cluster\""),
+        ("backup.s3_endpoint", &endpoint),
+        ("backup.s3_key_file", &key_file),
+    ];
+    let cluster =
+        started_with(&format!("job {SECRET} policy=all.json\n"), &[("all.json".into(), everything)], &settings);
+    let mut export = parameters(Operation::ExportTableToPointInTime, "mine");
+    export["S3Prefix"] = json!("cluster/archives");
+    let import = parameters(Operation::ImportTable, "copy");
+    for (operation, request) in [("ExportTableToPointInTime", export), ("ImportTable", import)] {
+        let answer = call(&cluster.nodes[0], "job", operation, &request);
+        assert!(is_denied(&answer) && answer.body.contains("overlaps the backups"), "{answer:?}");
     }
+}
+
+#[test]
+fn tags_and_a_time_to_live_need_no_grant_but_yield_to_a_deny() {
+    let lists = [
+        vec![on("CreateTable", "tagged"), on("PutItem", "mine"), on("DescribeTable", "mine"), on("GetItem", "mine")],
+        vec![on("TagResource", "tagged"), on("DeleteItem", "mine")],
+    ];
+    let cluster = started(&lists);
+    let node = &cluster.nodes[0];
+    let mut create = parameters(Operation::CreateTable, "tagged");
+    create["Tags"] = json!([{"Key": "owner", "Value": "billing"}]);
+    assert!(is_denied(&call(node, "1-0", "CreateTable", &create)));
+    assert_eq!(call(node, "0", "CreateTable", &create).status, 200);
+
+    for (key, is_denied) in [("1-1", true), ("0", false)] {
+        let cookie = sign_in(node, key);
+        let by_command = run(node, &cookie, "put mine b {} --ttl 60");
+        let editor = visit(node, ("GET", "item?table=mine&key=a"), &cookie, &[]).body;
+        let binding = editor.split(r#"name="binding" value=""#).nth(1).and_then(|rest| rest.split('"').next());
+        let form = [("json", r#"{"id": "c"}"#), ("ttl", "60"), ("binding", binding.expect("the table's id"))];
+        let by_editor = visit(node, ("POST", "save?table=mine"), &cookie, &form);
+        let by_kv = signed(&node.http, key, ("PUT", "/kv/mine/d?ttl_ms=60000"), "", "{}");
+        assert_eq!([by_command, by_editor, by_kv].map(|answer| answer.status == 403), [is_denied; 3], "{key}");
+    }
+}
+
+#[test]
+fn access_answers_for_the_streams_and_backups_of_a_table() {
+    let cluster = started(&[vec![on("DescribeStream", "mine/stream/*")], vec![on("DeleteBackup", "mine")]]);
+    let verdict = |key, action| {
+        let verdict = ask(&cluster.nodes[0], &["access", key, action, "mine"]);
+        json!([verdict["allowed"], verdict["resource"]])
+    };
+    assert_eq!(verdict("0", "DescribeStream"), json!([true, "table/mine/stream/*"]));
+    assert_eq!(verdict("1-0", "DeleteBackup"), json!([true, "table/mine/backup/*"]));
+    assert_eq!(verdict("1", "DeleteBackup"), json!([false, "table/mine/backup/*"]));
+}
+
+#[test]
+fn a_second_role_on_a_line_is_named_by_the_check_and_by_status() {
+    let cluster = started_with(&format!("shop {SECRET} write mine read other\n"), &[], &[]);
+    let (node, warning) = (&cluster.nodes[0], "`read` counts as the name of a table");
+    assert!(ask(node, &["status"])["warnings"].to_string().contains(warning));
+    let checked = node.command().arg("--check").output().unwrap();
+    assert!(checked.status.success() && String::from_utf8_lossy(&checked.stderr).contains(warning), "{checked:?}");
 }
 
 #[test]

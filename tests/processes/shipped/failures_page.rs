@@ -1,4 +1,9 @@
-//! The procedures of `docs/operate/failures.md` work as they are printed.
+//! The procedures of `docs/operate/failures.md`, and of the pages to which it leads, work as they
+//! are printed.
+
+use std::time::Duration;
+
+use serde_json::Value;
 
 use crate::support::cluster::{Cluster, FEW_PARTITIONS, PRODUCTION_TIMEOUT, admin, ask, refusal};
 use crate::support::dynamodb::{create_table, item};
@@ -31,7 +36,18 @@ fn add_waiting_node(cluster: &mut Cluster) -> usize {
 /// Runs the commands of a section. The nodes that they start end with the terminal.
 fn follow(cluster: &Cluster, heading: &str) -> Terminal {
     let page = read("docs/operate/failures.md");
-    let section = page.split("\n## ").find(|section| section.starts_with(heading)).expect("the section");
+    follow_text(cluster, page.split("\n## ").find(|section| section.starts_with(heading)).expect("the section"))
+}
+
+/// Runs the commands above the first heading of a page.
+fn follow_opening(cluster: &Cluster, name: &str) -> Terminal {
+    let page = read(&format!("docs/operate/{name}"));
+    follow_text(cluster, page.split("\n## ").next().unwrap_or_default())
+}
+
+fn follow_text(cluster: &Cluster, text: &str) -> Terminal {
+    let steps = steps(text);
+    assert!(!steps.is_empty(), "the text has lost its commands");
     let mut terminal = Terminal::open(cluster.nodes.iter().map(|node| (node.bridge.clone(), node.http.clone())));
     if let [a, _, c, ..] = &cluster.nodes[..] {
         let settings = [
@@ -47,7 +63,7 @@ fn follow(cluster: &Cluster, heading: &str) -> Terminal {
         terminal.redirect("c.toml", &file.to_string_lossy());
         terminal.redirect("/var/lib/slipring/data", &c.data_dir.to_string_lossy());
     }
-    terminal.follow(&steps(section)).unwrap_or_else(|failure| panic!("{failure}"));
+    terminal.follow(&steps).unwrap_or_else(|failure| panic!("{failure}"));
     terminal
 }
 
@@ -98,8 +114,39 @@ fn a_disk_from_a_snapshot_is_refilled() {
     put_all(&cluster.nodes[0], "after");
     cluster.kill(&[2]);
     cluster.nodes[2].data_dir = snapshot;
-    let _terminal = follow(&cluster, "A disk is restored");
+    let _terminal = follow_opening(&cluster, "snapshots.md");
     assert_c_is_refilled(&mut cluster, "after");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_dead_node_is_noticed_and_replaced() {
+    let mut cluster = started(&[]);
+    cluster.kill(&[2]);
+    follow_opening(&cluster, "failures.md");
+    let new = cluster.add_node();
+    cluster.nodes[new].set("node.name", "d");
+    cluster.nodes[new].start();
+    cluster.nodes[new].wait_until_waiting();
+    follow_opening(&cluster, "replacing-a-node.md");
+    cluster.nodes[1].kill();
+    assert_all_are(&cluster.nodes[new], "before");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_request_that_waits_for_a_paused_node_is_traced_to_it() {
+    let cluster = started(&[]);
+    let [a, _, c] = &cluster.nodes[..] else { unreachable!() };
+    c.hang();
+    std::thread::scope(|scope| {
+        scope.spawn(|| put_all(a, "after"));
+        // The length of the pause is the subject here.
+        std::thread::sleep(Duration::from_millis(800));
+        c.go_on();
+    });
+    follow_opening(&cluster, "slow-request.md");
+    assert_ne!(ask(a, &["slow", "--node", "c"])["requests"][0], Value::Null);
 }
 
 #[test]

@@ -18,19 +18,24 @@ const WITHOUT_EXAMPLE: [(&str, &str); 6] = [
     ("use/client.md", "its example is Rust, and the documentation test of `slipring::client` covers the same calls"),
 ];
 
-/// Pages whose examples need special nodes. `sites_page` and `in_memory::handlers` run them.
-const WITH_OWN_NODES: [&str; 2] = ["operate/sites.md", "use/triggers.md"];
+/// Pages whose examples need special nodes. `failures_page`, `sites_page` and `in_memory::handlers`
+/// run them.
+const WITH_OWN_NODES: [&str; 6] = [
+    "operate/failures.md",
+    "operate/replacing-a-node.md",
+    "operate/sites.md",
+    "operate/slow-request.md",
+    "operate/snapshots.md",
+    "use/triggers.md",
+];
 
 /// The sections that open with an example of their own, by page and heading.
-const SECTIONS_WITH_EXAMPLE: [(&str, &str); 9] = [
+const SECTIONS_WITH_EXAMPLE: [(&str, &str); 6] = [
     ("internals/simulator.md", "Experiments"),
-    ("operate/failures.md", "Failure detection and replica repair"),
     ("operate/members.md", "Load and hot spots"),
     ("operate/monitoring.md", "History and events"),
-    ("reference/configuration.md", "Settings of the cluster"),
     ("use/consistency.md", "Leader tables"),
     ("use/consistency.md", "Leaderless tables"),
-    ("use/tables.md", "Choosing a table mode"),
     ("use/tables.md", "Expiry"),
 ];
 

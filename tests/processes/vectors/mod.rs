@@ -104,3 +104,19 @@ mod needs_python {
         run_client("vectors/with_haystack.py", &cluster.nodes[0].http);
     }
 }
+
+#[test]
+fn a_write_costs_the_bytes_of_its_projected_entry_and_at_least_a_kibibyte() {
+    let cluster = started(&[]);
+    let cost = |id, note: &str, shown| {
+        let mut item = item(id, &[1.0, 0.0]);
+        item["t"] = json!({"S": note});
+        let put = json!({"TableName": TABLE, "Item": item, "ReturnConsumedCapacity": shown});
+        call(&cluster.nodes[0], "PutItem", &put)["ConsumedCapacity"]["VectorIndexes"]["near"]["VectorWriteRequestBytes"]
+            .as_f64()
+    };
+    assert_eq!([cost("a", "x", "INDEXES"), cost("a", "x", "INDEXES")], [Some(1_024.0), None]);
+    assert_eq!([cost("a", "y", "INDEXES"), cost("b", "x", "TOTAL")], [Some(1_024.0), None]);
+    // The names, the id, the note, and four bytes for each dimension.
+    assert_eq!(cost("c", &"x".repeat(1_500), "INDEXES"), Some(4.0 + 1.0 + 1_500.0 + 8.0));
+}

@@ -20,7 +20,7 @@ use crate::console::code::ApiRequest;
 use crate::console::command_line::CommandLine;
 use crate::console::fields::address;
 use crate::console::html::code::programs;
-use crate::console::html::forms::{hidden, opener};
+use crate::console::html::forms::{dangerous_opener, hidden, opener};
 use crate::console::html::layout::Page;
 use crate::console::html::panel::Panel;
 use crate::console::html::parts::{empty, error, sentence};
@@ -109,7 +109,7 @@ fn table_tools(visit: &Visit, table: &TableSchema) -> Markup {
             (opener("Import", "import", ""))
         }
         (opener("Export", "export", ""))
-        @if visit.may(Action::UPDATE_TABLE, name) { (opener("Empty", "empty", name)) }
+        @if visit.may(Action::UPDATE_TABLE, name) { (dangerous_opener("Empty", "empty", name)) }
     }
 }
 

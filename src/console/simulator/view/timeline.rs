@@ -87,7 +87,8 @@ pub(super) fn panel(link: &Link, fields: &Fields, report: &Report) -> Markup {
     let added = link.faults.last().filter(|_| fields.get("add").is_some()).and_then(|text| AddedFault::parse(text));
     let is_added =
         |step: &&Step| added.as_ref().is_some_and(|it| step.at_ms >= it.at_ms.into()) && step.kind == StepKind::Fault;
-    let cursor = steps.iter().position(is_added).unwrap_or(0);
+    let first_fault = steps.iter().position(|step| step.kind == StepKind::Fault);
+    let cursor = steps.iter().position(is_added).or(first_fault).unwrap_or(0);
     let nodes = || (0..timeline.nodes).map(|at| format!("n{at}"));
     Panel::new("Timeline").around(&html! {
         (verdicts(report))

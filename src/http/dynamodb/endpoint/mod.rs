@@ -75,6 +75,8 @@ pub trait Api {
     }
 }
 
+static X_FORWARDED_PROTO: header::HeaderName = header::X_FORWARDED_PROTO;
+
 /// The sender of a request, and the host and region that it has addressed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Caller<'a> {
@@ -86,6 +88,8 @@ pub struct Caller<'a> {
     pub key: Option<&'a AccessKey>,
     /// The `Authorization` header, whether or not the signature was checked.
     pub authorization: Option<&'a [u8]>,
+    /// The protocol that a proxy has named in `X-Forwarded-Proto`.
+    pub forwarded_protocol: Option<&'a [u8]>,
 }
 
 impl Caller<'_> {
@@ -327,7 +331,8 @@ impl<A: Api + 'static> Endpoint<A> {
             let (key, region) = self.entrance.identify(request, &body.bytes, keys, now)?;
             (Some(key), Some(Cow::Owned(region)))
         };
-        Ok(Caller { host: host(request), region, key, authorization })
+        let forwarded_protocol = value(request, &X_FORWARDED_PROTO);
+        Ok(Caller { host: host(request), region, key, authorization, forwarded_protocol })
     }
 }
 

@@ -10,7 +10,7 @@ use slipring_item::partiql::Statement;
 
 use super::describe::table_of_arn;
 use super::stream_names::ShardIterator;
-use crate::dynamodb::requests::{ParameterizedStatement, Request, TransactWriteItem};
+use crate::dynamodb::requests::{CreateTable, ParameterizedStatement, Request, TransactWriteItem};
 
 impl Request {
     /// No arm is a wildcard, so that a new operation does not compile without a rule. A transaction
@@ -38,7 +38,7 @@ impl Request {
             Self::BatchExecuteStatement(it) => return needs_of_statements(&it.statements),
             Self::ExecuteTransaction(it) => return needs_of_statements(&it.transact_statements),
 
-            Self::CreateTable(it) => table(&it.table_name),
+            Self::CreateTable(it) => return needs_of_new_table(action, it),
             Self::DescribeTable(it) => table(&it.table_name),
             Self::UpdateTable(it) => table(&it.table_name),
             Self::DeleteTable(it) => table(&it.table_name),
@@ -75,11 +75,14 @@ impl Request {
                 return needs;
             }
 
-            // These use the node's key for the bucket, where the exports of all tables may lie.
             Self::ExportTableToPointInTime(it) => {
-                return vec![action.on(Resource::Cluster), action.on(table(&it.table))];
+                let folder = folder_of_export(it.prefix.as_deref());
+                return [vec![action.on(table(&it.table))], objects(Action::PUT_OBJECT, &it.bucket, &folder)].concat();
             }
-            Self::ImportTable(it) => return vec![action.on(Resource::Cluster), action.on(table(&it.table.table_name))],
+            Self::ImportTable(it) => {
+                let files = objects(Action::GET_OBJECT, &it.source.bucket, it.source.prefix.as_deref().unwrap_or(""));
+                return [needs_of_new_table(action, &it.table), files].concat();
+            }
             Self::DescribeExport(it) => part(&it.arn),
             Self::DescribeImport(it) => part(&it.arn),
             Self::ListExports(it) => one_or_all(it.table.as_deref()),
@@ -128,6 +131,30 @@ fn part(arn: &str) -> Resource<'_> {
 
 fn one_or_all(name_or_arn: Option<&str>) -> Resource<'_> {
     name_or_arn.map_or(Resource::AllTables, table)
+}
+
+fn needs_of_new_table(action: Action, create: &CreateTable) -> Vec<Need<'_>> {
+    let mut needs = vec![action.on(table(&create.table_name))];
+    if create.tags.as_ref().is_some_and(|tags| !tags.is_empty()) {
+        needs.push(Action::TAG_RESOURCE.implied().on(table(&create.table_name)));
+    }
+    needs
+}
+
+/// Returns how the keys of an export's files begin.
+pub(super) fn folder_of_export(prefix: Option<&str>) -> String {
+    match prefix.unwrap_or_default().trim_end_matches('/') {
+        "" => String::new(),
+        prefix => format!("{prefix}/"),
+    }
+}
+
+/// A folder that stands in for a bucket ignores a leading slash, so both spellings are needed.
+fn objects(action: Action, bucket: &str, prefix: &str) -> Vec<Need<'static>> {
+    let spellings = [prefix, prefix.trim_start_matches('/')];
+    let mut needs = Vec::from(spellings.map(|prefix| action.on(Resource::Objects(format!("{bucket}/{prefix}")))));
+    needs.dedup();
+    needs
 }
 
 fn needs_of_element(element: &TransactWriteItem) -> impl Iterator<Item = Need<'_>> {

@@ -58,12 +58,14 @@ impl Cost {
         }
         for index in table.vector_indexes() {
             let layout = index.layout();
-            let is_in_entry =
-                |name: &str| name == index.attribute || index.search_attributes().any(|it| it.name == name);
+            let is_in_entry = |name: &str| name == index.attribute || index.projects(table, name);
             let is_indexed = |item: &&StoredItem| layout.key_of(item.as_bytes()).is_some();
             let [before, after] = [old, new].map(|item| item.filter(is_indexed).map(|item| item.select(is_in_entry)));
             if before != after {
-                cost.vectors.insert(index.name.clone(), usize::from(index.dimensions) * size_of::<f32>());
+                let beside_vector = |entry: StoredItem| entry.select(|name| name != index.attribute).size();
+                let others = before.into_iter().chain(after).map(beside_vector).max().unwrap_or(0);
+                let vector = index.attribute.len() + usize::from(index.dimensions) * size_of::<f32>();
+                cost.vectors.insert(index.name.clone(), (others + vector).max(WRITE_UNIT_BYTES));
             }
         }
         cost
@@ -162,15 +164,15 @@ fn write_one(out: &mut JsonWriter, asked: Option<ReturnConsumedCapacity>, table:
     out.object(|out| {
         out.name("TableName").text(table);
         write_units(out, cost.total());
+        if asked != Some(ReturnConsumedCapacity::Indexes) {
+            return;
+        }
         if !cost.vectors.is_empty() {
             out.name("VectorIndexes").object(|out| {
                 for (name, bytes) in &cost.vectors {
                     out.name(name).object(|out| out.name("VectorWriteRequestBytes").float(*bytes as f64));
                 }
             });
-        }
-        if asked != Some(ReturnConsumedCapacity::Indexes) {
-            return;
         }
         out.name("Table").object(|out| write_units(out, cost.table));
         for (name, indexes) in [("LocalSecondaryIndexes", &cost.local), ("GlobalSecondaryIndexes", &cost.global)] {

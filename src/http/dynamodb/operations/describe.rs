@@ -221,13 +221,19 @@ fn write_encryption(out: &mut JsonWriter, settings: &TableSettings, caller: &Cal
     }
 }
 
+/// A limit that was never set, or was removed, is left out.
 fn write_on_demand(out: &mut JsonWriter, units: Units) {
-    if let Some([read, write]) = units {
-        out.name("OnDemandThroughput").object(|out| {
-            out.name("MaxReadRequestUnits").integer(read.unwrap_or(UNLIMITED));
-            out.name("MaxWriteRequestUnits").integer(write.unwrap_or(UNLIMITED));
-        });
+    let limits = units.unwrap_or_default().map(|limit| limit.filter(|limit| *limit != UNLIMITED));
+    if limits == [None; 2] {
+        return;
     }
+    out.name("OnDemandThroughput").object(|out| {
+        for (name, limit) in ["MaxReadRequestUnits", "MaxWriteRequestUnits"].into_iter().zip(limits) {
+            if let Some(limit) = limit {
+                out.name(name).integer(limit);
+            }
+        }
+    });
 }
 
 /// Writes a `KeySchema` from the attribute names of the partition key and of the sort key.

@@ -56,7 +56,7 @@ pub(super) struct Page<'a> {
 /// The keys of an item, as bytes.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Position {
-    key: Bytes,
+    pub(super) key: Bytes,
     index_key: Option<Bytes>,
 }
 

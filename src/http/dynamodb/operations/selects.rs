@@ -145,7 +145,11 @@ impl Store {
                 end = End::Before(part);
                 break;
             }
-            let ranges = plan.ranges(partition, after.take().as_ref())?;
+            let after = after.take();
+            let mut ranges = plan.ranges(partition, after.as_ref())?;
+            if let (Some(after), None) = (&after, page.index()) {
+                ranges.retain(|range| !ends_with(range, after));
+            }
             reads.extend(ranges.into_iter().map(|range| RangeRead { part, partition: &partition[0], range }));
         }
         let mut cost = Cost::default();
@@ -161,7 +165,9 @@ impl Store {
             let bytes_before = page.bytes();
             self.read_range(page, read, ahead.pop_front(), consistent).await?;
             cost += page.cost(page.bytes() - bytes_before, consistent);
-            if page.is_full() {
+            let is_last = at + 1 == reads.len() && page.index().is_none();
+            let has_last_key = is_last && page.position().is_some_and(|last| ends_with(&read.range, &last.key));
+            if page.is_full() && !has_last_key {
                 let has_begun = page.position() != before_part;
                 return Ok((if has_begun { End::Within(read.part) } else { End::Before(read.part) }, cost));
             }
@@ -230,6 +236,12 @@ impl Plan<'_> {
         }
         Ok(ranges)
     }
+}
+
+/// Whether this key of a table is the last that the range can have. The keys of an index repeat.
+fn ends_with(range: &KeyRange, key: &[u8]) -> bool {
+    let KeyRange { prefix, from, to, descends } = range.clone();
+    KeySpan { prefix, from, to }.ends_with(key, descends)
 }
 
 /// Finds the index of a statement, and refuses columns that it cannot show.

@@ -4,6 +4,7 @@ use slipring_item::{SettingChange, TableSettings};
 use slipring_metadata::TableChange;
 
 use super::{Store, describe, quotas};
+use crate::connections::connection_slots;
 use crate::dynamodb::endpoint::{Caller, Reply};
 use crate::dynamodb::error::ApiError;
 use crate::dynamodb::requests::{
@@ -27,12 +28,15 @@ pub(super) fn limits() -> Reply {
     })
 }
 
-/// Answers `DescribeEndpoints` with the address that the client used.
+/// Answers `DescribeEndpoints` with the address that the client used. SDKs assume HTTPS unless it
+/// has a scheme.
 pub(super) fn endpoints(caller: &Caller<'_>) -> Reply {
+    let is_proxy_secure = caller.forwarded_protocol.is_some_and(|protocol| protocol.starts_with(b"https"));
+    let scheme = if is_proxy_secure || connection_slots::is_encrypted() { "" } else { "http://" };
     Reply::object(|out| {
         out.name("Endpoints").array(|out| {
             out.object(|out| {
-                out.name("Address").text(&caller.host);
+                out.name("Address").text(&format!("{scheme}{}", caller.host));
                 out.name("CachePeriodInMinutes").integer(ENDPOINT_MINUTES);
             });
         });

@@ -6,6 +6,7 @@ use slipring_item::TableDefinition;
 use slipring_messages::transfer::{AskTransfers, Direction, ImportForm, Transfer};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::access::folder_of_export;
 use super::backups::from_backup_location;
 use super::describe;
 use super::transfer_view::{write_description, write_summary};
@@ -19,6 +20,9 @@ use crate::store::Store;
 
 /// The maximum number of transfers in one page.
 const LISTED_MAX: u32 = 25;
+
+/// The folder below its prefix into which an export writes.
+const EXPORTS_FOLDER: &str = "AWSDynamoDB/";
 
 /// The parameters that export and import requests have in common.
 struct TransferRequest {
@@ -37,6 +41,8 @@ impl Store {
     ) -> Result<Reply, ApiError> {
         only("ExportFormat", export.format.as_deref(), &["DYNAMODB_JSON"])?;
         only("ExportType", export.kind.as_deref(), &["FULL_EXPORT"])?;
+        let folder = folder_of_export(export.prefix.as_deref()) + EXPORTS_FOLDER;
+        self.guard_backups(&export.bucket, &folder, caller)?;
         let asked = self.asked(&export, export.client_token.as_deref(), &export.bucket, export.prefix.as_deref())?;
         if let Some(known) = self.transfers(AskTransfers::Show(asked.id)).await?.pop() {
             return repeated(&known, asked.request, caller);
@@ -50,6 +56,7 @@ impl Store {
         if super::definitions::stream_view(import.table.stream_specification.as_ref())?.is_some() {
             return Err(ApiError::validation("An import takes no StreamSpecification: turn the stream on afterwards"));
         }
+        self.guard_backups(&source.bucket, source.prefix.as_deref().unwrap_or_default(), caller)?;
         let table = self.definition(&import.table)?;
         let asked = self.asked(&import, import.client_token.as_deref(), &source.bucket, source.prefix.as_deref())?;
         if let Some(known) = self.transfers(AskTransfers::Show(asked.id)).await?.pop() {
@@ -105,6 +112,17 @@ impl Store {
                 out.name("NextToken").text(&token_of(last));
             }
         }))
+    }
+
+    /// No policy reaches the cluster's own backups, because they have the items of all tables.
+    fn guard_backups(&self, bucket: &str, prefix: &str, caller: &Caller<'_>) -> Result<(), ApiError> {
+        let has_policies = caller.key.is_some_and(|key| key.rights().has_policies());
+        let path = format!("{bucket}/{}", prefix.trim_start_matches('/'));
+        if has_policies && self.backups.objects.as_deref().is_some_and(|own| overlaps(own, &path)) {
+            let message = format!("s3://{path} overlaps the backups of the cluster: use another prefix");
+            return Err(ApiError::AccessDenied { message: message.into() });
+        }
+        Ok(())
     }
 
     fn asked(
@@ -179,6 +197,10 @@ impl Store {
             Ok(Vec::new())
         }
     }
+}
+
+fn overlaps(one: &str, other: &str) -> bool {
+    one.starts_with(other) || other.starts_with(one)
 }
 
 /// The answer to a request whose token names this transfer.

@@ -119,7 +119,7 @@ async fn the_server_says_what_it_allows(client: &Client) {
     let limits = client.describe_limits().send().await.expect("limits");
     assert_eq!(limits.table_max_write_capacity_units(), Some(40_000));
     let endpoints = client.describe_endpoints().send().await.expect("endpoints");
-    assert!(endpoints.endpoints()[0].address().starts_with("127.0.0.1:"));
+    assert!(endpoints.endpoints()[0].address().starts_with("http://127.0.0.1:"));
 }
 
 async fn refusals_have_their_types(client: &Client) {

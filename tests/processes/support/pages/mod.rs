@@ -3,9 +3,11 @@
 //! In an indented block, a line that begins with `$ ` is a command, and the lines after it are its
 //! output. A command continues on the next line after a `\`. In the output, `...` matches any text,
 //! and a last line of only `...` matches all remaining lines. Consecutive lines that begin with
-//! `slipring> ` are one admin session, whose output is not compared.
+//! `slipring> ` are one admin session, whose output is not compared. `varying` says what else may
+//! differ from the page.
 
 mod terminal;
+mod varying;
 
 use std::path::Path;
 
@@ -27,11 +29,14 @@ impl Step {
     pub fn matches(&self, printed: &str) -> bool {
         let lines: Vec<&str> = printed.trim_end().lines().map(str::trim_end).collect();
         let (prints, has_more) = match self.prints.split_last() {
+            Some(_) if varying::is_report(&self.command) => (&self.prints[..1], true),
             Some((last, prints)) if last == "..." => (prints, true),
             _ => (&self.prints[..], self.is_session),
         };
         (lines.len() == prints.len() || has_more && lines.len() > prints.len())
-            && lines.iter().zip(prints).all(|(line, pattern)| is_like(line, pattern))
+            && lines.iter().zip(prints).all(|(line, pattern)| {
+                is_like(line, pattern) || is_like(&varying::masked(line), &varying::masked(pattern))
+            })
     }
 }
 

@@ -1,0 +1,73 @@
+//! `--check`: finds what would keep the node from starting, also while it runs.
+
+use std::process::ExitCode;
+
+use slipring::actors::membership::founding::{FoundingError, check_founded};
+use slipring::config::{Config, doubts_about};
+use slipring::messages::cluster::FoundedCluster;
+use slipring::storage::{DataDirectory, OpenError, StateFile};
+
+use super::USAGE;
+use super::certificates::Certificates;
+use super::log::{complain, show};
+use super::process::{StartError, identity, parse_cluster_file};
+
+/// Prints the configuration, unless the certificate or the data directory refuses it.
+pub fn run(config: &Config, is_in_memory: bool) -> ExitCode {
+    match warnings(config, is_in_memory) {
+        Ok(warnings) => warnings.iter().for_each(|warning| complain(&format!("slipring-node: warning: {warning}"))),
+        Err(error) => {
+            complain(&format!("slipring-node: {error}"));
+            return ExitCode::from(USAGE);
+        }
+    }
+    show(&config.to_toml());
+    ExitCode::SUCCESS
+}
+
+fn warnings(config: &Config, is_in_memory: bool) -> Result<Vec<String>, StartError> {
+    let mut warnings = Vec::from_iter(Certificates::load(config)?.and_then(|certificates| certificates.warning()));
+    // Loading the configuration has reported a key file that cannot be used.
+    warnings.extend(doubts_about(&config.access_keys().unwrap_or_default()));
+    if is_in_memory {
+        return Ok(warnings);
+    }
+    match check_data_directory(config) {
+        Ok(found) => warnings.extend(found),
+        Err(error @ (StartError::Founding(_) | StartError::DataDirectory(OpenError::OtherNode { .. }))) => {
+            return Err(error);
+        }
+        // The node may run as another user.
+        Err(error) => warnings.push(format!("node.data_dir was not checked: {error}")),
+    }
+    Ok(warnings)
+}
+
+fn check_data_directory(config: &Config) -> Result<Vec<String>, StartError> {
+    let root = &config.node.data_dir;
+    DataDirectory::check_owner(root, &config.node.name)?;
+    let Some(file) = StateFile::Cluster.peek(root)? else { return Ok(Vec::new()) };
+    let founded = parse_cluster_file(config, &file)?;
+    // The id of the directory plays no part in this.
+    check_founded(&identity(config, 0)?, &founded)?;
+
+    let mut warnings = Vec::from_iter(warning_of_zone(config, &founded));
+    let configured = config.replication.n;
+    let of_founder = StateFile::Replicas.peek(root)?.and_then(|file| serde_json::from_slice(&file).ok());
+    let of_joined = founded.joined.as_ref().map(|joined| joined.topology().ring().n());
+    if let Some(found) = of_joined.or(of_founder).filter(|found| *found != configured) {
+        let error = FoundingError::OtherReplicas { found, configured };
+        if of_joined.is_some() {
+            return Err(error.into());
+        }
+        warnings.push(format!("{error}, so this node will ignore replication.n, r and w"));
+    }
+    Ok(warnings)
+}
+
+fn warning_of_zone(config: &Config, founded: &FoundedCluster) -> Option<String> {
+    let members = founded.present();
+    let joined = members.iter().find(|known| known.member.id.as_str() == config.node.name)?;
+    let warning = "node.zone has changed, but the zone with which this node has joined still places its copies";
+    (joined.member.zone != config.node.zone).then(|| warning.to_owned())
+}
