@@ -42,7 +42,7 @@ use super::peer_tasks::peer_tasks;
 use super::pending_backups::{self, ClientRequest};
 use super::resume_restore::{self, Resumptions};
 use super::run_task::{list, list_foreign, run_task, show, unreadable};
-use super::scheduled::{POLL_INTERVAL as SCHEDULE_POLL_INTERVAL, Scheduled};
+use super::scheduled::{POLL_INTERVAL as SCHEDULE_POLL_INTERVAL, Scheduled, TASK_NUMBER as SCHEDULED_TASK};
 use super::take_backup::Origin;
 use super::tasks::Progress;
 use super::transfers::{in_register, show_transfers};
@@ -282,7 +282,8 @@ impl Handler<Together<ReadBackupWork>> for BackupManager {
     fn handle(&mut self, Together { requests, answers }: Together<ReadBackupWork>, _: &mut Self::Context) {
         let tasks = self.0.tasks.borrow();
         let open = tasks.iter().filter(|(_, (_, progress))| !progress.is_over());
-        let open: Vec<(u64, BackupTask)> = open.map(|(number, (task, _))| (*number, task.clone())).collect();
+        let mut open: Vec<(u64, BackupTask)> = open.map(|(number, (task, _))| (*number, task.clone())).collect();
+        open.extend(self.0.scheduled_task.borrow().clone().map(|task| (SCHEDULED_TASK, task)));
         (0..requests.len()).for_each(|at| answers.give(at, Ok(open.clone())));
     }
 }

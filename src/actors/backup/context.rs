@@ -184,6 +184,8 @@ pub(super) struct Backups {
     pub(super) snapshots: Rc<Snapshots>,
     pub(super) rng: RefCell<StdRng>,
     pub(super) tasks: RefCell<BTreeMap<u64, (BackupTask, Rc<Progress>)>>,
+    /// The scheduled backup that this node takes, or waits to take.
+    pub(super) scheduled_task: RefCell<Option<BackupTask>>,
     /// Serializes the tasks that use the backup folder.
     pub(super) turn: Mutex<()>,
     /// Held while a new transfer is counted and registered, so that none slips past the limit.
@@ -295,6 +297,7 @@ impl Backups {
             page_links: RefCell::default(),
             clients: RefCell::default(),
             tasks: RefCell::default(),
+            scheduled_task: RefCell::default(),
             turn: Mutex::default(),
             transfer_intake: Mutex::default(),
             transfer_permits: Semaphore::new(TRANSFERS_AT_ONCE),

@@ -1,16 +1,22 @@
 //! Takes scheduled backups, and deletes those that the retention rules do not keep. Backups of
 //! other clusters in the same folder are ignored.
+//!
+//! All members may have the schedule, so they take turns. One that finds a backup due shows that in
+//! its list of open tasks, and goes on only if no other member shows the same. Of two rivals, the
+//! one with the later name withdraws. The next to get its turn finds the backup in the folder.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
 use slipring_backup::{BackupName, Catalog, Schedule, scheduled_at_s, scheduled_name};
+use slipring_dynamo::node_id::NodeId;
 use slipring_messages::backup::BackupTask;
 use tokio::time::Instant;
 
 use super::context::Backups;
 use super::error::BackupError;
+use super::peer_tasks::peer_tasks;
 use super::run_task::run_task;
 use super::take_backup::Origin;
 use super::tasks::Progress;
@@ -23,6 +29,9 @@ const PAUSE: Duration = Duration::from_secs(300);
 
 /// A sick node leaves this much of a period, or half of it, to others that have the same schedule.
 const HEAD_START_S: u64 = 600;
+
+/// The number of a scheduled backup among the open tasks. Those of operators are random.
+pub(super) const TASK_NUMBER: u64 = 0;
 
 /// Runs a backup schedule.
 pub(super) struct Scheduled {
@@ -59,8 +68,18 @@ impl Scheduled {
 
     async fn take_if_due(&self, backups: &Backups) -> Result<(), BackupError> {
         if self.lets_others_go_first(backups) || !self.schedule.is_due(&self.known.borrow(), backups.now_ms() / 1_000) {
+            backups.scheduled_task.take();
             return Ok(());
         }
+        if !claim_turn(backups).await {
+            return Ok(());
+        }
+        let outcome = self.take_if_missing(backups).await;
+        backups.scheduled_task.take();
+        outcome
+    }
+
+    async fn take_if_missing(&self, backups: &Backups) -> Result<(), BackupError> {
         // If the folder cannot be read, a backup counts as due, so that its failure is reported.
         let there = self.own_backups(backups).await.unwrap_or_default();
         let now_s = backups.now_ms() / 1_000;
@@ -70,8 +89,7 @@ impl Scheduled {
         if !self.schedule.is_due(&there, now_s) {
             return Ok(());
         }
-        let create = BackupTask::Create { name: scheduled_name(now_s), tables: Vec::new(), title: String::new() };
-        let taken = run_task(backups, create, Origin::Schedule, &Progress::default()).await?;
+        let taken = run_task(backups, task_at(now_s), Origin::Schedule, &Progress::default()).await?;
         // The name has a later second if another cluster has taken this one.
         let now_s = taken.name.parse().ok().and_then(|name| scheduled_at_s(&name)).unwrap_or(now_s);
         for outlived in self.schedule.outlived(&self.own_backups(backups).await?, now_s) {
@@ -89,6 +107,32 @@ impl Scheduled {
         self.known.replace(own.clone());
         Ok(own)
     }
+}
+
+fn task_at(now_s: u64) -> BackupTask {
+    BackupTask::Create { name: scheduled_name(now_s), tables: Vec::new(), title: String::new() }
+}
+
+/// Returns whether this node may take its backup now.
+async fn claim_turn(backups: &Backups) -> bool {
+    let local = backups.view().local.clone();
+    // A claim beside an earlier name would make that member wait again, perhaps each time.
+    if first_rival(backups).await.is_some_and(|rival| rival < local) {
+        backups.scheduled_task.take();
+        return false;
+    }
+    backups.scheduled_task.replace(Some(task_at(backups.now_ms() / 1_000)));
+    let Some(rival) = first_rival(backups).await else { return true };
+    if rival < local {
+        backups.scheduled_task.take();
+    }
+    false
+}
+
+/// A member that does not reply is no rival, because a second backup does less harm than none.
+async fn first_rival(backups: &Backups) -> Option<NodeId> {
+    let tasks = peer_tasks(backups).await;
+    tasks.into_iter().filter(|(_, number, _)| *number == TASK_NUMBER).map(|(node, ..)| node).min()
 }
 
 /// Simulates weeks of a schedule with a manual clock.

@@ -51,6 +51,28 @@ fn a_task_that_is_requested_again_takes_no_second_backup() {
     });
 }
 
+#[test]
+fn members_with_one_schedule_take_one_backup_in_each_period() {
+    run(&cluster(3), async |scene| {
+        let _folder = with_a_backup_folder(scene).await;
+        scene.write_keys(0, 20).await;
+        scene.cluster.configure(|config| {
+            config.backup.interval_s = 60;
+            config.backup.keep_last = 100;
+            // Each backup then outlasts the other members' next look at the folder.
+            config.backup.records_per_s = 2;
+        });
+        scene.cut_power().await;
+        tokio::time::sleep(Duration::from_secs(150)).await;
+        scene.crash(0).await;
+        tokio::time::sleep(Duration::from_secs(180)).await;
+
+        let backups = scene.operate(1, ListBackups).await;
+        let minutes = Vec::from_iter(backups.iter().map(|backup| &backup.name[..backup.name.len() - 2]));
+        assert!(minutes.len() >= 5 && minutes.windows(2).all(|pair| pair[0] != pair[1]), "{minutes:?}");
+    });
+}
+
 /// Defines a table with the features for which `has` is true. Every field is named, so that a new
 /// one does not compile until it is varied here.
 fn definition(mut has: impl FnMut() -> bool) -> TableDefinition {
