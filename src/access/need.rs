@@ -138,7 +138,7 @@ impl Action {
 
     /// Returns the needs of a restore with this action.
     pub fn restoring<'a>(self, source: Resource<'a>, target: &'a str) -> Vec<Need<'a>> {
-        let mut needs = vec![self.on(source)];
+        let mut needs = vec![self.on(source), self.implied().on_table(target)];
         needs.extend(Self::TO_FILL_A_TABLE.map(|action| action.on_table(target)));
         needs
     }

@@ -84,7 +84,10 @@ impl Policies {
             _ => self.verdict(Service::DynamoDb, action, Target::One(&path)),
         };
         let Some(list) = resource.path_of_list(action) else { return verdict };
-        // A grant on the bare table, which AWS would not accept, also allows its lists.
+        // Unlike on AWS, a statement about the bare table also covers its lists.
+        if matches!(verdict, Verdict::Denied(_)) && resource.table_name().is_some() {
+            return verdict;
+        }
         match self.verdict(Service::DynamoDb, action, Target::One(&list)) {
             Verdict::Silent => verdict,
             as_on_aws => as_on_aws,

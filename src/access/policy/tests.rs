@@ -124,6 +124,7 @@ fn a_list_is_checked_against_the_path_that_aws_checks() {
     assert_eq!(allowed(on("Allow", "orders")), [false, false, true, false, true]);
     let everything = json!({"Effect": "Allow", "Action": "*", "Resource": "*"});
     assert_eq!(allowed(json!([everything, on("Deny", "*")])), [false; 5]);
+    assert_eq!(allowed(json!([everything, on("Deny", "orders")])), [true, true, false, true, false]);
     assert_eq!(
         allowed(json!([on("Allow", "orders"), on("Deny", "orders/backup/*")])),
         [false, false, true, false, false]

@@ -228,6 +228,16 @@ fn no_policy_reaches_the_backups_of_the_cluster() {
 }
 
 #[test]
+fn a_deny_of_a_restore_also_guards_its_target() {
+    let cluster = started(&[vec![on("RestoreTableToPointInTime", "guarded")]]);
+    let restore = |target: &str| {
+        let request = json!({"SourceTableName": "mine", "TargetTableName": target, "UseLatestRestorableTime": true});
+        call(&cluster.nodes[0], "0-0", "RestoreTableToPointInTime", &request)
+    };
+    assert!(is_denied(&restore("guarded")) && !is_denied(&restore("copy")));
+}
+
+#[test]
 fn tags_and_a_time_to_live_need_no_grant_but_yield_to_a_deny() {
     let lists = [
         vec![on("CreateTable", "tagged"), on("PutItem", "mine"), on("DescribeTable", "mine"), on("GetItem", "mine")],
