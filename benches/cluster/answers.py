@@ -56,6 +56,7 @@ HEADLINES = {
     "durable `PutItem`": "put",
     "`GetItem` with `ConsistentRead`": "get",
 }
+READS = {title: work for title, work in BESIDE_MONGODB.items() if "query" in work or work == "scan"}
 
 Round = dict[str, Figures]
 
@@ -152,8 +153,10 @@ def failover(report: Report) -> Iterator[str]:
     longest = {fault: max(report.values(fault, "pause_s")) for fault in report.lines}
     crash = max(pause for fault, pause in longest.items() if fault.endswith("killed"))
     hang = max(pause for fault, pause in longest.items() if fault.endswith("paused"))
-    yield paragraph(f"Writes resumed within {crash:.2f} seconds of a crash, and within {hang:.2f} seconds of a hang.")
-    yield "| fault | seconds until writes resume |"
+    yield paragraph(
+        f"In the worst round, writes resumed {crash:.2f} seconds after a crash, and {hang:.2f} seconds after a hang."
+    )
+    yield "| fault | median seconds until writes resume |"
     yield "|---|--:|"
     for fault in report.lines:
         yield row([fault, report.text(fault, "pause_s", digits=2)])
@@ -277,7 +280,7 @@ def conditions(reports: dict[str, Report]) -> Iterator[str]:
     runs: dict[str, list[str]] = {}
     for question, report in reports.items():
         machine, _, _ = report.machine.partition(", load average")
-        run = f"a {report.build} build, {schedule(report)}, on {machine}."
+        run = f"a {report.build} build of `{report.commit[:8]}`, {schedule(report)}, on {machine}."
         link = f"[{question}](../../benches/reports/{question}.json)"
         runs.setdefault(run, []).append(link)
     for run, links in runs.items():
@@ -293,14 +296,18 @@ def schedule(report: Report) -> str:
 
 
 def headlines(reports: dict[str, Report]) -> Iterator[str]:
-    report = reports.get("three-nodes")
-    if not report:
+    rates = reports.get("three-nodes")
+    costs = reports.get("beside-mongodb")
+    if not rates or not costs:
         return
-    yield row(["requests per second", *map(report.title, ["Slipring", *REPLICATED_PEERS])])
-    yield "|---|--:|--:|--:|"
-    for title, request in HEADLINES.items():
-        rates = [report.text(f"{server} {request}", "rate") for server in ["Slipring", *REPLICATED_PEERS]]
-        yield row([title, *rates])
+    servers = [server for server in ["plain", "Slipring", *REPLICATED_PEERS] if f"{server} put" in rates.lines]
+    rows = [
+        [title, *(rates.text(f"{server} {request}", "rate") for server in servers)]
+        for title, request in HEADLINES.items()
+    ]
+    yield table([f"requests per second, at `{rates.commit[:8]}`", *map(rates.title, servers)], rows) + "\n"
+    ratios = [f"{costs.ratio(f'Slipring {work}', f'MongoDB {work}', 'cpu_us').median:.2f}" for work in READS.values()]
+    yield table([f"{costs.build} build of `{costs.commit[:8]}`", *READS], [["CPU time, of MongoDB's", *ratios]])
 
 
 def paragraph(text: str) -> str:
