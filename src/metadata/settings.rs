@@ -54,7 +54,7 @@ impl Setting {
     /// A member with `backup.interval_s` turns it on, so that the cluster misses that member.
     pub const BACKUP_SCHEDULED: Self = Self {
         name: "backup.scheduled",
-        meaning: "Whether `status` warns while no running member has a backup schedule",
+        meaning: "Whether the cluster warns while no running member has a backup schedule",
         default: 0,
         range: 0..=1,
         notation: Notation::Switch,

@@ -160,7 +160,11 @@ impl Handler<ViewChanged> for HistoryRecorder {
     fn handle(&mut self, ViewChanged(view): ViewChanged, _: &mut Self::Context) {
         if view.members != self.view.members {
             let members = Vec::from_iter(view.members.iter().map(|known| &known.member));
-            self.kept.retain(|node, _| keepers_of(node, &members).contains(&&view.local));
+            let now_ms = (self.wall)();
+            self.kept.retain(|node, intervals| match view.ring().member(node) {
+                Some(_) => keepers_of(node, &members).contains(&&view.local),
+                None => !intervals.points(Period::Day, None, now_ms).is_empty(),
+            });
         }
         self.view = Arc::clone(&view);
         for (kind, text) in self.changes.up_to(view) {
@@ -200,7 +204,8 @@ impl Handler<ReadKeptHistories> for HistoryRecorder {
             totals: intervals.totals(period, table, now_ms),
             ..NodeHistory::default()
         };
-        let wanted = self.kept.iter().filter(|(node, _)| asked.nodes.contains(node));
+        let has_left = |node: &NodeId| self.view.members.iter().all(|known| known.member.id != *node);
+        let wanted = self.kept.iter().filter(|(node, _)| asked.nodes.contains(node) || has_left(node));
         Ok(wanted.map(|(node, intervals)| (node.clone(), copy(intervals))).collect())
     }
 }

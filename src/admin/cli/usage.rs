@@ -170,7 +170,8 @@ fn nearest_command(name: &str) -> String {
     let names = line.get_subcommands().map(clap::Command::get_name).chain(["help", "exit"]);
     let distance = |known: &str| strsim::damerau_levenshtein(&name.to_ascii_lowercase(), known);
     match names.min_by_key(|known| distance(known)) {
-        Some(nearest) if distance(nearest) <= TYPOS_MAX.min(name.chars().count() / 2) => {
+        // A known name stands in the wrong place, as in `settings get`.
+        Some(nearest) if nearest != name && distance(nearest) <= TYPOS_MAX.min(name.chars().count() / 2) => {
             format!("did you mean `{nearest}`?")
         }
         _ => "`help` lists the commands".to_owned(),

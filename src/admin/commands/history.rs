@@ -28,7 +28,7 @@ pub async fn collect(session: &Session, period: Period, table: Option<&str>) -> 
     let is_partial = |reply: &Option<NodeHistory>| reply.as_ref().is_none_or(|it| it.uptime_ms < period.length_ms());
     let partial = members.iter().zip(&replies).filter(|(_, reply)| is_partial(reply));
     let kept = ReadKeptHistories::new(partial.map(|(member, _)| member.name.clone()).collect(), request);
-    let keepers = members.iter().zip(&replies).filter(|(_, reply)| reply.is_some() && !kept.nodes.is_empty());
+    let keepers = members.iter().zip(&replies).filter(|(_, reply)| reply.is_some());
     let copies = join_all(keepers.map(|(member, _)| session.ask_new_member(member, &kept))).await;
     let mut history = ClusterHistory::new(period, members.iter().map(|member| member.name.to_string()).zip(replies));
     for (node, copy) in copies.into_iter().flatten().flatten() {

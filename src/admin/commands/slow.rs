@@ -13,19 +13,26 @@ use crate::view::slow::SlowView;
 
 pub(super) async fn run(session: &Session, arguments: &SlowArguments, format: Format) -> Result<Answer, Failure> {
     let members = session.link.ask(&DescribeNodes).await?;
-    if let Some(node) = arguments.node.as_ref().filter(|node| members.iter().all(|row| row.name.as_str() != *node)) {
-        return Err(UsageError::Arguments { text: format!("`{node}` is not a member: see `nodes`") }.into());
-    }
     let reports = join_all(members.iter().map(|member| session.ask_new_member(member, &ReadSlowRequests))).await;
     let mut view = SlowView::new(members.iter().map(|member| member.name.to_string()).zip(reports));
     view.keep(arguments.node.as_deref(), arguments.id.as_deref());
+    // The lists may still name a former member.
+    if let Some(node) = &arguments.node
+        && view.is_empty()
+        && members.iter().all(|row| row.name.as_str() != node)
+    {
+        return Err(UsageError::Arguments { text: format!("`{node}` is not a member: see `nodes`") }.into());
+    }
     let left_out = view.truncate(arguments.limit);
     let mut answer = Answer::of(&view, format);
+    if arguments.id.is_some() {
+        answer = answer.note("only requests with that id are listed");
+    }
     if left_out > 0 {
         answer = answer.note(format!("{left_out} earlier ones are left out: raise `--limit`"));
     }
     if !view.silent.is_empty() {
-        answer = answer.note(format!("the requests that {} has received are unknown", view.silent.join(", ")));
+        answer = answer.note(format!("the requests through {} are unknown", view.silent.join(", ")));
     }
     Ok(answer)
 }

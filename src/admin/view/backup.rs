@@ -77,7 +77,7 @@ impl View for BackupsView {
         for backup in &self.0 {
             grid.row([
                 Cell::new(&backup.name),
-                Cell::new(&backup.taken_at),
+                Cell::new(if backup.taken_at == units::utc(0) { "unknown" } else { &backup.taken_at }),
                 Cell::new(backup.tables.len().to_string()),
                 Cell::new(units::count(backup.items(), "").trim_end_matches([' ', 's']).to_owned()),
                 Cell::new(units::bytes(backup.bytes)),

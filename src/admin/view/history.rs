@@ -43,6 +43,9 @@ impl ClusterHistory {
 
     /// Adds a copy of a member's history. Of each interval, the fullest version counts.
     pub(crate) fn complete(&mut self, node: &str, copy: NodeHistory) {
+        if copy.points.is_empty() {
+            return;
+        }
         let known = match self.nodes.iter_mut().find(|(name, _)| name == node) {
             Some((_, own)) => own,
             None => self.past.entry(node.to_owned()).or_default(),

@@ -101,6 +101,10 @@ impl SlowView {
         }
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.requests.is_empty() && self.waits.is_empty()
+    }
+
     /// Returns how many requests it has left out.
     pub(crate) fn truncate(&mut self, limit: usize) -> usize {
         self.waits.truncate(limit);

@@ -184,7 +184,7 @@ impl Charts<'_> {
             let goes_on = last_ms.replace(at_ms).is_some_and(|last_ms| self.follows(last_ms, at_ms));
             let x = self.x(at_ms + self.period.interval_ms() / 2);
             // Each piece begins with a dash, which makes a lone point visible.
-            let (command, dash) = if goes_on { ('L', "") } else { ('M', "m-6 0h6") };
+            let (command, dash) = if goes_on { ('L', "") } else { ('M', "m-10 0h10") };
             // Writing to a string cannot fail.
             let _ = write!(path, "{command}{x} {}{dash}", y(value));
         }

@@ -5,7 +5,8 @@ use std::time::Duration;
 use futures_util::future::join;
 use slipring_config::Config;
 use slipring_item::{TableName, TableSchema};
-use slipring_metadata::TableChange;
+use slipring_messages::settings::ChangeSetting;
+use slipring_metadata::{Setting, TableChange};
 use slipring_storage::{ScanRange, Space, Storage as _};
 use tokio::time::{Instant, sleep};
 
@@ -329,6 +330,20 @@ fn a_node_that_takes_itself_for_well_stays_shed_until_the_leader_agrees() {
         ward.cure();
         ward.expect_service(&[0, 1], seconds(30)).await;
         assert!(!ward.is_sidelined(SLOW_NODE.node), "{}", ward.timeline());
+    });
+}
+
+#[test]
+fn shedding_is_turned_off_and_on_while_a_node_is_sick() {
+    holds(async |ward| {
+        let name = Setting::SHED_SICK_NODES.name;
+        ward.shed(SLOW_NODE).await;
+        ward.ask(0, &ChangeSetting::set(name, "false")).await.unwrap();
+        ward.clients.work(&[0, 1], seconds(30)).await;
+        assert!(!ward.is_sidelined(SLOW_NODE.node), "{}", ward.timeline());
+        ward.ask(0, &ChangeSetting::reset(name)).await.unwrap();
+        ward.clients.work(&[0, 1], seconds(15)).await;
+        assert!(ward.is_sidelined(SLOW_NODE.node), "{}", ward.timeline());
     });
 }
 

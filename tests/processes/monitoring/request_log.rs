@@ -217,4 +217,11 @@ fn the_requests_of_a_killed_node_stay_in_the_history() {
     cluster.nodes[2].start();
     cluster.wait_until_connected();
     assert_eq!(puts(&cluster.nodes[2]), Some(json!(7)));
+
+    cluster.kill(&[2]);
+    let node = &cluster.nodes[0];
+    ask(node, &["cluster", "remove", "n2"]);
+    ask(node, &["cluster", "commit"]);
+    node.wait_until("has two members", || ask(node, &["status"])["members"] == 2);
+    assert_eq!(puts(node), Some(json!(7)));
 }
