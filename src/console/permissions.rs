@@ -3,7 +3,8 @@
 use slipring_access::{Action, Need, Part, Resource, Role};
 use slipring_admin::archive_command::ArchiveCommand;
 use slipring_admin::command::{
-    AlterArguments, BackupCommand, ClusterCommand, Command, IndexCommand, RepairCommand, TableAs, TaskCommand,
+    AlterArguments, BackupCommand, ClusterCommand, Command, IndexCommand, PutArguments, RepairCommand, TableAs,
+    TaskCommand,
 };
 use thiserror::Error;
 
@@ -66,10 +67,7 @@ fn own_needs(command: &Command) -> Result<Vec<Need<'_>>, NotOffered> {
         Command::Count(count) => Action::SCAN.on_table(&count.table),
         Command::Get(get) => Action::GET_ITEM.on_table(&get.key.table),
         Command::Where(key) => Action::GET_ITEM.on_table(&key.table),
-        Command::Put(put) if put.ttl.is_some() => {
-            return Ok([Action::PUT_ITEM, Action::EXPIRE_ITEM].map(|action| action.on_table(&put.key.table)).into());
-        }
-        Command::Put(put) => Action::PUT_ITEM.on_table(&put.key.table),
+        Command::Put(put) => return Ok(to_put(put)),
         Command::Delete(delete) => Action::DELETE_ITEM.on_table(&delete.key.table),
         Command::Create(create) => Action::CREATE_TABLE.on_table(&create.table),
         Command::Alter(alter) => return Ok(to_alter(alter)),
@@ -151,6 +149,14 @@ pub(crate) const MANAGE_CLUSTER: Need<'static> = Action::MANAGE_CLUSTER.on(Resou
 
 pub(crate) fn to_read_streams(table: &str) -> Need<'_> {
     Action::GET_RECORDS.on(Resource::Table(table.into(), Part::All("stream")))
+}
+
+fn to_put(put: &PutArguments) -> Vec<Need<'_>> {
+    let mut needs = vec![Action::PUT_ITEM.on_table(&put.key.table)];
+    if put.ttl.is_some() {
+        needs.push(Action::EXPIRE_ITEM.on_table(&put.key.table));
+    }
+    needs
 }
 
 fn to_alter(alter: &AlterArguments) -> Vec<Need<'_>> {

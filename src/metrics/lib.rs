@@ -412,6 +412,12 @@ fn registry_with_version() -> Registry {
     registry
 }
 
+fn register_siblings(registry: &mut Registry) -> Histogram {
+    let siblings = Histogram::new(exponential_buckets(1.0, 2.0, 8));
+    registry.register("siblings", "Siblings of a key after a client's write", siblings.clone());
+    siblings
+}
+
 impl Metrics {
     /// Creates the metrics in a new registry.
     pub fn new() -> Self {
@@ -442,8 +448,7 @@ impl Metrics {
         let stale_epochs = counter("stale_epochs", "Requests retried because a replica knew a newer ring epoch");
         let help = "Bridge connections closed because of a refused handshake or a protocol violation";
         let refused_connections = counter("refused_connections", help);
-        let siblings = Histogram::new(exponential_buckets(1.0, 2.0, 8));
-        registry.register("siblings", "Siblings of a key after a client's write", siblings.clone());
+        let siblings = register_siblings(&mut registry);
         let mut gauge = |name: &str, help: &str| {
             let gauge: Gauge = Gauge::default();
             registry.register(name, help, gauge.clone());
