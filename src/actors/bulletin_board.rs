@@ -1,7 +1,8 @@
 //! Exchanges this node's bulletin with its peers, and publishes what follows from all of them.
 //!
-//! A change is sent at once, and a node that starts greets every peer. The exchange is also repeated
-//! now and then, because an absent member's files count from the last one. If this actor dies, so does the process.
+//! A change is sent at once, and a node that starts greets every peer. The exchange is also
+//! repeated now and then, because an absent member's files count from the last one. If this actor
+//! dies, so does the process.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

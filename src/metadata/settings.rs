@@ -4,8 +4,8 @@
 //!   "50MiB" ── Setting::parse ──▶ Command::ChangeSetting ──▶ ClusterSettings ──▶ every View
 //! ```
 //!
-//! A new setting is a constant of [`Setting`] that stands in [`Setting::ALL`]. One that has the name
-//! of a key of the nodes' configuration overrides that key, and otherwise defaults to it.
+//! A new setting is a constant of [`Setting`] that stands in [`Setting::ALL`]. One that has the
+//! name of a key of the nodes' configuration overrides that key, and otherwise defaults to it.
 //!
 //! The log stores any name and any number, because members of different versions know different
 //! settings and ranges, and must still arrive at the same metadata. So the node that takes a change

@@ -220,8 +220,8 @@ impl Session {
         reply
     }
 
-    /// Like [`ask_member`](Self::ask_member), for a request that is new in version 0.7.0. An earlier
-    /// one would close the connection, which other requests share.
+    /// Like [`ask_member`](Self::ask_member), for a request that is new in version 0.7.0. An
+    /// earlier one would close the connection, which other requests share.
     pub async fn ask_new_member<M: BridgeRequest>(&self, member: &NodeRow, message: &M) -> Option<M::Reply> {
         let is_new = self.ask_member(member, &DescribeStatus).await?.knows_settings();
         if is_new { self.ask_member(member, message).await } else { None }

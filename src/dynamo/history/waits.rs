@@ -45,7 +45,8 @@ pub struct Wait {
 /// Returns the wait that explains at least half of a request's time.
 ///
 /// A request that was served has not needed a replica that has still not answered. A message to a
-/// follower belongs to no request in particular, so it only explains the wait for this node's leader.
+/// follower belongs to no request in particular, so it only explains the wait for this node's
+/// leader.
 pub fn culprit(waits: &[Wait], took: Duration, is_served: bool) -> Wait {
     let was_needed = |wait: &Wait| wait.is_over || !is_served || wait.stage == Stage::Leader;
     let (of_followers, others): (Vec<&Wait>, Vec<&Wait>) = waits
