@@ -28,9 +28,9 @@ use crate::coordinator::coordination::{ask, ask_all};
 /// How many partitions' roots are asked for at once.
 const ROOTS: usize = 64;
 
-/// A round that fetches partitions ends after this long. A partition arrives only after comparisons
+/// During a move, a round ends after about this long. A partition arrives only after comparisons
 /// with all its replicas, and those that were passed over wait for the next round.
-const FETCHING_ROUND_MS: u64 = 5_000;
+const MOVING_ROUND_MS: u64 = 5_000;
 
 /// The most records that an audit scans per message.
 const AUDITED_MAX: u32 = 512;
@@ -52,14 +52,28 @@ pub(crate) async fn compare_due(state: &ComparisonState, peer: &NodeId, peer_rec
         true => hinted_partitions(state, peer).await,
         false => BTreeSet::new(),
     };
+    let (mut quick, mut moves, mut repairs) = (Vec::new(), Vec::new(), Vec::new());
     for ((partition, ours), theirs) in due.into_iter().zip(ours).zip(theirs) {
-        if !state.works() {
-            return;
-        }
-        let range = Range { state, peer, recipients: peer_recipients, partition };
-        let has_exchanged = settle_roots(&range, now_ms, (ours, theirs), &hinted).await;
-        if has_exchanged && range.is_fetched() && state.now_ms() - now_ms > FETCHING_ROUND_MS {
-            return;
+        let group = match state.view.borrow().topology.phase(partition) {
+            _ if !differ((&ours, &theirs)) => &mut quick,
+            Phase::Settled => &mut repairs,
+            _ => &mut moves,
+        };
+        group.push((partition, (ours, theirs)));
+    }
+    // Moves go before repairs, because the next change of a leader makes their roots worthless.
+    // Each group gets at least one exchange, so that neither starves the other.
+    for group in [quick, moves, repairs] {
+        for (partition, roots) in group {
+            if !state.works() {
+                return;
+            }
+            let range = Range { state, peer, recipients: peer_recipients, partition };
+            let has_exchanged = settle_roots(&range, now_ms, roots, &hinted).await;
+            let is_moving = state.view.borrow().topology.transition().is_some();
+            if has_exchanged && is_moving && state.now_ms() - now_ms > MOVING_ROUND_MS {
+                break;
+            }
         }
     }
 }
