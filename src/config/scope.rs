@@ -1,4 +1,4 @@
-//! Whom each key of the configuration concerns, and how it is changed.
+//! The scope of each key of the configuration, which says how it is changed.
 
 use std::fmt;
 
@@ -23,7 +23,7 @@ const CLUSTER_WIDE: [&str; 12] = [
     "balancing",
 ];
 
-/// Whom a key concerns.
+/// The nodes that a key concerns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Scope {
