@@ -65,21 +65,29 @@ async fn fetch_from(state: &ComparisonState, source: &NodeId, fetch: &FetchRecor
 
 /// Fetches a record from its reachable replicas. Returns whether these and this node are a
 /// majority.
+///
+/// This node refuses to read the record meanwhile, so it waits for a sick replica only if the
+/// others are too few.
 pub(super) async fn fetch_from_majority(state: &ComparisonState, key: &RecordKey) -> bool {
     let view = Arc::clone(&state.view.borrow());
     let voters = Voters::of(&view.topology, key.partition(), view.quorums(key.table(), None, None));
-    let mut fetched = Vec::new();
-    for node in voters.nodes() {
-        let peer = state.peers.borrow().get(node).cloned().filter(|_| view.reachable.contains(node));
-        fetched.push(match peer {
-            Some(peer) => {
-                let copier = Copier { state, job: Job::Refill, peer_id: node, peer: &peer, partition: key.partition() };
-                copier.fetch_record(key).await.is_ok()
-            }
-            None => *node == view.local,
-        });
+    let nodes = voters.nodes();
+    let is_majority = |fetched: &[&NodeId]| voters.is_majority(|voter| fetched.contains(&&nodes[voter]));
+    let mut sources: Vec<_> =
+        nodes.iter().filter(|node| **node != view.local && view.reachable.contains(*node)).collect();
+    sources.sort_by_key(|source| view.avoids(source));
+    let mut fetched = vec![&view.local];
+    for source in sources {
+        if view.avoids(source) && is_majority(&fetched) {
+            break;
+        }
+        let Some(peer) = state.peers.borrow().get(source).cloned() else { continue };
+        let copier = Copier { state, job: Job::Refill, peer_id: source, peer: &peer, partition: key.partition() };
+        if copier.fetch_record(key).await.is_ok() {
+            fetched.push(source);
+        }
     }
-    voters.is_majority(|voter| fetched[voter])
+    is_majority(&fetched)
 }
 
 /// Replaces the lost logs of a partition with the most recent ones of the sources. Returns whether
