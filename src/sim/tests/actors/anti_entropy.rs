@@ -138,6 +138,29 @@ fn a_crash_leaves_no_tree_to_be_rebuilt() {
 }
 
 #[test]
+fn a_move_does_not_wait_for_the_repair_of_other_partitions() {
+    const LEAVER: usize = 3;
+    run(&Plan { nodes: 4, partitions: 64, ..comparing() }, async |scene| {
+        scene.reconfigure(|config| config.anti_entropy.records_per_s = 5).await;
+        let moves = |key: &String| scene.primaries_and_others(key).0.contains(&LEAVER);
+        let (moving, staying): (Vec<_>, Vec<_>) = (0..2_000).map(key).partition(moves);
+        let write = async |scene: &Scene, keys: &[String]| {
+            let puts = keys.iter().map(|key| Put { w: Some(3), ..put(key, "v") });
+            let replies = scene.put_together(0, puts.collect()).await;
+            assert!(replies.iter().all(Result::is_ok));
+        };
+        write(scene, &moving[..100]).await;
+        scene.copy_disk(2);
+        write(scene, &staying).await;
+        scene.roll_back(2).await;
+
+        assert!(scene.leave(LEAVER).await);
+        let unrepaired = staying.iter().filter(|key| scene.holders(key) < 3).count();
+        assert!(unrepaired > staying.len() / 4, "{unrepaired} of {} records are left to repair", staying.len());
+    });
+}
+
+#[test]
 fn nothing_moves_during_a_pause() {
     run(&comparing(), async |scene| {
         control_all(scene, RepairAction::Pause).await;
