@@ -54,13 +54,18 @@ impl Ceiling {
         outcomes: &Receiver<CommitOutcome>,
     ) -> Result<(Tally, Duration), Failure> {
         let value = value(self.value_bytes);
-        let count_from = Instant::now() + self.duration / 10;
-        let until = count_from + self.duration;
-        let mut submitted_at = vec![count_from; self.outstanding];
+        let began = Instant::now();
+        let mut count_from = None;
+        let mut submitted_at = vec![began; self.outstanding];
         let (mut next, mut acknowledged, mut tally) = (1_u64, 1_u64, Tally::default());
         loop {
             let now = Instant::now();
-            while now < until && next - acknowledged < self.outstanding as u64 {
+            // A slow sync prolongs the warm-up, and does not shorten the measurement.
+            if count_from.is_none() && now - began >= self.duration / 10 {
+                count_from = Some(now);
+            }
+            let is_over = count_from.is_some_and(|count_from| now - count_from >= self.duration);
+            while !is_over && next - acknowledged < self.outstanding as u64 {
                 submitted_at[slot(next, self.outstanding)] = now;
                 committer.submit(next, self.put(next, &value));
                 next += 1;
@@ -74,7 +79,7 @@ impl Ceiling {
             let now = Instant::now();
             for ticket in outcome.first..=outcome.last {
                 let submitted = submitted_at[slot(ticket, self.outstanding)];
-                if submitted >= count_from {
+                if count_from.is_some_and(|count_from| submitted >= count_from) {
                     tally.record(Kind::Put, now.duration_since(submitted), 1);
                 }
             }
