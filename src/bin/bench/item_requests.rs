@@ -6,9 +6,10 @@
 //! so only if access keys are configured.
 
 use super::args::{DynamoDb, Peer, WriteKind};
+use super::connections::ParsedReply;
 use super::http::{Response, find};
 use super::keys::name;
-use super::peers::{Dialect, ParsedReply};
+use super::peers::Dialect;
 use super::tally::Kind;
 
 /// The name of the partition key.

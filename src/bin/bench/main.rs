@@ -23,6 +23,7 @@
 //! | `plot` | the results as an SVG figure |
 //! | `echo`, `ceiling`, `limits`, `disk_reads` | the limits of the loopback and the disk |
 //! | `redis`, `etcd`, `mongodb`, `peers` | the same load on other stores, for comparison |
+//! | `connections` | the loop that drives the sockets for other stores and for HTTP |
 //! | `dynamodb`, `http` | load on the DynamoDB API of a node or another server |
 //! | `steady` | DynamoDB load at a fixed rate, for long runs with node restarts |
 //! | `workload` | YCSB's workloads, queries, scans and batches over the DynamoDB API |
@@ -37,6 +38,7 @@ use slipring::config::ignored::variables_for_flags;
 mod args;
 mod ceiling;
 mod checks;
+mod connections;
 mod constant;
 mod cpu;
 mod disk_reads;

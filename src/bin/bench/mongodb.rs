@@ -8,11 +8,12 @@ use std::time::{Instant, SystemTime};
 use bytes::BufMut as _;
 
 use super::args::MongoDb;
+use super::connections::ParsedReply;
 use super::failure::Failure;
 use super::http::find;
 use super::item_requests::stride;
 use super::keys::name;
-use super::peers::{Dialect, ParsedReply, Session, connect, measure};
+use super::peers::{Dialect, Session, connect, measure};
 use super::run::NEVER;
 use super::tally::Kind;
 

@@ -6,9 +6,10 @@
 use std::io::Write;
 
 use super::args::{Peer, Shape};
+use super::connections::ParsedReply;
 use super::failure::Failure;
 use super::keys::name;
-use super::peers::{Dialect, ParsedReply, Session, connect, measure};
+use super::peers::{Dialect, Session, connect, measure};
 use super::run::NEVER;
 use super::tally::Kind;
 

@@ -1,8 +1,8 @@
 //! Sends requests at a fixed rate over many connections, and retries them as client libraries do.
 //!
-//! The closed loop of `peers` ends when a connection breaks. This loop is for long runs in which
-//! nodes restart. A request that gets a 5xx status or loses its connection goes to the next node
-//! after a pause. It fails only when all its attempts have failed.
+//! It is for long runs in which nodes restart. A request that gets a 5xx status or loses its
+//! connection goes to the next node after a pause. It fails only when all its attempts have failed.
+//! Each connection has its own thread, so that a node which accepts none holds up no other.
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
@@ -13,11 +13,12 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
 use super::args::DynamoDb;
+use super::connections::dial;
 use super::failure::Failure;
 use super::http::Response;
 use super::item_requests::Requests;
 use super::pacer::Schedule;
-use super::peers::{Dialect, dial, report};
+use super::peers::{Dialect, report};
 use super::tally::{Kind, Tally};
 
 /// The maximum number of attempts, which is the default of AWS's libraries.

@@ -47,7 +47,7 @@ fn measure(name: WorkloadName, options: &Workload) -> Result<u64, Failure> {
     // Each run differs from the last one, whose items are cached and whose inserts exist.
     let now_us = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64;
     let mut mix = Mix::new(name, options.peer.keys as u64, now_us);
-    let mut clients = clients(options, now_us)?;
+    let clients = clients(options, now_us)?;
     report(&options.peer, |count_from, until| {
         let pacer = options.rate.map_or(Pacer::Closed, |rate| Pacer::Open(Schedule::new(Instant::now(), rate)));
         clients.run(&mut mix, pacer, count_from..until)
@@ -77,7 +77,7 @@ fn load(options: &Workload) -> Result<u64, Failure> {
 fn clients(options: &Workload, seed: u64) -> Result<Clients<'_>, Failure> {
     let table = Table::new(options, seed);
     let streams = connect(&options.peer.connect, options.peer.outstanding)?;
-    Clients::new(table, streams).map_err(Failure::io("setting up the connections"))
+    Ok(Clients { table, streams })
 }
 
 /// The batches that are not written yet.

@@ -7,10 +7,11 @@ use std::time::{Duration, Instant};
 use serde_json::{Value as Json, json};
 
 use crate::args::{Workload, WorkloadName};
+use crate::connections::{BUFFER_BYTES, read_available};
 use crate::failure::Failure;
 use crate::http::Response;
 use crate::item_requests::head;
-use crate::peers::{BUFFER_BYTES, connect, read_available};
+use crate::peers::connect;
 
 /// How long a new table may take to become active, and how often it is described meanwhile.
 const CREATION_TIMEOUT: Duration = Duration::from_secs(120);

@@ -198,7 +198,7 @@ fn a_read_modify_write_counts_once_and_writes_only_what_it_has_found() {
 #[test]
 fn at_a_fixed_rate_latency_counts_from_when_an_operation_was_due() {
     let (options, received) = serve("put", Vec::new());
-    let mut clients = clients(&options, 1).unwrap();
+    let clients = clients(&options, 1).unwrap();
     // The schedule is a second behind, and its first two operations are the warm-up.
     let start = Instant::now() - Duration::from_secs(1);
     let counted = start + Duration::from_millis(150)..start + Duration::from_millis(1150);
