@@ -100,10 +100,16 @@ impl<T: Traffic> Connections<T> {
         let poll = Poll::new()?;
         let mut connections = Vec::new();
         for (at, stream) in streams.iter().enumerate() {
-            let (stream, address) = (stream.try_clone()?, stream.peer_addr()?);
+            let stream = stream.try_clone()?;
             poll.registry().register(&mut SourceFd(&stream.as_raw_fd()), Token(at), Interest::READABLE)?;
-            let (unsent, came, pending) = (Vec::new(), Vec::new(), VecDeque::new());
-            connections.push(Connection { stream, address, unsent, came, pending, is_proven: false });
+            connections.push(Connection {
+                address: stream.peer_addr()?,
+                stream,
+                unsent: Vec::new(),
+                came: Vec::new(),
+                pending: VecDeque::new(),
+                is_proven: false,
+            });
         }
         let free = (0..streams.len()).flat_map(|at| repeat_n(at, depth)).collect();
         Ok(Self { traffic, connections, free, outstanding: 0, poll, buffer: vec![0; BUFFER_BYTES] })
@@ -116,7 +122,8 @@ impl<T: Traffic> Connections<T> {
     ///
     /// Fails if a connection breaks or a reply times out.
     pub fn run(mut self, mut pacer: Pacer, counted: Range<Instant>) -> io::Result<Tally> {
-        let (mut tally, mut events) = (Tally::default(), Events::with_capacity(self.connections.len()));
+        let mut tally = Tally::default();
+        let mut events = Events::with_capacity(self.connections.len());
         loop {
             let next_due = self.send_due(&mut pacer, counted.end)?;
             if next_due.is_none() && self.outstanding == 0 {
@@ -176,7 +183,8 @@ impl<T: Traffic> Connections<T> {
     fn receive(&mut self, at: usize, is_ending: bool, counted: &Range<Instant>, tally: &mut Tally) -> io::Result<()> {
         let connection = &mut self.connections[at];
         let mut is_open = read_available(&connection.stream, &mut connection.came, &mut self.buffer, is_ending)?;
-        let (now, mut parsed_bytes) = (Instant::now(), 0);
+        let now = Instant::now();
+        let mut parsed_bytes = 0;
         while let Some((request, _)) = connection.pending.front()
             && let Some(reply) = self.traffic.parse(request, &connection.came[parsed_bytes..])
             && let Some((request, due)) = connection.pending.pop_front()
@@ -213,7 +221,8 @@ impl<T: Traffic> Connections<T> {
     /// Replaces a connection, because some servers close it after one or several replies. Its
     /// outstanding requests are sent again, and their latency keeps counting.
     fn reconnect(&mut self, at: usize) -> io::Result<()> {
-        let (connection, registry) = (&mut self.connections[at], self.poll.registry());
+        let connection = &mut self.connections[at];
+        let registry = self.poll.registry();
         if !connection.is_proven || !connection.came.is_empty() {
             return Err(io::Error::other("the server has closed a connection"));
         }
