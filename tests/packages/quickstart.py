@@ -11,6 +11,9 @@ from pathlib import Path
 # An indented command, and the lines that it prints.
 STEP = re.compile(r"^    \$ (.*)\n((?:    (?!\$ ).*\n)*)", re.MULTILINE)
 
+# Contexts and terms differ from run to run, and so do the versions in the table that `where` prints.
+VARYING = re.compile(r"(?<=context )\S+|(?<=term )\d+|NODE +ROLE.*", re.DOTALL)
+
 
 def read_steps(page):
     basics, _ = page.read_text().split("## Kill a node")
@@ -22,7 +25,7 @@ def read_steps(page):
 
 def follow(command, shown):
     printed = subprocess.check_output(command, shell=True, text=True)
-    parts = " ".join(shown.split()).split("...")
+    parts = " ".join(VARYING.sub("...", shown).split()).split("...")
     pattern = ".*".join(re.escape(part.strip()) for part in parts)
     assert re.fullmatch(pattern, " ".join(printed.split())), f"{command} printed\n{printed}\ninstead of\n{shown}"
 
