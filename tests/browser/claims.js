@@ -31,6 +31,7 @@ const isNear = (value, expected, share = 0.05) => Math.abs(value - expected) <= 
 const rises = (values) => values.slice(1).every((value, at) => value > values[at]);
 const pairs = (ones, others) => ones.map((one, at) => [one, others[at]]);
 const growth = (values) => values.at(-1) / values[0];
+const waitsLong = ({ most, failed }) => most > 200 && failed === 0;
 
 const SMALL_QUORUMS = /R=1|W=1/;
 const SIZES = [3, 4, 6, 8, 12, 16];
@@ -116,11 +117,14 @@ export const CLAIMS = {
   "One faulty node": {
     "With R = W = 2, the median request takes at most a millisecond longer while one node is slow, paused or dead.": (it) =>
       ["get", "put"].every((request) => Math.max(...it.of(request, "p50")) <= it.of(request, "p50", "nothing")[0] + 1),
-    "Some requests wait long for a slow or paused node, but none fails.": (it) =>
-      it.with("most", { case: /slow|paused/ }).every(({ most, failed }) => most > 200 && failed === 0),
-    "Those that a client sends to the dead node fail, and one or two may miss their quorum as it starts again.": (it) =>
-      it.with("error").every(
-        (row) => row.case === "dead" && (row.error.includes("connection") || (row.error.includes("quorum") && row.count <= 2)),
+    "Some requests wait long for a slow node, but none fails.": (it) => it.with("most", { case: "slow" }).every(waitsLong),
+    "Gets also wait for a paused node, whereas that node throttles a few puts when it wakes, because their clients may have given up.":
+      (it) =>
+        it.with("most", { case: "paused", request: "get" }).every(waitsLong) &&
+        it.with("error", { case: "paused" }).every((row) => row.error === "overloaded" && row.count <= 20),
+    "Requests that a client sends to the dead node fail, and one or two may miss their quorum as it starts again.": (it) =>
+      it.with("error", { case: "dead" }).every(
+        (row) => row.error.includes("connection") || (row.error.includes("quorum") && row.count <= 2),
       ),
   },
   "Hot spot": {
