@@ -63,12 +63,15 @@ inBrowser("errors and events from before the page was opened are charted and lis
   admin("alter", "shop-payments", "--ttl-attribute", `${HOSTILE}\n`);
   await tab.open("");
   await tab.sees(/shop-carts\s*PutItem\s*ValidationException\s*rejected\s*26/, "#recent-errors");
-  await tab.sees(/rejected [1-9]/, ".chart:has-text('Errors') svg");
+  const intervals = tab.page.locator("#errors-per-second rect");
+  const readouts = () => intervals.evaluateAll((all) => all.map((it) => it.getAttribute("data-values")).join());
+  await eventually("the chart has the errors", async () => /rejected: [1-9]/.test(await readouts()));
   await tab.follow("Last 24 hours");
   await tab.sees(/misspelt\s*GetItem\s*ResourceNotFoundException/, "#errors");
   await tab.sees(/<img src=x.*create backup noon.*c became unreachable.*shop-orders was created/s, "#events");
   await tab.follow("Last 5 minutes");
-  await tab.page.locator(".chart .event", { hasText: "create backup noon" }).first().waitFor({ state: "attached" });
+  await tab.page.locator(".chart .event.of-backup").first().waitFor({ state: "attached" });
+  await eventually("the chart has the backup", async () => (await readouts()).includes("create backup noon"));
   await hasNoMarkup(tab);
   await tab.inspect("history");
   await tab.follow("shop-carts", "#errors");

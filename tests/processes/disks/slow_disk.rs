@@ -70,6 +70,8 @@ fn items_in_memory_are_served_while_other_requests_wait_for_the_disk() {
     let (cluster, stalled) = filled(folder.path(), "READS_HANG", 1, ITEMS, &settings);
     let (node, text) = (&cluster.nodes[0], "x".repeat(ITEM_BYTES));
     call(node, "PutItem", json!({"Item": document("hot", "old")}));
+    // A node that has not finished any read admits only two pages at a time.
+    assert_eq!(item(&node.http, TABLE, "hot"), document("hot", "old"));
 
     std::fs::write(&stalled, "").expect("a file");
     let reads_before = node.metric_sum("slipring_disk_reads_total");

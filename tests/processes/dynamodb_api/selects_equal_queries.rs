@@ -19,13 +19,13 @@ const SOURCES: [(Option<&str>, &str, &str); 3] =
     [(None, "p", "s"), (Some("global"), "g", "s"), (Some("local"), "p", "l")];
 
 /// Conditions on a key in PartiQL, each with the conditions of its queries. `@` is the attribute,
-/// and `:x` is a text, which has the wrong type.
+/// and `:x` is a text. A query would refuse its type, whereas a `SELECT` finds nothing, as for `:9`.
 const PARTITIONS: [(&str, &[&str]); 5] = [
     ("@ = :1", &["@ = :1"]),
     ("@ = :7", &["@ = :7"]),
     ("@ IN [:2, :0, :2]", &["@ = :0", "@ = :2"]),
     ("(@ = :1 OR @ = :0)", &["@ = :0", "@ = :1"]),
-    ("@ = :x", &["@ = :x"]),
+    ("@ = :x", &["@ = :9"]),
 ];
 const SORTS: [(&str, &[&str]); 9] = [
     ("", &[""]),
@@ -35,8 +35,8 @@ const SORTS: [(&str, &[&str]); 9] = [
     (" AND (@ = :7 OR @ < :2)", &[" AND @ < :2", " AND @ = :7"]),
     (" AND (@ <= :3 OR @ BETWEEN :2 AND :7)", &[" AND @ <= :7"]),
     (" AND @ BETWEEN :3 AND :1", &[" AND @ BETWEEN :3 AND :1"]),
-    (" AND @ = :x", &[" AND @ = :x"]),
-    (" AND @ IN [:1, :x]", &[" AND @ = :1", " AND @ = :x"]),
+    (" AND @ = :x", &[" AND @ = :9"]),
+    (" AND @ IN [:1, :x]", &[" AND @ = :1"]),
 ];
 
 /// These are spelled alike in both languages.

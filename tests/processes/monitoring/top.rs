@@ -145,7 +145,8 @@ async fn check_partitions(cluster: &Cluster) {
         assert!(rows[0]["bytes_per_s"].as_f64().is_some_and(|bytes| bytes > 0.0), "{told}");
     }
     let text = run(&cluster.nodes[1], &["top", "partitions", "--limit", "1"]).await;
-    assert_eq!((text.exit, text.out.lines().count()), (0, 3), "{}{}", text.out, text.err);
+    let table = text.out.lines().take_while(|line| !line.ends_with("per second in all"));
+    assert_eq!((text.exit, table.count()), (0, 2), "{}{}", text.out, text.err);
 }
 
 async fn check_nodes(cluster: &Cluster) {

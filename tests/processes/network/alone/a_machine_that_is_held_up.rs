@@ -3,7 +3,10 @@
 
 use std::time::{Duration, Instant};
 
-use crate::support::cluster::{self, Cluster, PRODUCTION_TIMEOUT, do_put, put};
+use slipring::client::CallError;
+use slipring::messages::client::PutError;
+
+use crate::support::cluster::{self, Cluster, PRODUCTION_TIMEOUT, do_put, eventually, put};
 
 /// Longer than a link tolerates a silent peer.
 const HELD_UP: Duration = Duration::from_secs(4);
@@ -21,6 +24,14 @@ async fn a_node_that_was_paused_itself_drops_no_link() {
     cluster.nodes.iter().for_each(cluster::Node::hang);
     std::thread::sleep(HELD_UP);
     cluster.nodes.iter().for_each(cluster::Node::go_on);
+    eventually("the node no longer throttles writes that may have waited for it", async || {
+        match do_put(&client, &put("after", "x", None)).await {
+            Ok(_) => true,
+            Err(CallError::Refused(PutError::Overloaded(_))) => false,
+            Err(error) => panic!("{error}"),
+        }
+    })
+    .await;
     let (awake, mut number) = (Instant::now(), 0);
     while awake.elapsed() < AWAKE {
         do_put(&client, &put(&format!("k{number}"), "x", None)).await.expect("all are up");
