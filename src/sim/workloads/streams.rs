@@ -179,8 +179,11 @@ impl StreamWorkload {
     /// if there is no reply.
     async fn call(&self, operation: Operation, body: Json, stream: Option<TableId>) -> Option<Result<Json, ApiError>> {
         let mut rng = self.rng();
-        let port =
-            self.ports.connect(rng.random_range(0..self.stage.addresses.len()), rng.random_range(0..self.workers));
+        let nodes = self.stage.addresses.len();
+        let (node, worker) = (rng.random_range(0..nodes), rng.random_range(0..self.workers));
+        // The final check has a deadline, so it passes over spares and nodes that have left.
+        let tries = if self.stage.over.get() { nodes } else { 1 };
+        let port = (node..node + tries).find_map(|node| self.ports.connect(node % nodes, worker));
         let port = port.filter(|port| port.knows(TABLE) && stream.is_none_or(|id| port.knows_stream(id)))?;
         let reply = timeout(REQUEST_TIMEOUT, port.call(operation, body.to_string())).await.ok()??;
         Some(reply.map(|reply| serde_json::from_slice(reply.as_bytes()).unwrap_or_default()))
