@@ -1,5 +1,5 @@
 //! The one pacer of a node's background work. `LoadMonitor` tells it how the clients fare, and each
-//! job pays it for its slices through a [`Throttle`](super::throttle::Throttle).
+//! job pays it for its slices through a `Throttle`.
 //!
 //! `dynamo::pacing` decides how long the pauses are.
 
