@@ -67,7 +67,7 @@ impl RestoreIdentity {
     }
 }
 
-/// See the [module](self).
+/// How far a restore has filled and verified one table.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestoreProgress {
     identity: RestoreIdentity,
