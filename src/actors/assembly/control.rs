@@ -24,6 +24,7 @@ use slipring_messages::hints::HintedPartitions;
 use slipring_messages::history::ShareReading;
 use slipring_messages::leaders::{CopyLogs, HandOverLeadership, PollProgress};
 use slipring_messages::metadata::{AwaitViewOf, CatchUp, DescribeDisk, FollowMetadata, MetadataChanged};
+use slipring_metadata::Metadata;
 use slipring_storage::ReadError;
 use slipring_system::boxed_task::spawn_boxed;
 use slipring_wire::transport::Connector;
@@ -88,6 +89,8 @@ pub struct Control {
     pub(super) indexer: Addr<GsiIndexer>,
     pub(super) backups: Addr<BackupManager>,
     pub(super) log: Addr<MetadataLog>,
+    /// The metadata with which the log has started.
+    pub(super) first_metadata: Arc<Metadata>,
     pub(super) load: Addr<LoadMonitor>,
     pub(super) transfer: Addr<PartitionTransfer>,
     pub(super) meter: Addr<ProgressMeter>,
@@ -153,7 +156,7 @@ pub fn start_control(
     links.do_send(FollowLinks::new(detector.clone().recipient(), |peer| peer.clone().recipient()));
     let lives = LifeWatch::new(view.local.clone(), Arc::clone(&blueprint.connected), metrics.clone()).start();
     links.do_send(FollowLinks::new(lives.clone().recipient(), |peer| peer.clone().recipient()));
-    let log = start_metadata_log(blueprint, view, &shards[0], &links, rng.random())?;
+    let (log, first_metadata) = start_metadata_log(blueprint, view, &shards[0], &links, rng.random())?;
     ring.do_send(Subscribe(log.clone().recipient()));
     log.do_send(FollowMetadata(ring.clone().recipient()));
     log.do_send(AwaitViewOf(ring.clone().recipient()));
@@ -222,6 +225,7 @@ pub fn start_control(
         backups,
         load,
         log,
+        first_metadata,
         transfer,
         meter,
         planner,
@@ -600,7 +604,7 @@ fn start_metadata_log(
     shard: &Shard,
     links: &Addr<Links>,
     seed: u64,
-) -> Result<Addr<MetadataLog>, ReadError> {
+) -> Result<(Addr<MetadataLog>, Arc<Metadata>), ReadError> {
     let context = Context::<MetadataLog>::new();
     let written: Recipient<LogWritten> = context.address().recipient();
     let log = MetadataLog::open(MetadataLogParts {
@@ -616,11 +620,12 @@ fn start_metadata_log(
         seed,
         metrics: blueprint.metrics.clone(),
     })?;
+    let first_metadata = log.published();
     let roll_call = RollCall::load(blueprint)?;
     let log = context.run(log.with_register(Arc::clone(&blueprint.connected)).with_roll_call(roll_call));
     links.do_send(FollowLinks::new(log.clone().recipient(), LogRecipients::of));
     links.do_send(FollowLinks::new(log.clone().recipient(), link::<DescribeDisk>));
-    Ok(log)
+    Ok((log, first_metadata))
 }
 
 fn start_anti_entropy(

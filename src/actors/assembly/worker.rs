@@ -173,6 +173,7 @@ fn start_listener(
         moved: control.ring.clone().recipient(),
         founded: blueprint.founded.clone(),
         view: Arc::clone(view),
+        metadata: Arc::clone(&control.first_metadata),
         secret: blueprint.secret.clone(),
         accepts_old_clients: blueprint.config.bridge.accept_old_clients,
         surroundings: Rc::new(surroundings),

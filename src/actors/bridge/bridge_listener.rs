@@ -86,6 +86,8 @@ pub struct ListenerParts {
     pub founded: FoundedCluster,
     /// The initial view of the cluster.
     pub view: Arc<View>,
+    /// The initial metadata. A founder that joins in the very first moment learns N from it.
+    pub metadata: Arc<Metadata>,
     pub secret: Option<Secret>,
     /// `bridge.accept_old_clients`.
     pub accepts_old_clients: bool,
@@ -114,9 +116,9 @@ impl BridgeListener {
     /// `acceptor` is this worker's handle of the listening socket.
     pub fn new(parts: ListenerParts, acceptor: Box<dyn Acceptor>) -> Self {
         let view = RefCell::new(Arc::clone(&parts.view));
-        let (metadata, guests) = (RefCell::default(), RefCell::default());
+        let metadata = RefCell::new(Arc::clone(&parts.metadata));
         let leaves = [watch::Sender::new(false), watch::Sender::new(false)];
-        let state = ListenerState { parts, view, metadata, guests, leaves };
+        let state = ListenerState { parts, view, metadata, guests: RefCell::default(), leaves };
         Self { state: Rc::new(state), acceptor: Some(acceptor) }
     }
 }
@@ -163,7 +165,7 @@ impl Handler<MetadataChanged> for BridgeListener {
     type Result = ();
 
     fn handle(&mut self, MetadataChanged(metadata): MetadataChanged, _: &mut Self::Context) {
-        self.state.metadata.replace(Some(metadata));
+        self.state.metadata.replace(metadata);
     }
 }
 
@@ -185,7 +187,7 @@ struct ListenerState {
     parts: ListenerParts,
     view: RefCell<Arc<View>>,
     /// The metadata that is handed to a joining node.
-    metadata: RefCell<Option<Arc<Metadata>>>,
+    metadata: RefCell<Arc<Metadata>>,
     /// The peers whose connections are open here.
     guests: RefCell<Vec<Rc<PeerConnection>>>,
     /// Signal shutdown to the connections of clients (index 0) and of peers (index 1).
@@ -265,7 +267,7 @@ impl ListenerState {
             founded: &parts.founded,
             members: &view.members,
             reachable: &view.reachable,
-            metadata: metadata.as_deref(),
+            metadata: &metadata,
         };
         admit(&parts.local, Some(membership), &directories, hello, parts.nonces.next())
     }

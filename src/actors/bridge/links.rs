@@ -413,6 +413,7 @@ mod tests {
                 moved: Mover.start().recipient(),
                 founded: founded(),
                 view: view(name, members),
+                metadata: Arc::new(founded().metadata(Quorum::new(1, 1, 1).unwrap()).unwrap()),
                 secret: None,
                 accepts_old_clients: true,
                 surroundings: surroundings(&fake_node, &metrics),

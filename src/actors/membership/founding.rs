@@ -322,18 +322,13 @@ pub struct Membership<'a> {
     /// The members that the node reaches, including itself.
     pub reachable: &'a BTreeSet<NodeId>,
     /// The current metadata, which a joining node receives.
-    pub metadata: Option<&'a Metadata>,
+    pub metadata: &'a Metadata,
 }
 
 impl Membership<'_> {
     /// Whether the cluster has enrolled this node with exactly this data directory.
     fn has_enrolled(&self, node: &NodeId, directory: u64) -> bool {
-        let at_the_beginning = || self.founded.log_ids.get(node).copied();
-        let log_id = match self.metadata {
-            Some(metadata) => metadata.members().get(node).map(|member| member.log_id),
-            None => at_the_beginning(),
-        };
-        log_id.is_some_and(|id| is_log_id_of(directory, id))
+        self.metadata.members().get(node).is_some_and(|member| is_log_id_of(directory, member.log_id))
     }
 }
 
@@ -365,7 +360,7 @@ pub fn admit(
     }
     let founded = membership.map(|membership| FoundedCluster {
         members: membership.members.to_vec(),
-        joined: membership.metadata.filter(|_| is_looking).cloned().map(Box::new),
+        joined: is_looking.then(|| Box::new(membership.metadata.clone())),
         replaces_lost_disk: false,
         ..membership.founded.clone()
     });
@@ -430,8 +425,10 @@ mod tests {
     use rand::SeedableRng as _;
     use rand::rngs::StdRng;
     use slipring_dynamo::node_id::NodeId;
+    use slipring_dynamo::quorum::Quorum;
     use slipring_dynamo::ring::Member;
     use slipring_messages::cluster::{FoundedCluster, MemberAddress};
+    use slipring_metadata::Metadata;
     use slipring_wire::handshake::{Hello, Refusal, Role, Welcome};
 
     use super::{Decision, Founder, FoundingError, LocalIdentity, Membership, admit, check_founded, decide, found};
@@ -470,6 +467,10 @@ mod tests {
     fn founded(names: &[&str], seed: u64) -> FoundedCluster {
         let members = names.iter().map(|name| Founder { known: member(name), directory: 2 }).collect();
         found(&local(names[0], names), members, &mut StdRng::seed_from_u64(seed)).unwrap()
+    }
+
+    fn metadata_of(cluster: &FoundedCluster) -> Metadata {
+        cluster.metadata(Quorum::new(3, 2, 2).unwrap()).unwrap()
     }
 
     fn after(name: &str, answers: &[(String, Result<Welcome, String>)]) -> Result<Decision, FoundingError> {
@@ -535,12 +536,13 @@ mod tests {
     fn only_members_of_this_very_cluster_come_in() {
         let (ours, theirs) = (founded(&["a", "b", "c"], 1), founded(&["a", "b", "c"], 2));
         let here = local("a", &["a", "b", "c"]);
+        let metadata = metadata_of(&ours);
         let come = |hello: &Hello, connected: &[(&str, u64)]| {
             let connected: BTreeMap<NodeId, u64> =
                 connected.iter().map(|(name, directory)| (NodeId::new(name).unwrap(), *directory)).collect();
             let reachable = all();
             let membership =
-                Membership { founded: &ours, members: &ours.members, reachable: &reachable, metadata: None };
+                Membership { founded: &ours, members: &ours.members, reachable: &reachable, metadata: &metadata };
             admit(&here, Some(membership), &connected, hello, [9; 16]).map(|_| ())
         };
         assert_eq!(come(&hello(&ours, "b", 7), &[]), Ok(()));
@@ -558,7 +560,8 @@ mod tests {
     fn current_members_are_admitted_whether_or_not_they_are_founders() {
         let (ours, here) = (founded(&["a", "b", "c"], 1), local("a", &["a", "b", "c"]));
         let (members, reachable) = ([member("a"), member("b"), member("d")], all());
-        let membership = Membership { founded: &ours, members: &members, reachable: &reachable, metadata: None };
+        let metadata = metadata_of(&ours);
+        let membership = Membership { founded: &ours, members: &members, reachable: &reachable, metadata: &metadata };
         let come =
             |name: &str| admit(&here, Some(membership), &BTreeMap::new(), &hello(&ours, name, 7), [9; 16]).map(|_| ());
         assert_eq!((come("b"), come("d")), (Ok(()), Ok(())));
@@ -582,8 +585,7 @@ mod tests {
             assert!(matches!(decided(&answers), Ok(Decision::Wait(why)) if why.contains("cluster join host-d:7400")));
         }
         let ours = founded(&["a", "b", "c"], 1);
-        let quorum = slipring_dynamo::quorum::Quorum::new(3, 2, 2).unwrap();
-        let mut metadata = ours.metadata(quorum).unwrap();
+        let mut metadata = metadata_of(&ours);
         let newcomer = slipring_metadata::Enrolled { known: member("d"), log_id: waiting.directory };
         let stage = slipring_metadata::RingChange::Stage(slipring_metadata::StagedChange::Join(newcomer));
         metadata.apply(1, &slipring_metadata::Command::ChangeRing(stage)).unwrap();
@@ -606,10 +608,10 @@ mod tests {
     #[test]
     fn only_a_joining_node_receives_the_metadata() {
         let (ours, here) = (founded(&["a", "b", "c"], 1), local("a", &["a", "b", "c"]));
-        let metadata = ours.metadata(slipring_dynamo::quorum::Quorum::new(3, 2, 2).unwrap()).unwrap();
+        let metadata = metadata_of(&ours);
         let reachable = all();
         let membership =
-            Membership { founded: &ours, members: &ours.members, reachable: &reachable, metadata: Some(&metadata) };
+            Membership { founded: &ours, members: &ours.members, reachable: &reachable, metadata: &metadata };
         let told = |hello: &Hello| {
             let welcome = admit(&here, Some(membership), &BTreeMap::new(), hello, [0; 16]).unwrap();
             welcome.founded.unwrap().joined.is_some()
@@ -623,10 +625,11 @@ mod tests {
     #[test]
     fn only_a_member_that_reaches_a_majority_reports_the_members() {
         let (ours, here) = (founded(&["a", "b", "c", "d"], 1), local("a", &["a", "b", "c", "d"]));
+        let metadata = metadata_of(&ours);
         let come = |reached: &[&str], looks: bool, directory: u64| {
             let reachable = reached.iter().map(|name| NodeId::new(name).unwrap()).collect();
             let membership =
-                Membership { founded: &ours, members: &ours.members, reachable: &reachable, metadata: None };
+                Membership { founded: &ours, members: &ours.members, reachable: &reachable, metadata: &metadata };
             let hello = hello(&ours, "d", directory);
             let hello = if looks { Hello { cluster_uuid: None, ..hello } } else { hello };
             admit(&here, Some(membership), &BTreeMap::new(), &hello, [9; 16]).map(|_| ())

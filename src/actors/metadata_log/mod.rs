@@ -253,6 +253,11 @@ impl MetadataLog {
         Ok(log)
     }
 
+    /// Returns the metadata that a new follower would receive now.
+    pub(crate) fn published(&self) -> Arc<Metadata> {
+        Arc::clone(&self.told)
+    }
+
     /// Sets the register that knows the feature levels of the members.
     pub(crate) fn with_register(self, register: Arc<PeerRegister>) -> Self {
         Self { register, ..self }
