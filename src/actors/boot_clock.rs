@@ -70,6 +70,10 @@ impl BootClock {
         (self.read)()
     }
 
+    pub(crate) fn request_timeout(&self) -> Duration {
+        self.request_timeout
+    }
+
     /// Returns a deadline that has passed when a timer for `at` fires.
     pub(crate) fn deadline_at(&self, at: tokio::time::Instant) -> Deadline {
         // In this order, a pause between the two readings makes the deadline earlier.

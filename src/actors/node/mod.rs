@@ -77,6 +77,7 @@ use slipring_metrics::Metrics;
 use slipring_storage::{CommitOutcome, Committer, ReadError, Space, Storage};
 use slipring_wire::budget::PageBudget;
 use tracing::error;
+use unsynced::DiskLag;
 use votes::Votes;
 
 use crate::archive_backlog::ArchiveBacklog;
@@ -141,6 +142,7 @@ pub struct Node {
     disk_reads: DiskReads,
     /// This shard's part of the writes that wait for the disk.
     unsynced: Holding,
+    disk_lag: DiskLag,
     dead_runs: DeadRuns,
     /// The mark of the running sweep, if that reads all records.
     full_sweep: Option<SweepMark>,
@@ -216,6 +218,7 @@ impl Node {
             lookups: Lookups::default(),
             disk_reads: DiskReads::default(),
             unsynced: Meter::unlimited().hold(0),
+            disk_lag: DiskLag::default(),
             dead_runs: DeadRuns::default(),
             full_sweep: None,
             paused_for_snapshot: false,

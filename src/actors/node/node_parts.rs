@@ -1,6 +1,7 @@
 //! A `Node`'s in-memory state: the pending writes and the record cache.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 use std::rc::Rc;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
@@ -119,6 +120,12 @@ impl Pending {
     /// The ticket given out last.
     pub(crate) fn last_ticket(&self) -> u64 {
         self.last_ticket
+    }
+
+    /// The tickets that the disk has not reported yet.
+    pub(crate) fn tickets(&self) -> Range<u64> {
+        let next = self.last_ticket + 1;
+        self.in_order.front().map_or(next, |(first, ..)| *first)..next
     }
 
     pub(crate) fn contains(&self, at: &StorageKey) -> bool {

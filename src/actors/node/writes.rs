@@ -32,7 +32,7 @@ impl Node {
             return Err(stale.into());
         }
         self.records.votes().check_admitted()?;
-        self.check_unsynced()?;
+        self.check_disk_keeps_up()?;
         let WriteBase { record: base, is_damaged } = self.records.write_base(latest)?;
         let mut siblings = base.siblings.clone();
         if write.conflict == Conflict::Lww
@@ -160,7 +160,7 @@ impl Node {
         // No other node would keep a hint in place of one that this node keeps for its own write.
         let is_own_hint = write.slot != Slot::Own && write.epoch == ANY_EPOCH;
         if !is_own_hint {
-            self.check_unsynced()?;
+            self.check_disk_keeps_up()?;
         }
         if let Err(target) = self.hints.check_room(&write.slot, replaced, siblings.payload_bytes()) {
             self.hints.lose(write.key.partition(), &target, HintLoss::Full, &mut self.records);

@@ -51,6 +51,14 @@ async fn full_uses(scene: &Scene) -> Vec<String> {
     full
 }
 
+/// A node counts the items on its own disk.
+async fn count_on_slow_node(scene: &Scene) -> usize {
+    let port = scene.cluster.api_ports().connect(SLOW, 0).unwrap();
+    let reply = port.call(Operation::DescribeTable, json!({"TableName": "things"}).to_string()).await;
+    let described: serde_json::Value = serde_json::from_slice(reply.unwrap().unwrap().as_bytes()).unwrap();
+    usize::try_from(described["Table"]["ItemCount"].as_u64().unwrap()).unwrap()
+}
+
 /// The load must fill the `expected` uses, or it would prove nothing about their bounds.
 fn assert_bounded(plan: &Plan, schema: &TableSchema, expected: &[&str]) {
     assert_holds(plan, &async |scene| {
@@ -74,11 +82,7 @@ fn assert_bounded(plan: &Plan, schema: &TableSchema, expected: &[&str]) {
         scene.cluster.disk(SLOW).set_slow(false);
         scene.wait(Duration::from_secs(40)).await;
         assert_eq!(full_uses(scene).await, [""; 0]);
-        // A node counts the items on its own disk.
-        let port = scene.cluster.api_ports().connect(SLOW, 0).unwrap();
-        let reply = port.call(Operation::DescribeTable, json!({"TableName": "things"}).to_string()).await;
-        let described: serde_json::Value = serde_json::from_slice(reply.unwrap().unwrap().as_bytes()).unwrap();
-        assert_eq!(described["Table"]["ItemCount"], ROUNDS * CLIENTS);
+        assert_eq!(count_on_slow_node(scene).await, ROUNDS * CLIENTS);
     });
 }
 
@@ -96,4 +100,34 @@ fn a_replica_with_slow_syncs_fills_neither_its_own_memory_nor_its_coordinators()
         &TableSchema { conflict: Conflict::Lww, ..TableSchema::kv() },
         &["unsynced_writes", "trailing_writes"],
     );
+}
+
+async fn unsynced_bytes(scene: &Scene) -> u64 {
+    let report = scene.stage.ask("operator", SLOW, [0; 16], &DescribeHealth).await.unwrap().unwrap();
+    let unsynced = report.memory.uses.into_iter().find(|part| part.name == "unsynced_writes").unwrap();
+    unsynced.used_bytes.unwrap()
+}
+
+#[test]
+fn a_replica_whose_disk_is_a_timeout_behind_takes_no_more_writes_although_it_has_memory() {
+    // A slow sync takes 20 s.
+    let disk = DiskHabits { latency_min_ms: 200, latency_max_ms: 200, divides_instants: false };
+    assert_holds(&Plan { disk, memory_bytes: 1 << 30, ..small_plan() }, &async |scene| {
+        let schema =
+            TableSchema { name: TableName::new("things").unwrap(), conflict: Conflict::Lww, ..TableSchema::kv() };
+        scene.change_tables(TableChange::Create(schema)).await;
+        scene.cluster.disk(SLOW).set_slow(true);
+        let mut failed = put_round(scene, 0, ITEM_BYTES).await;
+        scene.wait(Duration::from_secs(3)).await;
+        let backlog = unsynced_bytes(scene).await;
+        assert!(backlog > 0);
+        for round in 1..4 {
+            failed += put_round(scene, round, ITEM_BYTES).await;
+        }
+        assert_eq!(unsynced_bytes(scene).await, backlog);
+
+        scene.cluster.disk(SLOW).set_slow(false);
+        scene.wait(Duration::from_secs(60)).await;
+        assert!(count_on_slow_node(scene).await >= 4 * CLIENTS - failed);
+    });
 }
