@@ -29,15 +29,13 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The time between two changes of N, in ms.
 const RESIZE_PAUSE_MS: std::ops::Range<u64> = 20_000..100_000;
 
-/// After everything is healed, conversions and moves finish within this time.
-const RECOVERY_MAX: Duration = Duration::from_secs(120);
-
 /// The operator that converts tables and changes their N.
 pub(crate) struct LeaderTableWorkload {
     stage: Stage,
     rng: StdRng,
     mode: TableMode,
     other_n: Option<u8>,
+    settle_timeout: Duration,
     /// Whether a voter may return with an old disk, which can break the log of metadata.
     may_be_set_back: bool,
 }
@@ -45,7 +43,8 @@ pub(crate) struct LeaderTableWorkload {
 impl LeaderTableWorkload {
     pub(crate) fn new(stage: Stage, plan: &Plan, seed: u64) -> Self {
         let (rng, may_be_set_back) = (StdRng::seed_from_u64(seed), plan.faults.contains(&Fault::StaleDisk));
-        Self { stage, rng, mode: plan.table_mode, other_n: plan.other_n, may_be_set_back }
+        let settle_timeout = plan.settle_timeout();
+        Self { stage, rng, mode: plan.table_mode, other_n: plan.other_n, settle_timeout, may_be_set_back }
     }
 
     /// Changes the tables until the faults are healed.
@@ -104,8 +103,8 @@ impl LeaderTableWorkload {
         }
         let healed = Instant::now();
         while let Some(what) = self.unfinished().filter(|_| !self.stage.roster.lacks_a_member()) {
-            if healed.elapsed() > RECOVERY_MAX {
-                return self.stage.report(format!("{} s after the healing {what}", RECOVERY_MAX.as_secs()));
+            if healed.elapsed() > self.settle_timeout {
+                return self.stage.report(format!("{} s after the healing {what}", self.settle_timeout.as_secs()));
             }
             self.convert().await;
             sleep(POLL_INTERVAL).await;

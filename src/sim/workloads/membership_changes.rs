@@ -32,11 +32,6 @@ use crate::world::defect::Defect;
 use crate::world::roster::described;
 use crate::world::swarm::Plan;
 
-/// After everything is healed, all moves finish within this time. A leader is elected (5 s).
-/// Replicas are compared (each partition every 5 s, and again after each step that a node has
-/// missed). The steps are committed one after another.
-const SETTLE_TIMEOUT: Duration = Duration::from_secs(120);
-
 /// How often the cluster's state is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -65,6 +60,7 @@ pub(crate) struct MembershipWorkload {
     fewest: usize,
     /// The longest time between two changes. `None` disables the workload.
     every_max_ms: Option<u64>,
+    settle_timeout: Duration,
     /// Whether the cluster can lose a node permanently and still serve all acknowledged writes.
     may_kill: bool,
     /// The number of founders, which are the first nodes and are in every node's configuration. A
@@ -94,6 +90,7 @@ impl MembershipWorkload {
             // With two voters, the cluster can lose neither a node nor a disk.
             fewest: usize::from(plan.n).max(if plan.loses_disks() { 3 } else { 2 }),
             every_max_ms: plan.moves_every_max_ms,
+            settle_timeout: plan.settle_timeout(),
             // Three voters tolerate a dead node or a lost disk, but not both.
             may_kill: plan.w > 1 && (plan.sloppy || plan.r.max(plan.w) < plan.n) && !plan.loses_disks(),
             asked: if plan.loses_disks() { plan.nodes } else { 0 },
@@ -317,7 +314,7 @@ impl MembershipWorkload {
         let begun = Instant::now();
         // Abort the staged changes, so that they cannot be committed later.
         while !self.abort().await {
-            if begun.elapsed() > SETTLE_TIMEOUT {
+            if begun.elapsed() > self.settle_timeout {
                 return self.report_unsettled("nobody forgets what is staged");
             }
             sleep(POLL_INTERVAL).await;
@@ -330,13 +327,13 @@ impl MembershipWorkload {
             roster.revive(dead);
         }
         while roster.newest().topology().transition().is_some() {
-            if begun.elapsed() > SETTLE_TIMEOUT {
+            if begun.elapsed() > self.settle_timeout {
                 return self.report_unsettled("partitions still move");
             }
             sleep(POLL_INTERVAL).await;
         }
         while let Some(other) = self.find_disagreement().await {
-            if begun.elapsed() > SETTLE_TIMEOUT {
+            if begun.elapsed() > self.settle_timeout {
                 return self.report_unsettled(&other);
             }
             sleep(POLL_INTERVAL).await;
@@ -349,7 +346,7 @@ impl MembershipWorkload {
 
     fn report_unsettled(&self, what: &str) {
         let known = self.stage.roster.newest();
-        let after_s = SETTLE_TIMEOUT.as_secs();
+        let after_s = self.settle_timeout.as_secs();
         self.stage.report(format!("{after_s} s after the healing {what}: {}", described(known.topology())));
     }
 

@@ -4,6 +4,8 @@
 //! Every seed leaves most kinds of fault out (swarm testing). A run with all of them would hardly
 //! acknowledge any write, and so would find few bugs.
 
+use std::time::Duration;
+
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
@@ -394,6 +396,16 @@ impl Plan {
     /// Whether a node may come back with an empty disk.
     pub(crate) fn loses_disks(&self) -> bool {
         self.faults.iter().any(|fault| fault.empties_a_disk())
+    }
+
+    /// After everything is healed, all moves and conversions finish within this time.
+    ///
+    /// A leader is elected (5 s). Replicas are compared (each partition every 5 s, and again after
+    /// each step that a node has missed). The steps are committed one after another. Between zones,
+    /// each partition also takes a round trip, at a share of the time as low as a sixteenth.
+    pub(crate) fn settle_timeout(&self) -> Duration {
+        let paced_round_trip = 16 * self.zones.round_trip();
+        Duration::from_secs(120) + self.partitions * paced_round_trip
     }
 
     /// Whether a node may lose writes without knowing it.
