@@ -13,17 +13,19 @@ static int is_on(const char *fault) {
     return file && access(file, F_OK) == 0;
 }
 
-/* A node ends if the threads of its storage engine cannot read, so those are spared. */
-static int is_reader(void) {
+static int is_thread(const char *prefix) {
     char name[16];
-    return prctl(PR_GET_NAME, name) == 0 && strcmp(name, "reader") == 0;
+    return prctl(PR_GET_NAME, name) == 0 && strncmp(name, prefix, strlen(prefix)) == 0;
 }
 
 ssize_t pread64(int file, void *buffer, size_t count, off64_t offset) {
+    /* A merge reads while it holds the engine's lock. If it hung, all commits would stop too, but
+     * only in the runs in which a merge happens to begin or end during the fault. */
     do {
         usleep(5000);
-    } while (is_on("READS_HANG"));
-    if (is_on("READS_FAIL") && is_reader()) {
+    } while (is_on("READS_HANG") && !is_thread("merge-"));
+    /* A node ends if the threads of its storage engine cannot read, so those are spared. */
+    if (is_on("READS_FAIL") && is_thread("reader")) {
         errno = EIO;
         return -1;
     }
