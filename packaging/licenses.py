@@ -33,10 +33,23 @@ def linked_crates(target: str) -> list[Crate]:
     return [crate for crate in metadata["packages"] if title(crate) in linked]
 
 
-def license_texts(crate: Crate) -> list[str]:
+def license_files(crate: Crate) -> list[Path]:
     """Searches the subfolders too, because they hold bundled libraries such as jemalloc."""
     paths = sorted(Path(crate["manifest_path"]).parent.rglob("*"))
-    files = [path for path in paths if path.is_file() and path.name.upper().startswith(FILE_PREFIXES)]
+    return [path for path in paths if path.is_file() and path.name.upper().startswith(FILE_PREFIXES)]
+
+
+def sibling_files(crate: Crate, linked: list[Crate]) -> list[Path]:
+    """A repository may pack its licence into only one of its crates, as mimalloc's does."""
+    if not crate["repository"]:
+        return []
+    origin = (crate["repository"], crate["license"])
+    siblings = [other for other in linked if (other["repository"], other["license"]) == origin]
+    return [file for sibling in siblings for file in license_files(sibling)]
+
+
+def license_texts(crate: Crate, linked: list[Crate]) -> list[str]:
+    files = license_files(crate) or sibling_files(crate, linked)
     if files:
         return [file.read_text(encoding="utf-8").strip() for file in files]
     if "Apache-2.0" in crate["license"]:
@@ -49,9 +62,10 @@ def license_texts(crate: Crate) -> list[str]:
 def main(target: str) -> None:
     print(INTRODUCTION)
     crates_by_text = defaultdict(list)
-    for crate in linked_crates(target):
+    linked = linked_crates(target)
+    for crate in linked:
         print(f"{title(crate)}: {crate['license']}")
-        for text in license_texts(crate):
+        for text in license_texts(crate, linked):
             crates_by_text[text].append(title(crate))
     for text, titles in crates_by_text.items():
         print("", "=" * 80, *titles, "", text, sep="\n")

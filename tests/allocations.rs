@@ -4,8 +4,6 @@
 //!
 //! Each ceiling is a little above what the request costs. Lower it when a change gains.
 
-#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 use std::alloc::System;
 use std::time::Duration;
 

@@ -2,7 +2,6 @@
 //! Alone in its process, because it measures the process.
 
 #![cfg(target_os = "linux")]
-#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::path::Path;
 

@@ -15,7 +15,7 @@ defaults:
     shell: bash
 
 env:
-  RUSTUP_TOOLCHAIN: "1.95"
+  RUSTUP_TOOLCHAIN: "1.100"
 
 jobs:
   test:
@@ -48,7 +48,7 @@ jobs:
           python-version: "3.11"
       - uses: actions/setup-node@v5
         with:
-          node-version: 22
+          node-version: 26
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component llvm-tools
       - name: Install the tools for Linux
         if: runner.os == 'Linux'
@@ -123,7 +123,7 @@ jobs:
           packages-dir: wheels
       - uses: actions/setup-node@v5
         with:
-          node-version: 22
+          node-version: 26
           registry-url: https://registry.npmjs.org
       - name: Publish the platforms to npm, and then the launcher
         if: vars.PUBLISH_TO_NPM == 'true'

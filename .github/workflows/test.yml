@@ -21,7 +21,7 @@ concurrency:
   cancel-in-progress: true
 
 env:
-  RUSTUP_TOOLCHAIN: "1.95"
+  RUSTUP_TOOLCHAIN: "1.100"
 
 jobs:
   test:
@@ -42,7 +42,7 @@ jobs:
       # With Debian's Node.js 18, scripts/test would leave out everything that needs JavaScript.
       - uses: actions/setup-node@v5
         with:
-          node-version: 22
+          node-version: 26
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
       # .ci/run keeps the compiled dependencies there.
       - uses: actions/cache@v4
@@ -57,5 +57,5 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
-      - run: cargo install --locked cargo-deny@0.19.0
+      - run: cargo install --locked cargo-deny@0.22.3
       - run: cargo deny --locked check

@@ -58,7 +58,9 @@ impl Bucket {
         let (mut names, mut token) = (Vec::new(), None::<String>);
         loop {
             let mut query = vec![("delimiter", "/"), ("list-type", "2")];
-            query.extend(Some(("prefix", self.prefix.as_str())).filter(|_| !self.prefix.is_empty()));
+            if !self.prefix.is_empty() {
+                query.push(("prefix", self.prefix.as_str()));
+            }
             query.extend(token.as_deref().map(|token| ("continuation-token", token)));
             let response = self.client.send(&Request { query, max_bytes: PAGE_BYTES_MAX, ..Request::default() });
             // An empty prefix has an empty listing, so 404 is never about the files.

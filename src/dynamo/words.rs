@@ -19,13 +19,8 @@ pub(super) fn serialize<T: Words<N>, S: Serializer, const N: usize>(
     value: &T,
     serializer: S,
 ) -> Result<S::Ok, S::Error> {
-    const MAX: usize = 4;
-    const { assert!(N <= MAX) };
-    let mut bytes = [0; 8 * MAX];
-    for (place, word) in bytes.chunks_exact_mut(8).zip(value.to_words()) {
-        place.copy_from_slice(&word.to_le_bytes());
-    }
-    serializer.serialize_bytes(&bytes[..8 * N])
+    let words = value.to_words().map(u64::to_le_bytes);
+    serializer.serialize_bytes(words.as_flattened())
 }
 
 pub(super) fn deserialize<'de, T: Words<N>, D: Deserializer<'de>, const N: usize>(

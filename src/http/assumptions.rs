@@ -15,7 +15,7 @@ tokio::task_local! {
 #[derive(Default)]
 struct Notes {
     /// Each table as its place in a view, which takes no allocation.
-    tables: SmallVec<[(Arc<View>, usize); 2]>,
+    tables: SmallVec<(Arc<View>, usize), 2>,
     is_view_confirmed: bool,
 }
 

@@ -237,9 +237,10 @@ pub enum RecoverError {
     MajorityAnswers,
     /// Some unreachable voters were not declared lost. They may know changes that this node lacks.
     #[error(
-        "{} cannot be reached and may come back: start them; if their disks are lost for good, say so with --lost {}",
-        names(nodes, ", "),
-        names(nodes, ",")
+        "{listed} cannot be reached and may come back: start them; if their disks are lost for good, say so with \
+         --lost {argument}",
+        listed = names(nodes, ", "),
+        argument = names(nodes, ",")
     )]
     MayComeBack { nodes: Vec<NodeId> },
     /// A node that was declared lost is reachable and has its disk.

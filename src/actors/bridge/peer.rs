@@ -102,11 +102,11 @@ type ReplyHandler = Box<dyn Fn(usize, Result<&[u8], LinkError>)>;
 struct Waiting {
     overdue_at: Instant,
     /// For each request, whether it has yet to be answered.
-    is_open: SmallVec<[bool; 16]>,
+    is_open: SmallVec<bool, 16>,
     open: usize,
     answer: ReplyHandler,
     /// The clients' requests that wait for it.
-    traces: SmallVec<[TraceId; 4]>,
+    traces: SmallVec<TraceId, 4>,
     /// What they wait for. `None` for background work.
     stage: Option<Stage>,
     long_wait: Option<OngoingWait>,

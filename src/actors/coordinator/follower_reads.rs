@@ -118,7 +118,7 @@ impl FollowerReads {
     }
 
     /// Counts a read of one partition, and returns its current replicas.
-    pub(super) fn read_partition(self: &Rc<Self>, id: LogId) -> SmallVec<[NodeId; 3]> {
+    pub(super) fn read_partition(self: &Rc<Self>, id: LogId) -> SmallVec<NodeId, 3> {
         let now = self.progress.now();
         let mut tables = self.tables.borrow_mut();
         let log = tables.entry(id.table).or_default().logs.entry(id.partition).or_default();

@@ -79,7 +79,7 @@ impl ReadRouting {
         // Slowness depends on the time, so it must not be judged anew during the sort.
         let is_near = |node: &NodeId| *node == view.local || view.is_in_own_zone(node);
         let nodes = replicas.iter().map(|replica| &replica.node);
-        let favoured: SmallVec<[NodeId; 3]> =
+        let favoured: SmallVec<NodeId, 3> =
             nodes.filter(|node| is_near(node) && !self.is_slow(kind, view, node)).cloned().collect();
         let class = |Replica { node, .. }: &Replica| {
             let is_favoured = favoured.contains(node);

@@ -39,7 +39,7 @@ impl StorageKey {
 pub(crate) type Acknowledgement = ReplyTo<Result<(), WriteReplicaError>>;
 
 /// The acknowledgements that wait for a write. Most writes have one.
-type Waiting = SmallVec<[Acknowledgement; 1]>;
+type Waiting = SmallVec<Acknowledgement, 1>;
 
 /// A write that has been taken out of [`Pending`] because the disk has reported it.
 pub(crate) struct Written {
@@ -215,8 +215,7 @@ impl quick_cache::Weighter<StorageKey, Record> for ByPayload {
 
 impl RecordCache {
     pub(crate) fn new(bytes: u64) -> Self {
-        let expected_items = usize::try_from(bytes / 1024).unwrap_or(usize::MAX).max(16);
-        Self { records: quick_cache::unsync::Cache::with_weighter(expected_items, bytes, ByPayload) }
+        Self { records: quick_cache::unsync::Cache::with_weighter(bytes, ByPayload) }
     }
 
     pub(crate) fn get(&mut self, at: &StorageKey) -> Option<Record> {

@@ -161,7 +161,7 @@ enum Found {
 /// The outcomes of the steps of a turn.
 pub(super) struct Taken {
     /// Outcomes to send once W replicas hold the item. The other steps are already answered.
-    answers: SmallVec<[(ModifyReply, Result<Modified, ModifyError>); 1]>,
+    answers: SmallVec<(ModifyReply, Result<Modified, ModifyError>), 1>,
     /// Steps that wait for a transaction, or for the next turn.
     waiting: Vec<Queued>,
     pub(super) may_be_asynchronous: bool,

@@ -183,7 +183,7 @@ fn notes_on_types(types: &BTreeMap<String, Option<ColumnType>>, table: &TableSch
     let lossy =
         format!("the columns {mixed:?} mix texts with other values, which JSON Lines keeps apart and CSV does not");
     let options = options.map(|options| format!("to get the types back, import the file with `{options}`"));
-    options.into_iter().chain(Some(lossy).filter(|_| !mixed.is_empty()))
+    options.into_iter().chain((!mixed.is_empty()).then_some(lossy))
 }
 
 struct Items<'a, W: Write> {

@@ -53,7 +53,7 @@ pub(super) async fn interact(session: Session, mut format: Format) -> Exit {
         editor = returned;
         let line = match signal {
             Signal::Success(line) if !quits(&line) => line,
-            Signal::CtrlC => continue,
+            Signal::CtrlC(_) => continue,
             _ => return Exit::Ok,
         };
         match parse_line(&line) {

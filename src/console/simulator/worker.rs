@@ -48,7 +48,6 @@ pub(super) struct Report {
 }
 
 /// Runs one simulation for the parent process.
-#[must_use]
 pub fn work() -> ExitCode {
     // Both only shift a shortage from the node to this process, so neither has to succeed.
     let _ = rustix::process::nice(NICENESS);

@@ -43,7 +43,7 @@ impl Digest {
             return Self::EMPTY;
         }
         let mut bytes = siblings.converging_words();
-        bytes.extend_from_slice(key);
+        bytes.extend_from_slice_copy(key);
         Self(xxh3_128(&bytes))
     }
 

@@ -190,8 +190,8 @@ impl Default for Head {
 }
 
 /// Entries with their indexes. A batch usually has one entry of each log.
-pub(crate) type Entries = SmallVec<[(u64, Entry); 1]>;
-pub type Indexes = SmallVec<[u64; 2]>;
+pub(crate) type Entries = SmallVec<(u64, Entry), 1>;
+pub type Indexes = SmallVec<u64, 2>;
 
 /// What must be written, in one batch, for the disk to equal the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -59,7 +59,7 @@ impl Voters {
     /// Returns the greatest index that a majority of each ring has reached.
     pub(crate) fn agreed(&self, reached: impl Fn(usize) -> u64) -> u64 {
         let of_ring = |ring: &Majority| {
-            let mut indexes: SmallVec<[u64; 8]> = ring.members.iter().map(|member| reached(*member)).collect();
+            let mut indexes: SmallVec<u64, 8> = ring.members.iter().map(|member| reached(*member)).collect();
             indexes.sort_unstable_by(|one, other| other.cmp(one));
             indexes.get(ring.needed.checked_sub(1)?).copied()
         };

@@ -22,7 +22,7 @@ use super::version::{Dot, Span, VersionVector};
 use crate::words::Words as _;
 
 /// The bytes by which states are compared. One version and its key fit on the stack.
-type Compared = SmallVec<[u8; 256]>;
+type Compared = SmallVec<u8, 256>;
 
 /// One write: its dot and its value.
 #[derive(Clone, Debug, Eq, Serialize, Deserialize)]
@@ -104,7 +104,7 @@ pub struct Siblings {
 }
 
 /// Nearly every key has one version, which is stored inline.
-pub type Versions = SmallVec<[Version; 1]>;
+pub type Versions = SmallVec<Version, 1>;
 
 /// A hash of one copy of a key. Equal copies have equal fingerprints, and different ones collide
 /// with a probability of 2^-64.
@@ -228,7 +228,7 @@ impl Siblings {
 
     fn words(&self, has_value: impl Fn(&Version) -> bool) -> Compared {
         let mut bytes = Compared::new();
-        let mut add = |words: &[u64]| words.iter().for_each(|word| bytes.extend_from_slice(&word.to_le_bytes()));
+        let mut add = |words: &[u64]| words.iter().for_each(|word| bytes.extend_from_slice_copy(&word.to_le_bytes()));
         self.clock.spans().iter().for_each(|span| add(&span.to_words()));
         add(&[self.versions.len() as u64]);
         for version in &self.versions {

@@ -18,7 +18,7 @@ use std::cmp::Ordering;
 use std::fmt;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::hlc::HlcTime;
@@ -157,12 +157,12 @@ pub struct VersionVector {
 }
 
 /// Nearly every key has one span, which is stored inline.
-type Spans = SmallVec<[Span; 1]>;
+type Spans = SmallVec<Span, 1>;
 
 impl VersionVector {
     /// The vector that has seen nothing.
     pub const fn new() -> Self {
-        Self { spans: SmallVec::new_const() }
+        Self { spans: SmallVec::new() }
     }
 
     /// Whether the write named by `dot` has been seen.
@@ -176,7 +176,7 @@ impl VersionVector {
 
     /// Adds a span. The caller vouches that *every* dot its replica minted within it is known.
     pub fn insert(&mut self, span: Span) {
-        self.merge(&Self { spans: smallvec![span] });
+        self.merge(&Self { spans: SmallVec::from([span]) });
     }
 
     /// Adds all that `other` has seen.
@@ -192,7 +192,7 @@ impl VersionVector {
             ours.until = ours.until.max(theirs.until);
             return;
         }
-        self.spans.extend_from_slice(&other.spans);
+        self.spans.extend_from_slice_copy(&other.spans);
         self.spans = joined(std::mem::take(&mut self.spans));
     }
 
@@ -205,12 +205,12 @@ impl VersionVector {
         else {
             return;
         };
-        let span = self.spans.remove(at);
+        let span = self.spans[at];
         let time = dot.time.as_u64();
         let before = time.checked_sub(1).map(|until| Span { until: HlcTime::from_u64(until), ..span });
         let after = time.checked_add(1).map(|since| Span { since: HlcTime::from_u64(since), ..span });
         let rest = before.into_iter().chain(after).filter(|part| part.since <= part.until);
-        self.spans.insert_many(at, rest);
+        self.spans.splice(at..=at, rest);
     }
 
     /// Keeps only the spans of each data directory's latest generation, and those that `but`

@@ -189,7 +189,7 @@ fn latencies(trials: &[Trial]) -> Table {
         let summary = figures.sample.summary();
         let mut row = vec![trial.case.name.clone(), name.to_owned()];
         row.extend([summary.count, figures.failed].map(|count| count.to_string()));
-        let if_answered = |cell: String| optional(Some(cell).filter(|_| summary.count > 0));
+        let if_answered = |cell: String| optional((summary.count > 0).then_some(cell));
         row.extend([summary.mean, summary.deviation].map(|ms| if_answered(format!("{ms:.2}"))));
         row.extend([summary.p50, summary.p99, summary.p999, summary.most].map(|ms| if_answered(format!("{ms:.0}"))));
         row.push(if_answered(format!("{:.2}", figures.floor_ms)));

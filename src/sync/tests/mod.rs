@@ -457,7 +457,9 @@ fn a_key_that_keeps_changing_is_undecided() {
     in_virtual_time(async {
         let world = copied(None).await;
         let change = async {
-            for version in 1.. {
+            let mut version = 0;
+            loop {
+                version += 1;
                 world.source.table.borrow_mut().write(7, Some(item(7, version)));
                 sleep(Duration::from_millis(100)).await;
             }

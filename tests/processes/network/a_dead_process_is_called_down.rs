@@ -32,9 +32,9 @@ fn link(node: &Node, from: &str, to: &str) -> Option<(String, bool)> {
 fn a_killed_node_is_shown_down_and_then_up_after_its_restart() {
     let mut cluster = Cluster::start(3);
     let up = Some(("up".to_owned(), true));
-    for at in 0..3 {
+    for node in &cluster.nodes {
         for of in ["n0", "n1", "n2"] {
-            cluster.nodes[at].wait_until(&format!("shows {of} up"), || shown(&cluster.nodes[at], of) == up);
+            node.wait_until(&format!("shows {of} up"), || shown(node, of) == up);
         }
     }
     let measured = |from: &str, to: &str| link(&cluster.nodes[0], from, to) == Some(("up".to_owned(), false));
@@ -64,9 +64,9 @@ fn a_killed_node_is_shown_down_and_then_up_after_its_restart() {
     });
 
     cluster.nodes[2].start();
-    for at in 0..3 {
+    for node in &cluster.nodes {
         for of in ["n0", "n1", "n2"] {
-            cluster.nodes[at].wait_until(&format!("shows {of} up again"), || shown(&cluster.nodes[at], of) == up);
+            node.wait_until(&format!("shows {of} up again"), || shown(node, of) == up);
         }
     }
     assert_eq!(cluster.metric_sum("slipring_own_renewals_total"), 0.0, "nobody was given up who was running");

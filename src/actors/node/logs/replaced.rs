@@ -28,7 +28,7 @@ struct Kept {
 impl Replaced {
     /// Returns the keys whose records have not been asked for, each with the size of its entry.
     /// [`found`](Self::found) must follow for each.
-    pub(super) fn missing(&mut self, log: &PartitionLog) -> SmallVec<[(RecordKey, usize); 1]> {
+    pub(super) fn missing(&mut self, log: &PartitionLog) -> SmallVec<(RecordKey, usize), 1> {
         let mut missing = SmallVec::new();
         for (index, entry) in log.after(log.applied().index) {
             let Some((key, _)) = &entry.write else { continue };

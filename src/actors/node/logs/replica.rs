@@ -220,16 +220,16 @@ impl Log {
     }
 
     /// Removes the waiters that have their outcome or have run out of time.
-    pub(super) fn take_due(&mut self, now: Instant) -> SmallVec<[(Waiter, Result<(), LeadError>); 1]> {
+    pub(super) fn take_due(&mut self, now: Instant) -> SmallVec<(Waiter, Result<(), LeadError>), 1> {
         let mut waiters = std::mem::take(&mut self.waiters);
-        let mut outcomes = SmallVec::<[_; 1]>::new();
+        let mut outcomes = SmallVec::<_, 1>::new();
         let is_due = |waiter: &mut Waiter| {
             let overdue = (now >= waiter.deadline).then(|| Err(waiter.failure()));
             let Some(outcome) = self.outcome(&mut waiter.until).or(overdue) else { return false };
             outcomes.push(outcome);
             true
         };
-        let due: SmallVec<[Waiter; 1]> = waiters.extract_if(.., is_due).collect();
+        let due: SmallVec<Waiter, 1> = waiters.extract_if(.., is_due).collect();
         self.waiters = waiters;
         due.into_iter().zip(outcomes).collect()
     }

@@ -65,7 +65,7 @@ pub(super) struct Flushed {
     removed: Indexes,
 }
 
-pub(super) type Replies = SmallVec<[Reply; 1]>;
+pub(super) type Replies = SmallVec<Reply, 1>;
 
 impl OpenBatch {
     /// Adds what has changed in a log, and the replies that wait for it.

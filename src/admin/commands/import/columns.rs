@@ -17,7 +17,7 @@ use super::record::{FileError, Place, Record, RecordError};
 use crate::files::encoding::Checked;
 use crate::files::formulas::Formulas;
 
-const SEPARATORS: [u8; 4] = [b',', b'\t', b';', b'|'];
+const SEPARATORS: [u8; 4] = *b",\t;|";
 
 /// How many rows of a title may stand above the header.
 const TITLE_ROWS_MAX: usize = 10;

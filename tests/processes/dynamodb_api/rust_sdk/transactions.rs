@@ -1,6 +1,8 @@
 //! Transactions: all or nothing, why one was not carried out, and what a token is for.
 
 use aws_sdk_dynamodb::Client;
+use aws_sdk_dynamodb::error::SdkError;
+use aws_sdk_dynamodb::operation::transact_get_items::TransactGetItemsError;
 use aws_sdk_dynamodb::operation::transact_write_items::TransactWriteItemsError;
 use aws_sdk_dynamodb::types::{
     AttributeValue, ConditionCheck, Delete, Get, Put, ReturnValuesOnConditionCheckFailure, TransactGetItem,
@@ -21,10 +23,7 @@ async fn read(
     client: &Client,
     table: &str,
     ids: &[&str],
-) -> Result<
-    Vec<Option<Item>>,
-    aws_sdk_dynamodb::error::SdkError<aws_sdk_dynamodb::operation::transact_get_items::TransactGetItemsError>,
-> {
+) -> Result<Vec<Option<Item>>, Box<SdkError<TransactGetItemsError>>> {
     let get = |id: &&str| Get::builder().table_name(table).key("id", text(*id)).build().expect("a key");
     let gets = ids.iter().map(|id| TransactGetItem::builder().get(get(id)).build()).collect();
     let answer = client.transact_get_items().set_transact_items(Some(gets)).send().await?;
@@ -101,6 +100,6 @@ async fn mistakes_are_named(client: &Client, table: &str) {
     let twice = client.transact_write_items().transact_items(put(table, "x", 1)).transact_items(delete(table, "x"));
     let words = "Transaction request cannot include multiple operations on one item";
     assert_eq!(refusal(twice.send().await), refused("ValidationException", words));
-    let answer = read(client, "sdk-missing", &["x"]).await;
+    let answer = read(client, "sdk-missing", &["x"]).await.map_err(|error| *error);
     assert_eq!(refusal(answer), refused("ResourceNotFoundException", "Requested resource not found"));
 }

@@ -49,7 +49,7 @@ impl Client {
         match connection.ask(operation, parameters) {
             Ok(answer) => {
                 let is_known = answer.status < 500 && answer.error() != "ThrottlingException";
-                self.connection = Some(connection).filter(|_| is_known);
+                self.connection = is_known.then_some(connection);
                 if is_known { Outcome::Answered(answer) } else { Outcome::Unknown }
             }
             Err(error) => {
