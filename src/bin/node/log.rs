@@ -1,5 +1,6 @@
 //! Sets up the node's log on the standard error, and flushes it when the process ends.
 
+use std::fmt::Debug;
 use std::fs::File;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::os::fd::AsFd as _;
@@ -10,8 +11,12 @@ use slipring::http::RequestLog;
 use slipring::metrics::ProcessMetrics;
 use slipring::system::log_queue::{LogQueue, LogSigns};
 use thiserror::Error;
-use tracing_subscriber::EnvFilter;
+use tracing::field::Field;
+use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::filter::ParseError;
+use tracing_subscriber::layer::{Context, SubscriberExt as _};
+use tracing_subscriber::util::SubscriberInitExt as _;
+use tracing_subscriber::{EnvFilter, Layer};
 
 use crate::log_filter::with_packages;
 
@@ -51,8 +56,8 @@ impl Log {
             .log_internal_errors(false)
             .with_ansi(io::stderr().is_terminal());
         match config.log.format {
-            LogFormat::Json => log.json().init(),
-            LogFormat::Text => log.with_target(false).init(),
+            LogFormat::Json => log.json().finish().with(WithoutCacheAdvice).init(),
+            LogFormat::Text => log.with_target(false).finish().with(WithoutCacheAdvice).init(),
         }
         let last = queue.clone();
         std::panic::set_hook(Box::new(move |panic| {
@@ -66,6 +71,23 @@ impl Log {
 impl Drop for Log {
     fn drop(&mut self) {
         self.0.flush(FLUSH_TIMEOUT);
+    }
+}
+
+/// Drops the storage engine's warning that its cache may be too small for whole filters, which it
+/// gives at every restart on a machine with many cores. Slipring splits its filters into small blocks.
+struct WithoutCacheAdvice;
+
+impl<S: Subscriber> Layer<S> for WithoutCacheAdvice {
+    fn event_enabled(&self, event: &Event<'_>, _: Context<'_, S>) -> bool {
+        if *event.metadata().level() != Level::WARN {
+            return true;
+        }
+        let mut is_advice = false;
+        event.record(&mut |field: &Field, value: &dyn Debug| {
+            is_advice |= field.name() == "message" && format!("{value:?}").starts_with("Cache shard capacity");
+        });
+        !is_advice
     }
 }
 

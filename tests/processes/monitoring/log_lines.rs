@@ -64,6 +64,19 @@ fn a_filter_names_a_module_by_its_path_in_the_crate_slipring() {
 }
 
 #[test]
+fn a_restart_with_a_small_cache_gives_no_warning_about_whole_filters() {
+    let mut cluster = Cluster::start_with(1, &[("storage.engine_cache_bytes", "1048576")]);
+    let node = &mut cluster.nodes[0];
+    node.kill();
+    node.start();
+    node.wait_until_ready();
+    create_table(&node.http, "orders");
+    node.wait_until("logs the table", || node.log_text().contains("table created"));
+    let log = node.log_text();
+    assert!(!log.contains("filter blocks"), "{log}");
+}
+
+#[test]
 fn a_log_that_is_closed_ends_nothing() {
     let (cluster, mut log) = start();
     let mut first = String::new();
