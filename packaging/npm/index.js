@@ -2,7 +2,7 @@
 
 const { spawn } = require("node:child_process");
 const { once } = require("node:events");
-const { mkdtempSync, rmSync, writeFileSync } = require("node:fs");
+const { mkdtempDisposableSync, writeFileSync } = require("node:fs");
 const { Agent, request } = require("node:http");
 const { tmpdir } = require("node:os");
 const { join } = require("node:path");
@@ -46,15 +46,13 @@ async function start(options = {}) {
   child.stdout.destroy();
   child.unref();
 
-  return {
-    ...connect(endpoint),
-    bridge,
-    async stop() {
-      child.ref();
-      child.kill("SIGKILL");
-      await exited;
-    },
-  };
+  async function stop() {
+    child.ref();
+    child.kill("SIGKILL");
+    await exited;
+  }
+
+  return { ...connect(endpoint), bridge, stop, [Symbol.asyncDispose]: stop };
 }
 
 /** @type {typeof import("./types").connect} */
@@ -79,12 +77,12 @@ function writeTriggers(triggers) {
     const keys = Object.entries({ start, filters: patterns, ...others }).filter(([, value]) => value !== undefined);
     return [`[${JSON.stringify(name)}]`, ...keys.map(([key, value]) => `${key} = ${JSON.stringify(value)}`)];
   });
-  const folder = mkdtempSync(join(tmpdir(), "slipring-"));
-  const path = join(folder, "triggers.toml");
+  const folder = mkdtempDisposableSync(join(tmpdir(), "slipring-"));
+  const path = join(folder.path, "triggers.toml");
   writeFileSync(path, lines.join("\n"), { mode: 0o600 });
   const remove = () => {
     process.off("exit", remove);
-    rmSync(folder, { recursive: true, force: true });
+    folder.remove();
   };
   process.on("exit", remove);
   return { path, remove };

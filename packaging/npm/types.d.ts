@@ -1,3 +1,5 @@
+/// <reference lib="esnext.disposable" />
+
 export interface Options {
   /** A folder with the tables and items that the node starts with. */
   seed?: string;
@@ -64,7 +66,8 @@ export interface Connection {
   waitForTriggers(options?: { timeoutMs?: number }): Promise<void>;
 }
 
-export interface SlipringNode extends Connection {
+/** With `await using`, the node stops at the end of its block. */
+export interface SlipringNode extends Connection, AsyncDisposable {
   /** The address to give to `slipring-admin --connect`. */
   readonly bridge: string;
   /** Ends the node, which loses its data. */

@@ -113,6 +113,16 @@ test("a stopped node is gone, and can be stopped again", { timeout: PATIENCE_MS 
   await node.stop();
 });
 
+test("a node stops at the end of the block that uses it", { timeout: PATIENCE_MS }, async () => {
+  let endpoint;
+  {
+    await using node = await start();
+    endpoint = node.endpoint;
+    assert.deepEqual(await tables(node), []);
+  }
+  await assert.rejects(tables({ endpoint }), { code: "ECONNREFUSED" });
+});
+
 test("a node ends with a runner that forgets it", () => {
   assert.equal(run("node", "-e", "require('slipring').start()").status, 0);
 });

@@ -46,31 +46,31 @@ mod needs_chromium {
     }
 
     #[test]
-    #[ignore = "needs Chromium, Node.js 20 and packages from npm"]
+    #[ignore = "needs Chromium, Node.js 26 and packages from npm"]
     fn items() {
         in_a_playground("items.test.js");
     }
 
     #[test]
-    #[ignore = "needs Chromium, Node.js 20 and packages from npm"]
+    #[ignore = "needs Chromium, Node.js 26 and packages from npm"]
     fn tables_and_backups() {
         in_a_playground("tables.test.js");
     }
 
     #[test]
-    #[ignore = "needs Chromium, Node.js 20 and packages from npm"]
+    #[ignore = "needs Chromium, Node.js 26 and packages from npm"]
     fn cluster_and_faults() {
         in_a_playground("cluster.test.js");
     }
 
     #[test]
-    #[ignore = "needs Chromium, Node.js 20 and packages from npm"]
+    #[ignore = "needs Chromium, Node.js 26 and packages from npm"]
     fn simulator() {
         in_a_playground("simulator.test.js");
     }
 
     #[test]
-    #[ignore = "needs Chromium, Node.js 20 and packages from npm"]
+    #[ignore = "needs Chromium, Node.js 26 and packages from npm"]
     fn signing_in_over_tls() {
         let (authority, mut cluster) = (Authority::new(), with_keys(3));
         cluster.nodes.iter_mut().for_each(|node| authority.equip(node, "require", "require"));
@@ -81,7 +81,7 @@ mod needs_chromium {
     }
 
     #[test]
-    #[ignore = "needs Chromium, Node.js 20 and packages from npm"]
+    #[ignore = "needs Chromium, Node.js 26 and packages from npm"]
     fn the_example_shop() {
         in_a_playground("shop.test.js");
     }
@@ -91,14 +91,14 @@ mod needs_chromium {
         use crate::console::simulator::Served;
 
         #[test]
-        #[ignore = "needs Chromium, Node.js 20 and packages from npm"]
+        #[ignore = "needs Chromium, Node.js 26 and packages from npm"]
         fn an_incident() {
             // Its limit of five seconds needs the cores for itself.
             in_a_playground("incident.test.js");
         }
 
         #[test]
-        #[ignore = "needs Chromium, Node.js 20 and packages from npm"]
+        #[ignore = "needs Chromium, Node.js 26 and packages from npm"]
         fn presets_without_a_cluster() {
             // The presets keep all cores busy, which would starve the nodes of other tests.
             let served = Served::start();
@@ -110,7 +110,7 @@ mod needs_chromium {
         use crate::support::python::Environment;
 
         #[test]
-        #[ignore = "needs Chromium, Node.js 20, Python, and packages from npm and PyPI"]
+        #[ignore = "needs Chromium, Node.js 26, Python, and packages from npm and PyPI"]
         fn generated_code() {
             let python = Environment::with_requirements().python();
             let programs = python.parent().expect("a folder").display();
@@ -125,7 +125,7 @@ mod needs_chromium {
         use crate::support::haproxy::Proxy;
 
         #[test]
-        #[ignore = "needs Chromium, HAProxy, Node.js 20 and packages from npm"]
+        #[ignore = "needs Chromium, HAProxy, Node.js 26 and packages from npm"]
         fn behind_the_load_balancer() {
             let backups = tempfile::tempdir().expect("a folder");
             let backups = format!("{:?}", backups.path());

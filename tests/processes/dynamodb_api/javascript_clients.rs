@@ -9,7 +9,7 @@ mod needs_node {
     use crate::support::cluster::{self, Cluster};
 
     #[test]
-    #[ignore = "needs Node.js 20 and packages from npm"]
+    #[ignore = "needs Node.js 26 and packages from npm"]
     fn javascript_clients_work_through_all_nodes() {
         npm(&["ci", "--no-audit", "--no-fund", "--ignore-scripts"], "");
         let cluster = Cluster::start(3);

@@ -227,7 +227,7 @@ mod needs_node {
     }
 
     #[test]
-    #[ignore = "needs Node.js 20 and packages from npm"]
+    #[ignore = "needs Node.js 26 and packages from npm"]
     fn serverless_offline_runs_the_handlers_of_the_same_file() {
         let project = clients_folder().join("serverless");
         succeed(Command::new("npm").args(["ci", "--no-audit", "--no-fund", "--ignore-scripts"]).current_dir(&project));

@@ -33,7 +33,7 @@ mod needs_python {
 
 mod needs_node {
     #[test]
-    #[ignore = "needs Node.js 20, packages from npm, and Python"]
+    #[ignore = "needs Node.js 26, packages from npm, and Python"]
     fn the_npm_package_passes_its_tests_and_the_jest_example() {
         super::package_and_try("npm");
     }

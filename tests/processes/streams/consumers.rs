@@ -134,7 +134,7 @@ mod needs_node {
     use super::{folder, gets_every_change_once};
 
     #[test]
-    #[ignore = "needs Node.js 20 and packages from npm"]
+    #[ignore = "needs Node.js 26 and packages from npm"]
     fn dynamodb_streams_readable() {
         let mut npm = Command::new("npm");
         let installed = npm.args(["ci", "--no-audit", "--no-fund", "--ignore-scripts"]).current_dir(folder()).output();
