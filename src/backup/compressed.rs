@@ -49,6 +49,8 @@ impl Compressed {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use proptest::prelude::*;
 
     use super::*;
@@ -74,9 +76,9 @@ mod tests {
         assert!(pack.len() < 10_000);
         for unpacked_bytes in [0, 999_999, 1_000_001] {
             let liar = Compressed { unpacked_bytes, ..honest.clone() };
-            assert!(matches!(liar.unpack(&pack), Err(PieceError::Unreadable { .. })), "{unpacked_bytes}");
+            assert_matches!(liar.unpack(&pack), Err(PieceError::Unreadable { .. }), "{unpacked_bytes}");
         }
         let liar = Compressed { unpacked_bytes: u32::MAX, ..honest };
-        assert!(matches!(liar.unpack(&pack), Err(PieceError::TooLarge { .. })));
+        assert_matches!(liar.unpack(&pack), Err(PieceError::TooLarge { .. }));
     }
 }

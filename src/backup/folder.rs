@@ -520,6 +520,8 @@ impl Folder {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::super::piece::PackWriter;
     use super::*;
 
@@ -574,7 +576,7 @@ mod tests {
         let backups = Folder::open(&path).unwrap();
         let (linked, pack, piece) = one_pack(1, b"secret");
         std::os::unix::fs::symlink(&outside, path.join(linked.to_string())).unwrap();
-        assert!(matches!(backups.bytes(&piece), Err(FolderError::NoFile { .. })));
+        assert_matches!(backups.bytes(&piece), Err(FolderError::NoFile { .. }));
         assert!(backups.put_pack(linked, &pack).is_err());
         // The file is written first under a name that cannot be guessed.
         let (name, pack, _) = one_pack(2, b"new");
@@ -584,7 +586,7 @@ mod tests {
         let (pipe, _, piece) = one_pack(3, b"pipe");
         let made = std::process::Command::new("mkfifo").arg(path.join(pipe.to_string())).status().unwrap();
         assert!(made.success());
-        assert!(matches!(backups.bytes(&piece), Err(FolderError::NoFile { .. })));
+        assert_matches!(backups.bytes(&piece), Err(FolderError::NoFile { .. }));
         backups.delete_pack(linked).unwrap();
         assert!(outside.exists());
     }

@@ -217,6 +217,8 @@ impl TableBackup {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn name(text: &str) -> BackupName {
@@ -261,9 +263,9 @@ mod tests {
         let later = Manifest { format: 2, ..whole.clone() }.to_file().unwrap();
         assert_eq!(read(&later), Err(ManifestError::LaterFormat { found: 2 }));
         let poor = Manifest { packs: BTreeMap::new(), ..whole.clone() }.to_file().unwrap();
-        assert!(matches!(read(&poor), Err(ManifestError::NotListed { .. })));
+        assert_matches!(read(&poor), Err(ManifestError::NotListed { .. }));
         let mut greedy = whole;
         greedy.tables[0].parts.piece.offset = u64::MAX;
-        assert!(matches!(read(&greedy.to_file().unwrap()), Err(ManifestError::NotListed { .. })));
+        assert_matches!(read(&greedy.to_file().unwrap()), Err(ManifestError::NotListed { .. }));
     }
 }

@@ -177,6 +177,8 @@ impl From<PackName> for String {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -191,10 +193,10 @@ mod tests {
             let (from, length) = (piece.offset as usize, piece.bytes as usize);
             assert_eq!((piece.check(&pack[from..from + length]), piece.check_size()), (Ok(()), Ok(())), "{text}");
         }
-        assert!(matches!(pieces[0].check(b"two"), Err(PieceError::Changed { bytes: 3, .. })));
-        assert!(matches!(pieces[0].check(b"on"), Err(PieceError::Changed { .. })));
+        assert_matches!(pieces[0].check(b"two"), Err(PieceError::Changed { bytes: 3, .. }));
+        assert_matches!(pieces[0].check(b"on"), Err(PieceError::Changed { .. }));
         let huge = Piece { bytes: u32::MAX, ..pieces[0].clone() };
-        assert!(matches!(huge.check_size(), Err(PieceError::TooLarge { .. })));
+        assert_matches!(huge.check_size(), Err(PieceError::TooLarge { .. }));
         assert_ne!(writer.add(b"x").pack, name);
     }
 

@@ -1,5 +1,6 @@
 //! Backups in folders that are shared or damaged, and in buckets that fail.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -155,7 +156,7 @@ fn two_clusters_that_begin_a_scheduled_backup_in_one_second_both_get_one() {
     let names = writers.map(|writer| writer.finish().unwrap().0.name);
     assert_eq!(names, ["auto-20261224-130000", "auto-20261224-130001"].map(name));
     assert_eq!(fill(begin("three", 3).unwrap(), 1, 1).finish().unwrap().0.name, name("auto-20261224-130002"));
-    assert!(matches!(begin("one", 4), Err(FolderError::NameTaken { .. })));
+    assert_matches!(begin("one", 4), Err(FolderError::NameTaken { .. }));
 }
 
 /// A node that is started from an older copy of its data directory draws the same ids again.
@@ -209,7 +210,7 @@ fn a_bucket_that_cannot_be_read_is_neither_damaged_nor_empty() {
         assert!(check(&in_bucket(&mock), &name("b1")).is_err(), "{fault:?}");
     }
     mock.fail(|_| Some(Fault::Error(404, "NoSuchBucket")));
-    assert!(matches!(in_bucket(&mock).manifest(&name("b1")), Err(FolderError::Io { .. })));
+    assert_matches!(in_bucket(&mock).manifest(&name("b1")), Err(FolderError::Io { .. }));
     // A proxy may answer with a page of its own.
     mock.fail(|_| Some(Fault::Error(200, "Welcome")));
     assert!(in_bucket(&mock).contents().is_err());
@@ -349,7 +350,7 @@ fn a_backup_whose_base_is_deleted_at_the_last_moment_is_not_acknowledged() {
     take(in_bucket(&mock), 1);
     let writer = begun(in_bucket(&mock), 2);
     hide_manifest(&mock, "p/b1.backup", ["PUT", "p/b2.backup"], false);
-    assert!(matches!(writer.finish(), Err(FolderError::BaseDeleted { .. })));
+    assert_matches!(writer.finish(), Err(FolderError::BaseDeleted { .. }));
     assert_eq!(in_bucket(&mock).contents().unwrap().backups, [name("b1")]);
 }
 

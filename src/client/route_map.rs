@@ -135,6 +135,8 @@ impl RouteMap {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use proptest::prelude::*;
     use slipring_dynamo::node_id::NodeId;
     use slipring_dynamo::record_key::RecordKey;
@@ -261,10 +263,10 @@ mod tests {
         assert_eq!(RouteMap::of(description), Err(RouteMapError::UnknownOwner { owner }));
         let mut description = three();
         description.ring.owners.pop();
-        assert!(matches!(RouteMap::of(description), Err(RouteMapError::Ring(RingError::Partitions { .. }))));
+        assert_matches!(RouteMap::of(description), Err(RouteMapError::Ring(RingError::Partitions { .. })));
         let mut description = three();
         description.nodes.extend(description.nodes.clone());
-        assert!(matches!(RouteMap::of(description), Err(RouteMapError::Ring(RingError::MemberOrder { .. }))));
+        assert_matches!(RouteMap::of(description), Err(RouteMapError::Ring(RingError::MemberOrder { .. })));
     }
 
     #[test]

@@ -146,6 +146,7 @@ impl Router {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::time::Duration;
 
     use slipring_dynamo::node_id::NodeId;
@@ -290,7 +291,7 @@ mod tests {
             let router = router(&nodes).await;
             nodes[1].behave(Behaviour::HangUp);
             let error = router.put(put_of(&router, "b")).await.unwrap_err();
-            assert!(matches!(&error, RouteError::Unanswered { node, .. } if node.as_str() == "b"), "{error}");
+            assert_matches!(&error, RouteError::Unanswered { node, .. } if node.as_str() == "b");
             assert_eq!(error.outcome(), WriteOutcome::Unknown);
             assert!(error.to_string().contains("may or may not have been done"), "{error}");
             assert_eq!((asked(&nodes), router.counts().retries), (vec![0, 1, 0], 0));
@@ -349,7 +350,7 @@ mod tests {
             let router = Router::connect(&[&nodes[0].address], options).await.unwrap();
             nodes.iter().for_each(|node| node.behave(Behaviour::HangUp));
             let error = router.get(get_of(&router, "a")).await.unwrap_err();
-            assert!(matches!(&error, RouteError::Unanswered { .. }), "{error}");
+            assert_matches!(&error, RouteError::Unanswered { .. });
             assert_eq!(asked(&nodes).iter().sum::<usize>(), 2);
             let counts = router.counts();
             assert_eq!((counts.retries, counts.retries_withheld), (1, 1));
@@ -363,9 +364,9 @@ mod tests {
             let router = router(&nodes).await;
             nodes[2].behave(Behaviour::Refuse);
             let error = router.get(get_of(&router, "c")).await.unwrap_err();
-            assert!(matches!(error, RouteError::Refused(GetError::Overloaded(_))), "{error}");
+            assert_matches!(error, RouteError::Refused(GetError::Overloaded(_)));
             let error = router.put(put_of(&router, "c")).await.unwrap_err();
-            assert!(matches!(error, RouteError::Refused(PutError::Overloaded(_))), "{error}");
+            assert_matches!(error, RouteError::Refused(PutError::Overloaded(_)));
             assert_eq!((error.outcome(), asked(&nodes)), (WriteOutcome::NotApplied, vec![0, 0, 2]));
         });
     }
@@ -381,7 +382,7 @@ mod tests {
             assert_eq!((asked(&nodes), router.counts().retries), (vec![0, 2, 2], 2));
             nodes.iter().for_each(|node| node.behave(Behaviour::ReachNoReplica));
             let error = router.put(put_of(&router, "b")).await.unwrap_err();
-            assert!(matches!(error, RouteError::Refused(PutError::QuorumNotReached { .. })), "{error}");
+            assert_matches!(error, RouteError::Refused(PutError::QuorumNotReached { .. }));
             assert_eq!((error.outcome(), asked(&nodes)), (WriteOutcome::NotApplied, vec![1, 3, 3]));
         });
     }
@@ -394,7 +395,7 @@ mod tests {
             stop_all(&nodes).await;
             eventually(|| connected(&router).is_empty()).await;
             let error = router.put(put_of(&router, "a")).await.unwrap_err();
-            assert!(matches!(error, RouteError::NobodyConnected { members: 3, .. }), "{error}");
+            assert_matches!(error, RouteError::NobodyConnected { members: 3, .. });
             assert_eq!(error.outcome(), WriteOutcome::NotApplied);
         });
     }
@@ -407,7 +408,7 @@ mod tests {
             let router = Router::connect(&[&nodes[0].address], options).await.unwrap();
             nodes[0].behave(Behaviour::KeepQuiet);
             let error = router.get(get_of(&router, "a")).await.unwrap_err();
-            assert!(matches!(&error, RouteError::Unanswered { node, .. } if node.as_str() == "a"), "{error}");
+            assert_matches!(&error, RouteError::Unanswered { node, .. } if node.as_str() == "a");
             let short = Get { timeout_ms: Some(20), ..get_of(&router, "a") };
             router.get(short).await.unwrap_err();
             let told: Vec<u32> = nodes[0].state.borrow().asked.iter().map(|(_, ms)| ms.unwrap()).collect();
@@ -523,7 +524,7 @@ mod tests {
     fn every_seed_that_failed_is_named() {
         on_one_thread(async {
             let error = Router::connect::<&str>(&[], options()).await.err().unwrap();
-            assert!(matches!(error, RouterError::NoSeeds), "{error}");
+            assert_matches!(error, RouterError::NoSeeds);
             let nodes = three().await;
             stop_all(&nodes).await;
             let seeds = [&nodes[0].address, &nodes[1].address];

@@ -1,7 +1,6 @@
 //! Reads and decompresses request bodies for all APIs, within limits of size and time.
 
 use std::borrow::Cow;
-use std::convert::Infallible;
 use std::io::Read;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll};
@@ -202,13 +201,13 @@ impl Unread {
 }
 
 impl MessageBody for Unread {
-    type Error = Infallible;
+    type Error = !;
 
     fn size(&self) -> BodySize {
         BodySize::Sized(self.body.as_ref().map_or(0, Bytes::len) as u64)
     }
 
-    fn poll_next(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<Result<Bytes, Infallible>>> {
+    fn poll_next(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<Result<Bytes, !>>> {
         Poll::Ready(self.body.take().map(Ok))
     }
 }

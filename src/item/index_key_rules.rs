@@ -179,6 +179,8 @@ impl Rule {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::{AttributeValue, Conflict, IndexKeyError, Item, KeyAttribute, KeyKind, TableSchema};
     use crate::{Billing, IndexSchema, Projected, SettingChange};
 
@@ -204,10 +206,10 @@ mod tests {
         let rules = table(Conflict::Lww).index_key_rules();
         for (name, limit) in [("city", 2_048), ("name", 1_024)] {
             assert_eq!(rules.check(&item(name, limit)), Ok(()));
-            assert!(matches!(rules.check(&item(name, limit + 1)), Err(IndexKeyError::TooLong { .. })));
-            assert!(matches!(rules.check(&item(name, 0)), Err(IndexKeyError::Empty { .. })));
+            assert_matches!(rules.check(&item(name, limit + 1)), Err(IndexKeyError::TooLong { .. }));
+            assert_matches!(rules.check(&item(name, 0)), Err(IndexKeyError::Empty { .. }));
             let null = Item::from_iter([(name, AttributeValue::Null)]);
-            assert!(matches!(rules.check(&null), Err(IndexKeyError::WrongType { .. })));
+            assert_matches!(rules.check(&null), Err(IndexKeyError::WrongType { .. }));
         }
     }
 

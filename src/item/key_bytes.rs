@@ -206,6 +206,8 @@ fn unescape(mut rest: &[u8]) -> Result<(Vec<u8>, &[u8]), KeyBytesError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use proptest::prelude::*;
 
     use super::{Key, KeyBytesError, KeyValue};
@@ -226,7 +228,7 @@ mod tests {
         for (bytes, error) in table {
             assert_eq!(Key::from_bytes(bytes), Err(error), "{bytes:?}");
         }
-        assert!(matches!(Key::from_bytes(b"\x02\x00"), Err(KeyBytesError::BadNumber { .. })));
+        assert_matches!(Key::from_bytes(b"\x02\x00"), Err(KeyBytesError::BadNumber { .. }));
     }
 
     /// Two keys whose partition keys are often equal, or differ only by a short suffix.

@@ -446,6 +446,8 @@ impl Turn {
 /// transaction.
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use bytes::Bytes;
     use proptest::prelude::*;
 
@@ -561,7 +563,7 @@ mod tests {
         let mut turn = Turn::new(None, key, NOW_MS).expect("nothing");
         let prepare =
             |id| Step::Prepare { transaction: TransactionId(id), deadline_ms: 99, modification: put(1, true) };
-        assert!(matches!(turn.take(&prepare(1)), Ok(StepOutcome::Done { old: None, new: Some(_) })));
+        assert_matches!(turn.take(&prepare(1)), Ok(StepOutcome::Done { old: None, new: Some(_) }));
         assert_eq!(turn.take(&Step::Change(put(2, false))), Ok(StepOutcome::Waits));
         assert_eq!(turn.take(&prepare(2)), Ok(StepOutcome::InTransaction));
         assert_eq!(turn.take(&prepare(0)), Ok(StepOutcome::Waits), "the older one waits");

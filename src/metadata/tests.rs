@@ -1,5 +1,6 @@
 //! Tables keep their ids, a dropped table never comes back, and a refused command changes nothing.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -122,7 +123,7 @@ fn refusals_say_what_is_wrong() {
     let kv = TableName::kv();
     assert_eq!(apply(&drop_table(kv.clone())), Err(CommandError::BuiltIn { table: kv }));
     let too_many = alter(name, QuorumChoice::Exactly(4), QuorumChoice::Keep);
-    assert!(matches!(apply(&too_many), Err(CommandError::Quorum(_))));
+    assert_matches!(apply(&too_many), Err(CommandError::Quorum(_)));
     let stranger = Command::Enrol { node: node("x"), log_id: 9 };
     assert_eq!(apply(&stranger), Err(CommandError::NotAMember { node: node("x") }));
 }
@@ -154,8 +155,8 @@ fn a_member_gets_an_address_that_no_other_has() {
         metadata.apply(number, &Command::ChangeRing(change)).map(|_| metadata.addresses()[0].address.clone())
     };
     assert_eq!(readdress("a", "new:7400").as_deref(), Ok("new:7400"));
-    assert!(matches!(readdress("b", "new:7400"), Err(CommandError::AddressTaken { .. })));
-    assert!(matches!(readdress("x", "x:7400"), Err(CommandError::NotAMember { .. })));
+    assert_matches!(readdress("b", "new:7400"), Err(CommandError::AddressTaken { .. }));
+    assert_matches!(readdress("x", "x:7400"), Err(CommandError::NotAMember { .. }));
 }
 
 fn ring_change() -> impl Strategy<Value = RingChange> {
@@ -322,7 +323,7 @@ fn an_exchange_of_owners_is_planned_and_committed_by_itself() {
     assert_eq!(apply(&mut metadata, old_plan), Err(CommandError::PlanIsOld));
     let beside = [(PartitionId(1), ring.owner(PartitionId(0)).clone())].into();
     for bad in [beside, BTreeMap::new(), [(PartitionId(1), node("x"))].into(), [(PartitionId(16), node("a"))].into()] {
-        assert!(matches!(apply(&mut metadata, exchange(&bad)), Err(CommandError::BadExchange { .. })), "{bad:?}");
+        assert_matches!(apply(&mut metadata, exchange(&bad)), Err(CommandError::BadExchange { .. }), "{bad:?}");
     }
 
     let (plan, commit) = metadata.plan().expect("an exchange is staged");
@@ -511,7 +512,7 @@ fn a_conversion_raises_every_fence_and_ends_after_three_stages() {
 fn a_conversion_is_refused_for_siblings_for_a_low_w_and_during_a_move() {
     for schema in [table("orders"), TableSchema { w: Some(1), ..lww_orders() }] {
         let refused = submit(&mut founded_with(schema), &convert_orders());
-        assert!(matches!(refused, Err(CommandError::NotConvertible { .. })), "{refused:?}");
+        assert_matches!(refused, Err(CommandError::NotConvertible { .. }));
     }
     let mut metadata = founded_with(lww_orders());
     submit(&mut metadata, &resize_orders(2)).expect("resized");
@@ -647,7 +648,7 @@ fn shards_get_places_only_once_all_members_know_them_and_lose_them_with_their_ta
 fn a_table_is_not_created_without_the_stream_that_it_asks_for() {
     let mut metadata = founded();
     let create = TableChange::CreateWithStream(table("orders").with_leader(), StreamSettings { shards: 17, ..STREAM });
-    assert!(matches!(metadata.apply(1, &Command::ChangeTables(create)), Err(CommandError::Stream { .. })));
+    assert_matches!(metadata.apply(1, &Command::ChangeTables(create)), Err(CommandError::Stream { .. }));
     assert_eq!(metadata.tables(), [TableSchema::kv()]);
 }
 

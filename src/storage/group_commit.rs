@@ -437,6 +437,7 @@ impl CommitThread {
 /// The commit thread, with an engine that a test can hold back and count.
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::sync::atomic::{AtomicUsize, Ordering};
     use std::sync::mpsc::{self, Receiver, Sender};
     use std::sync::{Arc, Mutex};
@@ -564,11 +565,11 @@ mod tests {
         b.submit(7, one_put(100));
         assert_eq!(a.backlog_bytes(), 20 * 13);
         rig.permit.send(()).unwrap();
-        assert!(matches!(next(&a_outcomes), (1, 1, Ok(()))));
+        assert_matches!(next(&a_outcomes), (1, 1, Ok(())));
         assert_eq!(rig.begun(), 20, "all that waited");
         rig.permit.send(()).unwrap();
-        assert!(matches!(next(&a_outcomes), (2, 20, Ok(()))));
-        assert!(matches!(next(&b_outcomes), (7, 7, Ok(()))));
+        assert_matches!(next(&a_outcomes), (2, 20, Ok(())));
+        assert_matches!(next(&b_outcomes), (7, 7, Ok(())));
         assert!(a_outcomes.try_recv().is_err() && b_outcomes.try_recv().is_err());
         assert_eq!((a.backlog_bytes(), b.backlog_bytes()), (0, 0));
         assert_eq!(rig.group_commit.written_bytes(), 21 * 13);
@@ -616,11 +617,11 @@ mod tests {
         let (committer, outcomes) = rig.submitter();
         rig.storage.memory.set_full(true);
         committer.submit(1, one_put(1));
-        assert!(matches!(next(&outcomes), (1, 1, Err(CommitError::DiskFull { .. }))));
+        assert_matches!(next(&outcomes), (1, 1, Err(CommitError::DiskFull { .. })));
         assert!(rig.group_commit.failure().is_none());
         rig.storage.memory.set_full(false);
         committer.submit(2, one_put(2));
-        assert!(matches!(next(&outcomes), (2, 2, Ok(()))));
+        assert_matches!(next(&outcomes), (2, 2, Ok(())));
     }
 
     /// Otherwise a full disk could not be emptied while clients keep trying to put.
@@ -654,11 +655,11 @@ mod tests {
         let (committer, outcomes) = rig.submitter();
         rig.storage.memory.fail_next_write();
         committer.submit(1, one_put(1));
-        assert!(matches!(next(&outcomes), (1, 1, Err(CommitError::Io { .. }))));
+        assert_matches!(next(&outcomes), (1, 1, Err(CommitError::Io { .. })));
         assert!(rig.group_commit.failure().unwrap().must_stop());
         rig.storage.memory.crash(1, false);
         committer.submit(2, one_put(2));
-        assert!(matches!(next(&outcomes), (2, 2, Err(CommitError::ReadOnly))));
+        assert_matches!(next(&outcomes), (2, 2, Err(CommitError::ReadOnly)));
         let key = 2_u64.to_be_bytes();
         assert_eq!(rig.storage.get(Space::Records, &key).unwrap(), None);
     }
@@ -677,10 +678,10 @@ mod tests {
         for _ in 0..3 {
             rig.permit.send(()).unwrap();
         }
-        assert!(matches!(next(&outcomes), (1, 1, Ok(()))));
-        assert!(matches!(next(&outcomes), (2, 2, Ok(()))));
-        assert!(matches!(next(&outcomes), (3, 3, Err(CommitError::KeySize { key_bytes: 0 }))));
-        assert!(matches!(next(&outcomes), (4, 4, Ok(()))));
+        assert_matches!(next(&outcomes), (1, 1, Ok(())));
+        assert_matches!(next(&outcomes), (2, 2, Ok(())));
+        assert_matches!(next(&outcomes), (3, 3, Err(CommitError::KeySize { key_bytes: 0 })));
+        assert_matches!(next(&outcomes), (4, 4, Ok(())));
         assert_eq!(committer.backlog_bytes(), 0);
     }
 
@@ -737,7 +738,7 @@ mod tests {
         }
         committer.submit(3, one_put(3));
         let refused = outcomes.iter().find(|outcome| outcome.last == 3).unwrap();
-        assert!(matches!(refused.result, Err(CommitError::ReadOnly)));
+        assert_matches!(refused.result, Err(CommitError::ReadOnly));
     }
 
     #[test]
@@ -756,7 +757,7 @@ mod tests {
         assert_eq!(page.entries.len(), 1000);
 
         committer.submit(1001, one_put(1001));
-        assert!(matches!(next(&outcomes), (1001, 1001, Err(CommitError::Closed))));
+        assert_matches!(next(&outcomes), (1001, 1001, Err(CommitError::Closed)));
         assert_eq!(committer.backlog_bytes(), 0);
     }
 

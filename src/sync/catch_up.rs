@@ -1,6 +1,5 @@
 //! Runs a table's scans beside its stream, and begins a repair when the stream has a gap.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use futures_util::future::try_join;
@@ -71,7 +70,7 @@ async fn begin_anew(mirror: &Mirror<'_>, arn: &str) -> Result<(Lineage, Iterator
 
 /// Runs `work`, and `background` for as long as that takes. Fails as soon as either does.
 pub(super) async fn alongside<T>(
-    background: impl Future<Output = Result<Infallible, SyncError>>,
+    background: impl Future<Output = Result<!, SyncError>>,
     work: impl Future<Output = Result<T, SyncError>>,
 ) -> Result<T, SyncError> {
     tokio::select! {

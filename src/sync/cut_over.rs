@@ -1,6 +1,5 @@
 //! The steps of `finish` for one table.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -134,7 +133,7 @@ pub(super) async fn drain(mirror: &Mirror<'_>) -> Result<(), SyncError> {
 }
 
 /// A source that has gone back in time has its stream on again, and that would never end.
-async fn stays_off(mirror: &Mirror<'_>) -> Result<Infallible, SyncError> {
+async fn stays_off(mirror: &Mirror<'_>) -> Result<!, SyncError> {
     loop {
         sleep(STILL_OFF_EVERY).await;
         if mirror.source().describe().await?.open_stream().is_some() {

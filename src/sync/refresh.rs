@@ -1,7 +1,6 @@
 //! Makes keys of the target equal to those of the source. Unless it is certain that the source has
 //! changed an item, the target's is saved first.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
@@ -118,7 +117,7 @@ impl Mirror<'_> {
     }
 
     /// Settles doubts, tries refused items again and checks the tables, until something fails.
-    pub(super) async fn maintain(&self) -> Result<Infallible, SyncError> {
+    pub(super) async fn maintain(&self) -> Result<!, SyncError> {
         let (mut checked_at, mut retried_at) = (Instant::now(), Instant::now());
         loop {
             sleep(TICK).await;

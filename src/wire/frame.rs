@@ -289,6 +289,8 @@ fn kind(byte: u8) -> Result<FrameKind, FrameError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use proptest::prelude::*;
 
     use super::*;
@@ -348,7 +350,7 @@ mod tests {
     fn a_message_over_the_bound_is_not_sent() {
         let mut buffer = BytesMut::from(&b"before"[..]);
         let refused = encode(&mut buffer, FrameKind::Reply, 1, 1, &vec![0_u8; MAX], MAX);
-        assert!(matches!(refused, Err(PayloadError::TooLong { .. })));
+        assert_matches!(refused, Err(PayloadError::TooLong { .. }));
         assert_eq!(&buffer[..], b"before");
     }
 }

@@ -520,6 +520,8 @@ fn proves(secret: &[u8], side: &str, hello: &Hello, nonce: &[u8; 16], proof: Opt
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::{HandshakeError, Hello, MAGIC, PROTOCOL_VERSION, Refusal, Role, Secret, Welcome, accept, dial, greet};
     use slipring_dynamo::node_id::NodeId;
     use slipring_dynamo::ring::Member;
@@ -564,10 +566,10 @@ mod tests {
     #[tokio::test]
     async fn a_wrong_or_missing_secret_is_refused() {
         let (dialled, _) = meet(secret("wrong"), secret("right"), Ok(welcome())).await;
-        assert!(matches!(dialled, Err(HandshakeError::WrongSecret)));
+        assert_matches!(dialled, Err(HandshakeError::WrongSecret));
         let (dialled, accepted) = meet(None, secret("right"), Ok(welcome())).await;
-        assert!(matches!(dialled, Err(HandshakeError::Refused(Refusal::WrongSecret))));
-        assert!(matches!(accepted, Err(HandshakeError::Refused(Refusal::WrongSecret))));
+        assert_matches!(dialled, Err(HandshakeError::Refused(Refusal::WrongSecret)));
+        assert_matches!(accepted, Err(HandshakeError::Refused(Refusal::WrongSecret)));
     }
 
     /// Returns the dialler's result, and all that the listener has sent.
@@ -619,7 +621,7 @@ mod tests {
     async fn the_dialler_learns_why_it_is_refused() {
         let refusal = Refusal::OtherName { ours: "x".to_owned(), theirs: "y".to_owned() };
         let (dialled, _) = meet(None, None, Err(refusal.clone())).await;
-        assert!(matches!(dialled, Err(HandshakeError::Refused(found)) if found == refusal));
+        assert_matches!(dialled, Err(HandshakeError::Refused(found)) if found == refusal);
     }
 
     async fn after(opening: &[u8]) -> (Vec<u8>, Result<Hello, HandshakeError>) {
@@ -639,10 +641,10 @@ mod tests {
     #[tokio::test]
     async fn another_version_is_told_so_and_garbage_is_told_nothing() {
         let (answer, accepted) = after(b"SLIP\x63\x00").await;
-        assert!(matches!(accepted, Err(HandshakeError::Refused(Refusal::OtherVersion { theirs: 0x63 }))));
+        assert_matches!(accepted, Err(HandshakeError::Refused(Refusal::OtherVersion { theirs: 0x63 })));
         assert!(answer.starts_with(b"SLIP") && answer[4..6] == PROTOCOL_VERSION.to_le_bytes());
         let (answer, accepted) = after(b"GET / HTTP/1.1\r\n\r\n").await;
-        assert!(matches!(accepted, Err(HandshakeError::NotSlipring)));
+        assert_matches!(accepted, Err(HandshakeError::NotSlipring));
         assert!(answer.is_empty());
     }
 
@@ -650,6 +652,6 @@ mod tests {
     async fn an_overlong_hello_is_refused_before_it_is_read() {
         let preamble = [&MAGIC[..], &PROTOCOL_VERSION.to_le_bytes(), &[0xff; 4]].concat();
         let (_, accepted) = after(&preamble).await;
-        assert!(matches!(accepted, Err(HandshakeError::Refused(Refusal::NotUnderstood))));
+        assert_matches!(accepted, Err(HandshakeError::Refused(Refusal::NotUnderstood)));
     }
 }

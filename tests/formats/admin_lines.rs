@@ -1,5 +1,7 @@
 //! What a line of the admin session means, and what it says when it means nothing.
 
+use std::assert_matches;
+
 use slipring::admin::command::{Command, GetArguments, KeyArguments, PutArguments, WatchArguments};
 use slipring::admin::parse::{Request, parse_line};
 use slipring::admin::usage::UsageError;
@@ -60,7 +62,7 @@ fn other_commands_take_shell_words() {
     let command_words = ["where", "kv", "a", "--sort", "3"].map(str::to_owned).to_vec();
     let watch = WatchArguments { seconds: 2, count: None, command: command_words };
     assert_eq!(command("watch 2 where kv a --sort 3"), Command::Watch(watch));
-    assert!(matches!(parse_line("status --json"), Ok(Request::Run { json: true, .. })));
+    assert_matches!(parse_line("status --json"), Ok(Request::Run { json: true, .. }));
 }
 
 #[test]
@@ -231,7 +233,7 @@ fn a_statement_keeps_its_quotes_and_delete_stays_a_command() {
         assert_eq!((command(line).writes(), command(line).can_be_watched()), (writes, !writes), "{line}");
     }
     for line in ["delete orders from", "delete from orders", "delete from where --sort 1", "del FROM orders"] {
-        assert!(matches!(command(line), Command::Delete(_)), "{line}");
+        assert_matches!(command(line), Command::Delete(_), "{line}");
     }
     let expected = "Statement wasn't well formed, can't be processed: expected FROM at line 1, column 10";
     assert_eq!([complaint("select * form t;"), complaint("sql 'select * form t'")], [expected; 2]);

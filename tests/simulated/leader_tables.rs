@@ -1,6 +1,7 @@
 //! A counter in a leader table stays exact while links break, nodes die and N changes. Simulated
 //! clusters, real actors.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use slipring::dynamo::ring::sidelining::RETURN_AFTER_MS;
@@ -332,7 +333,7 @@ fn a_follower_that_is_behind_and_a_replica_without_its_disk_are_no_majority() {
         for node in [leader, behind] {
             let serves = async |scene: &mut Scene| {
                 let count = counted(scene, node).await;
-                assert!(matches!(count, None | Some(6)), "n{node} reads {count:?}");
+                assert_matches!(count, None | Some(6), "n{node} reads {count:?}");
                 count.is_some()
             };
             wait_until(scene, "the node serves", serves).await;

@@ -1,6 +1,7 @@
 //! The log of metadata with real actors in virtual time: who leads, who votes, what a minority may
 //! do, and who is taken in again.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -98,7 +99,7 @@ fn a_minority_changes_nothing_and_follows_once_it_is_healed() {
         }
         leader(cluster, &[2, 3, 4]).await;
         let refused = cluster.change_tables(0, create("minority")).await.expect_err("two of five");
-        assert!(matches!(refused, Some(ChangeError::NoLeader | ChangeError::Unknown)), "{refused:?}");
+        assert_matches!(refused, Some(ChangeError::NoLeader | ChangeError::Unknown));
         let epoch = cluster.change_tables(3, create("majority")).await.expect("three of five");
         cluster.heal();
         let equal = async |cluster: &mut ObservedCluster| are_equal(cluster, &[0, 1, 2, 3, 4]).await;
@@ -203,12 +204,12 @@ fn one_node_goes_on_where_the_disks_of_most_voters_are_lost() {
         others(3, survivor).into_iter().for_each(|at| cluster.start(at));
         sleep(Duration::from_secs(15)).await;
         let refused = cluster.change_tables(survivor, create("too-early")).await.expect_err("one vote of three");
-        assert!(matches!(refused, Some(ChangeError::NoLeader | ChangeError::Unknown)), "{refused:?}");
+        assert_matches!(refused, Some(ChangeError::NoLeader | ChangeError::Unknown));
         let before = cluster.metadata(survivor).await.expect("it answers");
 
         let empty = (survivor + 1) % 3;
         let refused = cluster.recover(empty, &[], true).await.expect_err("its disk is a new one");
-        assert!(matches!(refused, Some(RecoverError::NoLog { .. })), "{refused:?}");
+        assert_matches!(refused, Some(RecoverError::NoLog { .. }));
         let told = cluster.recover(survivor, &[], false).await.expect("it may");
         assert!(!told.is_done && told.epoch == before.epoch, "{told:?}");
         let gone = told.voters.iter().filter(|(_, state)| *state == VoterState::Gone).count();
@@ -217,7 +218,7 @@ fn one_node_goes_on_where_the_disks_of_most_voters_are_lost() {
 
         cluster.recover(survivor, &[], true).await.expect("it goes on");
         let refused = cluster.change_tables(survivor, create("kept")).await.expect_err("it is there");
-        assert!(matches!(refused, Some(ChangeError::Refused(CommandError::TableExists { .. }))), "{refused:?}");
+        assert_matches!(refused, Some(ChangeError::Refused(CommandError::TableExists { .. })));
         all_vote(cluster).await;
         assert_eq!(cluster.metric(survivor, "slipring_metadata_recoveries_total").await, 1.0);
         cluster.crash(survivor, false).await;
@@ -232,7 +233,7 @@ fn it_does_not_go_on_alone_while_enough_others_answer_or_may_come_back() {
     play(9, 3, async |cluster| {
         let first = leader(cluster, &[0, 1, 2]).await;
         let refused = cluster.recover(first, &[], true).await.expect_err("it leads");
-        assert!(matches!(refused, Some(RecoverError::HasLeader { .. })), "{refused:?}");
+        assert_matches!(refused, Some(RecoverError::HasLeader { .. }));
         cluster.change_tables(first, create("kept")).await.expect("changed");
         let away = others(3, first);
         for at in &away {
@@ -243,9 +244,9 @@ fn it_does_not_go_on_alone_while_enough_others_answer_or_may_come_back() {
         let Some(RecoverError::MayComeBack { nodes }) = refused else { panic!("{refused:?}") };
         assert_eq!(nodes.iter().map(place).collect::<Vec<_>>(), away);
         let refused = cluster.recover(first, &[first], true).await.expect_err("it is here");
-        assert!(matches!(refused, Some(RecoverError::NotLost { .. })), "{refused:?}");
+        assert_matches!(refused, Some(RecoverError::NotLost { .. }));
         let one = cluster.recover(first, &away[..1], true).await.expect_err("the other one may come back");
-        assert!(matches!(&one, Some(RecoverError::MayComeBack { nodes }) if nodes.len() == 1), "{one:?}");
+        assert_matches!(&one, Some(RecoverError::MayComeBack { nodes }) if nodes.len() == 1);
         cluster.recover(first, &away, true).await.expect("nobody else is left");
         cluster.change_tables(first, create("after")).await.expect("it decides alone");
         // Those that were given up come back all the same: they follow.

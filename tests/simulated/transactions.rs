@@ -1,6 +1,7 @@
 //! Transactions: all of their items change or none does, whichever node dies in the middle. Money
 //! moves and its sum stays. Simulated clusters, real actors.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
@@ -178,7 +179,7 @@ fn a_token_makes_it_happen_once() {
         assert_eq!(again.expect("it was done"), Transacted { items: Vec::new() });
         let other = TransactWrite { token: token(b"b"), ..transfer };
         let refused = clients[1].ask(&other).await.expect("it is sent").expect_err("another request");
-        assert!(matches!(refused, CallError::Refused(TransactError::TokenOfAnother)), "{refused}");
+        assert_matches!(refused, CallError::Refused(TransactError::TokenOfAnother));
         let items = clients[2].ask(&all_accounts()).await.expect("it is sent").expect("an answer");
         assert_eq!((balance(items[0].as_ref()), balance(items[1].as_ref())), (90, 110));
     });
@@ -523,7 +524,7 @@ fn tokens_hold_across_generations_which_are_dropped_once_they_have_expired() {
         for number in 0..3 {
             client.ask(&with_token(number, "same")).await.expect("it is sent").expect("it has been committed");
             let other = client.ask(&with_token(number, "other")).await.expect("it is sent");
-            assert!(matches!(other, Err(CallError::Refused(TransactError::TokenOfAnother))), "{other:?}");
+            assert_matches!(other, Err(CallError::Refused(TransactError::TokenOfAnother)));
         }
         let items = client.ask(&all_accounts()).await.expect("it is sent").expect("an answer");
         assert_eq!(balance(items[0].as_ref()), BALANCE - 3);

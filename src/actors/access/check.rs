@@ -200,6 +200,7 @@ impl AccessCheck {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::num::NonZeroU32;
     use std::time::Duration;
 
@@ -226,7 +227,7 @@ mod tests {
         assert_eq!(check.account("shop").counters.denied.get(), 1);
 
         assert!(check.authorize(attempt(&key, &needs[..1], 10)).is_ok());
-        assert!(matches!(check.authorize(attempt(&key, &needs[..1], 1)), Err(Refusal::OverRate(_))));
+        assert_matches!(check.authorize(attempt(&key, &needs[..1], 1)), Err(Refusal::OverRate(_)));
         tokio::time::sleep(Duration::from_millis(100)).await;
         assert!(check.authorize(attempt(&key, &needs[..1], 1)).is_ok());
     }

@@ -437,6 +437,7 @@ fn flaw(Heading { dropped_ms, timeline, .. }: &Heading) -> Option<String> {
 /// Tests of a single node's archive, with a manual clock.
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::sync::atomic::{AtomicU64, Ordering};
 
     use slipring_backup::archive::log_entry;
@@ -542,7 +543,7 @@ mod tests {
         assert_eq!(latest_ms, dropped_ms);
         assert!(archive.head.heading.replayed_until(dropped_ms) > dropped_ms);
         let refused = holding(&backups, "kv", Some(dropped_ms + 1)).await.err();
-        assert!(matches!(refused, Some(BackupError::Archive(ArchiveError::TimeNotHeld { .. }))), "{refused:?}");
+        assert_matches!(refused, Some(BackupError::Archive(ArchiveError::TimeNotHeld { .. })));
     }
 
     #[actix::test]

@@ -153,6 +153,8 @@ fn amended(table: &TableSchema, amend: impl FnOnce(&mut Restore)) -> SettingChan
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use slipring_dynamo::node_id::NodeId;
     use slipring_dynamo::replicas::copies::Quorum;
     use slipring_dynamo::ring::{self, Member};
@@ -259,10 +261,10 @@ mod tests {
         log.apply(conclude(&log.find("customers").unwrap(), 1)).unwrap();
         assert_eq!(log.plan(2, "nightly", "customers").unwrap().found, Found::Finished);
         assert_eq!(log.plan(2, "nightly", "orders").unwrap().found, Found::Unfinished);
-        assert!(matches!(log.plan(2, "weekly", "customers"), Err(RestoreError::TableExists { .. })));
-        assert!(matches!(log.plan(2, "weekly", "orders"), Err(RestoreError::OtherRestore { .. })));
+        assert_matches!(log.plan(2, "weekly", "customers"), Err(RestoreError::TableExists { .. }));
+        assert_matches!(log.plan(2, "weekly", "orders"), Err(RestoreError::OtherRestore { .. }));
         log.apply(conclude(&log.find("orders").unwrap(), 1)).unwrap();
-        assert!(matches!(log.plan(2, "nightly", "orders"), Err(RestoreError::RestoredAlready { .. })));
+        assert_matches!(log.plan(2, "nightly", "orders"), Err(RestoreError::RestoredAlready { .. }));
     }
 
     #[test]

@@ -587,6 +587,8 @@ impl Drop for Entry {
 /// start is cleared once all members have answered.
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use actix::{Actor, Context, Handler};
     use bytes::Bytes;
     use tokio::time::advance;
@@ -645,7 +647,7 @@ mod tests {
             let refused = Refusal::RunsTwice { node: node("c"), other: "one".to_owned() };
             assert!(dials(&register, "other").is_err_and(|refusal| refusal == refused));
             let doubles = register.doubles();
-            assert!(matches!(&doubles[..], [Double { stays, refused, .. }] if stays == "one" && refused == "other"));
+            assert_matches!(&doubles[..], [Double { stays, refused, .. }] if stays == "one" && refused == "other");
         });
     }
 

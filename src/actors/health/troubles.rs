@@ -139,6 +139,8 @@ fn listed(nodes: &[&NodeId]) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     const FAILING: Option<Share> = Some(Share { part: 3, all: 10 });
@@ -179,6 +181,6 @@ mod tests {
         let names = ["a", "b", "c", "d", "e", "f", "g", "h"];
         let messages = messages(&names, &[Trouble { slow: FAILING, ..Trouble::default() }; 8]);
         let expected = "30 % of the requests through a, b, c, d, e and 3 more nodes take longer";
-        assert!(matches!(&messages[..], [only] if only.starts_with(expected)), "{messages:?}");
+        assert_matches!(&messages[..], [only] if only.starts_with(expected), "{messages:?}");
     }
 }

@@ -450,6 +450,7 @@ fn warnings_of_repair(repair: &RepairStatus, lost_hints: &[HintsRow]) -> Vec<War
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::sync::Arc;
 
     use slipring_dynamo::load::Balance;
@@ -592,7 +593,7 @@ mod tests {
         let tables = Arc::new([(1, "carts", None), (2, "logs", Some(1)), (3, "orders", None)].map(table).to_vec());
         let warnings = |reachable| warnings_of_majority(&View { tables: Arc::clone(&tables), ..view(reachable) });
         assert_eq!(warnings(&["a", "b", "c"]), [""; 0]);
-        assert!(matches!(&warnings(&["a", "b"])[..], [only] if only.starts_with("22 of 64 partitions of logs lack")));
+        assert_matches!(&warnings(&["a", "b"])[..], [only] if only.starts_with("22 of 64 partitions of logs lack"));
         assert!(warnings(&["a"])[1].starts_with("64 of 64 partitions of carts, orders lack a majority"));
     }
 

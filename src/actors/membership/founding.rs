@@ -420,6 +420,7 @@ fn check_peer(
 /// Tests the decisions about founding, joining and admission, without a network.
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::collections::{BTreeMap, BTreeSet};
 
     use rand::SeedableRng as _;
@@ -482,7 +483,7 @@ mod tests {
         let all = [welcome("b", None), welcome("c", None)];
         let Ok(Decision::Found(members)) = after("a", &all) else { panic!("a founds") };
         assert_eq!(members.iter().map(|met| met.known.member.id.as_str()).collect::<Vec<_>>(), ["a", "b", "c"]);
-        assert!(matches!(after("b", &[welcome("a", None), welcome("c", None)]), Ok(Decision::Wait(_))));
+        assert_matches!(after("b", &[welcome("a", None), welcome("c", None)]), Ok(Decision::Wait(_)));
         assert!(
             matches!(after("a", &[welcome("b", None), absent("c")]), Ok(Decision::Wait(why)) if why.contains("host-c"))
         );
@@ -519,11 +520,11 @@ mod tests {
         let known = founded(&["a", "b", "c"], 1);
         assert_eq!(check_founded(&local("a", &["a", "b", "c"]), &known), Ok(()));
         let renamed = LocalIdentity { cluster_name: "other".to_owned(), ..local("a", &["a", "b", "c"]) };
-        assert!(matches!(check_founded(&renamed, &known), Err(FoundingError::OtherName { .. })));
+        assert_matches!(check_founded(&renamed, &known), Err(FoundingError::OtherName { .. }));
         assert_eq!(check_founded(&local("a", &["a", "b"]), &known), Ok(()), "who founded it does not matter any more");
-        assert!(matches!(check_founded(&local("d", &["a", "b", "c"]), &known), Err(FoundingError::NotAMember { .. })));
+        assert_matches!(check_founded(&local("d", &["a", "b", "c"]), &known), Err(FoundingError::NotAMember { .. }));
         let resized = LocalIdentity { partitions: 32, ..local("a", &["a", "b", "c"]) };
-        assert!(matches!(check_founded(&resized, &known), Err(FoundingError::OtherPartitions { .. })));
+        assert_matches!(check_founded(&resized, &known), Err(FoundingError::OtherPartitions { .. }));
     }
 
     fn hello(cluster: &FoundedCluster, who: &str, directory: u64) -> Hello {
@@ -550,10 +551,10 @@ mod tests {
         let name_taken = |name: &str| Err(Refusal::NameTaken { node: NodeId::new(name).unwrap() });
         assert_eq!(come(&hello(&ours, "b", 8), &[("b", 7)]), name_taken("b"));
         assert_eq!(come(&hello(&ours, "a", 7), &[]), name_taken("a"));
-        assert!(matches!(come(&hello(&ours, "d", 7), &[]), Err(Refusal::NotAMember { .. })));
-        assert!(matches!(come(&hello(&theirs, "b", 7), &[]), Err(Refusal::OtherCluster { .. })));
+        assert_matches!(come(&hello(&ours, "d", 7), &[]), Err(Refusal::NotAMember { .. }));
+        assert_matches!(come(&hello(&theirs, "b", 7), &[]), Err(Refusal::OtherCluster { .. }));
         let other_name = Hello { cluster_name: Some("other".to_owned()), ..hello(&ours, "b", 7) };
-        assert!(matches!(come(&other_name, &[]), Err(Refusal::OtherName { .. })));
+        assert_matches!(come(&other_name, &[]), Err(Refusal::OtherName { .. }));
     }
 
     #[test]
@@ -565,7 +566,7 @@ mod tests {
         let come =
             |name: &str| admit(&here, Some(membership), &BTreeMap::new(), &hello(&ours, name, 7), [9; 16]).map(|_| ());
         assert_eq!((come("b"), come("d")), (Ok(()), Ok(())));
-        assert!(matches!(come("c"), Err(Refusal::NotAMember { .. })));
+        assert_matches!(come("c"), Err(Refusal::NotAMember { .. }));
     }
 
     #[test]
@@ -573,7 +574,7 @@ mod tests {
         let here = local("a", &["a", "b"]);
         let client = Hello { cluster_name: None, cluster_uuid: None, role: Role::Client, nonce: [0; 16] };
         let refused = admit(&here, None, &BTreeMap::new(), &client, [0; 16]);
-        assert!(matches!(refused, Err(Refusal::Founding { .. })));
+        assert_matches!(refused, Err(Refusal::Founding { .. }));
     }
 
     #[test]
@@ -582,7 +583,7 @@ mod tests {
         let decided =
             |answers: &[(String, Result<Welcome, String>)]| decide(&waiting, &answers.iter().cloned().collect());
         for answers in [vec![], vec![absent("a")], vec![welcome("a", None)]] {
-            assert!(matches!(decided(&answers), Ok(Decision::Wait(why)) if why.contains("cluster join host-d:7400")));
+            assert_matches!(decided(&answers), Ok(Decision::Wait(why)) if why.contains("cluster join host-d:7400"));
         }
         let ours = founded(&["a", "b", "c"], 1);
         let mut metadata = metadata_of(&ours);
@@ -602,7 +603,7 @@ mod tests {
         let welcome = admit(&waiting, None, &BTreeMap::new(), &hello(&ours, "b", 7), [0; 16]).unwrap();
         assert_eq!((welcome.member, welcome.founded), (member("d"), None));
         let client = Hello { cluster_name: None, cluster_uuid: None, role: Role::Client, nonce: [0; 16] };
-        assert!(matches!(admit(&waiting, None, &BTreeMap::new(), &client, [0; 16]), Err(Refusal::Founding { .. })));
+        assert_matches!(admit(&waiting, None, &BTreeMap::new(), &client, [0; 16]), Err(Refusal::Founding { .. }));
     }
 
     #[test]

@@ -123,6 +123,7 @@ fn without_leaders(change: TableChange) -> Option<TableChange> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::sync::Arc;
 
     use slipring_dynamo::failure_detection::lives::{Claim, Knock};
@@ -218,7 +219,7 @@ mod tests {
         assert_eq!(due_raise(&metadata, &node("a"), &register), None);
 
         register.require_level(metadata.feature_level());
-        assert!(matches!(connect(&register, "c", older), Err(Refusal::UpgradeNeeded { .. })));
+        assert_matches!(connect(&register, "c", older), Err(Refusal::UpgradeNeeded { .. }));
     }
 
     #[actix::test]
@@ -240,7 +241,7 @@ mod tests {
         metadata.apply(3, &Command::ChangeRing(commit)).unwrap();
 
         let cancel = RingChange::Cancel { began: metadata.topology().transition().unwrap().began() };
-        assert!(matches!(check_ring_change(&cancel, &metadata), Err(CommandError::NotCancelled { .. })));
+        assert_matches!(check_ring_change(&cancel, &metadata), Err(CommandError::NotCancelled { .. }));
         assert_eq!(check_ring_change(&cancel, &metadata.with_feature_level(FeatureLevel::CURRENT)), Ok(()));
     }
 }

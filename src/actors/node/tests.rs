@@ -1,5 +1,6 @@
 //! Tests a shard whose reads and commits finish only when the test lets them.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -629,7 +630,7 @@ fn a_full_backlog_refuses_only_what_needs_the_disk() {
         }
         assert!(shard.disk.results.lock().unwrap().len() < 100);
         let refused = shard.read(200).await.try_recv().unwrap();
-        assert!(matches!(refused, Err(ReadReplicaError::Link(LinkError::Overloaded(_)))), "{refused:?}");
+        assert_matches!(refused, Err(ReadReplicaError::Link(LinkError::Overloaded(_))));
         assert_eq!(value_of(&shard.read(0).await.try_recv().unwrap().unwrap()), Some("cached".into()));
         shard.finish_all().await;
         let accepted = shard.read(200).await;
@@ -711,7 +712,7 @@ async fn a_step_of_a_log_is_answered_although_its_table_is_dropped_meanwhile() {
     metadata.apply(2, &Command::ChangeTables(TableChange::Drop { table: name })).unwrap();
     shard.node.send(MetadataChanged(Arc::new(metadata))).await.unwrap();
     shard.finish_all().await;
-    assert!(matches!(reply.await, Ok(Err(LogError::Storage(_)))));
+    assert_matches!(reply.await, Ok(Err(LogError::Storage(_))));
 }
 
 #[actix::test]

@@ -1,5 +1,6 @@
 //! Tests the sequencer alone. The test decides when reads are answered, and all writes succeed.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -208,7 +209,7 @@ fn queued_changes_share_one_read_and_one_write() {
         let too_many = stage.ask();
         tick().await;
         assert_eq!(stage.reads_wait(), 1, "one turn of a key at a time");
-        assert!(matches!(answered(too_many).await, Err(ModifyError::Overloaded(_))));
+        assert_matches!(answered(too_many).await, Err(ModifyError::Overloaded(_)));
         stage.answer_read();
         assert_eq!(answered(first).await.unwrap().old, None);
         tick().await;
@@ -288,7 +289,7 @@ fn the_sequencer_refuses_an_expiry_that_the_table_does_not_have() {
         let stage = Stage::set();
         let step = Step::Expire(slipring_item::expiry::removal("until", &1_u64.into()));
         let answer = stage.sequencer.send(Modify { step, ..put() }).await.unwrap();
-        assert!(matches!(answer, Err(ModifyError::Refused { .. })), "{answer:?}");
+        assert_matches!(answer, Err(ModifyError::Refused { .. }));
     });
 }
 

@@ -1,5 +1,6 @@
 //! The steps of a transaction, against sequencers that keep their items in one map.
 
+use std::assert_matches;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -238,7 +239,7 @@ async fn only_a_waiting_client_uses_the_token_of_a_cancelled_transaction_again()
     let (cx, events) = started(&[accounts()], &[]);
     let (answer, answered) = oneshot::channel();
     deletion(&cx, Some(Condition::Any(Vec::new()))).run(answer).await;
-    assert!(matches!(answered.await, Ok(Err(TransactError::Cancelled { .. }))));
+    assert_matches!(answered.await, Ok(Err(TransactError::Cancelled { .. })));
     events.take();
 
     let (abandoned, _) = oneshot::channel();
@@ -258,7 +259,7 @@ async fn a_record_does_not_expire_with_the_mark_that_it_replaces() {
     let mut transaction = deletion(&cx, None);
     transaction.follows.push(aborted);
     let outcome = turn.take(&transaction.first_step(&earlier_attempt(&cx)));
-    assert!(matches!(outcome, Ok(StepOutcome::Done { .. })), "{outcome:?}");
+    assert_matches!(outcome, Ok(StepOutcome::Done { .. }));
     assert_eq!(turn.expires_at_ms(), Some(u64::MAX));
 }
 
@@ -385,11 +386,11 @@ async fn a_failure_is_certain_only_if_the_leader_cannot_be_running_the_transacti
     let failing = || deletion(&cx, Some(Condition::Any(Vec::new())));
     for reply in [Ok(None), Err(LinkError::Unreachable), Err(LinkError::BadAnswer)] {
         let outcome = passed_on(failing(), Leader(reply)).await;
-        assert!(matches!(outcome, Err(TransactError::Cancelled { .. })), "{outcome:?}");
+        assert_matches!(outcome, Err(TransactError::Cancelled { .. }));
     }
     for lost in [LinkError::ConnectionLost, LinkError::Stopped, LinkError::TimedOut] {
         let outcome = passed_on(failing(), Leader(Err(lost))).await;
-        assert!(matches!(outcome, Err(TransactError::Unknown { .. })), "{outcome:?}");
+        assert_matches!(outcome, Err(TransactError::Unknown { .. }));
     }
 }
 
@@ -424,11 +425,11 @@ async fn a_request_that_its_own_attempt_blocks_has_an_unknown_outcome() {
     tokio::time::pause();
     let (cx, events) = started_with(Sequencers { is_failing: true, ..Sequencers::new(&[accounts()], &[]) });
     let interrupted = delete_two_items(&cx, &events).await;
-    assert!(matches!(interrupted, Err(TransactError::Unknown { .. })), "{interrupted:?}");
+    assert_matches!(interrupted, Err(TransactError::Unknown { .. }));
 
     // The record that has stayed behind now stands for the attempt of a leader.
     let after_lost_reply = passed_on(deletion(&cx, None), Leader(Err(LinkError::ConnectionLost))).await;
-    assert!(matches!(after_lost_reply, Err(TransactError::Unknown { .. })), "{after_lost_reply:?}");
+    assert_matches!(after_lost_reply, Err(TransactError::Unknown { .. }));
 
     let repeated = delete_two_items(&cx, &events).await;
     assert_eq!(repeated, Err(TransactError::InProgress));

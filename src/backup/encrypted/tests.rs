@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::fs;
 use std::path::Path;
 
@@ -79,8 +80,8 @@ fn a_location_is_wholly_encrypted_or_wholly_plain() {
     let [plain, encrypted] = [(); 2].map(|()| tempfile::tempdir().unwrap());
     back_up(plain.path(), &[], "old", 1);
     back_up(encrypted.path(), &[1], "new", 1);
-    assert!(matches!(open(plain.path(), &[1]), Err(FolderError::NotEncrypted { .. })));
-    assert!(matches!(open(encrypted.path(), &[]), Err(FolderError::NeedsKey { .. })));
+    assert_matches!(open(plain.path(), &[1]), Err(FolderError::NotEncrypted { .. }));
+    assert_matches!(open(encrypted.path(), &[]), Err(FolderError::NeedsKey { .. }));
     assert_eq!(open(encrypted.path(), &[1]).unwrap().contents().unwrap().strange, [""; 0]);
     assert!(!files(plain.path()).contains(&MARKER.to_owned()));
 }
@@ -91,7 +92,7 @@ fn a_plain_archive_is_not_mixed_with_encrypted_files_but_an_empty_folder_is() {
     let archive = open(location.path(), &[]).unwrap().create_within("archives/01").unwrap();
     assert!(open(location.path(), &[1]).is_ok());
     archive.put("1.changes", b"plain").unwrap();
-    assert!(matches!(open(location.path(), &[1]), Err(FolderError::NotEncrypted { .. })));
+    assert_matches!(open(location.path(), &[1]), Err(FolderError::NotEncrypted { .. }));
 }
 
 #[test]

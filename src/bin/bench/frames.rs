@@ -96,6 +96,8 @@ pub fn success_marker() -> Vec<u8> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use bytes::BytesMut;
     use proptest::prelude::*;
     use slipring::messages::client::{GetError, GetReply, PutError};
@@ -145,7 +147,7 @@ mod tests {
         assert_eq!(inbox.next_frame(), Err(FrameError::TooShort { length: 3 }));
         inbox.clear();
         inbox.read_from(&mut &[255; 20][..]).unwrap();
-        assert!(matches!(inbox.next_frame(), Err(FrameError::TooLong { .. })));
+        assert_matches!(inbox.next_frame(), Err(FrameError::TooLong { .. }));
         assert!(inbox.read_from(&mut &[][..]).is_err());
     }
 

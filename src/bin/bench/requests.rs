@@ -290,6 +290,7 @@ pub fn item(shape: &TableShape, key: &str, rng: &mut StdRng) -> Item {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::sync::Arc;
 
     use bytes::BytesMut;
@@ -380,10 +381,10 @@ mod tests {
             ReplyEvent::Received(&refused),
         ] {
             let (read, _) = ask(&mut requests).unwrap();
-            assert!(matches!(read, InFlight::Read(0)));
+            assert_matches!(read, InFlight::Read(0));
             requests.take(read, ReplyEvent::Received(&nothing()));
             let (put, _) = ask(&mut requests).unwrap();
-            assert!(matches!(put, InFlight::Put(0)));
+            assert_matches!(put, InFlight::Put(0));
             assert!(ask(&mut requests).is_none(), "the only key is busy");
             requests.take(put, bad);
         }
@@ -411,6 +412,6 @@ mod tests {
         let (asked, frame) = ask(&mut requests).unwrap();
         let get: Get = frame.decode().unwrap();
         assert_eq!((get.table.as_str(), get.key, get.trace.0), ("kv", Keys::new(1).encoded(0), 9));
-        assert!(matches!(asked, InFlight::Get));
+        assert_matches!(asked, InFlight::Get);
     }
 }

@@ -1,6 +1,7 @@
 //! Members of a log agree and make progress on a network that loses, duplicates and reorders
 //! messages, and on disks that lose unsynced writes.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
@@ -371,7 +372,7 @@ fn an_append_that_comes_twice_replaces_what_was_never_agreed_on() {
     assert_eq!(group.step(&append), Ok(()));
     assert_eq!(group.step(&append), Ok(()));
     let other = Message { term: 3, entries: vec![nothing(first, 3)], ..append };
-    assert!(matches!(group.step(&other), Err(StepRefusal::SetBack { .. })), "that one contradicts what was agreed on");
+    assert_matches!(group.step(&other), Err(StepRefusal::SetBack { .. }), "that one contradicts what was agreed on");
 }
 
 #[test]
@@ -391,7 +392,7 @@ fn a_disk_that_was_set_back_is_noticed() {
     let commit = world.members[&leader].group.as_ref().expect("it runs").applied();
     let heartbeat = Message { commit, ..message(Kind::Heartbeat, leader, follower, term(&world.members[&leader])) };
     let refused = world.with(follower, |group| group.step(&heartbeat)).expect("it runs");
-    assert!(matches!(refused, Err(StepRefusal::SetBack { .. })), "{refused:?}");
+    assert_matches!(refused, Err(StepRefusal::SetBack { .. }));
     let stranger = Message { to: 77, ..heartbeat };
     let refused = world.with(follower, |group| group.step(&stranger)).expect("it runs");
     assert_eq!(refused, Err(StepRefusal::NotForUs { to: 77 }));

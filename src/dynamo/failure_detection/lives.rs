@@ -387,6 +387,8 @@ fn whole_ms(time: Duration) -> i64 {
 /// every member keeps the same one.
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use proptest::prelude::*;
 
     use super::*;
@@ -445,8 +447,8 @@ mod tests {
         let mut lives = Lives::default();
         knocks(&mut lives, 7, 0, at(0));
         lives.answered(&node(), 7, at(60_000));
-        assert!(matches!(knocks(&mut lives, 8, 0, at(60_900)), Verdict::Waits { .. }));
-        assert!(matches!(knocks(&mut lives, 8, 0, at(62_300)), Verdict::Waits { .. }));
+        assert_matches!(knocks(&mut lives, 8, 0, at(60_900)), Verdict::Waits { .. });
+        assert_matches!(knocks(&mut lives, 8, 0, at(62_300)), Verdict::Waits { .. });
         assert_eq!(knocks(&mut lives, 8, 0, at(62_400)), Verdict::Enters);
         assert!(lives.doubles(at(62_400)).is_empty());
     }

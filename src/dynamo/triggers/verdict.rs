@@ -174,6 +174,8 @@ impl<'de> Visitor<'de> for &mut Fields {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::{Reply, Verdict};
 
     /// Returns how many of three records are accepted, or `None` if the handler was not reached.
@@ -222,7 +224,7 @@ mod tests {
             assert_eq!(accepted(200, body, false), Some(3), "{body}");
         }
         let marked = Reply { status: 200, has_function_error: true, body: Vec::new() };
-        assert!(matches!(Verdict::of(&marked, None), Verdict::Failed { accepted: 0, .. }));
+        assert_matches!(Verdict::of(&marked, None), Verdict::Failed { accepted: 0, .. });
     }
 
     #[test]

@@ -95,6 +95,8 @@ fn winner(siblings: &Siblings) -> Option<&Version> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use bytes::Bytes;
     use proptest::prelude::*;
     use proptest::sample::subsequence;
@@ -229,7 +231,7 @@ mod tests {
         let second = behind.mint(2, 0, None);
         assert_eq!(objection(&first, &second, Insistence::Nothing), None);
         assert_eq!(objection(&first, &second, Insistence::Tenure), None);
-        assert!(matches!(objection(&first, &second, Insistence::Rank), Some(Objection::Time(_))));
+        assert_matches!(objection(&first, &second, Insistence::Rank), Some(Objection::Time(_)));
         assert_eq!(objection(&first, &first, Insistence::Rank), None, "the same write, once more");
         assert_eq!(objection(&second, &first, Insistence::Rank), None);
         assert_eq!(objection(&Siblings::default(), &second, Insistence::Rank), None);

@@ -447,6 +447,7 @@ async fn dispatcher(
 /// Tests admission and shutdown with real connections to a server without actors.
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::io::{Read as _, Write as _};
     use std::net::{SocketAddr, TcpListener, TcpStream};
     use std::sync::mpsc::channel;
@@ -550,7 +551,7 @@ mod tests {
         });
         for (mut stream, request) in streams.into_iter().zip(unfinished) {
             let ended = stream.read_to_end(&mut Vec::new()).map_err(|error| error.kind());
-            assert!(matches!(ended, Ok(_) | Err(std::io::ErrorKind::ConnectionReset)), "{request}: {ended:?}");
+            assert_matches!(ended, Ok(_) | Err(std::io::ErrorKind::ConnectionReset), "{request}: {ended:?}");
         }
     }
 

@@ -3,7 +3,6 @@
 //! Each shard waits and pauses by itself, but they take turns to deliver a page. So a trigger has
 //! no more calls under way than its `parallel`, and a stop falls between two calls.
 
-use std::convert::Infallible;
 use std::future::pending;
 use std::time::Duration;
 
@@ -62,7 +61,7 @@ impl Job {
         }
     }
 
-    async fn follow_table(&self, turns: &Mutex<Checkpoint>) -> Result<Infallible, Deposed> {
+    async fn follow_table(&self, turns: &Mutex<Checkpoint>) -> Result<!, Deposed> {
         loop {
             let Checkpoint { stream, next, has_ended, .. } = turns.lock().await.clone();
             let mut ends = Vec::new();

@@ -1,5 +1,7 @@
 //! Laws of the encoding: it is canonical, and decoding is strict and safe on any input.
 
+use std::assert_matches;
+
 use proptest::prelude::*;
 use serde_json::json;
 
@@ -57,7 +59,7 @@ fn refuses_what_encoding_never_yields() {
     for (bytes, error) in table {
         assert_eq!(Item::from_bytes(bytes), Err(error), "{bytes:?}");
     }
-    assert!(matches!(Item::from_bytes(&with_value(&[2, 0])), Err(CodecError::BadNumber { .. })));
+    assert_matches!(Item::from_bytes(&with_value(&[2, 0])), Err(CodecError::BadNumber { .. }));
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Laws of numbers: one form per value, numeric order, and bytes in that order.
 
+use std::assert_matches;
 use std::hash::{BuildHasher, RandomState};
 
 use proptest::prelude::*;
@@ -119,7 +120,7 @@ fn key_bytes_refuse_second_forms_of_a_number() {
     ];
     for bytes in refused {
         let decoded = Number::from_key_bytes(bytes);
-        assert!(matches!(decoded, Err(NumberBytesError::Invalid { .. })), "{bytes:?}: {decoded:?}");
+        assert_matches!(decoded, Err(NumberBytesError::Invalid { .. }), "{bytes:?}: {decoded:?}");
     }
 }
 

@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -253,7 +254,7 @@ fn what_is_not_applied_is_named() {
     ] {
         let SeedTriggers { triggers, warnings, .. } = called(&seed(template), SERVER).unwrap();
         assert_eq!(triggers.len(), 1);
-        assert!(matches!(&warnings[..], [warning] if warning.contains(expected)), "{expected}: {warnings:?}");
+        assert_matches!(&warnings[..], [warning] if warning.contains(expected), "{expected}: {warnings:?}");
     }
 }
 
@@ -302,7 +303,7 @@ fn functions_that_expand_without_end_do_not_fail_the_seed() {
         template[format!("v{level}")] = json!(format!("${{self:v{}}}", level - 1).repeat(2));
     }
     let warnings = seed(template).triggers(None, &[]).unwrap().warnings;
-    assert!(matches!(&warnings[..], [warning] if warning.contains("expands to more than")), "{warnings:?}");
+    assert_matches!(&warnings[..], [warning] if warning.contains("expands to more than"), "{warnings:?}");
 }
 
 #[test]

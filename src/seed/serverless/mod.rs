@@ -8,7 +8,6 @@ mod tests;
 mod variables;
 
 use std::cell::RefCell;
-use std::convert::Infallible;
 
 use serde_json::{Value, json};
 
@@ -45,7 +44,7 @@ pub(super) fn functions_of(
         return ServiceFunctions::default();
     }
     let Ok(functions) = with_variables(Some(document), supplied, read, |variables| {
-        Ok::<_, Infallible>(ServiceFunctions::read(&document["functions"], variables))
+        Ok::<_, !>(ServiceFunctions::read(&document["functions"], variables))
     });
     functions
 }

@@ -1,5 +1,7 @@
 //! A defect in feeding a stream.
 
+use std::assert_matches;
+
 use serde_json::json;
 use slipring_http::dynamodb::Operation;
 
@@ -21,7 +23,7 @@ fn a_feed_that_repeats_after_a_failover() {
             let leader = scene.sequencer(&id).unwrap();
             let put = json!({"TableName": TABLE, "Item": {"id": {"S": id}}});
             let reply = ports.connect(leader, 0).unwrap().call(Operation::PutItem, put.to_string()).await;
-            assert!(matches!(reply, Some(Ok(_))));
+            assert_matches!(reply, Some(Ok(_)));
             scene.crash(leader).await;
             scene.settle().await;
             scene.start(leader);

@@ -1,6 +1,7 @@
 //! Clusters with nodes of earlier feature levels serve every feature, and send those nodes nothing
 //! that their versions would not understand.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
@@ -298,7 +299,7 @@ fn settings_and_the_figures_of_tasks_wait_for_the_last_member() {
         scene.settle().await;
         scene.ask(&DescribeProgress::default()).await.expect("an answer");
         let refusal = scene.client("operator", 0).ask(&change).await.unwrap();
-        assert!(matches!(refusal, Err(CallError::Refused(ChangeSettingError::UpgradeNeeded))), "{refusal:?}");
+        assert_matches!(refusal, Err(CallError::Refused(ChangeSettingError::UpgradeNeeded)));
 
         for node in 1..NODES {
             upgrade(scene, node).await;

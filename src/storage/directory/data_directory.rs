@@ -284,6 +284,7 @@ fn random<T>(root: &Path, draw: impl FnOnce() -> Result<T, getrandom::Error>) ->
 /// Tests of opening a data directory.
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::collections::BTreeSet;
     use std::os::unix::fs::PermissionsExt;
     use std::path::{Path, PathBuf};
@@ -360,7 +361,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let held = DataDirectory::open(folder.path(), "a").unwrap();
         let error = DataDirectory::open(folder.path(), "a").unwrap_err();
-        assert!(matches!(error, OpenError::Locked { .. }), "{error}");
+        assert_matches!(error, OpenError::Locked { .. });
         assert!(error.to_string().contains(&folder.path().display().to_string()));
         drop(held);
         assert!(DataDirectory::open(folder.path(), "a").is_ok());
@@ -401,7 +402,7 @@ mod tests {
         let folder = folder_with(&[("file", "x")]);
         for path in [folder.path().join("file"), folder.path().join("file/below")] {
             let error = DataDirectory::open(&path, "a").unwrap_err();
-            assert!(matches!(error, OpenError::NotADirectory { .. }), "{error}");
+            assert_matches!(error, OpenError::NotADirectory { .. });
         }
     }
 
@@ -415,9 +416,9 @@ mod tests {
     #[test]
     fn system_errors_become_the_cause_an_operator_can_act_on() {
         let from = |kind: std::io::ErrorKind| OpenError::from_io(PathBuf::from("/x"), kind.into());
-        assert!(matches!(from(std::io::ErrorKind::ReadOnlyFilesystem), OpenError::ReadOnly { .. }));
-        assert!(matches!(from(std::io::ErrorKind::PermissionDenied), OpenError::PermissionDenied { .. }));
-        assert!(matches!(from(std::io::ErrorKind::StorageFull), OpenError::Io { .. }));
+        assert_matches!(from(std::io::ErrorKind::ReadOnlyFilesystem), OpenError::ReadOnly { .. });
+        assert_matches!(from(std::io::ErrorKind::PermissionDenied), OpenError::PermissionDenied { .. });
+        assert_matches!(from(std::io::ErrorKind::StorageFull), OpenError::Io { .. });
     }
 
     /// Files that another user has left are refused at once, not when the engine reaches them.

@@ -291,6 +291,7 @@ fn apply(tables: &mut Tables, writes: &[JournalWrite]) {
 /// Checks the reads and the crashes of the memory engine against a model.
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::collections::BTreeMap;
 
     use proptest::collection::vec;
@@ -510,7 +511,7 @@ mod tests {
         for _ in 0..2 {
             for key in [b"a", b"b"] {
                 let error = storage.get(Space::Records, key).unwrap_err();
-                assert!(matches!(error, ReadError::Corrupt { .. }));
+                assert_matches!(error, ReadError::Corrupt { .. });
             }
             assert_eq!(storage.get(Space::Records, b"c").unwrap().unwrap(), "value");
             storage.crash(1, true);
@@ -524,11 +525,11 @@ mod tests {
         let mut batch = Batch::default();
         batch.put(Space::Records, &b"key"[..], &b"value"[..]);
         let first = storage.commit(&batch, Persist::Sync).unwrap_err();
-        assert!(matches!(first, CommitError::Io { .. }));
+        assert_matches!(first, CommitError::Io { .. });
         assert_eq!(storage.get(Space::Records, b"key").unwrap(), None);
         let second = storage.commit(&batch, Persist::Sync).unwrap_err();
-        assert!(matches!(second, CommitError::ReadOnly));
-        assert!(matches!(storage.sync(), Err(CommitError::ReadOnly)));
+        assert_matches!(second, CommitError::ReadOnly);
+        assert_matches!(storage.sync(), Err(CommitError::ReadOnly));
         storage.crash(1, false);
         storage.commit(&batch, Persist::Sync).unwrap();
     }

@@ -3,6 +3,7 @@
 mod disks;
 mod trees;
 
+use std::assert_matches;
 use std::ops::{Bound, ControlFlow};
 
 use bytes::Bytes;
@@ -139,13 +140,13 @@ fn a_batch_that_no_engine_takes_changes_nothing<D: Disk>() {
         batch.put(Space::Meta, &b"fine"[..], &b"value"[..]);
         batch.put(Space::Meta, key.to_vec(), &b"value"[..]);
         let error = engine.commit(&batch, Persist::Sync).unwrap_err();
-        assert!(matches!(error, CommitError::KeySize { key_bytes } if key_bytes == key.len()));
+        assert_matches!(error, CommitError::KeySize { key_bytes } if key_bytes == key.len());
         assert!(error.nothing_applied() && !error.must_stop());
     }
     let mut batch = Batch::default();
     batch.put(Space::Meta, &b"fine"[..], vec![0; MAX_VALUE_BYTES + 1]);
     let error = engine.commit(&batch, Persist::Sync).unwrap_err();
-    assert!(matches!(error, CommitError::ValueSize { .. }));
+    assert_matches!(error, CommitError::ValueSize { .. });
     assert_eq!(get(&engine, Space::Meta, b"fine"), None);
     assert_eq!(get(&engine, Space::Meta, b""), None);
     let longest = &too_long[1..];
@@ -309,7 +310,7 @@ fn a_damaged_value_is_an_error_and_does_not_end_a_scan<D: Disk>() {
     disk.corrupt(&engine, Space::Records, b"2");
 
     let error = engine.get(Space::Records, b"2").unwrap_err();
-    assert!(matches!(&error, ReadError::Corrupt { space: Space::Records, key_hex } if key_hex == "32"));
+    assert_matches!(&error, ReadError::Corrupt { space: Space::Records, key_hex } if key_hex == "32");
     let page = engine.scan(Space::Records, ScanRange::all(), 10).unwrap();
     let found: Vec<_> = page.entries.iter().map(|(key, _)| &key[..]).collect();
     assert_eq!(found, [b"1", b"3"]);
@@ -334,7 +335,7 @@ fn a_full_disk_refuses_writes_and_keeps_what_it_has<D: Disk>() {
     batch.put(Space::Records, &b"later"[..], &b"value"[..]);
     batch.delete(Space::Records, &b"earlier"[..]);
     let error = engine.commit(&batch, Persist::Sync).unwrap_err();
-    assert!(matches!(error, CommitError::DiskFull { .. }));
+    assert_matches!(error, CommitError::DiskFull { .. });
     assert!(error.nothing_applied() && !error.must_stop());
     assert_eq!(get(&engine, Space::Records, b"earlier").unwrap(), "value");
     assert_eq!(get(&engine, Space::Records, b"later"), None);
@@ -377,11 +378,11 @@ fn a_snapshot_ignores_later_writes<D: Disk>() {
     let first = engine.scan_held(1, Space::Records, ScanRange::all(), 1).unwrap();
     assert_eq!(first.resume_after.as_deref(), Some(&b"k1"[..]));
     engine.release(1);
-    assert!(matches!(held(1), Err(ReadError::NotHeld)));
+    assert_matches!(held(1), Err(ReadError::NotHeld));
     assert_eq!(held(2).unwrap().len(), 2);
     drop(engine);
     disk.crash();
-    assert!(matches!(disk.open().scan_held(2, Space::Records, ScanRange::all(), 1), Err(ReadError::NotHeld)));
+    assert_matches!(disk.open().scan_held(2, Space::Records, ScanRange::all(), 1), Err(ReadError::NotHeld));
 }
 
 fn usage_grows_with_what_is_stored<D: Disk>() {

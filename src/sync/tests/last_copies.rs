@@ -1,5 +1,6 @@
 //! A source that loses data takes none from the target.
 
+use std::assert_matches;
 use std::cell::RefCell;
 use std::ops::Range;
 use std::time::Duration;
@@ -148,7 +149,7 @@ fn a_rollback_stops_the_job_whether_shards_have_closed_and_whether_a_poll_fails(
                 world.add(200..200 + later);
             };
             let (outcome, ()) = join(world.run_for(FOLLOW, 90), disaster).await;
-            assert!(matches!(outcome, Err(SyncError::SourceWentBack { .. })), "{splits} splits: {outcome:?}");
+            assert_matches!(outcome, Err(SyncError::SourceWentBack { .. }), "{splits} splits: {outcome:?}");
             assert_eq!(world.target.table.borrow().items.range(100..105).count(), 5);
             assert!(world.finish(Ending::Drain).await.is_err());
         });
@@ -190,10 +191,10 @@ fn a_repair_after_a_gap_asks_before_a_large_delete_and_none_deletes_what_it_cann
         world.source.table.borrow_mut().retention = Duration::from_secs(10);
         for _ in 0..2 {
             let outcome = world.run_for(FOLLOW, 120).await;
-            assert!(matches!(outcome, Err(SyncError::LargeSurplus { missing: 20, items: 40, .. })), "{outcome:?}");
+            assert_matches!(outcome, Err(SyncError::LargeSurplus { missing: 20, items: 40, .. }));
         }
         world.saved.is_full.set(true);
-        assert!(matches!(world.run_for(REPAIR, 60).await, Err(SyncError::NotSaved { .. })));
+        assert_matches!(world.run_for(REPAIR, 60).await, Err(SyncError::NotSaved { .. }));
         assert_eq!(world.target_items(), KEYS + 1);
         world.saved.is_full.set(false);
         world.run_for(REPAIR, 60).await.unwrap();

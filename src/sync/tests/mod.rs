@@ -6,6 +6,7 @@ mod last_copies;
 mod mistakes;
 mod servers;
 
+use std::assert_matches;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
@@ -405,8 +406,8 @@ fn a_stream_that_someone_else_has_turned_off_is_not_trusted() {
         let world = copied(None).await;
         world.source.table.borrow_mut().switch_stream(false);
         world.source.table.borrow_mut().write(7, None);
-        assert!(matches!(world.finish(Ending::Drain).await, Err(SyncError::StreamChanged { .. })));
-        assert!(matches!(world.run_until(FOLLOW, || false).await, Err(SyncError::StreamChanged { .. })));
+        assert_matches!(world.finish(Ending::Drain).await, Err(SyncError::StreamChanged { .. }));
+        assert_matches!(world.run_until(FOLLOW, || false).await, Err(SyncError::StreamChanged { .. }));
         assert_eq!(world.finish(Ending::Verify).await.unwrap(), 1);
         let has_repaired = || world.table().is_some_and(|table| table.counts.repaired == 1 && table.scan.is_none());
         world.run_until(Start { repair: true, ..FOLLOW }, has_repaired).await.unwrap();

@@ -25,6 +25,7 @@ mod streams;
 mod timelines;
 mod vectors;
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::sync::LazyLock;
@@ -495,11 +496,11 @@ async fn every_refusal_is_what_is_recorded() {
     let mut records = Records::default();
     for (name, refusal) in samples::refusals() {
         let said = shake(&hello, Err(refusal.clone()), None).await;
-        assert!(matches!(said.dialled, Err(HandshakeError::Refused(found)) if found == refusal), "{name}");
+        assert_matches!(said.dialled, Err(HandshakeError::Refused(found)) if found == refusal, "{name}");
         let name = format!("handshake_refused_{name}.listener");
         if let Some(recorded) = read_record(&name) {
             let read = replay_listener(&recorded, &hello, None).await;
-            assert!(matches!(read, Err(HandshakeError::Refused(found)) if found == refusal), "{name}");
+            assert_matches!(read, Err(HandshakeError::Refused(found)) if found == refusal, "{name}");
         }
         records.0.push(Record { name, bytes: said.listener });
     }

@@ -1,6 +1,7 @@
 //! A table that is being restored is served nowhere, its restore outlives its node, and no long
 //! task reaches a later table of the same name. Real processes.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::io::Write as _;
 use std::path::PathBuf;
@@ -139,9 +140,9 @@ fn an_interrupted_restore_is_served_nowhere_and_goes_on_by_itself() {
     }
     block_on(async {
         let client = node.client().await;
-        assert!(matches!(do_get(&client, &get("1")).await, Err(CallError::Refused(GetError::Restoring { .. }))));
+        assert_matches!(do_get(&client, &get("1")).await, Err(CallError::Refused(GetError::Restoring { .. })));
         let written = do_put(&client, &put("1", "new", None)).await;
-        assert!(matches!(written, Err(CallError::Refused(PutError::Restoring { .. }))));
+        assert_matches!(written, Err(CallError::Refused(PutError::Restoring { .. })));
     });
     for text in ["SELECT * FROM again WHERE key = '1'", "INSERT INTO again VALUE {'key': 'new'}"] {
         let one = json!({"Statement": text});

@@ -1,6 +1,7 @@
 //! Whatever arrives at the bridge, the connection that it came on is closed with the documented
 //! refusal, and nothing else happens: the node lives, serves, and holds what it held.
 
+use std::assert_matches;
 use std::io::ErrorKind;
 
 use crate::support::cluster::{Cluster, Node, PATIENCE, connect_options, do_get, do_put, eventually, get, put, values};
@@ -487,7 +488,7 @@ async fn nobody_comes_in_without_the_secret() {
         // With another secret, the dialler does not even trust the node.
         let mut stream = TcpStream::connect(&node.bridge).await.expect("the port is open");
         let dialled = dial(&mut stream, &hello, secret("a secret of another sort").as_ref()).await;
-        assert!(matches!(dialled, Err(HandshakeError::WrongSecret)), "{dialled:?}");
+        assert_matches!(dialled, Err(HandshakeError::WrongSecret));
         assert_eq!(forged_proof(node, &hello).await, Some(Refusal::WrongSecret), "with a made-up proof");
         node.wait_until("logs the refusal", || node.log_text().contains(&Refusal::WrongSecret.to_string()));
     }

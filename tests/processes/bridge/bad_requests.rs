@@ -1,6 +1,8 @@
 //! What a client asks for wrongly is refused with an error that says what is wrong, changes
 //! nothing, and disturbs no other client.
 
+use std::assert_matches;
+
 use bytes::Bytes;
 use futures_util::future::join_all;
 use slipring::client::{CallError, Client};
@@ -110,7 +112,7 @@ async fn items_over_the_limits_are_refused_and_those_at_the_limits_are_not() {
     ];
     for (what, put, words) in table {
         let refused = served.put_error(what, &put).await;
-        assert!(matches!(refused, PutError::InvalidItem { .. } | PutError::InvalidKey { .. }), "{what}: {refused:?}");
+        assert_matches!(refused, PutError::InvalidItem { .. } | PutError::InvalidKey { .. }, "{what}: {refused:?}");
         assert!(refused.to_string().contains(words), "{what}: {refused}");
         served.is_unharmed(what).await;
     }
@@ -148,7 +150,7 @@ async fn bytes_that_are_no_item_are_refused() {
     table.extend(crafted.into_iter().map(|(what, bytes)| (what.to_owned(), bytes)));
     for (what, bytes) in table {
         let refused = served.put_error(&what, &put_bytes(bytes)).await;
-        assert!(matches!(refused, PutError::InvalidItem { .. }), "{what}: {refused:?}");
+        assert_matches!(refused, PutError::InvalidItem { .. }, "{what}: {refused:?}");
     }
     served.is_unharmed("garbage items").await;
     assert!(values(&do_get(&served.client, &get("cut")).await.expect("a get")).is_empty());
@@ -172,12 +174,12 @@ async fn bytes_that_are_no_key_are_refused() {
     ];
     for (what, key) in table {
         let asked = served.client.request(&Get { key: key.clone(), ..get("k") }).await.err();
-        assert!(matches!(asked, Some(CallError::Refused(GetError::InvalidKey { .. }))), "get, {what}: {asked:?}");
+        assert_matches!(asked, Some(CallError::Refused(GetError::InvalidKey { .. })), "get, {what}: {asked:?}");
         let place = Where { trace: TraceId::default(), table: "kv".to_owned(), key: key.clone() };
         let asked = served.client.request(&place).await.err();
-        assert!(matches!(asked, Some(CallError::Refused(GetError::InvalidKey { .. }))), "where, {what}: {asked:?}");
+        assert_matches!(asked, Some(CallError::Refused(GetError::InvalidKey { .. })), "where, {what}: {asked:?}");
         let asked = served.client.request(&delete(key)).await.err();
-        assert!(matches!(asked, Some(CallError::Refused(PutError::InvalidKey { .. }))), "delete, {what}: {asked:?}");
+        assert_matches!(asked, Some(CallError::Refused(PutError::InvalidKey { .. })), "delete, {what}: {asked:?}");
     }
     served.is_unharmed("garbage keys").await;
 }
@@ -316,7 +318,7 @@ async fn more_requests_than_the_limit_are_told_so_and_none_hangs() {
         let gets: Vec<Get> = (0..BURST).map(|_| get("kept")).collect();
         let replies = join_all(gets.iter().map(|get| do_get(client, get))).await;
         for reply in &replies {
-            assert!(matches!(reply, Ok(_) | Err(CallError::Refused(GetError::Overloaded(_)))), "{reply:?}");
+            assert_matches!(reply, Ok(_) | Err(CallError::Refused(GetError::Overloaded(_))));
         }
         replies.iter().any(Result::is_ok)
     })

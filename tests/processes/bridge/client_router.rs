@@ -1,6 +1,7 @@
 //! A router sends each request to a node that stores the key, and goes on when a node dies: nothing
 //! that was acknowledged is lost.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -136,7 +137,7 @@ fn a_node_that_hangs_is_left_and_what_waits_for_it_is_told() {
             tokio::join!(router.get(get(&owned[0])), router.put(put(&owned[1], "into the void", None)));
         assert_eq!(values(&read.expect("another replica answers")), ["before"]);
         let error = written.expect_err("nobody can know whether it was written");
-        assert!(matches!(&error, RouteError::Unanswered { node, .. } if node.as_str() == hung.name), "{error}");
+        assert_matches!(&error, RouteError::Unanswered { node, .. } if node.as_str() == hung.name);
         assert_eq!(error.outcome(), WriteOutcome::Unknown);
         assert!(!connected(&router).contains(&hung.name));
         hung.go_on();

@@ -1,5 +1,6 @@
 //! Slow, failed and abandoned requests can be found by their ids, and their lines hold no items.
 
+use std::assert_matches;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
@@ -123,7 +124,7 @@ fn only_problems_are_logged_and_only_ten_in_a_second() {
     node.wait_until("logs the abandoned request", || !abandoned().is_empty());
     let failed = line_of(node, &send(node, "PutItem", "", &marked_put()));
     assert!(failed["status"] == 503 && failed["table"] == "orders" && failed["reason"].is_string(), "{failed}");
-    assert!(matches!(&abandoned()[..], [line] if line["operation"] == "PutItem" && line["status"].is_null()));
+    assert_matches!(&abandoned()[..], [line] if line["operation"] == "PutItem" && line["status"].is_null());
     assert!(!node.log_text().contains(&ordinary.headers["x-amzn-requestid"]) && !node.log_text().contains(MARK));
 
     let get = json!({"TableName": "orders", "Key": {"id": {"S": "a"}}, "ConsistentRead": true});

@@ -2,6 +2,8 @@
 //! nothing hangs. The nodes that were away hold everything once they are back, although no client
 //! has read it.
 
+use std::assert_matches;
+
 use crate::support::cluster::{Cluster, do_get, do_put, get, put, values, wait_until_every_primary_holds};
 use slipring::client::CallError;
 use slipring::messages::client::{GetError, PutError, WriteOutcome};
@@ -32,7 +34,7 @@ async fn a_quorum_is_served_while_it_can_be_met_and_refused_in_words_when_it_can
         panic!("R = 2 with one node: {refused:?}");
     };
     let refused = do_put(&client, &put("two", "refused", None)).await;
-    assert!(matches!(refused, Err(CallError::Refused(PutError::QuorumNotReached { needed: 2, .. }))), "{refused:?}");
+    assert_matches!(refused, Err(CallError::Refused(PutError::QuorumNotReached { needed: 2, .. })));
 
     cluster.start_all();
     for (key, value) in [("two-of-three", "kept"), ("one-of-three", "kept too")] {

@@ -355,6 +355,8 @@ fn write_request(out: &mut JsonWriter, request: &WriteRequest) {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::{ApiError, check_progress, failures};
 
     #[test]
@@ -366,6 +368,6 @@ mod tests {
     fn a_batch_with_a_write_in_doubt_is_not_called_throttled() {
         let errors = [ApiError::ProvisionedThroughputExceeded, failures::unsettled(), ApiError::TransactionConflict];
         let outcomes: [Result<(), ApiError>; 3] = errors.map(Err);
-        assert!(matches!(check_progress(&outcomes), Err(ApiError::ServiceUnavailable { .. })));
+        assert_matches!(check_progress(&outcomes), Err(ApiError::ServiceUnavailable { .. }));
     }
 }

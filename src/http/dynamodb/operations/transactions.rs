@@ -374,12 +374,14 @@ fn of_reason(reason: Option<CancelReason>, asked: &ParsedAction, room: &mut usiz
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::{ApiError, TransactError, of_write};
 
     /// Clients repeat a request after a 503, but not after `ResourceNotFoundException`.
     #[test]
     fn a_table_that_was_found_and_is_unknown_later_is_worth_another_try() {
         let error = of_write(TransactError::NoSuchTable { table: "accounts".to_owned() }, &[]);
-        assert!(matches!(error, ApiError::ServiceUnavailable { .. }), "{error:?}");
+        assert_matches!(error, ApiError::ServiceUnavailable { .. });
     }
 }

@@ -1,5 +1,6 @@
 //! Replicas that differ, for whatever reason, become equal although no client reads them.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use slipring_client::CallError;
@@ -197,7 +198,7 @@ fn a_pause_that_the_disk_refuses_is_not_promised() {
     run(&comparing(), async |scene| {
         scene.fill_disk(0, true);
         let told = scene.client("operator", 0).ask(&ControlRepair { action: RepairAction::Pause }).await;
-        assert!(matches!(told, Some(Err(CallError::Refused(ControlRepairError::NotDurable { .. })))), "{told:?}");
+        assert_matches!(told, Some(Err(CallError::Refused(ControlRepairError::NotDurable { .. }))));
         assert!(scene.operate(0, DescribeRepair).await.paused, "it holds until the restart");
         scene.crash(0).await;
         scene.fill_disk(0, false);

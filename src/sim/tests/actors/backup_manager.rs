@@ -1,5 +1,6 @@
 //! The backup manager runs each task once, and restores a table as it was defined.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -166,7 +167,7 @@ fn assert_restored(scene: &Scene, name: &str) {
     old.settings.later.hides_expired = false;
 
     // It has neither an archive nor a stream.
-    assert!(matches!(old.settings.later.archive.take(), Some(Archiving { days: 7, .. })));
+    assert_matches!(old.settings.later.archive.take(), Some(Archiving { days: 7, .. }));
     assert_eq!(view.streams_of(new.id), []);
 
     assert_eq!(restored, expected);

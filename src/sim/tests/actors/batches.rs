@@ -1,6 +1,8 @@
 //! Requests that arrive together share their messages, and nothing else. Each has its own answer,
 //! as soon as its own replicas allow it.
 
+use std::assert_matches;
+
 use slipring_messages::client::{Get, GetError, Put, PutError, WriteOutcome};
 use slipring_messages::together::{Answers, Together};
 use tokio::time::{Instant, sleep};
@@ -43,14 +45,14 @@ fn each_request_has_its_own_answer_in_its_own_place() {
             for (number, answer) in answers.iter().enumerate() {
                 assert_eq!(answer.is_ok(), number != 7, "{number}: {answer:?}");
             }
-            assert!(matches!(answers[7], Err(PutError::NoSuchTable { .. })));
+            assert_matches!(answers[7], Err(PutError::NoSuchTable { .. }));
             sleep(LINK_DELAY * 5).await;
             for (r, node) in (1..=3).flat_map(|r| (0..nodes).map(move |node| (r, node))) {
                 let mut gets = all_gets(r);
                 gets[9].table = "none".to_owned();
                 for (number, answer) in scene.get_together(node, gets).await.into_iter().enumerate() {
                     match number {
-                        9 => assert!(matches!(answer, Err(GetError::NoSuchTable { .. }))),
+                        9 => assert_matches!(answer, Err(GetError::NoSuchTable { .. })),
                         7 => assert_eq!(answer.unwrap(), [""; 0]),
                         _ => assert_eq!(answer.unwrap(), [key(number)]),
                     }
@@ -144,7 +146,7 @@ fn a_write_that_found_all_disks_full_is_not_said_to_be_gone() {
     run(&cluster(3), async |scene| {
         (0..3).for_each(|node| scene.fill_disk(node, true));
         let refused = scene.write(0, Put { w: Some(1), ..put(KEY, "v") }).await.unwrap_err();
-        assert!(matches!(refused, PutError::QuorumNotReached { outcome: WriteOutcome::Unknown, .. }), "{refused:?}");
+        assert_matches!(refused, PutError::QuorumNotReached { outcome: WriteOutcome::Unknown, .. });
         (0..3).for_each(|node| scene.fill_disk(node, false));
         scene.write(0, put(KEY, "w")).await.unwrap();
     });

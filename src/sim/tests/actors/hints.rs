@@ -1,6 +1,7 @@
 //! Hints are bounded in bytes and in age. One that is not kept does not count toward W, fails no
 //! write that can do without it, and leaves a durable mark that its range has to be compared.
 
+use std::assert_matches;
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -154,7 +155,7 @@ fn the_next_fallback_replaces_one_that_is_full() {
         else {
             panic!("{refused:?}");
         };
-        assert!(matches!(&failures[..], [last] if last.node == name(keeper) && is_full(last)), "{failures:?}");
+        assert_matches!(&failures[..], [last] if last.node == name(keeper) && is_full(last), "{failures:?}");
 
         scene.restart(&[away]).await;
         assert_eq!(scene.read(away, get(KEY, 1)).await.unwrap().len(), 3, "the coordinator kept the third hint");
@@ -187,7 +188,7 @@ fn the_next_fallbacks_mint_when_no_primary_is_up_and_the_first_ones_are_full() {
         // The refusals are slow, so that the coordinator counts all acknowledgements before them.
         chosen.iter().for_each(|(fallback, _)| scene.slow_down(spares[0], *fallback, 5));
         let refused = scene.write(spares[0], Put { w: Some(3), ..large_put(KEY) }).await;
-        assert!(matches!(refused, Err(PutError::QuorumNotReached { needed: 3, got: 2, .. })), "{refused:?}");
+        assert_matches!(refused, Err(PutError::QuorumNotReached { needed: 3, got: 2, .. }));
     });
 }
 

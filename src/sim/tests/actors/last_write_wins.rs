@@ -1,6 +1,7 @@
 //! The write that wins is the one that began last, and not the one whose node has the fastest clock
 //! or knows the newest ring.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -136,7 +137,7 @@ fn a_put_is_refused_if_its_node_never_hears_of_the_ring_that_the_replicas_know()
             scene.ask_shard(node, read).await.unwrap();
         }
         let refused = scene.write(0, page("v")).await;
-        assert!(matches!(refused, Err(PutError::QuorumNotReached { .. })), "{refused:?}");
+        assert_matches!(refused, Err(PutError::QuorumNotReached { .. }));
     });
 }
 

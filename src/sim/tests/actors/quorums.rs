@@ -1,5 +1,7 @@
 //! What the coordinator makes of replicas that are slow, silent, gone or forgetful.
 
+use std::assert_matches;
+
 use slipring_messages::client::{GetError, Put, PutError, WriteOutcome};
 use slipring_messages::hints::CountHints;
 use slipring_storage::{Batch, Persist, Space, Storage as _};
@@ -52,7 +54,7 @@ fn a_quorum_that_cannot_be_met_is_refused_and_names_the_missing_replicas() {
         let refused = scene.write(0, put(KEY, "v")).await.unwrap_err();
         let PutError::QuorumNotReached { needed: 2, got: 0, failures, outcome } = refused else { panic!("{refused}") };
         assert_eq!((failures.len(), outcome), (2, WriteOutcome::NotApplied));
-        assert!(matches!(scene.read(0, get(KEY, 2)).await, Err(GetError::QuorumNotReached { needed: 2, .. })));
+        assert_matches!(scene.read(0, get(KEY, 2)).await, Err(GetError::QuorumNotReached { needed: 2, .. }));
         assert_eq!(scene.read(0, get(KEY, 1)).await.unwrap(), [""; 0]);
         scene.write(0, Put { w: Some(1), ..put(KEY, "v") }).await.unwrap();
     });

@@ -1,6 +1,7 @@
 //! A restore goes on from where it was after a node has died, and leaves every item on every
 //! replica.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -207,7 +208,7 @@ fn a_restore_resumes_after_an_outage_of_two_replicas_that_outlasts_its_retries()
         scene.take_down(&[1, 2]).await;
         scene.wait(Duration::from_secs(120)).await;
         let progress = scene.operate(0, DescribeBackupTask { number: TASK }).await.unwrap();
-        assert!(matches!(progress.ended, Some(Err(_))), "{progress:?}");
+        assert_matches!(progress.ended, Some(Err(_)), "{progress:?}");
         let before: u64 = scene.restored_items().iter().sum();
         scene.restart(&[1, 2]).await;
         scene.wait_until_restored().await;

@@ -1,5 +1,6 @@
 //! Transactions end in time, beside busy writers and failing nodes.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -69,7 +70,7 @@ fn readers_and_writers_of_busy_items_both_make_progress() {
                 while Instant::now() < end {
                     match transact(scene, writer % 3, transfer(writer % 4, (writer + 1) % 4)).await {
                         Ok(()) => committed += 1,
-                        Err(error) => assert!(matches!(error, TransactError::Cancelled { .. }), "{error}"),
+                        Err(error) => assert_matches!(error, TransactError::Cancelled { .. }),
                     }
                 }
                 committed

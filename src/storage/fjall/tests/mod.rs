@@ -4,6 +4,7 @@ mod indexes;
 mod merges;
 mod upkeep;
 
+use std::assert_matches;
 use std::collections::HashMap;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
@@ -129,7 +130,7 @@ fn a_second_engine_in_one_folder_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     let engine = open(folder.path());
     let error = FjallStorage::open(folder.path(), EngineOptions::default()).err();
-    assert!(matches!(error, Some(EngineOpenError::Locked { .. })), "{error:?}");
+    assert_matches!(error, Some(EngineOpenError::Locked { .. }));
     drop(engine);
     open(folder.path());
 }
@@ -166,7 +167,7 @@ fn a_bit_that_flips_in_a_value_file_damages_one_key() {
     let page = engine.scan(Space::Records, ScanRange::all(), 100).unwrap();
     assert_eq!((page.entries.len(), page.corrupt.len()), (19, 1));
     let error = engine.get(Space::Records, &page.corrupt[0]).unwrap_err();
-    assert!(matches!(error, ReadError::Corrupt { .. }), "{error}");
+    assert_matches!(error, ReadError::Corrupt { .. });
 }
 
 /// A damaged block of keys cannot be stepped over, but it does not turn into wrong or missing
@@ -191,7 +192,7 @@ fn a_bit_that_flips_in_a_table_is_an_error() {
 
     let engine = open(folder.path());
     let error = engine.scan(Space::Indexes, ScanRange::all(), 2000).unwrap_err();
-    assert!(matches!(error, ReadError::Corrupt { space: Space::Indexes, .. }), "{error}");
+    assert_matches!(error, ReadError::Corrupt { space: Space::Indexes, .. });
     let damaged = (0..1000_u32).filter(|key| engine.get(Space::Indexes, &key.to_be_bytes()).is_err()).count();
     assert!((1..100).contains(&damaged), "{damaged} keys of one block");
 }
@@ -332,7 +333,7 @@ fn full_of_garbage(folder: &Path) -> FjallStorage {
     }
     device_bytes.store(allocated_bytes(folder) + (7 << 20), Ordering::Relaxed);
     let refused = engine.commit(&batch_of(0..1, 100), Persist::Sync);
-    assert!(matches!(refused, Err(CommitError::DiskFull { .. })), "{refused:?}");
+    assert_matches!(refused, Err(CommitError::DiskFull { .. }));
     engine
 }
 
@@ -345,7 +346,7 @@ fn a_device_full_of_garbage_takes_puts_again() {
     let mut batch = Batch::default();
     batch.put(Space::Hints, &b"key"[..], &b"value"[..]);
     while let Err(error) = engine.commit(&batch, Persist::Sync) {
-        assert!(matches!(error, CommitError::DiskFull { .. }), "{error}");
+        assert_matches!(error, CommitError::DiskFull { .. });
         assert!(refused_since.elapsed().as_secs() < 60, "stuck: {:?}", engine.usage());
         std::thread::sleep(Duration::from_millis(5));
     }
@@ -362,6 +363,7 @@ fn an_engine_that_is_dropped_while_it_collects_garbage_can_be_opened_again() {
 }
 
 mod needs_mounts {
+    use std::assert_matches;
     use std::time::{Duration, Instant};
 
     use super::{
@@ -380,7 +382,7 @@ mod needs_mounts {
         std::fs::write(&ballast, vec![1; 40 << 20]).unwrap();
         let keys = 1 << 30;
         let (puts, error) = fill(&engine, keys);
-        assert!(matches!(error, CommitError::DiskFull { .. }), "{error}");
+        assert_matches!(error, CommitError::DiskFull { .. });
         assert!(puts > 5_000, "{puts} puts of 4 KiB on 120 MiB");
         assert_latest(&engine, puts, keys);
 
@@ -407,7 +409,7 @@ mod needs_mounts {
         let free = (240 << 20) - allocated_bytes(device.0.path());
         std::fs::write(device.0.path().join("ballast"), vec![1; free as usize - (20 << 20)]).unwrap();
         std::thread::sleep(Duration::from_millis(60));
-        assert!(matches!(put(14_500), Err(CommitError::DiskFull { .. })));
+        assert_matches!(put(14_500), Err(CommitError::DiskFull { .. }));
         let refused = Instant::now();
         while put(14_500).is_err() {
             assert!(refused.elapsed().as_secs() < 60, "{:?}", engine.usage());

@@ -1,6 +1,7 @@
 //! Tests of routine maintenance: journals are deleted, space is reclaimed, a device that others
 //! have filled does no lasting harm, and folders of earlier releases are upgraded.
 
+use std::assert_matches;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::Path;
 use std::sync::Arc;
@@ -222,7 +223,7 @@ fn an_engine_that_lost_its_version_file_is_not_created_anew() {
     drop(open(folder.path()));
     std::fs::remove_file(folder.path().join("version")).unwrap();
     let error = FjallStorage::open(folder.path(), EngineOptions::default()).err();
-    assert!(matches!(error, Some(EngineOpenError::Damaged { .. })), "{error:?}");
+    assert_matches!(error, Some(EngineOpenError::Damaged { .. }));
     assert!(folder.path().join("keyspaces").exists());
 }
 
@@ -277,6 +278,7 @@ fn journals_hold_values_as_they_are() {
 }
 
 mod needs_mounts {
+    use std::assert_matches;
     use std::sync::Arc;
     use std::sync::atomic::{AtomicBool, Ordering};
     use std::time::Duration;
@@ -312,7 +314,7 @@ mod needs_mounts {
         deceived.store(false, Ordering::Relaxed);
         std::thread::sleep(Duration::from_millis(60));
         let error = engine.commit(&batch_of(0..1, 10), Persist::Sync).unwrap_err();
-        assert!(matches!(error, CommitError::DiskFull { .. }), "{error}");
+        assert_matches!(error, CommitError::DiskFull { .. });
         engine.sync().unwrap();
         assert_eq!(engine.get(Space::Records, &999_u32.to_be_bytes()).unwrap().unwrap(), random_value(999, 1000));
 
@@ -347,7 +349,7 @@ mod needs_mounts {
         assert!(directory.generation() > generation);
         let engine = open(&directory.engine_path());
         assert_eq!(engine.get(Space::Records, &7_u32.to_be_bytes()).unwrap().unwrap(), random_value(7, 1000));
-        assert!(matches!(engine.commit(&batch_of(0..1, 10), Persist::Sync), Err(CommitError::DiskFull { .. })));
+        assert_matches!(engine.commit(&batch_of(0..1, 10), Persist::Sync), Err(CommitError::DiskFull { .. }));
         std::fs::remove_file(filler).unwrap();
         std::thread::sleep(Duration::from_millis(60));
         engine.commit(&batch_of(0..1, 10), Persist::Sync).unwrap();

@@ -1,5 +1,6 @@
 //! Query and scan: ranges of sort keys, filters, pages, segments.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 
 use aws_sdk_dynamodb::Client;
@@ -109,7 +110,7 @@ async fn an_index_is_added_and_read(client: &Client, table: &str) {
         let described = client.describe_table().table_name(table).send().await.expect("an answer");
         let described = described.table().expect("a table").global_secondary_indexes()[0].clone();
         let status = described.index_status();
-        assert!(matches!(status, Some(IndexStatus::Creating | IndexStatus::Active)), "{status:?}");
+        assert_matches!(status, Some(IndexStatus::Creating | IndexStatus::Active));
         status == Some(&IndexStatus::Active)
     })
     .await;

@@ -1,5 +1,7 @@
 //! Transactions: all or nothing, why one was not carried out, and what a token is for.
 
+use std::assert_matches;
+
 use aws_sdk_dynamodb::Client;
 use aws_sdk_dynamodb::error::SdkError;
 use aws_sdk_dynamodb::operation::transact_get_items::TransactGetItemsError;
@@ -93,7 +95,7 @@ async fn a_token_makes_it_happen_once(client: &Client, table: &str) {
         number(2)
     );
     let other = send("token-1", 2).await.expect_err("other parameters").into_service_error();
-    assert!(matches!(other, TransactWriteItemsError::IdempotentParameterMismatchException(_)), "{other:?}");
+    assert_matches!(other, TransactWriteItemsError::IdempotentParameterMismatchException(_));
 }
 
 async fn mistakes_are_named(client: &Client, table: &str) {

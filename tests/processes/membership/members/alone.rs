@@ -1,5 +1,6 @@
 //! Moves under load, in which no request may miss the production timeout.
 
+use std::assert_matches;
 use std::time::Instant;
 
 use super::{
@@ -45,7 +46,7 @@ fn two_nodes_join_one_leaves_and_a_dead_one_is_replaced_under_load() {
     step("n1 has left");
     let again = cluster.nodes[1].command().output().expect("it runs");
     // It may have to look into its log first.
-    assert!(matches!(again.status.code(), Some(0 | 2)), "{again:?}");
+    assert_matches!(again.status.code(), Some(0 | 2), "{again:?}");
     assert!(String::from_utf8_lossy(&again.stderr).contains("has left the cluster"));
 
     load.while_failing(IN_ANY_WAY, &mut cluster, |cluster| cluster.nodes[2].kill());
