@@ -75,7 +75,7 @@ impl Drop for Log {
 }
 
 /// Drops the storage engine's warning that its cache may be too small for whole filters, which it
-/// gives at every restart on a machine with many cores. Slipring splits its filters into small blocks.
+/// gives at every restart on a machine with many cores. Our filters are split into small blocks.
 struct WithoutCacheAdvice;
 
 impl<S: Subscriber> Layer<S> for WithoutCacheAdvice {
