@@ -1,6 +1,7 @@
 //! A `Node`'s in-memory state: the pending writes and the record cache.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::hash::{BuildHasher, DefaultHasher, Hasher as _};
 use std::ops::Range;
 use std::rc::Rc;
 
@@ -198,7 +199,21 @@ impl CeilingWrite {
 
 /// A cache of recently used records, bounded in bytes. It also remembers that a key has none.
 pub(crate) struct RecordCache {
-    records: quick_cache::unsync::Cache<StorageKey, Record, ByPayload>,
+    records: quick_cache::unsync::Cache<StorageKey, Record, ByPayload, Salted>,
+}
+
+/// The cache's evictions depend on the hashes of its keys. With the default hasher, which is
+/// random, a simulation would not repeat itself.
+struct Salted(u64);
+
+impl BuildHasher for Salted {
+    type Hasher = DefaultHasher;
+
+    fn build_hasher(&self) -> DefaultHasher {
+        let mut hasher = DefaultHasher::new();
+        hasher.write_u64(self.0);
+        hasher
+    }
 }
 
 #[derive(Clone)]
@@ -214,8 +229,9 @@ impl quick_cache::Weighter<StorageKey, Record> for ByPayload {
 }
 
 impl RecordCache {
-    pub(crate) fn new(bytes: u64) -> Self {
-        Self { records: quick_cache::unsync::Cache::with_weighter(bytes, ByPayload) }
+    pub(crate) fn new(bytes: u64, salt: u64) -> Self {
+        let lifecycle = quick_cache::unsync::DefaultLifecycle::default();
+        Self { records: quick_cache::unsync::Cache::with(bytes, ByPayload, Salted(salt), lifecycle) }
     }
 
     pub(crate) fn get(&mut self, at: &StorageKey) -> Option<Record> {
@@ -258,7 +274,32 @@ pub(crate) fn hint_parts(key: &Bytes) -> Option<(NodeId, RecordKey)> {
 
 #[cfg(test)]
 mod tests {
-    use super::CeilingWrite;
+    use bytes::Bytes;
+    use rand::rngs::StdRng;
+    use rand::{RngExt as _, SeedableRng as _};
+
+    use super::{CeilingWrite, RecordCache, Space, StorageKey};
+
+    #[test]
+    fn a_full_cache_misses_the_same_reads_in_every_run() {
+        let misses = || {
+            let mut cache = RecordCache::new(1 << 18, 1);
+            let mut rng = StdRng::seed_from_u64(0);
+            let mut misses = Vec::new();
+            for read in 0..20_000 {
+                let key = rng.random_range(0..2_000_u32).to_be_bytes();
+                let at = StorageKey { space: Space::Records, key: Bytes::copy_from_slice(&key) };
+                if cache.get(&at).is_none() {
+                    cache.insert(at, None);
+                    misses.push(read);
+                }
+            }
+            misses
+        };
+        let first = misses();
+        assert!(first.len() > 2_000, "the cache has evicted nothing");
+        assert!(first == misses(), "a simulation would not repeat itself");
+    }
 
     #[test]
     fn every_batch_includes_the_ceiling_until_one_commits() {

@@ -102,7 +102,7 @@ impl RecordStore {
             committer,
             pending: Pending::default(),
             may_use_reserve: false,
-            cache: RecordCache::new(limits.cache_bytes),
+            cache: RecordCache::new(limits.cache_bytes, replica.epoch),
             minter: Minter::new(replica, stored_ceiling(disk)?, wall(), limits.max_clock_skew_ms),
             ceiling_write: CeilingWrite::default(),
             trees: NodeTrees::open(disk, shard, shards, replica.epoch, limits.keeps_trees)?,
