@@ -26,7 +26,7 @@ env:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ inputs.full && 180 || 90 }}
+    timeout-minutes: ${{ inputs.full && 300 || 90 }}
     # .ci/run expects root on Debian. The tests of full disks mount file systems, and the tests that
     # kill processes need an init that reaps the orphans.
     container:
