@@ -33,7 +33,7 @@ jobs:
         if: github.ref_type == 'tag'
         run: grep -Fx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
-      - run: cargo install --locked cargo-semver-checks@0.51.0
+      - run: cargo install --locked cargo-semver-checks@0.52.0
       - run: scripts/check-api
 
   package:
