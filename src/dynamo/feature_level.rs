@@ -72,8 +72,11 @@ impl FeatureLevel {
     /// Members keep copies of each other's history.
     pub const SHARED_HISTORY: Self = Self::ABORT_MARKS;
 
+    /// Version 0.8.0, whose defaults fail closed.
+    pub const SAFE_DEFAULTS: Self = Self(7);
+
     /// The level of this version.
-    pub const CURRENT: Self = Self::ABORT_MARKS;
+    pub const CURRENT: Self = Self::SAFE_DEFAULTS;
 
     pub fn is_base(&self) -> bool {
         *self == Self::BASE

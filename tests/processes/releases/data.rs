@@ -92,6 +92,11 @@ fn released_tables_with_fences_still_work() {
 }
 
 #[test]
+fn released_tables_with_cluster_settings_still_work() {
+    assert_tables_backup_and_stream_work("33f9e9c");
+}
+
+#[test]
 fn released_items_expire_and_leave_their_count_and_index() {
     assert_items_expire("d3a1dec");
 }
@@ -275,8 +280,8 @@ impl Release {
 
     /// Also returns the ARN, the shard and the records of the stream of `orders`.
     fn unpack_with_stream(commit: &str) -> (Self, Value) {
-        /// 2027-01-05T00:00:00Z, after all the directories were written.
-        const LATER_S: i64 = 1_799_107_200;
+        /// 2027-01-09T00:00:00Z, after all the directories were written.
+        const LATER_S: i64 = 1_799_452_800;
         let mut release = Self::unpack(commit);
         // The longest retention is a year, so the clock is set as well.
         release.set_clock(LATER_S);

@@ -14,9 +14,9 @@ use crate::support::{orders, zones};
 use crate::triggers::faults::{count_up, expect_all_counts, wait_for_deliveries};
 
 const CLIENTS: u64 = 4;
-const PREVIOUS_VERSION: &str = "0.6.0";
-const PREVIOUS_FEATURE_LEVEL: f64 = 5.0;
-const FEATURE_LEVEL: f64 = 6.0;
+const PREVIOUS_VERSION: &str = "0.7.0";
+const PREVIOUS_FEATURE_LEVEL: f64 = 6.0;
+const FEATURE_LEVEL: f64 = 7.0;
 
 fn counters(client: u64) -> [String; 2] {
     ["left", "right"].map(|side| format!("{side}{client}"))
@@ -147,19 +147,19 @@ fn upgrade_with_a_trigger() {
 
 mod needs_previous_release {
     #[test]
-    #[ignore = "needs the slipring-node of 0.6.0 (commit a570dfd) in SLIPRING_PREVIOUS_NODE"]
+    #[ignore = "needs the slipring-node of 0.7.0 (commit 33f9e9c) in SLIPRING_PREVIOUS_NODE"]
     fn a_trigger_goes_on_from_its_checkpoint_through_a_rolling_upgrade() {
         super::upgrade_with_a_trigger();
     }
 
     #[test]
-    #[ignore = "needs the slipring-node of 0.6.0 (commit a570dfd) in SLIPRING_PREVIOUS_NODE"]
+    #[ignore = "needs the slipring-node of 0.7.0 (commit 33f9e9c) in SLIPRING_PREVIOUS_NODE"]
     fn seven_nodes_can_still_lose_their_first_zone_after_a_rolling_upgrade() {
         super::upgrade_and_lose_the_first_zone();
     }
 
     #[test]
-    #[ignore = "needs the slipring-node of 0.6.0 (commit a570dfd) in SLIPRING_PREVIOUS_NODE"]
+    #[ignore = "needs the slipring-node of 0.7.0 (commit 33f9e9c) in SLIPRING_PREVIOUS_NODE"]
     fn a_rolling_upgrade_loses_and_repeats_no_transaction() {
         super::upgrade_under_load();
     }
