@@ -15,7 +15,7 @@ use slipring_messages::Overloaded;
 use slipring_messages::admin::{AdminError, NodeRow, RingDescription};
 use slipring_messages::client::{Delete, Get, GetError, GetReply, Put, PutError, PutReply, WriteOutcome};
 use slipring_messages::cluster::{ClusterIdentity, FoundedCluster, MemberAddress};
-use slipring_messages::health::{HealthReport, MemoryReport, Sickness, WarningCode};
+use slipring_messages::health::Sickness;
 use slipring_messages::modify::{Modified, Modify, ModifyError};
 use slipring_wire::frame::{Frame, FrameKind, encode};
 use slipring_wire::handshake::{Role, Welcome, accept};
@@ -205,11 +205,6 @@ impl State {
             }
             Operation::ListTables => {
                 encode(out, reply, number, id, &Ok::<_, AdminError>(&self.description.tables), FRAME_MAX_BYTES)
-            }
-            Operation::DescribeHealth => {
-                let warnings = self.shed.iter().map(|node| WarningCode::NodeSick.says(node.to_string())).collect();
-                let report = HealthReport::new(warnings, MemoryReport::default());
-                encode(out, reply, number, id, &Ok::<_, AdminError>(report), FRAME_MAX_BYTES)
             }
             Operation::DescribeSickness => {
                 let sickness = |node| Sickness::new(node, None, Symptom::DiskStalled, true);

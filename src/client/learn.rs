@@ -15,9 +15,9 @@
 use std::collections::BTreeSet;
 
 use slipring_dynamo::node_id::NodeId;
-use slipring_messages::admin::{DescribeNodes, DescribeRing, DescribeStatus};
+use slipring_messages::admin::{DescribeNodes, DescribeRing};
 use slipring_messages::client::ListTables;
-use slipring_messages::health::{DescribeHealth, DescribeSickness, WarningCode};
+use slipring_messages::health::DescribeSickness;
 use slipring_messages::home::DescribeHome;
 use slipring_wire::handshake::Role;
 use uuid::Uuid;
@@ -56,11 +56,8 @@ pub async fn learn(address: &str, options: &ConnectOptions) -> Result<Lesson, Le
     Ok(Lesson { map, cluster_uuid: client.welcome().founded.as_ref().map(|founded| founded.identity.uuid) })
 }
 
-/// Asks for the sick nodes only after a warning of one, because version 0.5.0 would count that
-/// request as a violation of the protocol.
+/// Returns the sick nodes that requests should avoid.
 async fn shed_nodes(client: &Client) -> Option<BTreeSet<NodeId>> {
-    let health = client.request(&DescribeHealth).await.ok()?;
-    health.warnings.iter().find(|warning| warning.code == WarningCode::NodeSick)?;
     let sick = client.request(&DescribeSickness).await.ok()?;
     Some(sick.into_iter().filter(|sick| sick.is_shed && sick.peer.is_none()).map(|sick| sick.node).collect())
 }
@@ -68,9 +65,6 @@ async fn shed_nodes(client: &Client) -> Option<BTreeSet<NodeId>> {
 /// Returns the leader of each partition, if the cluster has a home. A write that went to the
 /// partition's owner would often leave the home zone, only to be sent back.
 async fn leaders_at_home(client: &Client) -> Option<Vec<Option<NodeId>>> {
-    if !client.request(&DescribeStatus).await.ok()?.knows_zones() {
-        return None;
-    }
     let home = client.request(&DescribeHome).await.ok()?;
     (!home.zones.is_empty()).then_some(home.leaders)
 }

@@ -78,30 +78,6 @@ pub struct Status {
     pub warnings: Vec<String>,
 }
 
-impl Status {
-    /// All versions up to 0.3.0 call themselves 0.1.0. They close a connection that sends them a
-    /// newer request.
-    pub fn is_of_early_version(&self) -> bool {
-        self.version == "0.1.0"
-    }
-
-    pub fn knows_triggers(&self) -> bool {
-        !self.is_of_early_version() && self.version != "0.4.0"
-    }
-
-    pub fn knows_zones(&self) -> bool {
-        self.knows_triggers() && self.version != "0.5.0"
-    }
-
-    pub fn knows_settings(&self) -> bool {
-        self.knows_zones() && self.version != "0.6.0"
-    }
-
-    pub fn measures_tasks(&self) -> bool {
-        self.knows_settings()
-    }
-}
-
 /// Requests the members and their shares of the ring.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Vec<NodeRow>, AdminError>")]

@@ -7,7 +7,7 @@ use slipring_dynamo::health::Symptom;
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::survival::Survival;
 
-use super::admin::{AdminError, BACKUP_WARNING, DISK_WARNING, TLS_WARNING};
+use super::admin::AdminError;
 use super::metadata::ChangeError;
 
 /// Requests the node's warnings and its use of memory.
@@ -97,19 +97,6 @@ impl PlannedSurvival {
 pub struct Warning {
     pub code: WarningCode,
     pub message: String,
-}
-
-impl Warning {
-    /// Takes a warning of a version up to 0.3.0, which has no codes.
-    pub fn from_text(message: String) -> Self {
-        let known = [
-            (BACKUP_WARNING, WarningCode::Backups),
-            (DISK_WARNING, WarningCode::DiskErrors),
-            (TLS_WARNING, WarningCode::Certificate),
-        ];
-        let found = known.into_iter().find(|(prefix, _)| message.starts_with(prefix));
-        found.map_or(WarningCode::Other, |(_, code)| code).says(message)
-    }
 }
 
 macro_rules! codes {

@@ -34,6 +34,7 @@ use slipring::messages::LinkError;
 use slipring::messages::admin::{HintState, HintsRow, NodeRow, RingDescription, Status};
 use slipring::messages::client::{GetReply, PutReply, WhereReplica, WhereReply};
 use slipring::messages::garbage::{KeptRow, TombstoneReport};
+use slipring::messages::health::WarningCode;
 use slipring::messages::hints::HintsPending;
 use slipring::messages::load::{ClusterLoad, LoadTotals, MemberLoad, PartitionLoad};
 use slipring::messages::progress::{MeasuredTask, Work};
@@ -189,9 +190,14 @@ fn status() -> Status {
     }
 }
 
+fn status_view(status: Status) -> StatusView {
+    let problems = status.warnings.iter().map(|message| WarningCode::Other.says(message)).collect();
+    StatusView::new(status, problems)
+}
+
 #[test]
 fn the_status() {
-    let view = StatusView::from(status());
+    let view = status_view(status());
     insta::assert_snapshot!(text(&view), @r#"
     health      1 of 2 nodes unreachable
     cluster     slipring (de8f6667-81b3-4949-b1f2-6eef213326dc)
@@ -222,7 +228,7 @@ fn the_status() {
 
 #[test]
 fn advice_leaves_the_health_and_the_warnings_alone() {
-    let plain = StatusView::from(Status { reachable: 2, warnings: Vec::new(), ..status() });
+    let plain = status_view(Status { reachable: 2, warnings: Vec::new(), ..status() });
     let advised = StatusView { advice: Some("convert it".to_owned()), ..plain.clone() };
     assert_eq!(text(&advised), text(&plain) + "advice      convert it\n");
     assert!(
@@ -236,7 +242,7 @@ fn advice_leaves_the_health_and_the_warnings_alone() {
 fn the_status_names_each_full_disk() {
     let disk = |node: &str, read_only| DiskRow { node: node.to_owned(), used_bytes: 10, free_bytes: 2048, read_only };
     let status = Status { reachable: 2, hints: Vec::new(), warnings: Vec::new(), ..status() };
-    let view = StatusView { disks: vec![disk("a", false), disk("b", true)], ..status.into() };
+    let view = StatusView { disks: vec![disk("a", false), disk("b", true)], ..status_view(status) };
     let shown = text(&view);
     assert!(shown.starts_with("health      the disk of b is full\n"), "{shown}");
     assert!(shown.contains("\nother disks b 2.0 KiB free\n"), "{shown}");
@@ -248,14 +254,14 @@ fn the_status_finds_the_clocks_among_the_metrics() {
                       slipring_clock_ahead_seconds{node=\"a\"} 0.0\nslipring_clock_wrong{node=\"b\"} 1\nslipring_clock_wrong{node=\"a\"} 0\n";
     let row = |node: &str, ahead_s, wrong| ClockRow { node: node.to_owned(), ahead_s, wrong };
     assert_eq!(clocks(&MetricsView::new(exposition, None)), [row("a", 0.0, false), row("b", 120.5, true)]);
-    assert_eq!(clocks(&MetricsView::new("", None)), [], "a node of an earlier version");
+    assert_eq!(clocks(&MetricsView::new("", None)), []);
 }
 
 #[test]
 fn a_status_with_several_warnings() {
     let said =
         ["3 range(s) differ from what b should hold, or may: see `repair status` and `hints`", "repair is paused"];
-    let view = StatusView::from(Status { warnings: said.map(str::to_owned).to_vec(), ..status() });
+    let view = status_view(Status { warnings: said.map(str::to_owned).to_vec(), ..status() });
     let shown = text(&view);
     let warnings: Vec<&str> = shown.lines().filter(|line| line.starts_with("warning")).collect();
     assert_eq!(warnings, said.map(|warning| format!("warning     {warning}")));

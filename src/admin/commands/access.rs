@@ -53,11 +53,7 @@ pub(super) async fn explain(session: &Session, arguments: &AccessArguments, form
     let shown = action.on(meant).path();
     let (key, role) = (arguments.key.clone(), action.role.to_string());
     let asked = ExplainAccess::new(key, action.name.to_owned(), role, resource, reach);
-    let Some(verdict) = session.link.ask_if_known(&asked).await? else {
-        let text = "this node runs a version without the command `access`".to_owned();
-        return Err(UsageError::Arguments { text }.into());
-    };
-    let verdict = verdict.ok_or(Failure::NoSuchAccessKey)?;
+    let verdict = session.link.ask(&asked).await?.ok_or(Failure::NoSuchAccessKey)?;
     let view = VerdictView {
         key: asked.key,
         action: action.full_name(),

@@ -4,7 +4,7 @@ use slipring_item::{TableId, TableSchema};
 use slipring_messages::archive::{ArchiveSummary, ListArchives, ListForeignArchives, ListUnreadableArchives};
 use slipring_messages::backup::{BackupTask, FailureKind};
 
-use super::backups::{unless_unknown, watch_task, with_expiry_notes};
+use super::backups::{watch_task, with_expiry_notes};
 use crate::answer::{Answer, Format};
 use crate::cli::archive_command::{ArchiveCommand, RestoreArguments};
 use crate::connection::session::Session;
@@ -27,7 +27,7 @@ pub(crate) async fn run(session: &Session, command: &ArchiveCommand, format: For
     };
     let listed = session.link.ask(&ListArchives { table, up_to_ms: None }).await?;
     let listed = listed.map_err(|reason| Failure::Backup { reason })?;
-    let mut foreign = unless_unknown(session.link.ask(&ListForeignArchives).await)?;
+    let mut foreign = session.link.ask(&ListForeignArchives).await?;
     let view = |archive: ArchiveSummary| ArchiveView {
         other_cluster: archive.table.archive_id().and_then(|id| foreign.remove(&id)),
         ..archive.into()
@@ -47,7 +47,7 @@ pub(crate) async fn run(session: &Session, command: &ArchiveCommand, format: For
 /// Describes the archives that were left out. It only serves an explanation, so a request that
 /// fails gives none.
 async fn unreadable(session: &Session) -> Vec<String> {
-    let reasons = session.link.ask_if_known(&ListUnreadableArchives).await.ok().flatten().unwrap_or_default();
+    let reasons = session.link.ask(&ListUnreadableArchives).await.unwrap_or_default();
     reasons.iter().map(|reason| format!("an archive was left out, because it cannot be read: {reason}")).collect()
 }
 
@@ -103,7 +103,7 @@ impl OwnArchives {
         let asked = ListArchives { table: Some(table.to_owned()), up_to_ms: None };
         let mut archives = session.link.ask(&asked).await.ok()?.ok()?;
         // This cluster cannot know what became of the tables of another one.
-        let foreign = unless_unknown(session.link.ask(&ListForeignArchives).await).ok()?;
+        let foreign = session.link.ask(&ListForeignArchives).await.ok()?;
         archives.retain(|archive| archive.table.archive_id().is_none_or(|id| !foreign.contains_key(&id)));
         Some(Self { archives, tables: session.tables().await.ok()? })
     }

@@ -4,7 +4,6 @@
 use std::io::{IsTerminal as _, Write as _};
 use std::time::Duration;
 
-use slipring_client::CallError;
 use slipring_messages::backup::{
     BackupProgress, BackupSummary, BackupTask, DescribeBackupTask, FailureKind, ListBackups, ListForeignBackups,
     ListUsedKeys, StartBackupTask,
@@ -85,18 +84,9 @@ pub(crate) async fn with_expiry_notes(session: &Session, restored: &[&str], answ
 
 async fn list(session: &Session) -> Result<Vec<BackupView>, Failure> {
     let listed = session.link.ask(&ListBackups).await?;
-    let mut foreign = unless_unknown(session.link.ask(&ListForeignBackups).await)?;
+    let mut foreign = session.link.ask(&ListForeignBackups).await?;
     let view = |backup: BackupSummary| BackupView { other_cluster: foreign.remove(&backup.name), ..backup.into() };
     Ok(listed.into_iter().map(view).collect())
-}
-
-/// Returns the default if the connection was lost, because that is how a node of an earlier version
-/// reacts to an unknown request.
-pub(crate) fn unless_unknown<T: Default>(answer: Result<T, Failure>) -> Result<T, Failure> {
-    match answer {
-        Err(Failure::Describe(CallError::ConnectionLost)) => Ok(T::default()),
-        answer => answer,
-    }
 }
 
 /// Starts a task on the node, and waits for it to finish.
@@ -119,7 +109,7 @@ pub(crate) async fn watch_task(session: &Session, task: BackupTask, format: Form
         let kind = progress.failure.unwrap_or(FailureKind::Internal);
         let mut summary = outcome.map_err(|reason| Failure::BackupTask { kind, reason })?;
         if is_verification {
-            summary.used_keys = session.link.ask_if_known(&ListUsedKeys::new(number)).await?.unwrap_or_default();
+            summary.used_keys = session.link.ask(&ListUsedKeys::new(number)).await?;
         }
         return Ok(summary);
     }

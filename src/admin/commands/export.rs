@@ -109,7 +109,7 @@ async fn copy<W: Write>(
     mut drain: impl AsyncFnMut() -> io::Result<()>,
     table: &TableSchema,
 ) -> Result<ExportView, Failure> {
-    let mut matches = Matches::of(session, table, arguments.condition.clone(), arguments.index.clone()).await?;
+    let mut matches = Matches::of(session, table, arguments.condition.clone(), arguments.index.clone())?;
     matches.retry_for = Duration::from_secs(arguments.retry_for);
     let key = &table.partition_key.name;
     let keys = [key, arguments.key.as_ref().unwrap_or(key)].map(String::clone);

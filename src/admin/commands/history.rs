@@ -2,7 +2,7 @@
 
 use futures_util::future::join_all;
 use slipring_dynamo::history::intervals::Period;
-use slipring_messages::admin::{DescribeNodes, DescribeStatus, NodeRow};
+use slipring_messages::admin::DescribeNodes;
 use slipring_messages::history::{NodeHistory, ReadHistory, ReadKeptHistories};
 
 use crate::answer::{Answer, Format};
@@ -24,23 +24,15 @@ pub(super) async fn events(session: &Session, arguments: &EventsArguments, forma
 pub async fn collect(session: &Session, period: Period, table: Option<&str>) -> Result<ClusterHistory, Failure> {
     let members = session.link.ask(&DescribeNodes).await?;
     let request = ReadHistory { period, table: table.map(str::to_owned) };
-    let replies = join_all(members.iter().map(|member| of_member(session, member, &request))).await;
+    let replies = join_all(members.iter().map(|member| session.ask_member(member, &request))).await;
     let is_partial = |reply: &Option<NodeHistory>| reply.as_ref().is_none_or(|it| it.uptime_ms < period.length_ms());
     let partial = members.iter().zip(&replies).filter(|(_, reply)| is_partial(reply));
     let kept = ReadKeptHistories::new(partial.map(|(member, _)| member.name.clone()).collect(), request);
     let keepers = members.iter().zip(&replies).filter(|(_, reply)| reply.is_some());
-    let copies = join_all(keepers.map(|(member, _)| session.ask_new_member(member, &kept))).await;
+    let copies = join_all(keepers.map(|(member, _)| session.ask_member(member, &kept))).await;
     let mut history = ClusterHistory::new(period, members.iter().map(|member| member.name.to_string()).zip(replies));
     for (node, copy) in copies.into_iter().flatten().flatten() {
         history.complete(node.as_str(), copy);
     }
     Ok(history)
-}
-
-async fn of_member(session: &Session, member: &NodeRow, request: &ReadHistory) -> Option<NodeHistory> {
-    // An early version would close the connection, which other requests share.
-    if session.ask_member(member, &DescribeStatus).await?.is_of_early_version() {
-        return None;
-    }
-    session.ask_member(member, request).await
 }

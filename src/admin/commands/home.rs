@@ -1,8 +1,7 @@
 //! `cluster home`: shows or changes the zones that are preferred for leaders.
 
-use slipring_client::CallError;
-use slipring_messages::admin::{DescribeNodes, DescribeStatus};
-use slipring_messages::home::{ChangeHome, DescribeHome, HomeError};
+use slipring_messages::admin::DescribeNodes;
+use slipring_messages::home::{ChangeHome, DescribeHome};
 
 use crate::answer::{Answer, Format};
 use crate::cli::command::HomeArguments;
@@ -11,9 +10,6 @@ use crate::failure::Failure;
 use crate::view::home::HomeView;
 
 pub(super) async fn run(session: &Session, arguments: &HomeArguments, format: Format) -> Result<Answer, Failure> {
-    if !session.link.ask(&DescribeStatus).await?.knows_zones() {
-        return Err(Failure::Home(CallError::Refused(HomeError::UpgradeNeeded)));
-    }
     if arguments.changes_home() {
         session.link.change(&ChangeHome::to(&arguments.zones)).await?;
     }

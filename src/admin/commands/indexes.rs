@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use slipring_item::{
-    Billing, FurtherKeys, IndexSchema, KeyAttribute, MAX_KEY_ATTRIBUTES, Projected, SettingChange, TableSchema,
-    VectorIndex,
+    Billing, FurtherKeys, IndexSchema, KeyAttribute, MAX_KEY_ATTRIBUTES, Projected, SettingChange, TableBinding,
+    TableSchema, VectorIndex,
 };
 use slipring_messages::index::{CheckIndex, DescribeIndexes};
 use slipring_messages::metadata::ChangeTables;
@@ -157,7 +157,7 @@ async fn configure(session: &Session, table: &TableSchema, changes: Vec<SettingC
 /// Verifies an index, or with `mends` repairs it. Waits until every node that replies is done.
 async fn check(session: &Session, name: &IndexName, mends: bool, format: Format) -> Result<Answer, Failure> {
     let IndexName { table, index } = name.clone();
-    let table = session.bind(&session.served_table(&table).await?).await?;
+    let table = TableBinding::of(&session.served_table(&table).await?).to_string();
     let check = CheckIndex { number: session.trace().0, table, index, mends };
     loop {
         let nodes = session.link.ask(&check).await?;

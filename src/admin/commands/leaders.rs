@@ -13,8 +13,6 @@ use crate::view::leaders::LeadersView;
 
 /// Asks every reachable member, because only a leader knows its logs.
 pub(crate) async fn run(session: &Session, table: Option<&str>, format: Format) -> Result<Answer, Failure> {
-    // A node of an earlier version closes the connection on `DescribeLeaders`. It has no leader
-    // tables, so it is never asked.
     if let Some(why) = why_no_leaders(session, table).await? {
         return Ok(Answer::of(&LeadersView(Vec::new()), format).note(why));
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use slipring_client::CallError;
 use slipring_dynamo::versions::siblings::Version;
-use slipring_item::TableSchema;
+use slipring_item::{TableBinding, TableSchema};
 use slipring_messages::index::QueryIndexError;
 use slipring_messages::search::{Found, Search, Slice};
 
@@ -34,7 +34,7 @@ pub(super) struct Matches<'a> {
 }
 
 impl<'a> Matches<'a> {
-    pub(super) async fn of(
+    pub(super) fn of(
         session: &'a Session,
         table: &TableSchema,
         condition: Option<String>,
@@ -45,7 +45,7 @@ impl<'a> Matches<'a> {
         let (search, _) = plan(table, &query)?;
         Ok(Self {
             session,
-            search: search.bound_to(session.bind(table).await?),
+            search: search.bound_to(TableBinding::of(table).to_string()),
             takes_all: query.condition.is_none() && query.index.is_none(),
             may_scan: query.index.is_none(),
             is_over: false,

@@ -17,7 +17,7 @@ use crate::cli::usage::UsageError;
 use crate::connection::session::Session;
 use crate::failure::Failure;
 use crate::view::loss::LossView;
-use crate::view::plan::{NothingStagedView, PlanView, PlannedSurvivalView};
+use crate::view::plan::{NothingStagedView, PlanView};
 use crate::view::rebalance::RebalanceView;
 use crate::view::recovery::RecoveryView;
 
@@ -67,18 +67,9 @@ async fn stage(session: &Session, change: StagedChange, format: Format) -> Resul
 async fn plan(session: &Session, format: Format) -> Result<Answer, Failure> {
     let plan = session.link.send(&DescribePlan).await?;
     let loss = warnings_of_loss(session, &plan.staged).await?;
-    let survives = planned_survival(session).await?;
+    let survives = Some(session.link.ask(&DescribePlannedSurvival).await?.into());
     let answer = loss.into_iter().fold(Answer::of(&PlanView { survives, ..plan.into() }, format), Answer::note);
     Ok(answer.note("nothing moves yet: `cluster commit` does this, `cluster abort` forgets it"))
-}
-
-async fn planned_survival(session: &Session) -> Result<Option<PlannedSurvivalView>, Failure> {
-    let status = session.link.ask(&DescribeStatus).await?;
-    if !status.knows_zones() {
-        return Ok(None);
-    }
-    let planned = session.link.ask_if_known(&DescribePlannedSurvival).await?;
-    Ok(planned.map(PlannedSurvivalView::from))
 }
 
 /// Warns of the acknowledged writes that may be lost with the dead nodes of a plan.
@@ -131,7 +122,7 @@ async fn rebalance(session: &Session, format: Format) -> Result<Answer, Failure>
 async fn commit(session: &Session, format: Format) -> Result<Answer, Failure> {
     let plan = session.link.send(&DescribePlan).await?;
     let loss = warnings_of_loss(session, &plan.staged).await?;
-    let survives = planned_survival(session).await?;
+    let survives = Some(session.link.ask(&DescribePlannedSurvival).await?.into());
     session.link.change(&CommitPlan { planned_at: plan.planned_at }).await?;
     let answer = loss.into_iter().fold(Answer::of(&PlanView { survives, ..plan.into() }, format), Answer::note);
     Ok(answer.note("partitions begin to move: `watch 2 tasks` shows how far they are"))

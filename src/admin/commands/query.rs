@@ -10,7 +10,6 @@ use slipring_dynamo::indexes::entry::EntryPlace;
 use slipring_dynamo::versions::siblings::Version;
 use slipring_item::expression::{Access, Condition, Considered};
 use slipring_item::{TableSchema, item_to_json};
-use slipring_messages::admin::DescribeStatus;
 use slipring_messages::index::{IndexCost, QueryIndex, QueryIndexError};
 use slipring_messages::search::{Found, Search, SearchPlace, Slice};
 use slipring_util::calendar::millis;
@@ -161,9 +160,6 @@ async fn first_page_cost(session: &Session, mut search: Search, read: u64) -> Re
     search.go_on(SearchPlace::Begin);
     let limit = u32::try_from(read).unwrap_or(SLICE).clamp(1, SLICE);
     let Slice::Index(query) = search.slice(session.trace(), limit, session.timeout_ms) else { return Ok(None) };
-    if session.link.ask(&DescribeStatus).await?.is_of_early_version() {
-        return Ok(None);
-    }
     Ok(session.link.ask(&QueryIndex { reports_cost: true, ..query }).await?.cost)
 }
 

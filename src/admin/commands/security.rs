@@ -27,7 +27,7 @@ pub(crate) async fn run(session: &Session, format: Format) -> Result<Answer, Fai
 
 async fn why_unknown(session: &Session, member: &NodeRow) -> String {
     let NodeRow { name, address, .. } = member;
-    let guess = || format!("{name} did not answer or runs an older version: `--connect {address} status` says more");
+    let guess = || format!("{name} did not answer: `--connect {address} status` says more");
     session.tls_warning(member).await.unwrap_or_else(guess)
 }
 

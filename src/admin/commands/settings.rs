@@ -1,9 +1,8 @@
 //! `settings`: shows or changes the cluster's settings, and shows those of each member.
 
 use futures_util::future::join_all;
-use slipring_client::CallError;
-use slipring_messages::admin::{DescribeNodes, DescribeStatus};
-use slipring_messages::settings::{ChangeSetting, ChangeSettingError, DescribeConfiguration, DescribeSettings};
+use slipring_messages::admin::DescribeNodes;
+use slipring_messages::settings::{ChangeSetting, DescribeConfiguration, DescribeSettings};
 
 use crate::answer::{Answer, Format};
 use crate::cli::settings_command::{SettingCommand, SettingsArguments};
@@ -15,9 +14,6 @@ use crate::view::settings::SettingsView;
 const UNCONFIRMED: &str = "this node cannot confirm its metadata, so these values may be out of date";
 
 pub(super) async fn run(session: &Session, arguments: &SettingsArguments, format: Format) -> Result<Answer, Failure> {
-    if !session.link.ask(&DescribeStatus).await?.knows_settings() {
-        return Err(Failure::Setting(CallError::Refused(ChangeSettingError::UpgradeNeeded)));
-    }
     let mut is_current = true;
     match &arguments.change {
         Some(SettingCommand::Set { name, value }) => session.link.change(&ChangeSetting::set(name, value)).await?,
@@ -37,6 +33,6 @@ pub(super) async fn run(session: &Session, arguments: &SettingsArguments, format
 /// Fetches the configuration of each member. Without `all`, it leaves out what none has changed.
 pub async fn of_members(session: &Session, all: bool) -> Result<ConfigurationsView, Failure> {
     let members = session.link.ask(&DescribeNodes).await?;
-    let replies = join_all(members.iter().map(|member| session.ask_new_member(member, &DescribeConfiguration))).await;
+    let replies = join_all(members.iter().map(|member| session.ask_member(member, &DescribeConfiguration))).await;
     Ok(ConfigurationsView::new(members.iter().map(|member| member.name.to_string()).zip(replies), all))
 }

@@ -13,7 +13,7 @@ use crate::view::slow::SlowView;
 
 pub(super) async fn run(session: &Session, arguments: &SlowArguments, format: Format) -> Result<Answer, Failure> {
     let members = session.link.ask(&DescribeNodes).await?;
-    let reports = join_all(members.iter().map(|member| session.ask_new_member(member, &ReadSlowRequests))).await;
+    let reports = join_all(members.iter().map(|member| session.ask_member(member, &ReadSlowRequests))).await;
     let mut view = SlowView::new(members.iter().map(|member| member.name.to_string()).zip(reports));
     view.keep(arguments.node.as_deref(), arguments.id.as_deref());
     // The lists may still name a former member.

@@ -17,30 +17,23 @@ use crate::failure::Failure;
 use crate::view::metrics::MetricsView;
 use crate::view::sickness::SicknessView;
 use crate::view::status::{DiskRow, StatusView, clocks, conversion_advice};
-use crate::view::survival::SurvivalView;
 use crate::view::triggers::{MemberTriggers, TriggersView};
 
 pub(crate) async fn run(session: &Session, format: Format) -> Result<Answer, Failure> {
     Ok(Answer::of(&view(session).await?, format))
 }
 
-/// Clock offsets come from the node's metrics, because the status reply of an earlier version has
-/// no field for them.
 pub async fn view(session: &Session) -> Result<StatusView, Failure> {
     let status = session.link.ask(&DescribeStatus).await?;
-    let health = if status.is_of_early_version() { None } else { session.link.ask_if_known(&DescribeHealth).await? };
+    let HealthReport { memory, warnings: mut problems, .. } = session.link.ask(&DescribeHealth).await?;
     let metrics = MetricsView::new(&session.link.ask(&ReadMetrics).await?, Some("slipring_clock_"));
     let nodes = session.link.ask(&DescribeNodes).await?;
-    let memory = health.as_ref().map(|health| health.memory.clone());
-    let mut problems = warnings(&status, health);
-    // Only a node that knows the request has such a warning.
-    let has_sick = problems.iter().any(|warning| matches!(warning.code, WarningCode::NodeSick | WarningCode::LinkSick));
-    let sick = if has_sick { sickness(session).await? } else { Vec::new() };
+    let sick = sickness(session).await?;
     let is_sick = |row: &NodeRow| sick.iter().any(|sickness| sickness.is_of_node(row.name.as_str()));
     let mut disks = vec![disk(&status)];
     let mut all_triggers = Vec::new();
     for row in nodes.iter().filter(|row| row.this_node) {
-        all_triggers.extend(triggers::of_member(session, row, &status).await);
+        all_triggers.extend(triggers::of_member(session, row).await);
     }
     let others = nodes.iter().filter(|row| !row.this_node);
     for (disk, warnings, triggers) in join_all(others.map(|row| of_member(session, row, is_sick(row)))).await {
@@ -67,22 +60,19 @@ pub async fn view(session: &Session) -> Result<StatusView, Failure> {
     let (mut unfit, refills): (Vec<NodeId>, Vec<String>) = refills.into_iter().flatten().unzip();
     let is_full = |node: &NodeId| disks.iter().any(|disk| disk.read_only && disk.node == node.as_str());
     unfit.extend(nodes.iter().map(|row| row.name.clone()).filter(is_full));
-    let survives = survival(session, &status, unfit).await?;
+    let survival = session.link.ask(&DescribeSurvival::new(unfit)).await?;
     problems.extend(refills.into_iter().map(|message| WarningCode::Refilling.says(message)));
     let voters = session.link.ask(&DescribeMetadata).await?.voters.len();
     problems.extend(too_few_voters(status.members, voters).map(|message| WarningCode::TooFewVoters.says(message)));
-    let warnings = problems.iter().map(|warning| warning.message.clone()).collect();
     let advice = conversion_advice(&session.tables().await?);
     Ok(StatusView {
         clocks: clocks(&metrics),
         disks,
         advice,
-        warnings,
-        problems,
         sick,
-        memory,
-        survives,
-        ..status.into()
+        memory: Some(memory),
+        survives: Some(survival.into()),
+        ..StatusView::new(status, problems)
     })
 }
 
@@ -95,25 +85,10 @@ fn is_news(warning: &Warning, known: &[Warning]) -> bool {
     warning.code.concerns_cluster() && !known.contains(warning)
 }
 
-async fn survival(session: &Session, status: &Status, unfit: Vec<NodeId>) -> Result<Option<SurvivalView>, Failure> {
-    if !status.knows_zones() {
-        return Ok(None);
-    }
-    let survival = session.link.ask_if_known(&DescribeSurvival::new(unfit)).await?;
-    Ok(survival.map(SurvivalView::from))
-}
-
-/// Fetches the sick nodes and links. A node of an earlier version knows of none.
+/// Fetches the sick nodes and links.
 pub(super) async fn sickness(session: &Session) -> Result<Vec<SicknessView>, Failure> {
-    let sick = session.link.ask_if_known(&DescribeSickness).await?.unwrap_or_default();
+    let sick = session.link.ask(&DescribeSickness).await?;
     Ok(sick.into_iter().map(SicknessView::from).collect())
-}
-
-fn warnings(status: &Status, health: Option<HealthReport>) -> Vec<Warning> {
-    match health {
-        Some(health) => health.warnings,
-        None => status.warnings.iter().cloned().map(Warning::from_text).collect(),
-    }
 }
 
 /// A sick member that misses the first request gets no other, because each would time out too.
@@ -126,8 +101,8 @@ async fn of_member(
         let refusal = if is_sick { None } else { session.tls_warning(row).await };
         return (None, Vec::from_iter(refusal.map(|message| WarningCode::Certificate.says(message))), None);
     };
-    let health = if status.is_of_early_version() { None } else { session.ask_member(row, &DescribeHealth).await };
-    (Some(disk(&status)), warnings(&status, health), triggers::of_member(session, row, &status).await)
+    let warnings = session.ask_member(row, &DescribeHealth).await.map(|health| health.warnings);
+    (Some(disk(&status)), warnings.unwrap_or_default(), triggers::of_member(session, row).await)
 }
 
 /// A node with a new disk votes again only once it has caught up with the metadata log.

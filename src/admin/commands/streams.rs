@@ -28,8 +28,6 @@ const PATIENCE: Duration = Duration::from_secs(60);
 pub(crate) async fn list(session: &Session, table: Option<&str>, format: Format) -> Result<Answer, Failure> {
     let described = match table {
         Some(name) => of_table(session, &session.table(name).await?).await?,
-        // A node of an earlier version does not know the request, and has no leader tables.
-        None if !session.tables().await?.iter().any(TableSchema::has_leader) => Vec::new(),
         None => session.link.ask(&DescribeStreams::default()).await?,
     };
     let visible = described.iter().filter(|stream| session.rights.covers(&stream.table));

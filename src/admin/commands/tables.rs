@@ -98,9 +98,6 @@ pub(crate) async fn create(session: &Session, arguments: &CreateArguments, forma
     let mut schema = new_table(arguments)?;
     // Clients of the DynamoDB API tell tables of the same name apart by this `TableId`.
     schema.settings.uuid = uuid::Uuid::new_v4().as_u128();
-    if schema.has_leader() {
-        check_knows_leaders(session).await?;
-    }
     session.link.change(&ChangeTables { change: TableChange::Create(schema) }).await?;
     until_shown(session, &arguments.table, |shown| shown.is_some()).await?;
     describe(session, &arguments.table, format).await
@@ -134,7 +131,6 @@ pub(crate) async fn alter(session: &Session, arguments: &AlterArguments, format:
         changes.push(TableChange::Configure { table: present.name.clone(), changes: settings });
     }
     if converts {
-        check_knows_leaders(session).await?;
         changes.push(TableChange::ConvertToLeader { table: present.name.clone() });
     }
     // A majority has the writes of a leader table whatever its W is, so nothing has to be copied.
@@ -192,16 +188,6 @@ fn needs_conversion(table: &TableSchema, arguments: &AlterArguments) -> Result<b
         return Err(refused(CommandError::Stream { table: table.name.clone(), reason: reason.to_owned() }));
     }
     Ok(true)
-}
-
-/// Fails if the connected node is too old for leader tables, because it could not say so itself.
-async fn check_knows_leaders(session: &Session) -> Result<(), Failure> {
-    match session.link.ask_if_known(&DescribeLeaders::default()).await? {
-        Some(_) => Ok(()),
-        None => {
-            Err(refused(CommandError::LeaderTablesUnknown { nodes: vec![status(session).await?.node.to_string()] }))
-        }
-    }
 }
 
 fn refused(error: CommandError) -> Failure {

@@ -2,7 +2,7 @@
 
 use slipring_dynamo::node_id::NodeId;
 use slipring_item::TableSchema;
-use slipring_messages::admin::{DescribeNodes, DescribeStatus};
+use slipring_messages::admin::DescribeNodes;
 use slipring_messages::backup::DescribeBackupTask;
 use slipring_messages::index::DescribeIndexes;
 use slipring_messages::progress::{ClusterProgress, DescribeProgress};
@@ -21,8 +21,7 @@ pub(crate) async fn list(session: &Session, format: Format) -> Result<Answer, Fa
     let measured = measured(session).await?;
     let mut tasks = TasksView::of_moves(moves, &measured);
     let ring_moves = !tasks.0.is_empty();
-    // A node of an earlier version does not know this request, and builds no indexes.
-    let indexes = session.link.ask(&DescribeIndexes { table: None }).await.unwrap_or_default();
+    let indexes = session.link.ask(&DescribeIndexes { table: None }).await?;
     tasks.0.extend(indexes.iter().flat_map(TaskView::of_index));
     let tables = session.tables().await?;
     for table in tables.iter().filter(|table| table.settings.later.is_restoring) {
@@ -40,9 +39,6 @@ pub(crate) async fn list(session: &Session, format: Format) -> Result<Answer, Fa
 }
 
 async fn measured(session: &Session) -> Result<ClusterProgress, Failure> {
-    if !session.link.ask(&DescribeStatus).await?.measures_tasks() {
-        return Ok(ClusterProgress::default());
-    }
     session.link.ask(&DescribeProgress::default()).await
 }
 

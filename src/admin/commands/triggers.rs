@@ -1,7 +1,7 @@
 //! `triggers`: where each trigger runs, and how it fares.
 
 use futures_util::future::join_all;
-use slipring_messages::admin::{DescribeNodes, DescribeStatus, NodeRow, Status};
+use slipring_messages::admin::{DescribeNodes, NodeRow};
 use slipring_messages::triggers::DescribeTriggers;
 
 use crate::answer::{Answer, Format};
@@ -12,15 +12,14 @@ use crate::view::triggers::{MemberTriggers, TriggersView};
 /// Asks every reachable member, because only a trigger's own node knows its progress.
 pub(crate) async fn run(session: &Session, table: Option<&str>, format: Format) -> Result<Answer, Failure> {
     let members = session.link.ask(&DescribeNodes).await?;
-    let ask = async |member| of_member(session, member, &session.ask_member(member, &DescribeStatus).await?).await;
-    let answers: Vec<MemberTriggers> = join_all(members.iter().map(ask)).await.into_iter().flatten().collect();
+    let answers = join_all(members.iter().map(|member| of_member(session, member))).await;
+    let answers: Vec<MemberTriggers> = answers.into_iter().flatten().collect();
     let is_shown = |name: &str| session.rights.covers(name) && table.is_none_or(|table| table == name);
     Ok(Answer::of(&TriggersView::new(&answers, is_shown), format))
 }
 
 /// Returns `None` if the member does not answer.
-pub(super) async fn of_member(session: &Session, member: &NodeRow, status: &Status) -> Option<MemberTriggers> {
-    let triggers =
-        if status.knows_triggers() { session.ask_member(member, &DescribeTriggers).await? } else { Vec::new() };
-    Some(MemberTriggers { node: status.node.clone(), triggers })
+pub(super) async fn of_member(session: &Session, member: &NodeRow) -> Option<MemberTriggers> {
+    let triggers = session.ask_member(member, &DescribeTriggers).await?;
+    Some(MemberTriggers { node: member.name.clone(), triggers })
 }

@@ -3,7 +3,7 @@
 
 use futures_util::{TryStreamExt as _, stream};
 use serde::Serialize;
-use slipring_item::Item;
+use slipring_item::{Item, TableBinding};
 use slipring_messages::access::AnnounceTruncate;
 use slipring_messages::client::Delete;
 
@@ -43,8 +43,8 @@ pub(super) async fn run(session: &Session, arguments: &DropArguments, format: Fo
         return Err(refused(format!("`{name}` has deletion protection")));
     }
     // The audit log has no records of deletes.
-    session.link.ask_if_known(&AnnounceTruncate::new(name.clone())).await?;
-    let binding = session.bind(&table).await?;
+    session.link.ask(&AnnounceTruncate::new(name.clone())).await?;
+    let binding = TableBinding::of(&table).to_string();
     let delete = async |key| {
         let (trace, timeout_ms) = (session.trace(), session.timeout_ms);
         let delete = Delete { trace, table: binding.clone(), key, context: None, w: None, timeout_ms };
@@ -54,7 +54,7 @@ pub(super) async fn run(session: &Session, arguments: &DropArguments, format: Fo
         Ok(table.key_of(&Item::from_bytes(value)?).map_err(UsageError::from)?.to_bytes())
     };
     let progress = Progress::reporting_to(session.report.clone(), "deleted", None);
-    let mut matches = Matches::of(session, &table, None, None).await?;
+    let mut matches = Matches::of(session, &table, None, None)?;
     let mut deleted = 0;
     while let Some(items) = matches.next().await? {
         let keys = items.iter().filter_map(|versions| versions[0].value.as_deref()).map(key_of);

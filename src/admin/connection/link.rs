@@ -192,21 +192,6 @@ impl Link {
             answer => Ok(answer?),
         }
     }
-
-    /// Like [`ask`](Self::ask), for a request that a node of an earlier version does not know. Such
-    /// a node closes the connection each time, and the result is then `None`.
-    pub(crate) async fn ask_if_known<M: BridgeRequest>(&self, message: &M) -> Result<Option<M::Reply>, Failure>
-    where
-        Failure: From<CallError<M::Error>>,
-    {
-        for _ in 0..2 {
-            match self.client().await?.request(message).await {
-                Err(CallError::ConnectionLost) => {}
-                answer => return Ok(Some(answer?)),
-            }
-        }
-        Ok(None)
-    }
 }
 
 /// A URL is the endpoint of an SDK, and never the address of a bridge.

@@ -6,10 +6,10 @@ use std::time::Duration;
 use slipring_client::{CallError, ConnectError};
 use slipring_config::Rights;
 use slipring_dynamo::versions::context::Context;
-use slipring_item::{TableBinding, TableSchema, VectorIndexes};
+use slipring_item::{TableSchema, VectorIndexes};
 use slipring_messages::TraceId;
-use slipring_messages::admin::{DescribeStatus, NodeRow, ReadMetrics, TLS_WARNING};
-use slipring_messages::client::{DescribeTables, GetError, ListTables, Where};
+use slipring_messages::admin::{NodeRow, ReadMetrics, TLS_WARNING};
+use slipring_messages::client::{DescribeTables, GetError};
 use slipring_messages::metadata::ConfirmMetadata;
 use slipring_messages::vectors::DescribeVectorIndexes;
 use slipring_wire::handshake::HandshakeError;
@@ -144,9 +144,9 @@ impl Session {
         self.assumed.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
 
-    /// Has the node catch up with all changes of tables. A node of an earlier version cannot.
+    /// Has the node catch up with all changes of tables.
     pub(crate) async fn confirm_tables(&self) -> Result<(), Failure> {
-        self.link.ask_if_known(&ConfirmMetadata).await.map(drop)
+        self.link.ask(&ConfirmMetadata).await
     }
 
     /// Like [`confirm_tables`](Self::confirm_tables), for what an operator needs during an outage.
@@ -172,35 +172,17 @@ impl Session {
         self.served_table(name).await
     }
 
-    /// Returns the name that a long command uses for a table, so that none of its requests reaches
-    /// a later table of the same name.
-    pub(crate) async fn bind(&self, table: &TableSchema) -> Result<String, Failure> {
-        let binding = TableBinding::of(table).to_string();
-        // A node that knows the binding refuses the empty key without contacting a replica.
-        let probe = Where { trace: self.trace(), table: binding.clone(), key: bytes::Bytes::new() };
-        let is_unknown =
-            matches!(self.link.ask(&probe).await, Err(Failure::Read(CallError::Refused(GetError::NoSuchTable { .. }))));
-        // The table exists, so the node is of an earlier version that does not understand bindings.
-        if is_unknown && self.table(table.name.as_str()).await?.id == table.id {
-            return Ok(table.name.to_string());
-        }
-        Ok(binding)
-    }
-
     /// Fetches all tables from the node.
     pub async fn tables(&self) -> Result<Vec<TableSchema>, Failure> {
-        let mut tables = match self.link.ask_if_known(&DescribeTables).await? {
-            Some(tables) => tables,
-            None => self.link.send(&ListTables).await?,
-        };
+        let mut tables = self.link.ask(&DescribeTables).await?;
         tables.retain(|table| self.rights.covers(table.name.as_str()));
         self.tables.schemas().clone_from(&tables);
         Ok(tables)
     }
 
-    /// Fetches the vector indexes of all tables. A node of an earlier version has none.
+    /// Fetches the vector indexes of all tables.
     pub async fn vector_indexes(&self) -> Result<VectorIndexes, Failure> {
-        Ok(self.link.ask_if_known(&DescribeVectorIndexes).await?.unwrap_or_default())
+        self.link.ask(&DescribeVectorIndexes).await
     }
 
     /// Sends a read-only request to one member. Returns `None` if it gives no answer in time.
@@ -218,13 +200,6 @@ impl Session {
             self.link.forget(&member.address).await;
         }
         reply
-    }
-
-    /// Like [`ask_member`](Self::ask_member), for a request that is new in version 0.7.0. An
-    /// earlier one would close the connection, which other requests share.
-    pub async fn ask_new_member<M: BridgeRequest>(&self, member: &NodeRow, message: &M) -> Option<M::Reply> {
-        let is_new = self.ask_member(member, &DescribeStatus).await?.knows_settings();
-        if is_new { self.ask_member(member, message).await } else { None }
     }
 
     /// Returns a warning if TLS refuses new connections to a member whose open ones still work. The

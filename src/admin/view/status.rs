@@ -48,8 +48,7 @@ pub struct StatusView {
     pub read_only: bool,
     /// Hints that the node keeps for others.
     pub hints: Vec<HintsRow>,
-    /// The clocks of the nodes that this node hears from, including its own. Empty for a node of an
-    /// earlier version.
+    /// The clocks of the nodes that this node hears from, including its own.
     pub clocks: Vec<ClockRow>,
     /// The disks of the members that replied, including this node's. Empty if they were not
     /// queried.
@@ -61,10 +60,10 @@ pub struct StatusView {
     /// The sick nodes and links. Omitted if there are none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub sick: Vec<SicknessView>,
-    /// Omitted for a node of an earlier version.
+    /// The node's memory. Omitted if it was not queried.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub memory: Option<MemoryReport>,
-    /// What the cluster survives now. Omitted for a node of an earlier version.
+    /// What the cluster survives now. Omitted if it was not queried.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub survives: Option<SurvivalView>,
     /// A suggestion that says nothing about the cluster's health. Omitted if there is none.
@@ -101,8 +100,9 @@ impl From<[u8; 3]> for QuorumView {
     }
 }
 
-impl From<Status> for StatusView {
-    fn from(status: Status) -> Self {
+impl StatusView {
+    /// Returns the view of a node that has these `problems`, without what other requests tell.
+    pub fn new(status: Status, problems: Vec<Warning>) -> Self {
         Self {
             node: status.node.to_string(),
             version: status.version,
@@ -119,8 +119,8 @@ impl From<Status> for StatusView {
             disk_free_bytes: status.disk_free_bytes,
             read_only: status.read_only,
             hints: status.hints.into_iter().map(HintsRow::from).collect(),
-            problems: status.warnings.iter().cloned().map(Warning::from_text).collect(),
-            warnings: status.warnings,
+            warnings: problems.iter().map(|warning| warning.message.clone()).collect(),
+            problems,
             sick: Vec::new(),
             memory: None,
             survives: None,
@@ -129,9 +129,7 @@ impl From<Status> for StatusView {
             advice: None,
         }
     }
-}
 
-impl StatusView {
     /// Summarizes the cluster's health in one sentence.
     pub fn health(&self) -> Cell {
         let mut troubles = Vec::new();

@@ -48,8 +48,8 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
 /// Returns what a member says about itself, if it answers.
 async fn status_of(session: &Session, member: &NodeRow) -> Option<StatusView> {
     let status = session.ask_member(member, &DescribeStatus).await?;
-    let health = if status.is_of_early_version() { None } else { session.ask_member(member, &DescribeHealth).await };
-    Some(StatusView { memory: health.map(|health| health.memory), ..status.into() })
+    let health = session.ask_member(member, &DescribeHealth).await?;
+    Some(StatusView { memory: Some(health.memory), ..StatusView::new(status, health.warnings) })
 }
 
 fn state(member: &NodeRow, status: Option<&StatusView>) -> Markup {

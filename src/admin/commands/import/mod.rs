@@ -28,6 +28,7 @@ use std::time::Duration;
 
 use encoding_rs::Encoding;
 use futures_util::stream::{self, StreamExt as _};
+use slipring_item::TableBinding;
 use tokio::sync::{mpsc, oneshot};
 
 pub use self::column_types::CellError;
@@ -80,7 +81,7 @@ pub async fn load(
     format: Format,
 ) -> Result<Answer, Failure> {
     let table = session.served_table(&arguments.table).await?;
-    let binding = session.bind(&table).await?;
+    let binding = TableBinding::of(&table).to_string();
     let attribute = arguments.key.clone().unwrap_or_else(|| table.partition_key.name.clone());
     let source = open(session, arguments, upload, attribute.clone()).await?;
     let progress = Progress::reporting_to(session.report.clone(), "done", source.total_bytes);
