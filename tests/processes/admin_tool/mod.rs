@@ -6,5 +6,6 @@ mod damaged_files;
 mod habits;
 mod import_export;
 mod import_settles_with_all_replicas;
+mod lost_connections;
 mod settings;
 mod sql;
