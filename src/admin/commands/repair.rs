@@ -9,6 +9,7 @@ use slipring_messages::repair::{ControlRepair, DescribeRepair, RepairAction};
 use crate::answer::{Answer, Format};
 use crate::cli::command::RepairCommand;
 use crate::connection::session::Session;
+use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::view::repair::{RepairView, RunView};
 
@@ -22,11 +23,20 @@ pub async fn run(session: &Session, command: &RepairCommand, format: Format) -> 
         RepairCommand::Resume => control(session, RepairAction::Resume).await?,
         RepairCommand::Run { detach } => {
             let begun = control(session, RepairAction::Run).await?;
-            let stands_still = begun.paused || !begun.enabled;
-            if *detach || stands_still { begun } else { wait(session).await? }
+            if *detach || stands_still(&begun) { begun } else { wait(session).await? }
         }
     };
-    Ok(Answer::of(&view, format))
+    let answer = Answer::of(&view, format);
+    let is_unfinished =
+        matches!(command, RepairCommand::Run { .. }) && !view.run.as_ref().is_some_and(RunView::is_over);
+    if is_unfinished && stands_still(&view) {
+        return Ok(answer.exit(Exit::Partial).note("not all replicas were compared, because repair is paused or off"));
+    }
+    Ok(answer)
+}
+
+fn stands_still(view: &RepairView) -> bool {
+    view.paused || !view.enabled
 }
 
 async fn control(session: &Session, action: RepairAction) -> Result<RepairView, Failure> {

@@ -2,4 +2,5 @@
 
 mod a_lost_disk_is_filled_again;
 mod expiry;
+mod paused_repair;
 mod tombstones_go;
