@@ -14,6 +14,7 @@ use super::help_texts::{
 };
 use super::history_command::{EventsArguments, HistoryArguments, SlowArguments};
 pub use super::index_arguments::{IndexName, KeyAttributeArgument};
+use super::index_arguments::{attribute_name, listed_attribute, listed_key};
 use super::settings_command::SettingsArguments;
 use super::statement_text::SqlArguments;
 use super::stream_command::{StreamArguments, StreamChoice};
@@ -567,14 +568,14 @@ pub struct CreateIndexArguments {
     #[command(flatten)]
     pub name: IndexName,
     /// The partition key: up to four attributes with commas, each of type S (default), N or B
-    #[arg(long, value_name = "ATTR[:TYPE]", required = true, value_delimiter = ',')]
+    #[arg(long, value_name = "ATTR[:TYPE]", required = true, value_delimiter = ',', value_parser = listed_key)]
     pub key: Vec<KeyAttributeArgument>,
     /// The optional sort key, in the same form
-    #[arg(long, value_name = "ATTR[:TYPE]", value_delimiter = ',')]
+    #[arg(long, value_name = "ATTR[:TYPE]", value_delimiter = ',', value_parser = listed_key)]
     pub sort: Vec<KeyAttributeArgument>,
     /// The projection for the DynamoDB API: `all`, `keys`, or attributes besides the keys [default:
     /// all]
-    #[arg(long, value_name = "ATTR", value_delimiter = ',')]
+    #[arg(long, value_name = "ATTR", value_delimiter = ',', value_parser = listed_attribute)]
     pub project: Vec<String>,
 }
 
@@ -655,6 +656,7 @@ pub struct AlterArguments {
     pub default_w: bool,
     /// Delete items after the time in this attribute (seconds since 1970); not in `siblings` tables
     #[arg(long, value_name = "ATTRIBUTE", group = "alteration", conflicts_with = "no_ttl_attribute")]
+    #[arg(value_parser = attribute_name)]
     pub ttl_attribute: Option<String>,
     /// Turn off expiry by attribute
     #[arg(long, group = "alteration")]

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, ValueEnum};
 use encoding_rs::Encoding;
 
+use super::index_arguments::attribute_name;
 use crate::files::column_type::TypedColumn;
 use crate::files::encoding;
 
@@ -57,7 +58,7 @@ pub struct ExportArguments {
     #[arg(long, value_name = "NAME")]
     pub index: Option<String>,
     /// Rename the partition key to this attribute, the inverse of `import --key`
-    #[arg(long, value_name = "ATTR")]
+    #[arg(long, value_name = "ATTR", value_parser = attribute_name)]
     pub key: Option<String>,
     /// Write no apostrophe before CSV cells that a spreadsheet would take for formulas
     #[arg(long)]

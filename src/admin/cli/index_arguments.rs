@@ -1,4 +1,4 @@
-//! The arguments that name an index, or an attribute of a key.
+//! The arguments that name an index or an attribute.
 
 use std::str::FromStr;
 
@@ -34,6 +34,32 @@ impl FromStr for KeyAttributeArgument {
             "B" | "b" => KeyKind::B,
             other => return Err(format!("the type of a key is S, N or B, not {other:?}")),
         };
-        Ok(Self { name: name.to_owned(), kind })
+        Ok(Self { name: attribute_name(name)?, kind })
     }
+}
+
+/// Parses the name of an attribute. A space around it is hard to see, and would make it match no
+/// item. So such a name needs backquotes, as in a condition.
+pub(super) fn attribute_name(text: &str) -> Result<String, String> {
+    let quoted = text.strip_prefix('`').and_then(|rest| rest.strip_suffix('`'));
+    let name = quoted.unwrap_or_else(|| text.trim());
+    if name.is_empty() {
+        return Err("the name of an attribute is missing".to_owned());
+    }
+    if quoted.is_none() && name != text {
+        return Err(format!(
+            "the name {text:?} begins or ends with a space: type {name:?}, or enclose it in backquotes to keep the space"
+        ));
+    }
+    Ok(name.to_owned())
+}
+
+/// Parses an element of a list of attributes, in which spaces may surround the commas.
+pub(super) fn listed_attribute(text: &str) -> Result<String, String> {
+    attribute_name(text.trim())
+}
+
+/// Like [`listed_attribute`], for an attribute with a type.
+pub(super) fn listed_key(text: &str) -> Result<KeyAttributeArgument, String> {
+    text.trim().parse()
 }

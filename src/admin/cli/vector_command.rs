@@ -6,7 +6,7 @@ use clap::{Args, ValueEnum};
 use slipring_item::Distance;
 use slipring_item::vector::DIMENSIONS_MAX;
 
-use super::index_arguments::{IndexName, KeyAttributeArgument};
+use super::index_arguments::{IndexName, KeyAttributeArgument, attribute_name, listed_attribute, listed_key};
 
 /// The arguments of `index create-vector`.
 #[derive(Clone, Debug, PartialEq, Args)]
@@ -16,7 +16,7 @@ pub struct CreateVectorArguments {
     #[command(flatten)]
     pub name: IndexName,
     /// The attribute that holds the vector, as a list of numbers
-    #[arg(long, value_name = "ATTR")]
+    #[arg(long, value_name = "ATTR", value_parser = attribute_name)]
     pub attribute: String,
     /// The length of that list
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=i64::from(DIMENSIONS_MAX)))]
@@ -28,10 +28,10 @@ pub struct CreateVectorArguments {
     #[arg(long, value_name = "ATTR[:TYPE]")]
     pub key: Option<KeyAttributeArgument>,
     /// The attributes that a search's condition can use, with commas
-    #[arg(long, value_name = "ATTR[:TYPE]", value_delimiter = ',')]
+    #[arg(long, value_name = "ATTR[:TYPE]", value_delimiter = ',', value_parser = listed_key)]
     pub filter: Vec<KeyAttributeArgument>,
     /// What a search returns: `all`, `keys`, or attributes besides the keys [default: all]
-    #[arg(long, value_name = "ATTR", value_delimiter = ',')]
+    #[arg(long, value_name = "ATTR", value_delimiter = ',', value_parser = listed_attribute)]
     pub project: Vec<String>,
 }
 

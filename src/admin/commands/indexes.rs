@@ -106,7 +106,7 @@ async fn create_vector(
 ) -> Result<Answer, Failure> {
     let CreateVectorArguments { name, attribute, dimensions, distance, key, filter, project } = arguments;
     let table = session.served_table(&name.table).await?;
-    let typed = |asked: &KeyAttributeArgument| KeyAttribute { name: asked.name.trim().to_owned(), kind: asked.kind };
+    let typed = |asked: &KeyAttributeArgument| KeyAttribute { name: asked.name.clone(), kind: asked.kind };
     let mut index = VectorIndex::new(name.index.clone(), attribute.clone(), *dimensions, (*distance).into());
     index.partition_key = key.as_ref().map(typed);
     index.filters = filter.iter().map(typed).collect();

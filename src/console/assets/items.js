@@ -52,12 +52,15 @@ function startBuilder(builder) {
   const value = one(builder, "#value", HTMLInputElement);
   const upper = one(builder, "#upper", HTMLInputElement);
   const condition = one(document, "#query [name=where]", HTMLInputElement);
-  const column = () => [...builder.querySelectorAll("option")].find((it) => it.dataset.type && it.value === attribute.value);
+  /** @param {string} name */
+  const columnNamed = (name) => [...builder.querySelectorAll("option")].find((it) => it.dataset.type && it.value === name);
+  const column = () => columnNamed(attribute.value) ?? columnNamed(attribute.value.trim());
   const add = () => {
-    if (!attribute.value) return attribute.focus();
+    if (!attribute.value.trim()) return attribute.focus();
     const earlier = /\bor\b/i.test(condition.value) ? `(${condition.value})` : condition.value.trim();
     // The name of a column may have a dot without being a path.
-    const name = column() ? quotedName(attribute.value) : quotedPath(attribute.value);
+    const known = column();
+    const name = known ? quotedName(known.value) : quotedPath(attribute.value.trim());
     const parts = { name, operator: operator.value, type: type.value };
     const added = comparison({ ...parts, value: value.value, upper: upper.value });
     condition.value = earlier ? `${earlier} and ${added}` : added;

@@ -7,5 +7,6 @@ mod habits;
 mod import_export;
 mod import_settles_with_all_replicas;
 mod lost_connections;
+mod names;
 mod settings;
 mod sql;
