@@ -20,8 +20,8 @@ use super::jobs::Job;
 use super::permissions::needs;
 use super::playground::zones::Zone;
 use super::playground::{Order, Playground, ShopOrder};
-use super::reply;
 use super::visit::{Problem, Visit};
+use super::{reply, shown};
 
 pub(super) async fn run(visit: &Visit) -> Result<Reply, Problem> {
     let form = visit.form().await?;
@@ -36,13 +36,14 @@ pub(super) async fn run(visit: &Visit) -> Result<Reply, Problem> {
     let is_administrative = needs.iter().any(|need| need.action.role == Role::Admin);
     let action = if is_administrative { line.to_string() } else { line.without_arguments().to_string() };
     let _ = visit.authorize(&action, &needs)?;
-    visit.check_binding(&form).await?;
+    let session = shown::session_for(visit, &form).await?;
+    shown::check(&session, &form, &command).await?;
     let revocation = visit.revocation(&action, needs);
     let (job, state) = (add_job(visit, line)?, Rc::clone(&visit.state));
     for note in typed_line(&form).into_iter().flat_map(doubts::about_line) {
         job.report.say(&note);
     }
-    let running = job.run(visit.session(), revocation, async move |session| {
+    let running = job.run(session, revocation, async move |session| {
         let mut answer = commands::run::run(session, &command, Format { json, ..Format::default() }).await?;
         if json {
             answer.blocks = vec![Block::Preformatted(answer.output.clone())];

@@ -15,6 +15,7 @@
 //! | `gate`, `ticket`, `permissions` | who may come in; the cookie; the role of each command |
 //! | `state`, `visit` | what all requests share; one request |
 //! | `fields`, `command_line` | the fields of a form, and the command that they spell |
+//! | `repeats`, `shown` | a form acts once, and only on what its page has shown |
 //! | `actions`, `transfers`, `jobs` | run commands, imports and exports in the background |
 //! | `job_requests` | follows a job through any node |
 //! | `items` | pages of items, and saving without overwriting another client's change |
@@ -41,8 +42,10 @@ mod pages;
 mod permissions;
 pub mod playground;
 mod recent;
+mod repeats;
 mod reply;
 mod routes;
+mod shown;
 pub mod simulator;
 mod state;
 mod survey;

@@ -136,7 +136,7 @@ fn own_needs(command: &Command) -> Result<Vec<Need<'_>>, NotOffered> {
             | ClusterCommand::DeclareLost { .. }
             | ClusterCommand::Weight { .. }
             | ClusterCommand::Rebalance
-            | ClusterCommand::Commit
+            | ClusterCommand::Commit { .. }
             | ClusterCommand::Abort
             | ClusterCommand::Recover(_),
         ) => MANAGE_CLUSTER,

@@ -162,6 +162,9 @@ async fn admitted<T>(visit: &Visit, needs: &Needs, handler: Handler<T>) -> Resul
     }
     let action = format!("{} /console/{}", visit.request.method, visit.request.path);
     let _ = visit.authorize(&action, &needs.on(visit.query.get("table")))?;
+    if visit.request.method == Method::POST {
+        visit.state.submissions.admit(&visit.request)?;
+    }
     let reads_items = matches!(needs, Needs::Table(_) | Needs::Streams) || visit.request.path == "run";
     let _permit = visit.reserve_memory(reads_items).await?;
     handler(visit).await

@@ -23,6 +23,7 @@ use tokio::sync::watch;
 use super::jobs::Jobs;
 use super::playground::Playground;
 use super::recent::Recent;
+use super::repeats::Submissions;
 use super::simulator::Simulator;
 use super::survey::Survey;
 
@@ -57,6 +58,7 @@ pub struct ConsoleParts {
 pub(crate) struct State {
     pub(crate) parts: ConsoleParts,
     pub(crate) jobs: Jobs,
+    pub(crate) submissions: Submissions,
     pub(crate) simulator: Simulator,
     pub(crate) survey: Recent<Survey>,
     pub(crate) status: Recent<StatusView>,
@@ -67,9 +69,9 @@ pub(crate) struct State {
 
 impl State {
     pub(crate) fn new(parts: ConsoleParts, clock: Arc<OnceLock<Clock>>) -> Self {
-        let (jobs, survey, status, backups, link) = Default::default();
+        let (jobs, submissions, survey, status, backups, link) = Default::default();
         let simulator = Simulator::new(&parts.config.console, &parts.metrics);
-        Self { parts, jobs, simulator, survey, status, backups, clock, link }
+        Self { parts, jobs, submissions, simulator, survey, status, backups, clock, link }
     }
 
     pub(crate) fn now_ms(&self) -> u64 {

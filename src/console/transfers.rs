@@ -21,6 +21,7 @@ use tokio::sync::mpsc::Sender;
 use super::actions::{add_job, reply_about};
 use super::command_line::CommandLine;
 use super::html::outcome::Detail;
+use super::shown;
 use super::visit::{Problem, Visit};
 
 /// Larger files need `slipring-admin import`, which takes no memory or disk space from a node.
@@ -42,11 +43,11 @@ pub(super) async fn import(visit: &Visit) -> Result<Reply, Problem> {
         _ => return Err(not_this_table()),
     };
     let upload = Upload { file: receive(visit).await?, records_max: RECORDS_MAX };
-    visit.check_binding(&visit.query).await?;
+    let session = shown::session_for(visit, &visit.query).await?;
     let job = add_job(visit, line)?;
     let revocation = visit.revocation(&"import", vec![Action::PUT_ITEM.on_table(visit.table())]);
     let importing = async move |session: &Session| load(session, &arguments, Some(upload), Format::default()).await;
-    job.run(visit.session(), revocation, importing).await;
+    job.run(session, revocation, importing).await;
     Ok(reply_about(visit, &job, Detail::Sentences))
 }
 

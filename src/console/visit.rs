@@ -17,7 +17,6 @@ use slipring_admin::failure::Failure;
 use slipring_admin::usage::UsageError;
 use slipring_config::{AccessKeyPair, Rights};
 use slipring_http::relay::{Chunks, Request};
-use slipring_item::TableBinding;
 use slipring_item::footprint::{Footprint, NODE_BYTES};
 use slipring_memory::{Permit, Tenant};
 use thiserror::Error;
@@ -26,6 +25,7 @@ use super::code::Endpoint;
 use super::command_line::CommandLine;
 use super::fields::Fields;
 use super::permissions::{DESCRIBE_CLUSTER, MANAGE_CLUSTER, NotOffered, needs};
+use super::repeats::Repeat;
 use super::state::State;
 use super::survey::Survey;
 use super::ticket::Tickets;
@@ -55,6 +55,8 @@ pub(crate) enum Problem {
     TableReplaced,
     #[error(transparent)]
     NotOffered(#[from] NotOffered),
+    #[error(transparent)]
+    Repeat(#[from] Repeat),
     #[error(transparent)]
     Command(#[from] Failure),
     #[error("the request was not received: {0}")]
@@ -205,16 +207,14 @@ impl Visit {
 
     /// Runs a quick command, if the visitor may.
     pub(crate) async fn run(&self, line: &CommandLine) -> Result<Answer, Problem> {
-        let command = line.command()?;
-        let _ = self.authorize(line, &needs(&command)?)?;
-        Ok(Box::pin(run(&self.session(), &command, Format::default())).await?)
+        self.run_in(&self.session(), line).await
     }
 
-    /// Refuses a form that was opened for a table which has been dropped since.
-    pub(crate) async fn check_binding(&self, form: &Fields) -> Result<(), Problem> {
-        let Some(binding) = form.get("binding") else { return Ok(()) };
-        let exists = self.session().tables().await?.iter().any(|table| TableBinding::of(table).to_string() == binding);
-        if exists { Ok(()) } else { Err(Problem::TableReplaced) }
+    /// Like [`run`](Self::run), in a session that the caller looks at afterwards.
+    pub(crate) async fn run_in(&self, session: &Session, line: &CommandLine) -> Result<Answer, Problem> {
+        let command = line.command()?;
+        let _ = self.authorize(line, &needs(&command)?)?;
+        Ok(Box::pin(run(session, &command, Format::default())).await?)
     }
 
     /// Returns what the members have reported, about `max_age` ago at most.

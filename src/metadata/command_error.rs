@@ -54,7 +54,7 @@ pub enum CommandError {
     #[error("nothing is staged: stage a join, leave or replace first")]
     NothingStaged,
     /// The staged changes or the ring have changed since the plan was made. Plan again.
-    #[error("the plan is out of date, because the ring or the staged changes were modified: run `cluster plan` again")]
+    #[error("nothing was committed, because another plan is staged by now: see `cluster plan`")]
     PlanIsOld,
     /// The partitions of the last commit are still moving. Wait until they have settled.
     #[error(

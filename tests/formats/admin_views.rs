@@ -615,7 +615,7 @@ fn plans_and_tasks() {
     64 partitions get another owner (the least possible is 60), 192 copies are fetched (least 180): about 3.0 MiB, 1 min 35 s at the present pace
     each partition has at least 3 replicas meanwhile; balance afterwards 0.988
     "#);
-    insta::assert_snapshot!(json(&plan), @r#"{"staged":["d at 10.0.0.4:7400 joins","a leaves"],"partitions_moved":64,"partitions_moved_least":60,"copies_moved":192,"copies_moved_least":180,"bytes_moved":3145728,"seconds":95,"fewest_replicas":3,"balance":0.988,"nodes":[{"node":"a","partitions_before":86,"partitions_after":0,"copies_before":256,"copies_after":0,"fetches":0},{"node":"d","partitions_before":0,"partitions_after":86,"copies_before":0,"copies_after":256,"fetches":256}]}"#);
+    insta::assert_snapshot!(json(&plan), @r#"{"number":7,"staged":["d at 10.0.0.4:7400 joins","a leaves"],"partitions_moved":64,"partitions_moved_least":60,"copies_moved":192,"copies_moved_least":180,"bytes_moved":3145728,"seconds":95,"fewest_replicas":3,"balance":0.988,"nodes":[{"node":"a","partitions_before":86,"partitions_after":0,"copies_before":256,"copies_after":0,"fetches":0},{"node":"d","partitions_before":0,"partitions_after":86,"copies_before":0,"copies_after":256,"fetches":256}]}"#);
     let task = |state, eta_s, told: Option<MoveTended>| TaskRow {
         began: 2,
         owner: node("d"),

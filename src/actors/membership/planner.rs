@@ -231,10 +231,11 @@ impl Handler<CommitPlan> for Planner {
     fn handle(&mut self, CommitPlan { planned_at }: CommitPlan, _: &mut Self::Context) -> Self::Result {
         let (plan, log) = (self.plan(), self.parts.log.clone());
         Box::pin(async move {
-            let (_, mut change) = plan?;
-            if let RingChange::Commit { planned_at: planned, .. } = &mut change {
-                // The log refuses it if something else has been staged since the operator looked.
-                *planned = planned_at;
+            let (_, change) = plan?;
+            // A node that is behind would give the partitions to the owners of an earlier plan. The
+            // log refuses the commit if this node's own plan is outdated.
+            if !matches!(change, RingChange::Commit { planned_at: own, .. } if own == planned_at) {
+                return Err(CommandError::PlanIsOld.into());
             }
             log.send(ChangeRing { change }).await.unwrap_or(Err(ChangeError::Unknown))
         })

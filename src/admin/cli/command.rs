@@ -319,7 +319,12 @@ pub enum ClusterCommand {
     /// Show what a commit would move
     Plan,
     /// Apply the staged changes
-    Commit,
+    Commit {
+        /// Apply them only if they are still this plan [default: the last plan that the session has
+        /// shown]
+        #[arg(long, value_name = "NUMBER")]
+        plan: Option<u64>,
+    },
     /// Discard the staged changes
     Abort,
     /// Recover after a majority of the voters have lost their disks

@@ -149,7 +149,7 @@ Examples:
   cluster replace node-3 --with 10.0.0.5:7400
   cluster rebalance
   cluster plan
-  cluster commit";
+  cluster commit --plan 12";
 
 /// What follows the help of `cluster home`.
 pub(crate) const HOME_HELP: &str = "\

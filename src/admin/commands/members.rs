@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use slipring_client::CallError;
 use slipring_dynamo::node_id::NodeId;
 use slipring_messages::admin::{DescribeNodes, DescribeStatus, NodeRow};
 use slipring_messages::balancing::{Rebalance, Verdict};
 use slipring_messages::health::DescribePlannedSurvival;
-use slipring_messages::metadata::RecoverMetadata;
-use slipring_messages::ring::{ChangeRing, CommitPlan, DescribePlan, StageNode};
-use slipring_metadata::{RingChange, StagedChange};
+use slipring_messages::metadata::{ChangeError, RecoverMetadata};
+use slipring_messages::ring::{ChangeRing, CommitPlan, DescribePlan, PlanDescription, StageNode};
+use slipring_metadata::{CommandError, RingChange, StagedChange};
 
 use super::home;
 use crate::answer::{Answer, Format};
@@ -36,7 +37,7 @@ pub(crate) async fn run(session: &Session, command: &ClusterCommand, format: For
         ClusterCommand::Home(arguments) => home::run(session, arguments, format).await,
         ClusterCommand::Rebalance => rebalance(session, format).await,
         ClusterCommand::Plan => plan(session, format).await,
-        ClusterCommand::Commit => commit(session, format).await,
+        ClusterCommand::Commit { plan } => commit(session, *plan, format).await,
         ClusterCommand::Recover(arguments) => recover(session, arguments, format).await,
         ClusterCommand::Abort => {
             session.link.change(&ChangeRing { change: RingChange::Abort }).await?;
@@ -66,10 +67,21 @@ async fn stage(session: &Session, change: StagedChange, format: Format) -> Resul
 
 async fn plan(session: &Session, format: Format) -> Result<Answer, Failure> {
     let plan = session.link.send(&DescribePlan).await?;
+    let number = plan.planned_at;
+    let answer = show(session, plan, format).await?;
+    Ok(offer(session, number, answer))
+}
+
+async fn show(session: &Session, plan: PlanDescription, format: Format) -> Result<Answer, Failure> {
     let loss = warnings_of_loss(session, &plan.staged).await?;
     let survives = Some(session.link.ask(&DescribePlannedSurvival).await?.into());
-    let answer = loss.into_iter().fold(Answer::of(&PlanView { survives, ..plan.into() }, format), Answer::note);
-    Ok(answer.note("nothing moves yet: `cluster commit` does this, `cluster abort` forgets it"))
+    Ok(loss.into_iter().fold(Answer::of(&PlanView { survives, ..plan.into() }, format), Answer::note))
+}
+
+/// Says how to commit the plan that `answer` shows, and makes it the one that this session commits.
+fn offer(session: &Session, number: u64, answer: Answer) -> Answer {
+    session.remember_plan(number);
+    answer.note(format!("nothing moves yet: `cluster commit --plan {number}` does this, `cluster abort` forgets it"))
 }
 
 /// Warns of the acknowledged writes that may be lost with the dead nodes of a plan.
@@ -99,7 +111,8 @@ async fn declare_lost(session: &Session, names: &[String], confirm: bool, format
     // The zones tell nothing during a move, because its old ring may have fewer.
     let loss = loss(session, nodes.iter().map(NodeId::to_string).collect(), &[]).await?;
     if !confirm {
-        let note = format!("nothing has changed yet: `cluster declare-lost {} --confirm` does this", names.join(","));
+        let note =
+            format!("nothing has changed yet: `cluster declare-lost {} --confirm` does this", loss.nodes.join(","));
         return Ok(Answer::of(&loss, format).note(note));
     }
     session.link.change(&ChangeRing { change: RingChange::DeclareLost { nodes } }).await?;
@@ -114,25 +127,37 @@ async fn rebalance(session: &Session, format: Format) -> Result<Answer, Failure>
         return Ok(Answer::of(&RebalanceView::new(told, None), format));
     }
     let plan = session.link.send(&DescribePlan).await?;
-    let answer = Answer::of(&RebalanceView::new(told, Some(plan)), format);
-    Ok(answer.note("nothing moves yet: `cluster commit` does this, `cluster abort` forgets it"))
+    let number = plan.planned_at;
+    Ok(offer(session, number, Answer::of(&RebalanceView::new(told, Some(plan)), format)))
 }
 
-/// Commits the current plan, and shows it.
-async fn commit(session: &Session, format: Format) -> Result<Answer, Failure> {
+/// Commits the plan that is `named`, or else the one that the session has shown. A script that has
+/// neither commits what is staged.
+async fn commit(session: &Session, named: Option<u64>, format: Format) -> Result<Answer, Failure> {
     let plan = session.link.send(&DescribePlan).await?;
-    let loss = warnings_of_loss(session, &plan.staged).await?;
-    let survives = Some(session.link.ask(&DescribePlannedSurvival).await?.into());
-    session.link.change(&CommitPlan { planned_at: plan.planned_at }).await?;
-    let answer = loss.into_iter().fold(Answer::of(&PlanView { survives, ..plan.into() }, format), Answer::note);
+    let planned_at = plan.planned_at;
+    match named.or(session.shown_plan()) {
+        Some(number) if number != planned_at => {
+            return Err(CallError::Refused(ChangeError::Refused(CommandError::PlanIsOld)).into());
+        }
+        None if session.interactive => {
+            let text = "nothing was committed, because this session has shown no plan: run `cluster plan` first";
+            return Err(UsageError::Arguments { text: text.to_owned() }.into());
+        }
+        _ => {}
+    }
+    let answer = show(session, plan, format).await?;
+    // The metadata log compares the number again, when it applies the commit.
+    session.link.change(&CommitPlan { planned_at }).await?;
     Ok(answer.note("partitions begin to move: `watch 2 tasks` shows how far they are"))
 }
 
 async fn recover(session: &Session, arguments: &RecoverArguments, format: Format) -> Result<Answer, Failure> {
     let lost = arguments.lost.iter().map(|name| node(name)).collect::<Result<Vec<_>, _>>()?;
+    let names: Vec<String> = lost.iter().map(NodeId::to_string).collect();
     let confirm = arguments.confirm.as_deref().map(node).transpose()?;
     let told = session.link.change(&RecoverMetadata { lost, confirm }).await?;
-    let note = match (told.is_done, arguments.lost.join(",").as_str()) {
+    let note = match (told.is_done, names.join(",").as_str()) {
         (true, _) => {
             "members and tables can be changed again; `cluster replace` gives the partitions of lost nodes to new ones, and `cluster remove` to the survivors"
                 .to_owned()
@@ -146,5 +171,6 @@ async fn recover(session: &Session, arguments: &RecoverArguments, format: Format
 }
 
 fn node(name: &str) -> Result<NodeId, UsageError> {
-    Ok(NodeId::new(name)?)
+    // A list of nodes may have a space after each comma.
+    Ok(NodeId::new(name.trim())?)
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use slipring_client::{CallError, ConnectError};
 use slipring_config::Rights;
 use slipring_dynamo::versions::context::Context;
-use slipring_item::{TableSchema, VectorIndexes};
+use slipring_item::{TableBinding, TableSchema, VectorIndexes};
 use slipring_messages::TraceId;
 use slipring_messages::admin::{NodeRow, ReadMetrics, TLS_WARNING};
 use slipring_messages::client::{DescribeTables, GetError};
@@ -39,11 +39,14 @@ pub struct Session {
     pub report: Option<Report>,
     /// The session sees only the tables that these rights cover.
     pub rights: Rights,
+    /// The session does not see a later table of this name.
+    pub bound_to: Option<TableBinding>,
     pub item_room: ItemRoom,
     tables: TableNames,
     /// The definition that the running command has fetched.
     assumed: Mutex<Option<TableSchema>>,
     seen: Mutex<Option<Context>>,
+    shown_plan: Mutex<Option<u64>>,
 }
 
 /// The most recently listed tables, shared with tab completion.
@@ -77,10 +80,12 @@ impl Session {
             interactive: false,
             report: None,
             rights: Rights::default(),
+            bound_to: None,
             item_room: ItemRoom::of(usize::MAX),
             tables: TableNames::default(),
             assumed: Mutex::default(),
             seen: Mutex::default(),
+            shown_plan: Mutex::default(),
         }
     }
 
@@ -102,6 +107,16 @@ impl Session {
     /// Returns the context that the last command received.
     pub fn last_seen(&self) -> Option<Context> {
         self.seen.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Stores the number of a plan that a command shows.
+    pub(crate) fn remember_plan(&self, number: u64) {
+        *self.shown_plan.lock().unwrap_or_else(PoisonError::into_inner) = Some(number);
+    }
+
+    /// Returns the number of the last plan that a command has shown.
+    pub fn shown_plan(&self) -> Option<u64> {
+        *self.shown_plan.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Fetches a table's current schema. It is not cached, because another client may have altered
@@ -176,6 +191,9 @@ impl Session {
     pub async fn tables(&self) -> Result<Vec<TableSchema>, Failure> {
         let mut tables = self.link.ask(&DescribeTables).await?;
         tables.retain(|table| self.rights.covers(table.name.as_str()));
+        if let Some(bound) = &self.bound_to {
+            tables.retain(|table| table.name != bound.name || table.id == bound.id);
+        }
         self.tables.schemas().clone_from(&tables);
         Ok(tables)
     }

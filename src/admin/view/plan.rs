@@ -13,6 +13,8 @@ use crate::blocks::{Block, Cell, Grid};
 /// What a commit would do.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct PlanView {
+    /// The value of `cluster commit --plan`. Each staged change gives the plan another number.
+    pub number: u64,
     /// The changes that are staged, one sentence each.
     pub staged: Vec<String>,
     /// Partitions that get another owner.
@@ -33,7 +35,7 @@ pub struct PlanView {
     pub balance: f64,
     /// What each node has before and after.
     pub nodes: Vec<PlannedNodeView>,
-    /// Omitted for a node of an earlier version.
+    /// Omitted for a rebalancing, which keeps the members.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub survives: Option<PlannedSurvivalView>,
 }
@@ -107,6 +109,7 @@ impl From<PlanDescription> for PlanView {
             fetches: planned.fetches,
         });
         Self {
+            number: plan.planned_at,
             staged: plan.staged.iter().map(sentence).collect(),
             partitions_moved: plan.owners[0],
             partitions_moved_least: plan.owners[1],

@@ -34,7 +34,7 @@ export async function load(address) {
 
 /**
  * Makes `present` look like `wanted` with few changes, so that focus, selection and scroll
- * positions stay.
+ * positions stay. An element of the class `pinned` stays as it is.
  * @param {Node} present
  * @param {Node} wanted
  */
@@ -44,7 +44,7 @@ export function morph(present, wanted) {
     present.nodeValue = wanted.nodeValue;
     return;
   }
-  if (present.matches("dialog[open], .own, form[aria-busy]")) return;
+  if (present.matches("dialog[open], .own, .pinned, form[aria-busy]")) return;
   for (const name of present.getAttributeNames()) {
     if (!wanted.hasAttribute(name) && name !== "open") present.removeAttribute(name);
   }

@@ -3,6 +3,7 @@
 import { one, parse } from "./dom.js";
 import { fill } from "./fragments.js";
 import { refresh } from "./live.js";
+import { ignoreRepeatedInput, newKey, unlessRepeated } from "./repeats.js";
 import { carryOver, follow, ownOutcome, toast } from "./toasts.js";
 
 /** A form is checked once its visitor has stopped typing for this long. */
@@ -22,6 +23,14 @@ export function fieldsOf(form, submitter) {
 }
 
 /**
+ * @param {HTMLFormElement} form
+ * @param {HTMLElement | null} submitter
+ */
+function addressOf(form, submitter) {
+  return submitter?.getAttribute("formaction") ?? form.getAttribute("action") ?? "";
+}
+
+/**
  * Parses the reply to a form. A refusal that is not the console's own comes from a proxy.
  * @param {number} status
  * @param {string} text
@@ -37,9 +46,10 @@ function replyOf(status, text) {
 /**
  * @param {string} address
  * @param {URLSearchParams} body
+ * @param {HeadersInit} [headers]
  */
-async function post(address, body) {
-  const response = await fetch(address, { method: "POST", body });
+async function post(address, body, headers) {
+  const response = await fetch(address, { method: "POST", body, headers });
   return replyOf(response.status, await response.text());
 }
 
@@ -60,6 +70,7 @@ function upload(address, file, result) {
     request.onload = () => resolve(replyOf(request.status, request.responseText));
     request.onerror = reject;
     request.open("POST", address);
+    request.setRequestHeader("Idempotency-Key", newKey());
     request.send(file);
   });
 }
@@ -80,7 +91,7 @@ async function check(form) {
  * @returns {Promise<HTMLElement | null>} the outcome, if the reply is one
  */
 async function send(form, submitter) {
-  const address = submitter?.getAttribute("formaction") ?? form.getAttribute("action") ?? "";
+  const address = addressOf(form, submitter);
   const fields = fieldsOf(form, submitter);
   const input = /** @type {HTMLInputElement | null} */ (form.querySelector("input[type=file]"));
   const file = input?.files?.[0];
@@ -93,7 +104,7 @@ async function send(form, submitter) {
   }
   const reply = file
     ? await upload(`${address}&${fields}`, file, one(form, ".result", Element))
-    : await post(address, fields);
+    : await post(address, fields, { "Idempotency-Key": newKey() });
   const swapped = reply.querySelector(".swap");
   if (!swapped) return one(reply, ".outcome", HTMLElement);
   document.getElementById(swapped.id)?.replaceWith(swapped);
@@ -102,15 +113,16 @@ async function send(form, submitter) {
 }
 
 /**
+ * Shows an outcome, and follows it until its job has ended.
  * @param {HTMLFormElement} form
  * @param {HTMLElement} outcome
  */
-function conclude(form, outcome) {
+async function conclude(form, outcome) {
   const result = form.querySelector(".result");
   if (result && (outcome.matches(".failed") || form.matches(".inline"))) {
     result.replaceChildren(outcome);
     outcome.scrollIntoView({ block: "nearest" });
-    return void follow(outcome);
+    return follow(outcome);
   }
   form.closest("dialog")?.close();
   const next = outcome.dataset.then ?? (outcome.matches(".failed") ? undefined : form.dataset.then);
@@ -124,22 +136,37 @@ function conclude(form, outcome) {
     Object.assign(document.createElement("a"), { href: outcome.dataset.download, download: "" }).click();
   }
   if (!outcome.matches(".failed")) form.reset();
-  toast(outcome);
+  // The visitor expects changes now, and looks at the page anew.
+  document.querySelectorAll(".pinned").forEach((pinned) => pinned.classList.remove("pinned"));
   void refresh();
+  await toast(outcome);
+}
+
+/**
+ * Sends a form and shows its outcome. A form of the class `once` cannot be sent after a success.
+ * @param {HTMLFormElement} form
+ * @param {HTMLElement | null} submitter
+ * @returns {Promise<boolean>} whether it has succeeded
+ */
+async function act(form, submitter) {
+  form.ariaBusy = "true";
+  const unknown = "The node has not answered, so this may or may not have been done. Check before you repeat it.";
+  const outcome = await send(form, submitter).catch(() => ownOutcome("failed", "No answer", unknown));
+  form.ariaBusy = null;
+  form.querySelector(".result")?.replaceChildren();
+  if (!outcome) return false;
+  if (form.matches(".once") && !outcome.matches(".failed")) one(form, "button", HTMLButtonElement).disabled = true;
+  await conclude(form, outcome);
+  return !outcome.matches(".failed");
 }
 
 /** @param {SubmitEvent} event */
 async function submit(event) {
-  const form = event.target;
+  const { target: form, submitter } = event;
   if (!(form instanceof HTMLFormElement) || form.method !== "post") return;
   event.preventDefault();
   if (form.ariaBusy) return;
-  form.ariaBusy = "true";
-  const unknown = "The node has not answered, so this may or may not have been done. Check before you repeat it.";
-  const outcome = await send(form, event.submitter).catch(() => ownOutcome("failed", "No answer", unknown));
-  form.ariaBusy = null;
-  form.querySelector(".result")?.replaceChildren();
-  if (outcome) conclude(form, outcome);
+  await unlessRepeated(`${addressOf(form, submitter)} ${fieldsOf(form, submitter)}`, () => act(form, submitter));
 }
 
 /** @param {HTMLButtonElement} opener */
@@ -163,6 +190,7 @@ async function open(opener) {
 }
 
 export function startForms() {
+  ignoreRepeatedInput();
   document.addEventListener("submit", submit);
   document.addEventListener("click", ({ target }) => {
     if (!(target instanceof HTMLButtonElement)) return;

@@ -7,7 +7,7 @@ use xxhash_rust::xxh3::xxh3_64;
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
 /// The name, the type and the content of each file.
-const FILES: [(&str, &str, &str); 15] = [
+const FILES: [(&str, &str, &str); 16] = [
     ("console.css", "text/css; charset=utf-8", include_str!("console.css")),
     ("simulator.css", "text/css; charset=utf-8", include_str!("simulator.css")),
     ("icon.svg", "image/svg+xml", include_str!("icon.svg")),
@@ -16,6 +16,7 @@ const FILES: [(&str, &str, &str); 15] = [
     ("live.js", SCRIPT, include_str!("live.js")),
     ("charts.js", SCRIPT, include_str!("charts.js")),
     ("forms.js", SCRIPT, include_str!("forms.js")),
+    ("repeats.js", SCRIPT, include_str!("repeats.js")),
     ("toasts.js", SCRIPT, include_str!("toasts.js")),
     ("fragments.js", SCRIPT, include_str!("fragments.js")),
     ("programs.js", SCRIPT, include_str!("programs.js")),

@@ -38,8 +38,11 @@ export async function follow(outcome) {
   await refresh();
 }
 
-/** @param {HTMLElement} outcome */
-export function toast(outcome) {
+/**
+ * Shows an outcome, and follows it until its job has ended.
+ * @param {HTMLElement} outcome
+ */
+export async function toast(outcome) {
   const toasts = one(document, "#toasts", HTMLElement);
   const frame = one(parse('<div class="toast"><button aria-label="Close">×</button></div>'), "div", HTMLElement);
   one(frame, "button", HTMLElement).addEventListener("click", () => frame.remove());
@@ -49,7 +52,7 @@ export function toast(outcome) {
   if (outcome.matches(".done") && !outcome.querySelector("pre, .note code")) {
     setTimeout(() => frame.matches(":hover, :focus-within") || frame.remove(), SHOWN_MS);
   }
-  void follow(outcome);
+  await follow(outcome);
 }
 
 /**

@@ -8,13 +8,28 @@ use crate::console::command_line::CommandLine;
 
 /// A button that runs a command at once.
 pub(crate) fn button(label: &str, command: &str, arguments: &[&str]) -> Markup {
+    button_with(label, command, arguments, &html! {})
+}
+
+/// Like [`button`], for a command that must not reach a later table of the same name.
+pub(crate) fn table_button(table: &TableSchema, label: &str, command: &str, arguments: &[&str]) -> Markup {
+    button_with(label, command, arguments, &binding(table))
+}
+
+fn button_with(label: &str, command: &str, arguments: &[&str], fields: &Markup) -> Markup {
     html! {
         form action="run" method="post" {
             (hidden("command", command))
             @for argument in arguments { (hidden("argument", argument)) }
+            (fields)
             button title=(CommandLine::new(command, arguments, &[])) { (label) }
         }
     }
+}
+
+/// Keeps a form from reaching a later table of the same name.
+pub(crate) fn binding(table: &TableSchema) -> Markup {
+    hidden("binding", &TableBinding::of(table).to_string())
 }
 
 /// A button that gives an order to the playground. For an order about a zone, `node` is its name.
@@ -167,7 +182,7 @@ impl<'a> Dialog<'a> {
                 form action=(self.action) method="post" "data-check"="preview" "data-then"=[self.then] {
                     h2 { (self.title) }
                     (hidden("command", self.command))
-                    @if let Some(table) = self.table { (hidden("binding", &TableBinding::of(table).to_string())) }
+                    @if let Some(table) = self.table { (binding(table)) }
                     (fields)
                     div.check {}
                     div.result role="alert" {}

@@ -63,10 +63,11 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
             .run_with(visit, Rows { link: None, actions: Some(&of_backup) }),
         archives.run_with(visit, Rows { link: None, actions: is_admin.then_some(&of_archive) }),
     );
-    let now = utc(visit.state.now_ms() / 1000 * 1000).replace(".000", "");
+    let now_ms = visit.state.now_ms();
+    let now = utc(now_ms / 1000 * 1000).replace(".000", "");
     let content = html! {
         (backups) (archives) (schedule)
-        @if is_admin { (backup_dialogs(&tables, &now)) (archive_dialogs(&tables, &now)) }
+        @if is_admin { (backup_dialogs(&tables, &now, now_ms)) (archive_dialogs(&tables, &now)) }
     };
     Ok(Page::live("Backups", content).every(REFRESH_S))
 }
@@ -94,7 +95,7 @@ fn schedule(visit: &Visit, survey: Option<&Survey>) -> Markup {
         .around(&html! { (blocks(&[Block::fields(0, rows)], Rows::default())) p.note { (sentence(how)) } })
 }
 
-fn backup_dialogs(tables: &[TableSchema], now: &str) -> Markup {
+fn backup_dialogs(tables: &[TableSchema], now: &str, listed_ms: u64) -> Markup {
     let names = tables.iter().map(|table| (table.name.as_str(), table.name.as_str()));
     let choices: Vec<(&str, &str)> = [("", "All tables")].into_iter().chain(names).collect();
     let name = format!("manual-{}", now.trim_end_matches('Z').replace('T', "-").replace(':', ""));
@@ -114,6 +115,7 @@ fn backup_dialogs(tables: &[TableSchema], now: &str) -> Markup {
         }))
         (Dialog::new("delete", "Delete a backup", "backup delete").dangerous().around("Delete", &html! {
             (subject("Backup")) (field("Type its name to confirm", "--confirm").required())
+            (hidden("listed-at", &listed_ms.to_string()))
         }))
     }
 }

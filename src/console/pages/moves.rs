@@ -7,8 +7,9 @@ use slipring_client::CallError;
 use slipring_messages::metadata::ChangeError;
 use slipring_metadata::CommandError;
 
+use crate::console::command_line::CommandLine;
 use crate::console::html::blocks::{Rows, blocks};
-use crate::console::html::forms::{Dialog, button, opener, subject};
+use crate::console::html::forms::{Dialog, button, hidden, opener, subject};
 use crate::console::html::panel::Panel;
 use crate::console::html::parts::{error, sentence};
 use crate::console::visit::{Problem, Visit};
@@ -25,9 +26,10 @@ pub(super) async fn panels(visit: &Visit) -> Markup {
 
 async fn plan(visit: &Visit) -> Markup {
     let (panel, is_admin) = (Panel::of("Plan", "cluster plan"), visit.manages_cluster());
-    let (commit, discard) = (button("Commit", "cluster commit", &[]), button("Discard", "cluster abort", &[]));
-    match visit.run(&"cluster plan".into()).await {
-        Ok(answer) => panel.tools(is_admin, html! { div.urgent { (commit) } (discard) }).around(&html! {
+    let discard = button("Discard", "cluster abort", &[]);
+    let session = visit.session();
+    match visit.run_in(&session, &"cluster plan".into()).await {
+        Ok(answer) => panel.tools(is_admin, html! { (commit(session.shown_plan())) (discard) }).around(&html! {
             (blocks(&answer.blocks, Rows::default()))
             @for note in &answer.notes { p.note { (sentence(note)) } }
         }),
@@ -44,6 +46,20 @@ async fn plan(visit: &Visit) -> Markup {
             other => panel.tools(is_admin, discard).around(&error(&other)),
         },
         Err(problem) => panel.around(&error(&problem)),
+    }
+}
+
+/// The button is pinned, so that it does not confirm a plan which another operator has changed
+/// while this one was reading.
+fn commit(plan: Option<u64>) -> Markup {
+    let plan = plan.map(|number| number.to_string()).unwrap_or_default();
+    html! {
+        div.urgent.pinned #commit {
+            form action="run" method="post" {
+                (hidden("command", "cluster commit")) (hidden("--plan", &plan))
+                button title=(CommandLine::new("cluster commit", &[], &[("--plan", &plan)])) { "Commit" }
+            }
+        }
     }
 }
 

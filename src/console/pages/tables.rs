@@ -11,7 +11,7 @@ use crate::console::command_line::CommandLine;
 use crate::console::fields::address;
 use crate::console::html::blocks::Rows;
 use crate::console::html::forms::{
-    Dialog, button, dangerous_opener, field, hidden, key_attribute, opener, select, subject,
+    Dialog, dangerous_opener, field, hidden, key_attribute, opener, select, subject, table_button,
 };
 use crate::console::html::layout::Page;
 use crate::console::html::panel::Panel;
@@ -72,17 +72,17 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
             (opener("Change replication", "alter", name))
             @if table.mode() == Mode::Lww { (opener("Convert to leader", "convert", name)) }
             @if table.settings.deletion_protected {
-                (button("Allow dropping", "alter --no-deletion-protection", &[name]))
+                (table_button(&table, "Allow dropping", "alter --no-deletion-protection", &[name]))
             } @else if table != TableSchema::kv() {
-                (button("Protect", "alter --deletion-protection", &[name]))
+                (table_button(&table, "Protect", "alter --deletion-protection", &[name]))
                 (dangerous_opener("Drop", "drop", name)) }
         }
     };
     let index_actions = |_: &str, row: &[Cell]| {
         let index = &row[1].text;
         html! {
-            (button("Verify", "index verify", &[name, index]))
-            (button("Repair", "index repair", &[name, index]))
+            (table_button(&table, "Verify", "index verify", &[name, index]))
+            (table_button(&table, "Repair", "index repair", &[name, index]))
             (dangerous_opener("Drop", "drop-index", index))
         }
     };
@@ -127,7 +127,7 @@ fn expiry(table: &TableSchema, is_admin: bool) -> Markup {
     };
     let tools = html! {
         (opener("Set the attribute", "expiry", name))
-        @if attribute.is_some() { (button("Turn off", "alter --no-ttl-attribute", &[name])) }
+        @if attribute.is_some() { (table_button(table, "Turn off", "alter --no-ttl-attribute", &[name])) }
     };
     Panel::new("Expiry")
         .tools(is_admin && table.mode() != Mode::Siblings, tools)

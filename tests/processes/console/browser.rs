@@ -65,6 +65,12 @@ mod needs_chromium {
 
     #[test]
     #[ignore = "needs Chromium, Node.js 26 and packages from npm"]
+    fn no_form_acts_twice_or_on_something_unseen() {
+        in_a_playground("mistakes.test.js");
+    }
+
+    #[test]
+    #[ignore = "needs Chromium, Node.js 26 and packages from npm"]
     fn simulator() {
         in_a_playground("simulator.test.js");
     }

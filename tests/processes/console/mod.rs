@@ -2,6 +2,7 @@
 
 mod browser;
 mod commands;
+mod confirmations;
 mod guards;
 pub mod roles;
 mod simulator;

@@ -107,6 +107,7 @@ fn arguments(command: &str) -> &'static str {
         "backup show" | "backup verify" | "cluster leave" | "cluster remove" | "cluster declare-lost" => "any",
         "backup delete" => "any --confirm any",
         "task show" | "task cancel" | "task retry" => "move-1",
+        "cluster commit" => "--plan 1",
         "cluster join" => "no-port",
         "cluster replace" => "any --with no-port",
         "cluster weight" => "any 2",

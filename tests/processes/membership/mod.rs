@@ -6,5 +6,6 @@ mod feature_level;
 mod former_members;
 mod lost_voters;
 mod members;
+mod plans;
 mod rebalance;
 mod rolling_restart;

@@ -3,11 +3,11 @@
 use maud::{Markup, html};
 use slipring_admin::command::Command;
 use slipring_admin::statement_text::{MalformedStatement, SqlArguments, StatementText, begins_like_statement};
+use slipring_item::TableSchema;
 use slipring_item::expression::Condition;
-use slipring_item::{TableBinding, TableSchema};
 
 use crate::console::command_line::CommandLine;
-use crate::console::html::forms::hidden;
+use crate::console::html::forms::{binding, hidden};
 use crate::console::permissions::needs;
 use crate::console::visit::{Problem, Visit};
 
@@ -37,9 +37,9 @@ pub(super) fn sql_line(text: &str) -> CommandLine {
 /// The query is sent by GET, which a link or a reload can do too. So a write needs another click.
 pub(super) fn confirmation(table: &TableSchema, statement: &StatementText) -> Markup {
     html! {
-        form.inline #statement action="run" method="post" {
+        form.own.inline.once #statement action="run" method="post" {
             (hidden("command", "sql")) (hidden("argument", &statement.text))
-            (hidden("binding", &TableBinding::of(table).to_string()))
+            (binding(table))
             p { "This statement writes, so it runs only when you confirm it." }
             pre tabindex="0" { (statement.text) }
             div.row { button.primary { "Run the statement" } }
