@@ -13,7 +13,7 @@ use slipring_dynamo::replicas::copies::{Quorum, QuorumError};
 use slipring_dynamo::ring::RingError;
 use slipring_dynamo::versions::version::ReplicaId;
 use slipring_memory::{Memory, Shares};
-use slipring_messages::cluster::{FoundedCluster, LeftCluster, View, WallClock};
+use slipring_messages::cluster::{Expelled, FoundedCluster, LeftCluster, View, WallClock};
 use slipring_messages::lives::RunsTwice;
 use slipring_messages::storage::StorageFailed;
 use slipring_metrics::Metrics;
@@ -84,6 +84,8 @@ pub struct Blueprint {
     pub storage_failed: Recipient<StorageFailed>,
     /// Notified when this node is no longer a member of the cluster.
     pub left: Recipient<LeftCluster>,
+    /// Notified when this node has served, or would serve, beside its cluster.
+    pub expelled: Recipient<Expelled>,
     /// Notified when another process runs as this node in its place.
     pub twice: Recipient<RunsTwice>,
     /// The number of open bridge connections of the process.

@@ -18,6 +18,7 @@ use slipring_item::{
     VectorIndexes,
 };
 use slipring_metadata::{ClusterSettings, Enrolled, Metadata};
+use thiserror::Error;
 use uuid::Uuid;
 
 use super::client::TableRefusal;
@@ -366,6 +367,43 @@ pub struct MemberMoved(pub MemberAddress);
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
 pub struct LeftCluster;
+
+/// The node at this address has refused this one as a stranger, or this one has refused it.
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "()")]
+pub struct SettleDoubt {
+    pub address: String,
+}
+
+/// This node must stop serving at once, because its cluster would lack the writes that it takes.
+#[derive(Clone, Debug, PartialEq, Eq, Error, Message, Serialize, Deserialize)]
+#[rtype(result = "()")]
+pub enum Expelled {
+    #[error(
+        "this node is no longer a member: `{said_by}` says that it was replaced or removed while it was offline. \
+         To join it again, start it with an empty node.data_dir and with cluster.seeds"
+    )]
+    Removed { said_by: NodeId },
+    #[error(
+        "this node belongs to a second cluster: `{said_by}` at {address} belongs to another one, which knows \
+         this node's name and address as those of a member. That happens when a member starts with an empty disk and \
+         without cluster.seeds. To join the other cluster, move node.data_dir away, and start with \
+         cluster.seeds = [\"{address}\"]. The writes that this node has taken meanwhile stay in the moved directory"
+    )]
+    SecondCluster { said_by: NodeId, address: String },
+    #[error(
+        "two clusters have the same members: `{said_by}` at {address} belongs to the other one, and this node reaches \
+         no majority of its own. Stop the nodes of the cluster that you give up, and give them empty data directories"
+    )]
+    TwoClusters { said_by: NodeId, address: String },
+}
+
+impl Expelled {
+    /// Whether the verdict holds for later starts, at which the other node may be away.
+    pub fn is_final(&self) -> bool {
+        !matches!(self, Self::TwoClusters { .. })
+    }
+}
 
 /// Notifies the other end of each connection that this process is about to exit. The reply comes
 /// once these connections have closed.

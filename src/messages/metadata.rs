@@ -12,6 +12,7 @@
 //!  FetchMetadata    a node cut off from the leader to a peer that is ahead: send the metadata
 //!  RecoverMetadata  operator to a node that kept its disk: continue without the lost voters
 //!  DescribeDisk     a node that has forgotten writes to all others: say whether you have, too
+//!  ListMembers      a refused node to the one that has refused it: say who is a member
 //!  EnrolLog         a member with a new disk to all others: announce its new id in the log
 //! ```
 
@@ -27,6 +28,8 @@ use slipring_metadata::{Command, CommandError, Metadata, TableChange};
 use std::sync::Arc;
 use std::time::Duration;
 use thiserror::Error;
+
+pub use slipring_metadata::MemberList;
 
 use super::LinkError;
 use super::admin::AdminError;
@@ -269,6 +272,11 @@ pub enum RecoverError {
 fn names(nodes: &[NodeId], between: &str) -> String {
     nodes.iter().map(NodeId::as_str).collect::<Vec<_>>().join(between)
 }
+
+/// Requests the present and the former members, from `FeatureLevel::SAFE_DEFAULTS` on.
+#[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<MemberList, AdminError>")]
+pub struct ListMembers;
 
 /// Requests the state of the metadata log.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]

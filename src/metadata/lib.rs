@@ -13,6 +13,7 @@ mod command;
 mod command_error;
 mod fences;
 mod forks;
+mod former_members;
 mod log_ids;
 mod membership;
 mod settings;
@@ -25,6 +26,7 @@ mod vector_indexes;
 
 pub use command::{Alteration, Command, DiskRecovery, QuorumChoice, RingChange, StageReport, TableChange};
 pub use command_error::{CommandError, TABLES_MAX};
+pub use former_members::{FormerMember, MemberList};
 pub use log_ids::{is_log_id_of, next_log_id};
 pub use membership::{Enrolled, MemberAddress, Plan, Share, StagedChange};
 pub use settings::{ClusterSettings, Notation, Setting};

@@ -49,9 +49,15 @@ impl Serialize for Metadata {
             vector_indexes,
             settings,
             shard_places,
+            former,
         } = self;
-        let in_use =
-            [!feature_level.is_base(), !vector_indexes.is_empty(), !settings.is_empty(), !shard_places.is_empty()];
+        let in_use = [
+            !feature_level.is_base(),
+            !vector_indexes.is_empty(),
+            !settings.is_empty(),
+            !shard_places.is_empty(),
+            !former.is_empty(),
+        ];
         let later_fields = in_use.iter().rposition(|is_used| *is_used).map_or(0, |last| last + 1);
         let mut fields = serializer.serialize_struct("Metadata", FIRST_FIELDS + later_fields)?;
         fields.serialize_field("epoch", revision)?;
@@ -74,6 +80,9 @@ impl Serialize for Metadata {
         }
         if later_fields > 3 {
             fields.serialize_field("shard_places", shard_places)?;
+        }
+        if later_fields > 4 {
+            fields.serialize_field("former", former)?;
         }
         fields.end()
     }

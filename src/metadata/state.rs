@@ -17,6 +17,7 @@ use slipring_item::{
 
 use super::command::{Alteration, Command, RingChange, StageReport, TableChange};
 use super::command_error::{CommandError, TABLES_MAX};
+use super::former_members::FormerMember;
 use super::membership::{self, Enrolled, MemberAddress, Plan, StagedChange};
 use super::settings::ClusterSettings;
 
@@ -58,6 +59,9 @@ pub struct Metadata {
     /// Empty below `FeatureLevel::PLACED_SHARDS`.
     #[serde(default)]
     pub(super) shard_places: ShardPlaces,
+    /// Empty below `FeatureLevel::SAFE_DEFAULTS`.
+    #[serde(default)]
+    pub(super) former: Vec<FormerMember>,
 }
 
 /// Distinguishes a dropped table from one that this node has not heard of yet.
@@ -109,6 +113,7 @@ impl Metadata {
             vector_indexes: VectorIndexes::default(),
             settings: ClusterSettings::default(),
             shard_places: ShardPlaces::default(),
+            former: Vec::new(),
         }
     }
 
@@ -497,7 +502,9 @@ impl Metadata {
     /// leaving node is dismissed separately, after it has handed over its hints.
     fn set_topology(&mut self, topology: Topology) {
         if let (Some(moving), None) = (self.topology.transition(), topology.transition()) {
-            self.members.retain(|node, _| !moving.lost().contains(node) || topology.ring().member(node).is_some());
+            let mut dead = moving.lost().clone();
+            dead.retain(|node| topology.ring().member(node).is_none());
+            dead.iter().for_each(|node| self.remove_dead_member(node));
         }
         self.topology = Arc::new(topology);
     }

@@ -394,4 +394,6 @@ operations! {
     ReadKeptHistories = 212 for Admin, history::ReadKeptHistories => std::collections::BTreeMap<slipring_dynamo::node_id::NodeId, history::NodeHistory>, admin::AdminError;
     /// List the node's latest slow and failed requests.
     ReadSlowRequests = 213 for Admin, history::ReadSlowRequests => history::SlowReport, admin::AdminError;
+    /// List the present and the former members.
+    ListMembers = 220 for Admin, metadata::ListMembers => metadata::MemberList, admin::AdminError;
 }

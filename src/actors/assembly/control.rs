@@ -58,6 +58,7 @@ use crate::leaders::substitutor::{Substitutor, SubstitutorParts};
 use crate::load::load_balancer::{BalancerParts, LoadBalancer};
 use crate::load::load_monitor::{LoadMonitor, LoadParts};
 use crate::membership::belonging::{Belonging, BelongingParts};
+use crate::membership::inquiry::Inquirer;
 use crate::membership::life_watch::LifeWatch;
 use crate::membership::partition_transfer::{PartitionTransfer, TransferParts};
 use crate::membership::planner::{Planner, PlannerParts};
@@ -161,7 +162,7 @@ pub fn start_control(
     log.do_send(FollowMetadata(ring.clone().recipient()));
     log.do_send(AwaitViewOf(ring.clone().recipient()));
     shards.iter().for_each(|shard| log.do_send(FollowMetadata(shard.clone().recipient())));
-    let belonging = start_belonging(blueprint, view, &log, connector, rng.random());
+    let belonging = start_belonging(blueprint, view, &first_metadata, &log, connector, rng.random());
     log.do_send(FollowMetadata(belonging.clone().recipient()));
     ring.do_send(Subscribe(belonging.recipient()));
     let planner = start_planner(blueprint, shards, &log, connector, rng.random());
@@ -669,21 +670,30 @@ fn start_anti_entropy(
 fn start_belonging(
     blueprint: &Blueprint,
     view: &Arc<View>,
+    metadata: &Arc<Metadata>,
     log: &Addr<MetadataLog>,
     connector: &Rc<dyn Connector>,
     seed: u64,
 ) -> Addr<Belonging> {
-    let watch = Belonging::new(BelongingParts {
-        view: Arc::clone(view),
+    let inquirer = Inquirer {
+        local: blueprint.local.clone(),
         cluster: blueprint.founded.identity.clone(),
         secret: blueprint.secret.clone(),
         connector: Rc::clone(connector),
+    };
+    let parts = BelongingParts {
+        view: Arc::clone(view),
+        metadata: Arc::clone(metadata),
+        inquirer,
+        register: Arc::clone(&blueprint.connected),
         rng: StdRng::seed_from_u64(seed),
-        left: blueprint.left.clone(),
-        address: blueprint.local.member.address.clone(),
+        expelled: blueprint.expelled.clone(),
         log: log.clone().recipient(),
-    });
-    watch.start()
+        catch_up: log.clone().recipient(),
+    };
+    let belonging = Belonging::new(parts).start();
+    blueprint.connected.doubts.report_to(belonging.clone().recipient());
+    belonging
 }
 
 fn describe_durability(blueprint: &Blueprint) -> String {

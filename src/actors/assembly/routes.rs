@@ -27,8 +27,8 @@ use slipring_messages::leaders::{CopyLogs, DescribeLeaders, PollProgress, StepPa
 use slipring_messages::lives::ReadLives;
 use slipring_messages::load::{DescribeLoad, ReadLoad};
 use slipring_messages::metadata::{
-    ChangeTables, ConfirmMetadata, DescribeDisk, DescribeMetadata, EnrolLog, FetchMetadata, ProbeMetadata, Propose,
-    ReadCommitted, ReadEpoch, RecoverMetadata, RelayProposal, StepLog,
+    ChangeTables, ConfirmMetadata, DescribeDisk, DescribeMetadata, EnrolLog, FetchMetadata, ListMembers, ProbeMetadata,
+    Propose, ReadCommitted, ReadEpoch, RecoverMetadata, RelayProposal, StepLog,
 };
 use slipring_messages::modify::{Modify, SequenceModify};
 use slipring_messages::progress::{DescribeProgress, ReadProgress, ReadSizes};
@@ -160,6 +160,7 @@ pub(super) fn routes(
         .each::<DescribeLoad>(load.clone())
         .each::<Rebalance>(balancer.clone())
         .each::<DescribeMetadata>(log.clone())
+        .each::<ListMembers>(log.clone())
         .each::<RecoverMetadata>(log.clone())
         .each::<ChangeTables>(settler.clone())
         .each::<ChangeRing>(log.clone())

@@ -39,7 +39,7 @@ use super::large_frames::Receipts;
 use super::link::FramesArrived;
 use super::old_diallers;
 use super::peer_register::{Dialled, Entry, PeerRegister};
-use crate::membership::founding::{LocalIdentity, Membership, admit, knows};
+use crate::membership::founding::{Callers, LocalIdentity, Membership, admit, knows, member_that_dials};
 
 /// A node that has left still coordinates requests until its clients have noticed. It keeps its
 /// connections for this time, which covers the default notice of a stop and a request after it.
@@ -269,7 +269,11 @@ impl ListenerState {
             reachable: &view.reachable,
             metadata: &metadata,
         };
-        admit(&parts.local, Some(membership), &directories, hello, parts.nonces.next())
+        let admitted = admit(&parts.local, Some(membership), &directories, hello, parts.nonces.next());
+        if let (Err(refusal), Some(member)) = (&admitted, member_that_dials(hello)) {
+            parts.connected.doubts.note_refusal(&member.address, refusal);
+        }
+        admitted
     }
 
     /// Checks that a peer which states its generation is the accepted process of its node. The peer
@@ -324,8 +328,9 @@ impl ListenerState {
             Role::Peer { member, .. } => return self.notice_new_address(member),
             Role::Client | Role::Admin => {
                 // Serve no client before the members have had time to refuse this process as a
-                // duplicate.
+                // duplicate or as a stranger.
                 let _ = self.parts.connected.cleared().await;
+                self.parts.connected.doubts.until_clients_are_released().await;
                 None
             }
         };
@@ -411,8 +416,9 @@ pub async fn answer_while_founding(
     local: &LocalIdentity,
     secret: Option<&Secret>,
     nonces: &Nonces,
+    callers: &Callers,
 ) {
-    announce_while_founding(FeatureLevel::CURRENT, acceptor, local, secret, nonces).await;
+    announce_while_founding(FeatureLevel::CURRENT, acceptor, local, secret, nonces, callers).await;
 }
 
 /// Like [`answer_while_founding`], for a process of any feature level.
@@ -422,19 +428,21 @@ pub async fn announce_while_founding(
     local: &LocalIdentity,
     secret: Option<&Secret>,
     nonces: &Nonces,
+    callers: &Callers,
 ) {
     loop {
         let Ok((mut stream, from)) = acceptor.accept().await else {
             sleep(ACCEPT_RETRY).await;
             continue;
         };
-        let (local, secret, nonce) = (local.clone(), secret.cloned(), nonces.next());
+        let (local, secret, nonce, callers) = (local.clone(), secret.cloned(), nonces.next(), callers.clone());
         spawn_boxed(async move {
             let welcome = |hello: &Hello| admit(&local, None, &BTreeMap::new(), hello, nonce);
             let claim = Claim { level, ..Claim::of_this_version() };
             let meet = accept_as(stream.as_mut(), secret.as_ref(), Some(&claim), welcome, |_, _| Ok(()));
             match timeout(HANDSHAKE_TIMEOUT, meet).await {
-                Ok(Ok(_)) | Ok(Err(HandshakeError::Io(_))) | Err(_) => {}
+                Ok(Ok((hello, ()))) => callers.note(&hello),
+                Ok(Err(HandshakeError::Io(_))) | Err(_) => {}
                 Ok(Err(error)) => {
                     warn!(from, %error, "a connection was refused");
                     linger(stream.as_mut()).await;

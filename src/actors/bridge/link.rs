@@ -43,6 +43,11 @@ use crate::cluster_time::ClusterTime;
 /// Dial and handshake take no longer than this, or the peer counts as unreachable.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// The bounds of the pause between two dials. A node with an empty disk listens for the longer one
+/// before it founds a cluster.
+const REDIAL_MIN: Duration = Duration::from_millis(50);
+pub(crate) const REDIAL_MAX: Duration = Duration::from_secs(1);
+
 /// How often a link pings its peer.
 pub(crate) const PING_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -112,7 +117,7 @@ pub(crate) struct Link {
 impl Link {
     /// Never ends by itself.
     pub(crate) async fn keep_alive(mut self, connector: Rc<dyn Connector>) {
-        let mut backoff = Backoff::default();
+        let mut backoff = Backoff::between(REDIAL_MIN, REDIAL_MAX);
         let mut last_refusal = String::new();
         loop {
             let was_away = !self.register.has_dialled(&self.peer.member.id);
@@ -185,6 +190,9 @@ impl Link {
     /// Records what a refusal says about this process. The refusal may instead be about the peer,
     /// because the process at the peer's address need not be the accepted one.
     fn take_opinion(&self, error: &HandshakeError) {
+        if let HandshakeError::Refused(refusal) = error {
+            self.register.doubts.note_refusal(&self.peer.address, refusal);
+        }
         let (peer, own) = (&self.peer.member.id, &self.local.member.id);
         match error {
             HandshakeError::Refused(Refusal::RunsTwice { node, other }) if node == own => {

@@ -5,6 +5,7 @@ pub mod bridge_listener;
 pub mod bridge_session;
 pub(crate) mod counting;
 mod demands;
+pub mod doubts;
 pub(super) mod farewell;
 mod intake;
 pub(super) mod job_relay;

@@ -23,6 +23,8 @@ use slipring_wire::outbox::Outbox;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
+use super::doubts::Doubts;
+
 /// A ping whose id has this bit is a liveness probe. The rest of the id is the time of sending, in
 /// ms. No other ping has so large an id.
 const PROBE_BIT: u64 = 1 << 63;
@@ -46,6 +48,7 @@ pub struct PeerRegister {
     is_vetted: AtomicBool,
     /// Unlike a `watch`, this wakes its waiters in order, as a simulation needs.
     became_vetted: Notify,
+    pub doubts: Doubts,
 }
 
 #[derive(Default)]
@@ -139,6 +142,7 @@ impl Default for PeerRegister {
             state: Mutex::default(),
             is_vetted: AtomicBool::new(true),
             became_vetted: Notify::new(),
+            doubts: Doubts::default(),
         }
     }
 }

@@ -1,183 +1,170 @@
-//! Detects that this node has been removed from the cluster, and registers its new address if that
-//! has changed.
+//! Makes sure that this node serves only as a member of its one cluster, and registers its new
+//! address if that has changed.
 //!
 //! ```text
+//!   a member refuses this node ──┐
+//!   a stranger dials this node ──┼──▶ `inquiry` ──▶ Expelled, or nothing
+//!   a former member runs again ──┘        └───────▶ that node is made to ask this one
+//!   at the start: no doubt is left ──▶ catch up with the linked members ──▶ serve clients
 //!   its address differs from the metadata ──▶ RingChange::Readdress
-//!   it reaches no majority ──▶ asks the next absent member, as an admin would
-//!                          ──▶ newer metadata without this node? ──▶ LeftCluster
 //! ```
 //!
-//! A member that was replaced while it was down is never notified: the others refuse its links, and
-//! its own log ends before the change. Without this actor it would forever accept requests that it
-//! cannot serve. If the actor dies, so does the process.
+//! A member that was removed while it was down is never notified: the others refuse its links, and
+//! its own log ends before the change. The links keep dialling every absent member, so each one
+//! that runs gets its say. If the actor dies, so does the process.
 
-use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{
-    Actor, ActorContext as _, ActorFutureExt as _, AsyncContext as _, Context, Handler, Recipient, WrapFuture as _,
-};
+use actix::{Actor, ActorFutureExt as _, AsyncContext as _, Context, Handler, Recipient, WrapFuture as _};
 use rand::RngExt as _;
 use rand::rngs::StdRng;
-use slipring_dynamo::node_id::NodeId;
-use slipring_messages::cluster::{ClusterIdentity, LeftCluster, MemberAddress, View, ViewChanged};
-use slipring_messages::metadata::{DescribeMetadata, MetadataChanged};
+use slipring_messages::cluster::{Expelled, MemberAddress, SettleDoubt, View, ViewChanged};
+use slipring_messages::metadata::{CatchUp, MetadataChanged};
 use slipring_messages::ring::ChangeRing;
-use slipring_metadata::RingChange;
-use slipring_wire::handshake::{Hello, Role, Secret, Welcome, greet};
-use slipring_wire::question;
-use slipring_wire::transport::{ByteStream, Connector};
-use tokio::time::{sleep, timeout};
+use slipring_metadata::{Metadata, RingChange};
+use slipring_system::boxed_task::spawn_boxed;
+use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
 
-/// How often a node that reaches no majority asks the next member.
-const ASK_INTERVAL: Duration = Duration::from_secs(1);
+use super::inquiry::{Answer, Inquirer};
+use crate::bridge::peer_register::PeerRegister;
 
-/// The timeout for querying one member.
-const QUERY_TIMEOUT: Duration = Duration::from_secs(3);
+/// How often a node with a new address proposes it.
+const PROPOSAL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long a member's listener may take to learn of a change from its log.
-const PROPAGATION_WAIT: Duration = Duration::from_millis(200);
+/// How often the former members are called, and by how many members.
+const CALL_INTERVAL: Duration = Duration::from_secs(3);
+const CALLERS: usize = 3;
+
+/// The timeout for asking one node, without the lookup of its name.
+const INQUIRY_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How often a starting node checks whether it may serve.
+const START_CHECK: Duration = Duration::from_millis(2);
+
+/// A starting node waits this long for its links to come up, and as long again for newer metadata.
+const CATCH_UP_MAX: Duration = Duration::from_secs(1);
 
 /// The dependencies and settings of [`Belonging`].
 pub struct BelongingParts {
     /// The initial view of the cluster.
     pub view: Arc<View>,
-    pub cluster: ClusterIdentity,
-    pub secret: Option<Secret>,
-    pub connector: Rc<dyn Connector>,
+    /// The initial metadata.
+    pub metadata: Arc<Metadata>,
+    pub inquirer: Inquirer,
+    pub register: Arc<PeerRegister>,
     /// Draws nonces.
     pub rng: StdRng,
-    /// Notified when this node is no longer a member.
-    pub left: Recipient<LeftCluster>,
-    /// Where others reach this node.
-    pub address: String,
+    /// Notified when this node must stop serving.
+    pub expelled: Recipient<Expelled>,
     /// Takes the proposal of a new address.
     pub log: Recipient<ChangeRing>,
+    pub catch_up: Recipient<CatchUp>,
 }
 
 /// Watches whether this node still belongs to its cluster.
 pub struct Belonging {
     parts: BelongingParts,
-    /// The revision of this node's metadata, or `None` before it arrives.
-    revision: Option<u64>,
-    /// This node's address according to the metadata.
-    agreed: Option<String>,
     is_proposing: bool,
-    /// The member that was asked last.
-    asked: Option<NodeId>,
-    is_asking: bool,
-}
-
-/// A member's report of who belongs to the cluster.
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct MemberReport {
-    /// The list of members is from this revision or a later one.
-    revision: u64,
-    members: Vec<NodeId>,
-}
-
-impl MemberReport {
-    /// Whether the report proves that `node` was removed. It does if it is newer than the node's
-    /// own metadata and lacks the node.
-    fn excludes(&self, node: &NodeId, own_revision: Option<u64>) -> bool {
-        own_revision.is_some_and(|own| self.revision > own) && !self.members.contains(node)
-    }
+    is_expelled: bool,
 }
 
 impl Belonging {
     /// The checks begin when the actor starts.
     pub fn new(parts: BelongingParts) -> Self {
-        Self { parts, revision: None, agreed: None, is_proposing: false, asked: None, is_asking: false }
+        Self { parts, is_proposing: false, is_expelled: false }
     }
 
-    fn look(&mut self, ctx: &mut Context<Self>) {
-        self.tell_address(ctx);
-        // Nodes that were removed together still reach each other.
-        let View { members, reachable, .. } = &*self.parts.view;
-        if self.is_asking || 2 * reachable.len() > members.len() {
+    /// Releases the clients once the node has heard what its members know. A node that was declared
+    /// lost is still a member, but its old ring would acknowledge writes that no move copies.
+    fn release_clients_when_sure(&mut self, links_due: Instant, ctx: &mut Context<Self>) {
+        let BelongingParts { view, register, catch_up, .. } = &self.parts;
+        let is_coming_up = |other: &MemberAddress| {
+            register.knows_lives(&other.member.id) && !view.reachable.contains(&other.member.id)
+        };
+        let awaits_links = Instant::now() < links_due && view.members.iter().any(is_coming_up);
+        if awaits_links || !register.doubts.are_settled() {
+            ctx.run_later(START_CHECK, move |belonging, ctx| belonging.release_clients_when_sure(links_due, ctx));
             return;
         }
-        let Some(member) = self.next_member().cloned() else { return };
-        self.is_asking = true;
-        self.asked = Some(member.member.id.clone());
-        let question = MemberQuery {
-            connector: Rc::clone(&self.parts.connector),
-            address: member.address.clone(),
-            cluster: self.parts.cluster.clone(),
-            secret: self.parts.secret.clone(),
-            nonces: [self.parts.rng.random(), self.parts.rng.random()],
-        };
-        let asking = async move { timeout(QUERY_TIMEOUT, question.ask()).await.ok().flatten() };
-        ctx.spawn(asking.into_actor(self).map(move |told, watch, ctx| watch.hear(&member, told, ctx)));
+        let caught_up = timeout(CATCH_UP_MAX, catch_up.send(CatchUp));
+        ctx.spawn(caught_up.into_actor(self).map(|_, belonging, _| {
+            if !belonging.is_expelled {
+                belonging.parts.register.doubts.release_clients();
+            }
+        }));
     }
 
     /// Proposes this node's address until the metadata has it. If most nodes have moved, that takes
     /// until they have found each other.
     fn tell_address(&mut self, ctx: &mut Context<Self>) {
-        let address = self.parts.address.clone();
-        if self.is_proposing || self.agreed.as_ref().is_none_or(|agreed| *agreed == address) {
+        let node = self.parts.view.local.clone();
+        let address = self.parts.inquirer.local.member.address.clone();
+        let agreed = self.parts.metadata.members().get(&node);
+        if self.is_proposing || agreed.is_none_or(|agreed| agreed.known.address == address) {
             return;
         }
         self.is_proposing = true;
-        let node = self.parts.view.local.clone();
         info!(%node, address, "telling the cluster this node's new address");
         let proposed = self.parts.log.send(ChangeRing { change: RingChange::Readdress { node, address } });
-        ctx.spawn(proposed.into_actor(self).map(|answer, watch, _| {
-            watch.is_proposing = false;
+        ctx.spawn(proposed.into_actor(self).map(|answer, belonging, _| {
+            belonging.is_proposing = false;
             if let Ok(Err(error)) = answer {
                 warn!(%error, "the cluster has not agreed on this node's address yet");
             }
         }));
     }
 
-    /// Picks the unreachable members round-robin.
-    fn next_member(&self) -> Option<&MemberAddress> {
-        let View { members, reachable, .. } = &*self.parts.view;
-        let others = || members.iter().filter(|known| !reachable.contains(&known.member.id));
-        let after = |known: &&MemberAddress| self.asked.as_ref().is_none_or(|asked| known.member.id > *asked);
-        others().find(after).or_else(|| others().next())
+    fn call_former_members(&mut self, ctx: &mut Context<Self>) {
+        for former in due_a_call(&self.parts.view, &self.parts.metadata) {
+            let asking = self.ask(former.address.clone());
+            ctx.spawn(asking.into_actor(self).map(move |answer, belonging, _| {
+                let Some(answer) = answer else { return };
+                belonging.heed(&answer);
+                if !belonging.is_expelled && answer.needs_a_knock(&former, &belonging.parts.inquirer.local.member) {
+                    belonging.knock(former.address);
+                }
+            }));
+        }
     }
 
-    fn hear(&mut self, member: &MemberAddress, told: Option<MemberReport>, ctx: &mut Context<Self>) {
-        self.is_asking = false;
-        let local = &self.parts.view.local;
-        if told.is_some_and(|told| told.excludes(local, self.revision)) {
-            warn!(node = %local, said_by = %member.member.id, "this node is no longer a member: it was replaced or removed while it was offline");
-            self.parts.left.do_send(LeftCluster);
-            ctx.stop();
+    fn ask(&mut self, address: String) -> impl Future<Output = Option<Answer>> + use<> {
+        let (inquirer, nonce) = (self.parts.inquirer.clone(), self.parts.rng.random());
+        async move {
+            let limit = INQUIRY_TIMEOUT + inquirer.connector.lookup_timeout(&address);
+            timeout(limit, inquirer.ask(&address, nonce)).await.ok().flatten()
+        }
+    }
+
+    fn knock(&mut self, address: String) {
+        let (inquirer, nonce) = (self.parts.inquirer.clone(), self.parts.rng.random());
+        spawn_boxed(async move {
+            // The next call tries again.
+            let _ = timeout(INQUIRY_TIMEOUT, inquirer.knock(&address, nonce)).await;
+        });
+    }
+
+    fn heed(&mut self, answer: &Answer) {
+        let BelongingParts { inquirer, view, metadata, expelled, .. } = &self.parts;
+        if let Some(verdict) = answer.verdict(&inquirer.local, view, metadata) {
+            self.is_expelled = true;
+            expelled.do_send(verdict);
         }
     }
 }
 
-struct MemberQuery {
-    connector: Rc<dyn Connector>,
-    address: String,
-    cluster: ClusterIdentity,
-    secret: Option<Secret>,
-    nonces: [[u8; 16]; 2],
-}
-
-impl MemberQuery {
-    /// Returns `None` if no member answers at the address.
-    async fn ask(&self) -> Option<MemberReport> {
-        let (mut stream, _) = self.introduce(self.nonces[0]).await?;
-        let status = question::ask(stream.as_mut(), &DescribeMetadata).await?;
-        sleep(PROPAGATION_WAIT).await;
-        // The members are fetched after the revision, so they are at least as new.
-        let (_, welcome) = self.introduce(self.nonces[1]).await?;
-        let members = welcome.founded?.members.into_iter().map(|known| known.member.id).collect();
-        Some(MemberReport { revision: status.epoch, members })
+/// Returns the former members that this node calls. A node without a majority calls none, because
+/// its cluster may have gone back to snapshots in which they are members.
+fn due_a_call(view: &View, metadata: &Metadata) -> Vec<MemberAddress> {
+    let has_majority = 2 * view.reachable.len() > view.members.len();
+    let is_caller = view.reachable.iter().take(CALLERS).any(|node| *node == view.local);
+    if !has_majority || !is_caller {
+        return Vec::new();
     }
-
-    async fn introduce(&self, nonce: [u8; 16]) -> Option<(Box<dyn ByteStream>, Welcome)> {
-        let ClusterIdentity { name, uuid } = self.cluster.clone();
-        let hello = Hello { cluster_name: Some(name), cluster_uuid: Some(uuid), role: Role::Admin, nonce };
-        let mut stream = self.connector.connect(&self.address).await.ok()?;
-        let (welcome, _) = greet(stream.as_mut(), &hello, None, self.secret.as_ref()).await.ok()?;
-        Some((stream, welcome))
-    }
+    let former = metadata.former_members().iter().map(|former| &former.member.known);
+    let is_free = |former: &&MemberAddress| view.members.iter().all(|member| member.address != former.address);
+    former.filter(is_free).cloned().collect()
 }
 
 impl Actor for Belonging {
@@ -185,7 +172,29 @@ impl Actor for Belonging {
 
     fn started(&mut self, ctx: &mut Self::Context) {
         ctx.set_mailbox_capacity(0);
-        ctx.run_interval(ASK_INTERVAL, Self::look);
+        ctx.run_interval(PROPOSAL_INTERVAL, Self::tell_address);
+        ctx.run_interval(CALL_INTERVAL, Self::call_former_members);
+        let register = Arc::clone(&self.parts.register);
+        let cleared = async move { register.cleared().await };
+        ctx.spawn(cleared.into_actor(self).map(|cleared, belonging, ctx| {
+            if cleared.is_ok() {
+                belonging.release_clients_when_sure(Instant::now() + CATCH_UP_MAX, ctx);
+            }
+        }));
+    }
+}
+
+impl Handler<SettleDoubt> for Belonging {
+    type Result = ();
+
+    fn handle(&mut self, SettleDoubt { address }: SettleDoubt, ctx: &mut Self::Context) {
+        let asking = self.ask(address.clone());
+        ctx.spawn(asking.into_actor(self).map(move |answer, belonging, _| {
+            if let Some(answer) = answer {
+                belonging.heed(&answer);
+            }
+            belonging.parts.register.doubts.settle(&address);
+        }));
     }
 }
 
@@ -201,22 +210,6 @@ impl Handler<MetadataChanged> for Belonging {
     type Result = ();
 
     fn handle(&mut self, MetadataChanged(metadata): MetadataChanged, _: &mut Self::Context) {
-        self.revision = Some(metadata.revision());
-        self.agreed = metadata.members().get(&self.parts.view.local).map(|own| own.known.address.clone());
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::{MemberReport, NodeId};
-
-    #[test]
-    fn only_newer_metadata_can_exclude_a_node() {
-        let node = |name: &str| NodeId::new(name).unwrap();
-        let told = MemberReport { revision: 7, members: vec![node("a"), node("b")] };
-        assert!(told.excludes(&node("c"), Some(6)));
-        assert!(!told.excludes(&node("c"), Some(7)), "c may have joined since");
-        assert!(!told.excludes(&node("c"), None), "c has only just begun");
-        assert!(!told.excludes(&node("b"), Some(6)));
+        self.parts.metadata = metadata;
     }
 }

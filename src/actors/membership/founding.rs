@@ -3,6 +3,8 @@
 //! ```text
 //!  CLUSTER file there? ── yes ──▶ that is the cluster; the configuration must agree with it
 //!          │ no
+//!  does a member of a cluster dial this node's name and address? ── yes ──▶ join that cluster
+//!          │ no
 //!  seeds? ── yes ──▶ ask them until an operator has joined this node to their cluster
 //!          │ no
 //!  other founders? ── no ──▶ found a cluster of one
@@ -15,9 +17,12 @@
 //! A node with seeds never founds anything.
 //!
 //! A founder waits until it has met all the others and none of them has a cluster. So a founder
-//! that lost its disk joins its old cluster instead of founding a second one. `decide` makes the
-//! decision, and the rest of the file acts on it.
+//! that lost its disk joins its old cluster instead of founding a second one. It also listens for
+//! a moment, because its configuration may name none of the present members. If all of them are
+//! away then, `Belonging` stops the second cluster later. `decide` makes the decision, and the rest
+//! of the file acts on it.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
@@ -35,12 +40,17 @@ use slipring_wire::handshake::{HandshakeError, Hello, Refusal, Role, Secret, Wel
 use slipring_wire::question;
 use slipring_wire::transport::Connector;
 use thiserror::Error;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 use uuid::Uuid;
 
+use crate::bridge::link::REDIAL_MAX;
+
 /// The pause between two rounds of asking the seeds or founders.
 const ROUND_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Each running member dials an absent one within this time.
+pub const LISTENING_TIME: Duration = REDIAL_MAX.saturating_add(ROUND_INTERVAL);
 
 /// A seed that has not answered within this time counts as absent in this round.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -93,6 +103,26 @@ pub struct LocalIdentity {
     pub partitions: u32,
     /// The number of replicas, N, if this node founds the cluster.
     pub n: usize,
+}
+
+/// The addresses of the members of any cluster that have dialled this node while it has none.
+/// Clones share them.
+#[derive(Clone, Default)]
+pub struct Callers(Rc<RefCell<BTreeSet<String>>>);
+
+impl Callers {
+    /// Notes the sender of this hello, which must have proved the secret.
+    pub(crate) fn note(&self, hello: &Hello) {
+        self.0.borrow_mut().extend(member_that_dials(hello).map(|member| member.address.clone()));
+    }
+}
+
+/// Returns the sender of this hello if it dials as the member of a cluster.
+pub(crate) fn member_that_dials(hello: &Hello) -> Option<&MemberAddress> {
+    match &hello.role {
+        Role::Peer { member, .. } if hello.cluster_uuid.is_some() => Some(member),
+        _ => None,
+    }
 }
 
 /// A member that takes part in the founding, and its data directory.
@@ -246,30 +276,40 @@ async fn check_shape(
     }
 }
 
-/// Asks the seeds or founders until this node can join or found a cluster. `waiting` is called with
-/// the reason for each wait.
+/// Asks the seeds or founders, and the callers, until this node can join or found a cluster. It
+/// founds none before `listening` has passed. `waiting` is called with the reason for each wait.
 pub async fn found_or_join(
     local: &LocalIdentity,
     connector: Rc<dyn Connector>,
     secret: Option<&Secret>,
+    callers: &Callers,
+    listening: Duration,
     mut rng: StdRng,
     mut waiting: impl FnMut(&str),
 ) -> Result<FoundedCluster, FoundingError> {
     let (mut said, mut checked) = (String::new(), BTreeSet::new());
+    let listens_until = Instant::now() + listening;
+    let configured = if local.seeds.is_empty() { &local.founders } else { &local.seeds };
     loop {
+        let has_listened = Instant::now() >= listens_until;
+        let mut contacts = callers.0.borrow().clone();
+        contacts.extend(configured.iter().cloned());
+        contacts.remove(&local.member.address);
         let mut answers = BTreeMap::new();
-        let others = if local.seeds.is_empty() { &local.founders } else { &local.seeds };
-        for seed in others.iter().filter(|seed| **seed != local.member.address) {
-            let nonce = rng.random();
-            let patience = ANSWER_TIMEOUT + connector.lookup_timeout(seed);
-            let answer = timeout(patience, ask_node(local, seed, connector.as_ref(), secret, nonce)).await;
-            if let Ok(Err(HandshakeError::Refused(Refusal::NotAMember { .. }))) = &answer
-                && !local.seeds.is_empty()
-                && checked.insert(seed.clone())
-            {
+        for address in contacts {
+            let patience = ANSWER_TIMEOUT + connector.lookup_timeout(&address);
+            let answer = timeout(patience, ask_node(local, &address, connector.as_ref(), secret, rng.random())).await;
+            let is_refused = matches!(answer, Ok(Err(HandshakeError::Refused(Refusal::NotAMember { .. }))));
+            let has_no_cluster = matches!(answer, Ok(Ok((Welcome { founded: None, .. }, _))));
+            if (is_refused || has_no_cluster) && !configured.contains(&address) {
+                // This caller wanted another node that once had this address, or has lost its disk.
+                callers.0.borrow_mut().remove(&address);
+                continue;
+            }
+            if is_refused && !local.seeds.is_empty() && checked.insert(address.clone()) {
                 // Fail early. Once an operator has joined this node, partitions would wait for a
                 // node that cannot start.
-                let asked = check_shape(local, seed, connector.as_ref(), secret, rng.random());
+                let asked = check_shape(local, &address, connector.as_ref(), secret, rng.random());
                 timeout(patience, asked).await.unwrap_or(Ok(()))?;
             }
             let welcome = match answer {
@@ -277,14 +317,15 @@ pub async fn found_or_join(
                 Ok(Err(error)) => Err(error.to_string()),
                 Err(_) => Err("no answer".to_owned()),
             };
-            answers.insert(seed.clone(), welcome);
+            answers.insert(address, welcome);
         }
         match decide(local, &answers)? {
             Decision::Join(founded) => {
                 info!(cluster = founded.identity.name, uuid = %founded.identity.uuid, "this node joins the cluster");
                 return Ok(founded);
             }
-            Decision::Found(members) => return found(local, members, &mut rng),
+            Decision::Found(members) if has_listened => return found(local, members, &mut rng),
+            Decision::Found(_) => waiting("listening for the members of an existing cluster"),
             Decision::Wait(why) => {
                 if why != said {
                     warn!("this node belongs to no cluster yet: {why}");
@@ -349,6 +390,8 @@ pub fn admit(
             return Err(Refusal::Founding { waiting_for: waits.to_owned() });
         }
         Role::Client | Role::Admin => {}
+        // Its cluster may be this node's, so the node must get to know it.
+        Role::Peer { .. } if founded.is_none() && !hello.is_looking() => {}
         Role::Peer { member, directory } => check_peer(local, membership, connected, member, *directory)?,
     }
     let is_looking = hello.is_looking();
@@ -403,7 +446,9 @@ fn check_peer(
     let node = member.member.id.clone();
     let is_member = match membership {
         // A node with its enrolled disk may connect from a new address.
-        Some(membership) => knows(membership.members, member) || membership.has_enrolled(&node, directory),
+        Some(membership) if membership.has_enrolled(&node, directory) => true,
+        // Another node may have taken the name and the address of a removed one.
+        Some(membership) => knows(membership.members, member) && !membership.metadata.has_removed(&node, directory),
         // A node that waits to be joined answers every node that knows the cluster's name and
         // secret.
         None => !local.seeds.is_empty() || local.founders.contains(&member.address),

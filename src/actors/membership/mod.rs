@@ -2,6 +2,7 @@
 
 pub(super) mod belonging;
 pub mod founding;
+pub(super) mod inquiry;
 pub mod life_watch;
 pub mod partition_transfer;
 pub mod planner;

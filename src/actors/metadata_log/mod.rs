@@ -43,8 +43,8 @@ use slipring_messages::admin::AdminError;
 use slipring_messages::cluster::{FoundedCluster, LinksChanged, View, ViewChanged};
 use slipring_messages::detection::SilenceChanged;
 use slipring_messages::metadata::{
-    AwaitViewOf, ChangeError, ChangeTables, DescribeMetadata, EnrolLog, FollowMetadata, MetadataChanged,
-    MetadataStatus, Propose, ProposeError, ReadEnforcedEpoch, StepLog,
+    AwaitViewOf, ChangeError, ChangeTables, DescribeMetadata, EnrolLog, FollowMetadata, ListMembers, MemberList,
+    MetadataChanged, MetadataStatus, Propose, ProposeError, ReadEnforcedEpoch, StepLog,
 };
 use slipring_messages::ring::ChangeRing;
 use slipring_messages::storage::StorageFailed;
@@ -706,6 +706,14 @@ impl Handler<DescribeMetadata> for MetadataLog {
 
     fn handle(&mut self, _: DescribeMetadata, _: &mut Self::Context) -> Self::Result {
         Ok(self.status())
+    }
+}
+
+impl Handler<ListMembers> for MetadataLog {
+    type Result = Result<MemberList, AdminError>;
+
+    fn handle(&mut self, _: ListMembers, _: &mut Self::Context) -> Self::Result {
+        Ok(self.told.member_list())
     }
 }
 

@@ -9,6 +9,7 @@ use slipring::storage::{DataDirectory, OpenError, StateFile};
 
 use super::USAGE;
 use super::certificates::Certificates;
+use super::expulsion;
 use super::log::{complain, show};
 use super::process::{StartError, identity, parse_cluster_file};
 
@@ -34,7 +35,11 @@ fn warnings(config: &Config, is_in_memory: bool) -> Result<Vec<String>, StartErr
     }
     match check_data_directory(config) {
         Ok(found) => warnings.extend(found),
-        Err(error @ (StartError::Founding(_) | StartError::DataDirectory(OpenError::OtherNode { .. }))) => {
+        Err(
+            error @ (StartError::Founding(_)
+            | StartError::EarlierExpulsion(_)
+            | StartError::DataDirectory(OpenError::OtherNode { .. })),
+        ) => {
             return Err(error);
         }
         // The node may run as another user.
@@ -50,6 +55,7 @@ fn check_data_directory(config: &Config) -> Result<Vec<String>, StartError> {
     let founded = parse_cluster_file(config, &file)?;
     // The id of the directory plays no part in this.
     check_founded(&identity(config, 0)?, &founded)?;
+    expulsion::check(root)?;
 
     let mut warnings = Vec::from_iter(warning_of_zone(config, &founded));
     let configured = config.replication.n;

@@ -1,7 +1,7 @@
 //! The events that end a node's process without a signal.
 
 use actix::{Actor, Context, Handler};
-use slipring::messages::cluster::LeftCluster;
+use slipring::messages::cluster::{Expelled, LeftCluster};
 use slipring::messages::lives::RunsTwice;
 use slipring::messages::storage::StorageFailed;
 use tokio::sync::mpsc;
@@ -10,6 +10,7 @@ use tokio::sync::mpsc;
 pub enum End {
     StorageFailed { reason: String },
     LeftCluster,
+    Expelled(Expelled),
     RunsTwice(RunsTwice),
 }
 
@@ -42,6 +43,14 @@ impl Handler<RunsTwice> for EndGuard {
 
     fn handle(&mut self, twice: RunsTwice, _: &mut Self::Context) {
         let _ = self.ended.send(End::RunsTwice(twice));
+    }
+}
+
+impl Handler<Expelled> for EndGuard {
+    type Result = ();
+
+    fn handle(&mut self, expelled: Expelled, _: &mut Self::Context) {
+        let _ = self.ended.send(End::Expelled(expelled));
     }
 }
 

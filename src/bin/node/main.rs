@@ -8,6 +8,7 @@ mod check;
 mod databases;
 mod dynamodb_local;
 mod end_guard;
+mod expulsion;
 mod followed;
 mod gate;
 mod key_files;

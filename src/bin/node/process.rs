@@ -25,7 +25,9 @@ use slipring::actors::boot_clock::BootClock;
 use slipring::actors::bridge::bridge_listener::{Nonces, answer_while_founding};
 use slipring::actors::cluster_time::ClusterTime;
 use slipring::actors::load::client_load::ClientLoad;
-use slipring::actors::membership::founding::{FoundingError, LocalIdentity, check_founded, found_or_join};
+use slipring::actors::membership::founding::{
+    Callers, FoundingError, LISTENING_TIME, LocalIdentity, check_founded, found_or_join,
+};
 use slipring::actors::node::regroup_logs;
 use slipring::actors::recovery::disk_marks::has_restore_label;
 use slipring::actors::recovery::rollback_guard::RollbackError;
@@ -41,7 +43,7 @@ use slipring::http::store::Store;
 use slipring::http::triggers::TriggerParts;
 use slipring::http::{self, Admission, Database, DatabaseOrder, Health, Hosts, Origins, RequestLog, Testing, Worker};
 use slipring::memory::Memory;
-use slipring::messages::cluster::{FoundedCluster, MemberAddress, TakeLeave, View};
+use slipring::messages::cluster::{Expelled, FoundedCluster, MemberAddress, TakeLeave, View};
 use slipring::messages::console::AttachConsole;
 use slipring::messages::health::DescribeHealth;
 use slipring::messages::leaders::HandOverLeadership;
@@ -65,6 +67,7 @@ use tracing::{info, warn};
 use super::certificates::{CertificateError, Certificates};
 use super::databases::DatabaseFactory;
 use super::end_guard::{End, EndGuard};
+use super::expulsion::{self, EarlierExpulsion};
 use super::gate::Gated;
 use super::key_files::{KeyFileError, KeyFiles};
 use super::listen::{ListenError, listen_patiently};
@@ -130,6 +133,10 @@ pub enum StartError {
     RunsTwice { said_by: NodeId, other: String },
     #[error(transparent)]
     Rollback(#[from] RollbackError),
+    #[error(transparent)]
+    Expelled(Expelled),
+    #[error(transparent)]
+    EarlierExpulsion(#[from] EarlierExpulsion),
 }
 
 /// Explains "temporarily unavailable", which usually means that the thread limit was reached.
@@ -143,11 +150,19 @@ fn advice(refused: &std::io::Error) -> &'static str {
 }
 
 impl StartError {
-    /// Returns 2 for a wrong configuration or environment, and 1 for a failure at run time.
+    /// Returns 2 for a wrong configuration or environment, and 1 for a failure at run time. A node
+    /// that was removed ends with 0, as one that has left does.
     pub fn exit_code(&self) -> u8 {
         match self {
             Self::System(_) | Self::WorkerLost | Self::StorageFailed { .. } | Self::Storage(_) => 1,
             Self::Rollback(RollbackError::Read(_) | RollbackError::Write(_)) => 1,
+            Self::Expelled(reason) | Self::EarlierExpulsion(EarlierExpulsion::Recorded { reason, .. }) => {
+                match reason {
+                    Expelled::Removed { .. } => 0,
+                    Expelled::TwoClusters { .. } => 1,
+                    Expelled::SecondCluster { .. } => 2,
+                }
+            }
             Self::Listen(error) if error.may_pass() => 1,
             _ => 2,
         }
@@ -193,7 +208,7 @@ pub fn run(mut config: Config, metrics: Metrics, mut options: Options) -> Result
     let readers = readers.transpose()?.map(|pool| Arc::new(pool) as Arc<dyn Readers>);
     let http_connections_max = files.http;
     let memory = memory_of(&config, config.node.workers);
-    let node = Opened {
+    let mut node = Opened {
         memory: if options.in_memory { memory.without_gates() } else { memory },
         keys,
         triggers,
@@ -212,7 +227,11 @@ pub fn run(mut config: Config, metrics: Metrics, mut options: Options) -> Result
     // Never dropped, because dropping waits for pending DNS lookups, which hang if the name server
     // is gone.
     let system = ManuallyDrop::new(System::new());
-    system.block_on(node.live(bridge, http))
+    let outcome = system.block_on(node.live(bridge, http));
+    if let (Err(StartError::Expelled(reason)), Some(directory)) = (&outcome, &node.directory) {
+        expulsion::record(directory, reason);
+    }
+    outcome
 }
 
 fn load_triggers(config: &Config, of_seed: SeedTriggers, metrics: &Metrics) -> Result<LoadedTriggers, StartError> {
@@ -238,6 +257,7 @@ impl Home {
         let claimed = DataDirectory::claim(&config.node.data_dir, &config.node.name)?;
         let local = identity(config, claimed.directory_id())?;
         let mut founded = stored_cluster(config, &claimed, &local)?;
+        expulsion::check(&config.node.data_dir)?;
         // All checks that can refuse the start have passed. The directory is modified from here on.
         let directory = claimed.begin()?;
         let has_records = has_engine_files(&directory);
@@ -338,7 +358,7 @@ struct Opened {
 }
 
 impl Opened {
-    async fn live(mut self, bridge: StdListener, http: StdListener) -> Result<(), StartError> {
+    async fn live(&mut self, bridge: StdListener, http: StdListener) -> Result<(), StartError> {
         let (health, metrics, mut signals) = (Health::starting(), self.metrics.clone(), StopSignals::listen());
         actix_rt::spawn(count_files(metrics.clone()));
         let workers = self.config.node.workers;
@@ -372,6 +392,7 @@ impl Opened {
         let Started { stores, for_triggers, listeners, hand_over, reporter, job_relay, catch_up } = tokio::select! {
             biased;
             error = &mut rolled_back => return Err(error.into()),
+            Some(end) = ended.recv() => return end.outcome(),
             started = starting => started?,
         };
         actix_rt::spawn(refresh_health(reporter));
@@ -522,11 +543,15 @@ impl Opened {
         }
         let acceptor = self.transport.acceptor(bridge.try_clone()?)?;
         let nonces = Nonces::drawn_from(&mut rng());
-        let founding = found_or_join(local, self.transport.connector(), secret, rng(), |why| health.wait_for(why));
+        let callers = Callers::default();
+        // An in-memory node never shares a cluster.
+        let listening = if self.options.in_memory { Duration::ZERO } else { LISTENING_TIME };
+        let connector = self.transport.connector();
+        let founding = found_or_join(local, connector, secret, &callers, listening, rng(), |why| health.wait_for(why));
         let founded = tokio::select! {
             biased;
             founded = founding => founded?,
-            () = answer_while_founding(acceptor.as_ref(), local, secret, &nonces) => return Err(StartError::WorkerLost),
+            () = answer_while_founding(acceptor.as_ref(), local, secret, &nonces, &callers) => return Err(StartError::WorkerLost),
         };
         if let Some(directory) = &self.directory {
             directory.write_file(StateFile::Cluster, &cluster_file(&founded)?)?;
@@ -574,6 +599,7 @@ impl Opened {
             metrics: self.metrics.clone(),
             storage_failed: guard.clone().recipient(),
             left: guard.clone().recipient(),
+            expelled: guard.clone().recipient(),
             twice: guard.recipient(),
             connections: Arc::default(),
             connected: nobody_connected(),
@@ -684,6 +710,7 @@ async fn start_actors(
     // Wait until the other members have had time to refuse this node, in case it is a duplicate.
     let cleared = blueprint.connected.cleared().await;
     cleared.map_err(|RunsTwice { said_by, other }| StartError::RunsTwice { said_by, other })?;
+    blueprint.connected.doubts.until_clients_are_released().await;
     let control = &foundation.control;
     Ok(Started {
         stores,
@@ -714,6 +741,7 @@ impl End {
         match self {
             Self::StorageFailed { reason } => Err(StartError::StorageFailed { reason }),
             Self::RunsTwice(RunsTwice { said_by, other }) => Err(StartError::RunsTwice { said_by, other }),
+            Self::Expelled(reason) => Err(StartError::Expelled(reason)),
             Self::LeftCluster => {
                 info!(
                     "this node has left the cluster: its data directory can be deleted, unless the other nodes were \

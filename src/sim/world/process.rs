@@ -19,14 +19,14 @@ use slipring_actors::assembly::{Foundation, Shard, start_control, start_sequence
 use slipring_actors::blueprint::Blueprint;
 use slipring_actors::bridge::bridge_listener::{Nonces, announce_while_founding};
 use slipring_actors::client_recipients::WorkerDoors;
-use slipring_actors::membership::founding::{FoundingError, LocalIdentity, found_or_join};
+use slipring_actors::membership::founding::{Callers, FoundingError, LISTENING_TIME, LocalIdentity, found_or_join};
 use slipring_actors::recovery::disk_marks;
 use slipring_actors::recovery::rollback_guard::{RollbackError, RollbackGuard};
 use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_http::item_counts::Census;
 use slipring_http::store::Store;
 use slipring_http::triggers::TriggerParts;
-use slipring_messages::cluster::{FoundedCluster, LeftCluster};
+use slipring_messages::cluster::{Expelled, FoundedCluster, LeftCluster};
 use slipring_messages::lives::RunsTwice;
 use slipring_messages::metadata::MetadataChanged;
 use slipring_messages::storage::StorageFailed;
@@ -121,6 +121,7 @@ impl ProcessSetup {
 pub(crate) struct EndRecipients {
     pub(crate) storage_failed: actix::Recipient<StorageFailed>,
     pub(crate) left: actix::Recipient<LeftCluster>,
+    pub(crate) expelled: actix::Recipient<Expelled>,
     pub(crate) twice: actix::Recipient<RunsTwice>,
 }
 
@@ -155,6 +156,7 @@ impl Process {
                     let ends = EndRecipients {
                         storage_failed: guard.clone().recipient(),
                         left: guard.clone().recipient(),
+                        expelled: guard.clone().recipient(),
                         twice: guard.recipient(),
                     };
                     let blueprint = blueprint(founded, ends);
@@ -249,8 +251,9 @@ async fn load_or_join(setup: &ProcessSetup, acceptor: &VirtualAcceptor) -> Resul
     // Invert the seed to get other random numbers than the actors do.
     let mut rng = StdRng::seed_from_u64(!setup.seed);
     let nonces = Nonces::drawn_from(&mut rng);
-    let founding = found_or_join(&setup.local, setup.connector(), None, rng, |_| {});
-    let answering = announce_while_founding(setup.level, acceptor, &setup.local, None, &nonces);
+    let callers = Callers::default();
+    let founding = found_or_join(&setup.local, setup.connector(), None, &callers, LISTENING_TIME, rng, |_| {});
+    let answering = announce_while_founding(setup.level, acceptor, &setup.local, None, &nonces, &callers);
     let founded = tokio::select! {
         biased;
         founded = founding => founded?,
@@ -368,6 +371,14 @@ impl Handler<LeftCluster> for ExitHandler {
 
     fn handle(&mut self, _: LeftCluster, _: &mut Self::Context) {
         self.0.fail("it has left the cluster".to_owned());
+    }
+}
+
+impl Handler<Expelled> for ExitHandler {
+    type Result = ();
+
+    fn handle(&mut self, expelled: Expelled, _: &mut Self::Context) {
+        self.0.fail(expelled.to_string());
     }
 }
 

@@ -38,6 +38,8 @@ pub enum StateFile {
     Cluster,
     /// The cluster's N, on the node that has founded it.
     Replicas,
+    /// Why the node must not serve again.
+    Expelled,
 }
 
 impl StateFile {
@@ -45,6 +47,7 @@ impl StateFile {
         match self {
             Self::Cluster => "CLUSTER",
             Self::Replicas => "REPLICAS",
+            Self::Expelled => "EXPELLED",
         }
     }
 

@@ -5,7 +5,7 @@ use serde_json::{from_value, json};
 use slipring::messages::LinkError;
 use slipring::messages::client::GetError;
 use slipring::messages::metadata::{
-    ConfirmMetadata, FetchedMetadata, ProbeMetadata, ProposeError, ReadCommitted, RelayProposal,
+    ConfirmMetadata, FetchedMetadata, ListMembers, ProbeMetadata, ProposeError, ReadCommitted, RelayProposal,
 };
 
 use super::Records;
@@ -24,4 +24,11 @@ pub fn operations(records: &mut Records) {
     let probe: ProbeMetadata = from_value(json!({"member": "n2", "revision": 42})).expect("a probe");
     let progress = from_value(json!({"revision": 42, "epoch": 39})).expect("a reply");
     records.operation(&probe, &progress, &[LinkError::Unreachable]);
+
+    let member = |name: &str| {
+        let known = json!({"member": {"id": name, "zone": null, "weight": 1}, "address": format!("{name}:7400")});
+        json!({"known": known, "log_id": 7})
+    };
+    let list = json!({"revision": 42, "members": [member("n1")], "former": [{"member": member("n2"), "revision": 40}]});
+    records.operation(&ListMembers, &from_value(list).expect("a list"), &[]);
 }

@@ -44,6 +44,76 @@ fn two_nodes_that_were_removed_while_they_were_down_end() {
     }
 }
 
+/// They are a majority of the members that they know.
+#[test]
+fn two_removed_nodes_of_three_end_and_stay_ended_while_the_survivor_is_away() {
+    let mut cluster = Cluster::start(3);
+    cluster.wait_for_feature_level();
+    cluster.kill(&[1, 2]);
+    let survivor = &cluster.nodes[0];
+    let recover = ["cluster", "recover", "--lost", "n1,n2", "--confirm", "n0"];
+    survivor.wait_until("recovers the metadata", || admin(survivor, &recover).status.success());
+    for node in ["n1", "n2"] {
+        survivor.wait_until("stages the removal", || admin(survivor, &["cluster", "remove", node]).status.success());
+    }
+    ask(survivor, &["cluster", "commit"]);
+    survivor.wait_until("has no tasks", || ask(survivor, &["tasks"]) == serde_json::json!([]));
+
+    for _ in 0..2 {
+        for node in [1, 2] {
+            cluster.nodes[node].start();
+        }
+        for node in [1, 2] {
+            assert_eq!(cluster.nodes[node].wait_until_ended(), Some(0));
+        }
+        cluster.kill(&[0]);
+    }
+    let log = cluster.nodes[1].log_text();
+    assert!(log.contains("this node is no longer a member") && log.contains("EXPELLED"), "{log}");
+}
+
+/// Returns a cluster of three that began as `n0` alone, whose configuration names no other node.
+fn grown_from_one() -> Cluster {
+    let mut cluster = Cluster::start(1);
+    ask(&cluster.nodes[0], &["create", "orders", "--key", "id"]);
+    for _ in 0..2 {
+        let newcomer = cluster.add_node();
+        cluster.nodes[newcomer].start();
+        cluster.nodes[newcomer].wait_until_waiting();
+        ask(&cluster.nodes[0], &["cluster", "join", &cluster.nodes[newcomer].bridge]);
+    }
+    let first = &cluster.nodes[0];
+    ask(first, &["cluster", "commit"]);
+    first.wait_until("has no tasks", || ask(first, &["tasks"]) == serde_json::json!([]));
+    cluster
+}
+
+#[test]
+fn a_first_node_that_has_founded_a_second_cluster_ends_and_rejoins_with_an_empty_disk() {
+    let mut cluster = grown_from_one();
+    cluster.kill(&[0, 1, 2]);
+    cluster.nodes[0].lose_disk();
+    cluster.nodes[0].start();
+    cluster.nodes[0].wait_until_ready();
+    cluster.nodes[1].start();
+    assert_eq!(cluster.nodes[0].wait_until_ended(), Some(2));
+    let log = cluster.nodes[0].log_text();
+    assert!(log.contains(&format!("cluster.seeds = [\"{}\"]", cluster.nodes[1].bridge)), "{log}");
+
+    cluster.kill(&[1]);
+    cluster.nodes[0].start();
+    assert_eq!(cluster.nodes[0].wait_until_ended(), Some(2));
+
+    for node in [1, 2] {
+        cluster.nodes[node].start();
+        cluster.nodes[node].wait_until_ready();
+    }
+    cluster.nodes[0].lose_disk();
+    cluster.nodes[0].start();
+    cluster.nodes[0].wait_until_ready();
+    assert_eq!(ask(&cluster.nodes[0], &["describe", "orders"])["name"], "orders");
+}
+
 /// It would be joined, partitions would wait for it, and then it could not begin.
 #[test]
 fn a_node_with_another_number_of_replicas_says_so_before_it_is_joined() {

@@ -371,7 +371,7 @@ impl Cluster {
         let readers = self.plan.read_latency.map(|latency| node.disk.slow_readers(&storage, latency, replica.epoch));
         let (level, processor) = (node.level, node.processor.clone());
         let access = AccessCheck::new(node.key_file.subscribe(), &config, &metrics);
-        move |founded, EndRecipients { storage_failed, left, twice }| Blueprint {
+        move |founded, EndRecipients { storage_failed, left, expelled, twice }| Blueprint {
             memory: memory_of(&config, workers),
             config,
             workers,
@@ -398,6 +398,7 @@ impl Cluster {
             metrics,
             storage_failed,
             left,
+            expelled,
             twice,
             connections: Arc::default(),
             connected: Arc::new(PeerRegister::at_level(level)),
