@@ -174,6 +174,9 @@ struct Variant {
     /// Run only the overload phase, in which the cluster gets more requests than it can serve
     #[arg(long, conflicts_with_all = ["defect", "streams", "operator", "liveness", "zones", "triggers"])]
     overload: bool,
+    /// Start founders with empty disks and removed nodes with their old ones, and look for a split
+    #[arg(long, conflicts_with_all = ["defect", "streams", "operator", "liveness", "zones", "triggers", "overload"])]
+    splits: bool,
     /// Give no seed zones
     #[arg(long, conflicts_with = "zones")]
     no_zones: bool,
@@ -192,6 +195,9 @@ impl Variant {
         }
         if self.operator {
             return run_plan(seed, &Plan::of_operator(seed));
+        }
+        if self.splits {
+            return run_plan(seed, &Plan::of_splits(seed));
         }
         if self.streams {
             return run_plan(seed, &Plan::of_streams(seed));

@@ -195,7 +195,7 @@ impl Operator<'_> {
     }
 
     /// Ends the membership of the lost nodes that the running move has left as members.
-    async fn replace_or_remove(&mut self, lost: &[usize]) -> Progress {
+    pub(super) async fn replace_or_remove(&mut self, lost: &[usize]) -> Progress {
         self.finish_move().await?;
         let members: Vec<usize> = lost.iter().copied().filter(|node| self.stage.roster.is_member(*node)).collect();
         for dead in self.names::<Vec<_>>(&members) {

@@ -9,6 +9,7 @@
 //! |---|---|
 //! | `incidents` | what goes wrong, and what the operator does about it |
 //! | `restores` | the incident in which disks go back to snapshots |
+//! | `splits` | a run of starts that could give the cluster a twin, in place of the incidents |
 //! | `copies` | the checks of archives, backups and streams |
 //! | `procedures` | the operator's commands, and the waits for their effects |
 //! | `application` | the clients, which notice lost writes, stale reads and partial transactions |
@@ -18,10 +19,10 @@ mod copies;
 mod incidents;
 mod procedures;
 mod restores;
+mod splits;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use rand::RngExt as _;
@@ -41,16 +42,9 @@ pub(super) async fn operate(plan: &Plan, cluster: &mut Cluster, stage: &Stage, m
         cluster.start(founder);
     }
     let application = Rc::new(Application::new(stage.clone(), cluster.api_ports(), fork_rng(&mut rng)));
-    let mut operator = Operator {
-        plan,
-        cluster,
-        stage,
-        application: &application,
-        next_spare: plan.nodes,
-        seen: BTreeMap::new(),
-        rng,
-    };
-    if let Err(stuck) = work(&mut operator).await {
+    let mut operator = Operator::new(plan, cluster, stage, &application, rng);
+    let outcome = if plan.has_splits { operator.provoke_splits().await } else { work(&mut operator).await };
+    if let Err(stuck) = outcome {
         stage.report(stuck);
     }
     stage.over.set(true);

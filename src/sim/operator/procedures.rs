@@ -71,7 +71,17 @@ pub(super) struct Operator<'a> {
     pub(super) rng: StdRng,
 }
 
-impl Operator<'_> {
+impl<'a> Operator<'a> {
+    pub(super) fn new(
+        plan: &'a Plan,
+        cluster: &'a mut Cluster,
+        stage: &'a Stage,
+        application: &'a Rc<Application>,
+        rng: StdRng,
+    ) -> Self {
+        Self { plan, cluster, stage, application, next_spare: plan.nodes, seen: BTreeMap::new(), rng }
+    }
+
     pub(super) fn tell(&self, what: &str) {
         self.stage.trace.tell(None, format!("operator: {what}"));
     }

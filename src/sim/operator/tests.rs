@@ -1,20 +1,28 @@
 //! Scripts that provoke the planted defects which only an operator's incidents and clients show.
 
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use rand::SeedableRng as _;
+use rand::rngs::StdRng;
 use slipring_dynamo::meta_keys;
 use slipring_messages::metadata::DescribeMetadata;
+use slipring_metadata::{RingChange, StagedChange};
 use slipring_storage::{Batch, Persist, Space, Storage as _};
 use tokio::time::sleep;
 
 use super::application::{Application, TABLES};
 use super::conclude;
-use super::procedures::{Operator, Progress};
+use super::procedures::{Operator, Progress, ensure};
+use super::splits::SPLIT_MAX;
 use crate::tests::{self, assert_holds, keys, provokes};
-use crate::{Defect, Plan, Scene};
+use crate::workloads::stage::Stage;
+use crate::world::cluster::{Cluster, fork_rng};
+use crate::world::network::Network;
+use crate::world::trace::Trace;
+use crate::world::virtual_time::in_virtual_time;
+use crate::{Defect, Plan, Scene, run_plan};
 
 fn plan(nodes: usize) -> Plan {
     Plan { has_operator: true, compared_every_s: Some(5), ..tests::plan(nodes) }
@@ -25,15 +33,7 @@ async fn operate(scene: &mut Scene, incident: impl AsyncFnOnce(&mut Operator<'_>
     let application = Rc::new(Application::new(scene.stage.clone(), scene.cluster.api_ports(), scene.fork_rng()));
     let rng = scene.fork_rng();
     let Scene { plan, cluster, stage, .. } = scene;
-    let mut operator = Operator {
-        plan,
-        cluster,
-        stage,
-        application: &application,
-        next_spare: plan.nodes,
-        seen: BTreeMap::new(),
-        rng,
-    };
+    let mut operator = Operator::new(plan, cluster, stage, &application, rng);
     for table in TABLES {
         operator.create_table(table, 3).await.unwrap();
     }
@@ -198,4 +198,135 @@ fn a_disk_that_knows_a_later_ring_than_the_cluster_warns_and_has_a_way_out() {
         assert!(!warns(scene));
         assert!(scene.client("reader", 2).get("basket", Some(3)).await.is_some());
     });
+}
+
+/// Runs a script on a cluster that has no other clients, and without the final checks of a scene.
+fn split(founders: usize, script: impl AsyncFnOnce(&mut Operator<'_>) -> Progress) {
+    let plan = Plan { spares: 4, ..plan(founders) };
+    let run = async {
+        let trace = Trace::begin();
+        let mut rng = StdRng::seed_from_u64(tests::seed());
+        let network = Network::new(fork_rng(&mut rng), plan.delay, trace.clone());
+        let mut cluster = Cluster::found(&plan, &network, &trace, fork_rng(&mut rng)).unwrap();
+        (0..founders).for_each(|founder| cluster.start(founder));
+        let stage = Stage::new(&plan, &cluster, &network, &trace);
+        let application = Rc::new(Application::new(stage.clone(), cluster.api_ports(), fork_rng(&mut rng)));
+        let mut operator = Operator::new(&plan, &mut cluster, &stage, &application, rng);
+        operator.rest().await;
+        let outcome = script(&mut operator).await;
+        cluster.end().await;
+        let lines: Vec<String> = trace.lines().iter().map(ToString::to_string).collect();
+        assert_eq!(outcome, Ok(()), "{}", lines.join("\n"));
+    };
+    in_virtual_time(Box::pin(run)).unwrap();
+}
+
+/// Writes through a node from its first moment on. The `member` must show all that is acknowledged.
+async fn expect_no_stray_write(operator: &Operator<'_>, node: usize, member: usize) -> Progress {
+    let mut written = Vec::new();
+    for _ in 0..200 {
+        written.extend(operator.write_through(node).await);
+        sleep(Duration::from_millis(10)).await;
+    }
+    sleep(SPLIT_MAX).await;
+    let missed = operator.missed_by(member, &written).await;
+    ensure(missed.is_empty(), &format!("the cluster lacks {missed:?}"))
+}
+
+/// Leaves n0 alone of three nodes, and returns once the removal has begun.
+async fn remove_two_of_three(operator: &mut Operator<'_>) -> Progress {
+    operator.lose(&[1, 2]).await?;
+    for dead in operator.names::<Vec<_>>(&[1, 2]) {
+        operator.change_ring(RingChange::Stage(StagedChange::Remove { dead })).await?;
+    }
+    operator.commit().await
+}
+
+fn expect_stopped(operator: &Operator<'_>, nodes: &[usize]) -> Progress {
+    let stopped: Vec<usize> = (0..operator.next_spare).filter(|node| operator.cluster.has_failed(*node)).collect();
+    ensure(stopped == nodes, &format!("{stopped:?} have stopped"))
+}
+
+#[test]
+fn a_lone_founder_with_an_empty_disk_rejoins_the_members_that_dial_it() {
+    split(1, async |operator| {
+        operator.join_spares(2).await?;
+        operator.cluster.crash(&[0], false).await;
+        operator.rest().await;
+        operator.start_empty(&[0]).await;
+        expect_no_stray_write(operator, 0, 1).await?;
+        operator.wait_until_refilled(0).await?;
+        expect_stopped(operator, &[])
+    });
+}
+
+#[test]
+fn a_second_cluster_stops_once_the_first_one_reaches_it() {
+    split(1, async |operator| {
+        operator.join_spares(2).await?;
+        operator.isolate(&[0]);
+        operator.start_empty(&[0]).await;
+        operator.rest().await;
+        ensure(!operator.write_through(0).await.is_empty(), "n0 has founded no cluster")?;
+        operator.stage.network.heal_all();
+        operator.expect_one_cluster().await?;
+        expect_stopped(operator, &[0])
+    });
+}
+
+#[test]
+fn removed_nodes_that_reach_a_member_acknowledge_nothing() {
+    split(3, async |operator| {
+        remove_two_of_three(operator).await?;
+        operator.finish_move().await?;
+        operator.start_strays(&[1, 2]);
+        expect_no_stray_write(operator, 1, 0).await?;
+        expect_stopped(operator, &[1, 2])
+    });
+}
+
+#[test]
+fn nodes_that_return_during_their_removal_acknowledge_nothing_under_their_old_ring() {
+    split(3, async |operator| {
+        remove_two_of_three(operator).await?;
+        operator.start_strays(&[1, 2]);
+        expect_no_stray_write(operator, 1, 0).await
+    });
+}
+
+#[test]
+fn removed_nodes_stop_although_they_know_no_present_member() {
+    split(3, async |operator| {
+        remove_two_of_three(operator).await?;
+        operator.finish_move().await?;
+        operator.join_spares(2).await?;
+        operator.lose(&[0]).await?;
+        operator.replace_or_remove(&[0]).await?;
+        operator.finish_move().await?;
+        operator.start_strays(&[1, 2]);
+        operator.expect_one_cluster().await?;
+        expect_stopped(operator, &[1, 2])
+    });
+}
+
+#[test]
+fn of_two_sides_that_have_removed_each_other_one_stops() {
+    split(3, async |operator| {
+        remove_two_of_three(operator).await?;
+        operator.finish_move().await?;
+        operator.isolate(&[1, 2]);
+        operator.start_strays(&[1, 2]);
+        operator.rest().await;
+        operator.go_on_with(&[1, 2], true).await;
+        operator.stage.network.heal_all();
+        operator.expect_one_cluster().await
+    });
+}
+
+#[test]
+fn drawn_starts_and_recoveries_split_no_cluster() {
+    for seed in (0..3).map(|number| 3 * tests::seed() + number) {
+        let report = run_plan(seed, &Plan::of_splits(seed)).unwrap();
+        assert_eq!(report.violations, [], "slipring-sim replay --splits --seed {seed}");
+    }
 }

@@ -77,7 +77,7 @@ fn single_copy_plan(nodes: usize) -> Plan {
     Plan { n: 1, r: 1, w: 1, ..plan(nodes) }
 }
 
-fn seed() -> u64 {
+pub(super) fn seed() -> u64 {
     std::env::var("SLIPRING_TEST_SEED").map_or(0, |seed| seed.parse().expect("a seed is a number"))
 }
 

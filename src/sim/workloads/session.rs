@@ -244,7 +244,7 @@ pub(crate) fn outcome(error: &CallError<PutError>) -> Outcome {
     }
 }
 
-fn item(key: &str, name: &str, elements: &BTreeSet<String>) -> Item {
+pub(crate) fn item(key: &str, name: &str, elements: &BTreeSet<String>) -> Item {
     let text = |text: &str| AttributeValue::S(text.to_owned());
     let mut attributes = vec![("key".to_owned(), text(key)), ("value".to_owned(), text(name))];
     if !elements.is_empty() {

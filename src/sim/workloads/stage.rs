@@ -70,7 +70,7 @@ impl Stage {
         Some(client.request(request).await)
     }
 
-    async fn connect(&self, who: &str, node: usize, nonce: [u8; 16]) -> Option<Client> {
+    pub(crate) async fn connect(&self, who: &str, node: usize, nonce: [u8; 16]) -> Option<Client> {
         let address = &self.addresses[node];
         let dial = async {
             let stream = self.network.connect(who, address).await.ok()?;

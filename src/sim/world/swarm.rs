@@ -141,6 +141,8 @@ pub struct Plan {
     pub streams: Option<StreamPlan>,
     /// Whether an operator handles one incident after another, in place of `faults` and `workload`.
     pub has_operator: bool,
+    /// Whether that operator only removes nodes, and starts them again with old or empty disks.
+    pub has_splits: bool,
     /// Whether the run leaves out the clients that do not concern zones.
     pub has_only_zones: bool,
     /// The injected defect that the run should find.
@@ -221,6 +223,7 @@ impl Plan {
             other_n: None,
             streams: None,
             has_operator: false,
+            has_splits: false,
             has_only_zones: false,
             defect: None,
         };
@@ -285,6 +288,13 @@ impl Plan {
             has_operator: true,
             ..Self::drawn_from(seed)
         }
+    }
+
+    /// The plan of a seed whose operator could split the cluster. With strict quorums, a read that
+    /// misses a write proves a split.
+    #[must_use]
+    pub fn of_splits(seed: u64) -> Self {
+        Self { n: 3, r: 2, w: 2, sloppy: false, spares: 20, has_splits: true, ..Self::of_operator(seed) }
     }
 
     /// The plan of a seed's liveness phase. It has the seed's nodes, links and disks.
