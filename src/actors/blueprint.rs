@@ -154,6 +154,7 @@ impl Blueprint {
             local,
             tables: Arc::new(metadata.tables().to_vec()),
             vector_indexes: Arc::new(metadata.vector_indexes.clone()),
+            dropped_tables: Arc::new(metadata.dropped_tables().clone()),
             shard_places: Arc::new(metadata.shard_places().clone()),
             settings: Arc::new(metadata.settings().clone()),
             diagnosis: Arc::default(),

@@ -106,6 +106,7 @@ mod tests {
             feature_level: Default::default(),
             vector_indexes: Default::default(),
             shard_places: Default::default(),
+            dropped_tables: Default::default(),
             settings: Default::default(),
             diagnosis: Arc::default(),
             reachable: BTreeSet::new(),

@@ -17,7 +17,7 @@ use slipring_item::{
     IndexId, IndexKeyRules, Stream, TableBinding, TableDefinition, TableId, TableName, TableSchema, TransactionTables,
     VectorIndexes,
 };
-use slipring_metadata::{ClusterSettings, Enrolled, Metadata};
+use slipring_metadata::{ClusterSettings, DroppedTables, Enrolled, Metadata};
 use thiserror::Error;
 use uuid::Uuid;
 
@@ -107,8 +107,10 @@ pub struct View {
     pub feature_level: FeatureLevel,
     /// The nodes that can be reached now, this one included.
     pub reachable: BTreeSet<NodeId>,
-    /// The tables, in the order of their names. They include the hidden ones.
+    /// The tables, in the order of their names. They include the hidden ones, and the dropped ones
+    /// that still drain.
     pub tables: Arc<Vec<TableSchema>>,
+    pub dropped_tables: Arc<DroppedTables>,
     pub vector_indexes: Arc<VectorIndexes>,
     pub shard_places: Arc<ShardPlaces>,
     pub settings: Arc<ClusterSettings>,
@@ -205,14 +207,14 @@ impl View {
         healthy.count() > self.members.len() / 2
     }
 
-    /// The table with this name, unless it stores a stream.
+    /// The table with this name, unless it stores a stream or is dropped.
     pub fn table(&self, name: &str) -> Option<&TableSchema> {
-        self.any_table(name).filter(|table| table.stream().is_none())
+        self.any_table(name).filter(|table| table.stream().is_none() && !self.dropped_tables.contains(table.id))
     }
 
     /// Returns the tables that clients see.
     pub fn listed_tables(&self) -> impl Iterator<Item = &TableSchema> {
-        self.tables.iter().filter(|table| !table.is_hidden())
+        self.tables.iter().filter(|table| !table.is_hidden() && !self.dropped_tables.contains(table.id))
     }
 
     pub fn definition(&self, table: &TableSchema) -> TableDefinition {
@@ -252,10 +254,35 @@ impl View {
 
     /// Returns the streams of a table with their ids, the oldest first.
     pub fn streams_of(&self, table: TableId) -> Vec<(TableId, Stream)> {
-        let own = TableSchema::streams_among(&self.tables).filter(|(_, stream)| stream.table == table.0);
-        let mut streams: Vec<_> = own.map(|(stored, stream)| (stored.id, *stream)).collect();
+        self.streams_where(|stream| stream.table == table.0)
+    }
+
+    /// Returns the table whose changes a stream shows. Of a dropped one, only its name and its keys
+    /// are known.
+    pub fn source_of(&self, stream: &Stream) -> Option<&TableSchema> {
+        let id = TableId(stream.table);
+        self.dropped_tables.get(id).map(|dropped| &dropped.schema).or_else(|| self.table_with_id(id))
+    }
+
+    /// Returns the streams of the table with this name and of its dropped namesakes, the oldest
+    /// first.
+    pub fn streams_named(&self, name: &str) -> Vec<(TableId, Stream)> {
+        let dropped = self.dropped_tables.iter().map(|dropped| &dropped.schema);
+        let namesakes = dropped.filter(|table| table.name.as_str() == name).chain(self.table(name));
+        let tables: BTreeSet<u32> = namesakes.map(|table| table.id.0).collect();
+        self.streams_where(|stream| tables.contains(&stream.table))
+    }
+
+    fn streams_where(&self, is_wanted: impl Fn(&Stream) -> bool) -> Vec<(TableId, Stream)> {
+        let wanted = TableSchema::streams_among(&self.tables).filter(|(_, stream)| is_wanted(stream));
+        let mut streams: Vec<_> = wanted.map(|(stored, stream)| (stored.id, *stream)).collect();
         streams.sort_unstable_by_key(|(id, _)| *id);
         streams
+    }
+
+    /// Returns the dropped table that keeps this name until its streams have all its changes.
+    pub fn draining_table(&self, name: &str) -> Option<&TableSchema> {
+        self.any_table(name).filter(|table| self.dropped_tables.contains(table.id))
     }
 
     fn any_table(&self, name: &str) -> Option<&TableSchema> {
@@ -267,7 +294,7 @@ impl View {
 
     /// Returns the table that serves a request. `asked` is a table name or a [`TableBinding`]. A
     /// table that is being restored serves only the task that restores it, and one that stores a
-    /// stream is served only by its binding.
+    /// stream or drains is served only by its binding.
     pub fn served_table(&self, asked: &str) -> Result<&TableSchema, TableRefusal> {
         let (table, binding) = match self.table(asked) {
             Some(table) if !table.settings.later.is_restoring => return Ok(table),
@@ -440,6 +467,7 @@ impl View {
             tables: Arc::new(vec![TableSchema::kv()]),
             vector_indexes: Arc::default(),
             shard_places: Arc::default(),
+            dropped_tables: Arc::default(),
             settings: Arc::default(),
             diagnosis: Arc::default(),
         }

@@ -23,13 +23,16 @@ use super::{LinkError, TraceId};
 pub use slipring_dynamo::streams::gaps::Gaps;
 pub use slipring_dynamo::streams::page::{StreamPage, StreamRecord};
 pub use slipring_dynamo::streams::periods::Period;
-use slipring_item::{StreamSettings, TableId, TableName};
+use slipring_item::{StreamSettings, TableId, TableName, TableSchema};
 
-/// How long a node tries to settle a table's transactions before it turns the stream off anyway.
+/// How long a node tries to settle a table's transactions before it refuses to turn the stream off.
 pub const SETTLE_PATIENCE: Duration = Duration::from_secs(10);
 
-/// Slipring's own member in the reply to an `UpdateTable` that turns a stream off. It holds the
-/// answer to [`SettleTransactions`].
+/// How long the reply to a drop waits for the table to drain, after which its name is free.
+pub const DRAIN_PATIENCE: Duration = SETTLE_PATIENCE;
+
+/// Slipring's own member in the reply to an `UpdateTable` that turns a stream off. It says that
+/// the stream has all committed transactions.
 pub const TRANSACTIONS_SETTLED: &str = "SlipringTransactionsSettled";
 
 /// The error for a place that follows records which are no longer part of the table's history.
@@ -57,8 +60,9 @@ pub struct FeedShard {
     pub lost_before: Option<u64>,
 }
 
-/// Asks the leader of a log whether a closed stream has all of the log's changes. The leader takes
-/// the log over if necessary, so a later attempt succeeds.
+/// Asks the leader of a log whether a closed stream has all of the log's changes. If the table is
+/// dropped, the answer covers all its streams. The leader takes the log over if necessary, so a
+/// later attempt succeeds.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<(), FeedError>")]
 pub struct DrainFeed {
@@ -127,11 +131,33 @@ pub struct SettleTransactions {
     pub table: TableName,
 }
 
+/// Returns the reason why a stream stays on although it was to be turned off.
+pub fn unsettled_transactions(table: &TableName) -> String {
+    format!(
+        "it stays on, because it may lack transactions that could not be settled in time: try again when `status` \
+         shows a quorum, or delete the stream with `drop-streams {table} --all --confirm {table}`"
+    )
+}
+
+/// Returns the name and the keys of the table whose changes a stream shows, even if it is dropped.
+#[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<TableSchema, StreamError>")]
+#[non_exhaustive]
+pub struct DescribeStreamSource {
+    pub stream: TableId,
+}
+
+impl DescribeStreamSource {
+    pub fn new(stream: TableId) -> Self {
+        Self { stream }
+    }
+}
+
 /// Describes streams, the oldest of each table first.
 #[derive(Clone, Debug, Default, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Vec<StreamDescription>, StreamError>")]
 pub struct DescribeStreams {
-    /// Only the streams of this table.
+    /// Only the streams of this table. If there is none, those of dropped tables with this name.
     pub table: Option<String>,
     /// Only the stream with this id.
     pub stream: Option<TableId>,
@@ -177,8 +203,8 @@ pub struct ShardContents {
 /// Why a stream could not be read.
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum StreamError {
-    /// The stream has expired or was dropped with its table, or it has no such shard.
-    #[error("there is no such stream or shard; a stream is deleted with its table, or once it is off and empty")]
+    /// The stream has expired or was deleted, or it has no such shard.
+    #[error("there is no such stream or shard; a stream that is off is deleted after its retention")]
     NotFound,
     /// The records have expired, have made room for newer ones, or were lost with their disks.
     #[error("the records from {asked} on are no longer kept: the oldest is {first}")]

@@ -62,7 +62,8 @@ pub enum TableChange {
         /// The changes, which are applied atomically.
         changes: Vec<SettingChange>,
     },
-    /// Drops a table with all its items.
+    /// Drops a table with all its items. From `FeatureLevel::SAFE_DEFAULTS` on, its streams stay,
+    /// and it drains into them until [`FinishDrop`](Self::FinishDrop).
     Drop { table: TableName },
     /// Makes all of these changes, or none.
     Guarded {
@@ -98,6 +99,8 @@ pub enum TableChange {
     AddVectorIndex { table: TableName, index: VectorIndex },
     /// Drops the vector index with this name.
     DropVectorIndex { table: TableName, index: String },
+    /// Deletes a dropped table whose streams have all its changes.
+    FinishDrop(TableBinding),
 }
 
 /// A member's report on conversions to leader tables.
@@ -129,6 +132,17 @@ impl TableChange {
         Self::bound(table, vec![Self::Drop { table: table.name.clone() }])
     }
 
+    /// Returns the changes that delete these streams of a table at once. Each comes with whether it
+    /// is open.
+    pub fn deleting_streams(table: &TableName, streams: impl IntoIterator<Item = (TableId, bool)>) -> Vec<Self> {
+        let mut changes = Vec::new();
+        for (stream, is_open) in streams {
+            changes.extend(is_open.then(|| Self::CloseStream { table: table.clone() }));
+            changes.push(Self::DropClosedStream { stream });
+        }
+        changes
+    }
+
     /// Returns the changes that create a table, with a stream if there are settings for one.
     pub fn creating(table: TableDefinition, stream: Option<StreamSettings>) -> Vec<Self> {
         let TableDefinition { schema, vector_indexes } = table;
@@ -146,11 +160,11 @@ impl TableChange {
         Self::Guarded { bindings: Vec::new(), changes: Vec::new() }
     }
 
-    pub fn tables_whose_stream_closes(&self) -> Vec<&TableName> {
+    /// Returns the single changes of which this one consists, in order.
+    pub fn parts(&self) -> Vec<&Self> {
         match self {
-            Self::CloseStream { table } => vec![table],
-            Self::Guarded { changes, .. } => changes.iter().flat_map(Self::tables_whose_stream_closes).collect(),
-            _ => Vec::new(),
+            Self::Guarded { changes, .. } => changes.iter().flat_map(Self::parts).collect(),
+            single => vec![single],
         }
     }
 
@@ -172,6 +186,7 @@ impl TableChange {
             | Self::DropTransactionTable { .. }
             | Self::AddVectorIndex { .. }
             | Self::DropVectorIndex { .. } => FeatureLevel::FAILURE_RECOVERY,
+            Self::FinishDrop(_) => FeatureLevel::SAFE_DEFAULTS,
         }
     }
 }

@@ -31,8 +31,8 @@ impl TableChange {
             | Self::OpenStream { table, .. }
             | Self::AddVectorIndex { table, .. }
             | Self::DropVectorIndex { table, .. } => vec![table],
-            // Closing a stream unblocks its table while nodes are down. A leader that misses it
-            // only captures a few more changes.
+            Self::FinishDrop(table) => vec![&table.name],
+            // A leader that misses the closing of a stream only captures a few more changes.
             Self::CloseStream { .. } => Vec::new(),
             Self::ConversionStageDone(_)
             | Self::DropClosedStream { .. }
@@ -110,8 +110,9 @@ impl Metadata {
         })
     }
 
+    /// The table may be draining.
     fn named(&self, name: &TableName) -> Option<&TableSchema> {
-        self.existing(name).ok().map(|at| &self.tables[at])
+        self.place(name).ok().map(|at| &self.tables[at]).filter(|table| !table.is_hidden())
     }
 
     fn replicas_of(&self, table: &TableSchema) -> u8 {

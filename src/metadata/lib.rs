@@ -11,6 +11,7 @@
 
 mod command;
 mod command_error;
+mod dropped_tables;
 mod fences;
 mod forks;
 mod former_members;
@@ -26,6 +27,7 @@ mod vector_indexes;
 
 pub use command::{Alteration, Command, DiskRecovery, QuorumChoice, RingChange, StageReport, TableChange};
 pub use command_error::{CommandError, TABLES_MAX};
+pub use dropped_tables::{DroppedTable, DroppedTables};
 pub use former_members::{FormerMember, MemberList};
 pub use log_ids::{is_log_id_of, next_log_id};
 pub use membership::{Enrolled, MemberAddress, Plan, Share, StagedChange};

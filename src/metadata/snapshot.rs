@@ -50,6 +50,7 @@ impl Serialize for Metadata {
             settings,
             shard_places,
             former,
+            dropped_tables,
         } = self;
         let in_use = [
             !feature_level.is_base(),
@@ -57,6 +58,7 @@ impl Serialize for Metadata {
             !settings.is_empty(),
             !shard_places.is_empty(),
             !former.is_empty(),
+            !dropped_tables.is_empty(),
         ];
         let later_fields = in_use.iter().rposition(|is_used| *is_used).map_or(0, |last| last + 1);
         let mut fields = serializer.serialize_struct("Metadata", FIRST_FIELDS + later_fields)?;
@@ -83,6 +85,9 @@ impl Serialize for Metadata {
         }
         if later_fields > 4 {
             fields.serialize_field("former", former)?;
+        }
+        if later_fields > 5 {
+            fields.serialize_field("dropped_tables", dropped_tables)?;
         }
         fields.end()
     }

@@ -17,6 +17,7 @@ use slipring_item::{
 
 use super::command::{Alteration, Command, RingChange, StageReport, TableChange};
 use super::command_error::{CommandError, TABLES_MAX};
+use super::dropped_tables::DroppedTables;
 use super::former_members::FormerMember;
 use super::membership::{self, Enrolled, MemberAddress, Plan, StagedChange};
 use super::settings::ClusterSettings;
@@ -43,7 +44,8 @@ pub struct Metadata {
     pub(super) staged: Vec<StagedChange>,
     /// The revision in which a change was last staged.
     pub(super) staged_at: u64,
-    /// Sorted by name. They include the hidden tables of streams and transactions.
+    /// Sorted by name. They include the hidden tables of streams and transactions, and the dropped
+    /// tables that still drain.
     pub(super) tables: Vec<TableSchema>,
     /// The id of the next table. Ids are never reused.
     pub(super) next_table: u32,
@@ -62,6 +64,9 @@ pub struct Metadata {
     /// Empty below `FeatureLevel::SAFE_DEFAULTS`.
     #[serde(default)]
     pub(super) former: Vec<FormerMember>,
+    /// Empty below `FeatureLevel::SAFE_DEFAULTS`.
+    #[serde(default)]
+    pub(super) dropped_tables: DroppedTables,
 }
 
 /// Distinguishes a dropped table from one that this node has not heard of yet.
@@ -114,6 +119,7 @@ impl Metadata {
             settings: ClusterSettings::default(),
             shard_places: ShardPlaces::default(),
             former: Vec::new(),
+            dropped_tables: DroppedTables::default(),
         }
     }
 
@@ -563,6 +569,7 @@ impl Metadata {
             TableChange::DropTransactionTable { table } => Ok(self.drop_transaction_table(*table)),
             TableChange::AddVectorIndex { table, index } => self.add_vector_index(table, index),
             TableChange::DropVectorIndex { table, index } => self.drop_vector_index(table, index),
+            TableChange::FinishDrop(table) => Ok(self.finish_drop(table)),
         }
     }
 
@@ -598,7 +605,7 @@ impl Metadata {
         if self.place(&schema.name).is_ok() {
             return Err(CommandError::TableExists { table: schema.name.clone() });
         }
-        if self.tables.iter().filter(|table| table.transaction_generation().is_none()).count() >= TABLES_MAX {
+        if self.tables.iter().filter(|table| self.counts_toward_limit(table)).count() >= TABLES_MAX {
             return Err(CommandError::TooManyTables);
         }
         if !schema.is_hidden() {
@@ -607,6 +614,12 @@ impl Metadata {
         self.insert_table(TableSchema { id: TableId(self.next_table), ..schema.clone() });
         self.next_table += 1;
         Ok(true)
+    }
+
+    /// The streams of dropped tables do not count, so that a drop always makes room.
+    fn counts_toward_limit(&self, table: &TableSchema) -> bool {
+        let is_left_behind = table.stream().is_some_and(|stream| self.dropped_tables.contains(TableId(stream.table)));
+        table.transaction_generation().is_none() && !is_left_behind
     }
 
     pub(super) fn insert_table(&mut self, table: TableSchema) {
@@ -728,23 +741,6 @@ impl Metadata {
         Ok(changed)
     }
 
-    fn drop_table(&mut self, table: &TableName) -> Result<bool, CommandError> {
-        let at = self.existing(table)?;
-        if self.tables[at].id == TableId::BUILT_IN {
-            return Err(CommandError::BuiltIn { table: table.clone() });
-        }
-        let settings = &self.tables[at].settings;
-        // A table that is still being restored may be dropped, because its backup has all its data.
-        if settings.deletion_protected && !settings.later.is_restoring {
-            return Err(CommandError::Protected { table: table.clone() });
-        }
-        let id = self.tables.remove(at).id;
-        self.vector_indexes.set(id, Vec::new());
-        self.tables.retain(|table| table.stream().is_none_or(|stream| stream.table != id.0));
-        self.forget_places_of_dropped_streams();
-        Ok(true)
-    }
-
     /// Checks N, R and W. A leader table does not keep a majority as its own R or W, because that
     /// has to follow its N.
     fn with_valid_quorum(&self, schema: TableSchema) -> Result<TableSchema, CommandError> {
@@ -762,11 +758,12 @@ impl Metadata {
 
     /// Returns the place of a table that clients may name.
     pub(super) fn existing(&self, table: &TableName) -> Result<usize, CommandError> {
-        let at = self.place(table).ok().filter(|at| !self.tables[*at].is_hidden());
+        let is_visible = |known: &TableSchema| !known.is_hidden() && !self.dropped_tables.contains(known.id);
+        let at = self.place(table).ok().filter(|at| is_visible(&self.tables[*at]));
         at.ok_or_else(|| CommandError::NoSuchTable { table: table.clone() })
     }
 
-    fn place(&self, table: &TableName) -> Result<usize, usize> {
+    pub(super) fn place(&self, table: &TableName) -> Result<usize, usize> {
         self.tables.binary_search_by(|known| known.name.as_str().cmp(table.as_str()))
     }
 }

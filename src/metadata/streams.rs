@@ -40,24 +40,27 @@ impl Metadata {
 
     pub(super) fn close_stream(&mut self, table: &TableName) -> Result<bool, CommandError> {
         let id = self.tables[self.existing(table)?].id;
-        let mut streams = self.tables.iter_mut().filter_map(|table| table.settings.later.stream.as_mut());
-        let Some(open) = streams.find(|stream| stream.table == id.0 && stream.is_open) else {
+        if self.close_open_stream(id).is_none() {
             return Err(CommandError::Stream { table: table.clone(), reason: "it has no stream".to_owned() });
-        };
-        open.is_open = false;
+        }
         self.renew_ballots();
         Ok(true)
+    }
+
+    /// Returns the id of the stream, if the table had an open one.
+    pub(super) fn close_open_stream(&mut self, table: TableId) -> Option<TableId> {
+        let mut streams =
+            self.tables.iter_mut().filter_map(|stored| Some((stored.id, stored.settings.later.stream.as_mut()?)));
+        let (id, open) = streams.find(|(_, stream)| stream.table == table.0 && stream.is_open)?;
+        open.is_open = false;
+        Some(id)
     }
 
     pub(super) fn drop_closed_stream(&mut self, id: TableId) -> bool {
         let is_it = |table: &mut TableSchema| table.id == id && table.stream().is_some_and(|stream| !stream.is_open);
         let is_dropped = self.tables.extract_if(.., is_it).count() > 0;
-        self.forget_places_of_dropped_streams();
+        self.forget_what_no_stream_needs();
         is_dropped
-    }
-
-    pub(super) fn forget_places_of_dropped_streams(&mut self) {
-        self.shard_places.retain(|stream| self.tables.iter().any(|table| table.id == stream));
     }
 
     /// Keeps a leader that has not heard of the change from committing any more writes.
@@ -70,8 +73,10 @@ impl Metadata {
         if let Some(reason) = self.why_no_stream(table, settings) {
             return Err(CommandError::Stream { table: name.clone(), reason });
         }
-        // The time names the stream in its ARN.
-        let after_earlier = self.streams_of(table.id).map(|(_, earlier)| earlier.settings.created_ms + 1);
+        // The table's name and the time make up the stream's ARN.
+        let namesakes = self.dropped_tables.iter().map(|dropped| &dropped.schema).filter(|known| known.name == *name);
+        let earlier = namesakes.chain([table]).flat_map(|table| self.streams_of(table.id));
+        let after_earlier = earlier.map(|(_, earlier)| earlier.settings.created_ms + 1);
         let settings = StreamSettings { created_ms: after_earlier.fold(settings.created_ms, u64::max), ..settings };
         let [n, ..] = self.numbers(table);
         let stream = TableId(self.next_table);

@@ -1,5 +1,6 @@
 //! Metrics of streams.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use prometheus_client::metrics::counter::Counter;
@@ -22,6 +23,8 @@ pub struct StreamMetrics {
     pub stalled: Gauge,
     slow_shards: Gauge,
     slow_shard_warnings: Arc<Mutex<Vec<String>>>,
+    /// The names of the dropped tables that have been draining for long, by their ids.
+    stuck_drops: Arc<Mutex<BTreeMap<u32, String>>>,
 }
 
 impl StreamMetrics {
@@ -45,14 +48,10 @@ impl StreamMetrics {
                 "Times that a stream was trimmed early to stay within streams.max_bytes",
                 &metrics.evicted,
             ),
-            (
-                "stream_abandoned_writes",
-                "Writes that a stream lacks because it was turned off while its shard was down",
-                &metrics.abandoned,
-            ),
+            ("stream_abandoned_writes", "Writes whose stream was deleted before they reached it", &metrics.abandoned),
             (
                 "stream_settle_timeouts",
-                "Times that this node gave up settling a table's transactions before turning its stream off",
+                "Times that this node could not settle a table's transactions in time, so that its stream could not end",
                 &metrics.settle_timeouts,
             ),
         ];
@@ -81,13 +80,33 @@ impl StreamMetrics {
         self.slow_shard_warnings.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    pub fn warning(&self) -> Option<String> {
+    /// Takes the name of a dropped table that cannot drain, or `None` once it has.
+    pub fn set_stuck_drop(&self, table: u32, name: Option<String>) {
+        let mut stuck = self.stuck_drops.lock().unwrap_or_else(PoisonError::into_inner);
+        match name {
+            Some(name) => stuck.insert(table, name),
+            None => stuck.remove(&table),
+        };
+    }
+
+    pub fn warnings_of_stuck_streams(&self) -> Vec<String> {
+        let stuck_drops = self.stuck_drops.lock().unwrap_or_else(PoisonError::into_inner);
+        let of_drops = stuck_drops.values().map(|table| {
+            format!(
+                "the dropped table `{table}` keeps its name and its space until its stream has its last changes: start \
+                 the nodes that are down, or delete the stream with `drop-streams {table} --confirm {table}`"
+            )
+        });
+        self.warning_of_backlog().into_iter().chain(of_drops).collect()
+    }
+
+    fn warning_of_backlog(&self) -> Option<String> {
         let (stalled, backlog) = (self.stalled.get(), self.backlog.get());
         (stalled > 0).then(|| {
             format!(
                 "{backlog} write(s) in {stalled} partition(s) cannot reach their stream, and such a partition refuses \
-                 writes once its log is full: see `streams`; if the shard stays down, `alter TABLE --no-stream` \
-                 gives them up"
+                 writes once its log is full: see `streams`; if the shard stays down, `drop-streams TABLE --all` \
+                 deletes the stream"
             )
         })
     }

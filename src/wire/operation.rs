@@ -302,6 +302,8 @@ operations! {
     ReadStream = 122 for Client, streams::ReadStream => streams::StreamPage, streams::StreamError;
     /// Describe streams and their shards.
     DescribeStreams = 123 for Client, streams::DescribeStreams => Vec<streams::StreamDescription>, streams::StreamError;
+    /// Describe the table of a stream, which may be dropped.
+    DescribeStreamSource = 124 for Client, streams::DescribeStreamSource => slipring_item::TableSchema, streams::StreamError;
     /// Run a PartiQL statement.
     RunStatement = 130 for Admin, statement::RunStatement => statement::StatementPage, statement::StatementFailure;
     /// The warnings of a node, with their codes.

@@ -352,6 +352,7 @@ fn view() -> View {
         feature_level: Default::default(),
         vector_indexes: Default::default(),
         shard_places: Default::default(),
+        dropped_tables: Default::default(),
         settings: Default::default(),
         diagnosis: Arc::default(),
         reachable: [id].into(),

@@ -43,7 +43,7 @@ use slipring_messages::ring::{ChangeRing, CommitPlan, DescribePlan, DescribeTask
 use slipring_messages::settings::{ChangeSetting, DescribeConfiguration, DescribeSettings};
 use slipring_messages::sift::{SiftIndex, SiftRanges, SurveyPartitions};
 use slipring_messages::statement::RunStatement;
-use slipring_messages::streams::{DescribeStreams, DrainFeed, FeedShard, ReadStream, StreamRecipients};
+use slipring_messages::streams::{DescribeStreamSource, DescribeStreams, DrainFeed, FeedShard, ReadStream};
 use slipring_messages::together::Together;
 use slipring_messages::transaction::{PassTransaction, TransactGet, TransactWrite};
 use slipring_messages::triggers::DescribeTriggers;
@@ -59,12 +59,13 @@ use crate::client_recipients::ClientRecipients;
 use crate::coordinator::coordination::any_shard;
 use crate::coordinator::replication_coordinator::ReplicationCoordinator;
 use crate::item_counter::ItemCounter;
+use crate::streams::stream_reader::StreamReader;
 use crate::transactions::transaction_settler::TransactionSettler;
 
 pub(super) fn routes(
     foundation: &Foundation,
     clients: &ClientRecipients,
-    streams: &StreamRecipients,
+    streams: &Addr<StreamReader>,
     coordinator: &Addr<ReplicationCoordinator>,
     statements: &Addr<StatementRelay>,
     settler: &Addr<TransactionSettler>,
@@ -78,8 +79,9 @@ pub(super) fn routes(
         .each::<Where>(coordinator.clone())
         .each::<ListTables>(coordinator.clone())
         .each::<DescribeTables>(coordinator.clone())
-        .each::<ReadStream>(streams.read.clone())
-        .each::<DescribeStreams>(streams.describe.clone())
+        .each::<ReadStream>(streams.clone())
+        .each::<DescribeStreams>(streams.clone())
+        .each::<DescribeStreamSource>(streams.clone())
         .together::<ScanRanges>(coordinator.clone())
         .together::<SurveyPartitions>(coordinator.clone())
         .each::<PollProgress>(control.poller.clone())

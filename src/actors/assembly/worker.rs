@@ -32,6 +32,7 @@ use crate::blueprint::Blueprint;
 use crate::bridge::bridge_listener::{BridgeListener, ListenerParts, Nonces};
 use crate::bridge::bridge_session::Surroundings;
 use crate::bridge::links::{FollowLinks, Links};
+use crate::bridge::peer::Peer;
 use crate::bridge::routes::Routes;
 use crate::bridge::statement_relay::StatementRelay;
 use crate::client_recipients::{ClientRecipients, WorkerDoors};
@@ -43,8 +44,10 @@ use crate::item_counter::{CountedShard, ItemCounter};
 use crate::node::AttachLogs;
 use crate::sequencer::leader_log::AttachLeader;
 use crate::sequencer::write_sequencer::Attach;
+use crate::streams::drop_finisher::{DropFinisher, FinisherParts};
+use crate::streams::feed_routes::FeedRecipients;
 use crate::streams::stream_reader::{ReaderParts, StreamReader};
-use crate::streams::stream_writer::{FeedRecipients, ShardContext, StreamWriter};
+use crate::streams::stream_writer::{ShardContext, StreamWriter};
 use crate::transactions::transaction_coordinator::{TransactionCoordinator, TransactionParts};
 use crate::transactions::transaction_recovery::{RecoveryParts, TransactionRecovery};
 use crate::transactions::transaction_settler::TransactionSettler;
@@ -125,9 +128,10 @@ pub fn start_worker(
         TransactionRecovery::new(recovery()).start();
         start_expiry(blueprint, &shards[worker], &clients, &views);
         attach_restores(foundation, &coordinator, &links);
+        start_drop_finisher(foundation, &settler, &links);
     }
     let statements = StatementRelay::default().start();
-    let streams = start_stream_reader(blueprint, &foundation.shards[worker], &coordinator, &settler, &clients.tables);
+    let streams = start_stream_reader(blueprint, &foundation.shards[worker], &coordinator, &clients.tables);
     let routes = routes(foundation, &clients, &streams, &coordinator, &statements, &settler, &counter);
     let listener = start_listener(foundation, routes, acceptor, rng);
     let indexes = control.indexer.clone().recipient();
@@ -145,7 +149,7 @@ pub fn start_worker(
         indexes,
         backups,
         statements: statements.recipient(),
-        streams,
+        streams: stream_recipients(blueprint, &streams, &settler),
         triggers,
         views,
         leave: listener.recipient(),
@@ -207,8 +211,7 @@ fn attach_logs(
         count: coordinator.clone().recipient(),
     };
     let streams = start_stream_writer(foundation, worker, logs.clone(), coordinator);
-    let feeds = |peer: &_| FeedRecipients { feed: link(peer), drain: link(peer) };
-    links.do_send(FollowLinks::new(streams.clone().recipient(), feeds));
+    links.do_send(FollowLinks::new(streams.clone().recipient(), feeds_of_peer));
     shard.do_send(AttachLogs {
         shards: foundation.shards.iter().map(|shard| shard.clone().recipient()).collect(),
         rings: log.clone().recipient(),
@@ -246,28 +249,62 @@ fn start_stream_writer(
         wall: Arc::clone(&blueprint.wall),
         metrics: blueprint.metrics.clone(),
     };
-    let feeds = |shard: &Shard| FeedRecipients { feed: shard.clone().recipient(), drain: shard.clone().recipient() };
-    let writer = StreamWriter::new(cx, Arc::clone(view), worker, shards.iter().map(feeds).collect()).start();
+    let writer = StreamWriter::new(cx, Arc::clone(view), worker, shards.iter().map(feeds_of_shard).collect()).start();
     control.ring.do_send(Subscribe(writer.clone().recipient()));
     writer
+}
+
+fn start_drop_finisher(
+    Foundation { blueprint, view, shards, control, .. }: &Foundation,
+    settler: &Addr<TransactionSettler>,
+    links: &Addr<Links>,
+) {
+    let parts = FinisherParts {
+        view: Arc::clone(view),
+        workers: shards.iter().map(feeds_of_shard).collect(),
+        settle: settler.clone().recipient(),
+        change_tables: control.log.clone().recipient(),
+        metrics: blueprint.metrics.clone(),
+    };
+    let finisher = DropFinisher::new(parts).start();
+    links.do_send(FollowLinks::new(finisher.clone().recipient(), feeds_of_peer));
+    control.ring.do_send(Subscribe(finisher.recipient()));
+}
+
+fn feeds_of_shard(shard: &Shard) -> FeedRecipients {
+    FeedRecipients { feed: shard.clone().recipient(), drain: shard.clone().recipient() }
+}
+
+fn feeds_of_peer(peer: &Addr<Peer>) -> FeedRecipients {
+    FeedRecipients { feed: link(peer), drain: link(peer) }
 }
 
 fn start_stream_reader(
     blueprint: &Blueprint,
     shard: &Shard,
     coordinator: &Addr<ReplicationCoordinator>,
-    settler: &Addr<TransactionSettler>,
     tables: &CurrentTables,
-) -> StreamRecipients {
+) -> Addr<StreamReader> {
     let (query, metrics) = (coordinator.clone().recipient(), blueprint.metrics.clone());
     let feed = shard.clone().recipient();
-    let reader = StreamReader::new(ReaderParts { query, feed, tables: tables.clone(), metrics }).start();
+    StreamReader::new(ReaderParts { query, feed, tables: tables.clone(), metrics }).start()
+}
+
+fn stream_recipients(
+    blueprint: &Blueprint,
+    reader: &Addr<StreamReader>,
+    settler: &Addr<TransactionSettler>,
+) -> StreamRecipients {
     let settings = &blueprint.config.streams;
-    let (default_shards, shards_close) = (settings.shards, settings.shard_lifetime_s > 0);
-    let (read, periods) = (reader.clone().recipient(), reader.clone().recipient());
-    let settle = settler.clone().recipient();
-    let gaps = reader.clone().recipient();
-    StreamRecipients { read, periods, gaps, describe: reader.recipient(), settle, default_shards, shards_close }
+    StreamRecipients {
+        read: reader.clone().recipient(),
+        periods: reader.clone().recipient(),
+        gaps: reader.clone().recipient(),
+        describe: reader.clone().recipient(),
+        settle: settler.clone().recipient(),
+        default_shards: settings.shards,
+        shards_close: settings.shard_lifetime_s > 0,
+    }
 }
 
 fn start_counter(

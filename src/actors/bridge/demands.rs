@@ -141,7 +141,9 @@ pub(super) fn refusal(operation: Operation, shortage: Shortage) -> Option<Box<dy
         Operation::Get | Operation::Scan | Operation::Query | Operation::Where => reply(GetError::Overloaded(limit)),
         Operation::QueryIndex => reply(QueryIndexError::Read(limit.into())),
         Operation::SearchVectors => reply(SearchError::from(GetError::Overloaded(limit))),
-        Operation::ReadStream | Operation::DescribeStreams => reply(StreamError::Read(limit.into())),
+        Operation::ReadStream | Operation::DescribeStreams | Operation::DescribeStreamSource => {
+            reply(StreamError::Read(limit.into()))
+        }
         Operation::Modify | Operation::SequenceModify => reply(ModifyError::Overloaded(limit)),
         Operation::TransactWrite => reply(TransactError::Overloaded(limit)),
         Operation::TransactGet => reply(TransactGetError::Overloaded(limit)),

@@ -127,7 +127,7 @@ impl Observations {
         all.extend(warnings_of_repair(&self.repair, &self.lost_hints));
         all.extend(coded(WarningCode::Imbalance, warning_of_balance(&self.imbalance)));
         all.extend(coded(WarningCode::Backups, metrics.backups.warnings()));
-        all.extend(coded(WarningCode::StreamStuck, metrics.streams.warning()));
+        all.extend(coded(WarningCode::StreamStuck, metrics.streams.warnings_of_stuck_streams()));
         all.extend(coded(WarningCode::StreamBehind, metrics.streams.warnings_of_slow_shards()));
         if metrics.garbage.waits_for_a_member() {
             all.extend(coded(WarningCode::TombstonesKept, warning_of_tombstones(view)));
@@ -565,6 +565,7 @@ mod tests {
             feature_level: Default::default(),
             vector_indexes: Default::default(),
             shard_places: Default::default(),
+            dropped_tables: Default::default(),
             settings: Default::default(),
             diagnosis: Arc::default(),
             reachable: reachable.iter().map(|name| node(name)).collect(),

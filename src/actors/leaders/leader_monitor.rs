@@ -86,7 +86,7 @@ impl LeaderMonitor {
 
 fn warning_of_slow_shard(view: &View, (stream, shard): ShardId) -> Option<String> {
     let (stored, stream_settings) = view.stream(stream)?;
-    let table = &view.tables.iter().find(|table| table.id.0 == stream_settings.table)?.name;
+    let table = &view.source_of(stream_settings)?.name;
     let node = view.sequencer(view.partition_of_shard(stream, shard), Some(stored))?;
     let more = stream_settings.settings.shards.saturating_mul(2).clamp(4, StreamSettings::SHARDS_MAX);
     Some(format!(

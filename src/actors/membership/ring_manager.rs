@@ -179,6 +179,7 @@ impl Handler<MetadataChanged> for RingManager {
         self.publish(View {
             tables,
             vector_indexes: Arc::new(metadata.vector_indexes.clone()),
+            dropped_tables: Arc::new(metadata.dropped_tables().clone()),
             shard_places: Arc::new(metadata.shard_places().clone()),
             settings: Arc::new(metadata.settings().clone()),
             members,

@@ -68,7 +68,7 @@ fn table_event(change: &TableChange) -> Event<'_> {
         TableChange::CreateWithStream(schema, _) => Event::about_table("table created with a stream", &schema.name),
         TableChange::OpenStream { table, .. } => Event::about_table("stream turned on", table),
         TableChange::CloseStream { table } => Event::about_table("stream turned off", table),
-        TableChange::DropClosedStream { .. } => Event::new("expired stream deleted"),
+        TableChange::DropClosedStream { .. } => Event::new("stream deleted"),
         TableChange::NarrowTransactionTable => Event::new("replicas of transaction records reduced"),
         TableChange::DropTransactionTable { .. } => Event::new("former table of transaction records deleted"),
         TableChange::AddVectorIndex { table, index } => {
@@ -78,6 +78,7 @@ fn table_event(change: &TableChange) -> Event<'_> {
             Event { index: Some(index), ..Event::about_table("index dropped", table) }
         }
         TableChange::Drop { table } => Event::about_table("table dropped", table),
+        TableChange::FinishDrop(table) => Event::about_table("dropped table drained into its streams", &table.name),
         TableChange::Configure { table, changes } => {
             let event = changes.iter().find_map(setting_event).unwrap_or_else(|| Event::new("table settings changed"));
             Event { table: Some(table), ..event }

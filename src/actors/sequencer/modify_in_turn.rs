@@ -261,6 +261,19 @@ impl TurnContext {
         for outdated in queue.extract_if(.., |queued| !(tenure..=queued.epoch).contains(&fence)) {
             outdated.answer.give(Err(ModifyError::NotFirst));
         }
+        self.refuse_if_draining(queue);
+    }
+
+    /// A dropped table only settles its transactions. The drop renews all ballots, so a turn whose
+    /// view lacks the drop commits nothing after the first entry of a new ballot.
+    fn refuse_if_draining(&self, queue: &mut Vec<Queued>) {
+        let dropped = &self.view.dropped_tables;
+        if dropped.is_empty() || !TableSchema::stored_id(self.key.table()).is_some_and(|id| dropped.contains(id)) {
+            return;
+        }
+        for refused in queue.extract_if(.., |queued| !matches!(queued.modify.step, Step::Settle { .. })) {
+            refused.answer.give(Err(ModifyError::NoSuchTable { table: refused.modify.table }));
+        }
     }
 
     pub(super) fn table(&self, subject: &Subject) -> Result<&TableSchema, ModifyError> {

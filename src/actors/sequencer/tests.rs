@@ -92,6 +92,7 @@ fn view(local: &NodeId, changes: &[(&NodeId, bool)]) -> Arc<View> {
         feature_level: Default::default(),
         vector_indexes: Default::default(),
         shard_places: Default::default(),
+        dropped_tables: Default::default(),
         settings: Default::default(),
         diagnosis: Arc::default(),
         reachable: members.iter().map(|member| member.id.clone()).collect::<BTreeSet<_>>(),

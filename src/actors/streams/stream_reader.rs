@@ -18,8 +18,8 @@ use slipring_messages::client::{GetError, Query};
 use slipring_messages::cluster::View;
 use slipring_messages::health::WarningCode;
 use slipring_messages::streams::{
-    DescribeStreams, FeedShard, Gaps, ListGaps, ListPeriods, Period, ReadStream, ShardContents, ShardDescription,
-    StreamDescription, StreamError, StreamPage, StreamStart, UNDONE_PLACE,
+    DescribeStreamSource, DescribeStreams, FeedShard, Gaps, ListGaps, ListPeriods, Period, ReadStream, ShardContents,
+    ShardDescription, StreamDescription, StreamError, StreamPage, StreamStart, UNDONE_PLACE,
 };
 use slipring_messages::together::Together;
 use slipring_metrics::Metrics;
@@ -124,7 +124,7 @@ impl ReaderParts {
     /// Warns, and has the shard's leader move the oldest place past the lost records.
     async fn report_loss(&self, shard: &StoredShard, stream: &Stream, before: u64) -> Result<(), StreamError> {
         let view = self.view();
-        let table = &view.table_with_id(TableId(stream.table)).ok_or(StreamError::NotFound)?.name;
+        let table = &view.source_of(stream).ok_or(StreamError::NotFound)?.name;
         let message = format!(
             "all replicas have lost some records of the stream of `{table}`: its consumers must copy the table \
              again, and `stream {table} --from oldest` shows the records after the gap"
@@ -168,10 +168,9 @@ impl ReaderParts {
 
     async fn describe(&self, asked: DescribeStreams) -> Result<Vec<StreamDescription>, StreamError> {
         let view = self.view();
-        let table = |name: &str| view.table(name).ok_or_else(|| GetError::NoSuchTable { table: name.to_owned() });
-        let only = asked.table.as_deref().map(table).transpose()?.map(|table| table.id.0);
-        let is_asked = |(stored, stream): &(&TableSchema, &Stream)| {
-            only.is_none_or(|table| table == stream.table) && asked.stream.is_none_or(|id| id == stored.id)
+        let only = asked.table.as_deref().map(|name| streams_under(&view, name)).transpose()?;
+        let is_asked = |(stored, _): &(&TableSchema, &Stream)| {
+            only.as_ref().is_none_or(|ids| ids.contains(&stored.id)) && asked.stream.is_none_or(|id| id == stored.id)
         };
         let streams = TableSchema::streams_among(&view.tables).filter(is_asked);
         let described = stream::iter(streams).map(|(stored, stream)| self.describe_one(&view, stored, stream));
@@ -187,9 +186,19 @@ impl ReaderParts {
             ShardDescription { leader: shard.leader(view).cloned(), contents: contents.map_err(|why| why.to_string()) }
         };
         let shards = stream::iter(0..stream.settings.shards).map(describe).buffered(DESCRIBED_AT_ONCE).collect().await;
-        let table = view.table_with_id(TableId(stream.table)).map(|table| table.name.to_string()).unwrap_or_default();
+        let table = view.source_of(stream).map(|table| table.name.to_string()).unwrap_or_default();
         StreamDescription { id: stored.id, table, settings: stream.settings, is_open: stream.is_open, shards }
     }
+}
+
+/// Returns the streams of a table, or those of its dropped namesakes if it does not exist.
+fn streams_under(view: &View, name: &str) -> Result<Vec<TableId>, GetError> {
+    let table = view.table(name);
+    let streams = table.map_or_else(|| view.streams_named(name), |table| view.streams_of(table.id));
+    if table.is_none() && streams.is_empty() {
+        return Err(GetError::NoSuchTable { table: name.to_owned() });
+    }
+    Ok(streams.into_iter().map(|(id, _)| id).collect())
 }
 
 fn lacks_next_record() -> StreamError {
@@ -260,5 +269,15 @@ impl Handler<DescribeStreams> for StreamReader {
     fn handle(&mut self, asked: DescribeStreams, _: &mut Self::Context) -> Self::Result {
         let parts = Rc::clone(&self.0);
         Box::pin(async move { parts.describe(asked).await })
+    }
+}
+
+impl Handler<DescribeStreamSource> for StreamReader {
+    type Result = Result<TableSchema, StreamError>;
+
+    fn handle(&mut self, asked: DescribeStreamSource, _: &mut Self::Context) -> Self::Result {
+        let view = self.0.view();
+        let source = view.stream(asked.stream).and_then(|(_, stream)| view.source_of(stream));
+        source.cloned().ok_or(StreamError::NotFound)
     }
 }

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{Actor, AsyncContext as _, Context, Handler, Recipient, ResponseFuture};
+use actix::{Actor, AsyncContext as _, Context, Handler, ResponseFuture};
 use futures_util::future::join_all;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::sync::oneshot;
@@ -20,21 +20,20 @@ pub(crate) use super::lead_shard::ShardContext;
 use slipring_dynamo::bulletins::{Announcement, ShardEnd};
 use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_dynamo::leaders::log::LogId;
-use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::ring::PartitionId;
 use slipring_dynamo::streams::periods::Division;
 use slipring_dynamo::streams::shard::shard_fed_by;
 use slipring_item::{TableId, TableSchema};
 use slipring_messages::bulletins::Announce;
 use slipring_messages::cluster::{LinksChanged, View, ViewChanged};
-use slipring_messages::streams::{DrainFeed, FeedError, FeedShard};
+use slipring_messages::streams::{FeedError, FeedShard};
 use slipring_messages::together::{Answers, Together};
 use slipring_messages::triggers::AwaitRecord;
 use slipring_system::boxed_task::spawn_boxed;
 
+use super::feed_routes::{FeedRecipients, FeedRoutes};
 use super::lead_shard::{Job, lead_shard};
 use super::stored_shard::StoredShard;
-use crate::coordinator::coordination::ask;
 use crate::sequencer::pass_on_modify::next_hop;
 
 /// The pace of trimming, and of asking the partitions of a closed stream.
@@ -46,21 +45,12 @@ const WAIT_MAX: Duration = Duration::from_secs(60);
 /// A feed reaches its leader directly, or through one other member.
 const HOPS_MAX: u8 = 2;
 
-/// The logs of a `Node` shard or of a peer.
-#[derive(Clone)]
-pub(crate) struct FeedRecipients {
-    pub(crate) feed: Recipient<Together<FeedShard>>,
-    pub(crate) drain: Recipient<Together<DrainFeed>>,
-}
-
 /// One worker's writer of streams.
 pub(crate) struct StreamWriter {
     cx: Rc<ShardContext>,
     view: Arc<View>,
     worker: usize,
-    /// This node's `Node` shards, in order.
-    workers: Vec<FeedRecipients>,
-    peers: BTreeMap<NodeId, FeedRecipients>,
+    routes: FeedRoutes,
     /// The shards that this worker leads, by stream and number.
     led: BTreeMap<(TableId, u16), Led>,
     /// The tasks of shards that it no longer leads. They still finish their jobs.
@@ -87,15 +77,8 @@ enum Ending {
 
 impl StreamWriter {
     pub(crate) fn new(cx: ShardContext, view: Arc<View>, worker: usize, workers: Vec<FeedRecipients>) -> Self {
-        let (peers, led, deposed) = Default::default();
-        Self { cx: Rc::new(cx), view, worker, workers, peers, led, deposed }
-    }
-
-    fn recipients(&self, node: &NodeId, partition: PartitionId) -> Option<&FeedRecipients> {
-        match *node == self.view.local {
-            true => self.workers.get(partition.shard_of(self.workers.len())),
-            false => self.peers.get(node),
-        }
+        let (led, deposed) = Default::default();
+        Self { cx: Rc::new(cx), view, worker, routes: FeedRoutes::new(workers), led, deposed }
     }
 
     /// Starts the shards that the view gives to this worker, and stops the others.
@@ -103,7 +86,7 @@ impl StreamWriter {
         let (mut before, view) = (std::mem::take(&mut self.led), Arc::clone(&self.view));
         for (table, stream) in TableSchema::streams_among(&view.tables) {
             for stored in (0..stream.settings.shards).map(|number| StoredShard::of(&view, table, number)) {
-                let is_of_this_worker = stored.log.partition.shard_of(self.workers.len()) == self.worker;
+                let is_of_this_worker = stored.log.partition.shard_of(self.routes.workers.len()) == self.worker;
                 if is_of_this_worker && stored.leader(&view) == Some(&view.local) {
                     let id = (table.id, stored.number);
                     let led = before.remove(&id).unwrap_or_else(|| self.lead(stored, stream.settings.shards));
@@ -150,7 +133,8 @@ impl StreamWriter {
         let may_go_round = feed.hops == 0 && leader != Some(&self.view.local);
         let misses = feed.failures as usize % (2 * self.view.members.len());
         let next = leader.map(|leader| if may_go_round { next_hop(&self.view, leader, misses) } else { leader });
-        let Some(next) = next.and_then(|next| self.recipients(next, feed.target)).filter(|_| feed.hops < HOPS_MAX)
+        let Some(next) =
+            next.and_then(|next| self.routes.to(&self.view, next, feed.target)).filter(|_| feed.hops < HOPS_MAX)
         else {
             return answers.give(at, Err(FeedError::NotReady));
         };
@@ -163,10 +147,16 @@ impl StreamWriter {
         // An earlier version cannot read a head that has periods.
         let lifetime_ms =
             self.cx.lifetime_of_period_ms().filter(|_| self.view.feature_level >= FeatureLevel::FAILURE_RECOVERY);
-        for (&(id, number), led) in &self.led {
+        for (&(id, _), led) in &self.led {
             let Some((_, stream)) = self.view.stream(id) else { continue };
             let _ = led.jobs.send(Job::Tick(Division { created_ms: stream.settings.created_ms, lifetime_ms }));
-            if led.ending.get() == Ending::Open && !stream.is_open {
+        }
+        self.end_closed_shards();
+    }
+
+    fn end_closed_shards(&self) {
+        for (&(id, number), led) in self.led.iter().filter(|(_, led)| led.ending.get() == Ending::Open) {
+            if self.view.stream(id).is_some_and(|(_, stream)| !stream.is_open) {
                 self.drain(id, number, led);
             }
         }
@@ -176,17 +166,18 @@ impl StreamWriter {
     fn drain(&self, id: TableId, number: u16, led: &Led) {
         let Some((_, stream)) = self.view.stream(id) else { return };
         let table = TableId(stream.table);
-        let schema = self.view.table_with_id(table);
+        if let Some(dropped) = self.view.dropped_tables.get(table) {
+            // `DropFinisher` asks the partitions of a dropped table.
+            let _ = (!dropped.is_draining).then(|| led.jobs.send(Job::End));
+            return;
+        }
         let feeds = |partition: &PartitionId| shard_fed_by(*partition, stream.settings.shards) == number;
-        let asked = self.view.ring().partition_ids().filter(feeds).map(|partition| {
-            let leader = self.view.sequencer(partition, schema);
-            let drain = leader.and_then(|leader| self.recipients(leader, partition)).map(|logs| logs.drain.clone());
-            async move { ask(drain.as_ref(), DrainFeed { log: LogId { partition, table }, stream: id }).await }
-        });
+        let logs = self.view.ring().partition_ids().filter(feeds).map(|partition| LogId { partition, table });
+        let asked = logs.map(|log| self.routes.is_drained(&self.view, log, id));
         let (asked, jobs, ending) = (join_all(asked), led.jobs.clone(), Rc::clone(&led.ending));
         ending.set(Ending::Draining);
         spawn_boxed(async move {
-            let are_drained = asked.await.iter().all(Result::is_ok);
+            let are_drained = !asked.await.contains(&false);
             if ending.get() == Ending::Draining {
                 ending.set(Ending::Open);
                 let _ = are_drained.then(|| jobs.send(Job::End));
@@ -230,8 +221,11 @@ impl Handler<ViewChanged> for StreamWriter {
 
     fn handle(&mut self, ViewChanged(view): ViewChanged, _: &mut Self::Context) {
         self.cx.settings.replace(Arc::clone(&view.settings));
-        self.view = view;
+        let before = std::mem::replace(&mut self.view, view);
         self.follow_view();
+        if before.dropped_tables != self.view.dropped_tables {
+            self.end_closed_shards();
+        }
     }
 }
 
@@ -239,7 +233,7 @@ impl Handler<LinksChanged<FeedRecipients>> for StreamWriter {
     type Result = ();
 
     fn handle(&mut self, changed: LinksChanged<FeedRecipients>, _: &mut Self::Context) {
-        self.peers = changed.0;
+        self.routes.peers = changed.0;
     }
 }
 

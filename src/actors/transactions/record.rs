@@ -168,23 +168,21 @@ impl<'a> Record<'a> {
             return true;
         }
         // The items of a dropped table need no settling, but this node may merely be behind.
-        let lacks_table = |error: &ModifyError| matches!(error, ModifyError::NoSuchTable { .. });
+        let lacks_table = |(_, error): &(_, ModifyError)| matches!(error, ModifyError::NoSuchTable { .. });
         if failures.iter().all(lacks_table) && self.cx.change_tables(TableChange::barrier()).await {
+            // The error may be that of another step in the turn, which has named a draining table.
             let view = self.cx.view();
-            let is_dropped = |error: &ModifyError| match error {
-                ModifyError::NoSuchTable { table } => view.served_table(table).is_err(),
-                _ => false,
-            };
-            return failures.iter().all(is_dropped);
+            return failures.iter().all(|(part, _)| view.served_table(&part.table).is_err());
         }
-        debug!(trace = %self.trace, transaction = %self.id, error = %failures[0], "an item is not settled yet");
+        debug!(trace = %self.trace, transaction = %self.id, error = %failures[0].1, "an item is not settled yet");
         false
     }
 
-    async fn try_settle(&self, decision: Decision) -> Vec<ModifyError> {
+    async fn try_settle(&self, decision: Decision) -> Vec<(&Part, ModifyError)> {
         let step = || Step::Settle { transaction: self.id, decision };
         let settle = |part| self.cx.ask_with_retries(self.trace, part, step, self.cx.timeout_ms);
-        join_all(self.parts.iter().map(settle)).await.into_iter().filter_map(Result::err).collect()
+        let replies = join_all(self.parts.iter().map(settle)).await;
+        self.parts.iter().zip(replies).filter_map(|(part, reply)| Some((part, reply.err()?))).collect()
     }
 
     /// Ends the record, once every item is settled. If that fails, `TransactionRecovery` does it.

@@ -1,4 +1,4 @@
-//! Settles a table's transactions before its stream is turned off.
+//! Settles a table's transactions before its stream is turned off, and after it is dropped.
 //!
 //! Reads show a transaction once it is committed, but its changes enter the stream only when its
 //! items are settled. After a failure, that may be many seconds later.
@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use actix::{Actor, Context, Handler, Recipient, ResponseFuture};
-use futures_util::future::{join_all, try_join_all};
+use futures_util::future::join_all;
 use futures_util::{StreamExt as _, stream};
 use slipring_dynamo::ring::PartitionId;
 use slipring_item::{Item, Standing, TableName, TableSchema, TransactionRecord};
@@ -16,9 +16,9 @@ use slipring_messages::TraceId;
 use slipring_messages::client::{Scan, ScanCursor};
 use slipring_messages::metadata::{ChangeError, ChangeTables};
 use slipring_messages::modify::ReadSurely;
-use slipring_messages::streams::{SETTLE_PATIENCE, SettleTransactions};
+use slipring_messages::streams::{DRAIN_PATIENCE, SETTLE_PATIENCE, SettleTransactions, unsettled_transactions};
 use slipring_messages::transaction::ReadRecords;
-use slipring_metadata::TableChange;
+use slipring_metadata::{CommandError, TableChange};
 use slipring_util::calendar::millis_u32;
 use tokio::time::{sleep, timeout};
 use tracing::warn;
@@ -52,8 +52,40 @@ impl TransactionSettler {
         Self { cx: TransactionContext { change, change_tables, views, wall, timeout_ms, metrics }, records, read }
     }
 
-    /// It gives up after a while, because turning a stream off is also the way to unblock a table
-    /// while nodes are down.
+    /// Makes a change that has arrived over the bridge.
+    async fn change_tables(&self, request: ChangeTables) -> Result<u64, ChangeError> {
+        let mut dropped = Vec::new();
+        for part in request.change.parts() {
+            match part {
+                TableChange::CloseStream { table } if !self.deletes_open_stream(&request.change, table) => {
+                    self.settle_or_refuse(table).await?;
+                }
+                TableChange::Drop { table } => dropped.push(table.clone()),
+                _ => {}
+            }
+        }
+        let revision = self.cx.change_tables.send(request).await.unwrap_or(Err(ChangeError::Unknown))?;
+        // The drop holds whatever happens now, but the client may want to use the name again.
+        let mut views = self.cx.views.clone();
+        let freed = views.wait_for(|view| dropped.iter().all(|name| view.draining_table(name.as_str()).is_none()));
+        let _ = timeout(DRAIN_PATIENCE, freed).await;
+        Ok(revision)
+    }
+
+    fn deletes_open_stream(&self, change: &TableChange, table: &TableName) -> bool {
+        let newest = self.cx.view().streams_named(table.as_str()).pop();
+        let open = newest.filter(|(_, stream)| stream.is_open);
+        open.is_some_and(|(stream, _)| change.parts().contains(&&TableChange::DropClosedStream { stream }))
+    }
+
+    async fn settle_or_refuse(&self, table: &TableName) -> Result<(), ChangeError> {
+        if self.try_settle_table(table).await? {
+            return Ok(());
+        }
+        Err(CommandError::Stream { table: table.clone(), reason: unsettled_transactions(table) }.into())
+    }
+
+    /// Returns whether the transactions were settled in time.
     async fn try_settle_table(&self, table: &TableName) -> Result<bool, ChangeError> {
         // This node may not know the newest transaction table yet.
         if !self.cx.change_tables(TableChange::barrier()).await {
@@ -62,7 +94,7 @@ impl TransactionSettler {
         let is_settled = timeout(SETTLE_PATIENCE, self.settle_table(table)).await.is_ok();
         if !is_settled {
             self.cx.metrics.streams.settle_timeouts.inc();
-            warn!(%table, "a stream that is being turned off may lack transactions: not all could be settled in time");
+            warn!(%table, "a stream cannot end yet, because not all transactions of its table could be settled in time");
         }
         Ok(is_settled)
     }
@@ -164,10 +196,6 @@ impl Handler<ChangeTables> for TransactionSettler {
 
     fn handle(&mut self, request: ChangeTables, _: &mut Self::Context) -> Self::Result {
         let settler = self.clone();
-        Box::pin(async move {
-            let tables = request.change.tables_whose_stream_closes();
-            try_join_all(tables.into_iter().map(|table| settler.try_settle_table(table))).await?;
-            settler.cx.change_tables.send(request).await.unwrap_or(Err(ChangeError::Unknown))
-        })
+        Box::pin(async move { settler.change_tables(request).await })
     }
 }

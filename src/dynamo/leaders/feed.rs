@@ -16,9 +16,6 @@ const PAUSE_TICKS_MAX: u32 = 10;
 /// A new stream or a new leader may cause this many failures. More mean that the shard is down.
 const PASSING_FAILURES: u32 = 2;
 
-/// A closed stream may block the writes of a log until its shard has been away for this many ticks.
-const ABANDON_AFTER_TICKS: u32 = 100;
-
 /// The changes of one committed entry, on their way to a shard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FedEntry {
@@ -102,22 +99,6 @@ impl Feed {
         let is_of_this_log = log.position(last.index) == Some(last);
         let taken = if is_of_this_log { self.taken.max(last.index) } else { self.taken };
         *self = Self { taken, ..Self::default() };
-    }
-
-    /// Gives up the changes for closed streams, if their shard has been away for long. Those
-    /// streams then end early for this partition. Returns the number of entries.
-    pub fn abandon(&mut self, log: &PartitionLog, is_closed: impl Fn(TableId) -> bool) -> u64 {
-        if self.waited_ticks < ABANDON_AFTER_TICKS {
-            return 0;
-        }
-        let mut abandoned = 0;
-        for (index, ..) in
-            self.open(log).take_while(|(index, _, stream)| *index <= log.committed() && is_closed(*stream))
-        {
-            self.taken = index;
-            abandoned += 1;
-        }
-        abandoned
     }
 
     pub fn failed(&mut self) {

@@ -14,8 +14,8 @@
 //! 1. The changes of a write are part of its entry, so they are committed if and only if it is.
 //!    Repair, hints and moves copy records and bypass the log, so they make none.
 //! 2. A log is trimmed only behind what its shard has stored (`leaders::feed`). So every later
-//!    leader still has the entries that may be missing, and sends them again, in order. Only a
-//!    stream that was turned off is given up if it blocks the log.
+//!    leader still has the entries that may be missing, and sends them again, in order. A dropped
+//!    table keeps its logs until then. Only the changes for a deleted stream are given up.
 //! 3. A shard knows the position of the last entry that it has taken from each partition, and skips
 //!    all up to there. A block holds its records together with these positions, and is one entry of
 //!    the shard's log. So both are stored, or neither.

@@ -212,6 +212,7 @@ fn view() -> Arc<View> {
         feature_level: Default::default(),
         vector_indexes: Default::default(),
         shard_places: Default::default(),
+        dropped_tables: Default::default(),
         settings: Default::default(),
         diagnosis: Arc::default(),
         reachable: BTreeSet::from([member.id]),

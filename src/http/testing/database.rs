@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::sync::Arc;
 
-use slipring_item::{Item, SettingChange, TableId, TableSchema};
+use slipring_item::{Item, SettingChange, TableBinding, TableId, TableSchema};
 use slipring_messages::client::{Delete, Scan};
 use slipring_messages::metadata::ChangeTables;
 use slipring_metadata::TableChange;
@@ -77,8 +77,9 @@ impl Database {
         }
     }
 
-    /// Removes all tables, items and idempotency tokens.
+    /// Removes all tables, streams, items and idempotency tokens.
     async fn clear(&self) -> Result<(), Box<dyn Error>> {
+        self.delete_streams().await?;
         let view = self.store().view();
         for table in view.listed_tables() {
             if table.id == TableId::BUILT_IN {
@@ -89,6 +90,26 @@ impl Database {
         }
         for table in view.transaction_tables().all() {
             self.delete_items(table).await?;
+        }
+        Ok(())
+    }
+
+    /// Also ends the drops that wait for these streams.
+    async fn delete_streams(&self) -> Result<(), Box<dyn Error>> {
+        let view = self.store().view();
+        let mut changes = Vec::new();
+        for (stored, stream) in TableSchema::streams_among(&view.tables) {
+            let Some(table) = view.source_of(stream) else { continue };
+            changes.extend(TableChange::deleting_streams(&table.name, [(stored.id, stream.is_open)]));
+        }
+        changes.extend(view.dropped_tables.draining().map(|table| TableChange::FinishDrop(TableBinding::of(table))));
+        if changes.is_empty() {
+            return Ok(());
+        }
+        let change = TableChange::Guarded { bindings: Vec::new(), changes };
+        self.store().change_tables.send(ChangeTables { change }).await??;
+        for store in self.stores.iter() {
+            store.wait_until(|view| TableSchema::streams_among(&view.tables).next().is_none()).await;
         }
         Ok(())
     }

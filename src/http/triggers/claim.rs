@@ -1,5 +1,6 @@
 //! Takes a trigger over, and saves its checkpoints.
 
+use std::future::pending;
 use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
@@ -40,8 +41,8 @@ pub(super) struct Job {
     pub(super) trigger: Rc<Trigger>,
     pub(super) progress: Rc<Progress>,
     pub(super) calls: Rc<Calls>,
-    /// The streams of its table with their numbers of shards, the oldest first. There is at least
-    /// one.
+    /// The streams of its table and of that table's dropped namesakes, with their numbers of
+    /// shards, the oldest first. There is at least one.
     pub(super) streams: Vec<(TableId, u16)>,
 }
 
@@ -60,6 +61,16 @@ impl Job {
     /// Returns the stream whose table has the checkpoint.
     fn home(&self) -> TableId {
         self.streams[self.streams.len() - 1].0
+    }
+
+    /// Says why no more records come.
+    pub(super) fn reason_to_rest(&self) -> String {
+        let (view, name) = (self.cx.view(), &self.trigger.table);
+        match view.table(name.as_str()) {
+            None => format!("there is no table `{name}`"),
+            Some(table) if table.id > self.home() => format!("the table `{name}` has no stream"),
+            Some(_) => format!("the stream of `{name}` is turned off"),
+        }
     }
 
     /// Reports a long wait, because the delay knows only of records that have been read.
@@ -115,6 +126,11 @@ impl Job {
                 let replaced = (stream == self.home()).then_some(found.term);
                 (found, replaced)
             }
+            None if self.progress.is_bygone(self.home()) => {
+                self.progress.wait(self.reason_to_rest());
+                // A new stream makes a new job.
+                return pending().await;
+            }
             None => (self.begin().await?, None),
         };
         let was_ahead = self.rewind_to_ends(&mut checkpoint).await?;
@@ -163,7 +179,7 @@ impl Job {
 
     /// Returns the checkpoint of a new trigger, once its start has come.
     async fn begin(&self) -> Result<Checkpoint, String> {
-        self.await_former_table().await;
+        self.await_former_stream().await;
         let start_ms = self.trigger.start.time_ms();
         if let Some(start_ms) = start_ms {
             while start_ms > self.cx.now_ms() {
@@ -178,7 +194,8 @@ impl Job {
         let opened_before_start = |(id, _): &&(TableId, u16)| {
             view.stream(*id).is_some_and(|(_, stream)| Some(stream.settings.created_ms) <= start_ms)
         };
-        let &(stream, shards) = self.streams.iter().rfind(opened_before_start).unwrap_or(&self.streams[0]);
+        let own = &self.streams[self.streams.partition_point(|(stream, _)| self.progress.is_bygone(*stream))..];
+        let &(stream, shards) = own.iter().rfind(opened_before_start).unwrap_or(&own[0]);
         if self.trigger.start == Start::AfterSeed
             && let Some(ends) = self.cx.seed_ends.borrow().get(&stream)
         {
@@ -188,9 +205,9 @@ impl Job {
         Ok(Checkpoint::new(stream, firsts.buffered(SHARDS_AT_ONCE).try_collect().await?))
     }
 
-    /// Waits for the last calls about a dropped table of the same name. Its checkpoint is gone, so
-    /// only the bulletin of its node tells of them.
-    async fn await_former_table(&self) {
+    /// Waits for the last calls about a deleted stream of the same table name. Its checkpoint is
+    /// gone, so only the bulletin of its node tells of them.
+    async fn await_former_stream(&self) {
         let deadline = Instant::now() + self.trigger.timeout + HANDOVER_MAX;
         let is_former = |stream: &TableId| *stream < self.streams[0].0;
         while self.cx.findings().running.get(&self.trigger.name).is_some_and(is_former) && Instant::now() < deadline {

@@ -73,10 +73,12 @@ async fn unfed_logs(cx: &Context) -> BTreeSet<LogId> {
 
 async fn await_one(cx: &Context, (trigger, progress): &Watched) -> Result<(), String> {
     let view = cx.view();
-    // A table that does not exist has no changes.
-    let Some(table) = view.table(trigger.table.as_str()) else { return Ok(()) };
-    let lacks_stream = || format!("the trigger `{}` cannot work, because `{}` has no stream", trigger.name, table.name);
-    let (stream, described) = view.streams_of(table.id).pop().ok_or_else(lacks_stream)?;
+    let name = trigger.table.as_str();
+    if view.table(name).is_some_and(|table| view.streams_of(table.id).is_empty()) {
+        return Err(format!("the trigger `{}` cannot work, because `{name}` has no stream", trigger.name));
+    }
+    let newest = view.streams_named(name).pop().filter(|(stream, _)| !progress.is_bygone(*stream));
+    let Some((stream, described)) = newest else { return Ok(()) };
     let ends = ends_of(cx, trigger, stream, described.settings.shards).await?;
     while !progress.has_reached(stream, &ends) {
         sleep(POLL).await;

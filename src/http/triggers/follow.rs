@@ -34,7 +34,7 @@ const POLLS: Backoff = Backoff::between(Duration::from_millis(20), Duration::fro
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum End {
     Delivered,
-    /// Its stream has expired.
+    /// Its stream has expired, or was deleted.
     Deleted,
 }
 
@@ -71,7 +71,9 @@ impl Job {
             }
             let mut checkpoint = turns.lock().await;
             if ends.contains(&End::Deleted) {
-                self.progress.gap("an earlier stream of the table has expired before it was delivered".to_owned());
+                self.progress.gap(
+                    "an earlier stream of the table has expired or was deleted before it was delivered".to_owned(),
+                );
             }
             match self.streams.iter().find(|(later, _)| *later > stream) {
                 Some(&(later, shards)) => checkpoint.enter(later, shards),
@@ -80,7 +82,7 @@ impl Job {
             self.save(&mut checkpoint).await?;
             if checkpoint.has_ended {
                 drop(checkpoint);
-                self.progress.wait(format!("the stream of `{}` is turned off", self.trigger.table));
+                self.progress.wait(self.reason_to_rest());
                 // A new stream makes a new job.
                 return pending().await;
             }

@@ -1,12 +1,12 @@
 //! What one trigger reports to the log, to `status` and to the metrics.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use slipring_config::Trigger;
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::triggers::checkpoint::{Checkpoint, Incident, Totals};
-use slipring_item::TableId;
+use slipring_item::{TableId, TableSchema};
 use slipring_messages::cluster::WallClock;
 use slipring_messages::triggers::{TriggerReport, TriggerState};
 use slipring_metrics::{TriggerCounters, TriggerMetrics};
@@ -27,6 +27,8 @@ pub(super) struct Progress {
     metrics: TriggerMetrics,
     counters: TriggerCounters,
     wall: WallClock,
+    /// The streams whose tables were dropped before this node had the trigger.
+    bygone_streams: BTreeSet<TableId>,
     known: RefCell<Known>,
 }
 
@@ -49,7 +51,17 @@ impl Progress {
     pub(super) fn new(name: &str, cx: &Context) -> Self {
         let metrics = cx.metrics.triggers.clone();
         let (counters, wall) = (metrics.counters(name), cx.workers[0].0.wall.clone());
-        Self { name: name.to_owned(), metrics, counters, wall, known: RefCell::default() }
+        let view = cx.view();
+        let streams = TableSchema::streams_among(&view.tables);
+        let of_dropped = streams.filter(|(_, stream)| view.dropped_tables.contains(TableId(stream.table)));
+        let bygone_streams = of_dropped.map(|(stored, _)| stored.id).collect();
+        Self { name: name.to_owned(), metrics, counters, wall, bygone_streams, known: RefCell::default() }
+    }
+
+    /// Whether the stream's table was dropped before this node had the trigger. The trigger goes on
+    /// in such a stream if it has a checkpoint there, but it does not begin in one.
+    pub(super) fn is_bygone(&self, stream: TableId) -> bool {
+        self.bygone_streams.contains(&stream)
     }
 
     /// Begins anew, with the node that should run the trigger or the reason why none can.

@@ -170,7 +170,9 @@ impl Slot {
             return self.progress.gap(what.to_owned());
         }
         let reached = self.progress.reached();
-        if let Some(stream) = self.deleted_stream(view).filter(|_| has_begun || reached.is_some()) {
+        let was_due =
+            |(stream, _): &(TableId, u16)| reached.is_some() || has_begun && !self.progress.is_bygone(*stream);
+        if let Some(stream) = self.deleted_stream(view).filter(was_due) {
             let report = report_remainder(Rc::clone(&self.cx), Rc::clone(&self.progress), reached, stream);
             self.reports.retain(|report| !report.0.is_finished());
             self.reports.push(Task(spawn_boxed(report)));

@@ -10,7 +10,7 @@ use slipring_dynamo::bulletins::Announcement;
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::shared_files::SharedFile;
 use slipring_dynamo::triggers::reach;
-use slipring_item::{TableId, TableSchema};
+use slipring_item::TableId;
 use slipring_messages::cluster::View;
 use slipring_system::boxed_task::spawn_boxed;
 use tokio::sync::mpsc::UnboundedReceiver;
@@ -87,15 +87,10 @@ impl Supervisor {
 
     fn assign(&mut self) {
         let (view, findings) = (self.cx.view(), self.cx.findings());
-        let mut all_streams: BTreeMap<TableId, Vec<(TableId, u16)>> = BTreeMap::new();
-        for (stored, stream) in TableSchema::streams_among(&view.tables) {
-            all_streams.entry(TableId(stream.table)).or_default().push((stored.id, stream.settings.shards));
-        }
         self.slots.values_mut().for_each(|slot| slot.want(None));
         for trigger in &self.triggers {
-            let table = view.table(trigger.table.as_str()).filter(|_| self.pauses == 0);
-            let mut streams = table.and_then(|table| all_streams.get(&table.id)).cloned().unwrap_or_default();
-            streams.sort_unstable();
+            let named = if self.pauses == 0 { view.streams_named(trigger.table.as_str()) } else { Vec::new() };
+            let streams = Vec::from_iter(named.iter().map(|(id, stream)| (*id, stream.settings.shards)));
             let leader = match self.pauses {
                 0 => leader_of(trigger, &view, &streams),
                 _ => Err("the node is loading its seed".to_owned()),
@@ -161,9 +156,9 @@ impl Supervisor {
 fn leader_of(trigger: &Trigger, view: &View, streams: &[(TableId, u16)]) -> Result<NodeId, String> {
     let name = &trigger.table;
     match (view.table(name.as_str()), streams.last()) {
-        (None, _) => Err(format!("there is no table `{name}`")),
+        (None, None) => Err(format!("there is no table `{name}`")),
         (Some(_), None) => Err(format!("the table `{name}` has no stream")),
-        (Some(_), Some(&(newest, _))) => {
+        (_, Some(&(newest, _))) => {
             let stored = view.stream(newest).map(|(stored, _)| stored);
             let leader = view.sequencer(view.partition_of_shard(newest, 0), stored);
             leader.cloned().ok_or_else(|| format!("the stream of `{name}` has no leader"))

@@ -4,13 +4,13 @@ use bytes::Bytes;
 use slipring::dynamo::leaders::feed::FedEntry;
 use slipring::dynamo::leaders::log::{Append, Ballot, Captured, Entry, LogId, Position};
 use slipring::dynamo::ring::PartitionId;
-use slipring::item::{ChangeKind, ItemChange, Stream, StreamSettings, StreamView, TableId};
+use slipring::item::{ChangeKind, ItemChange, Stream, StreamSettings, StreamView, TableBinding, TableId};
 use slipring::messages::client::GetError;
 use slipring::messages::leaders::{LogStep, StepPartitionLog};
 use slipring::messages::metadata::{ChangeError, ChangeTables};
 use slipring::messages::streams::{
-    DescribeStreams, DrainFeed, FeedError, FeedShard, ReadStream, ShardContents, ShardDescription, StreamDescription,
-    StreamError, StreamPage, StreamRecord, StreamStart,
+    DescribeStreamSource, DescribeStreams, DrainFeed, FeedError, FeedShard, ReadStream, ShardContents,
+    ShardDescription, StreamDescription, StreamError, StreamPage, StreamRecord, StreamStart,
 };
 use slipring::messages::{LinkError, TraceId};
 use slipring::metadata::{CommandError, TableChange};
@@ -66,6 +66,7 @@ pub fn reads(records: &mut Records) {
         StreamDescription { id: STREAM, table: "orders".to_owned(), settings: SETTINGS, is_open: false, shards };
     let describe = DescribeStreams { table: Some("orders".to_owned()), stream: Some(STREAM) };
     records.operation(&describe, &vec![stream], &[StreamError::NotFound]);
+    records.operation(&DescribeStreamSource::new(STREAM), &schema(), &[StreamError::NotFound]);
 }
 
 pub fn metadata_changes(records: &mut Records) {
@@ -80,6 +81,7 @@ pub fn metadata_changes(records: &mut Records) {
         ("open-old-image", open(StreamView::OldImage)),
         ("close-stream", TableChange::CloseStream { table: table.clone() }),
         ("drop-closed-stream", TableChange::DropClosedStream { stream: STREAM }),
+        ("finish-drop", TableChange::FinishDrop(TableBinding::of(&schema()))),
     ];
     changes.into_iter().for_each(|(what, change)| records.another(what, &ChangeTables { change }));
     let refusal = ChangeError::Refused(CommandError::Stream { table, reason: "no".to_owned() });

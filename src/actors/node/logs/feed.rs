@@ -7,7 +7,6 @@ use slipring_dynamo::streams::lag::ShardId;
 use slipring_dynamo::streams::shard::shard_fed_by;
 use slipring_item::TableId;
 use slipring_messages::streams::{DrainFeed, FeedError, FeedShard};
-use tracing::warn;
 
 use super::Logs;
 use super::effect::Feeding;
@@ -36,6 +35,7 @@ impl Logs {
         let (stream, mut entries) = feed.due(state, decided)?;
         let Some(settings) = self.streams.get(&stream) else {
             if self.live_tables.is_dropped(stream) {
+                self.metrics.streams.abandoned.inc_by(entries.len() as u64);
                 feed.acknowledged(state, entries.last()?.position);
             } else {
                 feed.failed();
@@ -63,36 +63,21 @@ impl Logs {
         Some((stream, shard_fed_by(id.partition, self.streams.get(&stream)?.shards)))
     }
 
-    /// Makes room in a table's logs at the expense of the streams that have been turned off.
-    pub(super) fn abandon_closed_streams(&mut self, table: TableId) {
-        let open = self.tables.get(&table).and_then(|table| table.stream).map(|(open, _)| open);
-        let mut writes = 0;
-        for id in self.all.busy().into_iter().filter(|id| id.table == table) {
-            if let Some(log) = self.all.get_mut(id).filter(|log| matches!(log.role, Role::Leader(_))) {
-                writes += log.feed.abandon(&log.state, |stream| Some(stream) != open);
-            }
-        }
-        if writes > 0 {
-            self.metrics.streams.abandoned.inc_by(writes);
-            warn!(
-                table = table.0,
-                writes,
-                "a stream that was turned off will lack its last changes: its shard is down, and they blocked the table"
-            );
-        }
-    }
-
     /// A ballot that has committed an entry holds all entries that will ever be committed before
-    /// it, and a leader that knows the stream to be closed adds none for it.
+    /// it, and a leader that knows the stream to be closed adds none for it. Only a dropped table
+    /// still adds the transactions that it settles.
     pub(crate) fn drain_feed(&mut self, DrainFeed { log: id, stream }: DrainFeed) -> Result<(), FeedError> {
-        let open = self.tables.get(&id.table).ok_or(FeedError::NotReady)?.stream;
-        if !self.streams.contains_key(&stream) || open.is_some_and(|(open, _)| open == stream) {
+        let table = *self.tables.get(&id.table).ok_or(FeedError::NotReady)?;
+        let is_open = !table.is_draining && table.stream.is_some_and(|(open, _)| open == stream);
+        if !self.streams.contains_key(&stream) || is_open {
             return Err(FeedError::NotReady);
         }
         self.take_over(id);
         let is_drained = |Log { role, state, feed, .. }: &Log| {
             let has_committed = state.position(state.committed()).map(|committed| committed.ballot) == role.ballot();
-            matches!(role, Role::Leader(_)) && has_committed && feed.is_drained(state, stream)
+            let has_fed =
+                if table.is_draining { feed.first_open(state).is_none() } else { feed.is_drained(state, stream) };
+            matches!(role, Role::Leader(_)) && has_committed && has_fed
         };
         self.all.get(id).is_some_and(is_drained).then_some(()).ok_or(FeedError::NotReady)
     }

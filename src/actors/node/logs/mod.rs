@@ -144,7 +144,8 @@ struct LeaderTable {
     is_archived: bool,
     stores_transactions: bool,
     is_converting: bool,
-    /// The open stream.
+    is_draining: bool,
+    /// The stream that takes the table's changes.
     stream: Option<(TableId, StreamView)>,
 }
 
@@ -165,6 +166,7 @@ impl LeaderTable {
             is_asynchronous: table.has_asynchronous_followers() && settings.local_indexes.is_empty(),
             is_archived,
             stores_transactions: table.transaction_generation().is_some(),
+            is_draining: metadata.dropped_tables().contains(table.id),
             stream: None,
         })
     }
@@ -325,7 +327,9 @@ impl Logs {
         self.streams.clear();
         for (stored, stream) in TableSchema::streams_among(metadata.tables()) {
             self.streams.insert(stored.id, stream.settings);
-            if let Some(table) = self.tables.get_mut(&TableId(stream.table)).filter(|_| stream.is_open) {
+            let dropped = metadata.dropped_tables().get(TableId(stream.table));
+            let takes_changes = stream.is_open || dropped.is_some_and(|table| table.last_stream == Some(stored.id));
+            if let Some(table) = self.tables.get_mut(&TableId(stream.table)).filter(|_| takes_changes) {
                 table.stream = Some((stored.id, stream.settings.view));
             }
         }

@@ -135,7 +135,6 @@ impl Logs {
             self.backlog.check(id.table, table.stream.is_some(), entry.bytes(), self.backlog_max_bytes)
         };
         if let Err(held) = room {
-            self.abandon_closed_streams(id.table);
             if is_crowded {
                 self.save(id)
             } else {

@@ -91,7 +91,7 @@ impl Store {
         let (view, caller) = (self.view(), Caller::default());
         let gone = || failures::of_stream(StreamError::NotFound);
         let (_, described) = view.stream(stream).ok_or_else(gone)?;
-        let table = view.table_with_id(TableId(described.table)).ok_or_else(gone)?;
+        let table = view.source_of(described).ok_or_else(gone)?;
         let settings = &described.settings;
         let arn = names::stream_arn(&describe::arn(table.name.as_str(), &caller), settings);
         let source = Source { stream, settings, region: describe::region(&caller), lambda_arn: Some(&arn) };

@@ -42,15 +42,14 @@ struct Named {
 
 impl Named {
     fn find(view: &View, (table, label): (&str, &str)) -> Option<Self> {
-        let table = view.table(table)?;
-        let mut streams = view.streams_of(table.id).into_iter();
-        let (id, stream) = streams.find(|(_, stream)| names::label(&stream.settings) == label)?;
-        Some(Self { id, stream, table: table.clone() })
+        let mut streams = view.streams_named(table).into_iter();
+        let (id, _) = streams.find(|(_, stream)| names::label(&stream.settings) == label)?;
+        Self::with_id(view, id)
     }
 
     fn with_id(view: &View, id: TableId) -> Option<Self> {
         let (_, stream) = view.stream(id)?;
-        Some(Self { id, stream: *stream, table: view.table_with_id(TableId(stream.table))?.clone() })
+        Some(Self { id, stream: *stream, table: view.source_of(stream)?.clone() })
     }
 
     fn arn(&self, caller: &Caller<'_>) -> String {
@@ -96,16 +95,17 @@ impl Shard {
 impl Store {
     /// Lists the newest stream of each table first, because simple consumers take the first one.
     pub(super) async fn list_streams(&self, list: ListStreams, caller: &Caller<'_>) -> Result<Reply, ApiError> {
-        let only = match &list.table_name {
-            Some(name) => Some(self.known_table(name).await?.id.0),
-            None => None,
-        };
+        let only = list.table_name.as_deref();
+        // A dropped table is known by its streams.
+        if let Some(name) = only.filter(|name| self.view().streams_named(name).is_empty()) {
+            self.known_table(name).await?;
+        }
         let after = list.exclusive_start_stream_arn.as_deref().map(parse_arn).transpose()?;
         let after = after.map(|(table, label)| (table, Reverse(label.to_owned())));
         let view = self.view();
         let mut streams: Vec<_> = TableSchema::streams_among(&view.tables)
-            .filter(|(_, stream)| only.is_none_or(|table| table == stream.table))
-            .filter_map(|(_, stream)| Some((view.table_with_id(TableId(stream.table))?.name.as_str(), stream.settings)))
+            .filter_map(|(_, stream)| Some((view.source_of(stream)?.name.as_str(), stream.settings)))
+            .filter(|(table, _)| only.is_none_or(|only| only == *table))
             .filter(|(table, _)| caller.key.is_none_or(|key| key.rights().lists(table)))
             .map(|(table, settings)| ((table, Reverse(names::label(&settings))), settings))
             .filter(|(place, _)| after.as_ref().is_none_or(|after| place > after))

@@ -43,7 +43,8 @@ impl Table {
     /// Finds a table by name. Refuses tables that keep siblings, which this API cannot show.
     pub(super) fn find(view: Arc<View>, name: &str) -> Result<Self, ApiError> {
         let at = view.tables.binary_search_by(|table| table.name.as_str().cmp(name));
-        let at = at.ok().filter(|at| !view.tables[*at].is_hidden()).ok_or_else(ApiError::table_not_found)?;
+        let is_visible = |table: &TableSchema| !table.is_hidden() && !view.dropped_tables.contains(table.id);
+        let at = at.ok().filter(|at| is_visible(&view.tables[*at])).ok_or_else(ApiError::table_not_found)?;
         refuse_siblings(&view.tables[at])?;
         Ok(Self { view, at })
     }

@@ -10,8 +10,9 @@ use slipring_item::{
 use slipring_messages::counts::CountItems;
 use slipring_messages::index::DescribeIndexes;
 use slipring_messages::metadata::ChangeTables;
-use slipring_messages::streams::{SettleTransactions, TRANSACTIONS_SETTLED};
+use slipring_messages::streams::{DRAIN_PATIENCE, SettleTransactions, TRANSACTIONS_SETTLED, unsettled_transactions};
 use slipring_metadata::TableChange;
+use tokio::time::timeout;
 
 use super::definitions::{
     check_definitions, echoed, key_attribute, keys, set_global_indexes, set_local_indexes, stream_view, undefined,
@@ -50,6 +51,12 @@ impl Store {
     }
 
     pub(super) async fn describe_table(&self, asked: DescribeTable, caller: &Caller<'_>) -> Result<Reply, ApiError> {
+        if let Some(draining) = self.view().draining_table(&asked.table_name) {
+            return Ok(Reply::object(|out| {
+                out.name("Table");
+                describe::write_deleted(out, draining, caller);
+            }));
+        }
         let table = self.known_table(&asked.table_name).await?;
         let state = self.table_state(&table).await?;
         Ok(Reply::object(|out| {
@@ -71,6 +78,9 @@ impl Store {
         let table = self.known_table(&delete.table_name).await?;
         let state = if self.dialect.describes_deleted_tables() { Some(self.table_state(&table).await?) } else { None };
         self.change(&delete.table_name, TableChange::drop_bound(&table)).await?;
+        // The drop holds whatever happens now, but the client may want to use the name again.
+        let mut views = self.views.clone();
+        let _ = timeout(DRAIN_PATIENCE, views.wait_for(|view| view.draining_table(&delete.table_name).is_none())).await;
         Ok(Reply::object(|out| {
             out.name("TableDescription");
             match &state {
@@ -95,10 +105,9 @@ impl Store {
         if let Some(TableChange::AddVectorIndex { index, .. }) = &of_vectors {
             building.insert(index.name.clone());
         }
-        let mut are_settled = None;
-        if let Some(TableChange::CloseStream { table }) = &of_stream {
-            let answer = self.streams.settle.send(SettleTransactions { table: table.clone() }).await?;
-            are_settled = Some(answer.map_err(|error| failures::of_change(error, table.as_str()))?);
+        let closes_stream = matches!(of_stream, Some(TableChange::CloseStream { .. }));
+        if closes_stream {
+            self.settle_transactions(&table.name).await?;
         }
         let table = match Vec::from_iter(of_stream.into_iter().chain(of_vectors)) {
             others if !others.is_empty() => self.configured_with(table, changes, others).await?,
@@ -110,10 +119,20 @@ impl Store {
         Ok(Reply::object(|out| {
             out.name("TableDescription");
             describe::write(out, &table.definition(), &state, caller);
-            if let Some(are_settled) = are_settled {
-                out.name(TRANSACTIONS_SETTLED).boolean(are_settled);
+            if closes_stream {
+                out.name(TRANSACTIONS_SETTLED).boolean(true);
             }
         }))
+    }
+
+    /// Fails unless the table's stream gets all transactions that have been committed so far.
+    async fn settle_transactions(&self, table: &TableName) -> Result<(), ApiError> {
+        let answer = self.streams.settle.send(SettleTransactions { table: table.clone() }).await?;
+        if answer.map_err(|error| failures::of_change(error, table.as_str()))? {
+            return Ok(());
+        }
+        let message = format!("The stream of {table} cannot be turned off: {}", unsettled_transactions(table));
+        Err(ApiError::ServiceUnavailable { message: message.into() })
     }
 
     /// Returns the indexes that are not active yet.
