@@ -187,7 +187,8 @@ def main() -> None:
         keys.touch(mode=0o600)
         keys.write_text(f"{ACCESS_KEY} {SECRET} admin\n")
         single = Playground(options.programs, options.port, nodes=1)
-        with playground(single, work / "one", SLIPRING__HTTP__ACCESS_KEYS_FILE=str(keys)):
+        settings = {"SLIPRING__HTTP__ACCESS_KEYS_FILE": str(keys), "SLIPRING__CLUSTER__INSECURE": "true"}
+        with playground(single, work / "one", **settings):
             train_signed_requests(single)
     if len(list(options.profiles.glob("*.profraw"))) < 2:
         sys.exit("the node or the admin program has written no profile: build them with -Cprofile-generate")

@@ -11,11 +11,13 @@
 mod need;
 mod policy;
 mod rights;
+mod role_words;
 mod rules;
 mod token_bucket;
 
 pub use need::{Action, Need, Part, Resource, Role, table_of};
 pub use policy::{POLICY_BYTES_MAX, Policies, Policy};
 pub use rights::{Denial, Reason, Rights};
+pub use role_words::RoleError;
 pub use rules::{Rule, Subject};
 pub use token_bucket::TokenBucket;

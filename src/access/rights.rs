@@ -1,13 +1,14 @@
 //! What an access key may do: a role on some tables, or IAM policies.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::num::NonZeroU32;
 
-use slipring_item::TableName;
 use thiserror::Error;
 
 use super::need::{Action, Need, Resource, Role};
 use super::policy::{Policies, StatementName, Verdict};
+use super::role_words::{self, RoleError};
 
 /// The rights of an access key. The default allows everything.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -17,14 +18,17 @@ pub struct Rights {
     rate: Option<NonZeroU32>,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 enum Grant {
-    /// The key's line names no role.
-    #[default]
-    Everything,
     /// The tables are names, and prefixes that end with `*`. An empty list means all tables.
     Role(Role, Vec<String>),
     Policies(Policies),
+}
+
+impl Default for Grant {
+    fn default() -> Self {
+        Self::Role(Role::Admin, Vec::new())
+    }
 }
 
 /// Why a need is met.
@@ -79,16 +83,10 @@ impl Denial {
 }
 
 impl Rights {
-    /// Parses `[ROLE [TABLE ...]]`. Commas may separate the tables too.
-    pub fn parse_role(words: &[&str]) -> Option<Self> {
-        let Some((role, listed)) = words.split_first() else { return Some(Self::default()) };
-        let role = Role::named(role)?;
-        let tables: Vec<&str> = listed.iter().flat_map(|word| word.split_terminator(',')).collect();
-        let is_valid = |table: &&str| *table == "*" || TableName::new(table.strip_suffix('*').unwrap_or(table)).is_ok();
-        if !tables.iter().all(is_valid) {
-            return None;
-        }
-        Some(Self { grant: Grant::Role(role, tables.into_iter().map(str::to_owned).collect()), rate: None })
+    /// Parses `ROLE [TABLE ...]`.
+    pub fn parse_role(words: &[&str]) -> Result<Self, RoleError> {
+        let (role, tables) = role_words::parse(words)?;
+        Ok(Self { grant: Grant::Role(role, tables), rate: None })
     }
 
     pub fn of_policies(policies: Policies) -> Self {
@@ -102,7 +100,6 @@ impl Rights {
     /// Returns the key's role. A key with policies counts as having the weakest.
     pub fn role(&self) -> Role {
         match &self.grant {
-            Grant::Everything => Role::Admin,
             Grant::Role(role, _) => *role,
             Grant::Policies(_) => Role::Read,
         }
@@ -121,15 +118,18 @@ impl Rights {
         matches!(self.grant, Grant::Policies(_))
     }
 
-    /// Whether the key may do everything only because its line says nothing else.
-    pub fn is_unstated(&self) -> bool {
-        self.grant == Grant::Everything
+    /// Whether the key has all tables only because its line names none.
+    pub fn names_no_table(&self) -> bool {
+        matches!(&self.grant, Grant::Role(_, tables) if tables.is_empty())
     }
 
-    /// Returns a role that stands among the key's tables, and so counts as the name of a table.
-    pub fn role_among_tables(&self) -> Option<Role> {
-        let Grant::Role(_, tables) = &self.grant else { return None };
-        tables.iter().find_map(|table| Role::named(table))
+    /// Returns the paths of the lists whose action the key's policies allow only on the bare table,
+    /// which grants nothing.
+    pub fn lists_without_grant(&self) -> BTreeSet<String> {
+        match &self.grant {
+            Grant::Role(..) => BTreeSet::new(),
+            Grant::Policies(policies) => policies.lists_without_grant(),
+        }
     }
 
     /// Whether the key may describe this table.
@@ -156,7 +156,6 @@ impl Rights {
     /// Decides on an action, for which a key without policies needs the role `needed`.
     pub fn decide(&self, action: &str, needed: Role, resource: &Resource<'_>) -> Result<Grounds<'_>, Reason> {
         match &self.grant {
-            Grant::Everything => Ok(Grounds::Role(Role::Admin)),
             Grant::Role(held, _) if *held < needed => Err(Reason::Role { held: *held, needed }),
             Grant::Role(held, tables) => check_tables(tables, resource).map(|()| Grounds::Role(*held)),
             Grant::Policies(_) if *resource == Resource::Cluster => Err(Reason::NoRole),
@@ -169,16 +168,16 @@ impl Rights {
     }
 
     /// Describes the rights so that members can compare them. Order and layout do not count.
-    pub fn meaning(&self) -> String {
+    /// Without `is_whole`, a statement for both DynamoDB and S3 counts only with its first half.
+    pub fn meaning(&self, is_whole: bool) -> String {
         let grant = match &self.grant {
-            Grant::Everything => Role::Admin.to_string(),
             Grant::Role(role, tables) if tables.is_empty() => role.to_string(),
             Grant::Role(role, tables) => {
                 let mut tables = tables.clone();
                 tables.sort_unstable();
                 format!("{role} {}", tables.join(" "))
             }
-            Grant::Policies(policies) => policies.meaning(),
+            Grant::Policies(policies) => policies.meaning(is_whole),
         };
         format!("{grant} rate={}", self.rate.map_or(0, NonZeroU32::get))
     }
@@ -211,7 +210,7 @@ mod tests {
     use crate::Policy;
 
     fn parse(text: &str) -> Option<Rights> {
-        Rights::parse_role(&text.split_whitespace().collect::<Vec<_>>())
+        Rights::parse_role(&text.split_whitespace().collect::<Vec<_>>()).ok()
     }
 
     #[test]
@@ -224,7 +223,7 @@ mod tests {
     #[test]
     fn a_key_without_tables_has_all_of_them() {
         let has_all = |text| parse(text).unwrap().allows(&Action::MANAGE_CLUSTER.on(Resource::Cluster));
-        assert_eq!(["", "admin", "admin *", "admin a*"].map(has_all), [true, true, true, false]);
+        assert_eq!(["admin", "admin *", "admin a*"].map(has_all), [true, true, false]);
     }
 
     #[test]
@@ -247,15 +246,8 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_never_grants_anything() {
-        for text in ["reader", "orders", "READ", "read ,", "read a,,b", "read *-old", "read a**", "read \"orders\""] {
-            assert_eq!(parse(text), None, "{text}");
-        }
-    }
-
-    #[test]
     fn the_order_of_tables_has_no_meaning() {
-        let [one, same, other] = ["read a b", "read b, a", "read a"].map(|text| parse(text).unwrap().meaning());
+        let [one, same, other] = ["read a b", "read b, a", "read a"].map(|text| parse(text).unwrap().meaning(true));
         assert!(one == same && one != other);
     }
 

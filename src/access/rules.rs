@@ -109,6 +109,11 @@ impl Rule {
         Self { action: Action::new(name, role), subject }
     }
 
+    /// Returns the actions of all operations, including those that this server lacks.
+    pub(crate) fn actions() -> impl Iterator<Item = Action> {
+        Self::IMPLEMENTED.iter().chain(Self::ABSENT).map(|rule| rule.action)
+    }
+
     /// Finds the rule of an operation. Like a policy, this ignores case.
     ///
     /// The API calls it at compile time, so an operation without a rule does not compile.

@@ -28,7 +28,6 @@ use slipring_system::resident_bytes;
 use tokio::time::{Instant, timeout};
 use tracing::warn;
 
-use super::access::AccessCheck;
 use super::cluster_time::ClusterTime;
 use super::health::configuration::Configured;
 use super::health::warnings::{Observations, Refusals};
@@ -72,7 +71,6 @@ pub struct AdminParts {
     pub cluster_uuid: uuid::Uuid,
     /// `storage.durability`.
     pub durability: String,
-    pub access: AccessCheck,
     pub memory: Memory,
     pub metrics: Metrics,
 }
@@ -156,8 +154,6 @@ impl AdminSession {
                 last_minute,
                 configured,
                 findings,
-                keys_without_role: parts.access.keys_without_role(),
-                doubts_about_keys: parts.access.doubts(),
                 request_timeout: parts.memory.request_timeout,
                 is_durable: parts.storage.is_durable(),
                 rolled_back: parts.register.rolled_back_peers(),

@@ -1,110 +1,163 @@
-//! The access keys that sign HTTP requests, and the file that holds them.
+//! The file of access keys, with the policies that lie beside it.
 //!
-//! ```text
-//!   # a comment
-//!   AKIDEXAMPLE wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY
-//!   AKIDSHOP    je7MtGbClwBF/2Zp9Utk/h3yCo8nvbEXAMPLEKEY  write orders shop-*  rate=500
-//!   AKIDBILLING 2YbPq7LwXe0/Tn4Kd8Rs+vA6hJzU1mCgEXAMPLEKEY  policy=billing.json
-//! ```
+//! A node starts only with a faultless file. A running node follows the file line by line: a broken
+//! line disables its own key, and no key outlives its line.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read as _;
-use std::num::NonZeroU32;
 use std::path::Path;
 
-use slipring_access::{POLICY_BYTES_MAX, Policies, Policy, Rights};
-use thiserror::Error;
+use slipring_access::{POLICY_BYTES_MAX, Policy};
 
+use super::access_key_line::{self, AccessKeyPair, LineError};
 use super::file_text::decode;
-use super::secret::{SecretError, read_private};
+use super::key_text::{KeyFileError, key_lines, read_exposed_key_file, read_key_file};
+use super::secret::SecretError;
 
-/// A larger file is assumed not to be a key file.
-const FILE_MAX_BYTES: usize = 1 << 20;
-
-/// A shorter secret could be guessed.
-const SECRET_MIN_BYTES: usize = 16;
-
-const QUOTES: [char; 6] = ['"', '\'', '\u{201c}', '\u{201d}', '\u{2018}', '\u{2019}'];
-
-/// An access key. `Debug` does not show its secret.
-#[derive(Clone, PartialEq, Eq)]
-pub struct AccessKeyPair {
-    /// The access key id, which each request names.
-    pub id: String,
-    /// The secret that signs requests.
-    pub secret: String,
-    pub rights: Rights,
+/// One reading of the file. The default stands for a node without such a file.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct AccessKeyFile {
+    entries: Vec<Entry>,
+    /// What is wrong with the file as a whole.
+    fault: Option<KeyFileError>,
 }
 
-impl fmt::Debug for AccessKeyPair {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("AccessKeyPair").field("id", &self.id).finish_non_exhaustive()
+#[derive(Clone, PartialEq, Eq)]
+struct Entry {
+    /// Counted from 1.
+    line: usize,
+    /// The line's first word. In a broken line, that may be a secret.
+    id: String,
+    key: Result<AccessKeyPair, LineError>,
+    /// Why the line may have lost its end.
+    doubt: Option<LineError>,
+}
+
+/// What a running node makes of the file.
+#[derive(Debug, Default)]
+pub struct KeysInForce {
+    pub keys: Vec<AccessKeyPair>,
+    pub disabled: Vec<DisabledKey>,
+}
+
+/// A line that gives no key.
+#[derive(Debug)]
+pub struct DisabledKey {
+    /// `None` unless the line's first word is sure to be no secret.
+    pub id: Option<String>,
+    pub error: KeyFileError,
+}
+
+impl AccessKeyFile {
+    /// A file that cannot be read has no keys.
+    pub fn read(path: &Path) -> Self {
+        let folder = path.parent().unwrap_or(Path::new(""));
+        let parse = |text: String| Self::parse(&text, |name| read_policy_text(&folder.join(name)));
+        match read_key_file(path) {
+            Ok(text) => parse(text),
+            // An editor may save the file with other permissions. The keys that remain stay valid.
+            Err(
+                fault @ KeyFileError::File(SecretError::ReadableByOthers { .. } | SecretError::ReadableByAll { .. }),
+            ) => Self { fault: Some(fault), ..read_exposed_key_file(path).map(parse).unwrap_or_default() },
+            Err(fault) => Self { entries: Vec::new(), fault: Some(fault) },
+        }
+    }
+
+    /// `read` returns the text of a policy file, or what is wrong with that file.
+    fn parse(text: &str, read: impl Fn(&str) -> Result<String, String>) -> Self {
+        let load = |name: &str| Policy::parse(name, &read(name).map_err(|reason| format!("{name} {reason}"))?);
+        // Each policy is read once, however many keys name it.
+        let mut policies = BTreeMap::new();
+        let mut entries = Vec::new();
+        for (line, words) in key_lines(text) {
+            let key = access_key_line::parse(words, |name| policies.entry(name).or_insert_with(|| load(name)).clone());
+            let id = words.split_whitespace().next().unwrap_or_default().to_owned();
+            let is_unfinished = !text.ends_with('\n') && text.trim_end().ends_with(words);
+            entries.push(Entry { line, id, key, doubt: is_unfinished.then_some(LineError::Unfinished) });
+        }
+        mark_wrapped_lines(&mut entries);
+        refuse_repeated_ids(&mut entries);
+        let fault = entries.is_empty().then_some(KeyFileError::NoAccessKey);
+        Self { entries, fault }
+    }
+
+    pub fn fault(&self) -> Option<&KeyFileError> {
+        self.fault.as_ref()
+    }
+
+    /// Returns all that keeps a node from starting with this file.
+    pub fn faults(&self) -> impl Iterator<Item = KeyFileError> {
+        let of_lines = self.entries.iter().filter_map(|entry| Some(entry.error(entry.key.as_ref().err()?)));
+        self.fault.clone().into_iter().chain(of_lines)
+    }
+
+    /// Returns the keys for a starting node, or the first fault.
+    pub fn keys(&self) -> Result<Vec<AccessKeyPair>, KeyFileError> {
+        match self.faults().next() {
+            Some(fault) => Err(fault),
+            None => Ok(self.entries.iter().filter_map(|entry| entry.key.clone().ok()).collect()),
+        }
+    }
+
+    /// Returns the keys for a running node. `earlier` has the last valid key of each id.
+    pub fn replacing(&self, earlier: &BTreeMap<String, AccessKeyPair>) -> KeysInForce {
+        let mut in_force = KeysInForce::default();
+        for entry in &self.entries {
+            let before = earlier.get(&entry.id);
+            let outcome = entry.key_after(before).and_then(|key| match &self.fault {
+                Some(fault) if before != Some(key) => Err(fault.clone()),
+                _ => Ok(key),
+            });
+            match outcome {
+                Ok(key) => in_force.keys.push(key.clone()),
+                Err(error) => {
+                    let has_id = before.is_some() || entry.key != Err(LineError::NoKey);
+                    in_force.disabled.push(DisabledKey { id: has_id.then(|| entry.id.clone()), error });
+                }
+            }
+        }
+        in_force
     }
 }
 
-/// Why a file of access keys cannot be used. No secret is ever shown.
-#[derive(Debug, Clone, PartialEq, Eq, Error)]
-pub enum AccessKeysError {
-    /// The file cannot be read, or other users can read it.
-    #[error(transparent)]
-    File(#[from] SecretError),
-    /// The file is no text, or is too long.
-    #[error("is not a text of at most {FILE_MAX_BYTES} bytes")]
-    NotText,
-    /// A line is not a key.
-    #[error("line {line} must be an id and a secret of at least {SECRET_MIN_BYTES} bytes with a blank between them")]
-    Line {
-        /// The number of the line, from 1.
-        line: usize,
-    },
-    /// The words after a secret are not a role and tables.
-    #[error(
-        "line {line} may have only a role (read, write or admin) and then tables (`orders`, `shop-*`) after its secret, \
-         or else `policy=FILE`, and also `rate=N`"
-    )]
-    Rights {
-        /// The number of the line, from 1.
-        line: usize,
-    },
-    /// A line is not the key of a bucket.
-    #[error("line {line} must be `ID SECRET` or `ID SECRET SESSION_TOKEN`")]
-    BucketLine {
-        /// The number of the line, from 1.
-        line: usize,
-    },
-    /// An id appears twice.
-    #[error("line {line} has the id of a line before it")]
-    Twice {
-        /// The number of the line, from 1.
-        line: usize,
-    },
-    /// The file has no key.
-    #[error("holds no key: nobody could send a request")]
-    Empty,
-    /// A key's rate or policies cannot be used.
-    #[error("line {line}: {reason}")]
-    Option {
-        /// The number of the line, from 1.
-        line: usize,
-        reason: String,
-    },
-    /// A line is not a key for backups.
-    #[error("line {line} must be 64 hexadecimal digits, as `openssl rand -hex 32` prints them")]
-    BackupKeyLine {
-        /// The number of the line, from 1.
-        line: usize,
-    },
-    /// The file has no key for backups.
-    #[error("holds no key: make one with `openssl rand -hex 32`")]
-    NoBackupKey,
+impl Entry {
+    fn error(&self, error: &LineError) -> KeyFileError {
+        KeyFileError::AccessKeyLine { line: self.line, reason: error.to_string() }
+    }
+
+    /// A line that has lost its tables, or a policy with a `Deny`, is valid and grants more. So a
+    /// line that may have lost its end does not change the rights of its key.
+    fn key_after(&self, before: Option<&AccessKeyPair>) -> Result<&AccessKeyPair, KeyFileError> {
+        let key = self.key.as_ref().map_err(|error| self.error(error))?;
+        let may_grant_more = key.rights.names_no_table() || key.rights.has_policies();
+        let Some(doubt) = self.doubt.as_ref().filter(|_| may_grant_more) else { return Ok(key) };
+        let is_trusted = match before {
+            Some(before) => before.rights == key.rights,
+            // Many editors end no file with a line break.
+            None => *doubt == LineError::Unfinished,
+        };
+        if is_trusted { Ok(key) } else { Err(self.error(doubt)) }
+    }
 }
 
-/// Reads the access keys in a file, and the policies that lie beside it.
-pub fn read_access_keys(path: &Path) -> Result<Vec<AccessKeyPair>, AccessKeysError> {
-    let folder = path.parent().unwrap_or(Path::new(""));
-    keys_of(&read_key_file(path)?, |name| read_policy_text(&folder.join(name)))
+fn mark_wrapped_lines(entries: &mut [Entry]) {
+    for at in 1..entries.len() {
+        if entries[at].key.as_ref().is_err_and(LineError::may_be_a_rest) {
+            entries[at - 1].doubt = Some(LineError::Wrapped);
+        }
+    }
+}
+
+/// No line of a repeated id counts, because each may be the outdated one.
+fn refuse_repeated_ids(entries: &mut [Entry]) {
+    let mut lines_of_id = BTreeMap::<String, usize>::new();
+    for entry in entries.iter().filter(|entry| entry.key != Err(LineError::NoKey)) {
+        *lines_of_id.entry(entry.id.clone()).or_default() += 1;
+    }
+    for entry in entries.iter_mut().filter(|entry| entry.key.is_ok() && lines_of_id[&entry.id] > 1) {
+        entry.key = Err(LineError::Twice);
+    }
 }
 
 fn read_policy_text(path: &Path) -> Result<String, String> {
@@ -122,220 +175,94 @@ fn read_policy_text(path: &Path) -> Result<String, String> {
     decode(&bytes).map_err(|reason| format!("cannot be read: {reason}"))
 }
 
-pub(super) fn read_key_file(path: &Path) -> Result<String, AccessKeysError> {
-    let bytes = read_private(path, FILE_MAX_BYTES + 1)?;
-    decode(&bytes).ok().filter(|_| bytes.len() <= FILE_MAX_BYTES).ok_or(AccessKeysError::NotText)
-}
-
-/// The lines that are neither empty nor comments, with their numbers from 1.
-pub(super) fn key_lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
-    let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
-    (1..).zip(lines).filter(|(_, line)| !line.is_empty() && !line.starts_with('#'))
-}
-
-/// Splits a line into words, up to its comment. The first `literal` words may begin with `#`.
-pub(super) fn words_of(line: &str, literal: usize) -> impl Iterator<Item = &str> {
-    let numbered = line.split_whitespace().enumerate();
-    numbered.take_while(move |(at, word)| *at < literal || !word.starts_with('#')).map(|(_, word)| word)
-}
-
-/// Describes the keys whose lines load, but probably do not mean what they say.
-pub fn doubts_about(keys: &[AccessKeyPair]) -> Vec<String> {
-    let is_quoted = |word: &str| word.starts_with(QUOTES) && word.ends_with(QUOTES);
-    let mut doubts = Vec::new();
-    for AccessKeyPair { id, secret, rights } in keys {
-        if let Some(second) = rights.role_among_tables() {
-            doubts.push(format!(
-                "the access key `{id}` has the role `{}` on all of its tables, because `{second}` counts as the name \
-                 of a table: a key has one role, so use two keys or a policy",
-                rights.role()
-            ));
-        }
-        if is_quoted(id) || is_quoted(secret) {
-            doubts.push(format!(
-                "the quotes count as a part of the id or the secret of the access key `{id}`: remove them"
-            ));
-        }
-    }
-    doubts
-}
-
-/// `read` returns the text of a policy file, or what is wrong with that file.
-fn keys_of(text: &str, read: impl Fn(&str) -> Result<String, String>) -> Result<Vec<AccessKeyPair>, AccessKeysError> {
-    let mut policy_files = PolicyFiles { read: &read, parsed: BTreeMap::new() };
-    let mut keys = Vec::new();
-    let mut ids = BTreeSet::new();
-    let mut first_without_role = None;
-    for (line, words) in key_lines(text) {
-        let mut words = words_of(words, 2);
-        let (Some(id), Some(secret)) = (words.next(), words.next()) else {
-            return Err(AccessKeysError::Line { line });
-        };
-        // The second case is a line without its secret, or the rest of a wrapped one.
-        if secret.len() < SECRET_MIN_BYTES || secret.starts_with("policy=") {
-            return Err(AccessKeysError::Line { line });
-        }
-        if !ids.insert(id) {
-            return Err(AccessKeysError::Twice { line });
-        }
-        let rights = rights_of(line, words, &mut policy_files)?;
-        if rights.is_unstated() {
-            first_without_role.get_or_insert(line);
-        }
-        keys.push(AccessKeyPair { id: id.to_owned(), secret: secret.to_owned(), rights });
-    }
-    // Earlier versions know neither word, so no file that they accept is refused here.
-    let has_options = keys.iter().any(|key| key.rights.has_policies() || key.rights.rate().is_some());
-    if let Some(line) = first_without_role.filter(|_| has_options) {
-        let reason = "the key has neither a role nor a policy, as if the line before it were wrapped: join the lines, \
-                      or add `admin`";
-        return Err(AccessKeysError::Option { line, reason: reason.to_owned() });
-    }
-    if keys.is_empty() { Err(AccessKeysError::Empty) } else { Ok(keys) }
-}
-
-/// Parses the words after a secret.
-fn rights_of<'a>(
-    line: usize,
-    words: impl Iterator<Item = &'a str>,
-    policy_files: &mut PolicyFiles<'a>,
-) -> Result<Rights, AccessKeysError> {
-    let refused = |reason: String| AccessKeysError::Option { line, reason };
-    let (mut role_and_tables, mut policies, mut rate) = (Vec::new(), Vec::new(), None);
-    for word in words {
-        match word.split_once('=') {
-            Some(("policy", name)) if !name.is_empty() => policies.push(policy_files.get(name).map_err(refused)?),
-            Some(("rate", number)) if rate.is_none() => {
-                let invalid = |_| refused("`rate=` takes a whole number of requests per second, from 1 up".to_owned());
-                rate = Some(number.parse::<NonZeroU32>().map_err(invalid)?);
-            }
-            _ => role_and_tables.push(word),
-        }
-    }
-    let of_role = Rights::parse_role(&role_and_tables).ok_or(AccessKeysError::Rights { line })?;
-    let rights = match (policies.is_empty(), role_and_tables.is_empty()) {
-        (true, _) => of_role,
-        (false, true) => Rights::of_policies(Policies::new(policies).map_err(refused)?),
-        (false, false) => return Err(refused("a key has a role or policies, never both".to_owned())),
-    };
-    Ok(rights.with_rate(rate))
-}
-
-/// Reads each file once, however many keys name it.
-struct PolicyFiles<'a> {
-    read: &'a dyn Fn(&str) -> Result<String, String>,
-    parsed: BTreeMap<&'a str, Policy>,
-}
-
-impl<'a> PolicyFiles<'a> {
-    fn get(&mut self, name: &'a str) -> Result<Policy, String> {
-        if let Some(policy) = self.parsed.get(name) {
-            return Ok(policy.clone());
-        }
-        let text = (self.read)(name).map_err(|reason| format!("{name} {reason}"))?;
-        let policy = Policy::parse(name, &text)?;
-        self.parsed.insert(name, policy.clone());
-        Ok(policy)
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use slipring_access::Action;
+    use std::os::unix::fs::PermissionsExt as _;
 
-    use super::{AccessKeyPair, AccessKeysError, POLICY_BYTES_MAX, read_policy_text};
+    use super::{AccessKeyFile, KeyFileError, KeysInForce, POLICY_BYTES_MAX, read_policy_text};
 
     const READ_ONLY: &str = r#"{"Statement": {"Effect": "Allow", "Action": "dynamodb:GetItem", "Resource": "*"}}"#;
+    const EARLIER: &str = "ops SECRET admin\nshop SECRET write orders\n";
 
-    fn keys_of(text: &str) -> Result<Vec<AccessKeyPair>, AccessKeysError> {
-        super::keys_of(text, |name| (name == "read.json").then(|| READ_ONLY.to_owned()).ok_or("is missing".to_owned()))
+    fn with_secrets(text: &str) -> String {
+        text.replace("SECRET", "0123456789abcdef")
+    }
+
+    fn parse(text: &str) -> AccessKeyFile {
+        let read = |name: &str| (name == "read.json").then(|| READ_ONLY.to_owned()).ok_or("is missing".to_owned());
+        AccessKeyFile::parse(&with_secrets(text), read)
+    }
+
+    /// Returns the ids of the valid and of the disabled keys, once `file` has replaced [`EARLIER`].
+    fn outcome(file: &AccessKeyFile) -> [String; 2] {
+        let earlier = parse(EARLIER).keys().unwrap().into_iter().map(|key| (key.id.clone(), key));
+        let KeysInForce { keys, disabled } = file.replacing(&earlier.collect());
+        let valid = Vec::from_iter(keys.into_iter().map(|key| key.id));
+        let disabled = Vec::from_iter(disabled.into_iter().map(|key| key.id.unwrap_or("?".to_owned())));
+        [valid.join(" "), disabled.join(" ")]
     }
 
     #[test]
-    fn a_key_has_a_role_or_policies_and_may_have_a_rate() {
-        let keys = keys_of("a 0123456789abcdef write shop-* rate=500\nb 0123456789abcdef policy=read.json").unwrap();
-        let may_put = |key: &AccessKeyPair| key.rights.allows(&Action::PUT_ITEM.on_table("shop-carts"));
-        assert_eq!((keys[0].rights.rate().map(u32::from), may_put(&keys[0])), (Some(500), true));
-        assert_eq!((keys[1].rights.kind(), may_put(&keys[1])), ("policy", false));
-    }
-
-    #[test]
-    fn a_mistake_in_an_option_is_explained() {
-        let cases = [
-            ("read rate=0", "line 1: `rate=` takes a whole number"),
-            ("read rate=1 rate=2", "line 1 may have only a role"),
-            ("read policy=read.json", "line 1: a key has a role or policies"),
-            ("policy=other.json", "line 1: other.json is missing"),
-            ("rate=5", "line 1: the key has neither a role nor a policy"),
-            (
-                "read rate=5 orders\nbilling-refunds billing-customers",
-                "line 2: the key has neither a role nor a policy",
-            ),
-            ("read\nbilling policy=read-everything.json", "line 2 must be an id and a secret"),
-        ];
-        for (rest, beginning) in cases {
-            let error = keys_of(&format!("a 0123456789abcdef {rest}")).unwrap_err().to_string();
-            assert!(error.starts_with(beginning), "{rest}: {error}");
-        }
+    fn a_key_file_loads_as_editors_save_it() {
+        let text = "\u{feff}# mine\n  # indented\n\nops SECRET admin\r\nshop\tSECRET write orders ";
+        assert_eq!(parse(text).keys(), parse(EARLIER).keys());
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let in_utf_16 = Vec::from_iter(with_secrets(text).encode_utf16().flat_map(u16::to_le_bytes));
+        std::fs::write(file.path(), in_utf_16).unwrap();
+        assert_eq!(AccessKeyFile::read(file.path()).keys(), parse(EARLIER).keys());
     }
 
     #[test]
     fn a_policy_loads_as_editors_save_it_unless_it_is_too_large() {
-        let file = tempfile::NamedTempFile::new().unwrap();
+        let (file, line) = (tempfile::NamedTempFile::new().unwrap(), "a SECRET policy=read.json");
         let saved_as = |bytes: Vec<u8>| {
             std::fs::write(file.path(), bytes).unwrap();
-            super::keys_of("a 0123456789abcdef policy=read.json", |_| read_policy_text(file.path()))
+            AccessKeyFile::parse(&with_secrets(line), |_| read_policy_text(file.path())).keys()
         };
         let marked = format!("\u{feff}{}\r\n", READ_ONLY.replace(", ", ",\r\n"));
-        let expected = keys_of("a 0123456789abcdef policy=read.json");
-        assert_eq!(saved_as(marked.clone().into_bytes()), expected);
-        assert_eq!(saved_as(marked.encode_utf16().flat_map(u16::to_le_bytes).collect()), expected);
+        assert_eq!(saved_as(marked.clone().into_bytes()), parse(line).keys());
+        assert_eq!(saved_as(marked.encode_utf16().flat_map(u16::to_le_bytes).collect()), parse(line).keys());
         let error = saved_as(vec![b' '; POLICY_BYTES_MAX + 1]).unwrap_err();
         assert_eq!(error.to_string(), "line 1: read.json is larger than 64 KiB");
     }
 
     #[test]
-    fn a_line_is_a_key() {
-        let keys =
-            keys_of("\u{feff}# mine\n  # indented\n\nAKID 0123456789abcdef\r\nOTHER\tfedcba9876543210 \n").unwrap();
-        let pairs: Vec<_> = keys.iter().map(|key| (key.id.as_str(), key.secret.as_str())).collect();
-        assert_eq!(pairs, [("AKID", "0123456789abcdef"), ("OTHER", "fedcba9876543210")]);
-        assert!(!format!("{keys:?}").contains("0123"), "secrets are not shown");
+    fn every_broken_line_is_reported_with_its_number() {
+        let file = parse("a SECRET\n\nb SECRET read\nc SECRET write #orders\nd SECRET read\nd SECRET admin\n");
+        let lines = Vec::from_iter(file.faults().map(|fault| fault.to_string()[..6].to_owned()));
+        assert_eq!(lines, ["line 1", "line 4", "line 5", "line 6"]);
+        assert_eq!(parse("# none\n").keys(), Err(KeyFileError::NoAccessKey));
     }
 
     #[test]
-    fn a_comment_may_follow_a_key_whose_secret_begins_like_one() {
-        assert_eq!(keys_of("a #123456789abcdef read orders # admin"), keys_of("a #123456789abcdef read orders"));
-        assert_eq!(keys_of("a #123456789abcdef read").unwrap()[0].secret, "#123456789abcdef");
-    }
-
-    #[test]
-    fn a_key_file_loads_in_utf_16() {
-        let (file, text) = (tempfile::NamedTempFile::new().unwrap(), "\u{feff}a 0123456789abcdef read\r\n");
-        std::fs::write(file.path(), Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes))).unwrap();
-        assert_eq!(super::read_access_keys(file.path()), keys_of(text));
-    }
-
-    #[test]
-    fn a_second_role_and_quotes_load_with_a_warning() {
-        let doubts = |line| super::doubts_about(&keys_of(line).unwrap()).concat();
-        assert!(doubts("shop 0123456789abcdef write orders read payroll").contains("`read` counts as the name"));
-        assert!(doubts("\"shop\" 0123456789abcdef read").contains("the quotes"));
-        assert!(!doubts("shop '0123456789abcdef' read").contains("0123"));
-        assert_eq!(doubts("shop 0123456789abcdef write orders readings"), "");
-    }
-
-    #[test]
-    fn an_invalid_line_is_refused_with_its_number() {
+    fn a_broken_line_disables_only_its_own_key() {
         let cases = [
-            ("AKID", AccessKeysError::Line { line: 1 }),
-            ("\nAKID short", AccessKeysError::Line { line: 2 }),
-            ("AKID 0123456789abcdef more", AccessKeysError::Rights { line: 1 }),
-            ("A 0123456789abcdef\nA 0123456789abcdeg", AccessKeysError::Twice { line: 2 }),
-            ("# none\n", AccessKeysError::Empty),
+            ("ops SECRET admin\nshop SECRET write #orders\nnew SECRET read\n", ["ops new", "shop"]),
+            ("ops SECRET admin\nbilling SECRET policy=missing.json\n", ["ops", "billing"]),
+            ("ops SECRET admin\nshop SECRET\n", ["ops", "shop"]),
+            ("ops SECRET admin\nshop SECRET write orders\nshop SECRET read\n", ["ops", "shop shop"]),
+            ("ops SECRET admin\nSECRET\n", ["ops", "?"]),
+            ("", ["", ""]),
         ];
-        for (text, error) in cases {
-            assert_eq!(keys_of(text), Err(error), "{text}");
+        for (text, expected) in cases {
+            assert_eq!(outcome(&parse(text)), expected, "{text}");
         }
+    }
+
+    #[test]
+    fn a_line_that_has_lost_its_end_grants_nothing() {
+        assert_eq!(outcome(&parse("ops SECRET admin\nshop SECRET write")), ["ops", "shop"]);
+        assert_eq!(outcome(&parse("ops SECRET admin\nnew SECRET write\norders carts\n")), ["ops", "new ?"]);
+        assert_eq!(outcome(&parse("new SECRET policy=read.json\npolicy=no-drops.json\n")), ["", "new ?"]);
+        assert_eq!(outcome(&parse("shop SECRET read carts\nops SECRET admin")), ["shop ops", ""]);
+    }
+
+    #[test]
+    fn a_file_that_others_can_read_only_takes_keys_away_and_a_missing_one_takes_all() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(file.path(), with_secrets("ops SECRET admin\nnew SECRET read\n")).unwrap();
+        std::fs::set_permissions(file.path(), std::fs::Permissions::from_mode(0o644)).unwrap();
+        assert_eq!(outcome(&AccessKeyFile::read(file.path())), ["ops", "new"]);
+        assert_eq!(outcome(&AccessKeyFile::read(&file.path().with_extension("missing"))), ["", ""]);
     }
 }

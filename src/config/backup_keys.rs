@@ -3,7 +3,7 @@
 use std::fmt;
 use std::path::Path;
 
-use super::access_keys::{AccessKeysError, key_lines, read_key_file, words_of};
+use super::key_text::{KeyFileError, key_lines, read_key_file, words_of};
 
 /// A key of 256 bits. `Debug` does not show it.
 #[derive(Clone, PartialEq, Eq)]
@@ -16,24 +16,24 @@ impl fmt::Debug for BackupKeyBytes {
     }
 }
 
-pub(super) fn read(path: &Path) -> Result<Vec<BackupKeyBytes>, AccessKeysError> {
+pub(super) fn read(path: &Path) -> Result<Vec<BackupKeyBytes>, KeyFileError> {
     keys_of(&read_key_file(path)?)
 }
 
-fn keys_of(text: &str) -> Result<Vec<BackupKeyBytes>, AccessKeysError> {
+fn keys_of(text: &str) -> Result<Vec<BackupKeyBytes>, KeyFileError> {
     let mut keys = Vec::new();
     for (line, words) in key_lines(text) {
         let digits = Vec::from_iter(words_of(words, 1)).join(" ");
         let mut key = [0; 32];
-        hex::decode_to_slice(digits, &mut key).map_err(|_| AccessKeysError::BackupKeyLine { line })?;
+        hex::decode_to_slice(digits, &mut key).map_err(|_| KeyFileError::BackupKeyLine { line })?;
         keys.push(BackupKeyBytes(key));
     }
-    if keys.is_empty() { Err(AccessKeysError::NoBackupKey) } else { Ok(keys) }
+    if keys.is_empty() { Err(KeyFileError::NoBackupKey) } else { Ok(keys) }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{AccessKeysError, keys_of};
+    use super::{KeyFileError, keys_of};
 
     #[test]
     fn keys_keep_their_order_and_are_never_shown() {
@@ -44,7 +44,7 @@ mod tests {
 
     #[test]
     fn a_short_key_and_an_empty_file_are_refused() {
-        assert_eq!(keys_of(&format!("\n{}", "ab".repeat(31))), Err(AccessKeysError::BackupKeyLine { line: 2 }));
-        assert_eq!(keys_of("# none\n"), Err(AccessKeysError::NoBackupKey));
+        assert_eq!(keys_of(&format!("\n{}", "ab".repeat(31))), Err(KeyFileError::BackupKeyLine { line: 2 }));
+        assert_eq!(keys_of("# none\n"), Err(KeyFileError::NoBackupKey));
     }
 }

@@ -10,7 +10,7 @@
 use std::fmt;
 use std::path::Path;
 
-use super::access_keys::{AccessKeysError, key_lines, read_key_file, words_of};
+use super::key_text::{KeyFileError, key_lines, read_key_file, words_of};
 
 /// The access key of a bucket. `Debug` shows only its id.
 #[derive(Clone, PartialEq, Eq)]
@@ -25,12 +25,12 @@ pub struct BucketKey {
 
 impl BucketKey {
     /// Reads the first key of a file.
-    pub fn read(path: &Path) -> Result<Self, AccessKeysError> {
+    pub fn read(path: &Path) -> Result<Self, KeyFileError> {
         Self::parse(&read_key_file(path)?)
     }
 
-    fn parse(text: &str) -> Result<Self, AccessKeysError> {
-        let (line, text) = key_lines(text).next().ok_or(AccessKeysError::BucketLine { line: 1 })?;
+    fn parse(text: &str) -> Result<Self, KeyFileError> {
+        let (line, text) = key_lines(text).next().ok_or(KeyFileError::BucketLine { line: 1 })?;
         let mut words = words_of(text, 2).map(str::to_owned);
         // The id and the token are sent in HTTP headers.
         let fits_header = |word: &String| word.bytes().all(|byte| byte.is_ascii_graphic());
@@ -38,7 +38,7 @@ impl BucketKey {
             (Some(id), Some(secret), token, None) if fits_header(&id) && token.iter().all(fits_header) => {
                 Ok(Self { id, secret, token })
             }
-            _ => Err(AccessKeysError::BucketLine { line }),
+            _ => Err(KeyFileError::BucketLine { line }),
         }
     }
 }
@@ -51,7 +51,7 @@ impl fmt::Debug for BucketKey {
 
 #[cfg(test)]
 mod tests {
-    use super::{AccessKeysError, BucketKey};
+    use super::{BucketKey, KeyFileError};
 
     #[test]
     fn a_key_may_have_a_short_secret_and_a_session_token() {
@@ -65,7 +65,7 @@ mod tests {
     #[test]
     fn other_lines_are_refused() {
         for text in ["", "id", "id secret token more", "i\u{1}d secret", "id secret tö"] {
-            assert_eq!(BucketKey::parse(text), Err(AccessKeysError::BucketLine { line: 1 }), "{text}");
+            assert_eq!(BucketKey::parse(text), Err(KeyFileError::BucketLine { line: 1 }), "{text}");
         }
     }
 }

@@ -120,7 +120,9 @@ fn listen_on(loading: &mut Loading, host: &str) {
     };
     loading.config.http.listen.set_ip(host);
     // The variable opens only HTTP. A bridge on another address still needs its secret.
-    if loading.config.bridge.listen.ip().is_loopback() && !loading.origins.contains_key("cluster.insecure") {
+    let needs_waiver = loading.config.http.access_keys_file.is_none();
+    let is_bridge_local = loading.config.bridge.listen.ip().is_loopback();
+    if needs_waiver && is_bridge_local && !loading.origins.contains_key("cluster.insecure") {
         loading.config.cluster.insecure = true;
     }
 }

@@ -102,7 +102,8 @@ declare_config! {
                 readable only by the owner (`umask 077; openssl rand -hex 32 > FILE`). If another user owns the \
                 file, the node's group may read it. Read-only container mounts may have any permissions. \
                 The node rereads the file, and also accepts a secret in FILE.next.";
-        /// Allows listening on addresses other than loopback without authentication.
+        /// Allows listening on addresses other than loopback without authentication, and access
+        /// keys without a cluster secret.
         insecure: bool = false,
             unit "", within Rule::Switch,
             choose "Leave it false unless a firewall or a private network protects the ports, because anyone who \
@@ -146,7 +147,8 @@ declare_config! {
         /// signature is required.
         access_keys_file: Option<PathBuf> = None,
             unit "", within Rule::Path { optional: true },
-            choose "Set it if other machines can reach HTTP. Write one line `ID SECRET ROLE [TABLE ...]` or \
+            choose "Set it if other machines can reach HTTP. It requires `cluster.secret_file`. \
+                Write one line `ID SECRET ROLE [TABLE ...]` or \
                 `ID SECRET policy=FILE ...` per key, optionally with `rate=N`. Give every node the same file, readable \
                 only by the owner. Clients use them as `aws_access_key_id` and `aws_secret_access_key`. The node \
                 rereads the file and its policies while it runs.";

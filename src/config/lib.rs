@@ -12,6 +12,7 @@
 //! Nothing else in the program knows a default or a range. Every problem of a configuration is
 //! reported at once, each with the line or the environment variable it comes from.
 
+mod access_key_line;
 mod access_keys;
 mod backup_keys;
 mod bucket_key;
@@ -22,6 +23,7 @@ mod home;
 #[doc(hidden)]
 pub mod ignored;
 mod in_memory;
+mod key_text;
 mod keys;
 mod load;
 mod nearest;
@@ -41,12 +43,14 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::path::Path;
 
-pub use access_keys::{AccessKeyPair, AccessKeysError, doubts_about, read_access_keys};
+pub use access_key_line::AccessKeyPair;
+pub use access_keys::{AccessKeyFile, DisabledKey, KeysInForce};
 pub use backup_keys::BackupKeyBytes;
 pub use bucket_key::BucketKey;
 pub use dialect::Dialect;
 pub use file_text::read_text;
 pub use in_memory::{BACKUPS_IN_MEMORY, StandIn};
+pub use key_text::KeyFileError;
 pub use keys::{
     AntiEntropySection, BalancingSection, BridgeSection, ClusterSection, Config, ConsoleSection,
     FailureDetectionSection, GarbageSection, HintedHandoffSection, HttpSection, LimitsSection, LogSection, NodeSection,
@@ -172,14 +176,13 @@ impl Config {
         Some((bucket, prefix.trim_matches('/')))
     }
 
-    /// Reads the access keys of the DynamoDB API. The list is empty if `http.access_keys_file` is
-    /// not set.
-    pub fn access_keys(&self) -> Result<Vec<AccessKeyPair>, AccessKeysError> {
-        self.http.access_keys_file.as_deref().map_or(Ok(Vec::new()), read_access_keys)
+    /// Reads the access keys. There are none if `http.access_keys_file` is not set.
+    pub fn access_key_file(&self) -> AccessKeyFile {
+        self.http.access_keys_file.as_deref().map(AccessKeyFile::read).unwrap_or_default()
     }
 
     /// Reads the keys of backups. The list is empty if `backup.encryption_key_file` is not set.
-    pub fn backup_keys(&self) -> Result<Vec<BackupKeyBytes>, AccessKeysError> {
+    pub fn backup_keys(&self) -> Result<Vec<BackupKeyBytes>, KeyFileError> {
         self.backup.encryption_key_file.as_deref().map_or(Ok(Vec::new()), backup_keys::read)
     }
 

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use thiserror::Error;
 
-use super::{AccessKeysError, SecretError};
+use super::{KeyFileError, SecretError};
 
 /// A configuration that cannot be used. Nothing was started or written. `Display` gives one line
 /// per problem.
@@ -231,13 +231,18 @@ pub enum Fault {
     BucketWithoutKey { value: String },
     /// The file with the access key of the bucket cannot be used.
     #[error("backup.s3_key_file = {value} {source}")]
-    BucketKey { value: String, source: AccessKeysError },
+    BucketKey { value: String, source: KeyFileError },
     /// The file with the keys of backups cannot be used.
     #[error("backup.encryption_key_file = {value} {source}")]
-    BackupKeys { value: String, source: AccessKeysError },
+    BackupKeys { value: String, source: KeyFileError },
     /// The file of access keys cannot be used.
     #[error("http.access_keys_file = {value} {source}")]
-    AccessKeys { value: String, source: AccessKeysError },
+    AccessKeys { value: String, source: KeyFileError },
+    /// HTTP requires access keys, but the bridge is open.
+    #[error(
+        "http.access_keys_file = {value} needs cluster.secret_file, because any user of this machine could otherwise read and drop all tables through the bridge: make one with `(umask 077; openssl rand -hex 32 > FILE)`, or accept it with cluster.insecure = true"
+    )]
+    KeysWithoutSecret { value: String },
     /// The file of triggers cannot be used.
     #[error("streams.triggers_file cannot be used: {reason}")]
     Triggers { reason: String },

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use super::setting::{Field, TlsMode};
-use super::{BucketKey, Config, Fault, Origin, Problem, Secret, read_access_keys};
+use super::{BucketKey, Config, Fault, Origin, Problem, Secret};
 
 /// Where each key that is set was written, by its path.
 pub(super) type Origins = BTreeMap<&'static str, Origin>;
@@ -54,7 +54,7 @@ pub(super) const RELATIONS: &[Relation] = &[
     Relation { keys: &["streams.shard_lifetime_s", "streams.retention_s"], check: shards_close_in_time },
     Relation { keys: &["cluster.secret_file"], check: secret_file },
     Relation { keys: &["bridge.listen", "cluster.insecure", "cluster.secret_file"], check: safe_bridge },
-    Relation { keys: &["http.access_keys_file"], check: access_keys },
+    Relation { keys: &["http.access_keys_file", "cluster.insecure", "cluster.secret_file"], check: keys_have_a_secret },
     Relation { keys: &["http.listen", "cluster.insecure", "http.access_keys_file"], check: safe_http },
     Relation { keys: &["http.cors_origins", "http.access_keys_file"], check: safe_origins },
     Relation { keys: &["tls.bridge", "tls.http", "tls.certificate_file", "tls.key_file", "tls.ca_file"], check: tls },
@@ -77,7 +77,10 @@ pub(super) fn violations(config: &Config, origins: Option<&Origins>, broken: &[&
         let origin = origins.and_then(|origins| relation.keys.iter().find_map(|k| origins.get(k)));
         Some(Problem { origin: origin.cloned(), fault })
     };
-    RELATIONS.iter().filter(whole).filter_map(problem).collect()
+    let mut problems = Vec::from_iter(RELATIONS.iter().filter(whole).filter_map(problem));
+    let origin = origins.and_then(|origins| origins.get("http.access_keys_file"));
+    problems.extend(access_keys(&view).into_iter().map(|fault| Problem { origin: origin.cloned(), fault }));
+    problems
 }
 
 fn quorum(view: &View, path: &str, replicas: usize) -> Option<Fault> {
@@ -144,12 +147,17 @@ fn secret_file(view: &View) -> Option<Fault> {
     })
 }
 
-fn access_keys(view: &View) -> Option<Fault> {
-    let path = view.config.http.access_keys_file.as_deref()?;
-    read_access_keys(path).err().map(|source| Fault::AccessKeys {
-        value: view.shown("http.access_keys_file", &view.config.http.access_keys_file),
-        source,
-    })
+/// Each broken line is a fault of its own.
+fn access_keys(view: &View) -> Vec<Fault> {
+    let value = view.shown("http.access_keys_file", &view.config.http.access_keys_file);
+    view.config.access_key_file().faults().map(|source| Fault::AccessKeys { value: value.clone(), source }).collect()
+}
+
+/// Loopback is no protection here, because the keys are meant to keep out users of this machine too.
+fn keys_have_a_secret(view: &View) -> Option<Fault> {
+    let (keys, cluster) = (&view.config.http.access_keys_file, &view.config.cluster);
+    let is_open = cluster.secret_file.is_none() && !cluster.insecure;
+    (keys.is_some() && is_open).then(|| Fault::KeysWithoutSecret { value: view.shown("http.access_keys_file", keys) })
 }
 
 fn triggers(view: &View) -> Option<Fault> {

@@ -5,6 +5,7 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
+use rustix::io::Errno;
 use thiserror::Error;
 
 /// A shorter secret could be guessed.
@@ -50,6 +51,9 @@ pub enum SecretError {
     /// The file is missing or cannot be read.
     #[error("cannot be read: {reason}")]
     Unreadable { reason: String },
+    /// The process has no file descriptor left, which says nothing about the file.
+    #[error("cannot be read, because too many files are open")]
+    TooManyOpenFiles,
     /// The path is a directory, a pipe or a device.
     #[error("is not a regular file")]
     NotAFile,
@@ -103,7 +107,10 @@ fn read_up_to(file: File, most: usize) -> Result<Vec<u8>, SecretError> {
 }
 
 fn unreadable(error: io::Error) -> SecretError {
-    SecretError::Unreadable { reason: error.to_string() }
+    match Errno::from_io_error(&error) {
+        Some(Errno::MFILE | Errno::NFILE) => SecretError::TooManyOpenFiles,
+        _ => SecretError::Unreadable { reason: error.to_string() },
+    }
 }
 
 /// Refuses a file whose permission bits let unauthorized users read it.
@@ -113,10 +120,12 @@ fn refuse_other_readers(file: &File) -> Result<(), SecretError> {
 
     let metadata = file.metadata().map_err(unreadable)?;
     let mount = rustix::fs::fstatvfs(file).map_err(|error| unreadable(error.into()))?;
+    // systemd sets this variable. It makes /etc read-only for the service, but not private to it.
+    let is_service = std::env::var_os("INVOCATION_ID").is_some();
     let access = FileAccess {
         mode: metadata.mode() & 0o7777,
         is_own: metadata.uid() == rustix::process::geteuid().as_raw(),
-        is_mounted: mount.f_flag.contains(rustix::fs::StatVfsMountFlags::RDONLY),
+        is_mounted: mount.f_flag.contains(rustix::fs::StatVfsMountFlags::RDONLY) && !is_service,
     };
     access.check()
 }

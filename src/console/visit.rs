@@ -105,7 +105,7 @@ impl Visit {
     }
 
     pub(crate) fn must_sign_in(&self) -> bool {
-        self.key.is_none() && !self.keys.is_empty()
+        self.key.is_none() && self.state.parts.access.has_key_file()
     }
 
     /// Returns the id of the visitor's key, which is empty on a node without keys.
@@ -187,7 +187,7 @@ impl Visit {
         let is_secure = self.request.header("x-forwarded-proto").unwrap_or(&own).starts_with("https");
         let scheme = if is_secure { "https" } else { "http" };
         let url = self.request.header("host").map_or(own, |host| format!("{scheme}://{host}"));
-        Endpoint { url, needs_key: !self.keys.is_empty() }
+        Endpoint { url, needs_key: self.state.parts.access.has_key_file() }
     }
 
     /// Waits for the memory that the request's form, its items and its page may take.

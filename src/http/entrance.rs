@@ -81,7 +81,12 @@ impl Entrance {
         self.keys.replace(keys.into());
     }
 
-    /// Returns the current access keys. Without any, no signature is required.
+    /// Whether requests must be signed, given the current `keys`.
+    pub(super) fn requires_signature(&self, keys: &[AccessKey]) -> bool {
+        self.access.has_key_file() || !keys.is_empty()
+    }
+
+    /// Returns the current access keys.
     pub(super) fn keys(&self) -> Rc<[AccessKey]> {
         if let Some(changes) = self.key_changes.borrow_mut().as_mut()
             && changes.has_changed().unwrap_or(true)
@@ -105,7 +110,7 @@ impl Entrance {
     pub(super) fn is_from_stranger(&self, request: &HttpRequest) -> bool {
         let keys = self.keys();
         let claimed = claimed_key(request);
-        !keys.is_empty() && keys.iter().all(|key| key.id() != claimed)
+        self.requires_signature(&keys) && keys.iter().all(|key| key.id() != claimed)
     }
 
     /// Verifies the signature of a request. It covers the method, path, query, signed headers and

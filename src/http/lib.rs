@@ -209,7 +209,8 @@ impl Door {
 /// The server's access control and concurrency limits.
 #[derive(Clone, Debug)]
 pub struct Admission {
-    /// Requests to both APIs must be signed with one of these keys, unless the list is empty.
+    /// Requests to both APIs must be signed with one of these keys, unless the list is empty and
+    /// the node has no key file.
     pub keys: Vec<AccessKey>,
     /// Replaces `keys` whenever it changes.
     pub key_changes: Option<watch::Receiver<Vec<AccessKeyPair>>>,

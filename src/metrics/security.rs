@@ -46,7 +46,11 @@ impl SecurityMetrics {
             "The cluster secrets that the node accepts: 2 during a rotation",
             own.cluster_secrets.clone(),
         );
-        registry.register("access_keys", "Access keys, by role, or `policy`", own.access_keys.clone());
+        registry.register(
+            "access_keys",
+            "Access keys, by role, or `policy`, or `disabled` by a broken line",
+            own.access_keys.clone(),
+        );
         registry.register(
             "backup_keys",
             "1 for the id of each key of backups, with its use: `encrypt` or `decrypt`",
@@ -88,6 +92,11 @@ impl SecurityMetrics {
         }
     }
 
+    /// The count also shows that the node requires keys, even if none is valid.
+    pub fn set_disabled_keys(&self, count: usize) {
+        self.access_keys.get_or_create(&[("role", "disabled")]).set(count as i64);
+    }
+
     pub fn set_cluster_secrets(&self, count: usize) {
         self.cluster_secrets.set(count as i64);
     }
@@ -101,7 +110,7 @@ impl SecurityMetrics {
         }
     }
 
-    /// Says why changes to the secret or to the keys are not in use.
+    /// Each problem is a sentence whose subject is the node.
     pub fn set_key_file_problems(&self, problems: &[String]) {
         *self.key_file_problems.lock().unwrap_or_else(PoisonError::into_inner) = problems.to_vec();
     }
@@ -130,7 +139,7 @@ impl SecurityMetrics {
             warnings.push(WarningCode::Certificate.says(format!("{TLS_WARNING}{local}: {problem}")));
         }
         for problem in self.key_file_problems.lock().unwrap_or_else(PoisonError::into_inner).iter() {
-            warnings.push(WarningCode::KeyFile.says(format!("{local} keeps using its earlier keys: {problem}")));
+            warnings.push(WarningCode::KeyFile.says(format!("{local} {problem}")));
         }
         warnings
     }

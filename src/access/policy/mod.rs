@@ -4,6 +4,7 @@
 //! otherwise a `Deny` could miss.
 
 mod json;
+mod misspelling;
 mod parse;
 mod pattern;
 mod statement;
@@ -71,8 +72,11 @@ impl Policies {
         if resource.table_name().is_some_and(|name| TableName::new(name).is_err()) {
             return Verdict::Silent;
         }
+        if let Some(list) = resource.path_of_list(action) {
+            return self.verdict(Service::DynamoDb, action, Target::One(&list));
+        }
         let path = resource.to_string();
-        let verdict = match resource {
+        match resource {
             Resource::Objects(prefix) => {
                 let Some(action) = action.strip_prefix("s3:") else { return Verdict::Silent };
                 self.verdict(Service::S3, action, Target::AllAfter(prefix))
@@ -82,16 +86,23 @@ impl Policies {
                 self.verdict(Service::DynamoDb, action, Target::AllAfter(path.trim_end_matches('*')))
             }
             _ => self.verdict(Service::DynamoDb, action, Target::One(&path)),
-        };
-        let Some(list) = resource.path_of_list(action) else { return verdict };
-        // Unlike on AWS, a statement about the bare table also covers its lists.
-        if matches!(verdict, Verdict::Denied(_)) && resource.table_name().is_some() {
-            return verdict;
         }
-        match self.verdict(Service::DynamoDb, action, Target::One(&list)) {
-            Verdict::Silent => verdict,
-            as_on_aws => as_on_aws,
+    }
+
+    /// Returns the paths of the lists whose action is allowed on the bare table, but not on them.
+    pub(super) fn lists_without_grant(&self) -> BTreeSet<String> {
+        let verdict = |action, path: &str| self.verdict(Service::DynamoDb, action, Target::One(path));
+        let patterns = self.statements().flat_map(|statement| &statement.resources.patterns);
+        let tables = patterns.filter_map(|pattern| pattern.as_str().strip_prefix("table/"));
+        let mut lists = BTreeSet::new();
+        for table in tables.filter(|name| !name.contains('/')).map(Resource::table) {
+            for action in ["ListStreams", "ListBackups"] {
+                if matches!(verdict(action, &table.to_string()), Verdict::Allowed(_)) {
+                    lists.extend(table.path_of_list(action).filter(|list| verdict(action, list) == Verdict::Silent));
+                }
+            }
         }
+        lists
     }
 
     fn verdict(&self, service: Service, action: &str, target: Target<'_>) -> Verdict<'_> {
@@ -106,14 +117,14 @@ impl Policies {
         }
     }
 
-    /// Describes all that decides a request, and leaves out names and layout. A statement for both
-    /// services counts once, as it does on a member of version 0.6.0.
-    pub(super) fn meaning(&self) -> String {
+    /// Describes all that decides a request, and leaves out names and layout.
+    pub(super) fn meaning(&self, is_whole: bool) -> String {
         let describe = |it: &Statement| {
             let service = if it.service == Service::S3 { "s3 " } else { "" };
             format!("{service}{:?} {} {};", it.effect, it.actions, it.resources)
         };
         let by_statement = self.0.iter().flat_map(|policy| policy.0.chunk_by(|one, next| one.name == next.name));
-        by_statement.map(|parts| describe(&parts[0])).collect::<BTreeSet<String>>().into_iter().collect()
+        let counted = by_statement.flat_map(|halves| if is_whole { halves } else { &halves[..1] });
+        counted.map(describe).collect::<BTreeSet<String>>().into_iter().collect()
     }
 }

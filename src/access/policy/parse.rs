@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::json::Json;
+use super::misspelling::action_meant;
 use super::pattern::Pattern;
 use super::statement::{Effect, Selection, Service, Statement, StatementName};
 
@@ -76,6 +77,9 @@ fn statement(name: &StatementName, json: &Json) -> Result<Vec<Statement>, String
         if actions.patterns.is_empty() && !actions.is_inverted {
             continue;
         }
+        if service == Service::DynamoDb {
+            check_spelling(effect, &actions)?;
+        }
         let (mut regions, mut accounts) = (BTreeSet::new(), BTreeSet::new());
         let resources = match service {
             Service::DynamoDb => Some(tables(&members, &mut regions, &mut accounts)?),
@@ -86,6 +90,18 @@ fn statement(name: &StatementName, json: &Json) -> Result<Vec<Statement>, String
         }
     }
     Ok(statements)
+}
+
+/// Refuses a misspelt action where it would leave the real one allowed.
+fn check_spelling(effect: Effect, actions: &Selection) -> Result<(), String> {
+    let forbids_them = (effect == Effect::Deny) != actions.is_inverted;
+    for pattern in &actions.patterns {
+        if forbids_them && let Some(meant) = action_meant(pattern) {
+            let written = quoted(pattern.as_str());
+            return Err(format!("has the action `{written}`, which forbids nothing: did you mean `{meant}`?"));
+        }
+    }
+    Ok(())
 }
 
 /// Reads the resources of DynamoDB, and collects the regions and the accounts that they name.

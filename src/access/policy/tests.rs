@@ -121,14 +121,48 @@ fn a_list_is_checked_against_the_path_that_aws_checks() {
     let allowed = |statements: Value| lists.map(|(action, resource)| allows(&statements, action, resource));
     assert_eq!(allowed(on("Allow", "*")), [true; 5]);
     assert_eq!(allowed(on("Allow", "orders/stream/*")), [false, false, true, false, false]);
-    assert_eq!(allowed(on("Allow", "orders")), [false, false, true, false, true]);
+    assert_eq!(allowed(on("Allow", "orders")), [false; 5]);
     let everything = json!({"Effect": "Allow", "Action": "*", "Resource": "*"});
     assert_eq!(allowed(json!([everything, on("Deny", "*")])), [false; 5]);
-    assert_eq!(allowed(json!([everything, on("Deny", "orders")])), [true, true, false, true, false]);
-    assert_eq!(
-        allowed(json!([on("Allow", "orders"), on("Deny", "orders/backup/*")])),
-        [false, false, true, false, false]
-    );
+    assert_eq!(allowed(json!([everything, on("Deny", "orders")])), [true; 5]);
+    assert_eq!(allowed(json!([everything, on("Deny", "orders/backup/*")])), [true, true, true, true, false]);
+    let only_streams = json!({"Effect": "Deny", "Action": "*", "NotResource": format!("{ORDERS}/stream/*")});
+    assert_eq!(allowed(json!([everything, only_streams])), [false, false, true, false, false]);
+}
+
+#[test]
+fn a_list_that_is_granted_only_on_its_table_is_found() {
+    let missing = |action: &str, resources: Value| {
+        let statement = json!({"Effect": "Allow", "Action": action, "Resource": resources});
+        Vec::from_iter(policies(&statement).unwrap().lists_without_grant())
+    };
+    assert_eq!(missing("dynamodb:*", json!(ORDERS)), ["table/orders/backup/*", "table/orders/stream/*"]);
+    assert!(missing("dynamodb:*", json!([ORDERS, format!("{ORDERS}/*")])).is_empty());
+    assert!(missing("dynamodb:GetItem", json!(ORDERS)).is_empty());
+}
+
+#[test]
+fn a_misspelt_action_is_refused_where_it_would_forbid_nothing() {
+    let load = |effect: &str, member: &str, action: &str| {
+        policies(&json!({"Effect": effect, member: format!("dynamodb:{action}"), "Resource": "*"}))
+    };
+    assert!(load("Deny", "Action", "DeleteTabel").unwrap_err().ends_with("did you mean `DeleteTable`?"));
+    assert!(load("Deny", "Action", "Delte*").is_err() && load("Allow", "NotAction", "DeleteItems").is_err());
+    assert!(load("Allow", "Action", "DeleteTabel").is_ok());
+    for of_aws in ["PurchaseReservedCapacityOfferings", "DescribeReserved*", "UpdateGlobal*", "DeleteTableReplica"] {
+        assert!(load("Deny", "Action", of_aws).is_ok(), "{of_aws}");
+    }
+}
+
+#[test]
+fn both_halves_of_a_statement_for_two_services_have_a_meaning() {
+    let meanings = |is_whole| {
+        ["exports/*", "*"].map(|objects| {
+            let resources = [ORDERS.to_owned(), format!("arn:aws:s3:::{objects}")];
+            policies(&json!({"Effect": "Allow", "Action": "*", "Resource": resources})).unwrap().meaning(is_whole)
+        })
+    };
+    assert_eq!([true, false].map(meanings).map(|[narrow, wide]| narrow == wide), [false, true]);
 }
 
 #[test]

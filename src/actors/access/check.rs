@@ -6,7 +6,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use prometheus_client::metrics::counter::Counter;
 use slipring_access::{Denial, Need, Reason, Rights, Role};
-use slipring_config::{AccessKeyPair, Config, doubts_about};
+use slipring_config::{AccessKeyPair, Config};
 use slipring_messages::Overloaded;
 use slipring_metrics::{KeyMetrics, Metrics};
 use tokio::sync::watch;
@@ -82,6 +82,7 @@ pub struct AccessCheck(Arc<Shared>);
 #[derive(Debug, Default)]
 struct Shared {
     keys: Option<watch::Receiver<Vec<AccessKeyPair>>>,
+    has_key_file: bool,
     accounts: RwLock<BTreeMap<String, Arc<Account>>>,
     denied: Counter,
     /// Set by `http.key_metrics`.
@@ -93,10 +94,16 @@ impl AccessCheck {
     pub fn new(keys: watch::Receiver<Vec<AccessKeyPair>>, config: &Config, metrics: &Metrics) -> Self {
         Self(Arc::new(Shared {
             keys: Some(keys),
+            has_key_file: config.http.access_keys_file.is_some(),
             accounts: RwLock::default(),
             denied: metrics.security.denied_requests.clone(),
             published: config.http.key_metrics.then(|| metrics.security.by_key.clone()),
         }))
+    }
+
+    /// Whether every request needs a key, also while the file holds no valid one.
+    pub fn has_key_file(&self) -> bool {
+        self.0.has_key_file
     }
 
     /// An administrative action is logged first, because it goes on if its client hangs up.
@@ -181,20 +188,6 @@ impl AccessCheck {
 
     pub(super) fn keys(&self) -> Option<watch::Receiver<Vec<AccessKeyPair>>> {
         self.0.keys.clone()
-    }
-
-    /// Returns the ids of the keys without a role among keys with rights. Each may be the rest of a
-    /// line that an editor has wrapped.
-    pub(crate) fn keys_without_role(&self) -> Vec<String> {
-        let Some(keys) = &self.0.keys else { return Vec::new() };
-        let keys = keys.borrow();
-        let unstated: Vec<&AccessKeyPair> = keys.iter().filter(|key| key.rights.is_unstated()).collect();
-        if unstated.len() == keys.len() { Vec::new() } else { unstated.iter().map(|key| key.id.clone()).collect() }
-    }
-
-    /// Describes the keys whose lines probably do not mean what they say.
-    pub(crate) fn doubts(&self) -> Vec<String> {
-        self.0.keys.as_ref().map(|keys| doubts_about(&keys.borrow())).unwrap_or_default()
     }
 }
 

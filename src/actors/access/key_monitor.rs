@@ -13,10 +13,12 @@ use slipring_access::{Resource, Role, Rule};
 use slipring_backup::BackupKeys;
 use slipring_config::AccessKeyPair;
 use slipring_dynamo::bulletins::Announcement;
+use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_dynamo::shared_files::{Digest, Entries, SharedFile};
 use slipring_messages::access::{AccessVerdict, AnnounceTruncate, DescribeAccessKeys, ExplainAccess, KeyUsage, Reach};
 use slipring_messages::admin::AdminError;
 use slipring_messages::bulletins::Announce;
+use slipring_messages::cluster::ViewChanged;
 use tokio::sync::watch;
 use uuid::Uuid;
 
@@ -29,16 +31,32 @@ pub(crate) struct KeyMonitor {
     check: AccessCheck,
     keys: Option<watch::Receiver<Vec<AccessKeyPair>>>,
     cluster: Uuid,
+    level: FeatureLevel,
     board: Recipient<Announce>,
+    /// The whole digests of the announced keys, whatever the level.
     announced: Entries,
     backup_keys: BackupKeys,
     announced_backup_keys: Vec<String>,
 }
 
 impl KeyMonitor {
-    pub(crate) fn new(check: AccessCheck, backup_keys: BackupKeys, cluster: Uuid, board: Recipient<Announce>) -> Self {
-        let (announced, announced_backup_keys) = Default::default();
-        Self { keys: check.keys(), check, cluster, board, announced, backup_keys, announced_backup_keys }
+    pub(crate) fn new(
+        check: AccessCheck,
+        backup_keys: BackupKeys,
+        cluster: Uuid,
+        level: FeatureLevel,
+        board: Recipient<Announce>,
+    ) -> Self {
+        Self {
+            keys: check.keys(),
+            check,
+            cluster,
+            level,
+            board,
+            announced: Entries::new(),
+            backup_keys,
+            announced_backup_keys: Vec::new(),
+        }
     }
 
     /// A node without any announces nothing, because it may have no backup location.
@@ -55,19 +73,23 @@ impl KeyMonitor {
 
     /// Announces the current keys, and returns those that were announced before.
     fn announce(&mut self) -> Entries {
-        let mut entries = Entries::new();
-        if let Some(keys) = &mut self.keys {
-            entries.extend(keys.borrow_and_update().iter().map(|key| (key.id.clone(), digest(key, self.cluster))));
-        }
-        self.board.do_send(Announce(Announcement::File(SharedFile::AccessKeys, entries.clone())));
-        std::mem::replace(&mut self.announced, entries)
+        let keys = self.keys.as_mut().map(|keys| keys.borrow_and_update().clone()).unwrap_or_default();
+        let digests = |is_whole| keys.iter().map(|key| (key.id.clone(), digest(key, self.cluster, is_whole))).collect();
+        let entries = digests(self.level >= FeatureLevel::SAFE_DEFAULTS);
+        self.board.do_send(Announce(Announcement::File(SharedFile::AccessKeys, entries)));
+        let whole = digests(true);
+        std::mem::replace(&mut self.announced, whole)
+    }
+
+    fn announce_changes(&mut self) {
+        let before = self.announce();
+        log_changes(&before, &self.announced);
     }
 
     fn tick(&mut self, _: &mut Context<Self>) {
         self.announce_backup_keys();
         if self.keys.as_ref().is_some_and(|keys| keys.has_changed().unwrap_or(false)) {
-            let before = self.announce();
-            log_changes(&before, &self.announced);
+            self.announce_changes();
         }
         for (key, account) in self.check.accounts() {
             let left_out = account.take_unlogged_denials();
@@ -86,10 +108,10 @@ impl KeyMonitor {
 }
 
 /// The digest is keyed with the key's secret, and differs from cluster to cluster.
-fn digest(key: &AccessKeyPair, cluster: Uuid) -> Digest {
+fn digest(key: &AccessKeyPair, cluster: Uuid, is_whole: bool) -> Digest {
     let mut mac = Hmac::<Sha256>::new_from_slice(key.secret.as_bytes()).expect("HMAC takes keys of any length");
     mac.update(cluster.as_bytes());
-    mac.update(key.rights.meaning().as_bytes());
+    mac.update(key.rights.meaning(is_whole).as_bytes());
     Digest::of(&mac.finalize().into_bytes())
 }
 
@@ -114,9 +136,19 @@ impl Actor for KeyMonitor {
     fn started(&mut self, ctx: &mut Self::Context) {
         ctx.set_mailbox_capacity(0);
         self.announce();
-        // A node that starts without keys never gets any.
-        if !self.announced.is_empty() || !self.backup_keys.is_empty() {
+        // A node that starts without a key file never gets keys.
+        if self.check.has_key_file() || !self.announced.is_empty() || !self.backup_keys.is_empty() {
             ctx.run_interval(TICK, Self::tick);
+        }
+    }
+}
+
+impl Handler<ViewChanged> for KeyMonitor {
+    type Result = ();
+
+    fn handle(&mut self, ViewChanged(view): ViewChanged, _: &mut Self::Context) {
+        if std::mem::replace(&mut self.level, view.feature_level) != self.level {
+            self.announce_changes();
         }
     }
 }

@@ -206,18 +206,16 @@ pub fn start_control(
     let (poller, progress) = start_poller(blueprint, view, shards, &ring, &links);
     let (board, findings) = start_bulletin_board(blueprint, view, &ring, &links);
     let admin = admin_session(blueprint, (&ring, &log), (&handoff, &repair), &load).with_findings(findings.clone());
-    let (access, backup_keys) = (blueprint.access.clone(), blueprint.backup_keys.clone());
-    let keys = KeyMonitor::new(access, backup_keys, blueprint.founded.identity.uuid, board.clone().recipient());
     Ok(Control {
         history: start_history(blueprint, view, &ring, &board, &links),
         settings: start_settings_keeper(blueprint, view, (&ring, &log), &board),
+        keys: start_key_monitor(blueprint, view, &ring, &board),
         jobs: JobRelay::default().start(),
         monitor: start_health_monitor(blueprint, view, &ring, &detector, &links),
         ring,
         detector,
         handoff,
         admin: admin.configured(Configured::of(blueprint), view).start(),
-        keys: keys.start(),
         board,
         findings,
         repair,
@@ -247,7 +245,6 @@ fn admin_session(
     load: &Addr<LoadMonitor>,
 ) -> AdminSession {
     AdminSession::new(AdminParts {
-        access: blueprint.access.clone(),
         memory: blueprint.memory.clone(),
         view: ring.clone().recipient(),
         hints: handoff.clone().recipient(),
@@ -338,6 +335,19 @@ fn start_bulletin_board(
         board.do_send(Announce(Announcement::File(SharedFile::Triggers, Entries::new())));
     }
     (board, findings)
+}
+
+fn start_key_monitor(
+    blueprint: &Blueprint,
+    view: &View,
+    ring: &Addr<RingManager>,
+    board: &Addr<BulletinBoard>,
+) -> Addr<KeyMonitor> {
+    let (access, backup_keys) = (blueprint.access.clone(), blueprint.backup_keys.clone());
+    let cluster = blueprint.founded.identity.uuid;
+    let monitor = KeyMonitor::new(access, backup_keys, cluster, view.feature_level, board.clone().recipient()).start();
+    ring.do_send(Subscribe(monitor.clone().recipient()));
+    monitor
 }
 
 fn start_health_monitor(

@@ -55,8 +55,6 @@ pub(crate) struct Observations {
     pub(crate) now_ms: u64,
     pub(crate) configured: Option<Configured>,
     pub(crate) findings: Arc<Findings>,
-    pub(crate) keys_without_role: Vec<String>,
-    pub(crate) doubts_about_keys: Vec<String>,
     pub(crate) request_timeout: Duration,
     pub(crate) is_durable: bool,
 }
@@ -138,8 +136,6 @@ impl Observations {
         all.extend(metrics.reads.warning());
         all.extend(metrics.process.coded_warnings());
         all.extend(metrics.security.warnings(&view.local));
-        all.extend(coded(WarningCode::KeyWithoutRole, warning_of_keys(&self.keys_without_role)));
-        all.extend(coded(WarningCode::KeyFile, self.doubts_about_keys.clone()));
         all.extend(warnings_of_refusals(&view.local, self.last_minute));
         all
     }
@@ -194,15 +190,6 @@ fn warnings_of_stand_ins(local: &NodeId, findings: &Findings) -> impl Iterator<I
         let warning = || format!("the trigger `{trigger}` runs on {runner}, because {local} cannot reach its receiver");
         (runner != local).then(warning)
     })
-}
-
-fn warning_of_keys(without_role: &[String]) -> Option<String> {
-    let (first, others) = without_role.split_first()?;
-    let subject = match others.len() {
-        0 => format!("the access key `{first}` has no role, so it is an admin"),
-        more => format!("the access key `{first}` and {more} more have no role, so they are admins"),
-    };
-    Some(format!("{subject} of all tables: add `admin` if that is meant, or join a line that an editor has wrapped"))
 }
 
 fn warning_of_rollback(node: &NodeId) -> String {

@@ -78,7 +78,7 @@ impl AccessKeysView {
 impl View for AccessKeysView {
     fn blocks(&self) -> Vec<Block> {
         if self.keys.is_empty() {
-            return vec![Block::line("no access keys: requests need no signature")];
+            return vec![Block::line("no valid access keys: `security` shows whether requests need one")];
         }
         let header =
             ["KEY", "ROLE", "RATE", "REQUESTS", "DENIED", "THROTTLED", "RECEIVED", "SENT", "CONNECTIONS", "LAST USED"];

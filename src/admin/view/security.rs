@@ -78,11 +78,16 @@ impl Security {
 
     fn cells(&self) -> Vec<Cell> {
         let keys: Vec<String> = self.access_keys.iter().map(|(role, count)| format!("{count} {role}")).collect();
+        let keys = match &keys[..] {
+            [] => "not required".to_owned(),
+            [_] if self.access_keys.contains_key("disabled") => "none valid".to_owned(),
+            _ => keys.join(", "),
+        };
         vec![
             Cell::new(self.bridge.text()),
             Cell::new(self.http.text()),
             Cell::new(self.certificate_expires.as_deref().unwrap_or("-")),
-            Cell::new(if keys.is_empty() { "not required".to_owned() } else { keys.join(", ") }),
+            alarming(&keys, self.access_keys.contains_key("disabled")),
             Cell::new(grouped(self.denied_requests)),
             Cell::new(grouped(self.failed_authentications)),
             Cell::new(self.cluster_secrets.map_or_else(|| "-".to_owned(), grouped)),

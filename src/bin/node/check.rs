@@ -3,13 +3,14 @@
 use std::process::ExitCode;
 
 use slipring::actors::membership::founding::{FoundingError, check_founded};
-use slipring::config::{Config, doubts_about};
+use slipring::config::{AccessKeyPair, Config};
 use slipring::messages::cluster::FoundedCluster;
 use slipring::storage::{DataDirectory, OpenError, StateFile};
 
 use super::USAGE;
 use super::certificates::Certificates;
 use super::expulsion;
+use super::key_files::read_next_secret;
 use super::log::{complain, show};
 use super::process::{StartError, identity, parse_cluster_file};
 
@@ -28,8 +29,9 @@ pub fn run(config: &Config, is_in_memory: bool) -> ExitCode {
 
 fn warnings(config: &Config, is_in_memory: bool) -> Result<Vec<String>, StartError> {
     let mut warnings = Vec::from_iter(Certificates::load(config)?.and_then(|certificates| certificates.warning()));
+    read_next_secret(config)?;
     // Loading the configuration has reported a key file that cannot be used.
-    warnings.extend(doubts_about(&config.access_keys().unwrap_or_default()));
+    warnings.extend(config.access_key_file().keys().unwrap_or_default().iter().filter_map(warning_of_lists));
     if is_in_memory {
         return Ok(warnings);
     }
@@ -46,6 +48,16 @@ fn warnings(config: &Config, is_in_memory: bool) -> Result<Vec<String>, StartErr
         Err(error) => warnings.push(format!("node.data_dir was not checked: {error}")),
     }
     Ok(warnings)
+}
+
+fn warning_of_lists(key: &AccessKeyPair) -> Option<String> {
+    let paths = Vec::from_iter(key.rights.lists_without_grant());
+    let paths = (!paths.is_empty()).then(|| paths.join(", "))?;
+    Some(format!(
+        "a grant on a table does not let the access key `{}` list its streams or backups: if it needs to, add the \
+         ARNs that end with {paths}",
+        key.id
+    ))
 }
 
 fn check_data_directory(config: &Config) -> Result<Vec<String>, StartError> {

@@ -9,35 +9,54 @@ use tracing::warn;
 /// half written may be valid.
 pub const LOOK_INTERVAL: Duration = Duration::from_millis(500);
 
+/// The last content that a file has had in two successive readings.
+pub struct Settled<T> {
+    pub in_use: T,
+    last_read: T,
+}
+
+impl<T: Clone + PartialEq> Settled<T> {
+    pub fn new(content: T) -> Self {
+        Self { in_use: content.clone(), last_read: content }
+    }
+
+    pub fn has_changed(&mut self, read: T) -> bool {
+        if read != self.last_read {
+            self.last_read = read;
+            return false;
+        }
+        std::mem::replace(&mut self.in_use, read) != self.in_use
+    }
+}
+
 /// The content of a file. One that cannot be used leaves the earlier content in use.
 pub struct Followed<T, E> {
     /// What the log calls the content.
     what: &'static str,
     pub in_use: T,
-    last_read: Result<T, E>,
-    pub problem: Option<E>,
+    file: Settled<Result<T, E>>,
 }
 
 impl<T: Clone + PartialEq, E: Clone + PartialEq + Display> Followed<T, E> {
     pub fn new(what: &'static str, content: T) -> Self {
-        Self { what, in_use: content.clone(), last_read: Ok(content), problem: None }
+        Self { what, in_use: content.clone(), file: Settled::new(Ok(content)) }
     }
 
     pub fn has_changed(&mut self, read: Result<T, E>) -> bool {
-        if read != self.last_read {
-            self.last_read = read;
+        if !self.file.has_changed(read) {
             return false;
         }
-        let known = std::mem::replace(&mut self.problem, read.as_ref().err().cloned());
-        match read {
+        match self.file.in_use.clone() {
             Ok(content) => std::mem::replace(&mut self.in_use, content) != self.in_use,
             Err(problem) => {
-                if known != self.problem {
-                    warn!("the earlier {} stay in use: {problem}", self.what);
-                }
+                warn!("the earlier {} stay in use: {problem}", self.what);
                 false
             }
         }
+    }
+
+    pub fn problem(&self) -> Option<&E> {
+        self.file.in_use.as_ref().err()
     }
 }
 
@@ -50,6 +69,6 @@ mod tests {
         let mut file = Followed::new("words", "old");
         let changes = [Ok("ne"), Ok("new"), Ok("new"), Err("broken"), Err("broken")].map(|read| file.has_changed(read));
         assert_eq!(changes, [false, false, true, false, false]);
-        assert!(file.in_use == "new" && file.problem.is_some());
+        assert!(file.in_use == "new" && file.problem().is_some());
     }
 }

@@ -1,6 +1,7 @@
 //! `slipring-node`: one member of a cluster, or a whole cluster on this machine for trying things
 //! out.
 
+mod access_key_file;
 #[cfg(target_os = "linux")]
 mod allocator;
 mod certificates;

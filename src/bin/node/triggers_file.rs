@@ -44,7 +44,7 @@ pub fn load(
             tell_uncalled.send_replace(of_seed.uncalled.clone().filter(|_| count == 0));
             info!(triggers = count, "the triggers have been reloaded");
         }
-        metrics.triggers.set_file_problem(file.problem.as_ref().map(ToString::to_string));
+        metrics.triggers.set_file_problem(file.problem().map(ToString::to_string));
     };
     Ok((loaded, has_file.then_some(follow)))
 }

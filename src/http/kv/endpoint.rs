@@ -190,7 +190,7 @@ impl KvEndpoint {
         body: &Bytes,
         keys: &'a [AccessKey],
     ) -> Result<Option<&'a AccessKey>, KvError> {
-        if keys.is_empty() {
+        if !self.entrance.requires_signature(keys) {
             self.pages.check(request).map_err(KvError::ForeignPage)?;
             return Ok(None);
         }

@@ -94,7 +94,7 @@ impl TestingEndpoint {
     /// A node with access keys requires the signature of an admin of all tables.
     fn authorize(&self, request: &HttpRequest, body: &[u8]) -> Result<(), String> {
         let keys = self.entrance.keys();
-        if keys.is_empty() {
+        if !self.entrance.requires_signature(&keys) {
             return self.pages.check(request).map_err(|page| page.message().to_owned());
         }
         let identified = self.entrance.identify(request, body, &keys, self.door.time());

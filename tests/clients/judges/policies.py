@@ -12,7 +12,7 @@ from pathlib import Path
 
 from ministack.core.iam_evaluator import EvalContext, evaluate, parse_policy_document
 
-admin, bridge, key_file = sys.argv[1], sys.argv[2], Path(sys.argv[3])
+admin, bridge, key_file, secret_file = sys.argv[1], sys.argv[2], Path(sys.argv[3]), sys.argv[4]
 rng = random.Random(0)
 
 KEYS = 150
@@ -47,7 +47,7 @@ def statement():
 
 
 def ask(lines):
-    command = [admin, "--connect", bridge, "--json"]
+    command = [admin, "--connect", bridge, "--secret-file", secret_file, "--json"]
     return subprocess.run(command, input="\n".join(lines), capture_output=True, text=True, check=False)
 
 

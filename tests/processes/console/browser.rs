@@ -83,6 +83,7 @@ mod needs_chromium {
         cluster.start_all();
         let first = &cluster.nodes[0];
         let mut node = node("access.test.js", &first.bridge, &[format!("https://{}", first.http)]);
+        node.envs(&first.environment);
         passes(node.env("SLIPRING_ADMIN_CA_FILE", authority.path("ca.pem")).env("SLIPRING_KEY_SECRET", SECRET));
     }
 

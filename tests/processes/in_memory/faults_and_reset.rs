@@ -122,8 +122,10 @@ mod needs_python {
     fn boto3_recovers_from_each_fault_and_only_an_admin_injects_them() {
         let python = Environment::with_requirements();
         let mut keys = tempfile::NamedTempFile::new().unwrap();
-        writeln!(keys, "admin 0123456789abcdef0123\nwriter 0123456789abcdef0123 write").unwrap();
-        let node = InMemory::start(command().env("SLIPRING__HTTP__ACCESS_KEYS_FILE", keys.path()));
+        writeln!(keys, "admin 0123456789abcdef0123 admin\nwriter 0123456789abcdef0123 write").unwrap();
+        let mut command = command();
+        command.env("SLIPRING__HTTP__ACCESS_KEYS_FILE", keys.path()).env("SLIPRING__CLUSTER__INSECURE", "true");
+        let node = InMemory::start(&mut command);
         let mut script = Command::new(python.python());
         script.arg(clients_folder().join("injected_faults.py")).arg(format!("http://{}", node.http));
         let ran = script.output().unwrap();

@@ -15,25 +15,12 @@ use crate::support::cluster::{Cluster, admin, ask};
 use crate::support::http_client::Connection;
 
 #[test]
-fn a_key_is_revoked_without_a_restart_and_a_broken_file_changes_nothing() {
-    let cluster = roles::started();
-    let node = &cluster.nodes[0];
-    let works = |key| call(node, key, "ListTables", &json!({})).status == 200;
-    assert!(works("read") && !works("new"));
-    write_beside(node, "keys", &format!("\u{feff}new {SECRET}\r\n"));
-    node.wait_until("has the new keys", || works("new") && !works("read"));
-    write_beside(node, "keys", "");
-    node.wait_until("warns", || ask(node, &["status"])["problems"].to_string().contains("key_file"));
-    assert!(works("new") && !works("read"));
-}
-
-#[test]
 fn status_names_the_member_whose_key_differs_and_the_one_without_a_key_file() {
     let mut cluster = Cluster::prepare(3, &[("ring.partitions", "8")]);
     let keys = key_file(&[("ops", "admin"), ("shop", "write")]);
     for (at, node) in cluster.nodes.iter_mut().enumerate() {
         let file = write_beside(node, &format!("keys{at}"), &keys);
-        node.set("http.access_keys_file", &file);
+        node.require_keys(&file);
     }
     cluster.start_all();
     let problems = |cluster: &Cluster| ask(&cluster.nodes[0], &["status"])["problems"].to_string();
@@ -48,16 +35,6 @@ fn status_names_the_member_whose_key_differs_and_the_one_without_a_key_file() {
     cluster.nodes[1].unset("http.access_keys_file");
     cluster.nodes[1].restart();
     expect(&cluster, "the access keys `ops`, `shop` are missing on n1");
-}
-
-#[test]
-fn the_rest_of_a_wrapped_line_gets_a_warning() {
-    let cluster = roles::started_with(&key_file(&[("ops", "")]), &[], &[]);
-    let node = &cluster.nodes[0];
-    let problems = || ask(node, &["status"])["problems"].to_string();
-    assert!(!problems().contains("key_without_role"));
-    write_beside(node, "keys", &format!("shop {SECRET} write billing-plans\nbilling-refunds billing-customers\n"));
-    node.wait_until("warns", || problems().contains("the access key `billing-refunds` has no role"));
 }
 
 #[test]
@@ -97,6 +74,12 @@ fn both_secrets_work_during_a_rotation_and_only_the_new_one_afterwards() {
     assert!(works(old) && !works("yet-another-cluster-secret"));
     std::fs::rename(next, &file).unwrap();
     node.wait_until("accepts only the new secret", || !works(old));
+
+    // A broken next secret does not keep a replaced one alive.
+    write_beside(node, "secret.next", "short");
+    write_beside(node, "secret", old);
+    node.wait_until("accepts only the secret of the file", || works(old) && !works(new));
+    assert_eq!(node.command().arg("--check").output().unwrap().status.code(), Some(2));
 
     let mut health_check = Command::new(env!("CARGO_BIN_EXE_slipring-admin"));
     health_check.args(["--connect", &node.bridge, "status"]).env("SLIPRING__CLUSTER__SECRET_FILE", &file);

@@ -2,6 +2,7 @@
 
 mod audit;
 pub mod authority;
+mod key_file;
 mod keys;
 mod policies;
 pub mod roles;

@@ -275,12 +275,15 @@ fn access_answers_for_the_streams_and_backups_of_a_table() {
 }
 
 #[test]
-fn a_second_role_on_a_line_is_named_by_the_check_and_by_status() {
-    let cluster = started_with(&format!("shop {SECRET} write mine read other\n"), &[], &[]);
-    let (node, warning) = (&cluster.nodes[0], "`read` counts as the name of a table");
-    assert!(ask(node, &["status"])["warnings"].to_string().contains(warning));
-    let checked = node.command().arg("--check").output().unwrap();
-    assert!(checked.status.success() && String::from_utf8_lossy(&checked.stderr).contains(warning), "{checked:?}");
+fn a_grant_on_a_table_lists_neither_its_streams_nor_its_backups_and_the_check_says_so() {
+    let cluster = started(&[vec![on("ListStreams", "mine"), on("ListBackups", "mine")]]);
+    let node = &cluster.nodes[0];
+    for (operation, path) in [("ListStreams", "table/mine/stream/*"), ("ListBackups", "table/mine/backup/*")] {
+        let answer = call(node, "0", operation, &json!({"TableName": "mine"}));
+        assert!(is_denied(&answer) && answer.body.contains(path), "{answer:?}");
+        let checked = node.command().arg("--check").output().unwrap();
+        assert!(checked.status.success() && String::from_utf8_lossy(&checked.stderr).contains(path), "{checked:?}");
+    }
 }
 
 #[test]
@@ -300,7 +303,7 @@ fn access_names_the_statement_that_decides() {
 }
 
 #[test]
-fn a_policy_reloads_and_one_that_is_not_understood_changes_nothing_and_fails_the_check() {
+fn a_policy_reloads_and_one_that_is_not_understood_disables_its_key_and_fails_the_check() {
     let cluster = started(&[vec![on("DescribeTable", "mine")]]);
     let node = &cluster.nodes[0];
     let works = |table| call(node, "0", "DescribeTable", &json!({"TableName": table})).status == 200;
@@ -312,7 +315,7 @@ fn a_policy_reloads_and_one_that_is_not_understood_changes_nothing_and_fails_the
     write_beside(node, "0.json", &policy(&[statement("Allow", &on("DescribeTable", "mine")), allow]));
     let why = "line 1: statement 2 of 0.json has a `Condition`";
     node.wait_until("warns", || ask(node, &["status"])["problems"].to_string().contains(why));
-    assert!(works("other") && !works("mine"));
+    assert!(!works("other") && !works("mine"));
     let checked = node.command().arg("--check").output().unwrap();
     assert_eq!(checked.status.code(), Some(2));
     assert!(String::from_utf8_lossy(&checked.stderr).contains(why), "{checked:?}");
@@ -321,6 +324,7 @@ fn a_policy_reloads_and_one_that_is_not_understood_changes_nothing_and_fails_the
 mod needs_python {
     use super::started;
     use crate::security::policies::on;
+    use crate::support::cluster::SECRET_FILE_VARIABLE;
     use crate::support::python::run_client_with;
 
     #[test]
@@ -329,7 +333,8 @@ mod needs_python {
         let cluster = started(&[vec![on("GetItem", "mine")]]);
         let node = &cluster.nodes[0];
         let keys = node.log.with_file_name("keys").display().to_string();
-        let arguments = [env!("CARGO_BIN_EXE_slipring-admin"), &node.bridge, &keys];
+        let secret = node.environment[SECRET_FILE_VARIABLE].display().to_string();
+        let arguments = [env!("CARGO_BIN_EXE_slipring-admin"), &node.bridge, &keys, &secret];
         run_client_with("judges/policies.py", &node.http, &arguments);
     }
 }

@@ -16,14 +16,13 @@ use crate::support::pages;
 pub const ROLES: [&str; 3] = ["read", "write", "admin"];
 pub const SECRET: &str = "the-secret-of-all-keys";
 
-/// Prepares nodes on which the key `ROLE` has all tables, `ROLE-mine` has only `mine`, and `plain`
-/// names no role.
+/// Prepares nodes on which the key `ROLE` has all tables, and `ROLE-mine` has only `mine`.
 pub fn with_keys(count: usize) -> Cluster {
     let mut cluster = Cluster::prepare(count, &[("ring.partitions", "8")]);
     let keys = ROLES.map(|role| format!("{role} {SECRET} {role}\n{role}-mine {SECRET} {role} mine\n")).concat();
     let folder = cluster.nodes[0].log.parent().expect("the cluster's folder");
-    let file = write_private(folder, "keys", &format!("{keys}plain {SECRET}\n"));
-    cluster.nodes.iter_mut().for_each(|node| node.set("http.access_keys_file", &file));
+    let file = write_private(folder, "keys", &keys);
+    cluster.nodes.iter_mut().for_each(|node| node.require_keys(&file));
     cluster
 }
 
@@ -45,7 +44,7 @@ pub fn started_with(keys: &str, files: &[(String, String)], settings: &[(&str, &
         write_beside(&cluster.nodes[0], name, text);
     }
     let file = write_beside(&cluster.nodes[0], "keys", keys);
-    cluster.nodes[0].set("http.access_keys_file", &file);
+    cluster.nodes[0].require_keys(&file);
     cluster.start_all();
     for table in ["mine", "other"] {
         ask(&cluster.nodes[0], &["create", table, "--key", "id", "--mode", "leader"]);
@@ -214,11 +213,10 @@ fn every_dynamodb_operation_needs_its_role_and_its_table() {
             expect(&format!("{role}-mine"), "mine", has_role && !needs_all);
             expect(&format!("{role}-mine"), "other", has_role && needs_none);
         }
-        expect("plain", "other", true);
     }
     let shown = &ask(&cluster.nodes[0], &["security"])[0]["security"];
     assert_eq!(shown["denied_requests"], denials);
-    assert_eq!(shown["access_keys"], json!({"admin": 3, "read": 2, "write": 2}));
+    assert_eq!(shown["access_keys"], json!({"admin": 2, "read": 2, "write": 2}));
 }
 
 #[test]

@@ -221,9 +221,10 @@ mod needs_python {
     #[ignore = "needs Python and packages from PyPI"]
     fn boto3_works_over_tls_within_its_role() {
         let (python, authority) = (Environment::with_requirements(), Authority::new());
-        let keys = "admin the-secret-of-admin\nreader the-secret-of-reader read\n";
-        let cluster =
-            started(&authority, 3, &[("http.access_keys_file", &write_private(authority.folder.path(), "keys", keys))]);
+        let keys = "admin the-secret-of-admin admin\nreader the-secret-of-reader read\n";
+        let keys = write_private(authority.folder.path(), "keys", keys);
+        let secret = write_private(authority.folder.path(), "secret", "the-secret-of-the-cluster");
+        let cluster = started(&authority, 3, &[("http.access_keys_file", &keys), ("cluster.secret_file", &secret)]);
         let mut script = Command::new(python.python());
         script.arg(clients_folder().join("over_tls.py")).arg(format!("https://{}", cluster.nodes[0].http));
         let ran = script.env("AWS_CA_BUNDLE", authority.path("ca.pem")).output().expect("it runs");

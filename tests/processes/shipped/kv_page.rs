@@ -23,10 +23,11 @@ mod needs_curl {
 
         let folder = tempfile::tempdir().expect("a folder");
         let keys = folder.path().join("keys");
-        std::fs::write(&keys, KEY.join(" ")).expect("a file");
+        std::fs::write(&keys, KEY.join(" ") + " write").expect("a file");
         std::fs::set_permissions(&keys, std::fs::Permissions::from_mode(0o600)).expect("its mode can be set");
-        let closed =
-            Cluster::start_with(1, &[PRODUCTION_PARTITIONS, ("http.access_keys_file", keys.to_str().expect("a path"))]);
+        let mut closed = Cluster::prepare(1, &[PRODUCTION_PARTITIONS]);
+        closed.nodes[0].require_keys(keys.to_str().expect("a path"));
+        closed.start_all();
         terminal(&closed).follow(&signed).unwrap_or_else(|failure| panic!("{failure}"));
         let url = format!("http://{}/kv/kv/signed", closed.nodes[0].http);
         let unsigned = Command::new("curl").args(["-s", &url]).output().expect("curl");

@@ -182,8 +182,8 @@ fn a_source_that_is_back_with_an_older_disk_stops_the_job() {
 fn keys_are_renewed_and_never_shown() {
     let mut cluster = Cluster::prepare(1, &SMALL);
     let folder = cluster.nodes[0].log.parent().expect("a folder").to_owned();
-    let accepted = write_private(&folder, "keys", &format!("first {SECRET}\n"));
-    cluster.nodes[0].set("http.access_keys_file", &accepted);
+    let accepted = write_private(&folder, "keys", &format!("first {SECRET} admin\n"));
+    cluster.nodes[0].require_keys(&accepted);
     cluster.start_all();
     let node = &cluster.nodes[0];
     create(node, "orders", 3);
@@ -210,7 +210,7 @@ fn keys_are_renewed_and_never_shown() {
     hand_out("first", SECRET);
     let running = job.start(&["--enable-stream"]);
     job.wait_for("the table is copied", |table| table["stage"] == "following");
-    write_private(&folder, "keys", &format!("second {SECRET}\n"));
+    write_private(&folder, "keys", &format!("second {SECRET} admin\n"));
     wait_until("the job says so", || job.json("status")["problems"].to_string().contains("UnrecognizedClient"));
     ask(node, &["put", "orders", "later", "{}"]);
     hand_out("second", SECRET);

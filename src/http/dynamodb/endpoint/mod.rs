@@ -304,7 +304,7 @@ impl<A: Api + 'static> Endpoint<A> {
             return Err(Shortage::Busy(limit.clone()).into());
         }
         let keys = self.entrance.keys();
-        if !keys.is_empty() {
+        if self.entrance.requires_signature(&keys) {
             operation.clone()?;
         }
         let caller = self.identify(request, &body, &keys)?;
@@ -323,7 +323,7 @@ impl<A: Api + 'static> Endpoint<A> {
         keys: &'a [AccessKey],
     ) -> Result<Caller<'a>, ApiError> {
         let authorization = value(request, &header::AUTHORIZATION);
-        let (key, region) = if keys.is_empty() {
+        let (key, region) = if !self.entrance.requires_signature(keys) {
             self.pages.check(request)?;
             (None, authorization.and_then(signature::claimed_region).map(Cow::Borrowed))
         } else {

@@ -8,9 +8,10 @@ use super::{client_with, create_table, item, refusal, refused, settings, text};
 async fn only_signed_requests_are_let_in() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let keys = folder.path().join("keys");
-    write_for_owner(&keys, "AKIASHOP the-secret-of-the-shop\nAKIAADMIN another-secret-for-admins\n");
-    let setting = format!("{:?}", keys.display().to_string());
-    let cluster = Cluster::start_with(3, &[("http.access_keys_file", &setting)]);
+    write_for_owner(&keys, "AKIASHOP the-secret-of-the-shop admin\nAKIAADMIN another-secret-for-admins admin\n");
+    let mut cluster = Cluster::prepare(3, &[]);
+    cluster.nodes.iter_mut().for_each(|node| node.require_keys(&keys.display().to_string()));
+    cluster.start_all();
     let client = |id, secret| client_with(settings(&cluster), id, secret);
 
     let shop = client("AKIASHOP", "the-secret-of-the-shop");

@@ -52,7 +52,7 @@ mod needs_haproxy {
 
     fn set_keys(cluster: &Cluster, ids: &[&str]) {
         for node in &cluster.nodes {
-            write(node, "keys", &ids.iter().map(|id| format!("{id} {SECRET}\n")).collect::<String>());
+            write(node, "keys", &ids.iter().map(|id| format!("{id} {SECRET} admin\n")).collect::<String>());
             node.wait_until("has the keys", || node.metric_sum("slipring_access_keys") == ids.len() as f64);
         }
     }
@@ -79,7 +79,7 @@ mod needs_haproxy {
         for node in &mut cluster.nodes {
             authority.equip(node, "require", "allow");
             node.set("cluster.secret_file", &write(node, "secret", "the-old-cluster-secret"));
-            node.set("http.access_keys_file", &write(node, "keys", &format!("old {SECRET}\n")));
+            node.set("http.access_keys_file", &write(node, "keys", &format!("old {SECRET} admin\n")));
         }
         cluster.start_all();
         cluster.nodes.iter().for_each(Node::wait_until_healthy);

@@ -42,6 +42,9 @@ pub const PRODUCTION_TIMEOUT: (&str, &str) = ("limits.request_timeout_ms", "2000
 /// The node's own default, for tests that depend on the number of partitions.
 pub const PRODUCTION_PARTITIONS: (&str, &str) = ("ring.partitions", "256");
 
+/// `slipring-admin` reads this variable of a node too.
+pub const SECRET_FILE_VARIABLE: &str = "SLIPRING__CLUSTER__SECRET_FILE";
+
 /// The pause between two checks of a condition.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -310,6 +313,18 @@ impl Node {
         self.settings.insert(key.to_owned(), value.to_owned());
     }
 
+    /// Requires the access keys of this file from the next start on. They need a cluster secret,
+    /// which [`admin`] then uses too.
+    pub fn require_keys(&mut self, file: &str) {
+        let folder = self.log.parent().expect("the cluster's folder");
+        let mut secret = tempfile::NamedTempFile::new_in(folder).expect("a private file");
+        std::io::Write::write_all(&mut secret, b"the-secret-of-the-cluster").expect("it is written");
+        let path = folder.join("secret-for-keys");
+        secret.persist(&path).expect("it is renamed");
+        self.environment.insert(SECRET_FILE_VARIABLE.to_owned(), path);
+        self.set("http.access_keys_file", file);
+    }
+
     /// Back to the default for the next start.
     pub fn unset(&mut self, key: &str) {
         self.settings.remove(key);
@@ -507,6 +522,7 @@ pub fn admin(node: &Node, arguments: &[&str]) -> Output {
     if node.settings.get(LONG_TIMEOUT.0).is_some_and(|timeout| timeout == LONG_TIMEOUT.1) {
         command.args(["--timeout-ms", &PATIENCE.as_millis().to_string()]);
     }
+    command.envs(node.environment.get_key_value(SECRET_FILE_VARIABLE));
     command.args(["--connect", &node.bridge]).args(arguments).output().expect("it runs")
 }
 
