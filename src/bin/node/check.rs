@@ -10,9 +10,11 @@ use slipring::storage::{DataDirectory, OpenError, StateFile};
 use super::USAGE;
 use super::certificates::Certificates;
 use super::expulsion;
+use super::home::{identity, parse_cluster_file};
 use super::key_files::read_next_secret;
 use super::log::{complain, show};
-use super::process::{StartError, identity, parse_cluster_file};
+use super::member_names;
+use super::start_error::StartError;
 
 /// Prints the configuration, unless the certificate or the data directory refuses it.
 pub fn run(config: &Config, is_in_memory: bool) -> ExitCode {
@@ -40,6 +42,7 @@ fn warnings(config: &Config, is_in_memory: bool) -> Result<Vec<String>, StartErr
         Err(
             error @ (StartError::Founding(_)
             | StartError::EarlierExpulsion(_)
+            | StartError::UnknownRestoredNode(_)
             | StartError::DataDirectory(OpenError::OtherNode { .. })),
         ) => {
             return Err(error);
@@ -68,6 +71,7 @@ fn check_data_directory(config: &Config) -> Result<Vec<String>, StartError> {
     // The id of the directory plays no part in this.
     check_founded(&identity(config, 0)?, &founded)?;
     expulsion::check(root)?;
+    member_names::check_restored(config)?;
 
     let mut warnings = Vec::from_iter(warning_of_zone(config, &founded));
     let configured = config.replication.n;

@@ -35,7 +35,7 @@ pub fn record(directory: &DataDirectory, reason: &Expelled) {
 /// Fails if the node of this data directory has been expelled.
 pub fn check(root: &Path) -> Result<(), EarlierExpulsion> {
     let Some(file) = StateFile::Expelled.peek(root)? else { return Ok(()) };
-    let path = root.join("EXPELLED");
+    let path = StateFile::Expelled.path_in(root);
     match serde_json::from_slice(&file) {
         Ok(reason) => Err(EarlierExpulsion::Recorded { reason, path }),
         Err(source) => Err(EarlierExpulsion::Damaged { path, source }),

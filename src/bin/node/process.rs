@@ -5,7 +5,6 @@
 
 use std::mem::ManuallyDrop;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener as StdListener};
-use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -20,30 +19,23 @@ use slipring::actors::assembly::{
     Foundation, Sequencer, Shard, WorkerDoors, start_control, start_sequencer, start_shard, start_worker,
 };
 use slipring::actors::backup::blocking::Blocking;
-use slipring::actors::blueprint::{Blueprint, ViewError, memory_of, nobody_connected};
+use slipring::actors::blueprint::{Blueprint, memory_of, nobody_connected};
 use slipring::actors::boot_clock::BootClock;
 use slipring::actors::bridge::bridge_listener::{Nonces, answer_while_founding};
 use slipring::actors::cluster_time::ClusterTime;
 use slipring::actors::load::client_load::ClientLoad;
-use slipring::actors::membership::founding::{
-    Callers, FoundingError, LISTENING_TIME, LocalIdentity, check_founded, found_or_join,
-};
+use slipring::actors::membership::founding::{Callers, LISTENING_TIME, LocalIdentity, found_or_join};
 use slipring::actors::node::regroup_logs;
-use slipring::actors::recovery::disk_marks::has_restore_label;
-use slipring::actors::recovery::rollback_guard::RollbackError;
-use slipring::config::{Config, Dialect, LimitsSection, TriggersError};
+use slipring::config::{Config, Dialect, LimitsSection};
 use slipring::console::playground::Playground;
 use slipring::console::{Console, ConsoleParts};
-use slipring::dynamo::node_id::{NodeId, NodeIdError};
-use slipring::dynamo::replicas::copies::Quorum;
-use slipring::dynamo::ring::Member;
 use slipring::dynamo::versions::version::ReplicaId;
 use slipring::http::census::Census;
 use slipring::http::store::Store;
 use slipring::http::triggers::TriggerParts;
 use slipring::http::{self, Admission, Database, DatabaseOrder, Health, Hosts, Origins, RequestLog, Testing, Worker};
 use slipring::memory::Memory;
-use slipring::messages::cluster::{Expelled, FoundedCluster, MemberAddress, TakeLeave, View};
+use slipring::messages::cluster::{FoundedCluster, TakeLeave, View};
 use slipring::messages::console::AttachConsole;
 use slipring::messages::health::DescribeHealth;
 use slipring::messages::leaders::HandOverLeadership;
@@ -51,31 +43,30 @@ use slipring::messages::lives::RunsTwice;
 use slipring::messages::metadata::CatchUp;
 use slipring::messages::triggers::TriggerRecipients;
 use slipring::metrics::Metrics;
-use slipring::seed::{Seed, SeedError, SeedTarget, SeedTriggers};
-use slipring::storage::{
-    ClaimedDirectory, CommitterSource, DataDirectory, EngineOpenError, FjallStorage, GroupCommit, OpenError, ReadError,
-    ReaderPool, Readers, StateFile, StateFileError, Storage, VolatileStorage,
-};
+use slipring::seed::{Seed, SeedTarget, SeedTriggers};
+use slipring::storage::{CommitterSource, DataDirectory, GroupCommit, ReaderPool, Readers, StateFile, Storage};
 use slipring::system::open_files::{self, OpenFiles};
 use slipring::system::time_since_boot;
 use slipring::wire::handshake::Secret;
 use slipring::wire::transport::{Acceptor, LocalDialler, LocalListener, WithLocal};
-use thiserror::Error;
 use tokio::sync::{mpsc, oneshot, watch};
 use tracing::{info, warn};
 
-use super::certificates::{CertificateError, Certificates};
+use super::certificates::Certificates;
 use super::databases::DatabaseFactory;
 use super::end_guard::{End, EndGuard};
-use super::expulsion::{self, EarlierExpulsion};
+use super::expulsion;
 use super::gate::Gated;
-use super::key_files::{KeyFileError, KeyFiles};
-use super::listen::{ListenError, listen_patiently};
+use super::home::{Home, cluster_file, note_replicas};
+use super::key_files::KeyFiles;
+use super::listen::listen_patiently;
 use super::log::show;
+use super::member_names;
 use super::peers::Peers;
 use super::sizing;
+use super::start_error::StartError;
 use super::stop::{Connections, StopSignals};
-use super::storage_settings::{durability, engine_options};
+use super::storage_settings::durability;
 use super::transport::Transport;
 use super::triggers_file::{self, LoadedTriggers};
 use crate::recovery;
@@ -90,84 +81,6 @@ const HEALTH_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The generation of an in-memory node. The upper half of a generation counts the starts.
 const FIRST_GENERATION: u64 = 1 << 32;
-
-/// Why the node could not start or had to stop. All acknowledged writes are on disk.
-#[derive(Debug, Error)]
-pub enum StartError {
-    #[error("node.name: {0}")]
-    Name(#[from] NodeIdError),
-    #[error(transparent)]
-    KeyFile(#[from] KeyFileError),
-    #[error("streams.triggers_file cannot be used: {0}")]
-    Triggers(#[from] TriggersError),
-    #[error(transparent)]
-    Certificate(#[from] CertificateError),
-    #[error(transparent)]
-    DataDirectory(#[from] OpenError),
-    #[error("{0}")]
-    Engine(#[from] EngineOpenError),
-    #[error(transparent)]
-    Listen(#[from] ListenError),
-    #[error(transparent)]
-    Founding(#[from] FoundingError),
-    #[error(transparent)]
-    ClusterFile(#[from] StateFileError),
-    #[error("{} is damaged ({source}): copy the file from another member of the cluster, or restore it from a backup", path.display())]
-    DamagedClusterFile { path: PathBuf, source: serde_json::Error },
-    #[error(transparent)]
-    View(#[from] ViewError),
-    #[error("--seed: {0}")]
-    Seed(#[from] SeedError),
-    #[error("the storage cannot be read: {0}")]
-    Storage(#[from] ReadError),
-    #[error("the system refused: {}{}", .0, advice(.0))]
-    System(#[from] std::io::Error),
-    #[error("a worker thread did not start")]
-    WorkerLost,
-    #[error("the storage failed: {reason}")]
-    StorageFailed { reason: String },
-    #[error(
-        "this node runs twice: `{said_by}` says that another process with a copy of this data directory runs at {other}. This one ends, and nothing that it has acknowledged is lost. \
-         Stop the other one first, or start this one with an empty node.data_dir and another node.name"
-    )]
-    RunsTwice { said_by: NodeId, other: String },
-    #[error(transparent)]
-    Rollback(#[from] RollbackError),
-    #[error(transparent)]
-    Expelled(Expelled),
-    #[error(transparent)]
-    EarlierExpulsion(#[from] EarlierExpulsion),
-}
-
-/// Explains "temporarily unavailable", which usually means that the thread limit was reached.
-fn advice(refused: &std::io::Error) -> &'static str {
-    match refused.kind() {
-        std::io::ErrorKind::WouldBlock => {
-            "; it may be too few threads: raise the limit (`ulimit -u`, TasksMax= of systemd, the container's number of processes)"
-        }
-        _ => "",
-    }
-}
-
-impl StartError {
-    /// Returns 2 for a wrong configuration or environment, and 1 for a failure at run time. A node
-    /// that was removed ends with 0, as one that has left does.
-    pub fn exit_code(&self) -> u8 {
-        match self {
-            Self::System(_) | Self::WorkerLost | Self::StorageFailed { .. } | Self::Storage(_) => 1,
-            Self::Rollback(RollbackError::Read(_) | RollbackError::Write(_)) => 1,
-            Self::Expelled(reason) | Self::EarlierExpulsion(EarlierExpulsion::Recorded { reason, .. }) => {
-                match reason {
-                    Expelled::Removed { .. } => 0,
-                    Expelled::TwoClusters { .. } => 1,
-                    Expelled::SecondCluster { .. } => 2,
-                }
-            }
-            Self::Listen(error) if error.may_pass() => 1,
-            _ => 2,
-        }
-    }
-}
 
 /// What the command line adds to the configuration.
 pub struct Options {
@@ -198,7 +111,7 @@ pub fn run(mut config: Config, metrics: Metrics, mut options: Options) -> Result
     // The system may have chosen the ports.
     (config.bridge.listen, config.http.listen) = (bridge.local_addr()?, http.local_addr()?);
     let Home { local, founded, directory, storage, is_restored } = if options.in_memory {
-        Home::in_memory(&config)?
+        Home::in_memory(&config, rng().random())?
     } else {
         Home::on_disk(&config, files.engine, options.is_restored)?
     };
@@ -240,69 +153,6 @@ fn load_triggers(config: &Config, of_seed: SeedTriggers, metrics: &Metrics) -> R
         std::thread::Builder::new().name("triggers file".to_owned()).spawn(follow)?;
     }
     Ok(triggers)
-}
-
-/// Where a node keeps its data, and what it has found there.
-struct Home {
-    local: LocalIdentity,
-    founded: Option<FoundedCluster>,
-    directory: Option<DataDirectory>,
-    storage: Arc<dyn Storage>,
-    /// Whether the data comes from a snapshot.
-    is_restored: bool,
-}
-
-impl Home {
-    fn on_disk(config: &Config, files: usize, is_restored: bool) -> Result<Self, StartError> {
-        let claimed = DataDirectory::claim(&config.node.data_dir, &config.node.name)?;
-        let local = identity(config, claimed.directory_id())?;
-        let mut founded = stored_cluster(config, &claimed, &local)?;
-        expulsion::check(&config.node.data_dir)?;
-        // All checks that can refuse the start have passed. The directory is modified from here on.
-        let directory = claimed.begin()?;
-        let has_records = has_engine_files(&directory);
-        if !has_records && let Some(founded) = &mut founded {
-            warn!(path = %directory.engine_path().display(), "the engine's files are gone: this node starts without records");
-            // The engine creates new files, so this comes first.
-            note_lost_records(&directory, founded)?;
-        }
-        let storage = Arc::new(FjallStorage::open(&directory.engine_path(), engine_options(config, files))?);
-        let has_new_label = match config.restore_label() {
-            Some(label) => !has_restore_label(storage.as_ref(), label)?,
-            None => false,
-        };
-        let is_restored = (is_restored || has_new_label) && has_records && founded.is_some();
-        if is_restored && let Some(founded) = &mut founded {
-            note_lost_records(&directory, founded)?;
-        }
-        Ok(Self { local, founded, directory: Some(directory), storage, is_restored })
-    }
-
-    fn in_memory(config: &Config) -> Result<Self, StartError> {
-        warn!("this node keeps its data in memory: all of it is lost when the node ends");
-        // The metadata log reserves the id 0.
-        let local = identity(config, rng().random_range(1..=u64::MAX))?;
-        Ok(Self {
-            local,
-            founded: None,
-            directory: None,
-            storage: Arc::new(VolatileStorage::default()),
-            is_restored: false,
-        })
-    }
-}
-
-fn has_engine_files(directory: &DataDirectory) -> bool {
-    match std::fs::read_dir(directory.engine_path()) {
-        Ok(mut files) => files.next().is_some(),
-        Err(error) => error.kind() != std::io::ErrorKind::NotFound,
-    }
-}
-
-/// Records in the CLUSTER file that the node must be refilled, as if its disk were new.
-fn note_lost_records(directory: &DataDirectory, founded: &mut FoundedCluster) -> Result<(), StartError> {
-    founded.replaces_lost_disk = true;
-    Ok(directory.write_file(StateFile::Cluster, &cluster_file(founded)?)?)
 }
 
 /// Raises the limit on open files as far as possible, and caps the connections of both listeners to
@@ -396,6 +246,9 @@ impl Opened {
             started = starting => started?,
         };
         actix_rt::spawn(refresh_health(reporter));
+        if self.directory.is_some() {
+            actix_rt::spawn(member_names::keep_current(Arc::clone(&self.config), stores[0].views.clone()));
+        }
         self.follow_peers(&health, stores[0].views.clone(), catch_up);
         tokio::select! {
             biased;
@@ -751,57 +604,6 @@ impl End {
             }
         }
     }
-}
-
-/// Builds this node's identity from its configuration and its data directory.
-pub fn identity(config: &Config, directory: u64) -> Result<LocalIdentity, StartError> {
-    let member =
-        Member { id: NodeId::new(&config.node.name)?, zone: config.node.zone.clone(), weight: config.node.weight };
-    Ok(LocalIdentity {
-        member: MemberAddress { member, address: config.advertise_address() },
-        directory,
-        cluster_name: config.cluster.name.clone(),
-        seeds: config.seeds().to_vec(),
-        founders: config.cluster.founders.clone(),
-        partitions: config.ring.partitions,
-        n: config.replication.n,
-    })
-}
-
-/// Reads the cluster that the data directory belongs to, if any, and checks it against the
-/// configuration.
-fn stored_cluster(
-    config: &Config,
-    claimed: &ClaimedDirectory,
-    local: &LocalIdentity,
-) -> Result<Option<FoundedCluster>, StartError> {
-    let Some(bytes) = claimed.read_file(StateFile::Cluster)? else { return Ok(None) };
-    let founded = parse_cluster_file(config, &bytes)?;
-    check_founded(local, &founded)?;
-    // Any quorum will do, because only the shape of the ring is checked here.
-    let one = Quorum::new(1, 1, 1).map_err(ViewError::from)?;
-    founded.metadata(one).map_err(ViewError::from)?;
-    Ok(Some(founded))
-}
-
-pub fn parse_cluster_file(config: &Config, bytes: &[u8]) -> Result<FoundedCluster, StartError> {
-    let path = config.node.data_dir.join("CLUSTER");
-    serde_json::from_slice(bytes).map_err(|source| StartError::DamagedClusterFile { path, source })
-}
-
-/// Leaves the cluster's N where `--check` finds it while the engine is locked. Only the node that
-/// has founded the cluster lacks it in its CLUSTER file.
-fn note_replicas(directory: &DataDirectory, view: &View) {
-    let file = view.quorum.n().to_string().into_bytes();
-    if directory.read_file(StateFile::Replicas).ok().flatten().as_ref() != Some(&file)
-        && let Err(error) = directory.write_file(StateFile::Replicas, &file)
-    {
-        warn!(%error, "--check will not notice a change of replication.n");
-    }
-}
-
-fn cluster_file(founded: &FoundedCluster) -> Result<Vec<u8>, std::io::Error> {
-    Ok(serde_json::to_vec_pretty(founded)?)
 }
 
 fn rng() -> StdRng {

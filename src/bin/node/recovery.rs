@@ -22,7 +22,6 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(20);
 /// Reads and sets the marks on the disk, before any actor starts. `series` is a random number.
 pub async fn open_disk(blueprint: &Blueprint, is_restored: bool, series: u64) -> Result<RollbackGuard, RollbackError> {
     let Blueprint { config, storage, commit, .. } = blueprint;
-    warn_of_unknown_nodes(blueprint);
     let guard = if is_restored {
         RollbackGuard::restore(storage.as_ref(), Arc::clone(commit), series).await?
     } else {
@@ -49,16 +48,6 @@ pub async fn open_disk(blueprint: &Blueprint, is_restored: bool, series: u64) ->
         warn!(%error, "the disk cannot be marked, so the next start would not notice a power cut");
     }
     Ok(guard)
-}
-
-/// A misspelt name would let a restored node start like an intact one.
-fn warn_of_unknown_nodes(blueprint: &Blueprint) {
-    let members = blueprint.founded.present();
-    for (node, _) in blueprint.config.cluster.restored.iter().filter_map(|entry| entry.split_once('@')) {
-        if !members.iter().any(|known| known.member.id.as_str() == node) {
-            warn!(node, "cluster.restored names a node that this disk does not know as a member: check its spelling");
-        }
-    }
 }
 
 /// Clears the mark of an earlier process, on a node that syncs every write by now.

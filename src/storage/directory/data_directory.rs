@@ -40,6 +40,8 @@ pub enum StateFile {
     Replicas,
     /// Why the node must not serve again.
     Expelled,
+    /// The names of all nodes that this one has known as members.
+    Members,
 }
 
 impl StateFile {
@@ -48,7 +50,12 @@ impl StateFile {
             Self::Cluster => "CLUSTER",
             Self::Replicas => "REPLICAS",
             Self::Expelled => "EXPELLED",
+            Self::Members => "MEMBERS",
         }
+    }
+
+    pub fn path_in(self, root: &Path) -> PathBuf {
+        root.join(self.name())
     }
 
     /// Reads the file in a data directory without its lock, so also beside a running node.
@@ -88,6 +95,11 @@ impl ClaimedDirectory {
     /// The contents of a state file, or `None` if it was never written.
     pub fn read_file(&self, name: StateFile) -> Result<Option<Vec<u8>>, StateFileError> {
         read_state_file(&self.root, name)
+    }
+
+    /// The folder for the engine.
+    pub fn engine_path(&self) -> PathBuf {
+        self.root.join(ENGINE)
     }
 
     /// Starts a new generation.

@@ -26,10 +26,16 @@ fn snapshot_and_restart(node: &mut Node) -> PathBuf {
 
 fn restore_with_label(node: &mut Node, snapshot: &Path, label: &str) {
     roll_back(node, snapshot);
-    node.set("cluster.restored", &format!(r#"["{}@{label}", "misspelt@{label}"]"#, node.name));
+    node.set("cluster.restored", &format!(r#"["misspelt@{label}"]"#));
+    let check = node.command().arg("--check").output().expect("the node starts");
+    assert_eq!(check.status.code(), Some(2));
+    node.start();
+    assert_eq!(node.wait_until_ended(), Some(2));
+    assert!(node.log_text().contains("Write one of n0"), "{}", node.log_text());
+
+    node.set("cluster.restored", &format!(r#"["{}@{label}"]"#, node.name));
     node.start();
     node.wait_until_ready();
-    node.wait_until("warns of the other name", || node.log_text().contains("check its spelling"));
 }
 
 fn id_of(record: &Value) -> String {

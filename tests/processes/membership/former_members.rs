@@ -114,6 +114,18 @@ fn a_first_node_that_has_founded_a_second_cluster_ends_and_rejoins_with_an_empty
     assert_eq!(ask(&cluster.nodes[0], &["describe", "orders"])["name"], "orders");
 }
 
+/// Its `CLUSTER` file names no other member, so it would serve as an empty cluster of one.
+#[test]
+fn a_first_node_whose_engine_is_gone_does_not_start() {
+    let mut cluster = Cluster::start(1);
+    cluster.kill(&[0]);
+    let node = &mut cluster.nodes[0];
+    std::fs::remove_dir_all(node.data_dir.join("engine")).expect("the folder is removed");
+    node.start();
+    assert_eq!(node.wait_until_ended(), Some(2));
+    assert!(node.log_text().contains("move node.data_dir away"), "{}", node.log_text());
+}
+
 /// It would be joined, partitions would wait for it, and then it could not begin.
 #[test]
 fn a_node_with_another_number_of_replicas_says_so_before_it_is_joined() {
