@@ -26,18 +26,15 @@ const JSON_BYTES_MAX: usize = 32 << 20;
 /// A line and its number.
 type Numbered = (u64, io::Result<String>);
 
-#[derive(Default)]
 struct Script {
     format: Format,
     timing: bool,
     stops_on_error: bool,
-    /// Whether a line has failed since the last write.
-    has_new_failure: bool,
 }
 
-/// Runs the lines, by default even after a failure. Returns the exit code of the last failure.
+/// Runs the lines, by default up to the first failure. Returns the exit code of the last failure.
 pub(super) async fn run_script(session: &Session, format: Format) -> Exit {
-    let mut script = Script { format, ..Script::default() };
+    let mut script = Script { format, timing: false, stops_on_error: true };
     let mut worst = Exit::Ok;
     let mut lines = (1_u64..).zip(script_lines(io::stdin().lock())).peekable();
     while let Some((number, line)) = lines.next() {
@@ -52,9 +49,11 @@ pub(super) async fn run_script(session: &Session, format: Format) -> Exit {
         say(&format!("(line {number} of the script: exit code {})", exit as u8));
         if script.stops_on_error {
             say("the script stops here: no later line was run");
+            if !boundaries(&text).contains(&Boundary::Begin) {
+                say(r"a script that expects failures begins with `\set ON_ERROR_STOP off`");
+            }
             return exit;
         }
-        script.has_new_failure = true;
         worst = exit;
     }
     worst
@@ -79,11 +78,7 @@ impl Script {
         Some(Exit::Ok)
     }
 
-    async fn run(&mut self, session: &Session, command: &Command, json: bool) -> Exit {
-        if self.has_new_failure && command.writes() {
-            say(r"note: the script goes on to write; to stop at a failure, begin it with `\set ON_ERROR_STOP on`");
-            self.has_new_failure = false;
-        }
+    async fn run(&self, session: &Session, command: &Command, json: bool) -> Exit {
         let started = Instant::now();
         let format = Format { json: self.format.json || json, ..self.format };
         let exit = conclude(run(session, command, format).await);

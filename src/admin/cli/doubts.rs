@@ -1,5 +1,5 @@
-//! Notes on input that may not mean what it seems to. The input keeps its effect, because a
-//! script may rely on that.
+//! Notes on input that may not mean what it seems to, but that is often meant, or that DynamoDB
+//! or a shell reads in the same way. `slips.rs` has the input that is refused.
 
 use serde_json::{Map, Value};
 use slipring_item::expression::{AttributeType, Comparator, Condition, Operand, SetOperand, SetValue, Source, Test};
@@ -9,6 +9,7 @@ use slipring_item::{AttributeValue, value_from_dynamodb_json, value_from_json, v
 use super::command::{Command, CreateArguments, IndexCommand, KeyArguments, PutArguments};
 use super::json_text;
 use super::parse::is_statement;
+use super::slips::{attribute_of, compared_attribute, tests_of};
 use super::words::{Word, Words, printed_text, quoted};
 
 const TYPES: [&str; 10] = ["S", "N", "B", "BOOL", "NULL", "SS", "NS", "BS", "L", "M"];
@@ -20,13 +21,13 @@ pub fn about_line(line: &str) -> Vec<String> {
         _ => return Vec::new(),
     };
     let of_words = words.iter().filter(|word| !word.is_json).filter_map(about_word);
-    of_words.chain(about_dashes(&words)).map(|doubt| format!("note: {doubt}")).collect()
+    of_words.map(|doubt| format!("note: {doubt}")).collect()
 }
 
 fn about_word(word: &Word<'_>) -> Option<String> {
     let (text, typed) = (word.text.as_str(), word.typed);
     if typed == text {
-        let reason = literal_reason(text, word.is_key)?;
+        let reason = literal_reason(text).filter(|_| word.is_key)?;
         return Some(format!("`{text}` is taken as it stands, because {reason}; if you mean that, type `'{text}'`"));
     }
     let escapes_letter = typed.split(r"\\").any(|part| part.split('\\').skip(1).any(needs_no_escape));
@@ -39,42 +40,22 @@ fn about_word(word: &Word<'_>) -> Option<String> {
             _ => format!("`{typed}` is read as `{text}`; to keep a backslash, type `{literal}`"),
         });
     }
-    let quotes = ['"', '\''];
-    let typed = typed.strip_prefix("--where=").unwrap_or(typed);
-    let is_syntax = typed.starts_with('{') || (word.is_key && !typed.starts_with(quotes));
-    let has_lost_quotes = typed.contains(quotes) && !text.contains(quotes);
-    let enclosed = if typed.contains('\'') { format!("{typed:?}") } else { quoted(typed) };
-    (has_lost_quotes && (is_syntax || Condition::from_plain_text(typed).is_ok()))
-        .then(|| format!("`{typed}` is read without its quotes; to keep them, type `{enclosed}`"))
+    None
 }
 
 fn needs_no_escape(text: &str) -> bool {
     text.chars().next().is_none_or(char::is_alphanumeric)
 }
 
-/// Says why a word without quotes lacks the meaning that it has in other programs.
-fn literal_reason(word: &str, is_key: bool) -> Option<&'static str> {
-    Some(match word.chars().next()? {
-        '“' | '”' | '„' | '‘' | '’' | '`' => "only straight quotes enclose a word",
-        '$' | '~' => "a session expands no variables",
-        '>' | '<' | '|' | '&' => "a session has no pipes or redirections",
-        '#' => "a comment needs a line of its own",
-        _ if word.contains(';') => "a semicolon ends a command only at the end of the line",
-        _ if !is_key => return None,
+/// Says why a key without quotes lacks the meaning that it has in other programs.
+fn literal_reason(word: &str) -> Option<&'static str> {
+    Some(match word {
         _ if word.contains(['*', '%']) => "a key is no pattern (`query` has `begins_with`)",
         _ if word.trim_end_matches('=').contains(['=', '<', '>']) => "a key is only a value (`query` takes conditions)",
         _ if word.contains(',') => "a command takes one key (`--sort` gives its sort key)",
         _ if word.ends_with('…') => "a shortened key cannot be completed (`top keys` prints it whole below)",
         _ => return None,
     })
-}
-
-fn about_dashes(words: &[Word<'_>]) -> Option<String> {
-    let at = words.iter().position(|word| word.typed == "--")?;
-    let following = &words[at + 1..];
-    let next = &following.first()?.text;
-    let is_needless = following.iter().all(|word| !word.text.starts_with('-'));
-    is_needless.then(|| format!("`{next}` is an argument; to begin a comment behind a command, type `; --`"))
 }
 
 /// Returns the notes on a command's arguments.
@@ -186,11 +167,7 @@ fn about_filter(text: Option<&str>) -> Option<String> {
         let advice = r#"names and values stand in the condition itself, as in `'city = "Oslo"'`"#;
         return text.contains([':', '#']).then(|| advice.to_owned());
     };
-    let tests = tests_of(&condition);
-    let Some(name) = tests.iter().copied().find_map(compared_attribute) else {
-        return tests.into_iter().find_map(about_quoted_number);
-    };
-    Some(format!("`{name}` is taken for an attribute; for a string, type `\"{name}\"` in a condition in single quotes"))
+    tests_of(&condition).into_iter().find_map(about_quoted_number)
 }
 
 fn about_statement(statement: &Statement) -> Option<String> {
@@ -240,42 +217,10 @@ fn literal_of(value: &SetValue) -> Option<&AttributeValue> {
     }
 }
 
-fn tests_of(condition: &Condition) -> Vec<&Test> {
-    match condition {
-        Condition::Test(test) => vec![test.as_ref()],
-        Condition::Not(inner) => tests_of(inner),
-        Condition::All(parts) | Condition::Any(parts) => parts.iter().flat_map(tests_of).collect(),
-    }
-}
-
-/// Returns an attribute that stands where a value is usual.
-fn compared_attribute(test: &Test) -> Option<&str> {
-    let (subject, others) = match test {
-        Test::Compare { left, right, .. } => (left, vec![right]),
-        Test::Between { operand, lower, upper } => (operand, vec![lower, upper]),
-        Test::In { operand, alternatives } => (operand, alternatives.iter().collect()),
-        Test::BeginsWith { operand, prefix } => (operand, vec![prefix]),
-        Test::Contains { container, element } => (container, vec![element]),
-        _ => return None,
-    };
-    subject.path()?;
-    others.into_iter().find_map(|operand| match operand {
-        Operand::Of(source) => attribute_of(source),
-        Operand::SizeOf(_) => None,
-    })
-}
-
 fn copied_attribute(verb: &Verb) -> Option<&str> {
     let Verb::Update(update, _) = verb else { return None };
     update.sets.iter().find_map(|(_, value)| match value {
         SetValue::Of(operand) => attribute_of(&operand.otherwise),
         _ => None,
     })
-}
-
-fn attribute_of(source: &Source) -> Option<&str> {
-    match source {
-        Source::Path(path) => Some(path.root()),
-        Source::Value(_) => None,
-    }
 }

@@ -12,6 +12,7 @@ mod index_arguments;
 pub mod json_text;
 pub mod parse;
 pub mod settings_command;
+pub(super) mod slips;
 pub mod statement_text;
 pub mod stream_command;
 pub mod sync_command;

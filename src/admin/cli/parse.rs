@@ -6,6 +6,7 @@ use slipring_item::partiql::without_leading_comments;
 
 use super::command::{Command, Line};
 use super::habits::{ONE_AT_A_TIME, advice, advised};
+use super::slips;
 use super::statement_text::{StatementEnd, begins_like_statement};
 use super::usage::UsageError;
 use super::words::{self, Words};
@@ -27,7 +28,7 @@ pub enum Request {
     Json(Option<bool>),
     /// Turn the timing of commands on or off. `None` toggles it.
     Timing(Option<bool>),
-    /// Whether a script ends at its next failure.
+    /// Whether a failure ends a script, and discards the lines that were typed ahead in a session.
     StopOnError(bool),
     /// End the session.
     Exit,
@@ -81,6 +82,10 @@ pub fn words_of(line: &str) -> Result<Vec<String>, UsageError> {
         return Err(UsageError::Arguments { text: ONE_AT_A_TIME.to_owned() });
     }
     let texts = words.texts();
+    // For a line that is no command, the parser has the better advice.
+    if let Some(slip) = slips::in_words(&words.all).filter(|_| Line::try_parse_from(&texts).is_ok()) {
+        return Err(slip);
+    }
     let guarded = words.with_guarded_keys().filter(|_| Line::try_parse_from(&texts).is_err());
     Ok(guarded.unwrap_or(texts))
 }

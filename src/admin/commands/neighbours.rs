@@ -12,6 +12,7 @@ use slipring_messages::vectors::SearchVectors;
 use super::keys::key_from_texts;
 use crate::answer::{Answer, Format, View};
 use crate::blocks::{Block, Grid};
+use crate::cli::slips::checked_condition;
 use crate::cli::usage::UsageError;
 use crate::cli::vector_command::{SearchArguments, VectorText};
 use crate::connection::session::Session;
@@ -66,8 +67,7 @@ pub(super) async fn search(session: &Session, arguments: &SearchArguments, forma
             None => Failure::NoSuchIndex { table: name.table.clone(), index: name.index.clone() },
         });
     };
-    let condition = arguments.condition.as_deref().map(Condition::from_plain_text).transpose();
-    let mut condition = condition.map_err(UsageError::from)?;
+    let mut condition = arguments.condition.as_deref().map(checked_condition).transpose()?;
     let (vector, own_key) = match &arguments.vector {
         Some(VectorText(vector)) => (vector.clone(), None),
         None => {

@@ -6,6 +6,7 @@
 mod completion;
 mod history;
 mod prompt;
+mod typed_ahead;
 
 use std::io;
 use std::time::Instant;
@@ -17,77 +18,88 @@ use reedline::{
 
 use self::completion::{CommandCompleter, WholeLine, quits};
 use self::prompt::SessionPrompt;
-use super::answer::{Answer, Format, Paint, report, say};
+use super::answer::{Answer, Format, Paint, say};
 use super::cli::command::Command;
 use super::cli::doubts;
 use super::cli::habits::{Boundary, boundaries};
 use super::cli::parse::{Request, parse_line};
 use super::cli::usage::UsageError;
 use super::commands::run::run;
-use super::conclusion::{conclude, say_time_since};
+use super::conclusion::{conclude, failed, say_time_since};
 use super::connection::session::Session;
 use super::exit::Exit;
 use super::failure::Failure;
 
 const MENU: &str = "completions";
 
+/// What the lines of a session have set.
+struct Repl {
+    format: Format,
+    timing: bool,
+    stops_on_error: bool,
+    /// The lines behind a refused `BEGIN` rely on being undone together.
+    last_boundary: Boundary,
+}
+
 /// Runs the REPL until the user exits.
-pub(super) async fn interact(session: Session, mut format: Format) -> Exit {
-    if let Err(failure) = greet(&session).await {
-        report(&failure);
-        return failure.exit();
-    }
-    let mut editor = editor(&session);
-    let mut timing = false;
-    // Lines that were typed ahead of a refused `BEGIN` rely on being undone together.
-    let mut last_boundary = Boundary::End;
+pub(super) async fn interact(session: Session, format: Format) -> Exit {
+    read_and_run(&session, format).await.map_or_else(|failure| failed(&failure), |()| Exit::Ok)
+}
+
+async fn read_and_run(session: &Session, format: Format) -> Result<(), Failure> {
+    greet(session).await?;
+    let of_terminal = |source| Failure::File { path: "terminal".to_owned(), source };
+    let mut editor = editor(session);
+    let mut repl = Repl { format, timing: false, stops_on_error: true, last_boundary: Boundary::End };
     loop {
-        let (returned, signal) = match read_line(editor).await {
-            Ok(read) => read,
-            Err(source) => {
-                let failure = Failure::File { path: "terminal".to_owned(), source };
-                report(&failure);
-                return failure.exit();
-            }
-        };
+        let (returned, signal) = read_line(editor).await.map_err(of_terminal)?;
         editor = returned;
         let line = match signal {
             Signal::Success(line) if !quits(&line) => line,
             Signal::CtrlC(_) => continue,
-            _ => return Exit::Ok,
+            _ => return Ok(()),
         };
-        match parse_line(&line) {
-            Ok(Request::Exit) => return Exit::Ok,
-            Ok(Request::Json(setting)) => format.json = toggled("json", format.json, setting),
-            Ok(Request::Timing(setting)) => timing = toggled("timing", timing, setting),
-            Ok(Request::StopOnError(_)) => say("ON_ERROR_STOP applies only to scripts"),
-            Ok(Request::Nothing) => {}
-            Ok(Request::Help(text)) => {
-                conclude(Ok(Answer::shows(text)));
-            }
-            Ok(Request::Run { command, .. }) if last_boundary == Boundary::Begin && command.writes() => {
-                let text = "nothing was written, because it could not be rolled back; to write again, type `ROLLBACK`";
-                report(&UsageError::Arguments { text: text.to_owned() }.into());
-            }
-            Ok(Request::Run { command, json }) => {
-                doubts::about_line(&line).iter().for_each(|note| say(note));
-                let format = Format { json: format.json || json, ..format };
-                run_command(&session, &command, format, timing).await;
-            }
-            Err(error) => last_boundary = refuse(&line, error, last_boundary),
+        let Some(exit) = repl.enter(session, &line).await else { return Ok(()) };
+        if exit != Exit::Ok && repl.stops_on_error && typed_ahead::discard().await.map_err(of_terminal)? {
+            say("what was typed or pasted behind this line was not run");
         }
     }
 }
 
-/// Reports a line that cannot be run, and returns the latest boundary of a transaction.
-fn refuse(line: &str, error: UsageError, before: Boundary) -> Boundary {
-    let after = boundaries(line).pop().unwrap_or(before);
-    if (before, after) == (Boundary::Begin, Boundary::End) {
-        say("nothing was written since the transaction was refused; writes now take effect at once");
-    } else {
-        report(&error.into());
+impl Repl {
+    /// Carries out a line. Returns `None` if it ends the session.
+    async fn enter(&mut self, session: &Session, line: &str) -> Option<Exit> {
+        match parse_line(line) {
+            Ok(Request::Exit) => return None,
+            Ok(Request::Run { command, .. }) if self.last_boundary == Boundary::Begin && command.writes() => {
+                let text = "nothing was written, because it could not be rolled back; to write again, type `ROLLBACK`";
+                return Some(failed(&UsageError::Arguments { text: text.to_owned() }.into()));
+            }
+            Ok(Request::Run { command, json }) => {
+                doubts::about_line(line).iter().for_each(|note| say(note));
+                let format = Format { json: self.format.json || json, ..self.format };
+                return Some(run_command(session, &command, format, self.timing).await);
+            }
+            Ok(Request::Help(text)) => return Some(conclude(Ok(Answer::shows(text)))),
+            Err(error) => return Some(self.refuse(line, error)),
+            Ok(Request::Json(setting)) => self.format.json = toggled("json", self.format.json, setting),
+            Ok(Request::Timing(setting)) => self.timing = toggled("timing", self.timing, setting),
+            Ok(Request::StopOnError(stops)) => self.stops_on_error = stops,
+            Ok(Request::Nothing) => {}
+        }
+        Some(Exit::Ok)
     }
-    after
+
+    /// Reports a line that cannot be run, and notes the latest boundary of a transaction in it.
+    fn refuse(&mut self, line: &str, error: UsageError) -> Exit {
+        let before = self.last_boundary;
+        self.last_boundary = boundaries(line).pop().unwrap_or(before);
+        if (before, self.last_boundary) == (Boundary::Begin, Boundary::End) {
+            say("nothing was written since the transaction was refused; writes now take effect at once");
+            return Exit::Usage;
+        }
+        failed(&error.into())
+    }
 }
 
 async fn greet(session: &Session) -> Result<(), Failure> {
@@ -98,17 +110,18 @@ async fn greet(session: &Session) -> Result<(), Failure> {
     Ok(())
 }
 
-async fn run_command(session: &Session, command: &Command, format: Format, timing: bool) {
+async fn run_command(session: &Session, command: &Command, format: Format, timing: bool) -> Exit {
     let started = Instant::now();
     let outcome = tokio::select! {
         biased;
         _ = tokio::signal::ctrl_c() => interrupted(command),
         outcome = run(session, command, format) => outcome,
     };
-    conclude(outcome);
+    let exit = conclude(outcome);
     if timing {
         say_time_since(started);
     }
+    exit
 }
 
 fn interrupted(command: &Command) -> Result<Answer, Failure> {

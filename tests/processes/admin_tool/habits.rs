@@ -8,8 +8,7 @@ use super::sql::script;
 use crate::console::{run as in_console, visit};
 use crate::support::cluster::{Cluster, Node, ask, refusal};
 
-const SEED: &str = r#"create todo --key id --mode leader
-truncate todo --confirm todo
+const SEED: &str = r#"truncate todo --confirm todo
 put todo x {"city": "Oslo", "zip": "150"}
 put todo y {"city": "Rome"}
 "#;
@@ -32,7 +31,10 @@ fn cases() -> Vec<Case> {
 
 fn seeded() -> Cluster {
     let cluster = Cluster::start(1);
-    let (_, err, exit) = script(&cluster.nodes[0], &format!("{SEED}put kv a {{}}\ncreate nums --key id:N"));
+    let (_, err, exit) = script(
+        &cluster.nodes[0],
+        &format!("create todo --key id --mode leader\n{SEED}put kv a {{}}\ncreate nums --key id:N"),
+    );
     assert_eq!(exit, Some(0), "{err}");
     cluster
 }
@@ -96,7 +98,7 @@ fn the_console_reads_each_line_as_a_script_does() {
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
     let items = visit(node, ("GET", "items?table=todo&where=city%3DOslo"), "", &[]).body;
-    assert!(items.contains("is taken for an attribute"), "{items}");
+    assert!(items.contains("has no quotes"), "{items}");
 }
 
 /// Follows a command that the console runs in the background.
@@ -125,7 +127,7 @@ fn the_advised_lines_work() {
 }
 
 #[test]
-fn a_script_stops_at_a_transaction_and_on_request_at_any_failure() {
+fn a_script_stops_at_any_failure_and_always_at_a_transaction() {
     let cluster = seeded();
     let node = &cluster.nodes[0];
     let scripts = [
@@ -133,9 +135,12 @@ fn a_script_stops_at_a_transaction_and_on_request_at_any_failure() {
         ("/* a trial */ start transaction;\ndelete todo x", 2, "", "the script stops"),
         ("sql \"BEGIN\"\ndelete todo x", 2, "", "the script stops"),
         ("MULTI\ndel todo x\nDISCARD", 2, "", "the script stops"),
-        ("\\set ON_ERROR_STOP on\nexport todo no/folder\ntruncate todo --confirm todo", 1, "", "the script stops"),
-        ("export todo no/folder\ntruncate todo --confirm todo", 1, "-x-y", "ON_ERROR_STOP"),
-        ("put todo n {\"unfinished\": 1\ndelete todo x", 2, "-x", "malformed JSON"),
+        ("\\set ON_ERROR_STOP off\nBEGIN;\ndelete todo x", 2, "", "the script stops"),
+        ("export todo no/folder\ntruncate todo --confirm todo", 1, "", "ON_ERROR_STOP off"),
+        ("export todo no/folder; truncate todo --confirm todo", 2, "", "one command or statement at a time"),
+        ("put todo x {} --ttl 600\nexport todo all.jsonl\ndelete todo y", 10, "-x+x", "the script stops"),
+        ("\\set ON_ERROR_STOP off\nexport todo no/folder\ntruncate todo --confirm todo", 1, "-x-y", "exit code 1"),
+        ("\\set ON_ERROR_STOP off\nput todo n {\"unfinished\": 1\ndelete todo x", 2, "-x", "malformed JSON"),
         ("put todo {\n  \"id\": \"n\",\n  \"list\": [\n    -1,\n    null\n  ]\n}\ndelete todo x", 0, "-x+n", ""),
     ];
     for (lines, exit, changes, says) in scripts {

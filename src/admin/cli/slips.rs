@@ -1,0 +1,96 @@
+//! Refuses input that is well formed, but would do something other than it seems to. Each refusal
+//! says how to type the literal reading.
+
+use slipring_item::expression::{Condition, Operand, Source, Test};
+
+use super::usage::UsageError;
+use super::words::{Word, quoted};
+
+/// Returns why a line of a session with these words is refused, if it is.
+pub(super) fn in_words(words: &[Word<'_>]) -> Option<UsageError> {
+    let in_word = |word: &Word<'_>| foreign_syntax(word).or_else(|| lost_quotes(word));
+    let text = words.iter().filter(|word| !word.is_json).find_map(in_word).or_else(|| comment(words))?;
+    Some(UsageError::Arguments { text })
+}
+
+/// Finds a word without quotes that has a meaning in a shell or in SQL, and none here.
+fn foreign_syntax(word: &Word<'_>) -> Option<String> {
+    let text = &word.text;
+    let reason = match text.chars().next().filter(|_| word.typed == text)? {
+        '“' | '”' | '„' | '‘' | '’' | '`' => "only straight quotes enclose a word",
+        '$' | '~' => "a session expands no variables",
+        '>' | '<' | '|' | '&' => "a session has no pipes or redirections",
+        '#' => "a comment needs a line of its own",
+        _ if text.contains(';') => "a semicolon ends a command only at the end of the line",
+        _ => return None,
+    };
+    Some(format!("{reason}; if you mean the text `{text}`, type `'{text}'`"))
+}
+
+/// Finds a condition or JSON whose quotes are a part of it, and do not enclose it.
+fn lost_quotes(word: &Word<'_>) -> Option<String> {
+    let quotes = ['"', '\''];
+    let typed = word.typed.strip_prefix("--where=").unwrap_or(word.typed);
+    if !typed.contains(quotes) || word.text.contains(quotes) {
+        return None;
+    }
+    let enclosed = if typed.contains('\'') { format!("{typed:?}") } else { quoted(typed) };
+    (typed.starts_with('{') || Condition::from_plain_text(typed).is_ok())
+        .then(|| format!("`{typed}` would be read without its quotes; to keep them, type `{enclosed}`"))
+}
+
+/// Finds a `--` that protects no argument, and so is meant to begin a comment.
+fn comment(words: &[Word<'_>]) -> Option<String> {
+    let at = words.iter().position(|word| word.typed == "--")?;
+    let following = &words[at + 1..];
+    let next = &following.first()?.text;
+    // A program may guard every key like this. Only the key of `scan` is optional.
+    let is_required_key = |word: &Word<'_>| word.is_key && words[0].text != "scan";
+    let is_needless = following.iter().all(|word| !word.text.starts_with('-') && !is_required_key(word));
+    is_needless.then(|| format!("`{next}` would be an argument; to begin a comment behind a command, type `; --`"))
+}
+
+/// Parses the condition of a command. `city=Oslo` is what a shell leaves of `city="Oslo"`, so an
+/// attribute in the place of a value needs backquotes.
+pub(crate) fn checked_condition(text: &str) -> Result<Condition, UsageError> {
+    let condition = Condition::from_plain_text(text)?;
+    let mut compared = tests_of(&condition).into_iter().filter_map(compared_attribute);
+    let Some(name) = compared.find(|name| !text.contains(&format!("`{name}`"))) else { return Ok(condition) };
+    let text = format!(
+        "`{name}` has no quotes: for a string, type `\"{name}\"` in a condition in single quotes; to compare two \
+         attributes, put the second name in backquotes"
+    );
+    Err(UsageError::Arguments { text })
+}
+
+pub(super) fn tests_of(condition: &Condition) -> Vec<&Test> {
+    match condition {
+        Condition::Test(test) => vec![test.as_ref()],
+        Condition::Not(inner) => tests_of(inner),
+        Condition::All(parts) | Condition::Any(parts) => parts.iter().flat_map(tests_of).collect(),
+    }
+}
+
+/// Returns an attribute that stands where a value is usual.
+pub(super) fn compared_attribute(test: &Test) -> Option<&str> {
+    let (subject, others) = match test {
+        Test::Compare { left, right, .. } => (left, vec![right]),
+        Test::Between { operand, lower, upper } => (operand, vec![lower, upper]),
+        Test::In { operand, alternatives } => (operand, alternatives.iter().collect()),
+        Test::BeginsWith { operand, prefix } => (operand, vec![prefix]),
+        Test::Contains { container, element } => (container, vec![element]),
+        _ => return None,
+    };
+    subject.path()?;
+    others.into_iter().find_map(|operand| match operand {
+        Operand::Of(source) => attribute_of(source),
+        Operand::SizeOf(_) => None,
+    })
+}
+
+pub(super) fn attribute_of(source: &Source) -> Option<&str> {
+    match source {
+        Source::Path(path) => Some(path.root()),
+        Source::Value(_) => None,
+    }
+}
