@@ -113,7 +113,24 @@ pub(super) async fn check<'a>(
             names.target
         )));
     }
+    // The way back after a cut-over begins while only the former source has expiry.
+    if saved.is_none() && target.is_some() && !start.no_copy {
+        check_expiry(source_table, target_table).await?;
+    }
     Ok(Checked { shared, names, start, consent, saved: saved.cloned(), source, target })
+}
+
+/// Fails if the target would delete items that the source keeps.
+async fn check_expiry(source: Table<'_>, target: Table<'_>) -> Result<(), SyncError> {
+    let Some(attribute) = target.expiry().await else { return Ok(()) };
+    if source.expiry().await.as_ref() == Some(&attribute) {
+        return Ok(());
+    }
+    Err(SyncError::Conflict(format!(
+        "`{}` at the target deletes items by their `{attribute}`, and the source may keep them: turn the target's \
+         expiry off until the cut-over",
+        target.name
+    )))
 }
 
 /// Returns what the job's consent means for one of its tables.

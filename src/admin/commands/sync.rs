@@ -212,9 +212,13 @@ async fn finish(job: &Job, file: &StateFile, arguments: &FinishArguments, format
     if !unequal.is_empty() {
         return Ok(comparison(unequal, job.advice(&state), format));
     }
-    let answer = Answer::of(&job.status(&state, false), format);
-    Ok(match state.is_incomplete() {
-        true => answer.exit(Exit::Partial).note("the job has ended, but the target may lack items"),
-        false => answer.note("the target may now take writes"),
+    let status = job.status(&state, false);
+    // Without the source, the definitions have not been compared now.
+    let is_lacking = !arguments.source_lost && status.tables.iter().any(|table| !table.left_to_do.is_empty());
+    let answer = Answer::of(&status, format);
+    Ok(match (state.is_incomplete(), is_lacking) {
+        (true, _) => answer.exit(Exit::Partial).note("the job has ended, but the target may lack items"),
+        (false, true) => answer.exit(Exit::Partial).note("the target has all items, but lacks what is left to do"),
+        (false, false) => answer.note("the target may now take writes"),
     })
 }

@@ -126,10 +126,23 @@ fn an_index_that_items_do_not_fit_comes_after_the_copy_and_later_definitions_are
     add_index(node, "orders", "day");
     let expiry = json!({"Enabled": true, "AttributeName": "until"});
     call(node, "UpdateTimeToLive", &json!({"TableName": "orders", "TimeToLiveSpecification": expiry}));
-    for command in [&["verify"][..], &["finish", "--confirm"], &["status"]] {
-        let printed = job.expect(command, 0, "left to do: create the index `by-day`");
+    for (command, exit) in [(&["verify"][..], 0), (&["finish", "--confirm"], 10), (&["status"], 0)] {
+        let printed = job.expect(command, exit, "left to do: create the index `by-day`");
         assert!(printed.contains("turn on expiry by `until`") && !printed.contains("all equal"), "{printed}");
     }
+}
+
+#[test]
+fn a_target_that_would_expire_what_the_source_keeps_is_refused() {
+    let cluster = Cluster::start_with(1, &SMALL);
+    let node = &cluster.nodes[0];
+    create(node, "orders", 3);
+    create(node, "copy", 0);
+    ask(node, &["alter", "copy", "--ttl-attribute", "until"]);
+    let job = Job::new(&node.http, &node.http, "orders=copy");
+    job.expect(&["run", "--once"], 4, "turn the target's expiry off");
+    ask(node, &["alter", "orders", "--ttl-attribute", "until"]);
+    job.expect(&["run", "--once"], 0, "copied");
 }
 
 #[test]
