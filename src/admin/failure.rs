@@ -14,6 +14,7 @@ use slipring_messages::client::{FailureReason, GetError, PutError, WriteOutcome}
 use slipring_messages::home::HomeError;
 use slipring_messages::index::{CheckIndexError, QueryIndexError};
 use slipring_messages::metadata::{ChangeError, RecoverError};
+use slipring_messages::modify::ModifyError;
 use slipring_messages::repair::ControlRepairError;
 use slipring_messages::replica::{CoordinateWriteError, ReadReplicaError, StorageRefusal};
 use slipring_messages::ring::StageError;
@@ -59,6 +60,9 @@ pub enum Failure {
     /// A put or delete was refused, or its outcome is unknown.
     #[error(transparent)]
     Write(#[from] CallError<PutError>),
+    /// A conditional write was refused, or its outcome is unknown.
+    #[error(transparent)]
+    Modify(#[from] CallError<ModifyError>),
     /// A read was refused or not answered; nothing was changed.
     #[error(transparent)]
     Read(#[from] CallError<GetError>),
@@ -176,6 +180,7 @@ impl Failure {
             Self::Secret { .. } | Self::CaFile { .. } | Self::Revoked { .. } => Exit::Auth,
             Self::NoSuchAccessKey => Exit::NotFound,
             Self::Write(error) => write_exit(error),
+            Self::Modify(error) => modify_exit(error),
             Self::Read(error) => read_exit(error),
             Self::Describe(CallError::BadAnswer { .. } | CallError::NotSent { .. }) => Exit::Failed,
             Self::Describe(CallError::Refused(AdminError::TooManyTasks { .. })) => Exit::Throttled,
@@ -211,12 +216,14 @@ impl Failure {
         match self {
             Self::Connect { .. }
             | Self::Write(CallError::Refused(_))
+            | Self::Modify(CallError::Refused(_))
             | Self::Read(CallError::Refused(_))
             | Self::Stream(_) => {
                 matches!(self.exit(), Exit::Unavailable | Exit::Throttled | Exit::Unknown)
             }
             Self::Statement { .. } => matches!(self.exit(), Exit::Unavailable | Exit::Throttled),
             Self::Write(error) => !matches!(error, CallError::NotSent { .. } | CallError::BadAnswer { .. }),
+            Self::Modify(error) => !matches!(error, CallError::NotSent { .. } | CallError::BadAnswer { .. }),
             Self::Read(error) => !matches!(error, CallError::NotSent { .. } | CallError::BadAnswer { .. }),
             Self::Describe(error) => !matches!(error, CallError::NotSent { .. } | CallError::BadAnswer { .. }),
             _ => false,
@@ -226,11 +233,12 @@ impl Failure {
     /// Whether a write may have been applied despite the failure.
     pub fn may_be_applied(&self) -> bool {
         match self {
-            Self::Write(CallError::Refused(PutError::QuorumNotReached { outcome, .. })) => {
+            Self::Write(CallError::Refused(PutError::QuorumNotReached { outcome, .. }))
+            | Self::Modify(CallError::Refused(ModifyError::Write(PutError::QuorumNotReached { outcome, .. }))) => {
                 *outcome == WriteOutcome::Unknown
             }
             Self::Write(error) => write_exit(error) == Exit::Unknown,
-            Self::Statement { .. } => self.exit() == Exit::Unknown,
+            Self::Modify(_) | Self::Statement { .. } => self.exit() == Exit::Unknown,
             _ => false,
         }
     }
@@ -240,6 +248,7 @@ impl Failure {
         matches!(
             self,
             Self::Write(CallError::ConnectionLost | CallError::TimedOut { .. })
+                | Self::Modify(CallError::ConnectionLost | CallError::TimedOut { .. })
                 | Self::Read(CallError::ConnectionLost | CallError::TimedOut { .. })
                 | Self::Describe(_)
         ) || matches!(self.exit(), Exit::Unavailable)
@@ -311,6 +320,30 @@ fn task_exit(kind: FailureKind) -> Exit {
 fn write_exit(error: &CallError<PutError>) -> Exit {
     match error {
         CallError::Refused(refusal) => put_exit(refusal),
+        CallError::ConnectionLost | CallError::TimedOut { .. } | CallError::BadAnswer { .. } => Exit::Unknown,
+        CallError::NotSent { .. } => Exit::Usage,
+    }
+}
+
+fn modify_exit(error: &CallError<ModifyError>) -> Exit {
+    match error {
+        CallError::Refused(refusal) => match refusal {
+            ModifyError::NoSuchTable { .. } => Exit::NotFound,
+            ModifyError::KeepsSiblings { .. } | ModifyError::InvalidKey { .. } | ModifyError::Refused { .. } => {
+                Exit::Usage
+            }
+            ModifyError::ConditionFailed { .. } => Exit::Conflict,
+            ModifyError::Overloaded(_) | ModifyError::Link(LinkError::Overloaded(_)) => Exit::Throttled,
+            ModifyError::Read(error) => get_exit(error),
+            ModifyError::Write(error) => put_exit(error),
+            ModifyError::InTransaction
+            | ModifyError::PreparedTooLate
+            | ModifyError::NotItsTurn
+            | ModifyError::NotFirst
+            | ModifyError::Stale(_)
+            | ModifyError::Link(LinkError::Unreachable) => Exit::Unavailable,
+            ModifyError::Link(_) => Exit::Unknown,
+        },
         CallError::ConnectionLost | CallError::TimedOut { .. } | CallError::BadAnswer { .. } => Exit::Unknown,
         CallError::NotSent { .. } => Exit::Usage,
     }

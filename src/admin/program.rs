@@ -12,6 +12,7 @@ use super::cli::ignored;
 use super::cli::usage::UsageError;
 use super::commands::run::run;
 use super::conclusion::{conclude, failed};
+use super::connection::audience::Audience;
 use super::connection::link::Link;
 use super::connection::session::Session;
 use super::exit::Exit;
@@ -48,14 +49,20 @@ async fn start(program: Program) -> Exit {
     };
     let format = Format { json: program.json, paint: Paint::for_stream(&io::stdout()) };
     let mut session = Session::new(Arc::new(link), program.connection.timeout_ms);
+    let unless_piped = |audience| if io::stdout().is_terminal() { audience } else { Audience::Program };
     match program.command {
-        Some(command) => conclude(run(&session, &command, format).await),
+        Some(command) => {
+            session.audience = unless_piped(Audience::Terminal);
+            conclude(run(&session, &command, format).await)
+        }
         None if io::stdin().is_terminal() => {
             session.interactive = true;
+            session.audience = unless_piped(Audience::Person);
             repl::interact(session, format).await
         }
         None => {
             session.input_taken = true;
+            session.audience = Audience::Program;
             run_script(&session, format).await
         }
     }

@@ -44,13 +44,13 @@ fn own_needs(command: &Command) -> Result<Vec<Need<'_>>, NotOffered> {
         Command::Import(_) | Command::Export(_) => return Err(NotOffered::Files),
         Command::Sync(_) => return Err(NotOffered::Sync),
         Command::Watch(_) => return Err(NotOffered::Watch),
-        Command::Scan(scan) if scan.limit > ITEMS_MAX => return Err(NotOffered::TooManyItems),
-        Command::Query(query) | Command::Explain(query) if query.limit > ITEMS_MAX => {
+        Command::Scan(scan) if scan.limit > Some(ITEMS_MAX) => return Err(NotOffered::TooManyItems),
+        Command::Query(query) | Command::Explain(query) if query.limit > Some(ITEMS_MAX) => {
             return Err(NotOffered::TooManyItems);
         }
-        Command::Sql(sql) if sql.limit > ITEMS_MAX => return Err(NotOffered::TooManyItems),
+        Command::Sql(sql) if sql.limit > Some(ITEMS_MAX) => return Err(NotOffered::TooManyItems),
         Command::Sql(sql) => Need::from(&*sql.statement.parsed),
-        Command::Stream(stream) if stream.is_unbounded() || stream.last > ITEMS_MAX => {
+        Command::Stream(stream) if stream.is_unbounded() || stream.last > Some(ITEMS_MAX) => {
             return Err(NotOffered::TooManyRecords);
         }
         // The session hides the tables that the key may not describe.

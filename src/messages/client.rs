@@ -366,7 +366,7 @@ fn reasons(needed: u32, got: u32, failures: &[ReplicaFailure]) -> String {
 }
 
 /// `table` is a name, or the text of a binding.
-fn no_such_table(table: &str) -> String {
+pub(crate) fn no_such_table(table: &str) -> String {
     match TableBinding::parse(table) {
         Some(binding) => format!("the table `{}` was dropped meanwhile", binding.name),
         None => format!("there is no table `{table}`"),

@@ -21,7 +21,7 @@ use slipring_dynamo::versions::siblings::Version;
 use slipring_item::Step;
 use thiserror::Error;
 
-use super::client::{GetError, GetReply, PutError, PutReply};
+use super::client::{GetError, GetReply, PutError, PutReply, no_such_table};
 use super::replica::StaleEpoch;
 use super::{LinkError, Overloaded, TraceId};
 
@@ -71,7 +71,7 @@ pub struct Modified {
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum ModifyError {
     /// No such table. Nothing was written.
-    #[error("there is no table `{table}`")]
+    #[error("{}", no_such_table(table))]
     NoSuchTable { table: String },
     /// The table keeps siblings, so an item can have several values at once. Nothing was written.
     /// Use a put with a context instead.

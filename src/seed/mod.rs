@@ -138,6 +138,8 @@ async fn load_items(link: &Arc<Link>, table: &str, path: &Path) -> Result<(), Se
         table: table.to_owned(),
         file: path.to_owned(),
         key: None,
+        // A later file overrides an earlier one, and no client has written yet.
+        replace: true,
         encoding: None,
         types: Vec::new(),
         decimal_mark: None,

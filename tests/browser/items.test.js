@@ -243,4 +243,14 @@ inBrowser("a table is exported, and imported into another", async (tab) => {
   await tab.press("Import");
   await tab.sees("line 3", ".outcome.attention");
   assert.deepEqual(stored("copy", "z"), [{ id: "z", city: "Tromsø" }]);
+
+  await tab.open("items", { table: "copy" });
+  await choose("older.csv", "id,city\nz,Oslo\n");
+  await tab.press("Import");
+  await tab.sees("1 differing", ".outcome.attention");
+  assert.deepEqual(stored("copy", "z"), [{ id: "z", city: "Tromsø" }]);
+  await tab.open("items", { table: "copy" });
+  await choose("older.csv", "id,city\nz,Oslo\n");
+  await tab.field("Replace the stored items that differ from the file").check();
+  assert.match(await tab.succeeds("Import"), /1 written/);
 });

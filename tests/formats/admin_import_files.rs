@@ -83,6 +83,25 @@ fn a_file_of_no_shape_is_refused_as_a_whole() {
     assert!(Records::open("hello".as_bytes(), "id").is_err());
 }
 
+#[test]
+fn the_last_page_of_a_reply_must_not_announce_another() {
+    let is_whole = |text: &str| Records::open(text.as_bytes(), "id").unwrap().all(|record| record.is_ok());
+    let last = r#"{"Items": [{"id": {"S": "z"}}], "ScannedCount": 1}"#;
+    let long = vec![r#"{"id": {"S": "a"}}"#; 100_000].join(",");
+    let unfinished = [
+        r#"{"Items": [{"id": {"S": "a"}}], "LastEvaluatedKey": {"id": {"S": "a"}}}"#.to_owned(),
+        r#"{"NextToken": "abc", "Items": []}"#.to_owned(),
+        r#"{"Responses": {"notes": []}, "UnprocessedKeys": {"notes": {"Keys": []}}}"#.to_owned(),
+        format!("{{\"Items\": [{long}],\n\"Count\": 1,\n\"NextToken\": \"abc\"}}"),
+    ];
+    for page in unfinished {
+        assert!(!is_whole(&page) && !is_whole(&format!("{last}\n{page}")), "{page:.80}");
+        assert!(is_whole(&format!("{page}\n{last}")), "{page:.80}");
+    }
+    assert!(is_whole(r#"{"Items": [], "NextToken": null, "LastEvaluatedKey": { }}"#));
+    assert!(is_whole(r#"{"id": "a", "Items": [], "NextToken": "an attribute"}"#));
+}
+
 fn prepared(lines: &str, attribute: &str) -> Vec<Result<Option<Value>, Refused>> {
     let mut preparer = Preparer::new(TableSchema::kv(), attribute.to_owned());
     let records = Records::open(lines.as_bytes(), attribute).expect("it succeeds").map(Result::unwrap);

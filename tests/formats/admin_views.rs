@@ -505,7 +505,9 @@ fn an_import() {
     insta::assert_snapshot!(text(&view), @r#"7,928 records: 7,923 written, 5 unchanged, 0 failed"#);
     view.fail("line 3".to_owned(), "is a number, not an object".to_owned());
     insta::assert_snapshot!(text(&view), @r#"7,929 records: 7,923 written, 5 unchanged, 1 failed"#);
-    insta::assert_snapshot!(json(&view), @r#"{"written":7923,"unchanged":5,"failed":1,"stopped":false,"failures":[{"place":"line 3","reason":"is a number, not an object"}]}"#);
+    insta::assert_snapshot!(json(&view), @r#"{"written":7923,"unchanged":5,"differing":0,"failed":1,"stopped":false,"failures":[{"place":"line 3","reason":"is a number, not an object"}]}"#);
+    view.differing = 2;
+    insta::assert_snapshot!(text(&view), @r#"7,931 records: 7,923 written, 5 unchanged, 2 differing, 1 failed"#);
 }
 
 fn cluster_load() -> ClusterLoad {

@@ -220,7 +220,7 @@ pub enum Command {
     /// List the latest slow and failed requests, with the node and the stage that each waited for
     #[command(after_help = "Examples:\n  slow\n  slow --node b --limit 100")]
     Slow(SlowArguments),
-    /// Import a JSON or CSV file into a table; it is safe to repeat
+    /// Add the items of a JSON or CSV file to a table
     #[command(after_help = IMPORT_HELP)]
     Import(ImportArguments),
     /// Export a table as JSON Lines, DynamoDB JSON or CSV
@@ -257,12 +257,10 @@ pub struct AccessArguments {
 pub struct TopArguments {
     /// What to compare
     pub what: TopSubject,
-    /// The maximum number of keys or partitions to show
-    #[arg(long, value_name = "N", default_value_t = TOP_LIMIT, value_parser = clap::value_parser!(u16).range(1..=256))]
-    pub limit: u16,
+    /// The maximum number of rows [default: 10 keys or partitions; access keys as for `scan`]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=256))]
+    pub limit: Option<u32>,
 }
-
-pub(super) const TOP_LIMIT: u16 = 10;
 
 /// What `top` compares.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -448,9 +446,9 @@ pub struct ScanArguments {
     /// The last sort key, inclusive
     #[arg(long, value_name = "S", requires = "key", allow_hyphen_values = true)]
     pub to: Option<String>,
-    /// The maximum number of items to show
-    #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=10_000))]
-    pub limit: u32,
+    /// The maximum number of items to show [default: 20 at a terminal, otherwise all]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    pub limit: Option<u32>,
 }
 
 /// The arguments of `query` and `explain`.
@@ -466,9 +464,9 @@ pub struct QueryArguments {
     /// Sort in descending order
     #[arg(long)]
     pub descending: bool,
-    /// The maximum number of items to show
-    #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=10_000))]
-    pub limit: u32,
+    /// The maximum number of items to show [default: 20 at a terminal, otherwise all]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    pub limit: Option<u32>,
 }
 
 /// The arguments of `count`.

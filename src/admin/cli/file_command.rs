@@ -20,6 +20,9 @@ pub struct ImportArguments {
     /// name]
     #[arg(long, value_name = "ATTR")]
     pub key: Option<String>,
+    /// Overwrite the stored items that differ from their records
+    #[arg(long)]
+    pub replace: bool,
     /// The encoding of the file, such as `windows-1252` [default: UTF-8, or what the file marks]
     #[arg(long, value_name = "NAME", value_parser = encoding::named)]
     pub encoding: Option<&'static Encoding>,
@@ -60,6 +63,12 @@ pub struct ExportArguments {
     /// Rename the partition key to this attribute, the inverse of `import --key`
     #[arg(long, value_name = "ATTR", value_parser = attribute_name)]
     pub key: Option<String>,
+    /// Write the expiry time that `put --ttl` gave an item into this attribute, in seconds
+    #[arg(long, value_name = "ATTR")]
+    pub ttl_attribute: Option<String>,
+    /// Leave those expiry times out, and exit with 0 all the same
+    #[arg(long, conflicts_with = "ttl_attribute")]
+    pub without_ttl: bool,
     /// Write no apostrophe before CSV cells that a spreadsheet would take for formulas
     #[arg(long)]
     pub bare_cells: bool,

@@ -17,7 +17,7 @@ Session commands:
   \\timing [on|off]  print how long each command took
   exit              leave (also Ctrl-D); Ctrl-C cancels a line or a running command
 
-A script stops at its first failure after: \\set ON_ERROR_STOP on
+A script stops at its first failure, unless it says: \\set ON_ERROR_STOP off
 To make a table for an AWS SDK: create orders --key id --mode leader
 A PartiQL statement needs no command, and ends with a semicolon: SELECT * FROM orders;
 `help COMMAND` shows its arguments and examples.";
@@ -221,8 +221,8 @@ Examples:
 /// What follows the help of `import`.
 pub(crate) const IMPORT_HELP: &str = "\
 FILE is JSON Lines, an array of objects, an object with one array of objects, DynamoDB JSON, or CSV with a header \
-row. It may be gzipped, and `-` means standard input. If an import is interrupted or fails in part, run it again: it \
-skips items that are already equal.
+row. It may be gzipped, and `-` means standard input. The import adds the items that the table lacks. Without --replace, \
+it keeps a stored item that differs from its record, and exits with 10.
 
 Examples:
   import kv records.jsonl --key id
@@ -232,7 +232,8 @@ Examples:
 
 /// What follows the help of `export`.
 pub(crate) const EXPORT_HELP: &str = "\
-Each sibling of an item gets its own line, and the exit code is then 10. A file whose name ends in `.gz` is gzipped. \
+Each sibling of an item gets its own line, and the exit code is then 10. It is also 10 if the file lacks an item's \
+time to live. A file whose name ends in `.gz` is gzipped. \
 CSV and TSV read the table twice and have a column for every attribute, with lists and maps as JSON. A string that \
 begins with = + - or @ gets a leading apostrophe, which `import` removes.
 

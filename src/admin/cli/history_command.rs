@@ -34,9 +34,9 @@ pub struct SlowArguments {
     /// Only the request whose id begins like this
     #[arg(long, value_name = "ID")]
     pub(crate) id: Option<String>,
-    /// How many requests to list
-    #[arg(long, value_name = "N", default_value_t = 20)]
-    pub(crate) limit: usize,
+    /// How many requests to list [default: 20 at a terminal, otherwise all]
+    #[arg(long, value_name = "N")]
+    pub(crate) limit: Option<u32>,
 }
 
 fn periods() -> impl TypedValueParser<Value = Period> {

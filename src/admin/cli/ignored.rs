@@ -5,8 +5,7 @@ use clap::parser::ValueSource;
 use slipring_config::ignored::variables_for_flags;
 use slipring_item::TableSchema;
 
-use super::command::{Command, DeleteArguments, Program, PutArguments, TOP_LIMIT, TopSubject};
-use super::statement_text::SQL_LIMIT;
+use super::command::{Command, DeleteArguments, Program, PutArguments, TopSubject};
 
 /// Returns the warnings about the variables and the connection options of this process.
 pub(crate) fn of_process() -> Vec<String> {
@@ -33,10 +32,10 @@ pub(crate) fn of_command(command: &Command, table: Option<&TableSchema>) -> Opti
         Command::Alter(alter) if alter.shards.is_some() && alter.stream.is_none() => {
             Some("--shards has no effect without --stream")
         }
-        Command::Top(top) if top.what == TopSubject::Nodes && top.limit != TOP_LIMIT => {
+        Command::Top(top) if top.what == TopSubject::Nodes && top.limit.is_some() => {
             Some("--limit has no effect: `top nodes` shows all nodes")
         }
-        Command::Sql(sql) if command.writes() && sql.limit != SQL_LIMIT => {
+        Command::Sql(sql) if command.writes() && sql.limit.is_some() => {
             Some("--limit has no effect on a statement that writes")
         }
         _ => None,

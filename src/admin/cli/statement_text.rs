@@ -6,17 +6,14 @@ use clap::Args;
 use slipring_item::partiql::{Statement, StatementError, without_leading_comments};
 use thiserror::Error;
 
-pub(super) const SQL_LIMIT: u32 = 20;
-
 /// The arguments of `sql`.
 #[derive(Clone, Debug, PartialEq, Args)]
 pub struct SqlArguments {
     /// The statement, in quotes
     pub statement: StatementText,
-    /// The maximum number of items to show
-    #[arg(long, value_name = "N", default_value_t = SQL_LIMIT)]
-    #[arg(value_parser = clap::value_parser!(u32).range(1..=10_000))]
-    pub limit: u32,
+    /// The maximum number of items to show [default: 20 at a terminal, otherwise all]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    pub limit: Option<u32>,
 }
 
 /// A well-formed statement without parameters. The node gets the text, and parses it again.

@@ -11,9 +11,10 @@ use slipring_item::{StreamSettings, StreamView};
 pub struct StreamArguments {
     /// The table
     pub table: String,
-    /// Begin with this many of the newest records
-    #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u32).range(0..=1_000))]
-    pub last: u32,
+    /// Begin with this many of the newest records [default: 20 at a terminal or with --follow,
+    /// otherwise all]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(0..=1_000))]
+    pub last: Option<u32>,
     /// Print all records from the oldest, or those after the `place` of a record in the JSON output
     #[arg(long, value_name = "oldest|PLACE", conflicts_with = "last")]
     pub from: Option<StreamFrom>,

@@ -104,10 +104,15 @@ pub enum UsageError {
     /// The file has none of the three JSON shapes that `import` reads.
     #[error("{path} is neither JSON Lines, nor an array of objects, nor an object with one array of objects: {reason}")]
     NotRecords { path: String, reason: JsonTextError },
+    /// The name of an export announces a format that it cannot have.
+    #[error(
+        "an export cannot be a `.{extension}` file: end its name in `.jsonl`, `.csv` or `.tsv`, with or without `.gz`"
+    )]
+    OtherFormat { extension: String },
     /// The columns of a CSV file do not fit the import.
     #[error("{path}: {reason}")]
     BadColumns { path: String, reason: String },
-    /// The file has an error after which its records cannot be told apart.
+    /// The file is incomplete, or has an error after which its records cannot be told apart.
     #[error("{path}: nothing was imported: {reason}")]
     Malformed {
         /// The path as it was typed.

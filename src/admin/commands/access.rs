@@ -15,16 +15,18 @@ use crate::view::access::{AccessKeysView, VerdictView};
 
 const ALSO_THE_BUCKET: &str = "a key with policies also needs s3:PutObject to export, and s3:GetObject to import";
 
-pub(super) async fn top(session: &Session, limit: usize, format: Format) -> Result<Answer, Failure> {
+pub(super) async fn top(session: &Session, asked: Option<u32>, format: Format) -> Result<Answer, Failure> {
     let members = session.link.ask(&DescribeNodes).await?;
     let answers = join_all(members.iter().map(|member| session.ask_member(member, &DescribeAccessKeys))).await;
     let silent = members.iter().zip(&answers).filter(|(_, answer)| answer.is_none());
     let silent = silent.map(|(member, _)| member.name.to_string()).collect();
     let mut view = AccessKeysView::sum(answers.into_iter().flatten().flatten(), silent, now_ms());
+    let limit = session.audience.limit(asked).map_or(usize::MAX, |limit| limit as usize);
     let left_out = view.keys.split_off(limit.min(view.keys.len())).len();
     let mut answer = Answer::of(&view, format);
     if left_out > 0 {
         answer = answer.note(format!("{left_out} more with fewer requests: raise `--limit`"));
+        answer = answer.exit(session.audience.exit_at_limit(asked));
     }
     if !view.silent.is_empty() {
         answer = answer.note(format!("no answer from: {}", view.silent.join(", ")));

@@ -40,8 +40,7 @@ impl<'a> Matches<'a> {
         condition: Option<String>,
         index: Option<String>,
     ) -> Result<Self, Failure> {
-        let query =
-            QueryArguments { table: table.name.to_string(), condition, index, descending: false, limit: SLICE_ITEMS };
+        let query = QueryArguments { table: table.name.to_string(), condition, index, descending: false, limit: None };
         let (search, _) = plan(table, &query)?;
         Ok(Self {
             session,

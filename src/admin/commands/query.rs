@@ -4,47 +4,36 @@
 use std::time::Instant;
 
 use serde::Serialize;
-use serde_json::Value;
 use slipring_client::CallError;
 use slipring_dynamo::indexes::entry::EntryPlace;
 use slipring_dynamo::versions::siblings::Version;
 use slipring_item::expression::{Access, Condition, Considered};
-use slipring_item::{TableSchema, item_to_json};
+use slipring_item::{TableBinding, TableSchema};
 use slipring_messages::index::{IndexCost, QueryIndex, QueryIndexError};
 use slipring_messages::search::{Found, Search, SearchPlace, Slice};
 use slipring_util::calendar::millis;
 
+use super::listing::Listing;
 use crate::answer::{Answer, Format, Paint, View};
 use crate::cli::command::QueryArguments;
+use crate::cli::slips::checked_condition;
 use crate::cli::usage::UsageError;
+use crate::connection::audience::SCREENFUL;
 use crate::connection::session::Session;
 use crate::failure::Failure;
 
 /// How many items one request reads.
 pub const SLICE: u32 = 300;
 
-/// The result of a query.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct QueryView {
-    /// The items in plain JSON. Each matching sibling is a separate entry.
-    pub items: Vec<Value>,
-    /// Whether there may be more.
-    pub more: bool,
+/// How a query has read its items.
+#[derive(Serialize)]
+struct QueryDetails {
     /// `key`, `index` or `scan`.
-    pub by: &'static str,
+    by: &'static str,
     /// The name of the index.
-    pub index: Option<String>,
+    index: Option<String>,
     /// How many items were read.
-    pub read: u64,
-}
-
-impl View for QueryView {
-    fn text(&self, _: Paint) -> String {
-        match self.items.is_empty() {
-            true => "no items\n".to_owned(),
-            false => self.items.iter().map(|item| format!("{item}\n")).collect(),
-        }
-    }
+    read: u64,
 }
 
 /// How a query finds its items.
@@ -123,32 +112,28 @@ impl View for ExplainView {
 
 /// Runs `query`.
 pub(crate) async fn run(session: &Session, arguments: &QueryArguments, format: Format) -> Result<Answer, Failure> {
-    let (search, _) = search(session, arguments).await?;
-    let (by, index) = search.way();
-    let view = QueryView { items: search.items, more: search.more, by, index, read: search.read };
-    let answer = Answer::of(&view, format);
-    Ok(match (format.json, view.by, view.more) {
-        (true, ..) => answer,
-        (_, "scan", _) if arguments.condition.is_some() => {
-            answer.note(format!("{} items were read: `explain` says which index would help", view.read))
-        }
-        (_, _, true) => answer.note("there are more: --limit N shows them"),
-        _ => answer,
+    let (search, _) = search(session, arguments, Listing::new(session, arguments.limit, format)).await?;
+    let ((by, index), read) = (search.way(), search.read);
+    let answer = search.listing.finish(QueryDetails { by, index, read }, "no items");
+    Ok(match by == "scan" && arguments.condition.is_some() && !format.json {
+        true => answer.note(format!("{read} items were read: `explain` says which index would help")),
+        false => answer,
     })
 }
 
 /// Runs a query and shows its access path and statistics.
 pub(crate) async fn explain(session: &Session, arguments: &QueryArguments, format: Format) -> Result<Answer, Failure> {
     let began = Instant::now();
-    let (search, considered) = search(session, arguments).await?;
+    let sample = Listing::new(session, Some(arguments.limit.unwrap_or(SCREENFUL)), format);
+    let (search, considered) = search(session, arguments, sample).await?;
     let (by, index) = search.way();
     let view = ExplainView {
         by,
         index,
         considered: considered.into_iter().map(Into::into).collect(),
         read: search.read,
-        returned: search.items.len() as u64,
-        more: search.more,
+        returned: search.listing.items,
+        more: search.listing.more,
         took_ms: millis(began.elapsed()),
         first_page: first_page_cost(session, search.search, search.read).await?,
     };
@@ -163,7 +148,11 @@ async fn first_page_cost(session: &Session, mut search: Search, read: u64) -> Re
     Ok(session.link.ask(&QueryIndex { reports_cost: true, ..query }).await?.cost)
 }
 
-async fn search(session: &Session, arguments: &QueryArguments) -> Result<(Searched, Vec<Considered>), Failure> {
+async fn search(
+    session: &Session,
+    arguments: &QueryArguments,
+    listing: Listing,
+) -> Result<(Searched, Vec<Considered>), Failure> {
     let table = session.table(&arguments.table).await?;
     let planned = plan(&table, arguments);
     if let Err(Failure::NoSuchIndex { index, .. }) = &planned
@@ -173,7 +162,7 @@ async fn search(session: &Session, arguments: &QueryArguments) -> Result<(Search
         return Err(UsageError::Arguments { text }.into());
     }
     let (search, considered) = planned?;
-    let mut searched = Searched { search, items: Vec::new(), more: false, read: 0 };
+    let mut searched = Searched { search: search.bound_to(TableBinding::of(&table).to_string()), listing, read: 0 };
     searched.run(session, arguments).await?;
     Ok((searched, considered))
 }
@@ -181,7 +170,7 @@ async fn search(session: &Session, arguments: &QueryArguments) -> Result<(Search
 /// Chooses the access path, and also returns those that were considered.
 pub fn plan(table: &TableSchema, arguments: &QueryArguments) -> Result<(Search, Vec<Considered>), Failure> {
     let condition = match &arguments.condition {
-        Some(text) => Condition::from_plain_text(text).map_err(UsageError::from)?,
+        Some(text) => checked_condition(text)?,
         None => Condition::All(Vec::new()),
     };
     if let Some(index) = arguments.index.as_deref().filter(|index| table.settings.index(index).is_none()) {
@@ -223,8 +212,7 @@ pub async fn read_slice(
 /// A search with what it has found.
 struct Searched {
     search: Search,
-    items: Vec<Value>,
-    more: bool,
+    listing: Listing,
     read: u64,
 }
 
@@ -240,9 +228,9 @@ impl Searched {
     /// Collects items up to the limit.
     async fn run(&mut self, session: &Session, arguments: &QueryArguments) -> Result<(), Failure> {
         loop {
-            let found = read_slice(session, arguments, &mut self.search, SLICE, self.items.is_empty()).await?;
+            let found = read_slice(session, arguments, &mut self.search, SLICE, self.listing.items == 0).await?;
             self.read += found.items.len() as u64;
-            if self.take(session, found.items, arguments.limit as usize)? {
+            if self.take(session, found.items)? {
                 return Ok(());
             }
             match found.next {
@@ -252,21 +240,15 @@ impl Searched {
         }
     }
 
-    /// Adds the matching items. Returns whether there are more than `limit`.
-    fn take(
-        &mut self,
-        session: &Session,
-        found: Vec<(Option<EntryPlace>, Vec<Version>)>,
-        limit: usize,
-    ) -> Result<bool, Failure> {
+    /// Adds the matching items. Returns whether there are more than the limit.
+    fn take(&mut self, session: &Session, found: Vec<(Option<EntryPlace>, Vec<Version>)>) -> Result<bool, Failure> {
         for (place, versions) in found {
             for (version, item) in self.search.matches(place.as_ref(), versions)? {
-                if self.items.len() == limit {
-                    self.more = true;
+                self.listing.push(&item)?;
+                if self.listing.more {
                     return Ok(true);
                 }
                 session.item_room.take(version.value.as_deref().unwrap_or_default())?;
-                self.items.push(item_to_json(&item));
             }
         }
         Ok(false)

@@ -2,55 +2,37 @@
 
 use std::ops::Bound;
 
-use serde::Serialize;
-use serde_json::Value;
 use slipring_dynamo::key_range::KeyRange;
 use slipring_dynamo::versions::siblings::Version;
-use slipring_item::{Item, Key, KeyError, KeyValue, TableSchema, item_to_json};
+use slipring_item::{Item, Key, KeyError, KeyValue, TableBinding, TableSchema};
 use slipring_messages::client::{Query, Scan};
 
 use super::keys::bare_text;
-use crate::answer::{Answer, Format, Paint, View};
+use super::listing::Listing;
+use crate::answer::{Answer, Format};
 use crate::cli::command::ScanArguments;
 use crate::cli::usage::UsageError;
 use crate::connection::session::Session;
 use crate::failure::Failure;
 
-/// The first items of a table.
-#[derive(Clone, Debug, Default, PartialEq, Serialize)]
-pub struct ScanView {
-    /// The items in plain JSON. Each sibling is a separate entry.
-    pub items: Vec<Value>,
-    /// Whether there are more.
-    pub more: bool,
-}
-
-impl View for ScanView {
-    fn text(&self, _: Paint) -> String {
-        match self.items.is_empty() {
-            true => "no items\n".to_owned(),
-            false => self.items.iter().map(|item| format!("{item}\n")).collect(),
-        }
-    }
-}
+/// How many items one request asks for if the list has no limit.
+const SLICE_ITEMS: u32 = 1_000;
 
 /// Reads items up to the limit.
 pub(crate) async fn run(session: &Session, arguments: &ScanArguments, format: Format) -> Result<Answer, Failure> {
     let table = session.table(&arguments.table).await?;
-    let view = match &arguments.key {
-        None => first_of_table(session, arguments).await?,
+    let binding = TableBinding::of(&table).to_string();
+    let mut listing = Listing::new(session, arguments.limit, format);
+    match &arguments.key {
+        None => list_table(session, &binding, &mut listing).await?,
         Some(key) => {
             let text = bare_text(table.partition_key.kind, key);
             let partition = table.partition_key.value_from_text(&text).map_err(UsageError::from)?;
             let range = range(&table, &partition, arguments).map_err(UsageError::from)?;
-            first_of_partition(session, arguments, range).await?
+            list_range(session, &binding, range, &mut listing).await?;
         }
-    };
-    let answer = Answer::of(&view, format);
-    Ok(match view.more && !format.json {
-        true => answer.note("there are more: --limit N shows them, `export` writes all"),
-        false => answer,
-    })
+    }
+    Ok(listing.finish((), "no items"))
 }
 
 /// Returns the range of keys that `--from` and `--to` select within a partition key.
@@ -68,73 +50,52 @@ fn range(table: &TableSchema, partition: &KeyValue, arguments: &ScanArguments) -
     Ok(KeyRange { from: bound(&arguments.from)?, to: bound(&arguments.to)?, ..KeyRange::prefix(prefix) })
 }
 
-async fn first_of_table(session: &Session, arguments: &ScanArguments) -> Result<ScanView, Failure> {
-    let (mut view, mut cursor) = (ScanView::default(), None);
+async fn list_table(session: &Session, table: &str, listing: &mut Listing) -> Result<(), Failure> {
+    let mut cursor = None;
     loop {
         let message = Scan {
             trace: session.trace(),
-            table: arguments.table.clone(),
+            table: table.to_owned(),
             cursor,
             until: None,
-            limit: view.missing(arguments),
+            limit: listing.missing().unwrap_or(SLICE_ITEMS),
             r: None,
             timeout_ms: session.timeout_ms,
         };
         let reply = session.link.ask(&message).await?;
+        list(session, &reply.items, listing)?;
         cursor = reply.next;
-        if view.take(session, &reply.items, arguments, cursor.is_some())? {
-            return Ok(view);
+        if listing.more || cursor.is_none() {
+            return Ok(());
         }
     }
 }
 
-async fn first_of_partition(
-    session: &Session,
-    arguments: &ScanArguments,
-    mut range: KeyRange,
-) -> Result<ScanView, Failure> {
-    let mut view = ScanView::default();
+async fn list_range(session: &Session, table: &str, mut range: KeyRange, listing: &mut Listing) -> Result<(), Failure> {
     loop {
         let message = Query {
             trace: session.trace(),
-            table: arguments.table.clone(),
+            table: table.to_owned(),
             partition_key: range.prefix.clone(),
             range: range.clone(),
-            limit: view.missing(arguments),
+            limit: listing.missing().unwrap_or(SLICE_ITEMS),
             r: None,
             timeout_ms: session.timeout_ms,
         };
         let reply = session.link.ask(&message).await?;
-        if view.take(session, &reply.items, arguments, reply.next.is_some())? {
-            return Ok(view);
-        }
-        range = range.after(reply.next.unwrap_or_default());
+        list(session, &reply.items, listing)?;
+        let Some(next) = reply.next.filter(|_| !listing.more) else { return Ok(()) };
+        range = range.after(next);
     }
 }
 
-impl ScanView {
-    /// Returns how many items to request. One extra item reveals whether there are more.
-    fn missing(&self, arguments: &ScanArguments) -> u32 {
-        let missing = (arguments.limit as usize + 1).saturating_sub(self.items.len());
-        u32::try_from(missing).unwrap_or(u32::MAX)
-    }
-
-    /// Adds the found items. Returns whether the scan is done.
-    fn take(
-        &mut self,
-        session: &Session,
-        found: &[Vec<Version>],
-        arguments: &ScanArguments,
-        goes_on: bool,
-    ) -> Result<bool, Failure> {
-        for bytes in found.iter().flatten().filter_map(|version| version.value.as_ref()) {
-            if self.items.len() == arguments.limit as usize {
-                self.more = true;
-                break;
-            }
-            session.item_room.take(bytes)?;
-            self.items.push(item_to_json(&Item::from_bytes(bytes)?));
+fn list(session: &Session, found: &[Vec<Version>], listing: &mut Listing) -> Result<(), Failure> {
+    for bytes in found.iter().flatten().filter_map(|version| version.value.as_ref()) {
+        listing.push(&Item::from_bytes(bytes)?)?;
+        if listing.more {
+            break;
         }
-        Ok(self.more || !goes_on)
+        session.item_room.take(bytes)?;
     }
+    Ok(())
 }

@@ -23,13 +23,14 @@ pub(super) async fn run(session: &Session, arguments: &SlowArguments, format: Fo
     {
         return Err(UsageError::Arguments { text: format!("`{node}` is not a member: see `nodes`") }.into());
     }
-    let left_out = view.truncate(arguments.limit);
+    let left_out = session.audience.limit(arguments.limit).map_or(0, |limit| view.truncate(limit as usize));
     let mut answer = Answer::of(&view, format);
     if arguments.id.is_some() {
         answer = answer.note("only requests with that id are listed");
     }
     if left_out > 0 {
         answer = answer.note(format!("{left_out} earlier ones are left out: raise `--limit`"));
+        answer = answer.exit(session.audience.exit_at_limit(arguments.limit));
     }
     if !view.silent.is_empty() {
         answer = answer.note(format!("the requests through {} are unknown", view.silent.join(", ")));

@@ -1,38 +1,22 @@
 //! `sql`: has the node run a PartiQL statement, and collects the pages of a `SELECT`.
 
 use serde::Serialize;
-use serde_json::Value;
+use slipring_item::Item;
 use slipring_item::partiql::{Statement, Verb, split_key};
-use slipring_item::{Item, item_to_json};
 use slipring_messages::statement::RunStatement;
 
 use super::absence;
+use super::listing::Listing;
 use super::query::SLICE;
-use crate::answer::{Answer, Format, Paint, View};
+use crate::answer::{Answer, Format};
 use crate::cli::statement_text::{SqlArguments, StatementText};
 use crate::connection::session::Session;
 use crate::failure::Failure;
 
 #[derive(Serialize)]
-struct SqlView {
-    /// The items in plain JSON.
-    items: Vec<Value>,
-    /// Whether there are more.
-    more: bool,
+struct SqlDetails {
     /// How many items a `SELECT` has read.
     read: usize,
-    #[serde(skip)]
-    is_read: bool,
-}
-
-impl View for SqlView {
-    fn text(&self, _: Paint) -> String {
-        match (self.items.is_empty(), self.is_read) {
-            (true, true) => "no items\n".to_owned(),
-            (true, false) => "ok\n".to_owned(),
-            (false, _) => self.items.iter().map(|item| format!("{item}\n")).collect(),
-        }
-    }
 }
 
 /// What a statement has returned so far.
@@ -53,20 +37,26 @@ impl Rows {
         is_enough: impl Fn(&Self) -> bool,
     ) -> Result<Self, Failure> {
         session.served_table(&statement.parsed.table).await?;
-        let (mut rows, writes) = (Self { next_token, ..Self::default() }, !statement.parsed.is_read());
+        let mut rows = Self { next_token, ..Self::default() };
         loop {
-            let message = RunStatement { text: statement.text.clone(), limit: slice, next_token: rows.next_token };
-            let reply = session.link.client().await?.request(&message).await;
-            let page = reply.map_err(|error| Failure::Statement { error, writes })?;
-            for bytes in &page.items {
-                session.item_room.take(bytes)?;
-                rows.items.push(Item::from_bytes(bytes)?);
-            }
-            (rows.read, rows.next_token) = (rows.read + page.read as usize, page.next_token);
+            rows.read_page(session, statement, slice).await?;
             if rows.next_token.is_none() || is_enough(&rows) {
                 return Ok(rows);
             }
         }
+    }
+
+    async fn read_page(&mut self, session: &Session, statement: &StatementText, slice: u32) -> Result<(), Failure> {
+        let message = RunStatement { text: statement.text.clone(), limit: slice, next_token: self.next_token.take() };
+        let reply = session.link.client().await?.request(&message).await;
+        let page = reply.map_err(|error| Failure::Statement { error, writes: !statement.parsed.is_read() })?;
+        for bytes in &page.items {
+            session.item_room.take(bytes)?;
+            self.items.push(Item::from_bytes(bytes)?);
+        }
+        self.read += page.read as usize;
+        self.next_token = page.next_token;
+        Ok(())
     }
 }
 
@@ -81,21 +71,21 @@ async fn note_on_absence(session: &Session, statement: &Statement) -> Result<Opt
 }
 
 pub(super) async fn run(session: &Session, arguments: &SqlArguments, format: Format) -> Result<Answer, Failure> {
-    let (statement, limit) = (&arguments.statement, arguments.limit as usize);
-    // Without a condition, one more item shows whether there are more.
-    let slice = if statement.parsed.condition.is_some() { SLICE } else { arguments.limit + 1 };
+    let statement = &arguments.statement;
     let absence = note_on_absence(session, &statement.parsed).await?;
-    let rows = Rows::fetch(session, statement, (None, slice), |rows| rows.items.len() > limit).await?;
-    let view = SqlView {
-        items: rows.items.iter().take(limit).map(item_to_json).collect(),
-        more: rows.items.len() > limit,
-        read: rows.read,
-        is_read: statement.parsed.is_read(),
-    };
-    let mut answer = Answer::of(&view, format);
+    session.served_table(&statement.parsed.table).await?;
+    let (mut rows, mut listing) = (Rows::default(), Listing::new(session, arguments.limit, format));
+    loop {
+        // With a condition, the number of items to read is unknown.
+        let slice = listing.missing().filter(|_| statement.parsed.condition.is_none()).unwrap_or(SLICE);
+        rows.read_page(session, statement, slice).await?;
+        rows.items.drain(..).try_for_each(|item| listing.push(&item))?;
+        if listing.more || rows.next_token.is_none() {
+            break;
+        }
+    }
+    let if_empty = if statement.parsed.is_read() { "no items" } else { "ok" };
+    let mut answer = listing.finish(SqlDetails { read: rows.read }, if_empty);
     answer.notes.extend(absence);
-    Ok(match view.more && !format.json {
-        true => answer.note("there are more: `sql STATEMENT --limit N` shows them"),
-        false => answer,
-    })
+    Ok(answer)
 }

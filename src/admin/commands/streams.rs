@@ -13,6 +13,7 @@ use slipring_metadata::TableChange;
 
 use crate::answer::{Answer, Format, print};
 use crate::cli::stream_command::{StreamArguments, StreamFrom};
+use crate::connection::audience::SCREENFUL;
 use crate::connection::retry::{persist, send};
 use crate::connection::session::Session;
 use crate::exit::Exit;
@@ -64,15 +65,16 @@ pub(crate) async fn show(session: &Session, arguments: &StreamArguments, format:
     let table = session.table(&arguments.table).await?;
     let streams = of_table(session, &table).await?;
     let newest = streams.last().ok_or_else(|| no_stream(&table))?;
+    let last = session.audience.limit(arguments.last).or(arguments.follow.then_some(SCREENFUL));
     let place = match &arguments.from {
         Some(StreamFrom::Oldest) => StreamPlace::oldest(newest),
         Some(StreamFrom::Place(place)) if streams.iter().any(|stream| place.is_in(stream)) => place.clone(),
         Some(StreamFrom::Place(_)) => return Err(CallError::Refused(StreamError::NotFound).into()),
-        None => StreamPlace::before_last(newest, arguments.last.into()).map_err(unavailable)?,
+        None => StreamPlace::before_last(newest, last.map_or(u64::MAX, u64::from)).map_err(unavailable)?,
     };
     let mut reader = Reader { session, table: &table, place };
-    if arguments.from.is_none() {
-        let view = RecordsView(reader.last(arguments.last as usize).await?);
+    if let Some(last) = last.filter(|_| arguments.from.is_none()) {
+        let view = RecordsView(reader.last(last as usize).await?);
         if !arguments.follow {
             let lines = || view.0.iter().map(|record| record.line(true)).collect();
             let answer = Answer::of(&view, format);

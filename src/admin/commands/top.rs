@@ -10,11 +10,14 @@ use crate::connection::session::Session;
 use crate::failure::Failure;
 use crate::view::top::{TopKeysView, TopNodesView, TopPartitionsView};
 
+/// How many keys or partitions are ranked without `--limit`.
+const BUSIEST: u32 = 10;
+
 pub async fn run(session: &Session, arguments: &TopArguments, format: Format) -> Result<Answer, Failure> {
-    let limit = u32::from(arguments.limit);
+    let limit = arguments.limit.unwrap_or(BUSIEST);
     let load = async |keys, partitions| session.link.ask(&DescribeLoad { keys, partitions }).await;
     let (answer, silent) = match arguments.what {
-        TopSubject::AccessKeys => return access::top(session, arguments.limit.into(), format).await,
+        TopSubject::AccessKeys => return access::top(session, arguments.limit, format).await,
         TopSubject::Keys => {
             let view = TopKeysView::from(load(limit, 0).await?);
             (Answer::of(&view, format), view.silent)

@@ -1,5 +1,6 @@
 //! The connection to the cluster, with reconnects and retries.
 
+pub(crate) mod audience;
 pub mod item_room;
 pub mod link;
 pub mod report;

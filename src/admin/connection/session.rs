@@ -16,6 +16,7 @@ use slipring_wire::handshake::HandshakeError;
 use slipring_wire::operation::BridgeRequest;
 use slipring_wire::tls::TlsError;
 
+use super::audience::Audience;
 use super::item_room::ItemRoom;
 use super::link::Link;
 use super::report::Report;
@@ -35,6 +36,7 @@ pub struct Session {
     /// Whether a person types the commands. Ctrl-C then cancels one command and does not end the
     /// program.
     pub interactive: bool,
+    pub(crate) audience: Audience,
     /// Takes the progress and the remarks of a command, in place of standard error.
     pub report: Option<Report>,
     /// The session sees only the tables that these rights cover.
@@ -78,6 +80,7 @@ impl Session {
             timeout_ms,
             input_taken: false,
             interactive: false,
+            audience: Audience::Person,
             report: None,
             rights: Rights::default(),
             bound_to: None,

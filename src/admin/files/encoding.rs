@@ -17,6 +17,8 @@ use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE};
 use flate2::bufread::MultiGzDecoder;
 use thiserror::Error;
 
+use super::foreign_formats::{SIGNATURE_BYTES, by_signature, not_importable};
+
 /// Marks input that is invalid in the file's encoding. This byte never occurs in UTF-8.
 const INVALID: u8 = 0xFF;
 
@@ -44,7 +46,8 @@ pub struct Text {
 
 /// Detects a file's encoding, and decompresses and decodes the file while it is read.
 ///
-/// Fails with [`io::ErrorKind::Unsupported`] for UTF-32 and for any compression other than gzip.
+/// Fails with [`io::ErrorKind::Unsupported`] for UTF-32, for any compression other than gzip, and
+/// for a format such as Parquet.
 pub fn open(mut input: Box<dyn BufRead + Send>, declared: Option<&'static Encoding>) -> io::Result<Text> {
     let (mut first, mut layers) = (first_bytes(&mut input)?, 0);
     while first.starts_with(&[0x1F, 0x8B]) {
@@ -57,12 +60,15 @@ pub fn open(mut input: Box<dyn BufRead + Send>, declared: Option<&'static Encodi
         first = first_bytes(&mut input)?;
     }
     let is_unpacked = layers > 0;
+    if let Some(format) = by_signature(&first) {
+        return Err(not_importable(format));
+    }
     if let Some((packed, unpack)) = packed(&first) {
         let reason = format!("it is packed with {packed}: `{unpack} FILE | slipring-admin import TABLE -` imports it");
         return Err(io::Error::new(io::ErrorKind::Unsupported, reason));
     }
     let (encoding, mark_bytes) = match first.as_slice() {
-        [0xFF, 0xFE, 0, 0] | [0, 0, 0xFE, 0xFF] | [0, 0, 0, _] | [_, 0, 0, 0] => {
+        [0xFF, 0xFE, 0, 0, ..] | [0, 0, 0xFE, 0xFF, ..] | [0, 0, 0, _, ..] | [_, 0, 0, 0, ..] => {
             let reason = "it is in UTF-32: `iconv -f UTF-32 -t UTF-8 FILE` makes a file that can be imported";
             return Err(io::Error::new(io::ErrorKind::Unsupported, reason));
         }
@@ -85,17 +91,18 @@ pub fn open(mut input: Box<dyn BufRead + Send>, declared: Option<&'static Encodi
 
 fn first_bytes(input: &mut impl Read) -> io::Result<Vec<u8>> {
     let mut first = Vec::new();
-    input.take(4).read_to_end(&mut first).map(|_| first)
+    input.take(SIGNATURE_BYTES).read_to_end(&mut first).map(|_| first)
 }
 
 /// Recognizes an unsupported compression by its magic bytes. Returns its name and the command that
 /// decompresses it.
 fn packed(first: &[u8]) -> Option<(&'static str, &'static str)> {
     match first {
-        [0x28, 0xB5, 0x2F, 0xFD] => Some(("zstd", "zstd -dc")),
-        [0xFD, b'7', b'z', b'X'] => Some(("xz", "xz -dc")),
-        [b'B', b'Z', b'h', _] => Some(("bzip2", "bzip2 -dc")),
-        [b'P', b'K', 3, 4] => Some(("zip", "unzip -p")),
+        [0x28, 0xB5, 0x2F, 0xFD, ..] => Some(("zstd", "zstd -dc")),
+        [0xFD, b'7', b'z', b'X', ..] => Some(("xz", "xz -dc")),
+        [b'B', b'Z', b'h', _, ..] => Some(("bzip2", "bzip2 -dc")),
+        [b'P', b'K', 3, 4, ..] => Some(("zip", "unzip -p")),
+        [0x04, 0x22, 0x4D, 0x18, ..] => Some(("lz4", "lz4 -dc")),
         _ => None,
     }
 }

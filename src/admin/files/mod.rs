@@ -3,6 +3,7 @@
 pub mod column_type;
 pub mod encoding;
 pub(super) mod export_form;
+pub(super) mod foreign_formats;
 pub(super) mod formulas;
 pub(super) mod output_file;
 pub(super) mod part_files;

@@ -15,6 +15,7 @@ use slipring_item::{Item, Key, TableId, TableSchema};
 use slipring_messages::admin::DescribeRing;
 use slipring_messages::search::{Search, SearchPlace};
 
+use super::query::PAGE_SIZE;
 use super::stored::tag_of;
 use crate::console::visit::Problem;
 
@@ -64,8 +65,9 @@ pub(crate) async fn browse(
         resume(&mut search, table, partitions, cursor).ok_or_else(|| Problem::Refused(outdated.to_owned()))?;
     }
     let partition_of = |key: &Key| PartitionId::of_key(&key.partition_bytes(), partitions);
+    let limit = arguments.limit.unwrap_or(PAGE_SIZE);
     // Without a condition, one more item shows whether there is another page.
-    let slice = if arguments.condition.is_some() { SLICE } else { arguments.limit + 1 };
+    let slice = if arguments.condition.is_some() { SLICE } else { limit + 1 };
     let (mut items, mut read) = (Vec::new(), 0);
     let next = 'page: loop {
         let found = read_slice(session, arguments, &mut search, slice, cursor.is_none() && read == 0).await?;
@@ -76,7 +78,7 @@ pub(crate) async fn browse(
             let matches = search.matches(place.as_ref(), versions).map_err(Failure::from)?;
             let Some((version, item)) = matches.into_iter().next() else { continue };
             session.item_room.take(version.value.as_deref().unwrap_or_default())?;
-            let is_last = items.len() + 1 == arguments.limit as usize || session.item_room.is_full();
+            let is_last = items.len() + 1 == limit as usize || session.item_room.is_full();
             let is_full = is_last && (left > 0 || found.next.is_some());
             let after = is_full.then(|| search.place_after(table, partition_of, place.as_ref(), &item));
             let decoded = siblings.iter().filter_map(|value| Item::from_bytes(value).ok());

@@ -19,7 +19,7 @@ use crate::console::fields::{Fields, address};
 
 pub(crate) const PAGE_SIZES: [&str; 4] = ["10", "25", "50", "100"];
 
-const PAGE_SIZE: u32 = 25;
+pub(super) const PAGE_SIZE: u32 = 25;
 
 pub(crate) const SORT_OPERATORS: [&str; 7] = ["=", "<", "<=", ">", ">=", "between", "begins with"];
 
@@ -83,7 +83,7 @@ impl ItemQuery<'_> {
             condition: (!terms.is_empty()).then(|| terms.join(" and ")),
             index: self.fields.get("index").map(str::to_owned),
             descending: self.fields.get("descending").is_some(),
-            limit: self.limit(),
+            limit: Some(self.limit()),
         })
     }
 

@@ -216,10 +216,10 @@ fn without_a_node_or_its_secret_there_is_no_connection() {
 }
 
 #[test]
-fn a_script_runs_to_its_end_and_exits_with_its_last_failure() {
+fn a_script_that_expects_failures_runs_to_its_end_and_exits_with_its_last_failure() {
     let cluster = Cluster::start(1);
     let node = &cluster.nodes[0];
-    let script = "\u{feff}put kv a {\"n\": 1}\n\n# a comment\nget kv nothing\nput kv a {\"n\" 2}\n\\json on\nget kv a\nexit\nstatus\n";
+    let script = "\u{feff}put kv a {\"n\": 1}\n\\set ON_ERROR_STOP off\n# a comment\nget kv nothing\nput kv a {\"n\" 2}\n\\json on\nget kv a\nexit\nstatus\n";
     let said = admin_reading(node, &[], script);
     assert_eq!(said.exit, 2, "{}", said.err);
     let last = said.out.lines().last().unwrap();
@@ -265,12 +265,12 @@ fn what_is_imported_is_exported_again_item_for_item() {
     let records = records(300);
     std::fs::write(path("in.json"), json!({"639-3": records}).to_string()).unwrap();
     let import = |file: &str| ask(node, &["import", "kv", file, "--key", "id"]);
-    let summary = |written, unchanged| json!({"written": written, "unchanged": unchanged, "failed": 0, "stopped": false, "failures": []});
+    let summary = |written, unchanged| json!({"written": written, "unchanged": unchanged, "differing": 0, "failed": 0, "stopped": false, "failures": []});
     assert_eq!(import(&path("in.json")), summary(300, 0));
     assert_eq!(import(&path("in.json")), summary(0, 300));
 
     let exported = ask(node, &["export", "kv", &path("out.jsonl"), "--key", "id"]);
-    assert_eq!(exported, json!({"items": 300, "keys_with_siblings": 0, "failed": 0}));
+    assert_eq!(exported, json!({"items": 300, "keys_with_siblings": 0, "failed": 0, "without_ttl": 0}));
     assert_eq!(read_lines(&folder.path().join("out.jsonl")), records);
     assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 2, "no temporary file is left");
     let printed = admin(node, &["export", "kv", "--key", "id"]);
@@ -311,7 +311,7 @@ fn an_import_survives_a_node_that_is_killed_and_comes_back() {
     assert_eq!(summary["written"].as_u64().unwrap() + summary["unchanged"].as_u64().unwrap(), 4000);
     let out = folder.path().join("out.jsonl");
     let exported = ask(&cluster.nodes[0], &["export", "kv", &out.display().to_string(), "--key", "id"]);
-    assert_eq!(exported, json!({"items": 4000, "keys_with_siblings": 0, "failed": 0}));
+    assert_eq!(exported, json!({"items": 4000, "keys_with_siblings": 0, "failed": 0, "without_ttl": 0}));
     assert_eq!(read_lines(&out), records);
 }
 

@@ -29,7 +29,7 @@ fn an_export_has_no_formulas_and_names_the_types_that_bring_it_back() {
     assert!(said.contains(types), "{said}");
     let typed: Vec<&str> = ["import", "stock", &file].into_iter().chain(types.split(' ')).collect();
     assert_eq!(ask(node, &typed)["unchanged"], 2);
-    assert!(notes(node, &["import", "stock", &file]).contains(types));
+    assert!(notes(node, &["import", "stock", &file, "--replace"]).contains(types));
     assert_eq!(refusal(node, &["import", "stock", &file, "--type", "prize:N"]).0, 2);
 
     ask(node, &["export", "stock", &file, "--bare-cells"]);

@@ -25,6 +25,11 @@ pub(super) fn script(node: &Node, lines: &str) -> (String, String, Option<i32>) 
     (text(output.stdout), text(output.stderr), output.status.code())
 }
 
+/// Runs a script that expects failures.
+fn lenient_script(node: &Node, lines: &str) -> (String, String, Option<i32>) {
+    script(node, &format!("\\set ON_ERROR_STOP off\n{lines}"))
+}
+
 #[test]
 fn a_script_mixes_commands_with_statements_of_several_lines() {
     let cluster = started(1);
@@ -37,27 +42,27 @@ Update orders SET n = 1 WHERE id = 'a' RETURNING MODIFIED NEW *;
 scan orders
 \json on
 SELECT n FROM orders"#;
-    let (out, err, exit) = script(&cluster.nodes[0], lines);
+    let (out, err, exit) = lenient_script(&cluster.nodes[0], lines);
     let expected = r#"ok
 {"n":1}
 {"id":"a","n":1,"note":"it's;\n\"here\""}
 {"items":[{"n":1}],"more":false,"read":1}
 "#;
     assert_eq!((out.as_str(), exit), (expected, Some(4)), "{err}");
-    assert!(err.contains("conditional request failed") && err.contains("(line 3 of the script"), "{err}");
+    assert!(err.contains("conditional request failed") && err.contains("(line 4 of the script"), "{err}");
 
     let comments = "/*\ndelete orders a\n*/\ncount orders\nSELECT n FROM orders; /* not today:\nDELETE FROM orders WHERE id = 'a';\n*/";
     let (out, err, exit) = script(&cluster.nodes[0], comments);
     assert!(out.starts_with("1 item") && out.ends_with("\n{\"n\":1}\n") && exit == Some(0), "{out}{err}");
 
     let broken = "count orders /* not today:\ndelete orders a\n*/\nDELETE\nFROM orders WHERE id = 'none';\nSELECT n FROM orders;";
-    let (out, err, exit) = script(&cluster.nodes[0], broken);
+    let (out, err, exit) = lenient_script(&cluster.nodes[0], broken);
     assert!(out.ends_with("{\"n\":1}\n") && exit == Some(2), "{out}{err}");
     assert_eq!(err.matches("of the script").count(), 1, "{err}");
 
     let filler = "a line of text\n".repeat(3_000);
     let long = format!("UPDATE orders SET note = '{filler}delete orders a\n' WHERE id = 'a';\nSELECT n FROM orders;");
-    let (out, err, exit) = script(&cluster.nodes[0], &long);
+    let (out, err, exit) = lenient_script(&cluster.nodes[0], &long);
     assert_eq!((out.as_str(), exit), ("{\"n\":1}\n", Some(2)), "{err}");
     assert!(err.contains("exceeds 8192 characters at line 545"), "{err}");
 }
@@ -75,7 +80,7 @@ fn a_select_follows_its_pages_up_to_the_limit() {
     let all = json!({"items": vec![json!({"n": 7}); 7], "more": false, "read": 700});
     assert_eq!(ask(node, &["sql", sevens, "--limit", "7"]), all);
     assert_eq!(ask(node, &["sql", sevens, "--limit", "6"])["more"], true);
-    let first = ask(node, &["sql", "SELECT * FROM orders"]);
+    let first = ask(node, &["sql", "SELECT * FROM orders", "--limit", "20"]);
     assert_eq!(
         (first["items"].as_array().map(Vec::len), &first["more"], &first["read"]),
         (Some(20), &json!(true), &json!(21))

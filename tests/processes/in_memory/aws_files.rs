@@ -123,7 +123,7 @@ fn the_advised_type_reads_the_csv_of_the_aws_console() {
 
     let untyped = node.admin(&["import", "notes", &path]);
     assert!(String::from_utf8_lossy(&untyped.stderr).contains("`--type value:DYNAMODB`"), "{untyped:?}");
-    assert!(node.admin(&["import", "notes", &path, "--type", "value:DYNAMODB"]).status.success());
+    assert!(node.admin(&["import", "notes", &path, "--type", "value:DYNAMODB", "--replace"]).status.success());
     for (id, (_, expected)) in cells.iter().enumerate() {
         assert_eq!(&dynamodb::item(&node.http, "notes", &id.to_string())["value"], expected);
     }

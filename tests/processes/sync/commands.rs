@@ -59,7 +59,7 @@ fn verify_finds_each_kind_of_difference_and_a_repair_mends_it() {
 
     let saved = job.folder.path().join(job.table()["saved_to"].as_str().expect("a file"));
     assert_eq!(std::fs::metadata(&saved).expect("the file").permissions().mode() & 0o777, 0o600);
-    ask(node, &["import", "copy", saved.to_str().expect("a path")]);
+    ask(node, &["import", "copy", saved.to_str().expect("a path"), "--replace"]);
     job.expect(&["verify"], 9, "1 changed, 0 missing, 1 surplus");
 }
 

@@ -87,7 +87,9 @@ impl ColumnTypes {
     /// Names the columns that were imported as texts although none of their cells looks like one.
     pub(super) fn note(&self) -> Option<String> {
         let options = TypedColumn::options(self.apparent.iter().map(|(name, kind)| (name.as_str(), *kind)))?;
-        Some(format!("some columns are imported as texts and look like other types: `{options}` converts them"))
+        Some(format!(
+            "some columns are imported as texts and look like other types: `{options}` converts them, in an import that replaces the items"
+        ))
     }
 }
 

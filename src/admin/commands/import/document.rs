@@ -8,9 +8,11 @@
 //! ```
 //!
 //! Only one record is in memory at a time. Malformed JSON ends the file, because nothing marks the
-//! beginning of the next record.
+//! beginning of the next record. It is also an error if the last value is a page of DynamoDB's
+//! reply that announces another one.
 
 use std::io::BufRead;
+use std::iter;
 
 use serde::de::IgnoredAny;
 use serde_json::Value;
@@ -20,6 +22,9 @@ use super::record::{FileError, RecordError};
 use crate::cli::json_text::{self, JsonTextError};
 use crate::files::encoding::{Checked, NotText};
 
+/// The members with which a reply of DynamoDB says that it is incomplete.
+const CONTINUATIONS: [&str; 3] = ["LastEvaluatedKey", "NextToken", "UnprocessedKeys"];
+
 pub(super) struct Document<R> {
     scanner: JsonScanner<R>,
     checked: Checked,
@@ -27,6 +32,8 @@ pub(super) struct Document<R> {
     state: State,
     /// The object around the array that is being read.
     wrapper: Option<Wrapper>,
+    /// The member with which the latest page has announced another one.
+    continuation: Option<&'static str>,
 }
 
 #[derive(Clone, Copy)]
@@ -48,11 +55,13 @@ pub(super) struct Wrapper {
     is_batch: bool,
     /// Whether the array has a name that a known tool gives it.
     pub(super) is_of_a_tool: bool,
+    /// The member that announces another page, if it stands within the text that was examined.
+    continuation: Option<&'static str>,
 }
 
 impl<R: BufRead> Document<R> {
     pub(super) fn new(scanner: JsonScanner<R>, checked: Checked, key: &str) -> Self {
-        Self { scanner, checked, key: key.to_owned(), state: State::TopLevel, wrapper: None }
+        Self { scanner, checked, key: key.to_owned(), state: State::TopLevel, wrapper: None, continuation: None }
     }
 
     pub(super) fn read_bytes(&self) -> u64 {
@@ -62,7 +71,9 @@ impl<R: BufRead> Document<R> {
     pub(super) fn next_value(&mut self) -> Result<Option<Result<Value, RecordError>>, FileError> {
         loop {
             self.state = match (self.state, self.scanner.peek()?) {
-                (State::TopLevel, None) => return Ok(None),
+                (State::TopLevel, None) => {
+                    return self.continuation.map_or(Ok(None), |member| Err(FileError::MorePages { member }));
+                }
                 (State::TopLevel, Some(b'[')) => self.scanner.skip(1).map(|()| State::ArrayStart)?,
                 (State::TopLevel, Some(_)) => {
                     let text = self.scanner.value()?;
@@ -94,6 +105,10 @@ impl<R: BufRead> Document<R> {
         }
         self.scanner.peek()?;
         let tail = self.scanner.rest_of_object()?;
+        let mut members = JsonScanner::new(Vec::new(), tail.bytes.as_slice());
+        let in_tail =
+            iter::from_fn(|| next_member(&mut members, b',')).find_map(|(name, value)| continuation(&name, &value));
+        self.continuation = wrapper.continuation.or(in_tail);
         let is_valid = match wrapper.is_sole_member {
             true => tail.bytes == b"}",
             false => is_json(&[br#"{"array": []"#, tail.bytes.as_slice()].concat()),
@@ -144,15 +159,16 @@ impl Wrapper {
     pub(super) fn find(text: &[u8], end: End, key: &str) -> Option<Self> {
         let mut scanner = JsonScanner::new(Vec::new(), text);
         let (mut members, mut last_array, mut known_array, mut is_known) = (0, None, None, end != End::Complete);
-        let mut batch = None;
+        let (mut batch, mut announced) = (None, None);
         while let Some((name, value)) = next_member(&mut scanner, if members == 0 { b'{' } else { b',' }) {
             members += 1;
             last_array = usize::try_from(value.start.offset + 1).ok().filter(|_| value.bytes.starts_with(b"["));
+            announced = announced.or(continuation(&name, &value));
             match name.as_str() {
                 _ if name == key => return None,
                 "Items" | "features" => known_array = known_array.or(last_array),
                 "RequestItems" | "Responses" => batch = Self::of_batch(&value),
-                "ScannedCount" | "NextToken" | "ConsumedCapacity" => is_known = true,
+                "ScannedCount" | "LastEvaluatedKey" | "NextToken" | "ConsumedCapacity" => is_known = true,
                 "type" => is_known |= value.bytes == br#""FeatureCollection""#,
                 _ => {}
             }
@@ -162,12 +178,15 @@ impl Wrapper {
             is_sole_member: false,
             is_batch: false,
             is_of_a_tool: true,
+            continuation: None,
         });
-        known.or(batch).or(last_array.filter(|_| members == 1).map(|head_bytes| Self {
+        let page = known.or(batch).map(|page| Self { continuation: announced, ..page });
+        page.or(last_array.filter(|_| members == 1).map(|head_bytes| Self {
             head_bytes,
             is_sole_member: true,
             is_batch: false,
             is_of_a_tool: known_array.is_some(),
+            continuation: None,
         }))
     }
 
@@ -179,8 +198,15 @@ impl Wrapper {
             return None;
         }
         let head_bytes = usize::try_from(tables.start.offset + array.start.offset + 1).ok()?;
-        Some(Self { head_bytes, is_sole_member: false, is_batch: true, is_of_a_tool: true })
+        Some(Self { head_bytes, is_sole_member: false, is_batch: true, is_of_a_tool: true, continuation: None })
     }
+}
+
+/// Returns the name of a member that announces another page. The last page may have it empty.
+fn continuation(name: &str, value: &JsonText) -> Option<&'static str> {
+    let member = CONTINUATIONS.into_iter().find(|member| *member == name)?;
+    let is_empty = value.bytes == b"null" || value.bytes.iter().all(|byte| b"{}\" \t\r\n".contains(byte));
+    (!is_empty).then_some(member)
 }
 
 /// The name and the value of the member that follows the byte `before`.

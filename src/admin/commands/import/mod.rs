@@ -1,10 +1,10 @@
-//! `import`: loads the records of a file into a table. Repeating an import changes nothing.
+//! `import`: loads the records of a file into a table. Only `--replace` overwrites an item.
 //!
 //! ```text
 //!   source     unpack, decode, and split into records      ┐ on a thread of its own,
 //!   prepare    rename, convert, check, each key once       ┘ one record at a time
-//!   store      concurrently, with retries while nodes are down:
-//!              get, and unless it is equal, put with the context of the get
+//!   store      concurrently, with retries while nodes are down
+//!   writer     one attempt, in the way that the table's mode allows
 //! ```
 
 mod advice;
@@ -13,6 +13,7 @@ mod columns;
 mod decimal_mark;
 mod document;
 pub(super) mod dynamodb_json;
+mod expiry_time;
 mod prefix;
 pub mod progress;
 mod record;
@@ -20,6 +21,7 @@ pub mod records;
 mod source;
 mod store;
 mod summary;
+mod writer;
 
 use std::fs::File;
 use std::io;
@@ -33,23 +35,27 @@ use tokio::sync::{mpsc, oneshot};
 
 pub use self::column_types::CellError;
 use self::decimal_mark::DecimalMark;
+pub use self::expiry_time::NoExpiryTime;
 use self::progress::Progress;
 use self::record::FileError;
 pub use self::source::Contents;
 use self::source::{Input, Kind, Options, Source};
 use self::store::{Candidate, Store};
 pub use self::summary::{FailureRow, ImportView, Prepared, Preparer, Refused};
+use self::writer::Writer;
 use crate::answer::{Answer, Format};
 use crate::cli::command::ImportArguments;
 use crate::cli::usage::UsageError;
 use crate::connection::session::Session;
-use crate::exit::Exit;
 use crate::failure::Failure;
 #[doc(hidden)]
 pub use crate::files::encoding;
+use crate::files::foreign_formats;
 use crate::files::formulas::Formulas;
 
-pub const RUN_AGAIN: &str = "run the import again once the cause is gone: what is written already is left alone";
+pub const RUN_AGAIN: &str = "once the cause is gone, another import of the file adds the items that the table lacks";
+
+const KEPT: &str = "the stored items that differ may be newer than the file; `--replace` overwrites them";
 
 /// How many items are prepared ahead. Each has at most 400 KB.
 const READ_AHEAD: usize = 256;
@@ -85,7 +91,8 @@ pub async fn load(
     let attribute = arguments.key.clone().unwrap_or_else(|| table.partition_key.name.clone());
     let source = open(session, arguments, upload, attribute.clone()).await?;
     let progress = Progress::reporting_to(session.report.clone(), "done", source.total_bytes);
-    let store = Store::new(session, &table.name, Duration::from_secs(arguments.retry_for), progress).bound_to(binding);
+    let writer = Writer::new(session, &table, binding, arguments.replace);
+    let store = Store::new(session, writer, Duration::from_secs(arguments.retry_for), progress);
     let preparer = Preparer::new(table, attribute).with_types(&arguments.types, decimal_mark(arguments, &source));
     let (mut candidates, mut preparer) = read_ahead(source.contents, preparer);
     {
@@ -99,10 +106,13 @@ pub async fn load(
     let (view, exit) = store.finish();
     // Do not wait for the thread, because after a stop it may still be blocked on its input.
     let preparer = preparer.try_recv().ok();
-    let answer = Answer::of(&view, format).exit(exit);
-    let answer = preparer.iter().filter_map(Preparer::note_on_types).fold(answer, Answer::note);
-    Ok(match (exit, preparer.as_ref().and_then(Preparer::advice)) {
-        (Exit::Ok, _) => answer,
+    let mut answer = Answer::of(&view, format).exit(exit);
+    answer.notes.extend(preparer.as_ref().and_then(Preparer::note_on_types));
+    if view.differing > 0 {
+        answer = answer.note(KEPT);
+    }
+    Ok(match (view.failed, preparer.as_ref().and_then(Preparer::advice)) {
+        (0, _) => answer,
         (_, Some(advice)) if view.succeeded() == 0 => answer.note(advice),
         _ => answer.note(RUN_AGAIN),
     })
@@ -125,7 +135,7 @@ async fn open(
     })
     .await;
     let opened = opened.unwrap_or_else(|error| Err(FileError::Io(error.into())));
-    let source = opened.map_err(|error| file_failure(path.clone(), error))?;
+    let source = opened.map_err(|error| file_failure(&arguments.file, error))?;
     let names = match &source.kind {
         Kind::Csv { names, layout, .. } => {
             if layout.title_rows > 0 {
@@ -166,11 +176,20 @@ fn decimal_mark(arguments: &ImportArguments, source: &Source) -> DecimalMark {
     DecimalMark::of(arguments.decimal_mark.as_ref().and_then(|mark| mark.chars().next()), separator)
 }
 
-fn file_failure(path: String, error: FileError) -> Failure {
+fn file_failure(file: &Path, error: FileError) -> Failure {
+    let path = file.display().to_string();
+    let is_about_contents = match &error {
+        FileError::Io(error) => error.kind() == io::ErrorKind::Unsupported,
+        _ => true,
+    };
+    if let Some(format) = foreign_formats::by_name(file).filter(|_| is_about_contents) {
+        return Failure::File { path, source: foreign_formats::not_importable(format) };
+    }
     match error {
         FileError::Io(error) if error.kind() == io::ErrorKind::InvalidData => {
             UsageError::Malformed { path, reason: error.to_string() }.into()
         }
+        FileError::MorePages { .. } => UsageError::Malformed { path, reason: error.to_string() }.into(),
         FileError::Io(source) => Failure::File { path, source },
         FileError::NotRecords(reason) => UsageError::NotRecords { path, reason }.into(),
         FileError::NotText { line, reason } => UsageError::NotText { path, line, reason }.into(),

@@ -99,6 +99,12 @@ pub enum FileError {
     /// A CSV file has two columns with the same name.
     #[error("two columns are called {name:?}")]
     ColumnTwice { name: String },
+    /// The file ends with a page of a reply that says that further pages follow.
+    #[error(
+        "its last page has `{member}`, so further items are missing: append the other pages, or remove that member to \
+         take only these items"
+    )]
+    MorePages { member: &'static str },
     /// A JSON document or a CSV header is not valid in the file's encoding.
     #[error("line {line} {reason}")]
     NotText {

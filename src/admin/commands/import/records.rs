@@ -123,7 +123,7 @@ fn has_damaged_first_line<R: BufRead>(
     let is_object = |line: &[u8]| line.trim_ascii_start().starts_with(b"{") && is_json(line);
     let has_objects = || text.trim_ascii_start().split(|byte| *byte == b'\n').skip(1).any(is_object);
     match std::iter::from_fn(|| trial.next_value().transpose()).find_map(Result::err) {
-        None => Ok(false),
+        None | Some(FileError::MorePages { .. }) => Ok(false),
         Some(FileError::NotRecords(error)) if error.is_incomplete() && !is_whole_file => Ok(false),
         Some(_) if prefix.first_line() != b"[" && has_objects() => Ok(true),
         Some(error) => Err(error),

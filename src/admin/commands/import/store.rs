@@ -1,36 +1,30 @@
 //! Stores records, retrying through broken connections and node restarts.
 //!
-//! A write with an unknown outcome is retried with the context of a fresh read, so that it
-//! supersedes the first attempt if that has arrived. An attempt that arrives even later would
-//! become a sibling. So such records are checked again at the end.
+//! A write with an unknown outcome is retried. In a `siblings` table, an attempt that arrives after
+//! its retry would become a sibling. So such records are checked again at the end.
 
 use std::cell::{Cell, RefCell};
 use std::io;
 use std::time::{Duration, Instant};
 
-use slipring_dynamo::versions::siblings::Version;
-use slipring_item::TableName;
 use slipring_messages::admin::DescribeStatus;
-use slipring_messages::client::{Get, GetReply, Put, PutReply};
 
 use super::progress::Progress;
 use super::record::Record;
 use super::summary::{FailureRow, ImportView, Prepared, Preparer};
+use super::writer::{Outcome, Writer};
 use crate::connection::retry::{RetryTimer, send};
 use crate::connection::session::Session;
 use crate::exit::Exit;
 use crate::failure::Failure;
 
-/// How many failures are reported individually on standard error.
+/// How many failures, and how many differing records, are reported individually.
 const REPORTED_MAX: u64 = 20;
-
-/// How often a record is written again because a concurrent write left a sibling.
-const MERGES_MAX: usize = 4;
 
 /// An import under way.
 pub(super) struct Store<'a> {
     session: &'a Session,
-    table: String,
+    writer: Writer<'a>,
     retry_for: Duration,
     progress: Progress,
     summary: RefCell<ImportView>,
@@ -65,19 +59,11 @@ impl Candidate {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Outcome {
-    Written,
-    /// Written after an attempt whose outcome is unknown.
-    WrittenAgain,
-    Unchanged,
-}
-
 impl<'a> Store<'a> {
-    pub fn new(session: &'a Session, table: &TableName, retry_for: Duration, progress: Progress) -> Self {
+    pub fn new(session: &'a Session, writer: Writer<'a>, retry_for: Duration, progress: Progress) -> Self {
         Self {
             session,
-            table: table.as_str().to_owned(),
+            writer,
             retry_for,
             progress,
             summary: RefCell::default(),
@@ -87,11 +73,6 @@ impl<'a> Store<'a> {
             is_unreadable: Cell::new(false),
             read_bytes: Cell::new(0),
         }
-    }
-
-    /// Names the table by this binding in all requests.
-    pub(super) fn bound_to(self, table: String) -> Self {
-        Self { table, ..self }
     }
 
     /// Whether the import has given up.
@@ -123,13 +104,10 @@ impl<'a> Store<'a> {
 
     async fn store(&self, record: Prepared) {
         match self.persist(&record).await {
-            Ok(outcome) => {
+            Ok((outcome, was_in_doubt)) => {
                 self.last_success.set(Instant::now());
-                match outcome {
-                    Outcome::Unchanged => self.summary.borrow_mut().unchanged += 1,
-                    Outcome::Written | Outcome::WrittenAgain => self.summary.borrow_mut().written += 1,
-                }
-                if outcome == Outcome::WrittenAgain {
+                self.count(&record, outcome);
+                if was_in_doubt && outcome == Outcome::Written && self.writer.keeps_siblings {
                     self.uncertain.borrow_mut().push(record);
                 }
             }
@@ -144,62 +122,35 @@ impl<'a> Store<'a> {
         }
     }
 
-    async fn persist(&self, record: &Prepared) -> Result<Outcome, Failure> {
+    /// Also returns whether an earlier attempt has an unknown outcome.
+    async fn persist(&self, record: &Prepared) -> Result<(Outcome, bool), Failure> {
         let mut retries = RetryTimer::lasting(self.retry_for);
         let mut may_be_applied = false;
         loop {
-            match self.attempt(record, may_be_applied, None).await {
-                Ok(_) if may_be_applied => return Ok(Outcome::WrittenAgain),
+            match self.writer.attempt(record, may_be_applied).await {
                 Err(failure) if failure.is_transient() => {
                     may_be_applied |= failure.may_be_applied();
                     if !retries.wait().await {
                         return Err(failure);
                     }
                 }
-                settled => return settled,
+                settled => return Ok((settled?, may_be_applied)),
             }
         }
     }
 
-    /// Writes the record unless the stored item is equal. With `may_be_own` it writes anyway,
-    /// because that item may be an earlier attempt that too few replicas hold. `r` overrides the
-    /// table's read quorum.
-    async fn attempt(&self, record: &Prepared, may_be_own: bool, r: Option<u8>) -> Result<Outcome, Failure> {
-        let mut found = self.get(record, r).await?;
-        if holds_exactly(&found.versions, record) && !may_be_own {
-            return Ok(Outcome::Unchanged);
-        }
-        for _ in 0..MERGES_MAX {
-            if self.put(record, found).await?.siblings <= 1 {
-                break;
+    fn count(&self, record: &Prepared, outcome: Outcome) {
+        let mut summary = self.summary.borrow_mut();
+        match outcome {
+            Outcome::Written => summary.written += 1,
+            Outcome::Unchanged => summary.unchanged += 1,
+            Outcome::Differing => {
+                summary.differing += 1;
+                if summary.differing <= REPORTED_MAX {
+                    self.progress.say(&format!("{}: differs from the stored item, which is kept", record.place));
+                }
             }
-            found = self.get(record, r).await?;
         }
-        Ok(Outcome::Written)
-    }
-
-    async fn get(&self, record: &Prepared, r: Option<u8>) -> Result<GetReply, Failure> {
-        let message = Get {
-            trace: self.session.trace(),
-            table: self.table.clone(),
-            key: record.key.clone(),
-            r,
-            timeout_ms: self.session.timeout_ms,
-        };
-        send(&self.session.link, &message).await
-    }
-
-    async fn put(&self, record: &Prepared, found: GetReply) -> Result<PutReply, Failure> {
-        let message = Put {
-            trace: self.session.trace(),
-            table: self.table.clone(),
-            item: record.item.clone(),
-            context: Some(found.context),
-            ttl_ms: None,
-            w: None,
-            timeout_ms: self.session.timeout_ms,
-        };
-        send(&self.session.link, &message).await
     }
 
     fn fail(&self, place: String, reason: String) {
@@ -224,7 +175,7 @@ impl<'a> Store<'a> {
         let status = send(&self.session.link, &DescribeStatus).await;
         let all = status.ok().map(|status| status.effective_quorum[0]);
         for record in uncertain {
-            if all.is_some() && self.attempt(&record, false, all).await.is_ok() {
+            if all.is_some() && self.writer.put_with_context(&record, false, all).await.is_ok() {
                 continue;
             }
             if let Err(failure) = self.persist(&record).await {
@@ -245,13 +196,5 @@ impl<'a> Store<'a> {
         let exit = view.exit();
         view.stopped |= self.is_unreadable.get();
         (view, exit)
-    }
-}
-
-/// Whether the record's item is the only version and does not expire.
-fn holds_exactly(versions: &[Version], record: &Prepared) -> bool {
-    match versions {
-        [version] => version.value.as_ref() == Some(&record.item) && version.expires_at_ms.is_none(),
-        _ => false,
     }
 }

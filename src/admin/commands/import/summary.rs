@@ -13,6 +13,7 @@ use super::advice;
 use super::column_types::{CellError, ColumnTypes};
 use super::decimal_mark::DecimalMark;
 use super::dynamodb_json::{attributes, typed};
+use super::expiry_time::{self, NoExpiryTime};
 use super::record::{Place, Record, RecordError};
 use crate::answer::{Paint, View};
 use crate::blocks::Block;
@@ -52,6 +53,9 @@ pub enum Refused {
     /// Its key does not fit the table.
     #[error("{0}")]
     Key(#[from] KeyError),
+    /// The item would never expire.
+    #[error(transparent)]
+    Expiry(#[from] NoExpiryTime),
     /// An earlier record of the file has the same key and different contents.
     #[error("has the same key as {first} but different content")]
     Repeated {
@@ -102,6 +106,7 @@ impl Preparer {
             item = self.types.convert(item)?;
         }
         item.validate()?;
+        expiry_time::check(&item, &self.table.settings)?;
         let key = self.table.key_of(&item).inspect_err(|_| {
             let advice = self.advice.take();
             self.advice = advice.or_else(|| advice::for_type(&item, &self.table.partition_key, &self.attribute));
@@ -131,6 +136,8 @@ pub struct ImportView {
     pub written: u64,
     /// Records that were there already.
     pub unchanged: u64,
+    /// Records that were not written, because the table has another item with their key.
+    pub differing: u64,
     /// Records that were not written, or whose outcome is unknown.
     pub failed: u64,
     /// Whether it stopped before the end of the file, because nothing succeeded any more or the
@@ -160,14 +167,14 @@ impl ImportView {
         }
     }
 
-    /// Records that are in the table now.
+    /// Records whose key has an item now.
     pub fn succeeded(&self) -> u64 {
-        self.written + self.unchanged
+        self.written + self.unchanged + self.differing
     }
 
     pub fn exit(&self) -> Exit {
         match self.failed {
-            0 => Exit::Ok,
+            0 if self.differing == 0 => Exit::Ok,
             _ if self.stopped && self.succeeded() == 0 => Exit::Unavailable,
             _ => Exit::Partial,
         }
@@ -185,6 +192,10 @@ impl View for ImportView {
         let failed = if self.failed > 0 { paint.red(&failed) } else { failed };
         let stopped = if self.stopped { "; stopped before the end of the file" } else { "" };
         let (written, unchanged) = (grouped(self.written), grouped(self.unchanged));
-        format!("{total}: {written} written, {unchanged} unchanged, {failed}{stopped}\n")
+        let differing = match self.differing {
+            0 => String::new(),
+            records => paint.red(&format!("{} differing", grouped(records))) + ", ",
+        };
+        format!("{total}: {written} written, {unchanged} unchanged, {differing}{failed}{stopped}\n")
     }
 }

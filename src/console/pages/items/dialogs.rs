@@ -7,7 +7,7 @@ use slipring_item::TableSchema;
 
 use crate::console::command_line::CommandLine;
 use crate::console::fields::address;
-use crate::console::html::forms::{Dialog, field, hidden, select, subject};
+use crate::console::html::forms::{Dialog, field, flag, hidden, select, subject};
 use crate::console::items::stored::bound;
 use crate::console::transfers::UPLOAD_BYTES_MAX;
 use crate::console::visit::Visit;
@@ -64,11 +64,12 @@ fn import(table: &TableSchema) -> Markup {
             small { "JSON Lines, a JSON array, DynamoDB JSON or CSV, also with gzip." }
         }
         p {
-            "Items with the same keys are replaced, and lose their time to live. "
+            "The import adds the items that the table lacks. "
             strong { "Every cell of a CSV file becomes a string" }
             ", unless it is a key or you give its column a type below."
         }
         (field("Attribute that becomes the partition key", "--key").placeholder(&table.partition_key.name))
+        (flag("Replace the stored items that differ from the file", "--replace"))
         details {
             summary { "Encoding and CSV" }
             (field("Encoding", "--encoding").placeholder("UTF-8").hint("For example `windows-1252`."))

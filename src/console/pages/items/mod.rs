@@ -43,7 +43,7 @@ impl Shown {
         let command = match self {
             Self::Matches(_, arguments) => Command::Query(arguments.clone()),
             Self::Selected(_, statement) | Self::Write(statement) => {
-                Command::Sql(SqlArguments { statement: statement.clone(), limit: 1 })
+                Command::Sql(SqlArguments { statement: statement.clone(), limit: None })
             }
         };
         doubts::about_command(&command)
@@ -138,7 +138,7 @@ fn matches(
     let positional: Vec<&str> = [arguments.table.as_str()].into_iter().chain(arguments.condition.as_deref()).collect();
     let index = ("--index", arguments.index.as_deref().unwrap_or_default());
     let verb = if arguments.descending { "query --descending" } else { "query" };
-    let line = CommandLine::new(verb, &positional, &[index, ("--limit", &arguments.limit.to_string())]);
+    let line = CommandLine::new(verb, &positional, &[index, ("--limit", &query.limit().to_string())]);
     let is_narrowed = arguments.condition.is_some() || arguments.index.is_some();
     let tools = html! {
         @if may_write {

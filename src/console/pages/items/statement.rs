@@ -23,7 +23,7 @@ pub(super) fn allowed_statement(
 ) -> Result<Result<StatementText, MalformedStatement>, Problem> {
     let parsed = text.parse::<StatementText>();
     if let Ok(statement) = &parsed {
-        let command = Command::Sql(SqlArguments { statement: statement.clone(), limit: 1 });
+        let command = Command::Sql(SqlArguments { statement: statement.clone(), limit: None });
         // The text is left out of a record, because it has the values of items.
         let _ = visit.authorize(&"sql", &needs(&command)?)?;
     }
