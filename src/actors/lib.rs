@@ -30,6 +30,7 @@ pub mod metadata_log;
 pub mod node;
 mod progress;
 pub mod recovery;
+mod retention_declarer;
 pub mod sequencer;
 mod settings_keeper;
 pub(crate) mod shared_progress;

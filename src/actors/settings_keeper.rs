@@ -33,7 +33,7 @@ pub(crate) struct SettingsKeeper {
 impl SettingsKeeper {
     fn measure(&self) {
         for setting in Setting::ALL {
-            let value = self.view.settings.get_or(setting, default_of(setting, &self.config));
+            let value = self.view.settings.get_or(setting, unless_set(setting, &self.config, &self.view));
             self.metrics.settings.show(setting.name, value);
         }
     }
@@ -54,12 +54,18 @@ impl SettingsKeeper {
 }
 
 /// A setting that overrides a key of the configuration defaults to this node's value of it.
-fn default_of(setting: &Setting, config: &Config) -> u64 {
+pub(crate) fn default_of(setting: &Setting, config: &Config) -> u64 {
     match keys().find(|key| key.path == setting.name).map(|key| key.read(config)) {
         Some(slipring_config::Setting::Integer(number)) => number.unsigned_abs(),
         Some(slipring_config::Setting::Switch(is_on)) => is_on.into(),
         _ => setting.default,
     }
+}
+
+/// Returns the value that holds while no operator has set one.
+fn unless_set(setting: &Setting, config: &Config, view: &View) -> u64 {
+    let own = default_of(setting, config);
+    if Setting::RETENTIONS.contains(setting) { view.longest(setting, own) } else { own }
 }
 
 /// Returns what the other members need to know of a configuration.
@@ -91,7 +97,7 @@ impl Handler<ViewChanged> for SettingsKeeper {
 
     fn handle(&mut self, ViewChanged(view): ViewChanged, _: &mut Self::Context) {
         let before = std::mem::replace(&mut self.view, view);
-        if before.settings != self.view.settings {
+        if before.settings != self.view.settings || before.members != self.view.members {
             self.measure();
         }
     }
@@ -105,7 +111,7 @@ impl Handler<DescribeSettings> for SettingsKeeper {
         let (view, config) = (self.ring.send(ReadView), Arc::clone(&self.config));
         Box::pin(async move {
             let view = view.await.map_err(|_| AdminError::Stopping)?;
-            Ok(SettingRow::all(&view.settings, |setting| default_of(setting, &config)))
+            Ok(SettingRow::all(&view.settings, |setting| unless_set(setting, &config, &view)))
         })
     }
 }
@@ -135,7 +141,7 @@ mod tests {
 
     #[test]
     fn a_setting_that_overrides_a_key_has_its_default_and_its_scope() {
-        for setting in Setting::ALL {
+        for setting in Setting::ALL.iter().chain(Setting::RETENTIONS) {
             assert_eq!(default_of(setting, &Config::default()), setting.default, "{}", setting.name);
             assert!(keys().all(|key| key.path != setting.name || Scope::of(key) == Scope::Cluster));
         }

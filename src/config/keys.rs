@@ -477,13 +477,14 @@ declare_config! {
             unit "s", within Rule::Integer { min: 1, max: 7 * 86_400 },
             choose "It determines how soon items with a TTL attribute are deleted and disk space is reclaimed. \
                 Values with `ttl_ms` are hidden on time regardless.";
-        /// How long an expired value stays on disk. Reads hide it at once.
+        /// How long an expired value stays on disk. Reads hide it at once. The longest value of any
+        /// member holds.
         expired_min_age_s: u64 = 3_600,
             unit "s", within Rule::Integer { min: 0, max: 365 * 86_400 },
             choose "If all clocks jump ahead, values that expired wrongly come back once the clocks are corrected, \
                 provided that they are still on disk. Shorten it if expired values use much disk space.";
         /// The minimum age at which a tombstone is removed, once no node has the versions that it
-        /// deleted.
+        /// deleted. The longest value of any member holds.
         tombstones_min_age_s: u64 = 86_400,
             unit "s", within Rule::Integer { min: 1, max: 10 * 365 * 86_400 },
             choose "Make it longer than the age of any data directory copy that you might start a node from, because \
@@ -492,12 +493,14 @@ declare_config! {
 
     /// The streams of tables.
     [streams] StreamsSection {
-        /// How long a stream keeps its records. `settings set` overrides it on all members.
+        /// How long a stream keeps its records. The longest value of any member holds, unless
+        /// `settings set` overrides it.
         retention_s: u64 = 86_400,
             unit "s", within Rule::Integer { min: 1, max: 365 * 86_400 },
             choose "Make it longer than any outage of a consumer. DynamoDB keeps records for 24 hours.";
         /// The most bytes that one stream keeps, divided evenly among its shards. Beyond that, its
-        /// oldest records are removed early. `settings set` overrides it on all members.
+        /// oldest records are removed early. The greatest value of any member holds, unless
+        /// `settings set` overrides it.
         max_bytes: u64 = 10 << 30,
             unit "bytes", within Rule::Integer { min: MIB, max: 10_000 * GIB },
             choose "Allow for all changes within `streams.retention_s`. Each replica of a shard needs this space.";

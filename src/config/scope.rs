@@ -8,13 +8,14 @@ use super::Key;
 const FIXED: [&str; 6] = ["node.name", "node.zone", "node.weight", "cluster.name", "ring.partitions", "replication.n"];
 
 /// A name without a dot stands for all other keys of its section.
-const CLUSTER_WIDE: [&str; 12] = [
+const CLUSTER_WIDE: [&str; 13] = [
     "bridge.frame_max_bytes",
     "http.like_dynamodb_local",
     "replication",
     "limits.siblings_max",
     "limits.max_clock_skew_ms",
     "failure_detection",
+    "garbage.expired_min_age_s",
     "garbage.tombstones_min_age_s",
     "streams.retention_s",
     "streams.max_bytes",

@@ -17,7 +17,7 @@ use slipring_item::{
     IndexId, IndexKeyRules, Stream, TableBinding, TableDefinition, TableId, TableName, TableSchema, TransactionTables,
     VectorIndexes,
 };
-use slipring_metadata::{ClusterSettings, DroppedTables, Enrolled, Metadata};
+use slipring_metadata::{ClusterSettings, DroppedTables, Enrolled, Metadata, Setting};
 use thiserror::Error;
 use uuid::Uuid;
 
@@ -145,6 +145,20 @@ impl View {
     /// Returns the partition that stores a shard of a stream.
     pub fn partition_of_shard(&self, stream: TableId, shard: u16) -> PartitionId {
         self.shard_places.of(stream, shard).partition(self.ring())
+    }
+
+    /// Returns what holds for one of [`Setting::RETENTIONS`]: the value that an operator has set, or
+    /// else the greatest of all members. `own` is that of this node's configuration.
+    pub fn retention(&self, setting: &Setting, own: u64) -> u64 {
+        self.settings.get_or(setting, self.longest(setting, own))
+    }
+
+    /// Like [`retention`](Self::retention), without what an operator has set.
+    pub fn longest(&self, setting: &Setting, own: u64) -> u64 {
+        // Earlier versions declare nothing, whatever their values are.
+        let peers = if self.feature_level >= FeatureLevel::SAFE_DEFAULTS { &self.members[..] } else { &[] };
+        let peers = peers.iter().map(|known| &known.member.id).filter(|node| **node != self.local);
+        self.settings.longest(setting, own, peers)
     }
 
     /// Returns whether `node` belongs to the cluster.

@@ -137,3 +137,13 @@ impl SettingRow {
         Self { name: name.to_owned(), value, is_set: true, definition: None }
     }
 }
+
+/// Records this node's value of a retention in the cluster's settings. It stays within a process.
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "Result<u64, ChangeError>")]
+pub struct DeclareRetention {
+    /// The result of [`Setting::name_for`].
+    pub name: String,
+    /// `None` stands for the default.
+    pub value: Option<u64>,
+}

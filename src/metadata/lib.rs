@@ -17,6 +17,7 @@ mod forks;
 mod former_members;
 mod log_ids;
 mod membership;
+mod retention;
 mod settings;
 mod snapshot;
 mod state;

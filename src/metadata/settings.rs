@@ -18,6 +18,9 @@ use serde::{Deserialize, Serialize};
 
 const MIB: u64 = 1 << 20;
 
+/// Separates a key from the member that has declared its value. No setting's name contains it.
+pub(super) const MEMBER_MARK: char = '@';
+
 /// The suffixes of sizes, the largest first.
 const SIZE_SUFFIXES: [(&str, u64); 4] = [("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", MIB), ("KiB", 1 << 10)];
 
@@ -81,6 +84,24 @@ impl Setting {
         meaning: "How long a stream keeps its records",
         default: 86_400,
         range: 1..=365 * 86_400,
+        notation: Notation::Number,
+    };
+
+    /// Only the members' configurations set it.
+    pub const EXPIRED_MIN_AGE_S: Self = Self {
+        name: "garbage.expired_min_age_s",
+        meaning: "How long an expired value stays on disk",
+        default: 3_600,
+        range: 0..=365 * 86_400,
+        notation: Notation::Number,
+    };
+
+    /// Only the members' configurations set it.
+    pub const TOMBSTONES_MIN_AGE_S: Self = Self {
+        name: "garbage.tombstones_min_age_s",
+        meaning: "The minimum age at which a tombstone is removed",
+        default: 86_400,
+        range: 1..=10 * 365 * 86_400,
         notation: Notation::Number,
     };
 
@@ -152,7 +173,7 @@ impl Notation {
     }
 }
 
-/// The values that operators have set, by name.
+/// The values that operators have set and that members have declared, by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct ClusterSettings(BTreeMap<String, u64>);
@@ -176,7 +197,11 @@ impl ClusterSettings {
     /// Returns the values whose names only another version knows. They have no effect here.
     pub fn unknown(&self) -> impl Iterator<Item = (&str, u64)> {
         let all = self.0.iter().map(|(name, value)| (name.as_str(), *value));
-        all.filter(|(name, _)| Setting::named(name).is_none())
+        all.filter(|(name, _)| Setting::named(name).is_none() && !name.contains(MEMBER_MARK))
+    }
+
+    pub(super) fn stored(&self, name: &str) -> Option<u64> {
+        self.0.get(name).copied()
     }
 
     pub(super) fn is_empty(&self) -> bool {

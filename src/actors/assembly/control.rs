@@ -68,6 +68,7 @@ use crate::metadata_log::log_recipients::LogRecipients;
 use crate::metadata_log::roll_call::RollCall;
 use crate::metadata_log::{MetadataLog, MetadataLogParts};
 use crate::progress::progress_meter::{MeterParts, MeterPeer, ProgressMeter};
+use crate::retention_declarer::RetentionDeclarer;
 use crate::sequencer::sideliner::Sideliner;
 use crate::settings_keeper::SettingsKeeper;
 use crate::shared_progress::SharedProgress;
@@ -292,6 +293,8 @@ fn start_settings_keeper(
         log: log.clone().recipient(),
         metrics: blueprint.metrics.clone(),
     };
+    let declarer = RetentionDeclarer::new(Arc::clone(&blueprint.config), Arc::clone(view), log.clone().recipient());
+    ring.do_send(Subscribe(declarer.start().recipient()));
     let keeper = keeper.start();
     ring.do_send(Subscribe(keeper.clone().recipient()));
     keeper

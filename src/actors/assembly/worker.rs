@@ -237,14 +237,16 @@ fn start_stream_writer(
     coordinator: &Addr<ReplicationCoordinator>,
 ) -> Addr<StreamWriter> {
     let settings = &blueprint.config.streams;
+    let configured =
+        Retention { max_age_ms: settings.retention_s.saturating_mul(1_000), max_bytes: settings.max_bytes };
     let cx = ShardContext {
         logs,
         query: coordinator.clone().recipient(),
         change_tables: control.log.clone().recipient(),
         announce: control.board.clone().recipient(),
-        retention: Retention { max_age_ms: settings.retention_s.saturating_mul(1_000), max_bytes: settings.max_bytes },
+        configured,
         lifetime_ms: (settings.shard_lifetime_s > 0).then(|| settings.shard_lifetime_s.saturating_mul(1_000)),
-        settings: Arc::clone(&view.settings).into(),
+        in_force: configured.into(),
         request_timeout: blueprint.request_timeout(),
         wall: Arc::clone(&blueprint.wall),
         metrics: blueprint.metrics.clone(),

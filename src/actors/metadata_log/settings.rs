@@ -7,7 +7,7 @@ use rand::RngExt as _;
 use slipring_config::nearest;
 use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_messages::metadata::ChangeError;
-use slipring_messages::settings::{ChangeSetting, ChangeSettingError};
+use slipring_messages::settings::{ChangeSetting, ChangeSettingError, DeclareRetention};
 use slipring_metadata::{ClusterSettings, Command, Setting};
 
 use super::MetadataLog;
@@ -35,6 +35,14 @@ impl Handler<ChangeSetting> for MetadataLog {
             change_metadata(proposer, change_number, command).await?;
             Ok(())
         })
+    }
+}
+
+impl Handler<DeclareRetention> for MetadataLog {
+    type Result = ResponseFuture<Result<u64, ChangeError>>;
+
+    fn handle(&mut self, DeclareRetention { name, value }: DeclareRetention, ctx: &mut Self::Context) -> Self::Result {
+        Box::pin(change_metadata(self.proposer(ctx), self.rng.random(), Command::ChangeSetting { name, value }))
     }
 }
 

@@ -16,6 +16,7 @@ use slipring_messages::garbage::{
 };
 use slipring_messages::replica::{ReadReplicaError, Slot, StoredRecord};
 use slipring_messages::together::Together;
+use slipring_metadata::Setting;
 use slipring_storage::{ScanPage, ScanRange, Space, Storage};
 use slipring_wire::budget::PageBudget;
 
@@ -119,8 +120,10 @@ impl Node {
             (self.records.now_ms(), reap.tombstones_min_age, &*reap.view);
         // A clock that is ahead makes a value look expired too early. So an expired value is only
         // hidden at first, and its payload stays for a minimum age.
-        let old_enough_ms = now_ms.saturating_sub(self.limits.expired_min_age_ms);
-        let expired_by_ms = old_enough_ms.min(reap.confirmed_ms.saturating_sub(self.limits.expired_min_age_ms));
+        let own_s = self.limits.expired_min_age_ms / 1_000;
+        let expired_min_age_ms = reap.view.retention(&Setting::EXPIRED_MIN_AGE_S, own_s) * 1_000;
+        let old_enough_ms = now_ms.saturating_sub(expired_min_age_ms);
+        let expired_by_ms = old_enough_ms.min(reap.confirmed_ms.saturating_sub(expired_min_age_ms));
         for (listed, _) in page.entries {
             let Some(entry) = GarbageEntry::from_key(&listed) else { continue };
             if entry.fate == Fate::Expires && entry.at_ms > expired_by_ms {

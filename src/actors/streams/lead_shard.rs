@@ -4,9 +4,8 @@
 //! It makes one write at a time, under the ballot with which it loaded the shard. After any
 //! failure it loads the shard again.
 
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 
 use actix::Recipient;
@@ -20,12 +19,12 @@ use slipring_dynamo::versions::siblings::Change;
 use slipring_dynamo::versions::version::VersionVector;
 use slipring_messages::bulletins::Announce;
 use slipring_messages::client::Query;
-use slipring_messages::cluster::WallClock;
+use slipring_messages::cluster::{View, WallClock};
 use slipring_messages::leaders::{LeadError, LeaderRead, ProposeWrite, ReadAsLeader};
 use slipring_messages::metadata::ChangeTables;
 use slipring_messages::streams::{FeedError, FeedShard};
 use slipring_messages::together::Answers;
-use slipring_metadata::{ClusterSettings, Setting, TableChange};
+use slipring_metadata::{Setting, TableChange};
 use slipring_metrics::Metrics;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::sync::oneshot;
@@ -49,11 +48,11 @@ pub(crate) struct ShardContext {
     pub(crate) change_tables: Recipient<ChangeTables>,
     pub(crate) announce: Recipient<Announce>,
     /// How much a whole stream keeps by this node's configuration.
-    pub(crate) retention: Retention,
+    pub(crate) configured: Retention,
     /// How long a period stays open by that configuration, if periods close.
     pub(crate) lifetime_ms: Option<u64>,
-    /// The cluster's settings, which override it.
-    pub(crate) settings: RefCell<Arc<ClusterSettings>>,
+    /// How much a whole stream keeps in this cluster.
+    pub(crate) in_force: Cell<Retention>,
     pub(crate) request_timeout: Duration,
     pub(crate) wall: WallClock,
     pub(crate) metrics: Metrics,
@@ -63,19 +62,21 @@ pub(crate) struct ShardContext {
 const PERIODS_MAX: u64 = 1_000;
 
 impl ShardContext {
-    fn retention_of_shard(&self, shards: u16) -> Retention {
-        let max_bytes = self.settings.borrow().get_or(&Setting::STREAM_MAX_BYTES, self.retention.max_bytes);
-        Retention { max_age_ms: self.max_age_ms(), max_bytes: max_bytes / u64::from(shards) }
+    pub(super) fn follow_view(&self, view: &View) {
+        let Retention { max_age_ms, max_bytes } = self.configured;
+        let max_age_s = view.retention(&Setting::STREAM_RETENTION_S, max_age_ms / 1_000);
+        let max_bytes = view.retention(&Setting::STREAM_MAX_BYTES, max_bytes);
+        self.in_force.set(Retention { max_age_ms: max_age_s * 1_000, max_bytes });
     }
 
-    fn max_age_ms(&self) -> u64 {
-        let configured_s = self.retention.max_age_ms / 1_000;
-        self.settings.borrow().get_or(&Setting::STREAM_RETENTION_S, configured_s) * 1_000
+    fn retention_of_shard(&self, shards: u16) -> Retention {
+        let whole = self.in_force.get();
+        Retention { max_bytes: whole.max_bytes / u64::from(shards), ..whole }
     }
 
     pub(super) fn lifetime_of_period_ms(&self) -> Option<u64> {
-        let is_overridden = self.settings.borrow().is_set(Setting::STREAM_RETENTION_S.name);
-        let least_ms = if is_overridden { self.max_age_ms() / PERIODS_MAX } else { 0 };
+        let max_age_ms = self.in_force.get().max_age_ms;
+        let least_ms = if max_age_ms > self.configured.max_age_ms { max_age_ms / PERIODS_MAX } else { 0 };
         self.lifetime_ms.map(|lifetime_ms| lifetime_ms.max(least_ms))
     }
 }

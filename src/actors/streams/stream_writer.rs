@@ -83,6 +83,7 @@ impl StreamWriter {
 
     /// Starts the shards that the view gives to this worker, and stops the others.
     fn follow_view(&mut self) {
+        self.cx.follow_view(&self.view);
         let (mut before, view) = (std::mem::take(&mut self.led), Arc::clone(&self.view));
         for (table, stream) in TableSchema::streams_among(&view.tables) {
             for stored in (0..stream.settings.shards).map(|number| StoredShard::of(&view, table, number)) {
@@ -220,7 +221,6 @@ impl Handler<ViewChanged> for StreamWriter {
     type Result = ();
 
     fn handle(&mut self, ViewChanged(view): ViewChanged, _: &mut Self::Context) {
-        self.cx.settings.replace(Arc::clone(&view.settings));
         let before = std::mem::replace(&mut self.view, view);
         self.follow_view();
         if before.dropped_tables != self.view.dropped_tables {
@@ -284,14 +284,15 @@ mod tests {
     fn writer(log: SlowLog, view: &View) -> StreamWriter {
         let other = Mocker::<()>::mock(Box::new(|_, _| panic!("nothing is written without a ballot"))).start();
         let (propose, count) = (other.clone().recipient(), other.clone().recipient());
+        let retention = Retention { max_age_ms: u64::MAX, max_bytes: u64::MAX };
         let cx = ShardContext {
             logs: AttachLeader { read: log.start().recipient(), propose, count, turns: other.clone().recipient() },
             query: other.clone().recipient(),
             change_tables: other.clone().recipient(),
             announce: other.clone().recipient(),
-            retention: Retention { max_age_ms: u64::MAX, max_bytes: u64::MAX },
+            configured: retention,
             lifetime_ms: None,
-            settings: Default::default(),
+            in_force: retention.into(),
             request_timeout: Duration::from_secs(5),
             wall: Arc::new(|| 0),
             metrics: Metrics::new(),

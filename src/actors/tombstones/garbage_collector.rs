@@ -23,6 +23,7 @@ use slipring_messages::admin::AdminError;
 use slipring_messages::cluster::{LinksChanged, View, ViewChanged, WallClock};
 use slipring_messages::garbage::{DeadRecord, DescribeTombstones, KeptRow, ReapExpired, SweepRecords, TombstoneReport};
 use slipring_messages::metadata::ConfirmMetadata;
+use slipring_metadata::Setting;
 use slipring_metrics::Metrics;
 use slipring_storage::Storage;
 use slipring_system::boxed_task::spawn_boxed;
@@ -98,7 +99,7 @@ struct CollectorState {
     walkers: Vec<Recipient<ReapExpired>>,
     walk_interval: Duration,
     sweeper: Rc<Sweeper>,
-    min_age: Duration,
+    configured_min_age: Duration,
     wall: WallClock,
     client_load: ClientLoad,
     collected: Cell<u64>,
@@ -145,7 +146,7 @@ impl GarbageCollector {
             walkers: parts.walkers,
             sweeper: Rc::new(sweeper),
             walk_interval: parts.walk_interval,
-            min_age: parts.tombstones_min_age,
+            configured_min_age: parts.tombstones_min_age,
             wall: parts.wall,
             client_load: parts.client_load,
             collected: Cell::new(0),
@@ -203,6 +204,11 @@ impl CollectorState {
         }
     }
 
+    fn min_age(&self) -> Duration {
+        let own_s = self.configured_min_age.as_secs();
+        Duration::from_secs(self.members.view.borrow().retention(&Setting::TOMBSTONES_MIN_AGE_S, own_s))
+    }
+
     async fn walk(self: &Rc<Self>, shard: usize, walk: &mut Walk) -> Result<(), actix::MailboxError> {
         let mut after = None;
         let mut confirmed_ms = None;
@@ -212,7 +218,7 @@ impl CollectorState {
             let reap = ReapExpired {
                 after: after.clone(),
                 limit: SLICE,
-                tombstones_min_age: self.min_age,
+                tombstones_min_age: self.min_age(),
                 view,
                 confirmed_ms: confirmed_ms.unwrap_or(0),
             };
@@ -238,7 +244,7 @@ impl CollectorState {
             after = slice.resume_after;
             if !walk.counts_young
                 && let Some(last) = after.as_ref().and_then(GarbageEntry::from_key)
-                && last.is_young((self.wall)(), self.min_age)
+                && last.is_young((self.wall)(), self.min_age())
             {
                 after = Some(last.fate.end());
                 walk.has_leapt = true;
@@ -271,7 +277,7 @@ impl CollectorState {
         TombstoneReport {
             // `None` sorts first, so the result is `None` until every shard has been walked.
             walked_s_ago: ends.into_iter().next().flatten().map(|ended| ended.elapsed().as_secs()),
-            min_age_s: self.min_age.as_secs(),
+            min_age_s: self.min_age().as_secs(),
             kept: self.kept().iter().map(row).collect(),
             collected: self.collected.get(),
         }
