@@ -83,7 +83,10 @@ pub struct Trigger {
     /// A record passes if there are none, or if one matches.
     pub filters: Vec<Filter>,
     pub policy: Policy,
+    /// Whether every reply must report on the failures of its batch.
     pub has_partial_failures: bool,
+    /// Whether the failures that a reply lists count as delivered, as they do in Lambda.
+    pub ignores_listed_failures: bool,
     pub failure_url: Option<Url>,
     pub timeout: Duration,
     pub bearer_token: Option<String>,
@@ -111,6 +114,7 @@ impl Trigger {
             filters: Vec::new(),
             policy: Policy::default(),
             has_partial_failures: false,
+            ignores_listed_failures: false,
             failure_url: None,
             timeout: Duration::from_secs(30),
             bearer_token: None,
@@ -202,7 +206,9 @@ impl Section<'_> {
         trigger.start = self.get("start", start)?.ok_or_else(|| missing("start, which is \"oldest\" or a time"))?;
         trigger.is_enabled = self.get("enabled", switch)?.unwrap_or(trigger.is_enabled);
         trigger.filters = self.filters()?;
-        trigger.has_partial_failures = self.get("partial_failures", switch)?.unwrap_or_default();
+        let partial_failures = self.get("partial_failures", switch)?;
+        trigger.has_partial_failures = partial_failures == Some(true);
+        trigger.ignores_listed_failures = partial_failures == Some(false);
         trigger.failure_url = self.get("failure_url", url)?;
         trigger.bearer_token = self.get("bearer_token", token)?;
         if let Some(seconds) = self.number("timeout_s", 1..=900)? {

@@ -14,8 +14,7 @@ use crate::dynamodb::LambdaRecord;
 pub(super) const REPLY_BYTES: usize = 16 << 10;
 pub(super) const REPLY_BYTES_PER_RECORD: usize = 128;
 
-const UNHEEDED_FAILURES: &str =
-    "the handler's batchItemFailures count as delivered, as in Lambda, because partial_failures is not set";
+const UNHEEDED_FAILURES: &str = "the handler's batchItemFailures count as delivered, as in Lambda, because the trigger has partial failures turned off";
 
 /// The records of a page that have passed the filters, by their numbers.
 pub(super) type Events = BTreeMap<u64, LambdaRecord>;
@@ -55,7 +54,7 @@ impl Job {
             Verdict::Failed { accepted, .. } => self.progress.delivered(accepted),
             _ => {}
         }
-        if !self.trigger.has_partial_failures && reply.is_some_and(|reply| reply.lists_failures()) {
+        if self.trigger.ignores_listed_failures && reply.is_some_and(|reply| reply.lists_failures()) {
             self.progress.remark(UNHEEDED_FAILURES);
         }
         if lane.settle(&verdict) { Ok(()) } else { Err(Halt::Refused(self.explain(&verdict))) }
@@ -96,9 +95,11 @@ impl Job {
         let url = failure.and(trigger.failure_url.as_ref()).unwrap_or(&trigger.url);
         let kept_bytes = REPLY_BYTES + REPLY_BYTES_PER_RECORD * batch.len();
         let numbers: Vec<&str> = batch.iter().map(|record| record.sequence_number.as_str()).collect();
-        let reports_failures = trigger.has_partial_failures && failure.is_none();
         let ended = match self.cx.courier.post(Post { trigger, url, failure, body: body(batch), kept_bytes }).await {
             Ok(reply) => {
+                let is_report =
+                    trigger.has_partial_failures || !trigger.ignores_listed_failures && reply.lists_failures();
+                let reports_failures = is_report && failure.is_none();
                 Ended { verdict: Verdict::of(&reply, reports_failures.then_some(&numbers)), reply: Some(reply) }
             }
             Err(verdict) => Ended { verdict, reply: None },

@@ -144,6 +144,8 @@ impl Handler {
         trigger.is_enabled = self.settings.is_enabled;
         trigger.policy = self.settings.policy;
         trigger.has_partial_failures = self.settings.has_partial_failures;
+        // A test should find out what the template would lose in Lambda.
+        trigger.ignores_listed_failures = !self.settings.has_partial_failures;
         trigger.timeout = self.settings.timeout;
         if endpoint.is_one_function() {
             // Concurrent calls crash the runtime emulator.
