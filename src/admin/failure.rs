@@ -111,6 +111,9 @@ pub enum Failure {
     /// The table has no stream.
     #[error("the table `{table}` has no stream; `alter {table} --stream new-and-old-images` turns one on")]
     NoStream { table: String },
+    /// No stream of the table is turned off.
+    #[error("`{table}` has no stream that is turned off; --all also deletes one that is on")]
+    NoStreamToDrop { table: String },
     /// The table has no stream, and its mode allows none.
     #[error("the table `{table}` has no stream, and only a leader table can have one; {advice}")]
     NoStreamInMode { table: String, advice: String },
@@ -202,6 +205,7 @@ impl Failure {
             | Self::NoSuchTask { .. }
             | Self::NoSuchIndex { .. }
             | Self::NoStream { .. }
+            | Self::NoStreamToDrop { .. }
             | Self::NoStreamInMode { .. } => Exit::NotFound,
             Self::NothingWaits { .. } => Exit::Conflict,
             Self::BadItem(_) => Exit::VerificationFailed,

@@ -72,6 +72,7 @@ fn own_needs(command: &Command) -> Result<Vec<Need<'_>>, NotOffered> {
         Command::Create(create) => Action::CREATE_TABLE.on_table(&create.table),
         Command::Alter(alter) => return Ok(to_alter(alter)),
         Command::Drop(drop) => Action::DELETE_TABLE.on_table(&drop.table),
+        Command::DropStreams(drop) => Action::DELETE_TABLE.on_table(&drop.table),
         Command::Truncate(truncate) => {
             let delete_all = Action { role: Role::Admin, ..Action::DELETE_ITEM };
             return Ok(vec![delete_all.on_table(&truncate.table), Action::SCAN.on_table(&truncate.table)]);

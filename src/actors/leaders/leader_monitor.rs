@@ -91,8 +91,8 @@ fn warning_of_slow_shard(view: &View, (stream, shard): ShardId) -> Option<String
     let more = stream_settings.settings.shards.saturating_mul(2).clamp(4, StreamSettings::SHARDS_MAX);
     Some(format!(
         "shard {shard} of the stream of `{table}` cannot keep up on {node}, and slows the table's writes: unless that \
-         node is sick or one key is hot, turn the stream off, and on again with `alter {table} --shards {more} \
-         --stream VIEW`"
+         node is sick or one key is hot, give the table a new stream with `alter {table} --shards {more} \
+         --stream VIEW --replace-stream`"
     ))
 }
 

@@ -17,7 +17,7 @@ pub use super::index_arguments::{IndexName, KeyAttributeArgument};
 use super::index_arguments::{attribute_name, listed_attribute, listed_key};
 use super::settings_command::SettingsArguments;
 use super::statement_text::SqlArguments;
-use super::stream_command::{StreamArguments, StreamChoice};
+use super::stream_command::{DropStreamsArguments, StreamArguments, StreamChoice};
 use super::sync_command::SyncCommand;
 pub use super::task_name::TaskName;
 use slipring_item::Mode;
@@ -165,6 +165,10 @@ pub enum Command {
     /// Print the changes in a table's stream, and follow new ones
     #[command(after_help = STREAM_HELP)]
     Stream(StreamArguments),
+    /// Permanently delete the streams of a table that are turned off, with their unread records
+    #[command(after_help = "A stream that is turned off, or whose table is dropped, is deleted anyway after its \
+                            retention.\n\nExample:\n  drop-streams orders --confirm orders")]
+    DropStreams(DropStreamsArguments),
     /// Show where each trigger runs, how far it is behind, and its last error
     #[command(after_help = "The file that streams.triggers_file names defines the triggers.\n\n\
                             Examples:\n  triggers\n  triggers orders")]
@@ -673,6 +677,9 @@ pub struct AlterArguments {
     /// The number of shards of that stream [default: 1]
     #[arg(long, value_name = "N", requires = "stream")]
     pub shards: Option<u16>,
+    /// Turn the present stream off in the same step, so that no change falls between the two
+    #[arg(long, requires = "stream", conflicts_with = "no_stream")]
+    pub replace_stream: bool,
     /// Turn the stream off; its records stay readable until they expire
     #[arg(long, group = "alteration")]
     pub no_stream: bool,
@@ -773,7 +780,7 @@ impl Command {
     /// Whether it changes what is stored, or what the node does.
     pub fn writes(&self) -> bool {
         let changes_repair = matches!(self, Self::Repair(command) if *command != RepairCommand::Status);
-        let changes_tables = matches!(self, Self::Create(_) | Self::Alter(_) | Self::Drop(_));
+        let changes_tables = matches!(self, Self::Create(_) | Self::Alter(_) | Self::Drop(_) | Self::DropStreams(_));
         let reads_indexes = |command: &IndexCommand| {
             matches!(command, IndexCommand::List { .. } | IndexCommand::Search(_) | IndexCommand::Verify(_))
         };

@@ -21,6 +21,22 @@ pub struct StreamArguments {
     /// Go on printing new records, until Ctrl-C or until the stream is turned off
     #[arg(long, short)]
     pub follow: bool,
+    /// Read the stream of the dropped table, although a new one has its name
+    #[arg(long)]
+    pub dropped: bool,
+}
+
+/// The arguments of `drop-streams`.
+#[derive(Clone, Debug, PartialEq, Args)]
+pub struct DropStreamsArguments {
+    /// The table, which may be dropped
+    pub table: String,
+    /// Also delete the stream that is on
+    #[arg(long)]
+    pub all: bool,
+    /// Repeat the table's name to confirm
+    #[arg(long, value_name = "TABLE")]
+    pub confirm: String,
 }
 
 impl StreamArguments {

@@ -105,6 +105,7 @@ async fn dispatch(session: &Session, command: &Command, format: Format) -> Resul
         Command::Leaders { table } => leaders::run(session, table.as_deref(), format).await,
         Command::Streams { table } => streams::list(session, table.as_deref(), format).await,
         Command::Stream(arguments) => streams::show(session, arguments, format).await,
+        Command::DropStreams(arguments) => streams::drop_streams(session, arguments, format).await,
         Command::Triggers { table } => triggers::run(session, table.as_deref(), format).await,
         Command::Create(arguments) => tables::create(session, arguments, format).await,
         Command::Alter(arguments) => tables::alter(session, arguments, format).await,

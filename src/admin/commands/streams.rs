@@ -1,18 +1,21 @@
-//! `streams` lists the streams, `stream` prints their records, and `alter` turns one on or off.
+//! `streams` lists the streams, `stream` prints their records, `alter` turns one on or off, and
+//! `drop-streams` deletes them.
 
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use slipring_client::{CallError, StreamPlace};
-use slipring_item::{StreamSettings, TableSchema};
+use slipring_item::{StreamSettings, TableBinding, TableName, TableSchema};
 use slipring_messages::client::GetError;
+use slipring_messages::metadata::ChangeTables;
 use slipring_messages::streams::{
-    DescribeStreams, ReadStream, StreamDescription, StreamError, StreamRecord, StreamStart,
+    DescribeStreamSource, DescribeStreams, ReadStream, StreamDescription, StreamError, StreamRecord, StreamStart,
 };
 use slipring_metadata::TableChange;
 
 use crate::answer::{Answer, Format, print};
-use crate::cli::stream_command::{StreamArguments, StreamFrom};
+use crate::cli::stream_command::{DropStreamsArguments, StreamArguments, StreamFrom};
+use crate::cli::usage::UsageError;
 use crate::connection::audience::SCREENFUL;
 use crate::connection::retry::{persist, send};
 use crate::connection::session::Session;
@@ -27,12 +30,58 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const PATIENCE: Duration = Duration::from_secs(60);
 
 pub(crate) async fn list(session: &Session, table: Option<&str>, format: Format) -> Result<Answer, Failure> {
-    let described = match table {
-        Some(name) => of_table(session, &session.table(name).await?).await?,
-        None => session.link.ask(&DescribeStreams::default()).await?,
+    let streams = match table {
+        Some(name) => under_name(session, name).await?,
+        None => all_streams(session).await?,
     };
-    let visible = described.iter().filter(|stream| session.rights.covers(&stream.table));
-    Ok(Answer::of(&StreamsView(visible.map(StreamRow::from).collect()), format))
+    let tables = session.tables().await?;
+    let row = |stream| StreamRow::new(stream, is_of_dropped_table(stream, &tables));
+    Ok(Answer::of(&StreamsView(streams.iter().map(row).collect()), format))
+}
+
+async fn all_streams(session: &Session) -> Result<Vec<StreamDescription>, Failure> {
+    let mut streams = session.link.ask(&DescribeStreams::default()).await?;
+    streams.retain(|stream| session.rights.covers(&stream.table));
+    Ok(streams)
+}
+
+/// Describes the streams of a table and of its dropped namesakes, the oldest first.
+async fn under_name(session: &Session, name: &str) -> Result<Vec<StreamDescription>, Failure> {
+    let mut streams = all_streams(session).await?;
+    streams.retain(|stream| stream.table == name);
+    if streams.is_empty() {
+        session.table(name).await?;
+    }
+    Ok(streams)
+}
+
+/// Tables and streams draw their ids from one counter, so a table's own streams have higher ones.
+fn is_of_dropped_table(stream: &StreamDescription, tables: &[TableSchema]) -> bool {
+    !tables.iter().any(|table| table.name.as_str() == stream.table && table.id < stream.id)
+}
+
+pub(crate) async fn drop_streams(
+    session: &Session,
+    DropStreamsArguments { table, all, confirm }: &DropStreamsArguments,
+    format: Format,
+) -> Result<Answer, Failure> {
+    if confirm != table {
+        return Err(UsageError::NotConfirmed { table: table.clone(), confirmed: confirm.clone() }.into());
+    }
+    session.confirm_tables().await?;
+    let mut streams = under_name(session, table).await?;
+    streams.retain(|stream| *all || !stream.is_open);
+    if streams.is_empty() {
+        return Err(Failure::NoStreamToDrop { table: table.clone() });
+    }
+    let name = TableName::new(table.as_str()).expect("a stream has the name of a table");
+    let changes = TableChange::deleting_streams(&name, streams.iter().map(|stream| (stream.id, stream.is_open)));
+    // The open stream is turned off by its table's name, which must not have passed to another.
+    let has_open = streams.iter().any(|stream| stream.is_open);
+    let bindings = if has_open { vec![TableBinding::of(&session.table(table).await?)] } else { Vec::new() };
+    session.link.change(&ChangeTables { change: TableChange::Guarded { bindings, changes } }).await?;
+    let answer = list(session, None, format).await?;
+    Ok(answer.note(format!("{} stream(s) of `{table}` are deleted", streams.len())))
 }
 
 /// Describes the streams of a table, the oldest first.
@@ -43,34 +92,31 @@ pub async fn of_table(session: &Session, table: &TableSchema) -> Result<Vec<Stre
     session.link.ask(&DescribeStreams { table: Some(table.name.to_string()), stream: None }).await
 }
 
-/// Returns the change that turns a table's stream on or off, unless it is as asked already.
+/// Returns the changes that turn a table's stream on or off, unless it is as asked already.
 pub(super) async fn switch(
     session: &Session,
     schema: &TableSchema,
     asked: Option<StreamSettings>,
-) -> Result<Option<TableChange>, Failure> {
+    replaces: bool,
+) -> Result<Vec<TableChange>, Failure> {
     let open = of_table(session, schema).await?.pop().filter(|stream| stream.is_open);
     let form = |settings: &StreamSettings| (settings.view, settings.shards);
     if open.as_ref().map(|open| form(&open.settings)) == asked.as_ref().map(form) {
-        return Ok(None);
+        return Ok(Vec::new());
     }
-    let table = schema.name.clone();
-    Ok(Some(match asked {
-        Some(settings) => TableChange::OpenStream { table, settings },
-        None => TableChange::CloseStream { table },
-    }))
+    let closes = open.is_some() && (asked.is_none() || replaces);
+    let closing = closes.then(|| TableChange::CloseStream { table: schema.name.clone() });
+    let opening = asked.map(|settings| TableChange::OpenStream { table: schema.name.clone(), settings });
+    Ok(closing.into_iter().chain(opening).collect())
 }
 
 pub(crate) async fn show(session: &Session, arguments: &StreamArguments, format: Format) -> Result<Answer, Failure> {
-    let table = session.table(&arguments.table).await?;
-    let streams = of_table(session, &table).await?;
-    let newest = streams.last().ok_or_else(|| no_stream(&table))?;
+    let (table, stream) = choose(session, arguments).await?;
     let last = session.audience.limit(arguments.last).or(arguments.follow.then_some(SCREENFUL));
     let place = match &arguments.from {
-        Some(StreamFrom::Oldest) => StreamPlace::oldest(newest),
-        Some(StreamFrom::Place(place)) if streams.iter().any(|stream| place.is_in(stream)) => place.clone(),
-        Some(StreamFrom::Place(_)) => return Err(CallError::Refused(StreamError::NotFound).into()),
-        None => StreamPlace::before_last(newest, last.map_or(u64::MAX, u64::from)).map_err(unavailable)?,
+        Some(StreamFrom::Oldest) => StreamPlace::oldest(&stream),
+        Some(StreamFrom::Place(place)) => place.clone(),
+        None => StreamPlace::before_last(&stream, last.map_or(u64::MAX, u64::from)).map_err(unavailable)?,
     };
     let mut reader = Reader { session, table: &table, place };
     if let Some(last) = last.filter(|_| arguments.from.is_none()) {
@@ -83,6 +129,28 @@ pub(crate) async fn show(session: &Session, arguments: &StreamArguments, format:
         view.0.iter().try_for_each(|record| print(&record.line(format.json)))?;
     }
     reader.print_rest(arguments.follow, format).await
+}
+
+/// Returns the stream that `stream` reads, and its table.
+async fn choose(session: &Session, arguments: &StreamArguments) -> Result<(TableSchema, StreamDescription), Failure> {
+    let tables = session.tables().await?;
+    let live = tables.iter().find(|table| table.name.as_str() == arguments.table);
+    let found = match (&arguments.from, live) {
+        (Some(StreamFrom::Place(place)), _) => {
+            under_name(session, &arguments.table).await?.into_iter().find(|stream| place.is_in(stream))
+        }
+        (_, Some(table)) if !arguments.dropped => Some(newest_stream(session, table).await?),
+        _ => under_name(session, &arguments.table)
+            .await?
+            .into_iter()
+            .rfind(|stream| is_of_dropped_table(stream, &tables)),
+    };
+    let stream = found.ok_or(CallError::Refused(StreamError::NotFound))?;
+    let table = match live.filter(|_| !is_of_dropped_table(&stream, &tables)) {
+        Some(table) => table.clone(),
+        None => session.link.ask(&DescribeStreamSource::new(stream.id)).await?,
+    };
+    Ok((table, stream))
 }
 
 fn no_stream(schema: &TableSchema) -> Failure {

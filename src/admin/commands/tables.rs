@@ -143,7 +143,7 @@ pub(crate) async fn alter(session: &Session, arguments: &AlterArguments, format:
     }
     if changes_stream {
         let settings = arguments.stream.map(|choice| choice.settings(arguments.shards, now_ms()));
-        changes.extend(streams::switch(session, &present, settings).await?);
+        changes.extend(streams::switch(session, &present, settings, arguments.replace_stream).await?);
     }
     if !changes.is_empty() {
         let change = TableChange::bound(&present, changes);

@@ -20,6 +20,7 @@ pub(crate) struct StreamsView(pub(crate) Vec<StreamRow>);
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct StreamRow {
     table: String,
+    table_dropped: bool,
     created: String,
     /// `enabled`, `disabling` or `disabled`.
     status: &'static str,
@@ -54,13 +55,14 @@ impl From<&ShardDescription> for ShardView {
     }
 }
 
-impl From<&StreamDescription> for StreamRow {
-    fn from(stream: &StreamDescription) -> Self {
+impl StreamRow {
+    pub(crate) fn new(stream: &StreamDescription, table_dropped: bool) -> Self {
         let known: Option<Vec<ShardContents>> = stream.shards.iter().map(|shard| shard.contents.clone().ok()).collect();
         let sum = |of: fn(&ShardContents) -> u64| known.as_ref().map(|known| known.iter().map(of).sum());
         let has_ended = known.as_ref().is_some_and(|known| known.iter().all(|shard| shard.has_ended));
         Self {
             table: stream.table.clone(),
+            table_dropped,
             created: utc(stream.settings.created_ms),
             status: match (stream.is_open, has_ended) {
                 (true, _) => "enabled",
@@ -87,7 +89,7 @@ impl View for StreamsView {
             let leaders: BTreeSet<&str> =
                 row.shards.iter().map(|it| it.leader.as_deref().unwrap_or("(none)")).collect();
             grid.row([
-                Cell::new(&row.table),
+                Cell::new(if row.table_dropped { format!("{} (dropped)", row.table) } else { row.table.clone() }),
                 Cell::new(row.status),
                 Cell::new(&row.view),
                 Cell::new(row.shards.len()),

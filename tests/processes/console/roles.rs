@@ -98,7 +98,7 @@ fn arguments(command: &str) -> &'static str {
         "put" => "TABLE any {}",
         "create" => "TABLE --key id",
         "alter" => "TABLE --default-r",
-        "drop" | "truncate" => "TABLE --confirm TABLE",
+        "drop" | "truncate" | "drop-streams" => "TABLE --confirm TABLE",
         "restore" => "TABLE --as TABLE",
         "index create" => "TABLE any --key a",
         "index create-vector" => "TABLE near --attribute v --dimensions 1",
