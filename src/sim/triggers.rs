@@ -7,8 +7,7 @@
 //! |---|---|
 //! | is rejected by the filter of every member | never delivered |
 //! | crashes the handler | handed to the `failure_url` |
-//! | is undelivered when its table is dropped | reported as a gap |
-//! | is any other | delivered |
+//! | is any other, even right before its table is dropped | delivered |
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -260,13 +259,11 @@ impl<'a> Deployment<'a> {
         }
         let table = TableName::new(TABLE).expect("the name is valid");
         self.scene.ask(&ChangeTables { change: TableChange::Drop { table } }).await;
-        self.scene.wait(Duration::from_secs(10)).await;
+        self.expect_deliveries().await;
         let reports = (0..NODES).flat_map(|node| self.scene.cluster.metrics(node).triggers.reports(0));
         let mut losses = reports.filter_map(|report| report.totals.last_loss);
-        let gap = losses.find(|loss| loss.what.contains("deleted"));
-        let missing = self.unaccounted();
-        if missing.is_empty() == gap.is_some() {
-            self.scene.stage.report(format!("the dropped table has left {missing:?}, but the report is {gap:?}"));
+        if let Some(gap) = losses.find(|loss| loss.what.contains("deleted")) {
+            self.scene.stage.report(format!("the dropped table has caused a gap: {gap:?}"));
         }
     }
 }

@@ -97,8 +97,8 @@ pub(super) async fn turn_stream_off(mirror: &Mirror<'_>) -> Result<Option<Value>
     switched
 }
 
-/// A stream of Slipring lacks the committed transactions that were not settled when it was turned
-/// off. So it is trusted only if the reply says that there were none.
+/// Slipring before 0.8.0 turns a stream off even if committed transactions are not settled yet. So
+/// its stream is trusted only if the reply says that there were none.
 pub(super) async fn repair_unless_settled(mirror: &Mirror<'_>, reply: Option<&Value>) -> Result<(), SyncError> {
     let are_settled = reply.is_some_and(|reply| reply[TRANSACTIONS_SETTLED] == true);
     // If the stream was gone, the drain has repaired already.

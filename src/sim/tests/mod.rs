@@ -12,6 +12,7 @@ mod fleet;
 mod full_disks;
 mod home;
 mod indexes;
+mod last_records;
 mod late_changes;
 mod late_writes;
 mod linearizability;

@@ -137,6 +137,15 @@ fn another_node_stands_in_while_the_leader_cannot_reach_the_receiver() {
 
 #[test]
 fn the_calls_for_a_new_table_wait_for_those_of_its_dropped_namesake() {
+    replace_table_during_calls(false);
+}
+
+#[test]
+fn the_calls_for_a_new_table_wait_for_those_of_a_deleted_stream() {
+    replace_table_during_calls(true);
+}
+
+fn replace_table_during_calls(deletes_stream: bool) {
     assert_holds(&trigger_plan(1), &async |scene: &mut Scene| {
         scene.begin_trigger().await;
         let receiver = scene.cluster.receiver().unwrap();
@@ -152,7 +161,11 @@ fn the_calls_for_a_new_table_wait_for_those_of_its_dropped_namesake() {
             }
             nodes.insert(scene.trigger_node(0));
             receiver.received.borrow_mut().replay = Replay::default();
-            let change = TableChange::Drop { table: TableName::new(TABLE).unwrap() };
+            let table = TableName::new(TABLE).unwrap();
+            let deleted = port.view().streams_named(TABLE).pop().filter(|_| deletes_stream);
+            let mut changes = TableChange::deleting_streams(&table, deleted.map(|(stream, _)| (stream, true)));
+            changes.push(TableChange::Drop { table });
+            let change = TableChange::Guarded { bindings: Vec::new(), changes };
             scene.ask(&ChangeTables { change }).await.unwrap();
             let workload = StreamWorkload::new(scene.stage.clone(), scene.cluster.api_ports(), &scene.plan, 0).unwrap();
             assert!(workload.create().await);

@@ -18,6 +18,10 @@ fn a_reset_leaves_only_the_seed() {
     protected["DeletionProtectionEnabled"] = true.into();
     protected["StreamSpecification"] = json!({"StreamEnabled": true, "StreamViewType": "KEYS_ONLY"});
     node.ask("CreateTable", &protected);
+    let mut dropped = definition("dropped");
+    dropped["StreamSpecification"] = protected["StreamSpecification"].clone();
+    node.ask("CreateTable", &dropped);
+    node.ask("DeleteTable", &json!({"TableName": "dropped"}));
     node.ask("DeleteItem", &json!({"TableName": "notes", "Key": {"id": {"S": "seeded"}}}));
     node.ask("PutItem", &json!({"TableName": "notes", "Item": {"id": {"S": "later"}}}));
     assert!(node.admin(&["put", "kv", "a", r#"{"n": 1}"#]).status.success());

@@ -81,7 +81,7 @@ fn a_disabled_trigger_reports_that_its_stream_is_deleted() {
     node.wait_for_triggers();
     node.wait_for_triggers();
     assert_eq!(node.triggers()[0]["last_loss"], Value::Null);
-    node.ask("DeleteTable", &json!({"TableName": TABLE}));
+    assert!(node.admin(&["drop-streams", TABLE, "--all", "--confirm", TABLE]).status.success());
     wait_until("the gap is reported", || node.triggers()[0]["last_loss"].to_string().contains("was disabled"));
 }
 

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{TABLE, item, key, put, records, started, switch, text};
+use super::{TABLE, item, key, put, records, started, text};
 use crate::support::cluster::{Node, PRODUCTION_TIMEOUT, ask, refusal};
 use crate::support::dynamodb::Connection;
 
@@ -41,7 +41,7 @@ fn a_full_disk_still_trims_expired_records() {
 
 #[test]
 #[ignore = "slow"]
-fn turning_off_a_stream_whose_shard_is_down_unblocks_its_table() {
+fn deleting_a_stream_whose_shard_is_down_unblocks_its_table() {
     let (mut cluster, _) = started(
         3,
         &[
@@ -58,7 +58,9 @@ fn turning_off_a_stream_whose_shard_is_down_unblocks_its_table() {
     let mut large = (0..40).map(|id| key(&id.to_string())).find(|item| try_put(node, item)).expect("a live partition");
     large["text"] = json!({"S": "x".repeat(300_000)});
     assert!(!try_put(node, &large), "the log is full");
-    switch(node, TABLE, None);
+    let (code, message) = refusal(node, &["alter", TABLE, "--no-stream"]);
+    assert!(code == 4 && message.contains("drop-streams counters --all"), "{code}: {message}");
+    ask(node, &["drop-streams", TABLE, "--all", "--confirm", TABLE]);
     node.wait_until("takes writes again", || try_put(node, &large));
     assert_eq!(cluster.metric_sum("slipring_stream_abandoned_writes_total"), 1.0);
 }
@@ -71,6 +73,6 @@ fn without_a_majority_a_stream_stays_on_and_no_transaction_is_waited_for() {
     cluster.kill(&[1, 2]);
     let node = &cluster.nodes[0];
     let (code, message) = refusal(node, &["alter", TABLE, "--no-stream"]);
-    assert!(!node.log_text().contains("may lack transactions"));
+    assert!(!node.log_text().contains("could be settled in time"));
     assert!(code == 5 && message.contains("nothing was changed"), "{code}: {message}");
 }

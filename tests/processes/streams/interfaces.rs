@@ -47,6 +47,17 @@ fn the_admin_program_switches_lists_and_prints_a_stream() {
 }
 
 #[test]
+fn a_replaced_stream_is_followed_at_once_by_the_next() {
+    let (cluster, _) = started(1, &[]);
+    let node = &cluster.nodes[0];
+    let replace = ["alter", TABLE, "--stream", "keys-only", "--shards", "2", "--replace-stream"];
+    ask(node, &replace);
+    // A repeated command finds the stream as it has asked for it.
+    assert_eq!(ask(node, &replace)["stream"], "KEYS_ONLY");
+    assert_eq!(ask(node, &["streams"]).as_array().map(Vec::len), Some(2));
+}
+
+#[test]
 fn follow_prints_each_change_until_the_stream_is_turned_off() {
     let (cluster, _) = started(1, &[]);
     let node = &cluster.nodes[0];

@@ -1,18 +1,13 @@
-//! Streams that are turned on and off, trimmed, dropped, backed up, and cut off from their table.
+//! Streams that are turned on and off, trimmed, backed up, and cut off from their table.
 
 use serde_json::{Value, json};
 
 use super::{
-    BOTH, TABLE, answer, briefly, call, create, describe, error, item, iterator, place, put, read_on, records, started,
+    BOTH, TABLE, answer, briefly, call, describe, error, item, iterator, listed, place, put, read_on, records, started,
     switch, text,
 };
 use crate::support::cluster::{Node, PRODUCTION_TIMEOUT, admin, ask, refusal};
 use crate::support::dynamodb::{Connection, create_lww_table};
-
-fn listed(node: &Node) -> Vec<String> {
-    let streams = call(node, "ListStreams", json!({}))["Streams"].take();
-    streams.as_array().expect("streams").iter().map(|stream| text(&stream["StreamArn"])).collect()
-}
 
 #[test]
 fn a_closed_stream_ends_after_its_last_record_and_a_new_one_begins_empty() {
@@ -78,22 +73,6 @@ fn a_stream_stays_within_its_bytes() {
     assert!((15..=17).contains(&kept.len()), "{kept:?}");
     assert_eq!(kept.last().map(String::as_str), Some("MODIFY a 58 59"));
     assert!(node.metric_sum("slipring_stream_early_trims_total") > 0.0);
-}
-
-#[test]
-fn a_table_that_is_created_again_shares_nothing_with_the_dropped_stream() {
-    let (cluster, dropped) = started(1, &[]);
-    let node = &cluster.nodes[0];
-    put(node, "a", 1);
-    let oldest = iterator(node, place(node, &dropped, "TRIM_HORIZON", None));
-    let saved = text(&ask(node, &["stream", TABLE])["place"]);
-    call(node, "DeleteTable", json!({"TableName": TABLE}));
-    let arn = create(node, TABLE, BOTH);
-    put(node, "a", 2);
-    assert_eq!(error(node, "GetRecords", json!({"ShardIterator": oldest})), "ResourceNotFoundException");
-    assert_eq!(refusal(node, &["stream", TABLE, "--from", &saved]).0, 3);
-    assert_eq!(briefly(&records(node, &arn)), ["INSERT a - 2"]);
-    assert_eq!(listed(node), [arn]);
 }
 
 #[test]

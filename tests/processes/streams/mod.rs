@@ -2,6 +2,7 @@
 
 mod closing_shards;
 mod consumers;
+mod dropped_tables;
 mod failures;
 mod interfaces;
 mod lifecycle;
@@ -68,6 +69,11 @@ fn item(id: &str, count: u64) -> Value {
 
 pub fn put(node: &Node, id: &str, count: u64) {
     call(node, "PutItem", json!({"TableName": TABLE, "Item": item(id, count)}));
+}
+
+fn listed(node: &Node) -> Vec<String> {
+    let streams = call(node, "ListStreams", json!({}))["Streams"].take();
+    streams.as_array().expect("streams").iter().map(|stream| text(&stream["StreamArn"])).collect()
 }
 
 fn describe(node: &Node, arn: &str) -> Value {

@@ -58,19 +58,21 @@ fn a_committed_transaction_reaches_the_target_through_the_stream() {
 
 #[test]
 #[ignore = "slow"]
-fn a_cut_over_repairs_if_the_source_cannot_settle_a_transaction() {
+fn a_cut_over_waits_until_the_source_can_settle_a_transaction() {
     let cluster = Cluster::start_with(1, &SMALL);
     let node = &cluster.nodes[0];
     let job = copy_and_prepare(node, node);
-    // No record of the stream names this key.
-    ask(node, &["put", "copy", "surplus", "{}"]);
-    let printed = job.expect(&["finish", "--confirm"], 0, REPAIRS);
-    assert!(!printed.contains("UpdateTable keeps failing"), "{printed}");
+    let printed = std::thread::scope(|scope| {
+        scope.spawn(|| {
+            node.wait_until("refuses", || node.metric_sum("slipring_stream_settle_timeouts_total") > 0.0);
+            // The node has not aborted a transaction that still had time.
+            change_record(node, TransactionRecord::commit());
+        });
+        job.expect(&["finish", "--confirm"], 0, "finished")
+    });
+    assert!(!printed.contains(REPAIRS), "{printed}");
     job.expect(&["verify"], 0, "all equal");
-    assert!(node.log_text().contains("may lack transactions"));
-    assert_eq!(node.metric_sum("slipring_stream_settle_timeouts_total"), 1.0);
-    // The node has not aborted a transaction that still had time.
-    change_record(node, TransactionRecord::commit());
+    assert_eq!(job.table()["changes"], 2);
 }
 
 #[test]

@@ -36,7 +36,26 @@ fn an_outdated_filter_discards_nothing_and_status_names_its_member() {
 }
 
 #[test]
-fn a_dropped_table_is_a_gap_only_for_the_trigger_that_was_behind() {
+fn a_trigger_finishes_a_dropped_table_but_a_later_one_does_not_begin_there() {
+    let (mut cluster, receiver, file) = started(1, "", &[]);
+    receiver.respond(Response::With(503, String::new()));
+    let node = &cluster.nodes[0];
+    put(node, "old", 1);
+    node.wait_until("fails to deliver", || row(node)["state"] == "failing");
+    call(node, "DeleteTable", json!({"TableName": TABLE}));
+    cluster.nodes[0].restart();
+    let node = &cluster.nodes[0];
+    file.write(&(receiver.trigger("copy", TABLE, "") + &receiver.trigger("late", TABLE, "")));
+    create(node, TABLE, BOTH);
+    put(node, "new", 1);
+    receiver.respond(Response::Accept);
+    node.wait_until("delivers both tables", || receiver.accepted_ids(COPY) == ["old", "new"]);
+    node.wait_until("delivers only the new table", || receiver.accepted_ids("/late") == ["new"]);
+    assert_eq!(node.metric_sum("slipring_trigger_gaps_total"), 0.0);
+}
+
+#[test]
+fn a_deleted_stream_is_a_gap_only_for_the_trigger_that_was_behind() {
     let (cluster, receiver, file) = started(1, "enabled = false", &[]);
     let node = &cluster.nodes[0];
     (0..3).for_each(|id| put(node, &id.to_string(), 1));
@@ -54,7 +73,7 @@ fn a_dropped_table_is_a_gap_only_for_the_trigger_that_was_behind() {
     begins.recv().expect("a call");
     node.wait_until("delivers", || row(node)["delivered"] == 3);
 
-    call(node, "DeleteTable", json!({"TableName": TABLE}));
+    ask(node, &["drop-streams", TABLE, "--all", "--confirm", TABLE]);
     node.wait_until("ends the quick trigger", || row(node)["state"] == "waiting");
     drop(release);
     wait_for_warning(node, "trigger_gap", "up to 2 undelivered record(s)");
@@ -118,10 +137,25 @@ fn rejected_records_are_passed_in_full_pages() {
 }
 
 #[test]
-fn failures_that_a_handler_reports_in_vain_are_pointed_out() {
+fn a_record_that_a_handler_lists_as_failed_is_repeated() {
     let (cluster, receiver, _file) = started(1, "", &[]);
+    let node = &cluster.nodes[0];
+    receiver.handle(|call| {
+        let failure = json!({"itemIdentifier": call.records[0]["dynamodb"]["SequenceNumber"]});
+        Response::With(200, json!({"batchItemFailures": [failure]}).to_string())
+    });
+    put(node, "a", 1);
+    node.wait_until("keeps the record", || row(node)["state"] == "failing");
+    assert_eq!(row(node)["delivered"], 0);
+    receiver.respond(Response::Accept);
+    node.wait_until("delivers it", || row(node)["delivered"] == 1);
+}
+
+#[test]
+fn failures_that_a_handler_reports_in_vain_are_pointed_out() {
+    let (cluster, receiver, _file) = started(1, "partial_failures = false", &[]);
     let node = &cluster.nodes[0];
     receiver.respond(Response::With(200, r#"{"batchItemFailures": [{"itemIdentifier": "1"}]}"#.to_owned()));
     put(node, "a", 1);
-    node.wait_until("remarks on it", || row(node)["last_error"].to_string().contains("partial_failures is not set"));
+    node.wait_until("remarks on it", || row(node)["last_error"].to_string().contains("partial failures turned off"));
 }
