@@ -215,6 +215,11 @@ impl View {
         best.filter(|relay| !self.avoids(relay) && !self.diagnosis.avoids(relay, target))
     }
 
+    /// Whether this node reaches more than half of the members, itself included.
+    pub fn reaches_a_majority(&self) -> bool {
+        2 * self.reachable.len() > self.members.len()
+    }
+
     /// Whether the members that are reachable and not sick are a majority.
     pub fn has_healthy_majority(&self) -> bool {
         let healthy = self.reachable.iter().filter(|node| !self.diagnosis.is_sick(node));

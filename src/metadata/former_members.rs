@@ -19,8 +19,23 @@ const FORMER_MAX: usize = 16;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FormerMember {
     pub member: Enrolled,
-    /// The last revision in which it was a member.
-    pub revision: u64,
+    /// When an operator gave it up, in ms since the Unix epoch. Revisions cannot order the two
+    /// sides of a split.
+    pub given_up_ms: u64,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct FormerMembers {
+    /// The oldest first.
+    latest: Vec<FormerMember>,
+    /// When an operator last began a move, or gave a node up.
+    changed_ms: u64,
+}
+
+impl FormerMembers {
+    pub(super) fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 /// The present and the former members, as one node knows them.
@@ -41,17 +56,23 @@ impl Enrolled {
 impl Metadata {
     /// Returns the latest members that were removed as dead, the oldest first.
     pub fn former_members(&self) -> &[FormerMember] {
-        &self.former
+        &self.former.latest
     }
 
     /// Whether this node was removed as dead while it had this data directory.
     pub fn has_removed(&self, node: &NodeId, directory: u64) -> bool {
-        self.former.iter().any(|former| former.member.is(node, directory))
+        self.former.latest.iter().any(|former| former.member.is(node, directory))
     }
 
     pub fn member_list(&self) -> MemberList {
         let members = self.members.values().cloned().collect();
-        MemberList { revision: self.revision, members, former: self.former.clone() }
+        MemberList { revision: self.revision, members, former: self.former.latest.clone() }
+    }
+
+    pub(super) fn note_time_of_change(&mut self, now_ms: u64) {
+        if self.feature_level >= FeatureLevel::SAFE_DEFAULTS {
+            self.former.changed_ms = now_ms;
+        }
     }
 
     pub(super) fn remove_dead_member(&mut self, node: &NodeId) {
@@ -59,9 +80,10 @@ impl Metadata {
         if self.feature_level < FeatureLevel::SAFE_DEFAULTS {
             return;
         }
-        self.former.push(FormerMember { member, revision: self.revision });
-        if self.former.len() > FORMER_MAX {
-            self.former.remove(0);
+        let FormerMembers { latest, changed_ms } = &mut self.former;
+        latest.push(FormerMember { member, given_up_ms: *changed_ms });
+        if latest.len() > FORMER_MAX {
+            latest.remove(0);
         }
     }
 }
@@ -94,14 +116,14 @@ impl MemberList {
         self.members.iter().any(|member| member.known.member.id == *node)
     }
 
-    /// Returns the revision of the first removal of a node that `other` still takes for a member.
+    /// Returns the time of the first removal of a node that `other` still takes for a member.
     fn first_removal_from(&self, other: &Self) -> Option<u64> {
         let is_unknown_there = |former: &&FormerMember| {
             let Enrolled { known, log_id } = &former.member;
             let is_member_there = other.members.iter().any(|member| member.is(&known.member.id, *log_id));
             is_member_there && !other.former.contains(former)
         };
-        self.former.iter().filter(is_unknown_there).map(|former| former.revision).min()
+        self.former.iter().filter(is_unknown_there).map(|former| former.given_up_ms).min()
     }
 }
 
@@ -119,7 +141,7 @@ mod tests {
     }
 
     fn list(revision: u64, members: &str, former: &[(char, u64)]) -> MemberList {
-        let former = former.iter().map(|&(name, revision)| FormerMember { member: enrolled(name), revision });
+        let former = former.iter().map(|&(name, given_up_ms)| FormerMember { member: enrolled(name), given_up_ms });
         MemberList { revision, members: members.chars().map(enrolled).collect(), former: former.collect() }
     }
 
@@ -174,8 +196,8 @@ mod tests {
                 metadata.remove_dead_member(&name);
             }
             assert_eq!(metadata.members(), founded().members());
-            assert_eq!(metadata.former.len(), kept);
-            assert!(metadata.former.last().is_none_or(|last| last.member == enrolled('z')));
+            assert_eq!(metadata.former_members().len(), kept);
+            assert!(metadata.former_members().last().is_none_or(|last| last.member == enrolled('z')));
             assert_eq!(Metadata::from_bytes(&metadata.to_bytes()), Some(metadata));
         }
     }

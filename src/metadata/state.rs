@@ -18,7 +18,7 @@ use slipring_item::{
 use super::command::{Alteration, Command, RingChange, StageReport, TableChange};
 use super::command_error::{CommandError, TABLES_MAX};
 use super::dropped_tables::DroppedTables;
-use super::former_members::FormerMember;
+use super::former_members::FormerMembers;
 use super::membership::{self, Enrolled, MemberAddress, Plan, StagedChange};
 use super::settings::ClusterSettings;
 
@@ -63,7 +63,7 @@ pub struct Metadata {
     pub(super) shard_places: ShardPlaces,
     /// Empty below `FeatureLevel::SAFE_DEFAULTS`.
     #[serde(default)]
-    pub(super) former: Vec<FormerMember>,
+    pub(super) former: FormerMembers,
     /// Empty below `FeatureLevel::SAFE_DEFAULTS`.
     #[serde(default)]
     pub(super) dropped_tables: DroppedTables,
@@ -118,7 +118,7 @@ impl Metadata {
             vector_indexes: VectorIndexes::default(),
             settings: ClusterSettings::default(),
             shard_places: ShardPlaces::default(),
-            former: Vec::new(),
+            former: FormerMembers::default(),
             dropped_tables: DroppedTables::default(),
         }
     }

@@ -80,6 +80,9 @@ impl Metadata {
     pub(super) fn change_ring_at(&mut self, change: &RingChange, now_ms: u64) -> Result<bool, CommandError> {
         let before = self.given_up();
         let has_changed = self.change_ring(change)?;
+        if has_changed {
+            self.note_time_of_change(now_ms);
+        }
         let losses = self.given_up();
         let tables = self.tables_at_risk(&losses);
         if losses != before && !tables.is_empty() {

@@ -41,6 +41,7 @@ impl Report {
         let variant = match self.plan.defect {
             None if self.liveness.is_some() => " --liveness",
             None if self.overload.is_some() => " --overload",
+            None if self.plan.has_splits => " --splits",
             None if self.plan.has_operator => " --operator",
             None if self.plan.has_only_streams() => " --streams",
             None if self.plan.has_only_zones => " --zones",

@@ -33,9 +33,8 @@ use crate::bridge::peer_register::PeerRegister;
 /// How often a node with a new address proposes it.
 const PROPOSAL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How often the former members are called, and by how many members.
+/// How often the former members are called.
 const CALL_INTERVAL: Duration = Duration::from_secs(3);
-const CALLERS: usize = 3;
 
 /// The timeout for asking one node, without the lookup of its name.
 const INQUIRY_TIMEOUT: Duration = Duration::from_secs(3);
@@ -122,7 +121,10 @@ impl Belonging {
             ctx.spawn(asking.into_actor(self).map(move |answer, belonging, _| {
                 let Some(answer) = answer else { return };
                 belonging.heed(&answer);
-                if !belonging.is_expelled && answer.needs_a_knock(&former, &belonging.parts.inquirer.local.member) {
+                let BelongingParts { view, inquirer, .. } = &belonging.parts;
+                // Without a majority, this node may be left over from a restore of older snapshots.
+                let may_expel = !belonging.is_expelled && view.reaches_a_majority();
+                if may_expel && answer.needs_a_knock(&former, &inquirer.local.member) {
                     belonging.knock(former.address);
                 }
             }));
@@ -154,14 +156,8 @@ impl Belonging {
     }
 }
 
-/// Returns the former members that this node calls. A node without a majority calls none, because
-/// its cluster may have gone back to snapshots in which they are members.
+/// Returns the former members whose address no member has taken.
 fn due_a_call(view: &View, metadata: &Metadata) -> Vec<MemberAddress> {
-    let has_majority = 2 * view.reachable.len() > view.members.len();
-    let is_caller = view.reachable.iter().take(CALLERS).any(|node| *node == view.local);
-    if !has_majority || !is_caller {
-        return Vec::new();
-    }
     let former = metadata.former_members().iter().map(|former| &former.member.known);
     let is_free = |former: &&MemberAddress| view.members.iter().all(|member| member.address != former.address);
     former.filter(is_free).cloned().collect()

@@ -111,8 +111,7 @@ fn verdict_of_rival(
         return Some(Expelled::SecondCluster { said_by, address });
     }
     // Each cluster claims the other's node. One old disk must not stop a cluster that works.
-    let has_majority = 2 * view.reachable.len() > view.members.len();
-    (!has_majority).then_some(Expelled::TwoClusters { said_by, address })
+    (!view.reaches_a_majority()).then_some(Expelled::TwoClusters { said_by, address })
 }
 
 #[cfg(test)]

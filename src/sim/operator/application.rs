@@ -99,6 +99,13 @@ impl Application {
         *self.tally.borrow()
     }
 
+    /// Counts puts that have not gone through this application.
+    pub(super) fn count_puts(&self, sent: usize, acknowledged: usize) {
+        let mut tally = self.tally.borrow_mut();
+        tally.writes += sent;
+        tally.acknowledged += acknowledged;
+    }
+
     /// Pauses, and returns the node for the next request, unless the run is over.
     async fn next_node(&self) -> Option<usize> {
         let pause_ms = self.rng.borrow_mut().random_range(1..=THINK_MAX_MS);

@@ -2,7 +2,7 @@
 //! old ones. They may be cut off at first, and another operator may even recover them meanwhile.
 //!
 //! [`SPLIT_MAX`] after they can reach the cluster, all nodes that acknowledge writes must show each
-//! other's. No member may stop because of them, unless they have removed it in turn.
+//! other's. No member may stop because of them.
 
 use std::time::Duration;
 
@@ -161,9 +161,7 @@ impl Operator<'_> {
         }
         self.stage.network.heal_all();
         self.expect_one_cluster().await?;
-        if !removes_members {
-            self.expect_running(&members)?;
-        }
+        self.expect_running(&members)?;
         self.cluster.obey().await;
         // The roster would take the strays' recovery for the cluster's.
         Ok(if is_recovered { Sequel::Ends } else { Sequel::GoesOn })
@@ -267,7 +265,9 @@ impl Operator<'_> {
             let put = Put { trace: TraceId(0), table, item, context: None, ttl_ms: None, w: None, timeout_ms };
             client.request(&put).await.is_ok().then_some(key)
         };
-        join_all((0..PROBES).map(put)).await.into_iter().flatten().collect()
+        let acknowledged: Vec<String> = join_all((0..PROBES).map(put)).await.into_iter().flatten().collect();
+        self.application.count_puts(PROBES, acknowledged.len());
+        acknowledged
     }
 
     /// Returns the keys of which this node says that they do not exist.

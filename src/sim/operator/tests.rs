@@ -310,7 +310,7 @@ fn removed_nodes_stop_although_they_know_no_present_member() {
 }
 
 #[test]
-fn of_two_sides_that_have_removed_each_other_one_stops() {
+fn of_two_sides_that_have_removed_each_other_the_later_one_stops() {
     split(3, async |operator| {
         remove_two_of_three(operator).await?;
         operator.finish_move().await?;
@@ -319,7 +319,8 @@ fn of_two_sides_that_have_removed_each_other_one_stops() {
         operator.rest().await;
         operator.go_on_with(&[1, 2], true).await;
         operator.stage.network.heal_all();
-        operator.expect_one_cluster().await
+        operator.expect_one_cluster().await?;
+        expect_stopped(operator, &[1, 2])
     });
 }
 

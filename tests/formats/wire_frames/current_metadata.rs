@@ -29,6 +29,7 @@ pub fn operations(records: &mut Records) {
         let known = json!({"member": {"id": name, "zone": null, "weight": 1}, "address": format!("{name}:7400")});
         json!({"known": known, "log_id": 7})
     };
-    let list = json!({"revision": 42, "members": [member("n1")], "former": [{"member": member("n2"), "revision": 40}]});
+    let list =
+        json!({"revision": 42, "members": [member("n1")], "former": [{"member": member("n2"), "given_up_ms": 40}]});
     records.operation(&ListMembers, &from_value(list).expect("a list"), &[]);
 }
