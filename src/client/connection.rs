@@ -10,7 +10,7 @@ use std::time::Duration;
 use slipring_util::calendar::millis;
 use slipring_wire::bundle::PartId;
 use slipring_wire::frame::{Frame, FrameKind, Payload};
-use slipring_wire::handshake::{Hello, Role, Secret, Welcome, greet};
+use slipring_wire::handshake::{Greeted, Hello, Role, Secret, Welcome, greet};
 use slipring_wire::operation::{BridgeRequest, Operation};
 use slipring_wire::outbox::{Outbox, read_replies};
 use slipring_wire::tls::Trust;
@@ -28,9 +28,9 @@ use super::{CallError, ConnectError};
 pub struct ConnectOptions {
     /// `Role::Client`, or `Role::Admin` for the admin operations.
     pub role: Role,
-    /// The cluster's secret, if it has one.
+    /// The cluster's secret, if it has one. It also encrypts the connections.
     pub secret: Option<Secret>,
-    /// The CAs of the nodes' certificates. If it is set, every connection uses TLS.
+    /// The CAs of the nodes' certificates. If it is set, every node must show one.
     pub tls: Option<Trust>,
     /// The expected cluster name. Nodes of other clusters refuse. `None` accepts any cluster.
     pub cluster_name: Option<String>,
@@ -118,14 +118,14 @@ impl Client {
     }
 
     async fn greet(
-        mut stream: impl ByteStream + Send + 'static,
+        stream: impl ByteStream + Send + 'static,
         address: &str,
         options: ConnectOptions,
         nonce: [u8; 16],
     ) -> Result<Self, ConnectError> {
         let ConnectOptions { role, cluster_name, cluster_uuid, .. } = options;
         let hello = Hello { cluster_name, cluster_uuid, role, nonce };
-        let (welcome, _) = greet(&mut stream, &hello, None, options.secret.as_ref())
+        let Greeted { stream, welcome, .. } = greet(stream, &hello, None, options.secret.as_ref())
             .await
             .map_err(|source| ConnectError::Handshake { address: address.to_owned(), source })?;
         let outbox = Outbox::new(options.frame_max_bytes);

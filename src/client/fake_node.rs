@@ -18,7 +18,7 @@ use slipring_messages::cluster::{ClusterIdentity, FoundedCluster, MemberAddress}
 use slipring_messages::health::Sickness;
 use slipring_messages::modify::{Modified, Modify, ModifyError};
 use slipring_wire::frame::{Frame, FrameKind, encode};
-use slipring_wire::handshake::{Role, Welcome, accept};
+use slipring_wire::handshake::{Admitted, Role, Welcome, accept};
 use slipring_wire::operation::Operation;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
@@ -164,7 +164,7 @@ pub(super) fn describe(epoch: u64, members: &[&FakeNode], owners: &[&str]) -> De
 
 async fn serve(mut stream: TcpStream, mut welcome: Welcome, state: Rc<RefCell<State>>) {
     welcome.founded = state.borrow().founded.clone();
-    let Ok(hello) = accept(&mut stream, None, |_| Ok(welcome)).await else { return };
+    let Ok(Admitted { hello, .. }) = accept(&mut stream, None, &Ok(welcome)).await else { return };
     let is_client = usize::from(hello.role == Role::Client);
     state.borrow_mut().clients += is_client;
     state.borrow_mut().greeted += is_client;

@@ -10,9 +10,9 @@ use super::connection::ConnectOptions;
 /// The options of a [`Router`](super::Router).
 #[derive(Clone, Debug)]
 pub struct RouterOptions {
-    /// The cluster's secret, if it has one.
+    /// The cluster's secret, if it has one. It also encrypts the connections.
     pub secret: Option<Secret>,
-    /// The CAs of the nodes' certificates. If it is set, every connection uses TLS.
+    /// The CAs of the nodes' certificates. If it is set, every node must show one.
     pub tls: Option<Trust>,
     /// The expected cluster name. Nodes of other clusters refuse. `None` accepts the seeds'
     /// cluster.

@@ -94,8 +94,8 @@ declare_config! {
             unit "", within Rule::Restores,
             choose "Add an entry before the restored node starts, with a label that was never used for it. The \
                 node stores the label, so the entry can stay, and all nodes can share the list.";
-        /// A file with the shared secret that authenticates nodes and clients on the bridge. Empty
-        /// means none.
+        /// A file with the shared secret that authenticates nodes and clients on the bridge, and
+        /// encrypts it. Empty means none.
         secret_file: Option<PathBuf> = None,
             unit "", within Rule::Path { optional: true },
             choose "Set it if other machines can reach the bridge. Use the same 16 to 4,096 bytes on every node, \
@@ -129,11 +129,11 @@ declare_config! {
             unit "bytes", within Rule::Integer { min: MIB, max: 64 * MIB },
             choose "It limits the memory of one connection, and must fit the \
                 largest item with all its siblings.";
-        /// Whether a node with a secret accepts `slipring-admin` and Rust clients before version
-        /// 0.6.0, which must be told the cluster's name and id before they prove the secret.
-        accept_old_clients: bool = true,
+        /// Whether a node with a secret accepts unencrypted connections of `slipring-admin` and
+        /// Rust clients. Only versions before 0.8.0 make them.
+        accept_plain_clients: bool = true,
             unit "", within Rule::Switch,
-            choose "Turn it off once all those programs are upgraded.";
+            choose "Turn it off once all nodes are upgraded, and `security` shows no more such connections.";
     }
 
     /// The HTTP port serves the DynamoDB API, the KV API, the console, `/health` and `/metrics`.
@@ -211,15 +211,16 @@ declare_config! {
             choose "Leave this much free for each of `simulations`, beside the node's own memory.";
     }
 
-    /// TLS encrypts the bridge and HTTP on their usual ports. The node rereads the files every two
-    /// seconds, so a renewal needs no restart.
+    /// TLS with certificates, on the usual ports of HTTP and the bridge. The node rereads the files
+    /// every two seconds, so a renewal needs no restart.
     [tls] TlsSection {
-        /// TLS on the bridge. "allow" and "prefer" accept connections with and without it, and
-        /// "prefer" also dials other nodes with it.
+        /// Certificates on the bridge. "allow" and "prefer" accept connections with and without
+        /// them, and "prefer" also checks them when it dials other nodes.
         bridge: TlsMode = TlsMode::Off,
             unit "", within Rule::Choice(TlsMode::CHOICES),
-            choose "Use \"require\" in a new cluster. Take a running cluster through \"allow\" and \"prefer\" first, \
-                with one rolling restart for each.";
+            choose "Leave it off unless your rules demand certificates, because `cluster.secret_file` encrypts the \
+                bridge. Take a running cluster to \"require\" through \"allow\" and \"prefer\", with one rolling \
+                restart for each.";
         /// HTTPS. "allow" serves HTTP too, and "require" serves only health checks and metrics
         /// without TLS.
         http: TlsMode = TlsMode::Off,

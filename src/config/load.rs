@@ -16,6 +16,10 @@ use super::{Config, ConfigError, ENVIRONMENT_PREFIX, Fault, Key, Origin, Problem
 /// The longest part of a value that a problem quotes.
 const QUOTE_MAX_CHARS: usize = 80;
 
+/// The keys that the last release had and this one lacks, each with its variable. They are skipped,
+/// so that an upgrade needs no change of the configuration.
+const RETIRED: [(&str, &str); 1] = [("bridge.accept_old_clients", "SLIPRING__BRIDGE__ACCEPT_OLD_CLIENTS")];
+
 /// A configuration that is being loaded.
 #[derive(Default)]
 pub(super) struct Loading {
@@ -141,7 +145,9 @@ impl Loading {
                     let name = shorten(name.get_ref());
                     let suggestion = key_suggestion(Some(section.name), &name);
                     let key = format!("{}.{name}", section.name);
-                    self.report(origin, Fault::UnknownKey { key, suggestion });
+                    if RETIRED.iter().all(|(retired, _)| *retired != key) {
+                        self.report(origin, Fault::UnknownKey { key, suggestion });
+                    }
                 }
             }
         }
@@ -162,6 +168,7 @@ impl Loading {
                     let (value, quoted) = read_variable(key, text);
                     self.accept(key, origin, &value, quoted);
                 }
+                None if RETIRED.iter().any(|(_, retired)| retired == variable) => {}
                 None => {
                     let suggestion = variable_suggestion(variable);
                     self.report(origin, Fault::UnknownVariable { suggestion });

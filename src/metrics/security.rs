@@ -28,6 +28,8 @@ pub struct SecurityMetrics {
     problems: Arc<Mutex<Vec<String>>>,
     key_file_problems: Arc<Mutex<Vec<String>>>,
     cluster_secrets: Gauge,
+    pub unencrypted_connections: Gauge,
+    pub unencrypted_handshakes: Counter,
     backup_keys: Family<[(&'static str, String); 2], Gauge>,
     pub by_key: KeyMetrics,
 }
@@ -52,6 +54,16 @@ impl SecurityMetrics {
             own.access_keys.clone(),
         );
         registry.register(
+            "bridge_unencrypted_connections",
+            "Open connections that the cluster secret does not encrypt, because their program is older than 0.8.0",
+            own.unencrypted_connections.clone(),
+        );
+        registry.register(
+            "bridge_unencrypted_handshakes",
+            "Connections that were admitted with the cluster secret and without encryption",
+            own.unencrypted_handshakes.clone(),
+        );
+        registry.register(
             "backup_keys",
             "1 for the id of each key of backups, with its use: `encrypt` or `decrypt`",
             own.backup_keys.clone(),
@@ -59,7 +71,7 @@ impl SecurityMetrics {
         registry.register("tls_mode", "1 for the TLS mode of each port", own.tls_mode.clone());
         registry.register(
             "tls_plain_connections",
-            "Connections without TLS to a port that offers it",
+            "Connections that do not use the certificate of a port that offers one",
             own.plain_connections.clone(),
         );
         registry.register(

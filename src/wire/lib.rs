@@ -2,12 +2,13 @@
 //! connections.
 //!
 //! ```text
-//!   connection   magic | version | Hello -> <- Welcome | Proof -> <- Ready | frames both ways
+//!   connection   handshake, which starts TLS if there is a secret | frames both ways
 //!   frame        length | kind | operation | id | MessagePack
 //! ```
 
 pub mod budget;
 pub mod bundle;
+pub mod channel;
 pub mod frame;
 pub mod handshake;
 pub mod operation;

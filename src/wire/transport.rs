@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::time::Duration;
 
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, DuplexStream};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, BufReader, DuplexStream};
 use tokio::net::{TcpListener, TcpStream, lookup_host};
 use tokio::sync::{Mutex, mpsc};
 use tokio::time::{Instant, timeout};
@@ -21,10 +21,38 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(30);
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A connection in both directions.
-pub trait ByteStream: AsyncRead + AsyncWrite + Unpin {}
+/// Identifies a TLS session. Only its two ends know it, and no other session has it (RFC 9266).
+pub type TlsBinding = [u8; 32];
 
-impl<T: AsyncRead + AsyncWrite + Unpin> ByteStream for T {}
+/// A connection in both directions.
+pub trait ByteStream: AsyncRead + AsyncWrite + Unpin {
+    /// Returns the binding of the TLS 1.3 session that encrypts the connection, if one does.
+    fn tls_binding(&self) -> Option<TlsBinding> {
+        None
+    }
+}
+
+impl ByteStream for TcpStream {}
+
+impl ByteStream for DuplexStream {}
+
+impl<S: ByteStream> ByteStream for BufReader<S> {
+    fn tls_binding(&self) -> Option<TlsBinding> {
+        self.get_ref().tls_binding()
+    }
+}
+
+impl<S: ByteStream + ?Sized> ByteStream for Box<S> {
+    fn tls_binding(&self) -> Option<TlsBinding> {
+        S::tls_binding(self)
+    }
+}
+
+impl<S: ByteStream + ?Sized> ByteStream for &mut S {
+    fn tls_binding(&self) -> Option<TlsBinding> {
+        S::tls_binding(self)
+    }
+}
 
 /// Writes all bytes and flushes them, because TLS keeps what a congested socket does not take.
 pub(super) async fn send(writer: &mut (impl AsyncWrite + Unpin + ?Sized), bytes: &[u8]) -> io::Result<()> {

@@ -179,7 +179,7 @@ fn start_listener(
         view: Arc::clone(view),
         metadata: Arc::clone(&control.first_metadata),
         secret: blueprint.secret.clone(),
-        accepts_old_clients: blueprint.config.bridge.accept_old_clients,
+        accepts_plain_clients: blueprint.config.bridge.accept_plain_clients,
         surroundings: Rc::new(surroundings),
         frame_max_bytes: blueprint.config.bridge.frame_max_bytes,
         connections_max: blueprint.config.limits.connections,

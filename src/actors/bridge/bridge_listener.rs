@@ -25,20 +25,20 @@ use slipring_messages::metadata::MetadataChanged;
 use slipring_metadata::Metadata;
 use slipring_metrics::Metrics;
 use slipring_system::boxed_task::spawn_boxed;
-use slipring_wire::handshake::{Dialler, HandshakeError, Hello, Refusal, Role, Secret, accept_as, accept_warily};
+use slipring_wire::handshake::{Admitted, HandshakeError, Hello, Host, Refusal, Role, Secret, Welcome, accept};
 use slipring_wire::outbox::{Outbox, ReadStopped, read_frames};
 use slipring_wire::transport::{Acceptor, ByteStream};
 use tokio::io::AsyncWriteExt as _;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
-use tracing::{debug, warn};
+use tracing::{debug, info, warn};
 
 use super::bridge_session::{BridgeSession, ConnectionEnded, Surroundings};
 use super::farewell::{ReceivedRequests, take_leave};
 use super::large_frames::Receipts;
 use super::link::FramesArrived;
-use super::old_diallers;
 use super::peer_register::{Dialled, Entry, PeerRegister};
+use super::plain_diallers;
 use crate::membership::founding::{Callers, LocalIdentity, Membership, admit, knows, member_that_dials};
 
 /// A node that has left still coordinates requests until its clients have noticed. It keeps its
@@ -89,8 +89,8 @@ pub struct ListenerParts {
     /// The initial metadata. A founder that joins in the very first moment learns N from it.
     pub metadata: Arc<Metadata>,
     pub secret: Option<Secret>,
-    /// `bridge.accept_old_clients`.
-    pub accepts_old_clients: bool,
+    /// `bridge.accept_plain_clients`.
+    pub accepts_plain_clients: bool,
     /// The state that the worker's connections share.
     pub surroundings: Rc<Surroundings>,
     /// The maximum size of a frame, in bytes.
@@ -225,26 +225,19 @@ impl ListenerState {
             return;
         }
         let accepted_at = self.parts.surroundings.clock.now();
-        let register = &self.parts.connected;
-        let (outbox, claim) = (Outbox::new(self.parts.frame_max_bytes), register.claim(0));
-        let greeted_at = Cell::new(register.now());
-        let admit = |hello: &Hello, dialler| {
-            greeted_at.set(register.now());
-            let welcome = self.admit(hello, counted.number)?;
-            let level = self.view.borrow().feature_level;
-            match dialler {
-                Dialler::Trusted => Ok(welcome),
-                Dialler::Unproved => old_diallers::restrict(welcome, hello, level, self.parts.accepts_old_clients),
-            }
-        };
-        let enter = |hello: &Hello, claim| self.enter(hello, claim, greeted_at.get(), &from, &outbox);
-        let shaken = accept_warily(stream.as_mut(), self.parts.secret.as_ref(), claim.as_ref(), admit, enter);
-        match timeout(HANDSHAKE_TIMEOUT, shaken).await {
-            Ok(Ok((hello, entered))) => {
+        let outbox = Outbox::new(self.parts.frame_max_bytes);
+        let greeted_at = self.parts.connected.now();
+        let host = Reception { state: self, number: counted.number, greeted_at, from: &from, outbox: &outbox };
+        match timeout(HANDSHAKE_TIMEOUT, accept(stream.as_mut(), self.parts.secret.as_ref(), &host)).await {
+            Ok(Ok(Admitted { mut stream, hello, entry })) => {
                 if matches!(hello.role, Role::Peer { .. }) {
                     counted.leave_limit();
                 }
-                self.serve(stream, from, hello, outbox, entered, accepted_at).await;
+                if self.parts.secret.is_some() && stream.tls_binding().is_none() {
+                    counted.mark_unencrypted();
+                    info!(from, role = hello.role.name(), "a program before 0.8.0 has connected without encryption");
+                }
+                self.serve(&mut stream, from, hello, outbox, entry, accepted_at).await;
             }
             Ok(Err(HandshakeError::Io(error))) => debug!(from, %error, "a connection was not completed"),
             Ok(Err(error)) => {
@@ -256,7 +249,7 @@ impl ListenerState {
         }
     }
 
-    fn admit(&self, hello: &Hello, number: usize) -> Result<slipring_wire::handshake::Welcome, Refusal> {
+    fn admit(&self, hello: &Hello, number: usize) -> Result<Welcome, Refusal> {
         let parts = &self.parts;
         if number > parts.connections_max && hello.role == Role::Client {
             return Err(Refusal::TooManyConnections { max: parts.connections_max as u64 });
@@ -312,7 +305,7 @@ impl ListenerState {
 
     async fn serve(
         &self,
-        stream: Box<dyn ByteStream>,
+        stream: &mut dyn ByteStream,
         from: String,
         hello: Hello,
         outbox: Outbox,
@@ -388,6 +381,72 @@ impl ListenerState {
     }
 }
 
+/// The listener's part in the handshake of one connection.
+struct Reception<'a> {
+    state: &'a ListenerState,
+    /// How many connections are open, including this one.
+    number: usize,
+    /// When the dialler had connected, on the register's clock.
+    greeted_at: Duration,
+    from: &'a str,
+    outbox: &'a Outbox,
+}
+
+impl Host for Reception<'_> {
+    type Entry = Option<Entry>;
+
+    fn claim(&self) -> Option<Claim> {
+        self.state.parts.connected.claim(0)
+    }
+
+    fn introduce(&self, hello: &Hello, has_tls: bool) -> Result<Welcome, Refusal> {
+        let parts = &self.state.parts;
+        let level = self.state.metadata.borrow().feature_level();
+        plain_diallers::check(&hello.role, level, has_tls || parts.accepts_plain_clients)?;
+        Ok(introduction(&parts.local, parts.nonces.next()))
+    }
+
+    fn admit(&self, hello: &Hello) -> Result<Welcome, Refusal> {
+        self.state.admit(hello, self.number)
+    }
+
+    fn enter(&self, hello: &Hello, claim: Option<Claim>) -> Result<Option<Entry>, Refusal> {
+        self.state.enter(hello, claim, self.greeted_at, self.from, self.outbox)
+    }
+}
+
+/// The part in a handshake of a node that belongs to no cluster yet.
+struct Newcomer {
+    local: LocalIdentity,
+    level: FeatureLevel,
+    nonce: [u8; 16],
+}
+
+impl Host for Newcomer {
+    type Entry = ();
+
+    fn claim(&self) -> Option<Claim> {
+        Some(Claim { level: self.level, ..Claim::of_this_version() })
+    }
+
+    fn introduce(&self, _: &Hello, _: bool) -> Result<Welcome, Refusal> {
+        Ok(introduction(&self.local, self.nonce))
+    }
+
+    fn admit(&self, hello: &Hello) -> Result<Welcome, Refusal> {
+        admit(&self.local, None, &BTreeMap::new(), hello, self.nonce)
+    }
+
+    fn enter(&self, _: &Hello, _: Option<Claim>) -> Result<(), Refusal> {
+        Ok(())
+    }
+}
+
+/// Returns a welcome that names this node, and says nothing about its cluster.
+fn introduction(local: &LocalIdentity, nonce: [u8; 16]) -> Welcome {
+    Welcome { member: local.member.clone(), directory: local.directory, founded: None, nonce, proof: None }
+}
+
 /// Returns the listening address of a process that dialled from `from`. The source port would mean
 /// nothing to an operator.
 fn listening_at(from: &str, port: u16) -> String {
@@ -435,13 +494,11 @@ pub async fn announce_while_founding(
             sleep(ACCEPT_RETRY).await;
             continue;
         };
-        let (local, secret, nonce, callers) = (local.clone(), secret.cloned(), nonces.next(), callers.clone());
+        let host = Newcomer { local: local.clone(), level, nonce: nonces.next() };
+        let (secret, callers) = (secret.cloned(), callers.clone());
         spawn_boxed(async move {
-            let welcome = |hello: &Hello| admit(&local, None, &BTreeMap::new(), hello, nonce);
-            let claim = Claim { level, ..Claim::of_this_version() };
-            let meet = accept_as(stream.as_mut(), secret.as_ref(), Some(&claim), welcome, |_, _| Ok(()));
-            match timeout(HANDSHAKE_TIMEOUT, meet).await {
-                Ok(Ok((hello, ()))) => callers.note(&hello),
+            match timeout(HANDSHAKE_TIMEOUT, accept(stream.as_mut(), secret.as_ref(), &host)).await {
+                Ok(Ok(admitted)) => callers.note(&admitted.hello),
                 Ok(Err(HandshakeError::Io(_))) | Err(_) => {}
                 Ok(Err(error)) => {
                     warn!(from, %error, "a connection was refused");
@@ -467,13 +524,20 @@ struct Counted<'a> {
     parts: &'a ListenerParts,
     number: usize,
     counts_toward_limit: bool,
+    is_unencrypted: bool,
 }
 
 impl<'a> Counted<'a> {
     fn enter(parts: &'a ListenerParts) -> Self {
         parts.metrics.connections.inc();
         let number = parts.connections.fetch_add(1, Ordering::Relaxed) + 1;
-        Self { parts, number, counts_toward_limit: true }
+        Self { parts, number, counts_toward_limit: true, is_unencrypted: false }
+    }
+
+    fn mark_unencrypted(&mut self) {
+        self.is_unencrypted = true;
+        self.parts.metrics.security.unencrypted_handshakes.inc();
+        self.parts.metrics.security.unencrypted_connections.inc();
     }
 
     /// Stops counting toward the limit. The size of the cluster decides how many links it has.
@@ -487,6 +551,9 @@ impl<'a> Counted<'a> {
 impl Drop for Counted<'_> {
     fn drop(&mut self) {
         self.parts.metrics.connections.dec();
+        if self.is_unencrypted {
+            self.parts.metrics.security.unencrypted_connections.dec();
+        }
         self.leave_limit();
     }
 }

@@ -27,8 +27,9 @@ use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_dynamo::node_id::NodeId;
 use slipring_messages::cluster::{ClusterIdentity, MemberAddress};
 use slipring_util::backoff::Backoff;
+use slipring_wire::channel::Channel;
 use slipring_wire::frame::{Frame, FrameKind, PADDING};
-use slipring_wire::handshake::{HandshakeError, Hello, Refusal, Role, Secret, greet};
+use slipring_wire::handshake::{Greeted, HandshakeError, Hello, Refusal, Role, Secret, greet};
 use slipring_wire::outbox::{Outbox, ReadStopped, read_frames};
 use slipring_wire::tls::TlsError;
 use slipring_wire::transport::{ByteStream, Connector};
@@ -174,11 +175,12 @@ impl Link {
         let ClusterIdentity { name, uuid } = self.cluster.clone();
         let role = Role::Peer { member: self.local.clone(), directory: self.directory };
         let hello = Hello { cluster_name: Some(name), cluster_uuid: Some(uuid), role, nonce: self.rng.random() };
-        let mut stream = connector.connect(&self.peer.address).await?;
+        let stream = connector.connect(&self.peer.address).await?;
         let (asked_at, claim) = (self.register.now(), self.register.claim(self.number));
         self.held_ms = claim.as_ref().map_or(0, |claim| claim.held_ms);
-        let handshake = greet(stream.as_mut(), &hello, claim.as_ref(), self.secret.as_ref());
-        let (welcome, theirs) = timeout(DIAL_TIMEOUT, handshake).await.map_err(io::Error::from)??;
+        let handshake = greet(stream, &hello, claim.as_ref(), self.secret.as_ref());
+        let Greeted { stream, welcome, claim: theirs } =
+            timeout(DIAL_TIMEOUT, handshake).await.map_err(io::Error::from)??;
         self.check(&welcome.member.member.id, welcome.founded.map(|founded| founded.identity.uuid))?;
         let outbox = Outbox::new(self.frame_max_bytes);
         let announced = theirs.as_ref().map(Claim::feature_level).unwrap_or_default();
@@ -225,7 +227,7 @@ impl Link {
         }
     }
 
-    async fn pump(&mut self, stream: Box<dyn ByteStream>, outbox: Outbox, claimed: Option<&Entry>) -> String {
+    async fn pump(&mut self, stream: Channel<Box<dyn ByteStream>>, outbox: Outbox, claimed: Option<&Entry>) -> String {
         let (reader, writer) = tokio::io::split(stream);
         let pings = Pings::begin(self.peer.member.id.clone(), self.probes_bandwidth, Arc::clone(&self.time));
         let frames = self.frames.clone();
@@ -265,7 +267,7 @@ impl Link {
 
 /// A connection that is ready.
 struct Connected {
-    stream: Box<dyn ByteStream>,
+    stream: Channel<Box<dyn ByteStream>>,
     outbox: Outbox,
     level: FeatureLevel,
     /// The connection's entry in the register, if the peer states its generation.

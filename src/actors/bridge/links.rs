@@ -416,7 +416,7 @@ mod tests {
                 view: view(name, members),
                 metadata: Arc::new(founded().metadata(Quorum::new(1, 1, 1).unwrap()).unwrap()),
                 secret: None,
-                accepts_old_clients: true,
+                accepts_plain_clients: true,
                 surroundings: surroundings(&fake_node, &metrics),
                 frame_max_bytes: 1 << 20,
                 connections_max: 100,

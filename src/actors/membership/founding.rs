@@ -36,7 +36,7 @@ use slipring_dynamo::ring::claim::{ClaimError, claim};
 use slipring_messages::admin::DescribeStatus;
 use slipring_messages::cluster::{ClusterIdentity, FoundedCluster, MemberAddress};
 use slipring_metadata::{Metadata, is_log_id_of};
-use slipring_wire::handshake::{HandshakeError, Hello, Refusal, Role, Secret, Welcome, greet};
+use slipring_wire::handshake::{Greeted, HandshakeError, Hello, Refusal, Role, Secret, Welcome, greet};
 use slipring_wire::question;
 use slipring_wire::transport::Connector;
 use thiserror::Error;
@@ -262,15 +262,14 @@ async fn check_shape(
     nonce: [u8; 16],
 ) -> Result<(), FoundingError> {
     let hello = Hello { cluster_name: Some(local.cluster_name.clone()), cluster_uuid: None, role: Role::Admin, nonce };
-    let Ok(mut stream) = connector.connect(seed).await else { return Ok(()) };
-    let Ok((Welcome { founded: Some(founded), .. }, _)) = greet(stream.as_mut(), &hello, None, secret).await else {
-        return Ok(());
-    };
+    let Ok(stream) = connector.connect(seed).await else { return Ok(()) };
+    let Ok(Greeted { mut stream, welcome, .. }) = greet(stream, &hello, None, secret).await else { return Ok(()) };
+    let Some(founded) = welcome.founded else { return Ok(()) };
     if founded.partitions != local.partitions {
         let (found, configured) = (founded.partitions, local.partitions);
         return Err(FoundingError::OtherPartitions { found, configured });
     }
-    match question::ask(stream.as_mut(), &DescribeStatus).await.map(|status| usize::from(status.quorum[0])) {
+    match question::ask(&mut stream, &DescribeStatus).await.map(|status| usize::from(status.quorum[0])) {
         Some(found) if found != local.n => Err(FoundingError::OtherReplicas { found, configured: local.n }),
         _ => Ok(()),
     }
@@ -348,8 +347,8 @@ pub async fn ask_node(
 ) -> Result<(Welcome, FeatureLevel), HandshakeError> {
     let role = Role::Peer { member: local.member.clone(), directory: local.directory };
     let hello = Hello { cluster_name: Some(local.cluster_name.clone()), cluster_uuid: None, role, nonce };
-    let mut stream = connector.connect(address).await?;
-    let (welcome, claim) = greet(stream.as_mut(), &hello, None, secret).await?;
+    let stream = connector.connect(address).await?;
+    let Greeted { welcome, claim, .. } = greet(stream, &hello, None, secret).await?;
     Ok((welcome, claim.unwrap_or_default().feature_level()))
 }
 

@@ -11,7 +11,7 @@ use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_messages::cluster::{ClusterIdentity, Expelled, MemberAddress, View};
 use slipring_messages::metadata::ListMembers;
 use slipring_metadata::{MemberList, Metadata};
-use slipring_wire::handshake::{Hello, Role, Secret, greet};
+use slipring_wire::handshake::{Greeted, Hello, Role, Secret, greet};
 use slipring_wire::question;
 use slipring_wire::transport::Connector;
 
@@ -43,8 +43,8 @@ impl Inquirer {
     pub(super) async fn ask(&self, address: &str, nonce: [u8; 16]) -> Option<Answer> {
         // Any node admits this hello, so an unrelated one at a former address logs no refusal.
         let hello = Hello { cluster_name: None, cluster_uuid: None, role: Role::Admin, nonce };
-        let mut stream = self.connector.connect(address).await.ok()?;
-        let (welcome, claim) = greet(stream.as_mut(), &hello, None, self.secret.as_ref()).await.ok()?;
+        let stream = self.connector.connect(address).await.ok()?;
+        let Greeted { mut stream, welcome, claim } = greet(stream, &hello, None, self.secret.as_ref()).await.ok()?;
         let founded = welcome.founded.filter(|founded| founded.identity.name == self.cluster.name)?;
         let (answerer, is_ours) = (welcome.member, founded.identity.uuid == self.cluster.uuid);
         // The answerer may be starting, and be waiting for this node's answer to the same question.
@@ -54,7 +54,7 @@ impl Inquirer {
         if claim?.feature_level() < FeatureLevel::SAFE_DEFAULTS {
             return None;
         }
-        let list = question::ask(stream.as_mut(), &ListMembers).await?;
+        let list = question::ask(&mut stream, &ListMembers).await?;
         if is_ours {
             return Some(Answer { answerer, members: Members::OfThisCluster(list) });
         }
@@ -68,8 +68,8 @@ impl Inquirer {
         let ClusterIdentity { name, uuid } = self.cluster.clone();
         let role = Role::Peer { member: self.local.member.clone(), directory: self.local.directory };
         let hello = Hello { cluster_name: Some(name), cluster_uuid: Some(uuid), role, nonce };
-        if let Ok(mut stream) = self.connector.connect(address).await {
-            let _ = greet(stream.as_mut(), &hello, None, self.secret.as_ref()).await;
+        if let Ok(stream) = self.connector.connect(address).await {
+            let _ = greet(stream, &hello, None, self.secret.as_ref()).await;
         }
     }
 }

@@ -33,8 +33,17 @@ pub(crate) struct Security {
     failed_authentications: u64,
     /// `null` for an earlier version.
     cluster_secrets: Option<u64>,
+    /// `null` unless the secret encrypts the member's bridge.
+    unencrypted_connections: Option<Unencrypted>,
     /// The ids of the keys of backups. The first encrypts.
     backup_keys: Vec<String>,
+}
+
+/// The connections of programs that are too old to encrypt with the secret.
+#[derive(Serialize)]
+struct Unencrypted {
+    admitted: u64,
+    open: u64,
 }
 
 #[derive(Serialize)]
@@ -62,6 +71,11 @@ impl Security {
             let used_so = all("backup_keys").filter(|it| it.labels.get("use").is_some_and(|own| own == purpose));
             used_so.filter_map(|it| it.labels.get("id").cloned()).collect::<BTreeSet<String>>()
         };
+        let cluster_secrets = value("cluster_secrets", None);
+        let unencrypted = || {
+            let admitted = value("bridge_unencrypted_handshakes_total", None)?;
+            Some(Unencrypted { admitted, open: value("bridge_unencrypted_connections", None)? })
+        };
         Some(Self {
             bridge: port("bridge")?,
             http: port("http")?,
@@ -71,9 +85,15 @@ impl Security {
             failed_authentications: all("authentication_failures_total")
                 .filter_map(|it| it.value.parse::<u64>().ok())
                 .sum(),
-            cluster_secrets: value("cluster_secrets", None),
+            cluster_secrets,
+            unencrypted_connections: unencrypted().filter(|_| cluster_secrets > Some(0)),
             backup_keys: backup_keys("encrypt").into_iter().chain(backup_keys("decrypt")).collect(),
         })
+    }
+
+    fn bridge_text(&self) -> String {
+        let is_by_secret = self.bridge.tls == "off" && self.unencrypted_connections.is_some();
+        if is_by_secret { "secret".to_owned() } else { self.bridge.text() }
     }
 
     fn cells(&self) -> Vec<Cell> {
@@ -84,7 +104,7 @@ impl Security {
             _ => keys.join(", "),
         };
         vec![
-            Cell::new(self.bridge.text()),
+            Cell::new(self.bridge_text()),
             Cell::new(self.http.text()),
             Cell::new(self.certificate_expires.as_deref().unwrap_or("-")),
             alarming(&keys, self.access_keys.contains_key("disabled")),
@@ -121,6 +141,16 @@ impl View for SecurityView {
             grid.row([Cell::new(node)].into_iter().chain(cells));
         }
         let mut blocks = vec![grid.into()];
+        for MemberSecurity { node, security } in &self.0 {
+            let unencrypted = security.as_ref().and_then(|security| security.unencrypted_connections.as_ref());
+            if let Some(Unencrypted { admitted: admitted @ 1.., open }) = unencrypted {
+                let (admitted, open) = (grouped(*admitted), grouped(*open));
+                blocks.push(Block::Line(format!(
+                    "{node} has admitted programs before 0.8.0 without encryption ({admitted} since its start, \
+                     {open} still connected): its log has their addresses"
+                )));
+            }
+        }
         for MemberSecurity { node, security } in &self.0 {
             match security.as_ref().map(|security| security.backup_keys.as_slice()).unwrap_or_default() {
                 [] => {}

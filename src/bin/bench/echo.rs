@@ -19,8 +19,9 @@ use slipring::wire::handshake::{Welcome, accept};
 use super::failure::Failure;
 use super::frames::{FRAME_MAX_BYTES, success_marker};
 use super::requests::{Outcome, ReplyEvent, Requests};
+use super::stream::blocking;
 use super::tally::Kind;
-use super::target::{blocking, runtime};
+use super::target::runtime;
 
 /// Serves each connection on its own thread until the process is killed or, with
 /// `until_input_ends`, until the standard input ends.
@@ -56,7 +57,7 @@ fn greet(stream: TcpStream, address: SocketAddr) -> Result<TcpStream, Failure> {
     stream.set_nodelay(true).and_then(|()| stream.set_nonblocking(true)).map_err(Failure::io("greeting"))?;
     runtime()?.block_on(async {
         let mut stream = tokio::net::TcpStream::from_std(stream).map_err(Failure::io("greeting"))?;
-        accept(&mut stream, None, |_| Ok(welcome)).await.map_err(|error| refused(error.to_string()))?;
+        accept(&mut stream, None, &Ok(welcome)).await.map_err(|error| refused(error.to_string()))?;
         blocking(stream).map_err(Failure::io("greeting"))
     })
 }

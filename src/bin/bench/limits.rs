@@ -1,7 +1,6 @@
 //! `slipring-bench limits`: measures the limits of the loopback and the disk in one run.
 
 use std::io::{BufRead, BufReader, Write};
-use std::net::TcpStream;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -68,7 +67,7 @@ fn lines_of(name: &str, outstanding: usize, tally: &Tally, elapsed: Duration) ->
 fn echo(address: &str, outstanding: usize, limits: &Limits) -> Result<(Tally, Duration), Failure> {
     let target = Target { address: address.to_owned(), secret: None, write_timeout: ECHO_TIMEOUT };
     let stream = target.connect()?;
-    let reconnect = move || -> Option<TcpStream> { target.connect().ok() };
+    let reconnect = move || target.connect().ok();
     let mut workers = [Worker::new(stream, reconnect, EchoRequests::new(limits.value_bytes))];
     let duration = Duration::from_secs_f64(limits.duration);
     let count_from = Instant::now() + duration / 10;

@@ -63,6 +63,7 @@ mod requests;
 mod route;
 mod run;
 mod steady;
+mod stream;
 mod tally;
 mod target;
 mod worker;

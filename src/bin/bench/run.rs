@@ -1,6 +1,5 @@
 //! Runs a measurement against nodes: connect, prepare the keys, apply load, report.
 
-use std::net::TcpStream;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -94,7 +93,7 @@ fn connect(
         let requests = TableRequests::new(shape, own, load.seed.wrapping_add(number as u64));
         let target = target(load, &lane.address)?;
         let stream = target.connect()?;
-        let reconnect = move || -> Option<TcpStream> { target.connect().ok() };
+        let reconnect = move || target.connect().ok();
         Ok(Worker::new(stream, reconnect, requests))
     };
     lanes.iter().enumerate().map(connect).collect()

@@ -1,7 +1,5 @@
 //! Connects to the nodes under load, and fetches their table's schema.
 
-use std::io;
-use std::net::TcpStream;
 use std::path::Path;
 use std::time::Duration;
 
@@ -12,6 +10,7 @@ use slipring::wire::handshake::{Hello, Role, Secret, greet};
 use tokio::runtime::{Builder, Runtime};
 
 use super::failure::Failure;
+use super::stream::BridgeStream;
 use super::worker::prepare;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -29,20 +28,20 @@ pub struct Target {
 
 impl Target {
     /// Connects, performs the handshake, and returns a blocking stream.
-    pub fn connect(&self) -> Result<TcpStream, Failure> {
+    pub fn connect(&self) -> Result<BridgeStream, Failure> {
         let refused = |reason: String| Failure::NoConnection { reason: format!("{}: {reason}", self.address) };
         let dialled = runtime()?.block_on(async { tokio::time::timeout(CONNECT_TIMEOUT, self.dial()).await });
         let stream = dialled.map_err(|_| refused("no answer in time".to_owned()))?.map_err(refused)?;
-        prepare(&stream, self.write_timeout).map_err(Failure::io("setting up a connection"))?;
+        prepare(stream.socket(), self.write_timeout).map_err(Failure::io("setting up a connection"))?;
         Ok(stream)
     }
 
-    async fn dial(&self) -> Result<TcpStream, String> {
-        let mut stream = tokio::net::TcpStream::connect(&self.address).await.map_err(|error| error.to_string())?;
+    async fn dial(&self) -> Result<BridgeStream, String> {
+        let stream = tokio::net::TcpStream::connect(&self.address).await.map_err(|error| error.to_string())?;
         let nonce = uuid::Uuid::new_v4().into_bytes();
         let hello = Hello { cluster_name: None, cluster_uuid: None, role: Role::Client, nonce };
-        greet(&mut stream, &hello, None, self.secret.as_ref()).await.map_err(|error| error.to_string())?;
-        blocking(stream).map_err(|error| error.to_string())
+        let greeted = greet(stream, &hello, None, self.secret.as_ref()).await.map_err(|error| error.to_string())?;
+        BridgeStream::blocking(greeted.stream).map_err(|error| error.to_string())
     }
 
     /// Returns the name of the partition key of `table`. The table must have a string partition key
@@ -85,11 +84,4 @@ pub fn read_secret(path: &Path) -> Result<Secret, Failure> {
 /// Creates a runtime for handshakes and other setup requests.
 pub fn runtime() -> Result<Runtime, Failure> {
     Builder::new_current_thread().enable_all().build().map_err(Failure::io("starting a runtime"))
-}
-
-/// Converts a tokio stream to a blocking one.
-pub fn blocking(stream: tokio::net::TcpStream) -> io::Result<TcpStream> {
-    let stream = stream.into_std()?;
-    stream.set_nonblocking(false)?;
-    Ok(stream)
 }

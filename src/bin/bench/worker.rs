@@ -1,6 +1,6 @@
 //! One connection, driven by one thread: fill, write, read, count.
 
-use std::io::{self, Write};
+use std::io;
 use std::net::TcpStream;
 use std::os::fd::AsFd;
 use std::time::{Duration, Instant};
@@ -11,6 +11,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use super::frames::Inbox;
 use super::pacer::{Pacer, Turn};
 use super::requests::{Outcome, ReplyEvent, Requests};
+use super::stream::BridgeStream;
 use super::tally::Tally;
 
 /// The limit of one write, because the replies that arrive meanwhile must be read too.
@@ -22,11 +23,11 @@ const SWEEP_INTERVAL: Duration = Duration::from_millis(100);
 /// Opens a worker's connections.
 pub trait Connect {
     /// Returns a connection that is ready for frames.
-    fn connect(&self) -> Option<TcpStream>;
+    fn connect(&self) -> Option<BridgeStream>;
 }
 
-impl<F: Fn() -> Option<TcpStream>> Connect for F {
-    fn connect(&self) -> Option<TcpStream> {
+impl<F: Fn() -> Option<BridgeStream>> Connect for F {
+    fn connect(&self) -> Option<BridgeStream> {
         self()
     }
 }
@@ -60,7 +61,7 @@ struct Pending<A> {
 /// Drives one connection from one thread.
 pub struct Worker<R: Requests, C> {
     connector: C,
-    stream: Option<TcpStream>,
+    stream: Option<BridgeStream>,
     inbox: Inbox,
     out: BytesMut,
     /// The source of the worker's requests.
@@ -75,7 +76,7 @@ pub struct Worker<R: Requests, C> {
 
 impl<R: Requests, C: Connect> Worker<R, C> {
     /// Creates a worker on an open connection.
-    pub fn new(stream: TcpStream, connector: C, requests: R) -> Self {
+    pub fn new(stream: BridgeStream, connector: C, requests: R) -> Self {
         Self {
             connector,
             stream: Some(stream),
@@ -142,7 +143,7 @@ impl<R: Requests, C: Connect> Worker<R, C> {
     fn exchange(&mut self, next: Next, stretch: &Stretch) -> io::Result<()> {
         let Some(stream) = &mut self.stream else { return Ok(()) };
         if !self.out.is_empty() {
-            stream.write_all(&self.out)?;
+            stream.send(&self.out)?;
             self.out.clear();
         }
         let wait = match next {
@@ -152,7 +153,8 @@ impl<R: Requests, C: Connect> Worker<R, C> {
             Next::AfterAnswer | Next::Finished => None,
         };
         if let Some(wait) = wait
-            && !is_readable(stream, wait)?
+            && !stream.has_buffered_input()
+            && !is_readable(stream.socket(), wait)?
         {
             return Ok(());
         }

@@ -9,7 +9,7 @@ use futures_util::future::join_all;
 use slipring::actors::membership::founding::{LocalIdentity, ask_node};
 use slipring::messages::admin::DescribeNodes;
 use slipring::messages::cluster::{MemberAddress, View};
-use slipring::wire::handshake::{Hello, Role, Secret, greet};
+use slipring::wire::handshake::{Greeted, Hello, Role, Secret, greet};
 use slipring::wire::question;
 use slipring::wire::transport::Connector;
 use tokio::sync::watch;
@@ -61,9 +61,9 @@ impl Peers {
     async fn is_reached_by(&self, other: &MemberAddress) -> Option<bool> {
         let cluster_name = Some(self.local.cluster_name.clone());
         let hello = Hello { cluster_name, cluster_uuid: None, role: Role::Admin, nonce: nonce() };
-        let mut stream = self.connector.connect(&other.address).await.ok()?;
-        greet(stream.as_mut(), &hello, None, self.secret.as_ref()).await.ok()?;
-        let nodes = question::ask(stream.as_mut(), &DescribeNodes).await?;
+        let stream = self.connector.connect(&other.address).await.ok()?;
+        let Greeted { mut stream, .. } = greet(stream, &hello, None, self.secret.as_ref()).await.ok()?;
+        let nodes = question::ask(&mut stream, &DescribeNodes).await?;
         Some(nodes.iter().any(|node| node.name == self.local.member.member.id && node.reachable))
     }
 

@@ -15,6 +15,7 @@ use actix_web::dev::ServiceResponse;
 use actix_web::error::ErrorRequestTimeout;
 use futures_util::FutureExt as _;
 use prometheus_client::metrics::counter::Counter;
+use slipring_wire::transport::ByteStream;
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::TcpStream;
 
@@ -36,6 +37,8 @@ pub(super) struct WatchedStream {
     pub(super) stream: TcpStream,
     pub(super) hang_up: Arc<HangUp>,
 }
+
+impl ByteStream for WatchedStream {}
 
 impl AsyncRead for WatchedStream {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {

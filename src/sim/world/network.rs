@@ -22,6 +22,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
+use slipring_wire::transport::ByteStream;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::{Instant, Sleep, sleep, sleep_until};
@@ -687,6 +688,8 @@ impl Drop for VirtualStream {
         self.network.leave(self.id, self.side);
     }
 }
+
+impl ByteStream for VirtualStream {}
 
 impl AsyncRead for VirtualStream {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {

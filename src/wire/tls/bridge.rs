@@ -1,4 +1,4 @@
-//! TLS as the transport of the bridge, so that no actor knows of it.
+//! TLS with certificates as the transport of the bridge, so that no actor knows of it.
 
 use std::io;
 use std::pin::Pin;
@@ -12,7 +12,7 @@ use super::credentials::CurrentCredentials;
 use super::error::TlsError;
 use super::listener::{Accepted, TlsPort};
 use crate::handshake::{Refusal, accept};
-use crate::transport::{Accepting, Acceptor, ByteStream, Connecting, Connector, TcpConnector};
+use crate::transport::{Accepting, Acceptor, ByteStream, Connecting, Connector, TcpConnector, TlsBinding};
 
 /// Dials with TLS. It never falls back to plain text, because an attacker could force that.
 pub struct TlsConnector(pub CurrentCredentials);
@@ -49,7 +49,7 @@ async fn open(port: TlsPort, stream: TcpStream) -> io::Result<Box<dyn ByteStream
     let Accepted { mut stream, lacks_tls, .. } = port.accept(stream).await?;
     if lacks_tls {
         // The connection ends whether or not the refusal arrives.
-        let _ = accept(stream.as_mut(), None, |_| Err(Refusal::TlsRequired)).await;
+        let _ = accept(&mut stream, None, &Err(Refusal::TlsRequired)).await;
         return Err(io::Error::other(Refusal::TlsRequired));
     }
     Ok(stream)
@@ -73,6 +73,15 @@ impl LazyStream {
             Self::Open(stream) => Ok(Pin::new(stream.as_mut())),
             Self::Opening(_) | Self::Failed => Err(io::ErrorKind::NotConnected.into()),
         })
+    }
+}
+
+impl ByteStream for LazyStream {
+    fn tls_binding(&self) -> Option<TlsBinding> {
+        match self {
+            Self::Open(stream) => stream.tls_binding(),
+            Self::Opening(_) | Self::Failed => None,
+        }
     }
 }
 

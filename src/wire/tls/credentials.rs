@@ -11,7 +11,8 @@ use x509_cert::Certificate;
 use x509_cert::der::Decode as _;
 
 use super::error::TlsError;
-use super::trust::{Trust, certificates_in, provider, without_marks};
+use super::trust::{Trust, certificates_in, without_marks};
+use crate::channel::provider;
 
 /// The credentials for new connections. A renewal replaces them, and leaves open connections alone.
 pub type CurrentCredentials = watch::Receiver<Credentials>;
@@ -30,7 +31,7 @@ pub struct Credentials {
 impl Credentials {
     /// Reads a chain that begins with the node's own certificate, and the key of that one.
     pub fn from_pem(chain: &[u8], key: &[u8], trust: Option<Trust>) -> Result<Self, TlsError> {
-        let (chain, provider) = (certificates_in(chain)?, provider());
+        let (chain, provider) = (certificates_in(chain)?, Arc::new(provider()));
         let (valid_from, valid_until) = validity_of(&chain)?;
         let key = PrivateKeyDer::from_pem_slice(&without_marks(key)).map_err(|_| TlsError::NoKey)?;
         provider.key_provider.load_private_key(key.clone_key()).map_err(|_| TlsError::UnsupportedKey)?;

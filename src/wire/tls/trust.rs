@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use rustls::client::danger::ServerCertVerifier as _;
 use rustls::client::{Resumption, WebPkiServerVerifier};
-use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{ClientConfig, RootCertStore};
@@ -13,6 +12,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use super::error::TlsError;
+use crate::channel::provider;
 use crate::transport::ByteStream;
 
 /// The certificate authorities (CAs) that may issue the certificates of nodes.
@@ -29,7 +29,7 @@ impl Trust {
     ///
     /// [`TlsError::NoCertificate`] if the text has no certificate, or a damaged one.
     pub fn from_pem(pem: &[u8]) -> Result<Self, TlsError> {
-        let (provider, mut roots) = (provider(), RootCertStore::empty());
+        let (provider, mut roots) = (Arc::new(provider()), RootCertStore::empty());
         for certificate in certificates_in(pem)? {
             roots.add(certificate).map_err(|_| TlsError::NoCertificate)?;
         }
@@ -64,11 +64,6 @@ impl Trust {
             verdict => verdict,
         }
     }
-}
-
-#[expect(deprecated, reason = "the other provider is a much larger library in C")]
-pub(super) fn provider() -> Arc<CryptoProvider> {
-    Arc::new(rustls::crypto::ring::default_provider())
 }
 
 fn host_of(address: &str) -> Result<ServerName<'static>, TlsError> {

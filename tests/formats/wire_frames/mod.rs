@@ -10,6 +10,7 @@ mod backups;
 mod batched_reads;
 mod console;
 mod current_metadata;
+mod handshakes;
 mod health;
 mod home;
 mod indexes;
@@ -25,18 +26,14 @@ mod streams;
 mod timelines;
 mod vectors;
 
-use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::sync::LazyLock;
 
 use bytes::BytesMut;
 use serde::de::DeserializeOwned;
-use slipring::dynamo::failure_detection::lives::Claim;
 use slipring::wire::frame::{Frame, FrameKind, encode};
-use slipring::wire::handshake::{HandshakeError, Hello, Refusal, Secret, Welcome, accept, accept_as, dial, dial_as};
 use slipring::wire::operation::{BridgeRequest, Operation};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, duplex};
 
 /// Every number that was ever given out. A line may be added, never changed or removed.
 const NUMBERS: &[(&str, u16)] = &[
@@ -369,140 +366,4 @@ fn every_operation_has_a_record_and_every_record_an_operation() {
     for name in RECORDED.keys().filter(|name| !name.starts_with("handshake")) {
         assert!(known.contains(name), "{name}: recorded, and no longer spoken");
     }
-}
-
-/// What both sides say in a handshake.
-struct Handshake {
-    dialler: Vec<u8>,
-    listener: Vec<u8>,
-    dialled: Result<Welcome, HandshakeError>,
-    accepted: Result<Hello, HandshakeError>,
-}
-
-async fn shake(hello: &Hello, admitted: Result<Welcome, Refusal>, secret: Option<&Secret>) -> Handshake {
-    shake_as(hello, None, admitted, secret).await.0
-}
-
-/// The same where both sides say which life they are. Also returned is what they hear of each
-/// other.
-async fn shake_as(
-    hello: &Hello,
-    claim: Option<&Claim>,
-    admitted: Result<Welcome, Refusal>,
-    secret: Option<&Secret>,
-) -> (Handshake, [Option<Claim>; 2]) {
-    const ROOM: usize = 1 << 16;
-    let ((mut near, mut near_wire), (mut far_wire, mut far)) = (duplex(ROOM), duplex(ROOM));
-    let (mut dialler, mut listener) = (Vec::new(), Vec::new());
-    let carry = async {
-        let (mut up, mut down) = ([0; 4096], [0; 4096]);
-        loop {
-            tokio::select! {
-                biased;
-                Ok(count @ 1..) = near_wire.read(&mut up) => {
-                    dialler.extend_from_slice(&up[..count]);
-                    let _ = far_wire.write_all(&up[..count]).await;
-                }
-                Ok(count @ 1..) = far_wire.read(&mut down) => {
-                    listener.extend_from_slice(&down[..count]);
-                    let _ = near_wire.write_all(&down[..count]).await;
-                }
-                else => break,
-            }
-        }
-    };
-    let dialling = async {
-        let outcome = dial_as(&mut near, hello, claim, secret).await;
-        drop(near);
-        outcome
-    };
-    let accepting = async {
-        let outcome = accept_as(&mut far, secret, claim, |_| admitted, |_, claim| Ok(claim)).await;
-        drop(far);
-        outcome
-    };
-    let (dialled, accepted, ()) = tokio::join!(dialling, accepting, carry);
-    let by_dialler = dialled.as_ref().ok().and_then(|(_, claim)| claim.clone());
-    let by_listener = accepted.as_ref().ok().and_then(|(_, claim)| claim.clone());
-    let (dialled, accepted) = (dialled.map(|(welcome, _)| welcome), accepted.map(|(hello, _)| hello));
-    (Handshake { dialler, listener, dialled, accepted }, [by_dialler, by_listener])
-}
-
-/// Plays a recorded side to this version.
-async fn replay_listener(recorded: &[u8], hello: &Hello, secret: Option<&Secret>) -> Result<Welcome, HandshakeError> {
-    let (mut near, mut far) = duplex(1 << 16);
-    far.write_all(recorded).await.expect("it fits");
-    dial(&mut near, hello, secret).await
-}
-
-async fn replay_dialler(recorded: &[u8], admitted: Welcome, secret: Option<&Secret>) -> Result<Hello, HandshakeError> {
-    let (mut near, mut far) = duplex(1 << 16);
-    near.write_all(recorded).await.expect("it fits");
-    accept(&mut far, secret, |_| Ok(admitted)).await
-}
-
-#[tokio::test]
-async fn the_handshake_is_what_is_recorded() {
-    let mut records = Records::default();
-    for (name, hello, has_secret) in samples::hellos() {
-        let secret = has_secret.then(|| Secret::new(b"a secret of the recorded cluster".to_vec()));
-        let said = shake(&hello, Ok(samples::welcome()), secret.as_ref()).await;
-        let welcome = said.dialled.expect("the dialler is let in");
-        assert_eq!(said.accepted.expect("the listener lets it in"), hello);
-        let (from_dialler, from_listener) = (format!("handshake_{name}.dialler"), format!("handshake_{name}.listener"));
-        if let Some(recorded) = read_record(&from_dialler) {
-            let read = replay_dialler(&recorded, samples::welcome(), secret.as_ref()).await;
-            assert_eq!(read.expect("the recorded dialler is let in"), hello, "{name}");
-        }
-        if let Some(recorded) = read_record(&from_listener) {
-            let read = replay_listener(&recorded, &hello, secret.as_ref()).await;
-            assert_eq!(read.expect("the recorded listener lets in"), welcome, "{name}");
-        }
-        records.0.push(Record { name: from_dialler, bytes: said.dialler });
-        records.0.push(Record { name: from_listener, bytes: said.listener });
-    }
-    records.compare();
-}
-
-/// What a build that knows nothing of lives passes over: the claim stands behind what it reads.
-#[tokio::test]
-async fn members_say_which_life_they_are_behind_what_was_said_before() {
-    let (_, hello, _) = samples::hellos().remove(2);
-    let secret = Secret::new(b"a secret of the recorded cluster".to_vec());
-    let claim = samples::claim();
-    let (said, heard) = shake_as(&hello, Some(&claim), Ok(samples::welcome()), Some(&secret)).await;
-    let welcome = said.dialled.expect("the dialler is let in");
-    assert_eq!(heard, [Some(claim.clone()), Some(claim)]);
-    let plain = shake(&hello, Ok(samples::welcome()), Some(&secret)).await;
-    for (with, without) in [(&said.dialler, &plain.dialler), (&said.listener, &plain.listener)] {
-        // Magic and version, then the length of the first message.
-        let length = u32::from_le_bytes(without[6..10].try_into().expect("four bytes")) as usize;
-        assert!(with[10..].starts_with(&without[10..10 + length]), "the same message in front");
-        assert!(with.len() > without.len());
-    }
-    let read = replay_dialler(&said.dialler, samples::welcome(), Some(&secret)).await;
-    assert_eq!(read.expect("without looking at the claim"), hello);
-    let read = replay_listener(&said.listener, &hello, Some(&secret)).await;
-    assert_eq!(read.expect("without looking at the claim"), welcome);
-    let mut records = Records::default();
-    records.0.push(Record { name: "handshake_claim.dialler".to_owned(), bytes: said.dialler });
-    records.0.push(Record { name: "handshake_claim.listener".to_owned(), bytes: said.listener });
-    records.compare();
-}
-
-#[tokio::test]
-async fn every_refusal_is_what_is_recorded() {
-    let (_, hello, _) = samples::hellos().remove(0);
-    let mut records = Records::default();
-    for (name, refusal) in samples::refusals() {
-        let said = shake(&hello, Err(refusal.clone()), None).await;
-        assert_matches!(said.dialled, Err(HandshakeError::Refused(found)) if found == refusal, "{name}");
-        let name = format!("handshake_refused_{name}.listener");
-        if let Some(recorded) = read_record(&name) {
-            let read = replay_listener(&recorded, &hello, None).await;
-            assert_matches!(read, Err(HandshakeError::Refused(found)) if found == refusal, "{name}");
-        }
-        records.0.push(Record { name, bytes: said.listener });
-    }
-    records.compare();
 }

@@ -107,7 +107,7 @@ fn reply<T: Serialize, E: Serialize>(request: &Frame, answer: &Result<T, E>) -> 
 }
 
 async fn serve(mut stream: TcpStream, seen: Rc<RefCell<Vec<Seen>>>) {
-    if accept(&mut stream, None, |_| Ok(welcome())).await.is_err() {
+    if accept(&mut stream, None, &Ok(welcome())).await.is_err() {
         return;
     }
     let mut buffer = BytesMut::new();

@@ -1,7 +1,6 @@
 //! Whatever arrives at the bridge, the connection that it came on is closed with the documented
 //! refusal, and nothing else happens: the node lives, serves, and holds what it held.
 
-use std::assert_matches;
 use std::io::ErrorKind;
 
 use crate::support::cluster::{Cluster, Node, PATIENCE, connect_options, do_get, do_put, eventually, get, put, values};
@@ -17,7 +16,7 @@ use slipring::messages::admin::DescribeStatus;
 use slipring::messages::detection::{DescribeLinks, Gossip, Rumours};
 use slipring::messages::replica::{ReadReplica, Slot};
 use slipring::wire::frame::{Frame, FrameKind, encode};
-use slipring::wire::handshake::{HandshakeError, Hello, PROTOCOL_VERSION, Refusal, Role, Secret, Welcome, dial};
+use slipring::wire::handshake::{HandshakeError, Hello, PROTOCOL_VERSION, Refusal, Role, Secret, Welcome, greet};
 use slipring::wire::operation::Operation;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -67,7 +66,7 @@ impl Victim {
         let cluster_uuid = matches!(role, Role::Peer { .. }).then(|| cluster_uuid(&self.good));
         let hello = Hello { cluster_name: None, cluster_uuid, role, nonce: [7; 16] };
         let mut stream = self.connect().await;
-        dial(&mut stream, &hello, None).await.expect("it is let in");
+        greet(&mut stream, &hello, None, None).await.expect("it is let in");
         stream
     }
 
@@ -394,8 +393,8 @@ async fn connections_past_the_limit_are_refused_until_there_is_room() {
 
 /// Why a dialler with this `Hello` is sent away.
 async fn refused(node: &Node, hello: &Hello, secret: Option<&Secret>) -> Option<Refusal> {
-    let mut stream = TcpStream::connect(&node.bridge).await.expect("the port is open");
-    match dial(&mut stream, hello, secret).await {
+    let stream = TcpStream::connect(&node.bridge).await.expect("the port is open");
+    match greet(stream, hello, None, secret).await {
         Err(HandshakeError::Refused(refusal)) => Some(refusal),
         Err(other) => panic!("not a refusal: {other}"),
         Ok(_) => None,
@@ -485,10 +484,8 @@ async fn nobody_comes_in_without_the_secret() {
     for role in [Role::Client, Role::Admin] {
         let hello = Hello { cluster_name: None, cluster_uuid: None, role, nonce: [5; 16] };
         assert_eq!(refused(node, &hello, None).await, Some(Refusal::WrongSecret), "without a secret");
-        // With another secret, the dialler does not even trust the node.
-        let mut stream = TcpStream::connect(&node.bridge).await.expect("the port is open");
-        let dialled = dial(&mut stream, &hello, secret("a secret of another sort").as_ref()).await;
-        assert_matches!(dialled, Err(HandshakeError::WrongSecret));
+        let other = secret("a secret of another sort");
+        assert_eq!(refused(node, &hello, other.as_ref()).await, Some(Refusal::WrongSecret), "with another secret");
         assert_eq!(forged_proof(node, &hello).await, Some(Refusal::WrongSecret), "with a made-up proof");
         node.wait_until("logs the refusal", || node.log_text().contains(&Refusal::WrongSecret.to_string()));
     }
@@ -497,12 +494,13 @@ async fn nobody_comes_in_without_the_secret() {
     node.assert_unharmed();
 }
 
-/// Says all the right words, with a proof of 32 zeros, and then asks for something.
+/// Says all the right words of 0.7.0, with a proof of 32 zeros, and then asks for something.
 async fn forged_proof(node: &Node, hello: &Hello) -> Option<Refusal> {
     let mut stream = TcpStream::connect(&node.bridge).await.expect("the port is open");
     let proof = message(&packed(&(Some([0_u8; 32]),)));
     let request = frame(1, Operation::Get.number(), &packed(&get("kept")));
-    stream.write_all(&[preamble(), message(&packed(hello)), proof, request].concat()).await.expect("it can be sent");
+    let opening = message(&[packed(hello), packed(&None::<()>), packed(&true)].concat());
+    stream.write_all(&[preamble(), opening, proof, request].concat()).await.expect("it can be sent");
     let answer = read_to_end(&mut stream, "a made-up proof").await;
     let mut rest = Bytes::from(answer).split_off(6);
     let mut next = || {

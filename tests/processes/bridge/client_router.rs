@@ -81,7 +81,7 @@ fn a_router_that_is_not_let_in_says_why() {
     let right = Some("a secret of some length");
     assert_eq!(refused(right, Some("orders")), None);
     let error = refused(Some("a secret of another sort"), None).expect("the wrong secret");
-    assert!(error.contains(&seeds[0]) && error.contains("does not know the cluster secret"), "{error}");
+    assert!(error.contains(&seeds[0]) && error.contains("the cluster secret does not match"), "{error}");
     let error = refused(None, None).expect("no secret");
     assert!(error.contains("the cluster secret does not match"), "{error}");
     let error = refused(right, Some("billing")).expect("the wrong name");

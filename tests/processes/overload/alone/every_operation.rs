@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use slipring::messages::streams::DescribeStreams;
-use slipring::wire::handshake::{Hello, Role, dial};
+use slipring::wire::handshake::{self, Hello, Role};
 
 use super::cases::{self, Case, Stored, TABLE};
 use crate::overload::{MEMORY_MIB, SMALL_NODE, insist, maps, peak_mib, text, together};
@@ -137,7 +137,7 @@ fn send_frames(node: &Node, requests: &[u8], frames: u64, stall: Option<Duration
 async fn greet(node: &Node) -> io::Result<TcpStream> {
     let mut stream = tokio::net::TcpStream::connect(&node.bridge).await?;
     let hello = Hello { cluster_name: None, cluster_uuid: None, role: Role::Admin, nonce: [0; 16] };
-    dial(&mut stream, &hello, None).await.map_err(io::Error::other)?;
+    handshake::greet(&mut stream, &hello, None, None).await.map_err(io::Error::other)?;
     let stream = stream.into_std()?;
     stream.set_nonblocking(false)?;
     stream.set_read_timeout(Some(CLIENT_TIMEOUT))?;

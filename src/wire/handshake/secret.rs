@@ -1,0 +1,86 @@
+//! The cluster's secret, and the proofs that a side knows it.
+
+use std::fmt;
+use std::sync::{Arc, PoisonError, RwLock};
+
+use hmac::{Hmac, KeyInit, Mac};
+use sha2::Sha256;
+
+use super::encoding::encode;
+use super::messages::Hello;
+use crate::transport::TlsBinding;
+
+/// The secret that the members of a cluster share. Clones see its changes.
+#[derive(Clone)]
+pub struct Secret(Arc<RwLock<Vec<Vec<u8>>>>);
+
+impl Secret {
+    /// Wraps the bytes of the secret file.
+    pub fn new(bytes: Vec<u8>) -> Self {
+        Self(Arc::new(RwLock::new(vec![bytes])))
+    }
+
+    /// Changes the secret for new connections. `next` is accepted too.
+    pub fn replace(&self, current: Vec<u8>, next: Option<Vec<u8>>) {
+        *self.0.write().unwrap_or_else(PoisonError::into_inner) = [current].into_iter().chain(next).collect();
+    }
+
+    pub(super) fn accepted(&self) -> Vec<Vec<u8>> {
+        self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+}
+
+impl fmt::Debug for Secret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Secret(..)")
+    }
+}
+
+/// An HMAC-SHA256 of a [`Statement`], with the secret as its key.
+pub(super) type Proof = [u8; 32];
+
+/// Who proves. The two sides' proofs differ, so that neither can be sent back to its maker.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Side {
+    Dialler,
+    Listener,
+}
+
+impl Side {
+    fn name(self) -> &'static [u8] {
+        match self {
+            Self::Dialler => b"dialler",
+            Self::Listener => b"listener",
+        }
+    }
+}
+
+/// What a proof covers.
+pub(super) struct Statement(Vec<u8>);
+
+impl Statement {
+    /// Covers the TLS session, and the whole `opening` message that the dialler sent before it.
+    pub(super) fn in_tls(side: Side, binding: &TlsBinding, opening: &[u8]) -> Self {
+        Self([b"slipring tls ", side.name(), binding, opening].concat())
+    }
+
+    /// Covers the `Hello` and both nonces, as version 0.7.0 expects.
+    pub(super) fn plain(side: Side, hello: &Hello, listener_nonce: &[u8; 16]) -> Self {
+        Self([side.name(), &encode(hello), listener_nonce].concat())
+    }
+
+    pub(super) fn prove(&self, secret: &[u8]) -> Proof {
+        self.mac(secret).finalize().into_bytes().into()
+    }
+
+    /// Returns the first of the `secrets` with which one of the `proofs` was made.
+    pub(super) fn proved_with<'a>(&self, secrets: &'a [Vec<u8>], proofs: &[Proof]) -> Option<&'a [u8]> {
+        let is_proved = |secret: &&[u8]| proofs.iter().any(|proof| self.mac(secret).verify_slice(proof).is_ok());
+        secrets.iter().map(Vec::as_slice).find(is_proved)
+    }
+
+    fn mac(&self, secret: &[u8]) -> Hmac<Sha256> {
+        let mac = Hmac::<Sha256>::new_from_slice(secret).expect("HMAC takes keys of any length");
+        mac.chain_update(&self.0)
+    }
+}
