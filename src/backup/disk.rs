@@ -1,9 +1,10 @@
 //! Files in a folder of this machine. No link is followed, so nothing outside is ever read, written
 //! or deleted.
 
-use std::fs::File;
+use std::fs::{DirBuilder, File};
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
 use std::os::fd::OwnedFd;
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
@@ -24,7 +25,8 @@ pub(super) struct Disk(OwnedFd);
 impl Disk {
     /// Opens or creates the folder. The path itself may be a symbolic link.
     pub(super) fn open(path: &Path) -> io::Result<Self> {
-        let file = std::fs::create_dir_all(path).and_then(|()| File::open(path))?;
+        DirBuilder::new().recursive(true).mode(0o700).create(path)?;
+        let file = File::open(path)?;
         let is_folder = file.metadata()?.is_dir();
         if is_folder { Ok(Self(file.into())) } else { Err(io::ErrorKind::NotADirectory.into()) }
     }
@@ -94,6 +96,24 @@ impl Files for Disk {
             folder = rustix::fs::openat(&folder, *name, flags, Mode::empty())?;
         }
         Ok(Box::new(Self(folder)))
+    }
+
+    fn make_private(&self) -> Result<(), FileError> {
+        let mode = Mode::from_raw_mode(rustix::fs::fstat(&self.0)?.st_mode);
+        // Users who may write here were let in on purpose, like the user of another cluster.
+        let kept_out = match (mode.contains(Mode::WOTH), mode.contains(Mode::WGRP)) {
+            (true, _) => Mode::empty(),
+            (false, true) => Mode::RWXO,
+            (false, false) => Mode::RWXG | Mode::RWXO,
+        };
+        if !mode.intersects(kept_out) {
+            return Ok(());
+        }
+        match rustix::fs::fchmod(&self.0, mode - kept_out) {
+            // The folder belongs to another user. Its files are private all the same.
+            Err(Errno::PERM | Errno::ACCESS) => Ok(()),
+            changed => Ok(unless_unsupported(changed)?),
+        }
     }
 
     fn delete_folder(&self, name: &str) -> Result<(), FileError> {

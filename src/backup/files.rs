@@ -68,6 +68,11 @@ pub(super) trait Files: fmt::Debug + Send + Sync {
 
     fn delete(&self, name: &str) -> Result<(), FileError>;
 
+    /// Keeps other users of the machine from listing the folder.
+    fn make_private(&self) -> Result<(), FileError> {
+        Ok(())
+    }
+
     fn key_standing(&self, _name: &str) -> Result<KeyStanding, FileError> {
         Ok(KeyStanding::Current)
     }

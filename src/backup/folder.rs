@@ -85,6 +85,13 @@ pub enum FolderError {
         .path.display()
     )]
     NotEncrypted { path: PathBuf },
+    /// Two nodes that add to an archive at once would replace each other's changes.
+    #[error(
+        "the server of {} ignores If-None-Match, so an archive there could lose changes: give backup.directory \
+         another server, or a shared folder",
+        .path.display()
+    )]
+    ReplacesFiles { path: PathBuf },
     /// Storing the manifest failed, but the write may have taken effect.
     #[error("{error}; the backup {name} may have been stored all the same: see `backup list`")]
     Unconfirmed {
@@ -131,6 +138,7 @@ impl FolderError {
             | Self::Exchanged { .. }
             | Self::NeedsKey { .. }
             | Self::NotEncrypted { .. }
+            | Self::ReplacesFiles { .. }
             | Self::Unconfirmed { .. }
             | Self::BaseDeleted { .. } => Finding::Unknown,
         }
@@ -309,6 +317,14 @@ impl Folder {
         }
     }
 
+    /// Closes the folder to other users, unless it also has files that are not Slipring's.
+    pub fn make_private(&self) -> Result<(), FolderError> {
+        if self.contents()?.strange.iter().any(|name| name != "lost+found") {
+            return Ok(());
+        }
+        self.files.make_private().map_err(|error| self.failed("", error))
+    }
+
     /// Fails if the folder has no sign that backups were written to it.
     pub fn refuse_if_exchanged(&self) -> Result<(), FolderError> {
         if self.is_marked()? || !self.contents()?.backups.is_empty() {
@@ -468,6 +484,24 @@ impl Folder {
             }
         }
         Ok(())
+    }
+
+    /// Fails if this is a bucket whose server replaces a file although it is asked not to. `number`
+    /// keeps the file of this check apart from those of other nodes.
+    pub(super) fn refuse_if_replacing(&self, number: u64) -> Result<(), FolderError> {
+        if !self.is_bucket() {
+            return Ok(());
+        }
+        let name = format!("{UNFINISHED}{number:016x}");
+        self.put(&name, b"first")?;
+        let second = self.put(&name, b"second");
+        // A file that stays behind belongs to no backup or archive.
+        let _ = self.delete(&name);
+        match second {
+            Err(error) if error.is(io::ErrorKind::AlreadyExists) => Ok(()),
+            Err(error) => Err(error),
+            Ok(()) => Err(FolderError::ReplacesFiles { path: self.path.clone() }),
+        }
     }
 
     /// Deletes a subfolder that holds nothing but unfinished files.

@@ -187,6 +187,16 @@ fn a_backup_succeeds_when_the_first_answer_to_each_request_is_lost_or_refused() 
 }
 
 #[test]
+fn a_server_that_ignores_the_condition_of_an_upload_is_found_out() {
+    let mock = MockBucket::start();
+    in_bucket(&mock).refuse_if_replacing(7).unwrap();
+    assert!(mock.state().objects.is_empty());
+    mock.fail(|request| (request.method == "PUT").then_some(Fault::Error(200, "")));
+    let error = in_bucket(&mock).refuse_if_replacing(7).unwrap_err().to_string();
+    assert!(error.contains("If-None-Match"), "{error}");
+}
+
+#[test]
 fn a_manifest_that_may_have_been_stored_keeps_its_packs() {
     let (mock, mut is_away) = (MockBucket::start(), false);
     let writer = begun(in_bucket(&mock), 1);

@@ -136,6 +136,7 @@ impl GuardedLocation {
         let folder = self.location.open()?;
         if self.path().is_some() {
             folder.mark(is_used)?;
+            folder.make_private()?;
             self.remember_used()?;
         }
         if self.encryption.keys.is_empty() {

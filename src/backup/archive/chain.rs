@@ -88,6 +88,7 @@ impl Chain {
 
     /// Creates an archive whose first segment has no changes.
     pub fn create(place: &Folder, id: u64, heading: Heading) -> Result<Head, FolderError> {
+        place.refuse_if_replacing(id)?;
         let chain = Self { id, folder: place.create_within(&format!("{ARCHIVES}/{id:016x}"))? };
         chain.put(Segment { before: Hash::default(), heading, changes: Vec::new() })
     }

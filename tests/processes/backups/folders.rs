@@ -1,5 +1,7 @@
 //! A folder for backups that is shared with another cluster, is damaged, or is not mounted.
 
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use serde_json::{Value, json};
@@ -128,4 +130,23 @@ fn a_sound_table_is_restored_from_a_damaged_backup_and_a_full_backup_stands_alon
     ask(node, &["backup", "restore", "second", "--table", "orders=back"]);
     assert_eq!(ask(node, &["get", "back", "a"])["siblings"], json!([{"id": "a"}]));
     assert_eq!(ask(node, &["backup", "verify", "full"])["problems"], json!([]));
+}
+
+#[test]
+fn other_users_can_read_neither_a_new_folder_nor_one_that_was_made_for_the_backups() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let (new, made) = (folder.path().join("new"), folder.path().join("made"));
+    std::fs::create_dir(&made).expect("a folder");
+    std::fs::set_permissions(&made, Permissions::from_mode(0o755)).expect("its mode");
+    for directory in [new, made] {
+        let cluster = start(1, &directory);
+        ask(&cluster.nodes[0], &["backup", "create", "nightly"]);
+        ask(&cluster.nodes[0], &["archive", "on", "kv"]);
+        drop(cluster);
+        let mut paths = vec![directory];
+        while let Some(path) = paths.pop() {
+            assert_eq!(path.metadata().expect("it exists").permissions().mode() & 0o077, 0, "{}", path.display());
+            paths.extend(std::fs::read_dir(&path).into_iter().flatten().flatten().map(|entry| entry.path()));
+        }
+    }
 }
