@@ -157,6 +157,7 @@ impl Blueprint {
             dropped_tables: Arc::new(metadata.dropped_tables().clone()),
             shard_places: Arc::new(metadata.shard_places().clone()),
             settings: Arc::new(metadata.settings().clone()),
+            backups: Arc::new(metadata.backups().clone()),
             diagnosis: Arc::default(),
         })
     }

@@ -1,5 +1,5 @@
 //! Shows this node's settings to operators and to the other members, and has the cluster remember
-//! that it takes scheduled backups. If this actor dies, so does the process.
+//! this node's backup schedule. If this actor dies, so does the process.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,11 +12,14 @@ use slipring_dynamo::bulletins::{Announcement, BACKUP_SCHEDULE};
 use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_dynamo::shared_files::{Digest, Entries, SharedFile};
 use slipring_messages::admin::AdminError;
+use slipring_messages::backup::RecordBackupSchedule;
 use slipring_messages::bulletins::Announce;
 use slipring_messages::cluster::{ReadView, View, ViewChanged};
 use slipring_messages::settings::{ChangeSetting, ConfiguredKey, DescribeConfiguration, DescribeSettings, SettingRow};
 use slipring_metadata::Setting;
 use slipring_metrics::Metrics;
+
+use crate::backup::configured_schedule;
 
 /// The pause between two checks that the cluster remembers this node's backup schedule.
 const REMINDER_INTERVAL: Duration = Duration::from_secs(2);
@@ -27,6 +30,9 @@ pub(crate) struct SettingsKeeper {
     pub(crate) ring: Recipient<ReadView>,
     pub(crate) board: Recipient<Announce>,
     pub(crate) log: Recipient<ChangeSetting>,
+    pub(crate) schedules: Recipient<RecordBackupSchedule>,
+    /// Whether a request to `schedules` is under way.
+    pub(crate) is_recording: bool,
     pub(crate) metrics: Metrics,
 }
 
@@ -36,6 +42,28 @@ impl SettingsKeeper {
             let value = self.view.settings.get_or(setting, unless_set(setting, &self.config, &self.view));
             self.metrics.settings.show(setting.name, value);
         }
+    }
+
+    /// Records the schedule in the metadata, so that no member deletes a backup that it keeps.
+    fn record_schedule(&mut self, ctx: &mut Context<Self>) {
+        let schedule = configured_schedule(&self.config);
+        let is_due = self.view.feature_level >= FeatureLevel::SAFE_DEFAULTS
+            && self.view.is_member(&self.view.local)
+            && self.view.backups.lacks_schedule(&self.view.local, schedule);
+        if !is_due || self.is_recording {
+            return;
+        }
+        self.is_recording = true;
+        let request = self.schedules.send(RecordBackupSchedule(schedule));
+        let attempt = async move {
+            // The view shows afterwards whether the request has to be repeated.
+            let _ = request.await;
+            tokio::time::sleep(REMINDER_INTERVAL).await;
+        };
+        ctx.spawn(attempt.into_actor(self).map(|(), keeper, ctx| {
+            keeper.is_recording = false;
+            keeper.record_schedule(ctx);
+        }));
     }
 
     fn remind_of_schedule(&mut self, ctx: &mut Context<Self>) {
@@ -86,6 +114,7 @@ impl Actor for SettingsKeeper {
         in_force.replication.r = self.view.quorum.r();
         in_force.replication.w = self.view.quorum.w();
         self.board.do_send(Announce(Announcement::File(SharedFile::Configuration, entries_of(&in_force))));
+        self.record_schedule(ctx);
         if self.config.backup.interval_s > 0 {
             self.remind_of_schedule(ctx);
         }
@@ -95,8 +124,9 @@ impl Actor for SettingsKeeper {
 impl Handler<ViewChanged> for SettingsKeeper {
     type Result = ();
 
-    fn handle(&mut self, ViewChanged(view): ViewChanged, _: &mut Self::Context) {
+    fn handle(&mut self, ViewChanged(view): ViewChanged, ctx: &mut Self::Context) {
         let before = std::mem::replace(&mut self.view, view);
+        self.record_schedule(ctx);
         if before.settings != self.view.settings || before.members != self.view.members {
             self.measure();
         }

@@ -515,6 +515,7 @@ fn refused_exit(error: &ChangeError) -> Exit {
             | CommandError::BadExchange { .. }
             | CommandError::Setting { .. }
             | CommandError::Protected { .. }
+            | CommandError::InFirstCopy { .. }
             | CommandError::NotConvertible { .. }
             | CommandError::LeaderTablesUnknown { .. }
             | CommandError::UpgradeNeeded { .. }

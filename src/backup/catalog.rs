@@ -11,6 +11,7 @@ use super::backup_name::BackupName;
 use super::folder::{Finding, Folder, FolderError};
 use super::manifest::Manifest;
 use super::piece::PackName;
+use super::retention::ScheduledBackup;
 
 /// The random bits of a pack's id. The others come from the cluster.
 const RANDOM_BITS: u64 = (1 << 40) - 1;
@@ -43,10 +44,11 @@ impl Catalog {
         Ok(catalog)
     }
 
-    /// The names of the backups that this cluster's schedule may have taken.
-    pub fn scheduled_by(&self, cluster: &str) -> Vec<BackupName> {
+    /// The backups that this cluster's schedule may have taken.
+    pub fn scheduled_by(&self, cluster: &str) -> Vec<ScheduledBackup> {
         let own = self.manifests.iter().filter(|manifest| manifest.cluster == cluster && !manifest.is_on_demand);
-        own.map(|manifest| manifest.name.clone()).collect()
+        let tables_of = |manifest: &Manifest| manifest.tables.iter().map(|table| table.schema.id).collect();
+        own.map(|manifest| ScheduledBackup { name: manifest.name.clone(), tables: tables_of(manifest) }).collect()
     }
 
     pub(super) fn has(&self, name: &BackupName) -> bool {

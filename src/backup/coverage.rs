@@ -108,6 +108,7 @@ mod tests {
             shard_places: Default::default(),
             dropped_tables: Default::default(),
             settings: Default::default(),
+            backups: Default::default(),
             diagnosis: Arc::default(),
             reachable: BTreeSet::new(),
             tables: Arc::new(vec![TableSchema::kv()]),

@@ -36,7 +36,8 @@
 //! | `writing` | writes a backup |
 //! | `deleting` | deletes a backup, and the packs that none needs |
 //! | `reading` | reads and verifies a backup |
-//! | `schedule` | scheduled backups and their retention |
+//! | `schedule` | when a scheduled backup is due, and its name |
+//! | `retention` | which scheduled backups can be deleted |
 //! | `visible` | the values of a record that a read would have returned |
 //! | `coverage` | which members a backup can do without |
 //! | `pending` | backups that a client was promised |
@@ -73,6 +74,7 @@ pub mod pending;
 mod piece;
 mod reading;
 mod restore_progress;
+mod retention;
 mod s3_client;
 mod schedule;
 mod section;
@@ -98,8 +100,9 @@ pub use manifest::{MAX_MANIFEST_BYTES, Manifest, ManifestError, TableBackup};
 pub use piece::{PACK_BYTES, PackName, PackWriter, Piece, PieceError};
 pub use reading::{Checked, PartitionReader, TableReader, check, check_tables, layers_of};
 pub use restore_progress::{Content, RestoreIdentity, RestoreProgress};
+pub use retention::{ScheduledBackup, outlived};
 pub use s3_client::{BucketAccess, BucketSettings};
-pub use schedule::{Schedule, scheduled_at_s, scheduled_name};
+pub use schedule::{is_backup_due, scheduled_at_s, scheduled_name};
 pub use section::{Listing, Section, SectionWriter};
 pub use visible::{Decisions, decided, visible_entry};
 pub use writing::BackupWriter;

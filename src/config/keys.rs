@@ -567,15 +567,17 @@ declare_config! {
         /// automatically.
         keep_last: usize = 3,
             unit "", within Rule::Integer { min: 1, max: 10_000 },
-            choose "Keep enough that you notice a mistake before the last good backup is deleted.";
+            choose "Keep enough that you notice a mistake before the last good backup is deleted. A backup stays while \
+                the `keep_` settings of any member keep it.";
         /// The last scheduled backup of each day is also kept, for this many days.
         keep_daily: usize = 7,
             unit "days", within Rule::Integer { min: 0, max: 10_000 },
-            choose "Days without a backup do not count.";
+            choose "Days without a backup do not count. The last backup of a dropped table is kept as long.";
         /// The last scheduled backup of each week is also kept, for this many weeks.
         keep_weekly: usize = 4,
             unit "weeks", within Rule::Integer { min: 0, max: 10_000 },
-            choose "More weeks cost little if the data changes little.";
+            choose "More weeks cost little if the data changes little. The last backup of a dropped table is kept as \
+                long.";
         /// The maximum rate at which a backup, a restore or an archive's copy reads records.
         records_per_s: u64 = 200_000,
             unit "records per second", within Rule::Integer { min: 100, max: 100_000_000 },

@@ -33,6 +33,10 @@ pub struct LoggedChange {
     pub key: RecordKey,
     /// The node's complete copy of the record at that time.
     pub siblings: Siblings,
+    /// The node already had this record: it was copied for a base, or it is about to be replaced.
+    /// Set only during an archive's first copy, which needs `FeatureLevel::SAFE_DEFAULTS`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_copy: bool,
 }
 
 impl LoggedChange {
@@ -159,12 +163,15 @@ pub struct ArchiveSummary {
     /// The table's latest vector indexes. They are not sent, because earlier admins know none.
     #[serde(skip)]
     pub vector_indexes: Vec<VectorIndex>,
+    /// The archive has not begun to protect the table. This is not sent either.
+    #[serde(skip)]
+    pub awaits_start: bool,
 }
 
 impl ArchiveSummary {
     pub fn new(table: TableDefinition, is_on: bool, spans: Vec<[u64; 2]>, problem: Option<String>) -> Self {
         let TableDefinition { schema, vector_indexes } = table;
-        Self { table: schema, is_on, spans, problem, vector_indexes }
+        Self { table: schema, is_on, spans, problem, vector_indexes, awaits_start: false }
     }
 
     /// The latest definition of the archived table.

@@ -29,12 +29,14 @@ use slipring_dynamo::ring::PartitionId;
 use slipring_dynamo::versions::siblings::Siblings;
 use slipring_item::VectorIndexes;
 use slipring_item::{TableDefinition, TableId, TableSchema, TableSettings};
+use slipring_metadata::BackupSchedule;
 use thiserror::Error;
 
 use super::LinkError;
 use super::admin::AdminError;
 use super::archive::{ChangeLogError, ListArchives};
 use super::garbage::CollectError;
+use super::metadata::ChangeError;
 use super::transfer::AskTransfers;
 
 // These aliases keep the names of released versions working.
@@ -402,6 +404,11 @@ pub struct BackupRecipients {
     /// Begins and shows exports and imports.
     pub transfers: Recipient<AskTransfers>,
 }
+
+/// Records this node's backup schedule in the metadata.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "Result<u64, ChangeError>")]
+pub struct RecordBackupSchedule(pub Option<BackupSchedule>);
 
 /// Lists the backups in this node's backup location.
 #[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]

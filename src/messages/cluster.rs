@@ -17,7 +17,7 @@ use slipring_item::{
     IndexId, IndexKeyRules, Stream, TableBinding, TableDefinition, TableId, TableName, TableSchema, TransactionTables,
     VectorIndexes,
 };
-use slipring_metadata::{ClusterSettings, DroppedTables, Enrolled, Metadata, Setting};
+use slipring_metadata::{BackupState, ClusterSettings, DroppedTables, Enrolled, Metadata, Setting};
 use thiserror::Error;
 use uuid::Uuid;
 
@@ -114,6 +114,7 @@ pub struct View {
     pub vector_indexes: Arc<VectorIndexes>,
     pub shard_places: Arc<ShardPlaces>,
     pub settings: Arc<ClusterSettings>,
+    pub backups: Arc<BackupState>,
     /// The sick nodes and links.
     pub diagnosis: Arc<Diagnosis>,
 }
@@ -488,6 +489,7 @@ impl View {
             shard_places: Arc::default(),
             dropped_tables: Arc::default(),
             settings: Arc::default(),
+            backups: Arc::default(),
             diagnosis: Arc::default(),
         }
     }

@@ -13,6 +13,7 @@ use slipring_item::{
     VectorIndex,
 };
 
+use super::backup_state::BackupSchedule;
 use super::membership::StagedChange;
 
 /// How to change a table's N, R or W.
@@ -101,6 +102,11 @@ pub enum TableChange {
     DropVectorIndex { table: TableName, index: String },
     /// Deletes a dropped table whose streams have all its changes.
     FinishDrop(TableBinding),
+    /// Marks the table's archive as lacking its first copy. Until that ends, the nodes also log the
+    /// records that they replace, and the table cannot be dropped.
+    BeginFirstCopy { table: TableName },
+    /// Reports that the archive with this id can be restored.
+    EndFirstCopy { archive: u64 },
 }
 
 /// A member's report on conversions to leader tables.
@@ -186,7 +192,9 @@ impl TableChange {
             | Self::DropTransactionTable { .. }
             | Self::AddVectorIndex { .. }
             | Self::DropVectorIndex { .. } => FeatureLevel::FAILURE_RECOVERY,
-            Self::FinishDrop(_) => FeatureLevel::SAFE_DEFAULTS,
+            Self::FinishDrop(_) | Self::BeginFirstCopy { .. } | Self::EndFirstCopy { .. } => {
+                FeatureLevel::SAFE_DEFAULTS
+            }
         }
     }
 }
@@ -328,6 +336,8 @@ pub enum Command {
     SetHome { zones: Vec<String> },
     /// Sets a setting of any name, or resets it. It needs `FeatureLevel::CLUSTER_SETTINGS`.
     ChangeSetting { name: String, value: Option<u64> },
+    /// Records a member's backup schedule. It needs `FeatureLevel::SAFE_DEFAULTS`.
+    RecordBackupSchedule { node: NodeId, schedule: Option<BackupSchedule> },
 }
 
 /// What a roll call has found.

@@ -124,6 +124,12 @@ pub enum CommandError {
         "{node} is running, so it is not lost: use `cluster leave` to remove it, or `cluster abort` if its loss is staged"
     )]
     NotLost { node: NodeId },
+    /// A drop would destroy the items before the table's archive has them.
+    #[error(
+        "the table `{table}` is still being copied for point-in-time recovery: wait until `archive list` shows a \
+         time, or give up its recovery with `archive off {table}`"
+    )]
+    InFirstCopy { table: TableName },
 }
 
 impl From<SchemaError> for CommandError {

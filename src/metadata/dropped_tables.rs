@@ -69,6 +69,7 @@ impl Metadata {
         if settings.deletion_protected && !settings.later.is_restoring {
             return Err(CommandError::Protected { table: name.clone() });
         }
+        self.check_copied(&self.tables[at])?;
         let id = *id;
         if self.feature_level >= FeatureLevel::SAFE_DEFAULTS && self.streams_of(id).next().is_some() {
             self.begin_draining(at);

@@ -34,7 +34,10 @@ impl TableChange {
             Self::FinishDrop(table) => vec![&table.name],
             // A leader that misses the closing of a stream only captures a few more changes.
             Self::CloseStream { .. } => Vec::new(),
+            // The change of the archive that comes with it raises the fence.
+            Self::BeginFirstCopy { .. } => Vec::new(),
             Self::ConversionStageDone(_)
+            | Self::EndFirstCopy { .. }
             | Self::DropClosedStream { .. }
             | Self::NarrowTransactionTable
             | Self::DropTransactionTable { .. } => Vec::new(),

@@ -9,6 +9,8 @@
 //! This module knows neither the log nor the time, so the same commands in the same order always
 //! yield the same metadata.
 
+mod backup_state;
+mod backups;
 mod command;
 mod command_error;
 mod dropped_tables;
@@ -26,6 +28,7 @@ mod timelines;
 mod transaction_tables;
 mod vector_indexes;
 
+pub use backup_state::{BackupSchedule, BackupState};
 pub use command::{Alteration, Command, DiskRecovery, QuorumChoice, RingChange, StageReport, TableChange};
 pub use command_error::{CommandError, TABLES_MAX};
 pub use dropped_tables::{DroppedTable, DroppedTables};

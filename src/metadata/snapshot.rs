@@ -51,6 +51,7 @@ impl Serialize for Metadata {
             shard_places,
             former,
             dropped_tables,
+            backups,
         } = self;
         let in_use = [
             !feature_level.is_base(),
@@ -59,6 +60,7 @@ impl Serialize for Metadata {
             !shard_places.is_empty(),
             !former.is_empty(),
             !dropped_tables.is_empty(),
+            !backups.is_empty(),
         ];
         let later_fields = in_use.iter().rposition(|is_used| *is_used).map_or(0, |last| last + 1);
         let mut fields = serializer.serialize_struct("Metadata", FIRST_FIELDS + later_fields)?;
@@ -88,6 +90,9 @@ impl Serialize for Metadata {
         }
         if later_fields > 5 {
             fields.serialize_field("dropped_tables", dropped_tables)?;
+        }
+        if later_fields > 6 {
+            fields.serialize_field("backups", backups)?;
         }
         fields.end()
     }

@@ -15,6 +15,7 @@ use slipring_item::{
     Leadership, Mode, SettingChange, TableBinding, TableId, TableName, TableSchema, VectorIndex, VectorIndexes,
 };
 
+use super::backup_state::BackupState;
 use super::command::{Alteration, Command, RingChange, StageReport, TableChange};
 use super::command_error::{CommandError, TABLES_MAX};
 use super::dropped_tables::DroppedTables;
@@ -67,6 +68,9 @@ pub struct Metadata {
     /// Empty below `FeatureLevel::SAFE_DEFAULTS`.
     #[serde(default)]
     pub(super) dropped_tables: DroppedTables,
+    /// Empty below `FeatureLevel::SAFE_DEFAULTS`.
+    #[serde(default)]
+    pub(super) backups: BackupState,
 }
 
 /// Distinguishes a dropped table from one that this node has not heard of yet.
@@ -120,6 +124,7 @@ impl Metadata {
             shard_places: ShardPlaces::default(),
             former: FormerMembers::default(),
             dropped_tables: DroppedTables::default(),
+            backups: BackupState::default(),
         }
     }
 
@@ -258,9 +263,11 @@ impl Metadata {
                 self.check_level(FeatureLevel::CLUSTER_SETTINGS)?;
                 self.settings.change(name, *value)
             }
+            Command::RecordBackupSchedule { node, schedule } => self.record_backup_schedule(node, *schedule)?,
         };
         if changed {
             self.widen_transaction_table(None);
+            self.tidy_backups();
             self.revision += 1;
         }
         Ok(())
@@ -570,6 +577,8 @@ impl Metadata {
             TableChange::AddVectorIndex { table, index } => self.add_vector_index(table, index),
             TableChange::DropVectorIndex { table, index } => self.drop_vector_index(table, index),
             TableChange::FinishDrop(table) => Ok(self.finish_drop(table)),
+            TableChange::BeginFirstCopy { table } => self.begin_first_copy(table),
+            TableChange::EndFirstCopy { archive } => Ok(self.end_first_copy(*archive)),
         }
     }
 

@@ -354,6 +354,7 @@ fn view() -> View {
         shard_places: Default::default(),
         dropped_tables: Default::default(),
         settings: Default::default(),
+        backups: Default::default(),
         diagnosis: Arc::default(),
         reachable: [id].into(),
         tables: Arc::new(vec![table]),

@@ -70,7 +70,12 @@ fn round_at(now_ms: u64) -> Round {
     let change = Change { value: Some(item().to_bytes()), expires_at_ms: None, tenure: 0 };
     let mut siblings = Siblings::default();
     siblings.write(&VersionVector::new(), Mint { dot, since: dot.time }, change);
-    let changes = vec![LoggedChange { at_ms: now_ms, key: RecordKey::new(PartitionId(0), "kv", b"key"), siblings }];
+    let changes = vec![LoggedChange {
+        at_ms: now_ms,
+        key: RecordKey::new(PartitionId(0), "kv", b"key"),
+        siblings,
+        is_copy: false,
+    }];
     let shown_ms = [(NodeId::new("a").expect("a name"), now_ms)].into();
     Round { began_ms: now_ms, ended_ms: now_ms + 1, shown_ms, w: 1, changes, ..Round::default() }
 }

@@ -291,6 +291,8 @@ fn start_settings_keeper(
         ring: ring.clone().recipient(),
         board: board.clone().recipient(),
         log: log.clone().recipient(),
+        schedules: log.clone().recipient(),
+        is_recording: false,
         metrics: blueprint.metrics.clone(),
     };
     let declarer = RetentionDeclarer::new(Arc::clone(&blueprint.config), Arc::clone(view), log.clone().recipient());

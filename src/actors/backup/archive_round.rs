@@ -7,13 +7,14 @@ use std::time::Duration;
 
 use actix::{Message, Recipient};
 use futures_util::future::join_all;
-use slipring_backup::archive::{BaseCursor, BaseStep, Chain, Head, Heading, Round, log_entry};
+use slipring_backup::archive::{BaseCursor, BaseStep, Chain, Head, Heading, Round, Timeline, log_entry};
 use slipring_backup::{FolderError, KeyStanding, decided};
 use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::pacing::{Job, Spent};
 use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::ring::PartitionId;
+use slipring_dynamo::versions::siblings::Siblings;
 use slipring_item::{Archiving, Mode, TableSchema};
 use slipring_messages::LinkError;
 use slipring_messages::archive::{ChangeLogError, ChangePage, ForgetChanges, LoggedChange, ReadChanges};
@@ -104,7 +105,7 @@ pub(super) async fn run_round(
     if let Some(cursor) =
         heading.timeline.base_due(&round, days).filter(|_| are_all_logging && heading.dropped_ms.is_none())
     {
-        problem = asking.copy_base(cursor, &mut round).await.err();
+        problem = asking.advance_base(&heading.timeline, cursor, &mut round).await.err();
         has_more = problem.is_none();
     }
     round.ended_ms = backups.now_ms();
@@ -165,6 +166,19 @@ fn append(
     Ok(added)
 }
 
+/// Joins the slices, and adds the records of replicas that are behind. The replica that has
+/// replaced such a record may be lost before its log is read.
+fn joined_with_outdated(slices: Vec<HeldSlice>) -> HeldSlice {
+    let mut joined = HeldSlice::joined(slices.clone(), usize::MAX);
+    let is_outdated = |(key, siblings): &(RecordKey, Siblings)| {
+        let at = joined.records.binary_search_by(|(known, _)| known.cmp(key));
+        at.is_ok_and(|at| joined.records[at].1 != *siblings)
+    };
+    let outdated: Vec<_> = slices.into_iter().flat_map(|slice| slice.records).filter(is_outdated).collect();
+    joined.records.extend(outdated);
+    joined
+}
+
 /// The result of reading the members' logs.
 struct Logs<'a> {
     round: Round,
@@ -194,7 +208,8 @@ impl ArchiveMembers<'_> {
             w = view.transaction_tables().all().map(|table| view.quorum_for(Some(table)).w()).fold(w, usize::min);
         }
         let began_ms = self.backups.now_ms();
-        let round = Round { began_ms, w, has_gap: head.damage.is_some(), ..Round::default() };
+        let logs_replaced = view.backups.is_in_first_copy(self.archive);
+        let round = Round { began_ms, w, has_gap: head.damage.is_some(), logs_replaced, ..Round::default() };
         let (mut logs, timeline) =
             (Logs { round, pages: Vec::new(), problem: None, are_all_logging: true }, &head.heading.timeline);
         let reads = self.members.iter().map(|node| self.read_log(node, skips_sick));
@@ -277,15 +292,38 @@ impl ArchiveMembers<'_> {
         (names[at].clone(), names.get(at + 1).cloned())
     }
 
+    /// The first round of a base that rewinds copies nothing, because a client waits for it. It
+    /// only has the members confirm that they log, which each read of a base does.
+    async fn advance_base(
+        &self,
+        timeline: &Timeline,
+        cursor: BaseCursor,
+        round: &mut Round,
+    ) -> Result<(), ArchiveError> {
+        let rewinds = timeline.rewinds(round);
+        if !rewinds || timeline.protected_since_ms().is_some() {
+            return self.copy_base(cursor, round, rewinds).await;
+        }
+        let table = self.table.storage_name().into_owned();
+        let asked = ReadBase { archive: self.archive, partition: PartitionId(0), table, after: None };
+        self.read_base(&self.sources(round), &asked).await?;
+        round.base = Some(BaseStep::Reached(cursor));
+        Ok(())
+    }
+
+    /// The members from which a base is copied.
+    fn sources(&self, round: &Round) -> Vec<&NodeId> {
+        self.members.iter().filter(|node| round.absent().all(|absent| absent != *node)).collect()
+    }
+
     /// Decisions come first, because a decision is forgotten once no item has its intent any more.
-    async fn copy_base(&self, mut cursor: BaseCursor, round: &mut Round) -> Result<(), ArchiveError> {
+    async fn copy_base(&self, mut cursor: BaseCursor, round: &mut Round, rewinds: bool) -> Result<(), ArchiveError> {
         let (partitions, began, mut bytes) = (self.backups.view().ring().partitions(), Instant::now(), 0);
         if self.table.mode() == Mode::Siblings {
             cursor.step = cursor.step.max(partitions);
         }
         let throttle = self.backups.throttle();
-        let sources: Vec<&NodeId> =
-            self.members.iter().filter(|node| round.absent().all(|absent| absent != *node)).collect();
+        let sources = self.sources(round);
         let mut ahead = ReadAhead::new(1);
         let mut table_ahead = String::new();
         while bytes < BASE_BYTES && began.elapsed() < BASE_TIME {
@@ -299,7 +337,12 @@ impl ArchiveMembers<'_> {
             let read = async |step: usize, after| {
                 let partition = PartitionId(step as u32 % partitions);
                 let asked = ReadBase { archive: self.archive, partition, table: table.clone(), after };
-                self.read_base(&sources, &asked).await
+                let slices = self.read_base(&sources, &asked).await?;
+                Ok::<_, ArchiveError>(if rewinds {
+                    joined_with_outdated(slices)
+                } else {
+                    HeldSlice::joined(slices, usize::MAX)
+                })
             };
             let step = cursor.step as usize;
             let slice = match cursor.after {
@@ -322,7 +365,7 @@ impl ArchiveMembers<'_> {
                 slice.records.into_iter().filter(|(_, found)| is_of_items || decided(found).is_some())
             {
                 // `Timeline::advance` lowers this time to the end of the round.
-                let change = LoggedChange { at_ms: u64::MAX, key, siblings };
+                let change = LoggedChange { at_ms: u64::MAX, key, siblings, is_copy: rewinds };
                 bytes += change.bytes();
                 round.changes.push(change);
             }
@@ -337,10 +380,9 @@ impl ArchiveMembers<'_> {
         Ok(())
     }
 
-    async fn read_base(&self, sources: &[&NodeId], asked: &ReadBase) -> Result<HeldSlice, ArchiveError> {
+    async fn read_base(&self, sources: &[&NodeId], asked: &ReadBase) -> Result<Vec<HeldSlice>, ArchiveError> {
         let reads = sources.iter().map(|node| self.ask(node, asked.clone(), own_log::read_base, |peer| peer.base));
-        let slices: Result<_, _> = join_all(reads).await.into_iter().collect();
-        Ok(HeldSlice::joined(slices?, usize::MAX))
+        join_all(reads).await.into_iter().collect()
     }
 
     async fn ask<M, T: Send + 'static>(

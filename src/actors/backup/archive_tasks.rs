@@ -2,7 +2,6 @@
 //! recovery.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use slipring_backup::Layout;
 use slipring_backup::archive::{Inspection, Replay, is_damage};
@@ -10,22 +9,20 @@ use slipring_item::{Archiving, RestoreOrigin, RestoreSource, TableName, TableSet
 use slipring_messages::archive::ListArchives;
 use slipring_messages::backup::BackupSummary;
 use slipring_messages::cluster::View;
-use tokio::time::{Instant, sleep};
 
 use super::archives::{Found, OpenArchive, begin_archive, configure, find, is_on, maintain_archive, open, open_place};
 use super::context::Backups;
 use super::error::{ArchiveError, BackupError, RestoreError};
+use super::first_copy::await_protection;
+use super::latest_time::{check_unambiguous, shortfall};
 use super::lost_archives::{is_lost, replace};
 use super::restore_plan::Target;
 use super::restore_tables::{EarlierLayouts, plan_restore, restore_tables};
 use super::table_filler::Source;
 use super::tasks::Progress;
 
-/// The wait for the first base ends after this long without progress.
-const STALL_TIMEOUT: Duration = Duration::from_secs(30);
-
 /// Archives a table with a retention of `days`, or stops for `None`. A new archive is awaited until
-/// it has a restorable time.
+/// it protects the table.
 pub(super) async fn set_archive(
     backups: &Backups,
     name: &str,
@@ -42,7 +39,9 @@ pub(super) async fn set_archive(
         (Some(id), Some(days)) if is_lost(backups, id).await => Some(replace(backups, table, days).await?),
         (Some(id), Some(days)) => {
             configure(backups, table, Some(Archiving { id, days })).await?;
-            // An archive that has just replaced a lost one may hold no time yet.
+            // The archive must record the retention before a drop, which ends the table's record.
+            let _ = archives_of(backups, name, Some(backups.now_ms())).await;
+            // An earlier request may have failed, or the archive has just replaced a lost one.
             let known = backups.archive(id);
             let is_empty = known.head.borrow().as_ref().is_some_and(|head| head.heading.timeline.spans().is_empty());
             is_empty.then_some(id)
@@ -57,26 +56,11 @@ pub(super) async fn set_archive(
         }
     };
     if let Some(id) = here {
-        first_base(backups, id)
+        await_protection(backups, id)
             .await
-            .map_err(|cause| ArchiveError::NoBaseYet { table: name.to_owned(), cause: Box::new(cause) })?;
+            .map_err(|cause| ArchiveError::Unprotected { table: name.to_owned(), cause: Box::new(cause) })?;
     }
     Ok(BackupSummary { name: name.to_owned(), taken_at_ms: backups.now_ms(), ..BackupSummary::default() })
-}
-
-async fn first_base(backups: &Backups, id: u64) -> Result<(), BackupError> {
-    let ((place, _), mut moved) = (open_place(backups).await?, Instant::now());
-    while moved.elapsed() < STALL_TIMEOUT {
-        if maintain_archive(backups, &place, id, false).await? {
-            moved = Instant::now();
-        }
-        if open(backups, &place, id).await?.is_some_and(|archive| archive.head.heading.timeline.latest_ms().is_some()) {
-            return Ok(());
-        }
-        sleep(Duration::from_millis(10) + moved.elapsed() / 2).await;
-    }
-    let problem = backups.archive(id).obstacle();
-    Err(ArchiveError::Stalled { problem }.into())
 }
 
 /// Reads all segments of the archives of this name.
@@ -128,6 +112,9 @@ pub(super) async fn holding(
     let is_active = archives.last().is_some_and(|archive| is_on(backups, archive.id));
     if let Some(cause) = unreadable.pop_if(|_| at_ms.is_none() && !is_active) {
         return Err(ArchiveError::NewestUnknown { table: name.to_owned(), cause: Box::new(cause) }.into());
+    }
+    if at_ms.is_none() {
+        check_unambiguous(backups, name, &archives)?;
     }
     for archive in archives.into_iter().rev() {
         if let Some(damage) = archive.head.damage.as_ref().filter(|_| at_ms.is_none()) {
@@ -230,14 +217,16 @@ pub(super) async fn restore_time(
     progress: &Progress,
 ) -> Result<BackupSummary, BackupError> {
     let new = TableName::new(target)?;
-    let (archive, at_ms) = match begun_from(asked_in, target, name)
-        .filter(|(_, origin)| at_ms.is_none_or(|at_ms| at_ms == origin.at_ms))
-    {
+    let begun =
+        begun_from(asked_in, target, name).filter(|(_, origin)| at_ms.is_none_or(|at_ms| at_ms == origin.at_ms));
+    let asked_ms = backups.now_ms();
+    let wants_latest = at_ms.is_none() && begun.is_none();
+    let (archive, at_ms) = match begun {
         // "The latest time" of a repeated request is the one that the first request has chosen.
         Some((id, origin)) => (holding_by_id(backups, &origin.table, id, origin.at_ms).await?, origin.at_ms),
         None => holding(backups, name, at_ms).await?,
     };
-    let problems = obstacle(backups, archive.id).into_iter().collect();
+    let problems = Vec::from_iter(shortfall(backups, &archive, at_ms, asked_ms).filter(|_| wants_latest));
     let original = archive.head.heading.definition();
     let source = RestoreSource::Archive(archive.id);
     let origin = RestoreOrigin { source, table: original.schema.name.clone(), at_ms };

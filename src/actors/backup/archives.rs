@@ -10,12 +10,13 @@ use std::time::Duration;
 
 use slipring_backup::archive::{Chain, Head, Heading, Timeline};
 use slipring_backup::{BackupName, Folder, FolderError};
+use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_item::{Archiving, RestoreSource, SettingChange, TableId, TableSchema};
 use slipring_messages::archive::{ArchiveSummary, ListArchives};
 use slipring_messages::metadata::ChangeTables;
 use slipring_metadata::TableChange;
 use slipring_util::calendar::utc;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
 use super::archive_name::ArchiveName;
@@ -51,7 +52,7 @@ pub(super) async fn keep_archives(backups: Rc<Backups>) {
     let mut tidied = Instant::now();
     let mut pause = backups.parts.archive_interval.min(FIRST_PAUSE_MAX);
     loop {
-        sleep(pause).await;
+        let _ = timeout(pause, backups.archives_due.notified()).await;
         pause = backups.parts.archive_interval;
         let is_tidying = tidied.elapsed() >= TIDY_INTERVAL;
         let is_used = !backups.archives.borrow().is_empty()
@@ -119,21 +120,38 @@ pub(super) async fn begin_archive(backups: &Backups, table: &TableSchema, days: 
     archived.schema.settings.later.archive = archive;
     let heading = Heading::new(backups.cluster(), archived, view.local.clone(), Timeline::default());
     backups.blocking(move || Chain::create(&place, id, heading)).await??;
-    configure(backups, table, archive).await.map(|()| id)
+    let mut changes = vec![set_archive_of(table, archive)];
+    if view.feature_level >= FeatureLevel::SAFE_DEFAULTS {
+        changes.push(TableChange::BeginFirstCopy { table: table.name.clone() });
+    }
+    change_unless_replaced(backups, table, changes).await?;
+    Ok(id)
 }
 
-/// Changes the table's archive, unless the table or its archive was replaced meanwhile.
+/// Changes the retention of the table's archive, or turns the archive off.
 pub(super) async fn configure(
     backups: &Backups,
     table: &TableSchema,
     archive: Option<Archiving>,
 ) -> Result<(), BackupError> {
+    change_unless_replaced(backups, table, vec![set_archive_of(table, archive)]).await
+}
+
+fn set_archive_of(table: &TableSchema, archive: Option<Archiving>) -> TableChange {
+    TableChange::Configure { table: table.name.clone(), changes: vec![SettingChange::Archive(archive)] }
+}
+
+/// Makes the changes, unless the table or its archive was replaced meanwhile.
+async fn change_unless_replaced(
+    backups: &Backups,
+    table: &TableSchema,
+    changes: Vec<TableChange>,
+) -> Result<(), BackupError> {
     let view = backups.confirmed_view().await?;
     if !view.tables.iter().any(|now| (now.id, now.archive_id()) == (table.id, table.archive_id())) {
         return Err(ArchiveError::ChangedMeanwhile { table: table.name.clone() }.into());
     }
-    let change = TableChange::configure_bound(table, vec![SettingChange::Archive(archive)]);
-    let changed = backups.tables().send(ChangeTables { change }).await?;
+    let changed = backups.tables().send(ChangeTables { change: TableChange::bound(table, changes) }).await?;
     changed.map(|_| ()).map_err(|error| BackupError::TableNotChanged { table: table.name.clone(), error })
 }
 
@@ -166,11 +184,17 @@ pub(super) async fn maintain_archive(
     is_waiting: bool,
 ) -> Result<bool, BackupError> {
     let known = backups.archive(id);
-    let _turn = known.turn.lock().await;
+    let turn = known.turn.lock().await;
     let attended = maintain_locked(backups, place, (id, &known), is_waiting).await;
     match &attended {
         Ok(_) => drop(known.failure.take()),
         Err(error) => known.fail(error),
+    }
+    drop(turn);
+    let is_restorable = known.head.borrow().as_ref().is_some_and(|head| !head.heading.spans().is_empty());
+    if is_restorable && backups.view().backups.is_in_first_copy(id) {
+        // The next round repeats a change that fails.
+        let _ = backups.tables().send(ChangeTables { change: TableChange::EndFirstCopy { archive: id } }).await;
     }
     attended
 }
@@ -415,21 +439,32 @@ pub(super) async fn list(backups: &Backups, asked: &ListArchives) -> Result<Vec<
         let present = view.tables.iter().find(|table| table.archive_id() == Some(*id));
         let known = backups.archive(*id);
         let problem = known.obstacle().or_else(|| known.describe_missing_key());
+        let problem = problem.or_else(|| describe_first_copy(&head.heading.timeline));
         let problem = problem.filter(|_| is_open(backups, &head.heading));
         let problem = head.damage.clone().or(problem).or_else(|| flaw(&head.heading));
         let table = present.map_or_else(|| head.heading.definition(), |table| view.definition(table));
-        ArchiveSummary::new(table, present.is_some(), head.heading.spans(), problem)
+        let awaits_start = head.heading.timeline.protected_since_ms().is_none();
+        ArchiveSummary { awaits_start, ..ArchiveSummary::new(table, present.is_some(), head.heading.spans(), problem) }
     });
     Ok(here.chain(elsewhere).collect())
 }
 
+fn describe_first_copy(timeline: &Timeline) -> Option<String> {
+    let since_ms = timeline.protected_since_ms().filter(|_| timeline.spans().is_empty())?;
+    Some(format!("the table is still being copied; afterwards, every time since {} can be restored", utc(since_ms)))
+}
+
 /// Describes a permanent loss in an archive.
-fn flaw(Heading { dropped_ms, timeline, .. }: &Heading) -> Option<String> {
-    if let Some(segment) = timeline.damaged_segment() {
+fn flaw(heading: &Heading) -> Option<String> {
+    if let Some(segment) = heading.timeline.damaged_segment() {
         return Some(format!(
             "segment {segment} was found damaged, so some times cannot be restored: see `archive verify`"
         ));
     }
+    gap_before_drop(heading)
+}
+
+pub(super) fn gap_before_drop(Heading { dropped_ms, timeline, .. }: &Heading) -> Option<String> {
     let [_, until_ms] = timeline.spans().pop().filter(|_| dropped_ms.is_some() && timeline.latest_ms().is_none())?;
     Some(format!("a gap: the changes between {} and the drop of the table were lost", utc(until_ms)))
 }
@@ -448,6 +483,7 @@ mod tests {
     use slipring_storage::{Batch, Space};
 
     use super::super::archive_tasks::holding;
+    use super::super::latest_time::shortfall;
     use super::super::scheduled::tests::node;
     use super::*;
 
@@ -552,6 +588,22 @@ mod tests {
         assert!(archive.spans[0][1] < CHANGED_MS, "{archive:?}");
         assert!(archive.problem.unwrap().contains("a gap"));
         assert_eq!(gaps, 1);
+    }
+
+    #[actix::test]
+    async fn the_latest_time_is_incomplete_while_the_archive_cannot_advance() {
+        let (folder, now_ms) = (tempfile::tempdir().unwrap(), Arc::new(AtomicU64::new(DAY_MS)));
+        let backups = node(folder.path(), &now_ms, 1);
+        archive_table(&backups).await;
+        run_rounds(&backups, &now_ms).await;
+        let (archive, latest_ms) = holding(&backups, "kv", None).await.unwrap();
+        assert_eq!(shortfall(&backups, &archive, latest_ms, backups.now_ms()), None);
+
+        tokio::time::pause();
+        backups.parts.unfilled.add_partitions([PartitionId(1)].into_iter());
+        now_ms.fetch_add(1_000, Ordering::Relaxed);
+        let (archive, latest_ms) = holding(&backups, "kv", None).await.unwrap();
+        assert!(shortfall(&backups, &archive, latest_ms, backups.now_ms()).unwrap().contains("not been refilled"));
     }
 
     #[actix::test]

@@ -167,7 +167,7 @@ impl Actor for BackupManager {
         ctx.spawn(lost_archives::replace_lost_archives(Rc::clone(&self.0)).into_actor(self));
         ctx.spawn(health::monitor(Rc::clone(&self.0)).into_actor(self));
         ctx.spawn(watch_pending(Rc::clone(&self.0)).into_actor(self));
-        if let Some(scheduled) = self.0.parts.schedule.clone().map(Scheduled::new) {
+        if let Some(scheduled) = self.0.parts.schedule.map(Scheduled::new) {
             ctx.run_interval(SCHEDULE_POLL_INTERVAL, move |manager, _| {
                 let (backups, scheduled) = (Rc::clone(&manager.0), Rc::clone(&scheduled));
                 spawn_boxed(async move { scheduled.look(&backups).await });

@@ -12,7 +12,8 @@ use actix::{Actor, Addr, Context, Handler, Message, Recipient};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use slipring_backup::archive::{Head, KeysInUse};
-use slipring_backup::{BackupKeys, Encryption, KeyStanding, Schedule};
+use slipring_backup::{BackupKeys, Encryption, KeyStanding};
+use slipring_config::Config;
 use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::pacing::rates::Rates;
@@ -26,10 +27,11 @@ use slipring_messages::metadata::{ChangeTables, ConfirmMetadata};
 use slipring_messages::restore::RestorePage;
 use slipring_messages::together::Together;
 use slipring_messages::transaction::ReadRecords;
+use slipring_metadata::BackupSchedule;
 use slipring_metrics::Metrics;
 use slipring_storage::{Batch, CommitOutcome, Committer, CommitterSource, Readers, Storage};
 use slipring_util::backoff::Backoff;
-use tokio::sync::{Mutex, Semaphore, mpsc};
+use tokio::sync::{Mutex, Notify, Semaphore, mpsc};
 use tokio::time::Instant;
 use tracing::warn;
 
@@ -61,7 +63,7 @@ pub struct BackupParts {
     /// What encrypts them.
     pub(crate) keys: BackupKeys,
     /// The schedule of automatic backups.
-    pub schedule: Option<Schedule>,
+    pub schedule: Option<BackupSchedule>,
     /// This node's shards.
     pub shards: Vec<Recipient<DeleteNothing>>,
     /// The same shards, to confirm that they log changes.
@@ -115,18 +117,12 @@ impl BackupParts {
         S: Actor<Context = Context<S>> + Handler<DeleteNothing> + Handler<ConfirmLogging> + Handler<DrainLogs>,
     {
         let settings = &blueprint.config.backup;
-        let schedule = Schedule {
-            interval_s: settings.interval_s,
-            keep_last: settings.keep_last,
-            keep_daily: settings.keep_daily,
-            keep_weekly: settings.keep_weekly,
-        };
         Self {
             view: Arc::clone(view),
             cluster: blueprint.founded.identity.uuid.to_string(),
             place: BackupLocation::configured(&blueprint.config),
             keys: blueprint.backup_keys.clone(),
-            schedule: (settings.interval_s > 0).then_some(schedule),
+            schedule: configured_schedule(&blueprint.config).filter(|schedule| schedule.interval_s > 0),
             shards: shards.iter().map(|shard| shard.clone().recipient()).collect(),
             logging: shards.iter().map(|shard| shard.clone().recipient()).collect(),
             draining: shards.iter().map(|shard| shard.clone().recipient()).collect(),
@@ -153,6 +149,17 @@ impl BackupParts {
             metrics: blueprint.metrics.clone(),
         }
     }
+}
+
+/// Returns `None` if the node has neither a schedule nor a retention of its own.
+pub(crate) fn configured_schedule(config: &Config) -> Option<BackupSchedule> {
+    let schedule_of = |Config { backup, .. }: &Config| BackupSchedule {
+        interval_s: backup.interval_s,
+        keep_last: backup.keep_last,
+        keep_daily: backup.keep_daily,
+        keep_weekly: backup.keep_weekly,
+    };
+    Some(schedule_of(config)).filter(|schedule| *schedule != schedule_of(&Config::default()))
 }
 
 /// The recipients through which a restore writes and verifies items.
@@ -193,6 +200,8 @@ pub(super) struct Backups {
     /// A transfer holds a permit while it has records in memory.
     pub(super) transfer_permits: Semaphore,
     pub(super) archives: RefCell<BTreeMap<u64, Rc<KnownArchive>>>,
+    /// Ends the pause before the next round of the archives.
+    pub(super) archives_due: Notify,
     /// When this node heard that the table of an archive was dropped, by archive.
     pub(super) drops: RefCell<BTreeMap<u64, u64>>,
     /// When this node's log was last read for each archive.
@@ -284,8 +293,8 @@ impl Backups {
         let committer = parts.commit.committer(Box::new(move |outcome| drop(told.send(outcome))));
         Self {
             archives: RefCell::default(),
+            archives_due: Notify::new(),
             drops: RefCell::default(),
-
             log_reads: RefCell::default(),
             gaps: RefCell::default(),
             failed_backups: RefCell::default(),

@@ -112,6 +112,14 @@ pub(super) enum ArchiveError {
          from `archive list`"
     )]
     NewestUnknown { table: String, cause: Box<BackupError> },
+    #[error("several tables have had the name `{table}`, so name a time: {}", each_choice(table, times))]
+    Ambiguous { table: String, times: Vec<LastTime> },
+    #[error(
+        "the archive of `{table}` has ended, and lacks the later changes of the table, so name a time: the last is \
+         `restore {table} --at {} --as NEW`",
+        utc(*until_ms)
+    )]
+    Ended { table: String, until_ms: u64 },
     #[error("{damage}: name an earlier time, see `archive list`")]
     DamagedEnd { damage: String },
     #[error("{node}: {error}")]
@@ -131,11 +139,15 @@ pub(super) enum ArchiveError {
     /// `problem` is the last one that the archive has recorded.
     #[error("{}", problem.as_deref().unwrap_or("another node copies it"))]
     Stalled { problem: Option<String> },
-    #[error(
-        "the changes of `{table}` are logged, but cannot be restored until the initial copy of the table succeeds, \
-         which will be retried: {cause}"
-    )]
-    NoBaseYet { table: String, cause: Box<BackupError> },
+    #[error("the archive does not protect `{table}` yet, and the node keeps trying: {cause}")]
+    Unprotected { table: String, cause: Box<BackupError> },
+}
+
+/// The last time of one of the archives that share a name.
+#[derive(Debug)]
+pub(super) struct LastTime {
+    pub(super) at_ms: u64,
+    pub(super) is_of_present: bool,
 }
 
 /// Why a table was not restored.
@@ -216,6 +228,7 @@ impl ArchiveError {
     fn kind(&self) -> FailureKind {
         match self {
             Self::NotArchived | Self::NotFound { .. } | Self::Empty { .. } => FailureKind::ArchiveNotFound,
+            Self::Ambiguous { .. } | Self::Ended { .. } => FailureKind::Invalid,
             Self::TimeNotHeld { .. } => FailureKind::TimeNotArchived,
             Self::DamagedEnd { .. } | Self::DamagedSegment { .. } | Self::DamagedItem { .. } => FailureKind::Damaged,
             Self::ChangedMeanwhile { .. } => FailureKind::TableInUse,
@@ -223,7 +236,7 @@ impl ArchiveError {
             Self::Member { .. } | Self::MembersDiffer { .. } | Self::Unfilled { .. } | Self::Stalled { .. } => {
                 FailureKind::ClusterUnavailable
             }
-            Self::NoBaseYet { cause, .. } | Self::NewestUnknown { cause, .. } => cause.kind(),
+            Self::Unprotected { cause, .. } | Self::NewestUnknown { cause, .. } => cause.kind(),
         }
     }
 }
@@ -267,7 +280,9 @@ fn kind_of_location(error: &FolderError) -> FailureKind {
     match error {
         FolderError::NoSuchBackup { .. } => FailureKind::BackupNotFound,
         FolderError::NameTaken { .. } => FailureKind::BackupInUse,
-        FolderError::Manifest { error: ManifestError::LaterFormat { .. }, .. } => FailureKind::Invalid,
+        FolderError::Manifest { error: ManifestError::LaterFormat { .. }, .. } | FolderError::ReplacesFiles { .. } => {
+            FailureKind::Invalid
+        }
         _ if error.finding() == Finding::Damaged => FailureKind::Damaged,
         _ => FailureKind::LocationUnavailable,
     }
@@ -279,4 +294,12 @@ fn each_node(nodes: &[NodeId]) -> String {
 
 fn each_span(spans: &[[u64; 2]]) -> String {
     spans.iter().map(|[from, until]| format!("{} to {}", utc(*from), utc(*until))).collect::<Vec<_>>().join(", ")
+}
+
+fn each_choice(table: &str, times: &[LastTime]) -> String {
+    let choice = |LastTime { at_ms, is_of_present }: &LastTime| {
+        let which = if *is_of_present { "the present table" } else { "a former table" };
+        format!("`restore {table} --at {} --as NEW` takes the last items of {which}", utc(*at_ms))
+    };
+    times.iter().map(choice).collect::<Vec<_>>().join("; ")
 }

@@ -9,7 +9,9 @@ mod backup_peer;
 pub mod blocking;
 mod context;
 mod error;
+mod first_copy;
 mod health;
+mod latest_time;
 pub mod location;
 mod lost_archives;
 mod mount_guard;
@@ -34,6 +36,8 @@ mod table_filler;
 mod take_backup;
 mod tasks;
 mod transfers;
+
+pub(crate) use context::configured_schedule;
 
 // The paths that released versions have.
 #[doc(hidden)]

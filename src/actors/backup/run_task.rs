@@ -16,6 +16,7 @@ use tracing::{info, warn};
 use super::archive_tasks::{TimeRestoreRequest, restore_time, set_archive, verify_archive};
 use super::context::Backups;
 use super::error::BackupError;
+use super::first_copy::await_base;
 use super::health;
 use super::restore_backup::{RestoreRequest, restore_backup};
 use super::resume_restore::resume_restore;
@@ -39,6 +40,9 @@ pub(super) async fn run_task(
         BackupTask::Delete { name } if refuse_if_restoring(&backups.view(), name).is_err() => Ok(backups.view()),
         _ => backups.confirmed_view().await,
     };
+    if let BackupTask::RestoreTime { table, at_ms, .. } = &task {
+        await_base(backups, table, *at_ms).await;
+    }
     let _turn = if is_apart { None } else { Some(backups.turn.lock().await) };
     let outcome = match asked_in {
         Ok(asked_in) => work_on(backups, &task, origin, &asked_in, progress).await,

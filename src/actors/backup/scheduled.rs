@@ -1,5 +1,5 @@
-//! Takes scheduled backups, and deletes those that the retention rules do not keep. Backups of
-//! other clusters in the same folder are ignored.
+//! Takes scheduled backups, and deletes those that no member's retention keeps. Backups of other
+//! clusters in the same folder are ignored.
 //!
 //! All members may have the schedule, so they take turns. One that finds a backup due shows that in
 //! its list of open tasks, and goes on only if no other member shows the same. Of two rivals, the
@@ -9,10 +9,12 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
-use slipring_backup::{BackupName, Catalog, Schedule, scheduled_at_s, scheduled_name};
+use slipring_backup::{BackupName, Catalog, ScheduledBackup, is_backup_due, outlived, scheduled_at_s, scheduled_name};
 use slipring_dynamo::node_id::NodeId;
 use slipring_messages::backup::BackupTask;
+use slipring_metadata::BackupSchedule;
 use tokio::time::Instant;
+use tracing::info;
 
 use super::context::Backups;
 use super::error::BackupError;
@@ -35,7 +37,7 @@ pub(super) const TASK_NUMBER: u64 = 0;
 
 /// Runs a backup schedule.
 pub(super) struct Scheduled {
-    schedule: Schedule,
+    schedule: BackupSchedule,
     /// The cluster's backups at the last check. The folder is read again only when one seems due.
     known: RefCell<Vec<BackupName>>,
     is_at_work: Cell<bool>,
@@ -43,7 +45,7 @@ pub(super) struct Scheduled {
 }
 
 impl Scheduled {
-    pub(super) fn new(schedule: Schedule) -> Rc<Self> {
+    pub(super) fn new(schedule: BackupSchedule) -> Rc<Self> {
         Rc::new(Self { schedule, known: RefCell::default(), is_at_work: Cell::default(), not_before: Cell::default() })
     }
 
@@ -59,6 +61,10 @@ impl Scheduled {
         self.is_at_work.set(false);
     }
 
+    fn is_due(&self, now_s: u64) -> bool {
+        is_backup_due(self.schedule.interval_s, &self.known.borrow(), now_s)
+    }
+
     fn lets_others_go_first(&self, backups: &Backups) -> bool {
         let view = backups.view();
         let interval_s = self.schedule.interval_s.max(1);
@@ -67,7 +73,7 @@ impl Scheduled {
     }
 
     async fn take_if_due(&self, backups: &Backups) -> Result<(), BackupError> {
-        if self.lets_others_go_first(backups) || !self.schedule.is_due(&self.known.borrow(), backups.now_ms() / 1_000) {
+        if self.lets_others_go_first(backups) || !self.is_due(backups.now_ms() / 1_000) {
             backups.scheduled_task.take();
             return Ok(());
         }
@@ -82,29 +88,45 @@ impl Scheduled {
     async fn take_if_missing(&self, backups: &Backups) -> Result<(), BackupError> {
         // If the folder cannot be read, a backup counts as due, so that its failure is reported.
         let there = self.own_backups(backups).await.unwrap_or_default();
+        let there: Vec<BackupName> = there.into_iter().map(|backup| backup.name).collect();
         let now_s = backups.now_ms() / 1_000;
         if let Some(last_s) = there.iter().filter_map(scheduled_at_s).filter(|at_s| *at_s <= now_s).max() {
             backups.parts.metrics.backups.knows_of(last_s);
         }
-        if !self.schedule.is_due(&there, now_s) {
+        if !is_backup_due(self.schedule.interval_s, &there, now_s) {
             return Ok(());
         }
         let taken = run_task(backups, task_at(now_s), Origin::Schedule, &Progress::default()).await?;
         // The name has a later second if another cluster has taken this one.
         let now_s = taken.name.parse().ok().and_then(|name| scheduled_at_s(&name)).unwrap_or(now_s);
-        for outlived in self.schedule.outlived(&self.own_backups(backups).await?, now_s) {
-            let delete = BackupTask::Delete { name: outlived.to_string() };
+        self.delete_outlived(backups, now_s).await
+    }
+
+    async fn delete_outlived(&self, backups: &Backups, now_s: u64) -> Result<(), BackupError> {
+        let there = self.own_backups(backups).await?;
+        let view = backups.confirmed_view().await?;
+        let mut schedules = match view.backups.schedules_of(view.members.iter().map(|known| &known.member.id)) {
+            Ok(schedules) => schedules,
+            Err(node) => {
+                info!(%node, "no old backup is deleted, because this member has not recorded its retention yet");
+                return Ok(());
+            }
+        };
+        // This node's record may date from before its start.
+        schedules.push(self.schedule);
+        for name in outlived(&schedules, &there, now_s) {
+            let delete = BackupTask::Delete { name: name.to_string() };
             // The task has logged its failure. That must delay neither other deletions nor backups.
             let _ = run_task(backups, delete, Origin::Schedule, &Progress::default()).await;
         }
         Ok(())
     }
 
-    async fn own_backups(&self, backups: &Backups) -> Result<Vec<BackupName>, BackupError> {
+    async fn own_backups(&self, backups: &Backups) -> Result<Vec<ScheduledBackup>, BackupError> {
         let location = backups.location()?;
         let catalog = backups.blocking(move || Catalog::read(&location.open()?)).await??;
         let own = catalog.scheduled_by(&backups.parts.cluster);
-        self.known.replace(own.clone());
+        self.known.replace(own.iter().map(|backup| backup.name.clone()).collect());
         Ok(own)
     }
 }
@@ -178,7 +200,8 @@ pub(super) mod tests {
     /// A single-node cluster. `life` numbers the start of the node, and seeds its ids.
     pub fn node(directory: &Path, now_ms: &Arc<AtomicU64>, life: u64) -> Backups {
         let now_ms = Arc::clone(now_ms);
-        let view = View::of_members(&["a"], 1);
+        let mut view = View::of_members(&["a"], 1);
+        Arc::make_mut(&mut view.backups).schedules.insert(view.local.clone(), None);
         let storage = Arc::new(MemoryStorage::new());
         Backups::new(BackupParts {
             view: Arc::new(view),
@@ -218,7 +241,7 @@ pub(super) mod tests {
         let folder = tempfile::tempdir().unwrap();
         let (path, taken_away) = (folder.path().join("backups"), folder.path().join("elsewhere"));
         let now_ms = Arc::new(AtomicU64::new(MONDAY_MS));
-        let schedule = Schedule { interval_s: 6 * 3_600, keep_last: 3, keep_daily: 4, keep_weekly: 3 };
+        let schedule = BackupSchedule { interval_s: 6 * 3_600, keep_last: 3, keep_daily: 4, keep_weekly: 3 };
         for day in 0..42 {
             // The disk with the backups is away from a Sunday to a Monday.
             if day == 27 {
@@ -228,7 +251,7 @@ pub(super) mod tests {
                 std::fs::remove_file(&path).unwrap();
                 std::fs::rename(&taken_away, &path).unwrap();
             }
-            let (backups, scheduled) = (node(&path, &now_ms, day), Scheduled::new(schedule.clone()));
+            let (backups, scheduled) = (node(&path, &now_ms, day), Scheduled::new(schedule));
             for _ in 0..24 * 6 {
                 scheduled.look(&backups).await;
                 tokio::time::advance(STEP).await;
@@ -262,11 +285,11 @@ pub(super) mod tests {
         tokio::time::pause();
         let folder = tempfile::tempdir().unwrap();
         let now_ms = Arc::new(AtomicU64::new(MONDAY_MS));
-        let schedule = Schedule { interval_s: STEP.as_secs(), keep_last: 2, keep_daily: 0, keep_weekly: 0 };
+        let schedule = BackupSchedule { interval_s: STEP.as_secs(), keep_last: 2, keep_daily: 0, keep_weekly: 0 };
         let clusters = ["staging", "production"].map(|cluster| {
             let mut backups = node(folder.path(), &now_ms, 1);
             backups.parts.cluster = cluster.to_owned();
-            (backups, Scheduled::new(schedule.clone()))
+            (backups, Scheduled::new(schedule))
         });
         std::fs::write(folder.path().join("cut.backup"), "{").unwrap();
         // Both run for three periods, and then only the first one.
@@ -278,7 +301,8 @@ pub(super) mod tests {
         }
         let opened = Folder::open(folder.path()).unwrap();
         let catalog = Catalog::read(&opened).unwrap();
-        let names_of = |cluster| catalog.scheduled_by(cluster).iter().map(ToString::to_string).collect::<Vec<_>>();
+        let names_of =
+            |cluster| Vec::from_iter(catalog.scheduled_by(cluster).iter().map(|backup| backup.name.to_string()));
         assert_eq!(names_of("production"), ["auto-20261228-001001", "auto-20261228-002001"]);
         assert_eq!(names_of("staging"), ["auto-20261228-004000", "auto-20261228-005000"]);
         for backup in &catalog.manifests {
@@ -292,7 +316,7 @@ pub(super) mod tests {
         let folder = tempfile::tempdir().unwrap();
         let now_ms = Arc::new(AtomicU64::new(MONDAY_MS));
         let backups = node(folder.path(), &now_ms, 1);
-        let scheduled = Scheduled::new(Schedule { interval_s: 600, keep_last: 2, keep_daily: 0, keep_weekly: 0 });
+        let scheduled = Scheduled::new(BackupSchedule { interval_s: 600, keep_last: 2, keep_daily: 0, keep_weekly: 0 });
         scheduled.look(&backups).await;
         for name in ["auto-20261228-000001", "auto-20261228-000002"] {
             let task = BackupTask::Create { name: name.to_owned(), tables: Vec::new(), title: String::new() };

@@ -554,6 +554,7 @@ mod tests {
             shard_places: Default::default(),
             dropped_tables: Default::default(),
             settings: Default::default(),
+            backups: Default::default(),
             diagnosis: Arc::default(),
             reachable: reachable.iter().map(|name| node(name)).collect(),
             tables: Arc::new(vec![careful]),

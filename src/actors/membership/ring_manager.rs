@@ -161,7 +161,7 @@ impl Handler<MetadataChanged> for RingManager {
         self.metrics.ring.knows(topology.epoch());
         let feature_level = metadata.feature_level();
         let same_level = feature_level == self.view.feature_level;
-        let same_settings = *metadata.settings() == *self.view.settings;
+        let same_settings = *metadata.settings() == *self.view.settings && *metadata.backups() == *self.view.backups;
         let same_epoch = topology.epoch() == self.view.topology.epoch();
         if same_tables && same_members && same_level && same_settings && same_epoch {
             return;
@@ -182,6 +182,7 @@ impl Handler<MetadataChanged> for RingManager {
             dropped_tables: Arc::new(metadata.dropped_tables().clone()),
             shard_places: Arc::new(metadata.shard_places().clone()),
             settings: Arc::new(metadata.settings().clone()),
+            backups: Arc::new(metadata.backups().clone()),
             members,
             feature_level,
             topology: Arc::clone(topology),

@@ -45,6 +45,7 @@ pub(super) fn log_command(command: &Command, refused: Option<&CommandError>, epo
         Command::RecoverDisks(_) => Event::new("lost or restored disks recorded"),
         Command::AnnounceHome => Event::new("change of the home zones announced"),
         Command::SetHome { .. } => Event::new("home zones changed"),
+        Command::RecordBackupSchedule { node, .. } => Event::about_node("backup schedule of a member recorded", node),
         Command::ChangeSetting { name, value } => {
             let message = if value.is_some() { "setting changed" } else { "setting reset to its default" };
             Event { setting: Some(name), value: *value, ..Event::new(message) }
@@ -77,6 +78,8 @@ fn table_event(change: &TableChange) -> Event<'_> {
         TableChange::DropVectorIndex { table, index } => {
             Event { index: Some(index), ..Event::about_table("index dropped", table) }
         }
+        TableChange::BeginFirstCopy { table } => Event::about_table("first copy for an archive begun", table),
+        TableChange::EndFirstCopy { .. } => Event::new("first copy for an archive finished"),
         TableChange::Drop { table } => Event::about_table("table dropped", table),
         TableChange::FinishDrop(table) => Event::about_table("dropped table drained into its streams", &table.name),
         TableChange::Configure { table, changes } => {

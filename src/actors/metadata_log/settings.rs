@@ -1,4 +1,4 @@
-//! Checks an operator's change of a setting, and proposes it.
+//! Proposes an operator's change of a setting, once it is checked, and this node's backup schedule.
 
 use std::sync::Arc;
 
@@ -6,6 +6,7 @@ use actix::{Handler, ResponseFuture};
 use rand::RngExt as _;
 use slipring_config::nearest;
 use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_messages::backup::RecordBackupSchedule;
 use slipring_messages::metadata::ChangeError;
 use slipring_messages::settings::{ChangeSetting, ChangeSettingError, DeclareRetention};
 use slipring_metadata::{ClusterSettings, Command, Setting};
@@ -13,6 +14,18 @@ use slipring_metadata::{ClusterSettings, Command, Setting};
 use super::MetadataLog;
 use super::change_metadata::change_metadata;
 use super::mixed_versions::due_raise;
+
+impl Handler<RecordBackupSchedule> for MetadataLog {
+    type Result = ResponseFuture<Result<u64, ChangeError>>;
+
+    fn handle(
+        &mut self,
+        RecordBackupSchedule(schedule): RecordBackupSchedule,
+        ctx: &mut Self::Context,
+    ) -> Self::Result {
+        self.change(Command::RecordBackupSchedule { node: self.view.local.clone(), schedule }, ctx)
+    }
+}
 
 impl Handler<ChangeSetting> for MetadataLog {
     type Result = ResponseFuture<Result<(), ChangeSettingError>>;

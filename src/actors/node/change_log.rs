@@ -1,6 +1,9 @@
 //! Logs each record that a shard stores for an archived table, in the same batch as the record.
 //!
 //! A full log does not refuse writes. It records a gap, and the archive then takes a new base.
+//!
+//! During an archive's first copy, the shard also logs each record that it replaces, because the
+//! copy may not have reached that record yet.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -28,6 +31,16 @@ struct Logged {
     revision: u64,
     /// The storage name and the archive id of each table.
     tables: Vec<(String, u64)>,
+    /// The archives that are in their first copy.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    first_copies: Vec<u64>,
+}
+
+/// What an entry of the log holds.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Entry {
+    Stored,
+    Replaced,
 }
 
 /// A shard's state of the change log.
@@ -67,7 +80,10 @@ impl ChangeLog {
     pub(super) fn follow(&mut self, metadata: &Metadata, pending: &mut Pending) {
         let archived = |table: &TableSchema| table.archive_id().map(|id| (table.storage_name().into_owned(), id));
         let tables: Vec<_> = metadata.tables().iter().filter_map(archived).collect();
-        if metadata.revision() >= self.logged.revision && tables != self.logged.tables {
+        let archives = tables.iter().map(|(_, archive)| *archive);
+        let first_copies: Vec<_> = archives.filter(|archive| metadata.backups().is_in_first_copy(*archive)).collect();
+        let differs = tables != self.logged.tables || first_copies != self.logged.first_copies;
+        if metadata.revision() >= self.logged.revision && differs {
             // Mark the end of the archive, so that it does not look complete if the table is
             // dropped later.
             for (name, archive) in self.logged.tables.iter().filter(|logged| !tables.contains(logged)) {
@@ -75,7 +91,7 @@ impl ChangeLog {
                     pending.put(Space::Meta, log_entry::end_key(*archive), Bytes::new());
                 }
             }
-            self.logged = Logged { revision: metadata.revision(), tables };
+            self.logged = Logged { revision: metadata.revision(), tables, first_copies };
             pending.put(
                 Space::Meta,
                 Bytes::from_static(LOGGED_KEY),
@@ -89,11 +105,25 @@ impl ChangeLog {
         !self.logged.tables.is_empty()
     }
 
-    /// Logs a stored record. A transaction's decision goes to the archives of all its tables.
+    /// Logs a stored record.
     pub(super) fn add(&mut self, at: &StorageKey, siblings: &Siblings, at_ms: u64, batch: &mut Batch) {
-        if !self.is_kept() {
-            return;
+        if self.is_kept() {
+            self.log(Entry::Stored, at, siblings, at_ms, batch);
         }
+    }
+
+    /// Whether any archive needs the records that are replaced.
+    pub(super) fn keeps_replaced(&self) -> bool {
+        !self.logged.first_copies.is_empty()
+    }
+
+    /// Logs a record that is being replaced.
+    pub(super) fn add_replaced(&mut self, at: &StorageKey, siblings: &Siblings, at_ms: u64, batch: &mut Batch) {
+        self.log(Entry::Replaced, at, siblings, at_ms, batch);
+    }
+
+    /// A transaction's decision goes to the archives of all its tables.
+    fn log(&mut self, entry: Entry, at: &StorageKey, siblings: &Siblings, at_ms: u64, batch: &mut Batch) {
         let key = match at.space {
             Space::Hints => hint_parts(&at.key).map(|(_, key)| key),
             _ => RecordKey::try_from(at.key.clone()).ok(),
@@ -107,11 +137,15 @@ impl ChangeLog {
             table == key.table() || parts.iter().any(|part| names.contains(&part.table.as_str()))
         };
         for (_, archive) in self.logged.tables.iter().filter(|(table, _)| is_concerned(table)) {
+            if entry == Entry::Replaced && !self.logged.first_copies.contains(archive) {
+                continue;
+            }
             self.count += 1;
-            let [name, value] = if self.backlog.bytes() < self.max_bytes {
-                log_entry::of_change(*archive, at_ms, [self.life, self.shard as u64, self.count], (&key, siblings))
-            } else {
-                log_entry::of_gap(*archive, at_ms)
+            let unique = [self.life, self.shard as u64, self.count];
+            let [name, value] = match entry {
+                _ if self.backlog.bytes() >= self.max_bytes => log_entry::of_gap(*archive, at_ms),
+                Entry::Stored => log_entry::of_change(*archive, at_ms, unique, (&key, siblings)),
+                Entry::Replaced => log_entry::of_replaced(*archive, at_ms, unique, (&key, siblings)),
             };
             self.backlog.add(log_entry::bytes(&name));
             batch.put(Space::Meta, name, value);

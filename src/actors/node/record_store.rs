@@ -243,6 +243,9 @@ impl RecordStore {
     }
 
     fn store_unlogged(&mut self, at: StorageKey, base: &Siblings, record: StoredRecord) -> u64 {
+        if self.changes.keeps_replaced() && !base.is_empty() {
+            self.changes.add_replaced(&at, base, (self.wall)(), self.pending.batch());
+        }
         let bytes = record.to_bytes();
         let size = bytes.len() as u64;
         self.replace(&at, base, &record.siblings);

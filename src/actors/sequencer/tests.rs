@@ -94,6 +94,7 @@ fn view(local: &NodeId, changes: &[(&NodeId, bool)]) -> Arc<View> {
         shard_places: Default::default(),
         dropped_tables: Default::default(),
         settings: Default::default(),
+        backups: Default::default(),
         diagnosis: Arc::default(),
         reachable: members.iter().map(|member| member.id.clone()).collect::<BTreeSet<_>>(),
         tables: Arc::new(vec![TableSchema { conflict: Conflict::Lww, ..TableSchema::kv() }]),

@@ -1,7 +1,6 @@
 //! The arguments of `archive` and `restore`.
 
 use clap::{Args, Subcommand};
-use slipring_item::Archiving;
 
 /// What to do with the archives of tables.
 #[derive(Clone, Debug, PartialEq, Subcommand)]
@@ -12,9 +11,9 @@ pub enum ArchiveCommand {
     On {
         /// The table
         table: String,
-        /// How many days back the table can be restored
-        #[arg(long, default_value_t = Archiving::DEFAULT_DAYS, value_parser = clap::value_parser!(u16).range(1..=3660))]
-        days: u16,
+        /// How many days back the table can be restored [default: as before, or 35]
+        #[arg(long, value_parser = clap::value_parser!(u16).range(1..=3660))]
+        days: Option<u16>,
     },
     /// Stop archiving; the archive is kept for its retention period
     Off {
@@ -33,7 +32,8 @@ pub enum ArchiveCommand {
 pub struct RestoreArguments {
     /// An archived table, even a dropped one; `TABLE@UUID` names another cluster's archive
     pub table: String,
-    /// An RFC 3339 time with its zone, or seconds since 1970 [default: the latest time]
+    /// An RFC 3339 time with its zone, or seconds since 1970 [default: the latest time, if only one
+    /// table has had the name]
     #[arg(long, value_name = "TIME", value_parser = unix_ms)]
     pub at: Option<u64>,
     /// The name of the new table

@@ -1,6 +1,6 @@
 //! `archive …` and `restore`: point-in-time recovery of a table.
 
-use slipring_item::{TableId, TableSchema};
+use slipring_item::{Archiving, TableId, TableSchema};
 use slipring_messages::archive::{ArchiveSummary, ListArchives, ListForeignArchives, ListUnreadableArchives};
 use slipring_messages::backup::{BackupTask, FailureKind};
 
@@ -17,7 +17,11 @@ use crate::view::units;
 pub(crate) async fn run(session: &Session, command: &ArchiveCommand, format: Format) -> Result<Answer, Failure> {
     let task = match command.clone() {
         ArchiveCommand::List => None,
-        ArchiveCommand::On { table, days } => Some(BackupTask::Archive { table, days: Some(days) }),
+        ArchiveCommand::On { table, days: days @ Some(_) } => Some(BackupTask::Archive { table, days }),
+        ArchiveCommand::On { table, days: None } => {
+            let days = present_days(session, &table).await?.unwrap_or(Archiving::DEFAULT_DAYS);
+            Some(BackupTask::Archive { table, days: Some(days) })
+        }
         ArchiveCommand::Off { table } => Some(BackupTask::Archive { table, days: None }),
         ArchiveCommand::Verify { table } => Some(BackupTask::VerifyArchive { table }),
     };
@@ -33,7 +37,14 @@ pub(crate) async fn run(session: &Session, command: &ArchiveCommand, format: For
         ..archive.into()
     };
     let mut views: Vec<ArchiveView> = listed.into_iter().map(view).collect();
-    let exit = if damage.is_empty() { Exit::Ok } else { Exit::VerificationFailed };
+    let unreadable = unreadable(session).await?;
+    let is_flawed = views.iter().any(|view| view.spans.is_empty() || !view.problems.is_empty());
+    let exit = match command {
+        _ if !damage.is_empty() => Exit::VerificationFailed,
+        ArchiveCommand::Verify { .. } if is_flawed => Exit::Partial,
+        ArchiveCommand::Verify { .. } | ArchiveCommand::List if !unreadable.is_empty() => Exit::Partial,
+        _ => Exit::Ok,
+    };
     if let Some(view) = views.last_mut() {
         view.needed_keys = used_keys;
         if !damage.is_empty() {
@@ -41,14 +52,19 @@ pub(crate) async fn run(session: &Session, command: &ArchiveCommand, format: For
         }
     }
     let answer = Answer::of(&ArchivesView(views), format).exit(exit);
-    Ok(unreadable(session).await.into_iter().fold(answer, Answer::note))
+    Ok(unreadable.into_iter().fold(answer, Answer::note))
 }
 
-/// Describes the archives that were left out. It only serves an explanation, so a request that
-/// fails gives none.
-async fn unreadable(session: &Session) -> Vec<String> {
-    let reasons = session.link.ask(&ListUnreadableArchives).await.unwrap_or_default();
-    reasons.iter().map(|reason| format!("an archive was left out, because it cannot be read: {reason}")).collect()
+/// Returns the table's retention, which a repeated `archive on` must not shorten unasked.
+async fn present_days(session: &Session, name: &str) -> Result<Option<u16>, Failure> {
+    let table = session.tables().await?.into_iter().find(|table| table.name.as_str() == name);
+    Ok(table.and_then(|table| table.settings.later.archive).map(|archive| archive.days))
+}
+
+/// Describes the archives that were left out.
+async fn unreadable(session: &Session) -> Result<Vec<String>, Failure> {
+    let reasons = session.link.ask(&ListUnreadableArchives).await?;
+    Ok(reasons.iter().map(|reason| format!("an archive was left out, because it cannot be read: {reason}")).collect())
 }
 
 pub(crate) async fn restore(
@@ -69,20 +85,22 @@ pub(crate) async fn restore(
             if let Some(end_ms) = OwnArchives::of(session, &table).await.dropped_by(at_ms) {
                 reason += &format!("; `{table}` was dropped, and the latest possible time is {}", units::utc(end_ms));
             }
-            reason.extend(unreadable(session).await.iter().map(|note| format!("; {note}")));
+            reason.extend(unreadable(session).await.unwrap_or_default().iter().map(|note| format!("; {note}")));
             return Err(Failure::BackupTask { kind, reason });
         }
         (outcome, _) => outcome?,
     };
+    let exit = if at.is_none() && !done.problems.is_empty() { Exit::Partial } else { Exit::Ok };
     let mut notes = Vec::new();
     if at.is_none() {
         let is_behind = |problem| format!("newer changes are missing, because they could not be archived: {problem}");
         notes.extend(done.problems.iter().map(is_behind));
-        notes.extend(OwnArchives::of(session, &table).await.notes_on_latest(&table, done.taken_at_ms));
+        notes.extend(OwnArchives::of(session, &table).await.note_on_latest(&table, done.taken_at_ms));
     }
-    notes.extend(unreadable(session).await);
+    // The restore has succeeded even if the node does not answer this.
+    notes.extend(unreadable(session).await.unwrap_or_default());
     let (at, items) = (units::utc(done.taken_at_ms), done.tables.iter().map(|(_, items)| items).sum());
-    let answer = Answer::of(&RestoredView { table: target.clone(), source: done.name, at, items }, format);
+    let answer = Answer::of(&RestoredView { table: target.clone(), source: done.name, at, items }, format).exit(exit);
     Ok(with_expiry_notes(session, &[&target], notes.into_iter().fold(answer, Answer::note)).await)
 }
 
@@ -124,21 +142,10 @@ impl OwnArchives {
         (end_ms <= at_ms && self.is_dropped(id)).then_some(end_ms)
     }
 
-    /// Says which of the tables with this name a restore of the latest time has taken.
-    fn notes_on_latest(&self, table: &str, restored_ms: u64) -> Vec<String> {
-        let mut notes = Vec::new();
-        if self.dropped_by(restored_ms).is_some() {
-            let end = units::utc(restored_ms);
-            notes.push(format!("these are the items of the `{table}` that was dropped, whose archive ends at {end}"));
-        }
-        let restored = self.ends(restored_ms).max_by_key(|(end_ms, _)| *end_ms).map(|(_, id)| id);
-        let earlier = self.ends(restored_ms).filter(|(_, id)| Some(*id) != restored && self.is_dropped(*id));
-        if let Some(end) = earlier.map(|(end_ms, _)| end_ms).max().map(units::utc) {
-            notes.push(format!(
-                "an earlier table `{table}` was dropped: `restore {table} --at {end} --as NEW` brings its items back"
-            ));
-        }
-        notes
+    /// Says so if a restore of the latest time has taken a dropped table.
+    fn note_on_latest(&self, table: &str, restored_ms: u64) -> Option<String> {
+        let end = units::utc(self.dropped_by(restored_ms)?);
+        Some(format!("these are the items of the `{table}` that was dropped, whose archive ends at {end}"))
     }
 }
 
@@ -158,6 +165,7 @@ mod tests {
             spans: vec![span],
             problem: None,
             vector_indexes: Vec::new(),
+            awaits_start: false,
         };
         OwnArchives { archives: vec![archive(1, [10, 20]), archive(2, [30, 40])], tables: vec![table(2)] }
     }
@@ -169,10 +177,9 @@ mod tests {
     }
 
     #[test]
-    fn a_restore_of_the_successor_names_the_end_of_the_dropped_table() {
-        let [note] = &archives().notes_on_latest("kv", 39)[..] else { panic!("one note") };
-        assert!(note.contains("`restore kv --at 1970-01-01T00:00:00.020Z --as NEW`"), "{note}");
-        let [note] = &archives().notes_on_latest("kv", 20)[..] else { panic!("one note") };
+    fn only_the_restore_of_a_dropped_table_gets_a_note() {
+        assert_eq!(archives().note_on_latest("kv", 39), None);
+        let note = archives().note_on_latest("kv", 20).unwrap();
         assert!(note.starts_with("these are the items of the `kv` that was dropped"), "{note}");
     }
 }

@@ -29,7 +29,8 @@ pub(crate) async fn run(session: &Session, command: &BackupCommand, format: Form
             let found = list(session).await?.into_iter().find(|backup| backup.name == *name);
             let reason = || format!("there is no backup {name} on this node: `backup list` shows which are there");
             let missing = || Failure::BackupTask { kind: FailureKind::BackupNotFound, reason: reason() };
-            return Ok(Answer::of(&found.ok_or_else(missing)?, format));
+            let view = found.ok_or_else(missing)?;
+            return Ok(Answer::of(&view, format).exit(exit_of(command, &view)));
         }
         BackupCommand::Create { name, table, full: false } => {
             BackupTask::Create { name: name.clone(), tables: table.clone(), title: String::new() }
@@ -62,13 +63,28 @@ pub(crate) async fn run(session: &Session, command: &BackupCommand, format: Form
         BackupCommand::Delete { .. } => Some("deleted"),
         _ => None,
     };
-    let exit = if view.problems.is_empty() { Exit::Ok } else { Exit::VerificationFailed };
-    let answer = Answer::of(&view, format).exit(exit);
+    let answer = Answer::of(&view, format).exit(exit_of(command, &view));
     if !matches!(command, BackupCommand::Restore { .. }) {
         return Ok(answer);
     }
     let restored: Vec<&str> = view.tables.iter().map(|table| table.table.as_str()).collect();
     Ok(with_expiry_notes(session, &restored, answer).await)
+}
+
+/// A backup that has left a table out is incomplete for every command that means all its tables.
+fn exit_of(command: &BackupCommand, backup: &BackupView) -> Exit {
+    let means_all_tables = match command {
+        BackupCommand::Create { .. } | BackupCommand::Verify { .. } => true,
+        BackupCommand::Restore { table, .. } => table.is_empty(),
+        BackupCommand::List | BackupCommand::Show { .. } | BackupCommand::Delete { .. } => false,
+    };
+    if !backup.problems.is_empty() {
+        Exit::VerificationFailed
+    } else if means_all_tables && !backup.left_out.is_empty() {
+        Exit::Partial
+    } else {
+        Exit::Ok
+    }
 }
 
 /// Adds a note for each of the `restored` tables whose expiry the restore turned off.

@@ -1,9 +1,10 @@
 //! An entry of a node's change log, which is stored in the metadata keyspace.
 //!
 //! ```text
-//!   changes/ archive time generation shard count bytes ──▶ the record's key and versions
-//!   changes/ archive second                            ──▶ empty: changes were not logged
-//!   changes/ archive MAX                               ──▶ empty: turned off or replaced
+//!   changes/ archive time generation shard count bytes   ──▶ the record's key and versions
+//!   changes/ archive time generation shard count bytes 1 ──▶ the same, of a replaced record
+//!   changes/ archive second                              ──▶ empty: changes were not logged
+//!   changes/ archive MAX                                 ──▶ empty: turned off or replaced
 //! ```
 
 use bytes::Bytes;
@@ -17,6 +18,9 @@ pub const LOG_PREFIX: &[u8] = meta_keys::CHANGE_LOG;
 
 /// The approximate size of a key.
 const KEY_BYTES: u64 = 64;
+
+/// The last word in the key of a replaced record.
+const REPLACED: u64 = 1;
 
 fn key_of(words: &[u64]) -> Bytes {
     LOG_PREFIX.iter().copied().chain(words.iter().flat_map(|word| word.to_be_bytes())).collect()
@@ -46,6 +50,13 @@ pub fn of_change(
     [key_of(&[archive, at_ms, life, shard, count, KEY_BYTES + value.len() as u64]), value.into()]
 }
 
+/// Like [`of_change`], for the record that a change replaces.
+#[must_use]
+pub fn of_replaced(archive: u64, at_ms: u64, unique: [u64; 3], record: (&RecordKey, &Siblings)) -> [Bytes; 2] {
+    let [key, value] = of_change(archive, at_ms, unique, record);
+    [[&key[..], &REPLACED.to_be_bytes()].concat().into(), value]
+}
+
 /// Returns the key and value that mark a second in which changes were not logged.
 #[must_use]
 pub fn of_gap(archive: u64, at_ms: u64) -> [Bytes; 2] {
@@ -62,7 +73,7 @@ pub fn end_key(archive: u64) -> Bytes {
 #[must_use]
 pub fn change(key: &[u8], value: &[u8]) -> Option<LoggedChange> {
     let (record, siblings) = rmp_serde::from_slice(value).ok()?;
-    Some(LoggedChange { at_ms: time_ms(key), key: record, siblings })
+    Some(LoggedChange { at_ms: time_ms(key), key: record, siblings, is_copy: word(key, 6) == REPLACED })
 }
 
 /// The archive that an entry is for.

@@ -22,6 +22,7 @@
 //! | `segment` | the file format of a segment |
 //! | `chain` | the segments of one archive in their folder |
 //! | `replay` | rebuilds the table at a point in time |
+//! | `rewind` | the times at which the first base was still being copied |
 //! | `cut` | which transactions belong to that time |
 //! | `spill` | groups the changes by key, in bounded memory |
 
@@ -29,6 +30,7 @@ mod chain;
 mod cut;
 pub mod log_entry;
 mod replay;
+mod rewind;
 mod segment;
 mod spill;
 #[cfg(test)]

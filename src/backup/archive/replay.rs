@@ -7,12 +7,15 @@ use std::path::Path;
 use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::versions::siblings::Siblings;
 use slipring_item::{Conflict, TableSchema};
+use slipring_messages::archive::LoggedChange;
 use slipring_util::calendar::utc;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::chain::{Chain, Head};
 use super::cut::Cut;
+use super::rewind::Rewind;
 use super::spill::{Spill, bins_for};
+use super::timeline::CAUSES_WITHIN_MS;
 use crate::entries::{Entries, Layout};
 use crate::entry::Entry;
 use crate::folder::FolderError;
@@ -72,19 +75,36 @@ impl Replay {
         let bins = earlier.map_or_else(|| bins_for(bytes, memory_bytes), |layout| layout.parts);
         let mut spill = Spill::new(scratch, bins, memory_bytes);
         let mut cut = Cut::default();
+        let needs_rewind = head.heading.timeline.needs_rewind(at_ms);
+        let mut rewind = needs_rewind.then(|| Rewind::new(at_ms, Spill::new(scratch, bins, memory_bytes)));
+        let mut take = |change: LoggedChange, is_in_time: bool| {
+            // A first copy may take hours, and the cut holds its later changes in memory.
+            let is_remote = needs_rewind && change.at_ms > at_ms + CAUSES_WITHIN_MS;
+            if TableSchema::stores_transactions(change.key.table()) {
+                cut.add_record(&change, is_in_time);
+            } else if is_in_time {
+                spill.add(change)?;
+            } else if !is_remote {
+                cut.add_later(change);
+            }
+            Ok(())
+        };
         let mut before = None;
         for number in first.. {
             let segment = chain.read_next(number, &mut before)?;
             for change in segment.changes {
-                match (TableSchema::stores_transactions(change.key.table()), change.at_ms <= at_ms) {
-                    (true, is_in_time) => cut.add_record(&change, is_in_time),
-                    (false, true) => spill.add(change).map_err(in_scratch)?,
-                    (false, false) => cut.add_later(change),
+                let is_in_time = change.at_ms <= at_ms;
+                match &mut rewind {
+                    Some(rewind) if !is_in_time => rewind.add(change).map_err(in_scratch)?,
+                    _ => take(change, is_in_time).map_err(in_scratch)?,
                 }
             }
             if segment.heading.timeline.base_for(at_ms).is_some_and(|(base, _)| base == first) {
                 break;
             }
+        }
+        if let Some(rewind) = rewind {
+            rewind.finish(take).map_err(in_scratch)?;
         }
         if cut.has_doubts() {
             for bin in 0..spill.bins() {

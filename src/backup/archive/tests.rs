@@ -55,7 +55,16 @@ fn change(table: &str, key: &[u8], number: u64, at_ms: u64, value: Option<Bytes>
         Mint { dot, since: dot.time },
         Change { value, expires_at_ms: None, tenure: 0 },
     );
-    LoggedChange { at_ms, key: RecordKey::new(PartitionId(0), table, key), siblings }
+    LoggedChange { at_ms, key: RecordKey::new(PartitionId(0), table, key), siblings, is_copy: false }
+}
+
+/// A write that was minted at `minted_ms`, as a node logged or copied it at `at_ms`.
+fn minted(key: u8, minted_ms: u64, at_ms: u64, value: Option<Bytes>) -> LoggedChange {
+    change("kv", &[key], HlcTime::from_unix_ms(minted_ms).as_u64(), at_ms, value)
+}
+
+fn copied(record: &LoggedChange, at_ms: u64) -> LoggedChange {
+    LoggedChange { at_ms, is_copy: true, ..record.clone() }
 }
 
 fn value(number: u8) -> Option<Bytes> {
@@ -70,6 +79,28 @@ struct Archive {
 
 impl Archive {
     fn new() -> Self {
+        let mut archive = Self::without_a_base();
+        archive.add(10, Vec::new());
+        archive
+    }
+
+    /// Its first base begins at 10 ms. It is copied until 500 ms, and has these `changes`.
+    fn with_a_slow_base(changes: Vec<LoggedChange>) -> Self {
+        let mut archive = Self::without_a_base();
+        let steps = [(10, Vec::new(), BaseStep::Reached(BaseCursor::default())), (500, changes, BaseStep::Done)];
+        for (now_ms, changes, step) in steps {
+            let mut heading = archive.head.heading.clone();
+            let changes =
+                heading.timeline.record(Round { base: Some(step), logs_replaced: true, ..round(now_ms, changes) });
+            archive.head = archive.chain.append(&archive.head, heading, changes).unwrap().unwrap();
+            let timeline = &archive.head.heading.timeline;
+            assert_eq!((timeline.protected_since_ms(), timeline.spans().len()), (Some(11), 0));
+        }
+        archive.add(600, Vec::new());
+        archive
+    }
+
+    fn without_a_base() -> Self {
         let folder = tempfile::tempdir().unwrap();
         let (place, mut table) = (Folder::open(folder.path()).unwrap(), TableSchema::kv());
         (table.conflict, table.settings.later.archive) = (Conflict::Lww, Some(Archiving { id: 7, days: 1 }));
@@ -82,9 +113,7 @@ impl Archive {
             vector_indexes: Vec::new(),
         };
         let head = Chain::create(&place, 7, heading).unwrap();
-        let mut archive = Self { chain: Chain::open(&place, 7).unwrap(), folder, head };
-        archive.add(10, Vec::new());
-        archive
+        Self { chain: Chain::open(&place, 7).unwrap(), folder, head }
     }
 
     fn add(&mut self, now_ms: u64, changes: Vec<LoggedChange>) {
@@ -126,6 +155,32 @@ proptest! {
         prop_assert_eq!(archive.at(at_ms), Ok(model));
     }
 
+    /// Each key is copied at some time. A lagging replica logs the first values as changes.
+    #[test]
+    fn a_replay_matches_the_table_while_its_first_base_is_copied(
+        writes in prop::collection::vec((0..6_usize, any::<Option<u8>>()), 0..30),
+        copied_ms in prop::array::uniform6(11..500_u64),
+        at_ms in 11..600_u64,
+    ) {
+        let mut versions: Vec<_> = (0..6).map(|key| vec![minted(key, 5, 5, value(key))]).collect();
+        let mut logged: Vec<_> = (0..3).map(|key| minted(key, 5, 300, value(key))).collect();
+        let mut model: BTreeMap<u8, u8> = (0..6).map(|key| (key, key)).collect();
+        for (number, (at, written)) in (2..).zip(writes) {
+            let (key, now_ms) = (at as u8, 15 * number);
+            let write = minted(key, now_ms, now_ms, written.and_then(value));
+            logged.extend([copied(versions[at].last().unwrap(), now_ms), write.clone()]);
+            versions[at].push(write);
+            if now_ms <= at_ms {
+                model.remove(&key);
+                model.extend(written.map(|written| (key, written)));
+            }
+        }
+        for (versions, copied_ms) in versions.iter().zip(copied_ms) {
+            logged.push(copied(versions.iter().rfind(|version| version.at_ms <= copied_ms).unwrap(), u64::MAX));
+        }
+        prop_assert_eq!(Archive::with_a_slow_base(logged).at(at_ms), Ok(model));
+    }
+
     /// The transfers run one after another, but their steps have arbitrary time stamps.
     #[test]
     fn no_transaction_is_restored_in_part(transfers in prop::collection::vec((0..4_u8, 1..4_u8, prop::array::uniform5(100..200_u64)), 1..8)) {
@@ -154,6 +209,44 @@ proptest! {
         prop_assert_eq!(archive.at(99).unwrap().into_values().collect::<Vec<_>>(), [100; 4]);
         prop_assert_eq!(archive.at(200).unwrap().into_values().collect::<Vec<_>>(), balances);
     }
+}
+
+#[test]
+fn a_first_base_is_rewound_past_a_wrong_clock_and_an_expiry() {
+    let ahead = minted(0, 9_000_000, 0, value(1));
+    let overwritten = minted(1, 9_000_000, 0, value(2));
+    let (mut expiring, dot) = (minted(2, 5, 0, None), ahead.siblings.versions()[0].dot);
+    let dot = Dot { time: HlcTime::from_unix_ms(6), ..dot };
+    let write = Change { value: value(3), expires_at_ms: Some(200), tenure: 0 };
+    expiring.siblings.write(&expiring.siblings.context().clone(), Mint { dot, since: dot.time }, write);
+    let mut reaped = LoggedChange { at_ms: 300, ..expiring.clone() };
+    reaped.siblings.reap(300);
+    let archive = Archive::with_a_slow_base(vec![
+        copied(&ahead, u64::MAX),
+        copied(&overwritten, 150),
+        minted(1, 9_000_001, 150, value(9)),
+        copied(&expiring, 300),
+        reaped,
+    ]);
+    assert_eq!(archive.head.heading.spans(), [[11, 600]]);
+    assert_eq!(archive.at(100), Ok([(0, 1), (1, 2), (2, 3)].into()));
+    assert_eq!(archive.at(250), Ok([(0, 1), (1, 9)].into()));
+}
+
+#[test]
+fn a_transaction_from_before_the_first_base_is_restored_although_its_record_was_deleted() {
+    let transaction = TransactionId(1_u64.into());
+    let intent = Intent { transaction, deadline_ms: 0, before: value(1), after: value(2) };
+    let record = [("id", format!("transaction/{transaction}")), ("state", "committed".to_owned())];
+    let record = Item::from_iter(record.map(|(name, text)| (name, AttributeValue::S(text)))).to_bytes();
+    let decision = change(&TableSchema::transactions().storage_name(), b"record", 0, 0, Some(record));
+    let archive = Archive::with_a_slow_base(vec![
+        copied(&minted(0, 6, 0, value(2)), u64::MAX),
+        copied(&minted(1, 5, 0, Some(intent.to_bytes())), 100),
+        minted(1, 100, 100, value(2)),
+        copied(&decision, 200),
+    ]);
+    assert_eq!(archive.at(50), Ok([(0, 2), (1, 2)].into()));
 }
 
 #[test]

@@ -20,7 +20,7 @@ const DAY_MS: u64 = 86_400_000;
 const STEP_BACK_MAX_MS: u64 = 5_000;
 
 /// A cause is stamped at most this much later than its effect, however far clocks may be apart.
-const CAUSES_WITHIN_MS: u64 = 120_000;
+pub(super) const CAUSES_WITHIN_MS: u64 = 120_000;
 
 /// The most that one segment ages an archive, so that a clock jump deletes nothing.
 const AGE_STEP_MAX_MS: u64 = 3_600_000;
@@ -57,8 +57,7 @@ pub struct Timeline {
     /// The nodes whose logs may hold changes, including former members.
     members: BTreeSet<NodeId>,
     bases: Vec<Base>,
-    /// The base that is being copied: where it begins, and where the copy resumes.
-    copying: Option<(Position, BaseCursor)>,
+    copying: Option<Copying>,
     #[serde(default, skip_serializing_if = "Incidents::is_empty")]
     incidents: Incidents,
 }
@@ -105,6 +104,18 @@ struct Base {
     until_ms: u64,
     /// The archive's age when changes were lost. From then on `until_ms` stays fixed.
     closed_at: Option<u64>,
+    /// The times from this one to `from_ms` can be restored too: see `rewind`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    rewinds_to_ms: Option<u64>,
+}
+
+/// The base that is being copied.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Copying {
+    begin: Position,
+    cursor: BaseCursor,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    rewinds_to_ms: Option<u64>,
 }
 
 /// Where the copy of a base resumes.
@@ -140,6 +151,8 @@ pub struct Round {
     pub has_gap: bool,
     /// Whether the newest base has a former key, which later times should not need.
     pub has_outdated_base: bool,
+    /// Whether the members also log the records that they replace.
+    pub logs_replaced: bool,
     /// The changes from the logs, and the records copied for a base.
     pub changes: Vec<LoggedChange>,
     /// The progress of the base; `None` if nothing was copied.
@@ -161,6 +174,10 @@ impl Base {
     const fn is_usable(&self) -> bool {
         self.from_ms <= self.until_ms
     }
+
+    fn earliest_ms(&self) -> u64 {
+        self.rewinds_to_ms.unwrap_or(self.from_ms)
+    }
 }
 
 impl Timeline {
@@ -171,7 +188,7 @@ impl Timeline {
         for base in self.bases.iter().filter(|base| base.is_usable()) {
             match spans.last_mut() {
                 Some([from, until]) if *from <= base.from_ms && *until == base.until_ms => {}
-                _ => spans.push([base.from_ms, base.until_ms]),
+                _ => spans.push([base.earliest_ms(), base.until_ms]),
             }
         }
         spans
@@ -185,15 +202,44 @@ impl Timeline {
 
     /// The segment that a restore of this time begins with, and how many bytes it reads at most.
     pub(super) fn base_for(&self, at_ms: u64) -> Option<(u64, u64)> {
-        let base = self.bases.iter().rfind(|base| (base.from_ms..=base.until_ms).contains(&at_ms))?;
+        let base = self.base_at(at_ms)?;
         Some((base.begin.segment, self.bytes.saturating_sub(base.begin.bytes)))
+    }
+
+    /// Whether the base for this time was still being copied then.
+    pub(super) fn needs_rewind(&self, at_ms: u64) -> bool {
+        self.base_at(at_ms).is_some_and(|base| at_ms < base.from_ms)
+    }
+
+    fn base_at(&self, at_ms: u64) -> Option<&Base> {
+        self.bases.iter().rfind(|base| base.is_usable() && (base.earliest_ms()..=base.until_ms).contains(&at_ms))
+    }
+
+    /// Returns the first time that can be restored, or that can be once the first base is complete.
+    pub fn protected_since_ms(&self) -> Option<u64> {
+        let of_base = |base: &Base| if base.is_usable() { Some(base.earliest_ms()) } else { base.rewinds_to_ms };
+        self.bases.iter().find_map(of_base).or_else(|| self.copying.as_ref()?.rewinds_to_ms)
+    }
+
+    /// Whether the base of this round also serves the times during which it is copied. Only the
+    /// first one does, because the members stop logging replaced records once it is usable.
+    pub fn rewinds(&self, round: &Round) -> bool {
+        match &self.copying {
+            Some(copying) => copying.rewinds_to_ms.is_some(),
+            None => round.logs_replaced && self.bases.is_empty(),
+        }
     }
 
     /// Returns the oldest segment that is still needed. Earlier ones can be deleted.
     #[must_use]
     pub fn first_needed(&self) -> u64 {
-        let begin = self.bases.first().map(|base| base.begin).or(self.copying.as_ref().map(|(begin, _)| *begin));
+        let begin = self.bases.first().map(|base| base.begin).or(self.copying.as_ref().map(|copying| copying.begin));
         begin.map_or(self.segment, |begin| begin.segment)
+    }
+
+    /// How far the base that is being copied has come.
+    pub fn base_cursor(&self) -> Option<&BaseCursor> {
+        self.copying.as_ref().map(|copying| &copying.cursor)
     }
 
     pub(super) fn newest_base_segment(&self) -> Option<u64> {
@@ -209,8 +255,8 @@ impl Timeline {
         if self.is_broken_by(round) || has_backlog || self.departed(round) + round.absent().count() >= round.w.max(1) {
             return None;
         }
-        if let Some((_, cursor)) = &self.copying {
-            return Some(cursor.clone());
+        if let Some(copying) = &self.copying {
+            return Some(copying.cursor.clone());
         }
         (round.has_outdated_base || self.lacks_base(days)).then(BaseCursor::default)
     }
@@ -271,7 +317,7 @@ impl Timeline {
         }
         self.incidents.damaged_segment = Some(segment);
         let open = self.bases.last().filter(|base| base.closed_at.is_none()).map(|base| base.begin);
-        open.or(self.copying.as_ref().map(|(begin, _)| *begin)).is_some_and(|begin| begin.segment <= segment)
+        open.or(self.copying.as_ref().map(|copying| copying.begin)).is_some_and(|begin| begin.segment <= segment)
     }
 
     /// The newest segment that was found damaged, unless retention has passed it.
@@ -314,6 +360,10 @@ impl Timeline {
         // restored before the next round has fetched the causes.
         let ended_ms = round.ended_ms.max(round.began_ms + 1).max(earliest);
         let complete_ms = self.complete_after(&round);
+        let rewinds_to_ms = match &self.copying {
+            Some(copying) => copying.rewinds_to_ms,
+            None => self.rewinds(&round).then_some(ended_ms),
+        };
         if round.base.is_some() && self.copying.is_none() {
             self.incidents.missed_base = round.absent().map(|member| (member.clone(), round.began_ms)).collect();
         }
@@ -325,17 +375,17 @@ impl Timeline {
         self.segment += 1;
         self.age_ms += ended_ms.saturating_sub(self.written_ms).min(AGE_STEP_MAX_MS);
         self.written_ms = ended_ms;
-        let begin = self.copying.as_ref().map_or(self.position(), |(begin, _)| *begin);
+        let begin = self.copying.as_ref().map_or(self.position(), |copying| copying.begin);
         self.bytes += changes.iter().map(|change| change.bytes() as u64).sum::<u64>();
         if !changes.is_empty() || round.base.is_some() {
             self.changed_ms = self.changed_ms.max(ended_ms);
         }
         match round.base {
-            Some(BaseStep::Reached(cursor)) => self.copying = Some((begin, cursor)),
+            Some(BaseStep::Reached(cursor)) => self.copying = Some(Copying { begin, cursor, rewinds_to_ms }),
             Some(BaseStep::Done) => {
                 let (end, from_ms) = (self.position(), self.changed_ms);
                 self.copying = None;
-                self.bases.push(Base { begin, end, from_ms, until_ms: 0, closed_at: None });
+                self.bases.push(Base { begin, end, from_ms, until_ms: 0, closed_at: None, rewinds_to_ms });
             }
             None => {}
         }
@@ -407,11 +457,15 @@ impl Timeline {
     }
 }
 
-/// Keeps each state of a record once, with the time of the replica that stored it first.
+/// Keeps each state of a record once, with the time of the replica that stored it first. A copy
+/// gives way to a change, because only that shows when the state began. A reaped value is another
+/// state, because a time before its expiry needs the value.
 fn distinct(mut changes: Vec<LoggedChange>, earliest: u64, latest: u64) -> Vec<LoggedChange> {
-    changes.sort_by(|one, other| (&one.key, one.at_ms).cmp(&(&other.key, other.at_ms)));
+    changes.sort_by(|one, other| (&one.key, one.is_copy, one.at_ms).cmp(&(&other.key, other.is_copy, other.at_ms)));
     let mut seen = BTreeSet::new();
-    changes.retain(|change| seen.insert((change.key.clone(), change.siblings.converging_bytes())));
+    changes.retain(|LoggedChange { key, siblings, .. }| {
+        seen.insert((key.clone(), siblings.converging_bytes(), siblings.payload_bytes()))
+    });
     changes.iter_mut().for_each(|change| change.at_ms = change.at_ms.clamp(earliest, latest));
     changes
 }

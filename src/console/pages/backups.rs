@@ -86,7 +86,7 @@ fn schedule(visit: &Visit, survey: Option<&Survey>) -> Markup {
         let (days, weeks) = (count(settings.keep_daily as u64, "day"), count(settings.keep_weekly as u64, "week"));
         rows.push((
             "retention",
-            format!("the last {}, one a day for {days}, one a week for {weeks}", settings.keep_last),
+            format!("at least the last {}, one a day for {days}, one a week for {weeks}", settings.keep_last),
         ));
     }
     rows.extend(settings.directory.as_ref().map(|directory| ("location", directory.display().to_string())));
@@ -162,7 +162,7 @@ fn archive_dialogs(tables: &[TableSchema], now: &str) -> Markup {
         (Dialog::new("archive", "Archive every change of a table", "archive on").around("Turn on", &html! {
             (select("Table", "argument", &names, ""))
             (field("Days that can be restored", "--days").number()
-                .placeholder(&slipring_item::Archiving::DEFAULT_DAYS.to_string()))
+                .placeholder(&format!("as before, or {}", slipring_item::Archiving::DEFAULT_DAYS)))
         }))
         (Dialog::new("recover", "Restore a point in time", "restore").around("Restore", &html! {
             (subject("Table"))

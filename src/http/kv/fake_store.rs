@@ -214,6 +214,7 @@ fn view() -> Arc<View> {
         shard_places: Default::default(),
         dropped_tables: Default::default(),
         settings: Default::default(),
+        backups: Default::default(),
         diagnosis: Arc::default(),
         reachable: BTreeSet::from([member.id]),
         tables: Arc::new(vec![blobs, TableSchema::kv(), orders]),

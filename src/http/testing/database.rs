@@ -119,6 +119,9 @@ impl Database {
         if table.settings.deletion_protected {
             changes.push(TableChange::configure_bound(table, vec![SettingChange::DeletionProtected(false)]));
         }
+        if let Some(archive) = table.archive_id().filter(|id| self.store().view().backups.is_in_first_copy(*id)) {
+            changes.push(TableChange::EndFirstCopy { archive });
+        }
         changes.push(TableChange::Drop { table: table.name.clone() });
         let change = TableChange::bound(table, changes);
         self.store().change_tables.send(ChangeTables { change }).await??;

@@ -53,6 +53,10 @@ fn level_of_request(operation: Operation, frame: &Frame) -> Option<FeatureLevel>
 fn level_of_reply(operation: Operation, frame: &Frame) -> Option<FeatureLevel> {
     match operation {
         Operation::ExchangeBulletins => Some(reply::<ExchangeBulletins>(frame)?.ok()?.required_level()),
+        Operation::ReadChanges => {
+            let page = reply::<ReadChanges>(frame)?.ok()?;
+            page.changes.iter().any(|change| change.is_copy).then_some(FeatureLevel::SAFE_DEFAULTS)
+        }
         Operation::StepPartitionLog => reply::<StepPartitionLog>(frame)?.as_ref().ok().map(level_of_log_reply),
         Operation::RankEntries => reply::<RankEntries>(frame)?.ok()?.is_behind.then_some(FeatureLevel::TABLE_FENCES),
         _ => None,
@@ -94,6 +98,7 @@ fn level_of_command(command: &Command) -> FeatureLevel {
         Command::RaiseFeatureLevel { level, .. } => *level,
         Command::AnnounceHome | Command::SetHome { .. } => FeatureLevel::ZONES,
         Command::ChangeSetting { .. } => FeatureLevel::CLUSTER_SETTINGS,
+        Command::RecordBackupSchedule { .. } => FeatureLevel::SAFE_DEFAULTS,
         Command::RecoverDisks(_) => FeatureLevel::TIMELINES,
         Command::ChangeRingAt { change, .. } => change.required_level().max(FeatureLevel::TIMELINES),
     }

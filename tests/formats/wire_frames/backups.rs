@@ -20,8 +20,10 @@ use slipring::messages::backup::{
     ListBackups, ListForeignBackups, PauseWrites, ReadBackupWork, ReadBase, ReadHeld, ReleaseHeld, ResumeWrites,
     ShareBackupFolder, StartBackupTask,
 };
+use slipring::messages::metadata::Propose;
 use slipring::messages::replica::StaleEpoch;
 use slipring::messages::restore::{PageReceipt, RestorePage, RestorePageError, RestoredItem};
+use slipring::metadata::{BackupSchedule, Command, TableChange};
 
 use super::Records;
 
@@ -97,7 +99,7 @@ pub fn archive_operations(records: &mut Records) {
     let (archive, at_ms, key) = (0xBEEF, 1_700_000_000_000, RecordKey::new(PartitionId(7), "orders#3", b"a"));
     let entries = vec![bytes::Bytes::from_static(b"changes/1")];
     let page = ChangePage {
-        changes: vec![LoggedChange { at_ms, key: key.clone(), siblings: Siblings::default() }],
+        changes: vec![LoggedChange { at_ms, key: key.clone(), siblings: Siblings::default(), is_copy: false }],
         entries: entries.clone(),
         has_gap: true,
         more_from_ms: Some(at_ms),
@@ -107,12 +109,23 @@ pub fn archive_operations(records: &mut Records) {
     };
     let read = ReadChanges { archive, table: TableId(3), after: entries.first().cloned(), timeline: None };
     records.operation(&read, &page, &[ChangeLogError::NotLogging]);
+    let changes = vec![LoggedChange { is_copy: true, ..page.changes[0].clone() }];
+    records.another_answer(&read, "replaced", &ChangePage { changes, ..page });
     records.another("timeline", &ReadChanges { timeline: NonZeroU64::new(1_700_000_000_000_000), ..read });
     let failed = ChangeLogError::Storage { reason: "the disk is gone".to_owned() };
     records.operation(&ForgetChanges { archive, segment: 6, entries }, &(), &[failed]);
     let read = ReadBase { archive, partition: PartitionId(7), table: "orders#3".to_owned(), after: Some(key) };
     records.operation(&read, &HeldSlice::default(), &[LinkError::Stopped.into()]);
     records.operation(&FindArchive { archive }, &ArchivePresence::Missing, &[LinkError::Stopped.into()]);
+    let schedule = Some(BackupSchedule { interval_s: 60, keep_last: 3, keep_daily: 7, keep_weekly: 4 });
+    let commands = [
+        ("begin-first-copy", Command::ChangeTables(TableChange::BeginFirstCopy { table: TableSchema::kv().name })),
+        ("end-first-copy", Command::ChangeTables(TableChange::EndFirstCopy { archive })),
+        ("record-backup-schedule", Command::RecordBackupSchedule { node: NodeId::new("a").expect("a name"), schedule }),
+    ];
+    for (what, command) in commands {
+        records.another(what, &Propose { deadline: None, number: 5, command });
+    }
     let mut table = TableSchema::kv();
     table.settings.later.archive = Some(Archiving { id: archive, days: 35 });
     let summary = ArchiveSummary {
@@ -121,6 +134,7 @@ pub fn archive_operations(records: &mut Records) {
         spans: vec![[1, at_ms]],
         problem: Some("b is away".to_owned()),
         vector_indexes: Vec::new(),
+        awaits_start: false,
     };
     let list = ListArchives { table: Some("kv".to_owned()), up_to_ms: Some(at_ms) };
     records.operation(&list, &Ok(vec![summary]), &[AdminError::Stopping]);

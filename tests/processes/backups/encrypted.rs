@@ -111,7 +111,11 @@ fn an_archive_whose_key_is_missing_is_named_and_no_older_one_stands_in_for_it() 
     assert!(notes(&["archive", "list"]).contains(&missing));
     let (_, said) = refusal(node, &["restore", "orders", "--as", "orders"]);
     assert!(said.contains("may be the newest") && said.contains(&missing), "{said}");
-    let until = ask(node, &["archive", "list"])[0]["spans"][0]["until"].as_str().unwrap().to_owned();
+    let listed = admin(node, &["archive", "list", "--json"]);
+    assert_eq!(listed.status.code(), Some(10));
+    assert_eq!(refusal(node, &["archive", "verify", "orders"]).0, 10);
+    let listed: serde_json::Value = serde_json::from_slice(&listed.stdout).unwrap();
+    let until = listed[0]["spans"][0]["until"].as_str().unwrap().to_owned();
     assert!(notes(&["restore", "orders", "--at", &until, "--as", "older"]).contains(&missing));
     assert_eq!(ask(node, &["count", "older"])["items"], 1);
 }
@@ -174,21 +178,6 @@ fn a_member_that_encrypts_with_another_key_is_named() {
     node.wait_until("warns", warns);
     write_beside(node, "n2-keys", &key_file("ba"));
     node.wait_until("is content", || !warns());
-}
-
-#[test]
-fn a_restore_of_an_empty_successor_says_how_to_get_the_dropped_table_back() {
-    let folder = tempfile::tempdir().unwrap();
-    let cluster = started_in(folder.path(), "");
-    let node = &cluster.nodes[0];
-    fill(node);
-    ask(node, &["drop", "orders", "--confirm", "orders"]);
-    ask(node, &["create", "orders", "--key", "id", "--mode", "leader"]);
-    ask(node, &["archive", "on", "orders"]);
-    let said = String::from_utf8(admin(node, &["restore", "orders", "--as", "empty"]).stderr).unwrap();
-    let advice =
-        said.split('`').find(|part| part.starts_with("restore orders --at")).unwrap_or_else(|| panic!("{said}"));
-    assert_eq!(ask(node, &Vec::from_iter(advice.split(' ')))["items"], 1);
 }
 
 #[test]

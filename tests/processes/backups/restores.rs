@@ -163,7 +163,9 @@ fn an_interrupted_restore_is_served_nowhere_and_goes_on_by_itself() {
     assert!(ask(node, &["status"])["warnings"].to_string().contains("`again` is neither served nor backed up"));
     assert_eq!(ask(node, &["tasks"])[0]["id"], "restore-again");
     assert_eq!(node.metric_sum("slipring_tables_restoring"), 2.0);
-    assert_eq!(ask(node, &["backup", "create", "next"])["left_out"], json!(["again", "kv"]));
+    for command in ["create", "verify"] {
+        assert_eq!(refusal(node, &["backup", command, "next"]).0, 10, "{command}");
+    }
     assert_eq!(ask(node, &["backup", "show", "next"])["left_out"], json!(["again", "kv"]));
 
     std::fs::rename(site.path("away"), site.path("backups/nightly.backup")).expect("renamed");
@@ -347,4 +349,40 @@ fn the_latest_time_of_a_table_is_not_that_of_a_dropped_namesake() {
     let restore = json!({"SourceTableName": "orders", "TargetTableName": "copy", "UseLatestRestorableTime": true});
     let answer = site.call("RestoreTableToPointInTime", &restore);
     assert!(answer.json().to_string().contains("PointInTimeRecoveryUnavailableException"), "{}", answer.json());
+}
+
+#[test]
+fn a_restore_of_a_name_that_several_tables_have_had_asks_for_a_time() {
+    let site = Site::start();
+    let node = site.node();
+    dynamodb::create_table(&node.http, "orders");
+    ask(node, &["put", "orders", "1", "{}"]);
+    ask(node, &["archive", "on", "orders"]);
+    ask(node, &["drop", "orders", "--confirm", "orders"]);
+    dynamodb::create_table(&node.http, "orders");
+    assert_eq!(refusal(node, &["restore", "orders", "--as", "empty"]).0, 2);
+
+    ask(node, &["archive", "on", "orders"]);
+    let restore = json!({"SourceTableName": "orders", "TargetTableName": "empty", "UseLatestRestorableTime": true});
+    let answer = site.call("RestoreTableToPointInTime", &restore).json().to_string();
+    assert!(answer.contains("ValidationException") && answer.contains("RestoreDateTime"), "{answer}");
+    let (exit, said) = refusal(node, &["restore", "orders", "--as", "empty"]);
+    assert_eq!(exit, 2, "{said}");
+    let advice = said.split('`').find(|part| part.starts_with("restore orders --at")).expect(&said);
+    assert_eq!(ask(node, &Vec::from_iter(advice.split(' ')))["items"], 1);
+}
+
+#[test]
+fn the_end_of_an_archive_does_not_pass_for_the_latest_time_of_its_table() {
+    let site = Site::start();
+    let node = site.node();
+    dynamodb::create_table(&node.http, "orders");
+    ask(node, &["archive", "on", "orders", "--days", "365"]);
+    assert_eq!(ask(node, &["archive", "on", "orders"])[0]["days"], 365);
+    ask(node, &["archive", "off", "orders"]);
+    let (exit, said) = refusal(node, &["restore", "orders", "--as", "stale"]);
+    assert!(exit == 2 && said.contains("restore orders --at"), "{said}");
+    let restore = json!({"SourceTableName": "orders", "TargetTableName": "stale", "UseLatestRestorableTime": true});
+    let answer = site.call("RestoreTableToPointInTime", &restore).json().to_string();
+    assert!(answer.contains("PointInTimeRecoveryUnavailableException"), "{answer}");
 }

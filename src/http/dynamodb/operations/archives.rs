@@ -16,13 +16,50 @@ use crate::dynamodb::requests::{
 use crate::dynamodb::shapes::table_of;
 use crate::store::Store;
 
+/// The point-in-time recovery of a table that is protected.
+struct Recovery {
+    days: u16,
+    /// The newest times that can be restored. There are none during the first copy of the table.
+    span: Option<[u64; 2]>,
+}
+
+fn description(recovery: Option<Recovery>) -> Reply {
+    Reply::object(|out| {
+        out.name("ContinuousBackupsDescription").object(|out| {
+            out.name("ContinuousBackupsStatus").text("ENABLED");
+            out.name("PointInTimeRecoveryDescription").object(|out| {
+                out.name("PointInTimeRecoveryStatus").text(if recovery.is_some() { "ENABLED" } else { "DISABLED" });
+                let Some(Recovery { days, span }) = recovery else { return };
+                out.name("RecoveryPeriodInDays").integer(days);
+                if let Some([from_ms, until_ms]) = span {
+                    out.name("EarliestRestorableDateTime").timestamp(from_ms);
+                    out.name("LatestRestorableDateTime").timestamp(until_ms);
+                }
+            });
+        });
+    })
+}
+
+/// Refuses "the latest time" of a name that several tables have had, because the newest of them may
+/// be the empty successor of the one that is meant.
+fn refuse_if_ambiguous(name: &str, archives: &[ArchiveSummary], meant: &ArchiveSummary) -> Result<(), ApiError> {
+    let of_others = archives.iter().filter(|archive| archive.table.id != meant.table.id);
+    let Some([_, until_ms]) = of_others.filter_map(|archive| archive.spans.last()).next_back() else { return Ok(()) };
+    Err(ApiError::validation(format!(
+        "Several tables have had the name '{name}': give a RestoreDateTime instead of UseLatestRestorableTime. The \
+         last time of the former table is {}",
+        utc(*until_ms)
+    )))
+}
+
 impl Store {
     pub(super) async fn update_continuous_backups(&self, update: UpdateContinuousBackups) -> Result<Reply, ApiError> {
         let (name, wanted) = (update.table_name, update.specification);
         let present = self.table_to_back_up(&name).await?.settings.later.archive.map(|archive| archive.days);
         let asked = wanted.days.and_then(|days| u16::try_from(days).ok());
         let days = wanted.is_enabled.then_some(asked.or(present).unwrap_or(Archiving::DEFAULT_DAYS));
-        if days != present {
+        // An earlier request may have turned the archive on without getting it to start.
+        if days != present || (days.is_some() && self.recovery_of(&name).await?.is_none()) {
             if present.is_none() {
                 self.require_backup_location()?;
             }
@@ -30,35 +67,31 @@ impl Store {
             let is_so = |table: &TableSchema| table.settings.later.archive.map(|archive| archive.days) == days;
             self.wait_until(|view| view.table(&name).is_none_or(is_so)).await;
         }
-        self.describe_continuous_backups(DescribeContinuousBackups { table_name: name }).await
+        let recovery = self.recovery_of(&name).await?;
+        if days.is_some() && recovery.is_none() {
+            let message = format!("Point in time recovery does not protect table '{name}' yet: repeat the request");
+            return Err(ApiError::ServiceUnavailable { message: message.into() });
+        }
+        Ok(description(recovery))
     }
 
     pub(super) async fn describe_continuous_backups(
         &self,
         asked: DescribeContinuousBackups,
     ) -> Result<Reply, ApiError> {
-        let archiving = self.table_to_back_up(&asked.table_name).await?.settings.later.archive;
-        let archives = if archiving.is_some() { self.archives(&asked.table_name, None).await? } else { Vec::new() };
-        let span = archives.iter().find(|archive| archive.is_on).and_then(|archive| archive.spans.last());
-        Ok(Reply::object(|out| {
-            out.name("ContinuousBackupsDescription").object(|out| {
-                out.name("ContinuousBackupsStatus").text("ENABLED");
-                out.name("PointInTimeRecoveryDescription").object(|out| {
-                    out.name("PointInTimeRecoveryStatus").text(if archiving.is_some() {
-                        "ENABLED"
-                    } else {
-                        "DISABLED"
-                    });
-                    if let Some(Archiving { days, .. }) = archiving {
-                        out.name("RecoveryPeriodInDays").integer(days);
-                    }
-                    if let Some([from_ms, until_ms]) = span {
-                        out.name("EarliestRestorableDateTime").timestamp(*from_ms);
-                        out.name("LatestRestorableDateTime").timestamp(*until_ms);
-                    }
-                });
-            });
-        }))
+        self.recovery_of(&asked.table_name).await.map(description)
+    }
+
+    /// Returns `None` unless an archive protects the table.
+    async fn recovery_of(&self, name: &str) -> Result<Option<Recovery>, ApiError> {
+        let Some(Archiving { days, .. }) = self.table_to_back_up(name).await?.settings.later.archive else {
+            return Ok(None);
+        };
+        let archive = self.archives(name, None).await?.into_iter().find(|archive| archive.is_on);
+        if archive.as_ref().is_some_and(|archive| archive.awaits_start) {
+            return Ok(None);
+        }
+        Ok(Some(Recovery { days, span: archive.and_then(|mut archive| archive.spans.pop()) }))
     }
 
     pub(super) async fn restore_time(
@@ -104,12 +137,16 @@ impl Store {
         invalid: fn(String) -> ApiError,
     ) -> Result<(ArchiveSummary, u64), ApiError> {
         let at_ms = at.map(|Timestamp(at_ms)| at_ms);
-        let mut archives = self.archives(name, at_ms.or(Some((self.wall)()))).await?;
-        // The latest time of a table is never that of a dropped table of the same name.
-        if let Some(present) = self.view().table(name).filter(|_| at_ms.is_none()) {
-            archives.retain(|archive| archive.table.id == present.id);
+        let archives = self.archives(name, at_ms.or(Some((self.wall)()))).await?;
+        if at_ms.is_some() {
+            return self.time_in(name, &archives, at_ms, invalid);
         }
-        self.time_in(name, &archives, at_ms, invalid)
+        // An archive that has ended does not have the latest time of a table that exists.
+        let exists = self.view().table(name).is_some();
+        let current: Vec<_> = archives.iter().filter(|archive| archive.is_on || !exists).cloned().collect();
+        let (archive, latest_ms) = self.time_in(name, &current, None, invalid)?;
+        refuse_if_ambiguous(name, &archives, &archive)?;
+        Ok((archive, latest_ms))
     }
 
     /// Returns the schema and the time for an export. A restore may read an archive that has ended.

@@ -163,6 +163,13 @@ pub(super) fn of_change(error: ChangeError, name: &str) -> ApiError {
             }
             CommandError::LeaderTablesUnknown { .. } => ApiError::ServiceUnavailable { message: message.into() },
             CommandError::RingMoves => ApiError::ResourceInUse { message: message.into() },
+            CommandError::InFirstCopy { .. } => ApiError::ResourceInUse {
+                message: format!(
+                    "Table is still being copied for point-in-time recovery: {name}. Wait until \
+                     DescribeContinuousBackups shows a LatestRestorableDateTime, or disable the recovery."
+                )
+                .into(),
+            },
             _ => ApiError::validation(message),
         },
         ChangeError::NoLeader | ChangeError::Unknown => ApiError::ServiceUnavailable { message: message.into() },

@@ -74,6 +74,33 @@ fn members_with_one_schedule_take_one_backup_in_each_period() {
     });
 }
 
+#[test]
+fn the_longest_retention_counts_while_its_member_is_down_and_until_that_shortens_it() {
+    run(&cluster(3), async |scene| {
+        scene.cluster.configure(|config| config.backup.interval_s = 60);
+        let _folder = with_a_backup_folder(scene).await;
+        scene.crash(0).await;
+        scene.cluster.configure(|config| config.backup.keep_last = 6);
+        scene.start(0);
+        scene.wait(Duration::from_secs(30)).await;
+        scene.crash(0).await;
+        scene.wait(Duration::from_secs(600)).await;
+        assert_eq!(count_between_backups(scene).await, 6);
+
+        scene.cluster.configure(|config| config.backup.keep_last = 1);
+        scene.start(0);
+        scene.wait(Duration::from_secs(120)).await;
+        assert_eq!(count_between_backups(scene).await, 3);
+    });
+}
+
+/// A new backup is listed a moment before an old one is deleted.
+async fn count_between_backups(scene: &mut Scene) -> usize {
+    let first = scene.operate(1, ListBackups).await.len();
+    scene.wait(Duration::from_secs(20)).await;
+    first.min(scene.operate(1, ListBackups).await.len())
+}
+
 /// Defines a table with the features for which `has` is true. Every field is named, so that a new
 /// one does not compile until it is varied here.
 fn definition(mut has: impl FnMut() -> bool) -> TableDefinition {

@@ -5,6 +5,7 @@
 mod anti_entropy;
 mod backup_manager;
 mod batches;
+mod first_copies;
 mod hints;
 mod last_write_wins;
 mod load;
