@@ -1,10 +1,11 @@
 //! A rolling upgrade under transactions on a table with a stream loses and repeats nothing. A
 //! cluster in three zones still survives the loss of any one, and triggers go on from their
-//! checkpoints.
+//! checkpoints. The bridge of a cluster with a secret becomes encrypted.
 
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
+use crate::security::encryption::Tapped;
 use crate::streams::{BOTH, TABLE, briefly, call, create, key, records};
 use crate::support::cluster::{Cluster, PRODUCTION_TIMEOUT, ask, wait_until};
 use crate::support::dynamodb::create_table;
@@ -145,7 +146,38 @@ fn upgrade_with_a_trigger() {
     assert!(!ask(node, &["status"])["problems"].to_string().contains("trigger"));
 }
 
+fn upgrade_with_a_secret() {
+    let mut tapped = Tapped::prepare(3);
+    start_previous_release(&mut tapped.cluster);
+    let put_through_all = |tapped: &Tapped, key: &str| {
+        for at in 0..3 {
+            tapped.ask(at, &["put", "kv", &format!("{key}-{at}"), "{}", "--w", "3"]);
+        }
+    };
+    for at in 0..3 {
+        put_through_all(&tapped, &format!("before-{at}"));
+        assert!(tapped.wiretap.has_seen(&format!("before-{at}")), "an old node is left");
+        assert_eq!(tapped.unencrypted(at), Value::Null);
+        tapped.cluster.nodes[at].tell(Signal::TERM);
+        assert_eq!(tapped.cluster.nodes[at].wait_until_ended(), Some(0));
+        tapped.cluster.start_all();
+    }
+    put_through_all(&tapped, "afterwards");
+    assert!(!tapped.wiretap.has_seen("afterwards"));
+    assert_ne!(tapped.unencrypted(0)["admitted"], 0);
+    for (at, node) in tapped.cluster.nodes.iter().enumerate() {
+        node.wait_until("has only encrypted connections", || tapped.unencrypted(at)["open"] == 0);
+        node.wait_until("reaches the feature level", || node.metric_sum("slipring_feature_level") == FEATURE_LEVEL);
+    }
+}
+
 mod needs_previous_release {
+    #[test]
+    #[ignore = "needs the slipring-node of 0.7.0 (commit 33f9e9c) in SLIPRING_PREVIOUS_NODE"]
+    fn a_rolling_upgrade_encrypts_the_bridge_of_a_cluster_with_a_secret() {
+        super::upgrade_with_a_secret();
+    }
+
     #[test]
     #[ignore = "needs the slipring-node of 0.7.0 (commit 33f9e9c) in SLIPRING_PREVIOUS_NODE"]
     fn a_trigger_goes_on_from_its_checkpoint_through_a_rolling_upgrade() {

@@ -2,6 +2,7 @@
 
 mod audit;
 pub mod authority;
+pub mod encryption;
 mod key_file;
 mod keys;
 mod policies;
@@ -9,7 +10,7 @@ pub mod roles;
 mod shares;
 mod tls;
 mod web_pages;
-mod wiretap;
+pub mod wiretap;
 
 use std::io::Write as _;
 use std::path::Path;
