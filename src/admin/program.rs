@@ -3,7 +3,8 @@
 use std::io::{self, IsTerminal as _};
 use std::sync::Arc;
 
-use clap::Parser;
+use clap::{CommandFactory as _, Parser};
+use slipring_config::Invocation;
 
 use super::answer::{Answer, Format, Paint, say};
 use super::cli::command::Program;
@@ -29,6 +30,9 @@ pub fn program() -> Exit {
         }
         Err(asked_for) => return conclude(Ok(Answer::shows(asked_for.render().to_string()))),
     };
+    if let Some(miss) = Invocation::of_process().misses_of_flags(&Program::command()).into_iter().next() {
+        return failed(&UsageError::Arguments { text: miss.to_string() }.into());
+    }
     for warning in ignored::of_process() {
         say(&format!("warning: {warning}"));
     }

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use clap::builder::PossibleValuesParser;
 use clap::{Parser, Subcommand};
-use slipring::config::{Config, ENVIRONMENT_PREFIX, environment, ignored};
+use slipring::config::{Config, ENVIRONMENT_PREFIX, Invocation, NearMiss, environment};
 use slipring::console::simulator;
 use slipring::dynamo::failure_detection::swim::DetectionSpeed;
 use slipring::sim::experiment::Experiment;
@@ -214,7 +214,10 @@ impl Variant {
 
 fn main() -> ExitCode {
     let command = Arguments::parse().command;
-    warn_of_variables(&command);
+    if let Some(miss) = near_misses(&command).first() {
+        eprintln!("error: {miss}");
+        return ExitCode::from(USAGE);
+    }
     let outcome = match command {
         Command::Fuzz { seeds, first_seed, keep_going, threads, variant } => {
             let threads = threads.unwrap_or_else(|| available_parallelism().map_or(1, usize::from));
@@ -248,17 +251,18 @@ fn is_read_by_serve(variable: &str) -> bool {
     READ_BY_SERVE.iter().any(|prefix| variable.starts_with(*prefix))
 }
 
-fn warn_of_variables(command: &Command) {
-    let mut env = environment();
-    if matches!(command, Command::Serve { .. }) {
-        for warning in ignored::variables_for_settings(&env) {
-            eprintln!("warning: {warning}");
-        }
-        env.retain(|variable, _| !is_read_by_serve(variable));
+fn near_misses(command: &Command) -> Vec<NearMiss> {
+    let mut misses = Invocation::of_process().misses_of_settings();
+    let mut settings = Vec::from_iter(environment().into_keys().filter(|name| name.starts_with(ENVIRONMENT_PREFIX)));
+    match command {
+        // Its parent has checked them.
+        Command::Worker => return Vec::new(),
+        Command::Serve { .. } => settings.retain(|variable| !is_read_by_serve(variable)),
+        _ => {}
     }
-    for variable in env.keys().filter(|variable| variable.starts_with(ENVIRONMENT_PREFIX)) {
-        eprintln!("warning: {variable} has no effect on the simulator");
-    }
+    let advice = "unset it, because simulated nodes take no settings from variables";
+    misses.extend(settings.into_iter().map(|variable| NearMiss { variable, advice: advice.to_owned() }));
+    misses
 }
 
 /// The bounds of a simulation are the settings of `[console]`, which the environment can change.

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::{Config, Key, Rule, Setting, keys};
+use super::{Config, Fault, Key, Rule, Setting, keys};
 
 /// A path that exists as it is written stays, because an earlier version may have put data there.
 pub(super) fn expand(config: &mut Config, home: &Path) {
@@ -15,6 +15,15 @@ pub(super) fn expand(config: &mut Config, home: &Path) {
             key.write(config, &Setting::Text(home.join(below_home).to_string_lossy().into_owned()));
         }
     }
+}
+
+/// Refuses each new path that still begins with `~`, because it would lie in the working directory.
+pub(super) fn faults(config: &Config) -> impl Iterator<Item = (&'static str, Fault)> {
+    keys().filter_map(|key| {
+        let path = path_of(key, config).filter(|path| path.starts_with('~') && !Path::new(path).exists())?;
+        let allowed = "written in full, because only `~/` stands for a home folder, and only if HOME is set".to_owned();
+        Some((key.path, Fault::NotAllowed { key: key.path.to_owned(), value: format!("{path:?}"), allowed }))
+    })
 }
 
 /// Returns a warning for each path that still begins with `~`.
@@ -44,11 +53,13 @@ mod tests {
 
     #[test]
     fn only_a_leading_tilde_alone_means_the_home_folder() {
-        let cases = [("~/data", "/home/ada/data", 0), ("~ada/data", "~ada/data", 1), ("/srv/~/data", "/srv/~/data", 0)];
-        for (written, meant, warnings) in cases {
+        let load = |written| {
             let env = [("HOME", "/home/ada"), ("SLIPRING__NODE__DATA_DIR", written)];
-            let config = Config::load(None, &env.map(|(name, value)| (name.into(), value.into())).into()).unwrap();
-            assert_eq!((&*config.node.data_dir, super::warnings(&config).count()), (Path::new(meant), warnings));
+            Config::load(None, &env.map(|(name, value)| (name.into(), value.into())).into())
+        };
+        for (written, meant) in [("~/data", "/home/ada/data"), ("/srv/~/data", "/srv/~/data")] {
+            assert_eq!(load(written).unwrap().node.data_dir, Path::new(meant));
         }
+        assert!(load("~ada/data").unwrap_err().to_string().contains("must be written in full"));
     }
 }

@@ -26,6 +26,7 @@ mod in_memory;
 mod key_text;
 mod keys;
 mod load;
+mod near_misses;
 mod nearest;
 mod problem;
 pub mod reference;
@@ -58,6 +59,7 @@ pub use keys::{
 };
 #[doc(hidden)]
 pub use load::Document;
+pub use near_misses::{Invocation, NearMiss};
 #[doc(hidden)]
 pub use nearest::nearest;
 pub use problem::{ConfigError, Fault, Origin, Problem, Suggestion};

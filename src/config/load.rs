@@ -9,6 +9,7 @@ use toml::de::{DeTable, DeValue};
 
 use super::dialect::Dialect;
 use super::file_text::{self, lookalike};
+use super::near_misses::is_service_link;
 use super::nearest::{key_suggestion, section_suggestion, variable_suggestion};
 use super::relations::{self, Origins};
 use super::{Config, ConfigError, ENVIRONMENT_PREFIX, Fault, Key, Origin, Problem, SECTIONS, Section, Setting, keys};
@@ -154,7 +155,8 @@ impl Loading {
     }
 
     pub(super) fn read_environment(&mut self, env: &BTreeMap<String, String>) {
-        let ours = |(name, _): &(&String, &String)| name.starts_with(ENVIRONMENT_PREFIX);
+        let ours =
+            |(name, text): &(&String, &String)| name.starts_with(ENVIRONMENT_PREFIX) && !is_service_link(name, text);
         for (variable, text) in env.iter().filter(ours) {
             let origin = Origin::Environment { variable: variable.clone() };
             if text.contains(char::REPLACEMENT_CHARACTER) {
@@ -214,6 +216,9 @@ impl Loading {
             let origins = Some(&self.origins);
             let violations = relations::violations(&self.config, origins, &self.broken);
             self.problems.extend(violations);
+        }
+        for (key, fault) in super::home::faults(&self.config) {
+            self.problems.push(Problem { origin: self.origins.get(key).cloned(), fault });
         }
         if self.config.has_backups_in_memory() && !self.is_in_memory {
             let origin = self.origins.get("backup.directory").cloned();

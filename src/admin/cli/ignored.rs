@@ -2,15 +2,14 @@
 
 use clap::CommandFactory as _;
 use clap::parser::ValueSource;
-use slipring_config::ignored::variables_for_flags;
 use slipring_item::TableSchema;
 
 use super::command::{Command, DeleteArguments, Program, PutArguments, TopSubject};
 
-/// Returns the warnings about the variables and the connection options of this process.
+/// Returns the warnings about the connection options of this process.
 pub(crate) fn of_process() -> Vec<String> {
     let program = Program::command();
-    let mut warnings = variables_for_flags(&program);
+    let mut warnings = Vec::new();
     if let Ok(matches) = program.try_get_matches()
         && let Some(sync) = matches.subcommand_matches("sync")
     {

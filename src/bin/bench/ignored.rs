@@ -2,6 +2,7 @@
 
 use clap::ArgMatches;
 use clap::parser::ValueSource;
+use slipring::config::NearMiss;
 
 use super::args::{Arguments, Command, Shape, WorkloadName, WriteKind};
 
@@ -16,12 +17,13 @@ pub fn warnings(arguments: &Arguments, matches: &ArgMatches) -> Vec<String> {
     flags.iter().map(|(id, circumstance)| format!("--{} has no effect {circumstance}", id.replace('_', "-"))).collect()
 }
 
-/// Warns if the load goes to the default address, although `slipring-admin` is pointed elsewhere.
-pub fn address_of_admin(matches: &ArgMatches) -> Option<String> {
-    std::env::var_os("SLIPRING_ADMIN_CONNECT")?;
+/// Keeps the load from the default address while `slipring-admin` is pointed elsewhere.
+pub fn address_of_admin(matches: &ArgMatches) -> Option<NearMiss> {
+    let variable = "SLIPRING_ADMIN_CONNECT".to_owned();
+    std::env::var_os(&variable)?;
     let uses_default =
         matches.subcommand().is_none() && matches.value_source("connect") != Some(ValueSource::CommandLine);
-    uses_default.then(|| "SLIPRING_ADMIN_CONNECT has no effect: use the flag --connect".to_owned())
+    uses_default.then(|| NearMiss { variable, advice: "use the flag --connect".to_owned() })
 }
 
 /// Returns the id of each flag that the command does not use, with the circumstance.

@@ -33,7 +33,7 @@
 use std::process::ExitCode;
 
 use clap::{CommandFactory as _, FromArgMatches as _};
-use slipring::config::ignored::variables_for_flags;
+use slipring::config::Invocation;
 
 mod args;
 mod ceiling;
@@ -78,10 +78,13 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 fn main() -> ExitCode {
     let matches = Arguments::command().get_matches();
     let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
-    let mut warnings = variables_for_flags(&Arguments::command());
-    warnings.extend(ignored::warnings(&arguments, &matches));
-    warnings.extend(ignored::address_of_admin(&matches));
-    for warning in warnings {
+    let mut near_misses = Invocation::of_process().misses_of_flags(&Arguments::command());
+    near_misses.extend(ignored::address_of_admin(&matches));
+    if let Some(miss) = near_misses.first() {
+        eprintln!("slipring-bench: {miss}");
+        return ExitCode::from(2);
+    }
+    for warning in ignored::warnings(&arguments, &matches) {
         eprintln!("slipring-bench: warning: {warning}");
     }
     match run(arguments) {

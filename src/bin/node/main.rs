@@ -35,7 +35,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{CommandFactory as _, Parser, Subcommand};
-use slipring::config::{Config, ConfigError, StandIn, environment, ignored};
+use slipring::config::{Config, ConfigError, Invocation, NearMiss, StandIn, environment, ignored};
 use slipring::console::simulator;
 use slipring::metrics::Metrics;
 use slipring::seed::{LambdaEndpoint, Seed, SeedTriggers};
@@ -162,21 +162,27 @@ impl Arguments {
             Self { local: Some(LocalFlags { shared_db: true, .. }), separate_databases: true, .. } => {
                 Some("-sharedDb is the opposite of --separate-databases: choose one of them")
             }
+            // clap does not require a flag that conflicts with another one, such as `--restored`.
+            Self { separate_databases: true, in_memory: false, .. } => Some("--separate-databases needs --in-memory"),
             _ => None,
         }
     }
 
-    /// Names the flags and variables that will not do what they ask for.
+    fn near_misses(&self) -> Vec<NearMiss> {
+        // A child lacks the flags through which its parent may have used such variables.
+        if self.in_playground || matches!(self.command, Some(Command::Worker)) {
+            return Vec::new();
+        }
+        let invocation = Invocation::of_process();
+        [invocation.misses_of_flags(&Self::command()), invocation.misses_of_settings()].concat()
+    }
+
+    /// Names the flags that will not do what they ask for.
     fn warnings(&self) -> Vec<String> {
-        let mut warnings = ignored::variables_for_flags(&Self::command());
-        warnings.extend(ignored::variables_for_settings(&environment()));
+        let mut warnings = Vec::new();
         if let Some(local) = &self.local {
             warnings.extend(local.ignored.iter().map(|flag| format!("{flag} has no effect")));
             warnings.extend(local.warnings(self.in_memory).into_iter().map(str::to_owned));
-        }
-        // clap does not require a flag that conflicts with another one, such as `--restored`.
-        if self.separate_databases && !self.in_memory {
-            warnings.push("--separate-databases has no effect without --in-memory".to_owned());
         }
         warnings
     }
@@ -241,6 +247,10 @@ fn main() -> ExitCode {
             return ExitCode::from(USAGE);
         }
     };
+    if let near_misses @ [_, ..] = &arguments.near_misses()[..] {
+        near_misses.iter().for_each(|miss| complain(&format!("slipring-node: {miss}")));
+        return ExitCode::from(USAGE);
+    }
     // These bypass the log, because its filter may hide warnings and `--check` has no log.
     for warning in arguments.warnings() {
         complain(&format!("slipring-node: warning: {warning}"));

@@ -161,7 +161,7 @@ fn the_settings_that_a_node_suggests_are_valid() {
         must_accept(variable, examples.split('"').nth(1).unwrap());
     }
 
-    let message = said(&node_with("--check").env("SLIPRING_HTTP_LISTEN", "127.0.0.1:1").output().unwrap());
+    let message = refusal(node_with("--check").env("SLIPRING_HTTP_LISTEN", "127.0.0.1:1"));
     let (_, variable) = message.split_once("did you mean ").unwrap();
     must_accept(variable.trim_end_matches(['?', '\n']), "127.0.0.1:1");
 

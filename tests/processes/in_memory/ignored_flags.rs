@@ -1,16 +1,20 @@
 //! No program ignores a flag, a file or a variable in silence.
 
-use std::process::{Command, Stdio};
+use std::process::{Command, Output, Stdio};
 
 use super::advice::node_with;
 use super::{InMemory, folder, refusal};
 use crate::support::cluster::{can_be_bound, http_get, lease_port_range, wait_until};
 
-/// Runs a line as a shell does, and returns what the program has called ineffective.
-fn ignored_in(line: &str) -> Vec<String> {
+/// Runs a line as a shell does.
+fn run(line: &str) -> Output {
     let programs = std::path::Path::new(env!("CARGO_BIN_EXE_slipring-node")).parent().expect("a folder");
-    let output = Command::new("/bin/sh").args(["-c", line]).env_clear().env("PATH", programs).output();
-    let output = output.expect("a shell");
+    Command::new("/bin/sh").args(["-c", line]).env_clear().env("PATH", programs).output().expect("a shell")
+}
+
+/// Returns what the program of this line has called ineffective.
+fn ignored_in(line: &str) -> Vec<String> {
+    let output = run(line);
     assert!(output.status.success() || !line.contains("--check"), "{line}: {output:?}");
     named_as_ignored(&output.stderr)
 }
@@ -27,6 +31,11 @@ fn a_playground_refuses_the_flags_of_a_single_node() {
         let name = flag.split('=').next().unwrap();
         assert!(message.contains(&format!("{name} is for a single node")), "{message}");
     }
+}
+
+#[test]
+fn a_durable_node_refuses_separate_databases() {
+    assert!(refusal(&mut node_with("--check --restored --separate-databases")).contains("needs --in-memory"));
 }
 
 #[test]
@@ -48,7 +57,7 @@ fn a_playground_names_the_variables_that_it_replaces_and_stops_with_its_parent()
 }
 
 #[test]
-fn each_program_names_the_variables_that_were_meant_for_it() {
+fn a_near_miss_of_a_variable_ends_each_program() {
     for (variable, line) in [
         ("SLIPRING_HTTP_LISTEN", "slipring-node --check"),
         ("SLIPRING_HTTP_PORT", "slipring-node --check"),
@@ -56,13 +65,16 @@ fn each_program_names_the_variables_that_were_meant_for_it() {
         ("SLIPRING_CONFIG", "slipring-node --check"),
         ("SLIPRING_PORT", "slipring-node --check"),
         ("SLIPRING_CONNECT", "slipring-admin"),
+        ("SLIPRING_ADMIN_CONECT", "slipring-admin"),
         ("SLIPRING__ADMIN__CONNECT", "slipring-admin"),
         ("SLIPRING_ADMIN_TIMEOUT_MS", "slipring-admin"),
         ("SLIPRING_ADMIN_CONNECT", "slipring-bench --keys 0"),
         ("SLIPRING_BENCH_CONNECT", "slipring-bench disk-reads missing"),
         ("SLIPRING__REPLICATION__W", "slipring-sim fuzz --seeds 0"),
     ] {
-        assert_eq!(ignored_in(&format!("{variable}=1 {line}")), [variable]);
+        let output = run(&format!("{variable}=1 {line}"));
+        let is_named = String::from_utf8_lossy(&output.stderr).contains(&format!("{variable} would have no effect"));
+        assert!(output.status.code() == Some(2) && is_named, "{variable} {line}: {output:?}");
     }
 }
 
@@ -75,7 +87,8 @@ fn the_variables_of_other_software_pass_without_a_word() {
         "SLIPRING_TEST_SEED=1 SLIPRING_BLESS=1 SLIPRING_URL=a SLIPRING_VERSION=1",
     ] {
         for line in ["slipring-node --check", "slipring-admin"] {
-            assert!(ignored_in(&format!("{variables} {line}")).is_empty(), "{variables} {line}");
+            let output = run(&format!("{variables} {line}"));
+            assert!(!String::from_utf8_lossy(&output.stderr).contains("no effect"), "{variables} {line}: {output:?}");
         }
     }
     assert!(ignored_in("SLIPRING_PORT=1 slipring-node --check --in-memory --port 1").is_empty());
@@ -87,7 +100,6 @@ fn each_program_names_the_flags_and_settings_that_it_does_not_use() {
     for (line, ignored) in [
         ("slipring-node --check -inMemory -Djava.library.path=lib -Xmx1G", "-Xmx1G"),
         ("slipring-node --check -sharedDb -optimizeDbBeforeStartup", "-optimizeDbBeforeStartup"),
-        ("slipring-node --check --restored --separate-databases", "--separate-databases"),
         ("SLIPRING__TLS__KEY_FILE=key.pem slipring-node --check", "tls.key_file"),
         ("SLIPRING__STORAGE__DURABILITY=interval slipring-node --check --in-memory", "storage.durability"),
         ("slipring-admin --connect a sync status missing.toml", "--connect"),
