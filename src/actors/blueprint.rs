@@ -50,6 +50,8 @@ pub struct Blueprint {
     pub secret: Option<Secret>,
     pub access: AccessCheck,
     pub backup_keys: BackupKeys,
+    /// Whether tables that ask for encryption have it on this node.
+    pub is_disk_encrypted: bool,
     /// For reads.
     pub storage: Arc<dyn Storage>,
     /// Runs the reads that may wait for a disk. `None` if the storage never waits.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, ActorFutureExt as _, AsyncContext as _, Context, Handler, Recipient, WrapFuture as _};
-use slipring_dynamo::bulletins::Bulletins;
+use slipring_dynamo::bulletins::{Announcement, Bulletins};
 use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_dynamo::node_id::NodeId;
 use slipring_messages::bulletins::{Announce, ExchangeBulletins, LatestFindings};
@@ -135,6 +135,9 @@ impl Handler<ViewChanged> for BulletinBoard {
     type Result = ();
 
     fn handle(&mut self, ViewChanged(view): ViewChanged, ctx: &mut Self::Context) {
+        if view.feature_level > self.view.feature_level {
+            self.bulletins.announce(Announcement::LevelRaised, self.started.elapsed());
+        }
         self.view = view;
         self.update(ctx);
     }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use actix::Recipient;
 use slipring_messages::backup::BackupRecipients;
+use slipring_messages::bulletins::LatestFindings;
 use slipring_messages::client::{Delete, Get, GetFromPrimaries, Put, Query, Scan};
 use slipring_messages::cluster::{TakeLeave, View};
 use slipring_messages::counts::CountItems;
@@ -80,6 +81,8 @@ pub struct WorkerDoors {
     pub streams: StreamRecipients,
     /// What triggers need besides.
     pub triggers: TriggerRecipients,
+    /// What the members have told each other.
+    pub findings: LatestFindings,
     /// The current view of the cluster.
     pub views: watch::Receiver<Arc<View>>,
     /// Closes the worker's bridge connections at shutdown.

@@ -321,6 +321,11 @@ declare_config! {
             unit "bytes", within Rule::Integer { min: MIB, max: 1024 * TIB },
             choose "In production, use a few percent of the disk, and more than one compaction needs. The default is \
                 meant for trying Slipring out.";
+        /// Declares that the disk of `node.data_dir` is encrypted. It encrypts nothing itself.
+        encrypted: bool = false,
+            unit "", within Rule::Switch,
+            choose "Set it if a cloud, ZFS or the drive encrypts the disk, so that tables may have an \
+                `SSESpecification`. The node detects fscrypt and dm-crypt without it.";
     }
 
     /// Timeouts, and the load at which a node answers `Overloaded`.

@@ -153,7 +153,7 @@ fn access_keys(view: &View) -> Vec<Fault> {
     view.config.access_key_file().faults().map(|source| Fault::AccessKeys { value: value.clone(), source }).collect()
 }
 
-/// Loopback is no protection here, because the keys are meant to keep out users of this machine too.
+/// Loopback is no protection here, because the keys must keep out users of this machine too.
 fn keys_have_a_secret(view: &View) -> Option<Fault> {
     let (keys, cluster) = (&view.config.http.access_keys_file, &view.config.cluster);
     let is_open = cluster.secret_file.is_none() && !cluster.insecure;

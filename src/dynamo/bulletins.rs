@@ -1,6 +1,6 @@
 //! What members tell each other that is too short-lived for the metadata log: the digests of their
 //! files, the triggers that they run, the receivers that they cannot reach, where deleted streams
-//! have ended, and their troubles.
+//! have ended, their troubles, and whether their disks are encrypted.
 //!
 //! Each member has one *bulletin*, which only it changes, and which travels whole. A member with
 //! nothing to say repeats no exchange.
@@ -8,7 +8,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serde::ser::SerializeStruct as _;
+use serde::{Deserialize, Serialize, Serializer};
 use slipring_item::TableId;
 
 use super::feature_level::FeatureLevel;
@@ -42,7 +43,7 @@ pub struct ShardEnd {
 }
 
 /// All that one member announces.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[non_exhaustive]
 pub struct Bulletin {
     /// Tells the processes of a member apart.
@@ -58,17 +59,47 @@ pub struct Bulletin {
     /// The triggers whose calls it makes, each with the newest stream of its table.
     running: BTreeMap<String, TableId>,
     /// Sent only from [`FeatureLevel::TROUBLES`] on.
-    #[serde(default, skip_serializing_if = "Trouble::is_none")]
+    #[serde(default)]
     trouble: Trouble,
+    /// Sent only from [`FeatureLevel::SAFE_DEFAULTS`] on.
+    #[serde(default)]
+    is_disk_encrypted: Option<bool>,
+}
+
+/// Fields are known by their position, so only those at the end can be left out.
+impl Serialize for Bulletin {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let has_disk = self.is_disk_encrypted.is_some();
+        let has_trouble = has_disk || !self.trouble.is_none();
+        let mut out = serializer.serialize_struct("Bulletin", 6 + usize::from(has_trouble) + usize::from(has_disk))?;
+        out.serialize_field("process", &self.process)?;
+        out.serialize_field("version", &self.version)?;
+        out.serialize_field("files", &self.files)?;
+        out.serialize_field("reaches", &self.reaches)?;
+        out.serialize_field("shard_ends", &self.shard_ends)?;
+        out.serialize_field("running", &self.running)?;
+        if has_trouble {
+            out.serialize_field("trouble", &self.trouble)?;
+        }
+        if has_disk {
+            out.serialize_field("is_disk_encrypted", &self.is_disk_encrypted)?;
+        }
+        out.end()
+    }
 }
 
 impl Bulletin {
     /// Returns the level that a member needs to read this bulletin.
     pub fn required_level(&self) -> FeatureLevel {
-        if self.trouble.is_none() { FeatureLevel::BULLETINS } else { FeatureLevel::TROUBLES }
+        match self.is_disk_encrypted {
+            Some(_) => FeatureLevel::SAFE_DEFAULTS,
+            None if self.trouble.is_none() => FeatureLevel::BULLETINS,
+            None => FeatureLevel::TROUBLES,
+        }
     }
 
-    /// The configuration does not count, because it changes only with a start, which sends it.
+    /// The configuration and the disk do not count, because they change only with a start, which
+    /// sends them.
     fn is_empty(&self) -> bool {
         let mut files = self.files.iter().filter(|(name, _)| *name != SharedFile::Configuration.setting());
         files.all(|(_, entries)| entries.is_empty()) && !self.concerns_triggers() && self.trouble.is_none()
@@ -90,6 +121,9 @@ pub enum Announcement {
     /// The stream for which the node runs the trigger with this name, if it does.
     Running(String, Option<TableId>),
     Trouble(Trouble),
+    DiskEncrypted(bool),
+    /// The members can now read more of the bulletin.
+    LevelRaised,
 }
 
 /// What a node concludes from all bulletins.
@@ -105,6 +139,8 @@ pub struct Findings {
     pub running: BTreeMap<String, TableId>,
     /// The reachable members that have any trouble.
     pub troubles: BTreeMap<NodeId, Trouble>,
+    /// What each member has last said, even if it is down now.
+    pub is_disk_encrypted: BTreeMap<NodeId, bool>,
     /// Whether a reachable member takes scheduled backups.
     has_backup_schedule: bool,
 }
@@ -168,7 +204,8 @@ impl Bulletins {
     /// Returns this node's bulletin, as the members of a cluster of this level can read it.
     pub fn own(&self, level: FeatureLevel) -> Bulletin {
         let trouble = if level >= FeatureLevel::TROUBLES { self.own.trouble } else { Trouble::default() };
-        Bulletin { trouble, ..self.own.clone() }
+        let is_disk_encrypted = self.own.is_disk_encrypted.filter(|_| level >= FeatureLevel::SAFE_DEFAULTS);
+        Bulletin { trouble, is_disk_encrypted, ..self.own.clone() }
     }
 
     pub fn version(&self) -> u64 {
@@ -189,6 +226,8 @@ impl Bulletins {
             Announcement::Running(trigger, Some(stream)) => self.own.running.insert(trigger, stream) != Some(stream),
             // New figures alone can wait for the next repeat, which spares a large cluster a flood.
             Announcement::Trouble(trouble) => !std::mem::replace(&mut self.own.trouble, trouble).is_like(&trouble),
+            Announcement::DiskEncrypted(is_so) => self.own.is_disk_encrypted.replace(is_so) != Some(is_so),
+            Announcement::LevelRaised => true,
             // Only triggers care, and all members have the same ones.
             Announcement::ShardEnd(..) if !self.own.concerns_triggers() => false,
             Announcement::ShardEnd(end) => {
@@ -248,6 +287,9 @@ impl Bulletins {
             findings.differences.insert(file, Differences::among(&copies));
         }
         let of_peers = self.peers.iter().map(|(peer, heard)| (peer, &heard.bulletin));
+        for (node, bulletin) in of_peers.clone().chain([(&self.local, &self.own)]) {
+            findings.is_disk_encrypted.extend(bulletin.is_disk_encrypted.map(|is_so| (node.clone(), is_so)));
+        }
         for (node, bulletin) in of_peers.filter(|(peer, _)| reachable.contains(peer)).chain([(&self.local, &self.own)])
         {
             let configuration = bulletin.files.get(SharedFile::Configuration.setting());
@@ -381,6 +423,19 @@ mod tests {
             let sent = rmp_serde::to_vec(&a.own(level)).unwrap();
             assert_eq!(rmp_serde::from_slice::<Vec<serde::de::IgnoredAny>>(&sent).unwrap().len(), fields);
             assert_eq!(rmp_serde::from_slice::<Bulletin>(&sent).unwrap(), a.own(level));
+        }
+    }
+
+    #[test]
+    fn the_disk_is_sent_only_to_members_that_can_read_it() {
+        for trouble in [Announcement::Trouble(Trouble::default()), slow_disk(600)] {
+            let mut a = Bulletins::new(node("a"), 1);
+            a.announce(trouble, second(0));
+            let before = rmp_serde::to_vec(&a.own(FeatureLevel::TROUBLES)).unwrap();
+            a.own.is_disk_encrypted = Some(true);
+            assert_eq!(rmp_serde::to_vec(&a.own(FeatureLevel::TROUBLES)).unwrap(), before);
+            let sent = rmp_serde::to_vec(&a.own(FeatureLevel::SAFE_DEFAULTS)).unwrap();
+            assert_eq!(rmp_serde::from_slice::<Bulletin>(&sent).unwrap(), a.own);
         }
     }
 

@@ -5,6 +5,7 @@ mod baselines;
 pub mod bulletins;
 pub mod census;
 pub mod deadline;
+pub mod encryption_at_rest;
 pub mod failure_detection;
 pub mod fair_share;
 pub mod feature_level;

@@ -16,6 +16,7 @@ use slipring_config::Dialect;
 use slipring_dynamo::census::RecordSizes;
 use slipring_messages::TraceId;
 use slipring_messages::backup::BackupRecipients;
+use slipring_messages::bulletins::LatestFindings;
 use slipring_messages::client::{Delete, Get, GetError, GetFromPrimaries, Put, Query, Scan};
 use slipring_messages::cluster::View;
 use slipring_messages::counts::CountItems;
@@ -82,6 +83,8 @@ pub struct Store {
     pub confirm: Recipient<ConfirmMetadata>,
     /// The current view of the cluster.
     pub views: watch::Receiver<Arc<View>>,
+    /// What the members have told each other.
+    pub findings: LatestFindings,
     /// The wall clock, in ms since the Unix epoch.
     pub wall: Arc<dyn Fn() -> u64 + Send + Sync>,
     /// Generates the trace ids of requests.
@@ -141,6 +144,7 @@ impl Store {
             confirm: clients.tables.confirm,
             dialect: Dialect::of(&blueprint.config),
             views,
+            findings: doors.findings,
             wall: Arc::clone(&blueprint.wall),
             large_reads: LargeReads::new(&blueprint.config, blueprint.metrics.clone()),
             traces: Traces::from(first_trace),

@@ -178,6 +178,7 @@ codes! {
     SettingsDiffer = "settings_differ",
     SettingIgnored = "setting_ignored",
     BackupsStopped = "backups_stopped",
+    NotEncrypted = "not_encrypted",
     #[serde(other)]
     Other = "other",
 }

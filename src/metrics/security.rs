@@ -31,6 +31,7 @@ pub struct SecurityMetrics {
     pub unencrypted_connections: Gauge,
     pub unencrypted_handshakes: Counter,
     backup_keys: Family<[(&'static str, String); 2], Gauge>,
+    disk_encryption: Family<Labels<1>, Gauge>,
     pub by_key: KeyMetrics,
 }
 
@@ -67,6 +68,11 @@ impl SecurityMetrics {
             "backup_keys",
             "1 for the id of each key of backups, with its use: `encrypt` or `decrypt`",
             own.backup_keys.clone(),
+        );
+        registry.register(
+            "disk_encryption",
+            "1 for the encryption of the data directory: `fscrypt`, `dm-crypt`, `declared`, `stand-in` or `none`",
+            own.disk_encryption.clone(),
         );
         registry.register("tls_mode", "1 for the TLS mode of each port", own.tls_mode.clone());
         registry.register(
@@ -111,6 +117,10 @@ impl SecurityMetrics {
 
     pub fn set_cluster_secrets(&self, count: usize) {
         self.cluster_secrets.set(count as i64);
+    }
+
+    pub fn set_disk_encryption(&self, kind: &'static str) {
+        self.disk_encryption.get_or_create(&[("kind", kind)]).set(1);
     }
 
     /// The first key encrypts.

@@ -134,6 +134,13 @@ pub enum OpenError {
         /// The data directory, or the file in it that was refused.
         path: PathBuf,
     },
+    /// Every user can read the items, and this one may not change that.
+    #[error("every user can read {}, and the node cannot close it ({source}): make the user that runs the node its owner \
+         (chown -R), or run chmod o-rwx on it", path.display())]
+    OpenToAll { path: PathBuf, source: io::Error },
+    /// fscrypt has encrypted the directory, and the kernel lacks its key.
+    #[error("{} is encrypted and locked: unlock it, for example with `fscrypt unlock`", path.display())]
+    EncryptionLocked { path: PathBuf },
     /// The path exists and is not a directory.
     #[error("{} is not a directory: choose another path, or move the file away", path.display())]
     NotADirectory {
@@ -168,6 +175,10 @@ impl OpenError {
             io::ErrorKind::ReadOnlyFilesystem => Self::ReadOnly { path },
             io::ErrorKind::PermissionDenied => Self::PermissionDenied { path },
             io::ErrorKind::NotADirectory => Self::NotADirectory { path },
+            #[cfg(target_os = "linux")]
+            _ if source.raw_os_error() == Some(rustix::io::Errno::NOKEY.raw_os_error()) => {
+                Self::EncryptionLocked { path }
+            }
             _ => Self::Io { path, source },
         }
     }

@@ -36,6 +36,7 @@ mod traits;
 pub use batch::{Batch, MAX_KEY_BYTES, MAX_VALUE_BYTES, Persist, Write};
 pub use directory::atomic_file::{atomic_write, sync_directory};
 pub use directory::data_directory::{ClaimedDirectory, DataDirectory, StateFile};
+pub use directory::encryption::DiskEncryption;
 pub use errors::{CommitError, OpenError, ReadError, StateFileError};
 pub use fjall::errors::EngineOpenError;
 pub use fjall::machine_memory::{available_bytes, fitting_cache_bytes};

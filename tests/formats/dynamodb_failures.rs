@@ -287,6 +287,7 @@ fn store(failure: Failure) -> Store {
         get_from_primaries: Gathering::new(behind.clone().recipient()),
         sift: behind.clone().recipient(),
         sift_many: behind.clone().recipient(),
+        findings: Default::default(),
         count_items: behind.clone().recipient(),
         surely: behind.clone().recipient(),
         transact_write: behind.clone().recipient(),

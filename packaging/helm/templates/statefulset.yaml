@@ -123,6 +123,8 @@ spec:
         - name: secrets
           secret:
             secretName: {{ required "existingSecret must name a Secret with `secret` and `keys`" .Values.existingSecret | quote }}
+            # This is 0440. The node reads the files through `fsGroup`.
+            defaultMode: 288
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

@@ -336,6 +336,7 @@ fn start_bulletin_board(
     let board = BulletinBoard::new(Arc::clone(view), blueprint.replica.epoch, findings.clone()).start();
     links.do_send(FollowLinks::new(board.clone().recipient(), link::<ExchangeBulletins>));
     ring.do_send(Subscribe(board.clone().recipient()));
+    board.do_send(Announce(Announcement::DiskEncrypted(blueprint.is_disk_encrypted)));
     if blueprint.config.streams.triggers_file.is_none() {
         board.do_send(Announce(Announcement::File(SharedFile::Triggers, Entries::new())));
     }

@@ -151,6 +151,7 @@ pub fn start_worker(
         statements: statements.recipient(),
         streams: stream_recipients(blueprint, &streams, &settler),
         triggers,
+        findings: control.findings.clone(),
         views,
         leave: listener.recipient(),
     }

@@ -1,6 +1,9 @@
 //! Warns where the configurations of the members disagree with the cluster, or with each other.
 
 use slipring_dynamo::bulletins::Findings;
+use slipring_dynamo::encryption_at_rest::EncryptionAtRest;
+use slipring_dynamo::node_id::NodeId;
+use slipring_item::TableSchema;
 use slipring_messages::cluster::View;
 use slipring_messages::health::{Warning, WarningCode};
 use slipring_metadata::Setting;
@@ -59,5 +62,20 @@ pub(super) fn warnings_of_members(view: &View, findings: &Findings) -> Vec<Warni
              or run `settings reset backup.scheduled`",
         ));
     }
+    warnings.extend(warning_of_plain_disks(view, findings));
     warnings
+}
+
+fn warning_of_plain_disks(view: &View, findings: &Findings) -> Option<Warning> {
+    let members = view.members.iter().map(|known| &known.member.id);
+    let EncryptionAtRest::MissingOn(plain) = EncryptionAtRest::among(members, &findings.is_disk_encrypted) else {
+        return None;
+    };
+    let asking = Vec::from_iter(view.listed_tables().filter(|table| table.settings.echoed.encrypted_with.is_some()));
+    let tables = (!asking.is_empty()).then(|| TableSchema::list_briefly(&asking))?;
+    let plain = Vec::from_iter(plain.iter().map(NodeId::as_str)).join(", ");
+    Some(WarningCode::NotEncrypted.says(format!(
+        "the SSESpecification of {tables} is not met, because the data directory is not encrypted on {plain}: see \
+         `security`, or turn it off with UpdateTable"
+    )))
 }

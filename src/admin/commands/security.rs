@@ -1,7 +1,6 @@
-//! `security`: the TLS and the access keys of every member, from its metrics.
+//! `security`: the encryption and the access keys of every member, from its metrics.
 
 use futures_util::future::join_all;
-use slipring_item::TableSchema;
 use slipring_messages::admin::{DescribeNodes, NodeRow, ReadMetrics};
 
 use crate::answer::{Answer, Format};
@@ -14,14 +13,7 @@ pub(crate) async fn run(session: &Session, format: Format) -> Result<Answer, Fai
     let members = session.link.ask(&DescribeNodes).await?;
     let view = SecurityView(join_all(members.iter().map(|member| of_member(session, member))).await);
     let unknown = members.iter().zip(&view.0).filter(|(_, row)| row.security.is_none());
-    let mut notes = join_all(unknown.map(|(member, _)| why_unknown(session, member))).await;
-    let tables = session.tables().await?;
-    let encrypted: Vec<_> = tables.iter().filter(|table| table.settings.echoed.encrypted_with.is_some()).collect();
-    if !encrypted.is_empty() {
-        let names = TableSchema::list_briefly(&encrypted);
-        notes
-            .push(format!("DescribeTable reports KMS encryption for {names}, but Slipring encrypts no data directory"));
-    }
+    let notes = join_all(unknown.map(|(member, _)| why_unknown(session, member))).await;
     Ok(notes.into_iter().fold(Answer::of(&view, format), Answer::note))
 }
 

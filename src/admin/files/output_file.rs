@@ -23,7 +23,7 @@ use super::part_files;
 /// The longest chain of symbolic links, as in the kernel.
 const LINKS_MAX: usize = 40;
 
-/// Only the owner may read a part file, because the file that it replaces may be private.
+/// Only the owner may read a part file, because it holds items. A new file keeps this mode.
 const PART_MODE: u32 = 0o600;
 
 /// Where to write.
@@ -106,10 +106,7 @@ pub struct PartFile {
 impl PartFile {
     fn create(path: PathBuf, there: Option<Metadata>, interactive: bool) -> io::Result<Self> {
         let mut options = OpenOptions::new();
-        options.write(true).read(true).create_new(true);
-        if there.is_some() {
-            options.mode(PART_MODE);
-        }
+        options.write(true).read(true).create_new(true).mode(PART_MODE);
         let name = path.file_name().ok_or(io::ErrorKind::InvalidFilename)?;
         for number in 0_u32.. {
             let temporary = path.with_file_name(part_name(name, number));

@@ -37,6 +37,8 @@ pub(crate) struct Security {
     unencrypted_connections: Option<Unencrypted>,
     /// The ids of the keys of backups. The first encrypts.
     backup_keys: Vec<String>,
+    /// `null` for an earlier version.
+    disk_encryption: Option<String>,
 }
 
 /// The connections of programs that are too old to encrypt with the secret.
@@ -88,6 +90,7 @@ impl Security {
             cluster_secrets,
             unencrypted_connections: unencrypted().filter(|_| cluster_secrets > Some(0)),
             backup_keys: backup_keys("encrypt").into_iter().chain(backup_keys("decrypt")).collect(),
+            disk_encryption: all("disk_encryption").find_map(|it| it.labels.get("kind").cloned()),
         })
     }
 
@@ -111,6 +114,7 @@ impl Security {
             Cell::new(grouped(self.denied_requests)),
             Cell::new(grouped(self.failed_authentications)),
             Cell::new(self.cluster_secrets.map_or_else(|| "-".to_owned(), grouped)),
+            Cell::new(self.disk_encryption.as_deref().unwrap_or("-")),
         ]
     }
 }
@@ -134,6 +138,7 @@ impl View for SecurityView {
             "DENIED",
             "BAD SIGNATURES",
             "SECRETS",
+            "DISK ENCRYPTION",
         ];
         let mut grid = Grid::new(&header).numbers(&[5, 6, 7]);
         for MemberSecurity { node, security } in &self.0 {

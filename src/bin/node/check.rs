@@ -43,7 +43,7 @@ fn warnings(config: &Config, is_in_memory: bool) -> Result<Vec<String>, StartErr
             error @ (StartError::Founding(_)
             | StartError::EarlierExpulsion(_)
             | StartError::UnknownRestoredNode(_)
-            | StartError::DataDirectory(OpenError::OtherNode { .. })),
+            | StartError::DataDirectory(OpenError::OtherNode { .. } | OpenError::EncryptionLocked { .. })),
         ) => {
             return Err(error);
         }

@@ -48,6 +48,7 @@ impl Home {
             note_lost_records(&directory, founded)?;
         }
         let storage = Arc::new(FjallStorage::open(&directory.engine_path(), engine_options(config, files))?);
+        directory.close_to_others()?;
         let has_new_label = match config.restore_label() {
             Some(label) => !has_restore_label(storage.as_ref(), label)?,
             None => false,

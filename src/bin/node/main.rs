@@ -8,6 +8,7 @@ mod certificates;
 mod check;
 mod databases;
 mod dynamodb_local;
+mod encryption;
 mod end_guard;
 mod expulsion;
 mod followed;

@@ -54,6 +54,7 @@ use tracing::{info, warn};
 
 use super::certificates::Certificates;
 use super::databases::DatabaseFactory;
+use super::encryption;
 use super::end_guard::{End, EndGuard};
 use super::expulsion;
 use super::gate::Gated;
@@ -434,6 +435,12 @@ impl Opened {
             secret,
             access: self.keys.access.clone(),
             backup_keys: self.keys.backup_keys.clone(),
+            is_disk_encrypted: encryption::assess(
+                &self.config,
+                self.directory.as_ref(),
+                self.options.in_playground,
+                &self.metrics,
+            ),
             storage: Arc::clone(&self.storage),
             readers: self.readers.clone(),
             commit: Arc::clone(&self.commit) as Arc<dyn CommitterSource>,

@@ -122,6 +122,7 @@ pub(super) fn open() -> (Shared, Door) {
         transact_get: replica.clone().recipient(),
         confirm: replica.clone().recipient(),
         change_tables: replica.recipient(),
+        findings: Default::default(),
         views: watch::Sender::new(view).subscribe(),
         wall: Arc::new(|| 0),
         large_reads: LargeReads::new(&Config::default(), Metrics::new()),

@@ -17,8 +17,9 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use super::atomic_file::{TEMPORARY_SUFFIX, sync_directory, write_even_if_disk_full};
+use super::encryption::{DiskEncryption, is_locked};
 use super::identity::{Identity, next_generation};
-use super::permissions::forbidden;
+use super::permissions::{close, forbidden, is_open_to_all};
 use crate::{OpenError, StateFileError, atomic_write};
 
 const LOCK: &str = "LOCK";
@@ -133,6 +134,7 @@ impl DataDirectory {
         let root = path.as_ref().to_path_buf();
         let io_error = |source| OpenError::from_io(root.clone(), source);
         create_directory(&root).map_err(io_error)?;
+        refuse_if_locked(&root)?;
         refuse_if_not_ours(&root)?;
         let parts = [LOCK, IDENTITY, StateFile::Cluster.name(), ENGINE].map(|name| root.join(name));
         if let Some((path, source)) = forbidden(parts.to_vec()) {
@@ -155,6 +157,7 @@ impl DataDirectory {
     /// Refuses another node's directory as [`claim`](Self::claim) would, but changes and locks
     /// nothing.
     pub fn check_owner(root: &Path, node_name: &str) -> Result<(), OpenError> {
+        refuse_if_locked(root)?;
         match read_identity(root)? {
             Some(Identity { node, .. }) if node != node_name => {
                 Err(OpenError::OtherNode { path: root.to_owned(), found: node, expected: node_name.to_owned() })
@@ -187,6 +190,25 @@ impl DataDirectory {
     #[must_use]
     pub fn engine_path(&self) -> PathBuf {
         self.root.join(ENGINE)
+    }
+
+    /// Closes the directory and the engine's folder to other users. Either one is enough, and a
+    /// mounted volume often belongs to root.
+    pub fn close_to_others(&self) -> Result<(), OpenError> {
+        let engine = self.engine_path();
+        let outcome = close(&self.root).or(close(&engine));
+        match outcome {
+            Err(source) if is_open_to_all(&self.root) && is_open_to_all(&engine) => {
+                Err(OpenError::OpenToAll { path: self.root.clone(), source })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns how the kernel encrypts the directory, and the engine's folder, which may be a link.
+    #[must_use]
+    pub fn encryption(&self) -> Option<DiskEncryption> {
+        DiskEncryption::of(&self.root).and(DiskEncryption::of(&self.engine_path()))
     }
 
     /// Whether this open created the directory, so that the node has no data yet.
@@ -233,6 +255,11 @@ fn create_directory(root: &Path) -> io::Result<()> {
     }
     DirBuilder::new().mode(0o700).create(root)?;
     sync_directory(parent)
+}
+
+/// Without its key, an encrypted directory shows scrambled names, and so looks like a foreign one.
+fn refuse_if_locked(root: &Path) -> Result<(), OpenError> {
+    if is_locked(root) { Err(OpenError::EncryptionLocked { path: root.to_owned() }) } else { Ok(()) }
 }
 
 /// Refuses a directory without an identity, unless it holds only what an interrupted first open
@@ -331,6 +358,17 @@ mod tests {
         let mode = std::fs::metadata(&root).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o700);
         assert_eq!(names_in(&root), ["IDENTITY", "LOCK"].map(String::from).into());
+    }
+
+    #[test]
+    fn an_existing_directory_is_closed_to_other_users() {
+        let folder = tempfile::tempdir().unwrap();
+        let directory = DataDirectory::open(folder.path(), "a").unwrap();
+        std::fs::create_dir(directory.engine_path()).unwrap();
+        let paths = [folder.path().to_owned(), directory.engine_path()];
+        paths.iter().for_each(|path| std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o755)).unwrap());
+        directory.close_to_others().unwrap();
+        assert_eq!(paths.map(|path| path.metadata().unwrap().permissions().mode() & 0o777), [0o700; 2]);
     }
 
     #[test]

@@ -2,5 +2,6 @@
 
 pub(super) mod atomic_file;
 pub(super) mod data_directory;
+pub(super) mod encryption;
 pub(super) mod identity;
 pub(super) mod permissions;

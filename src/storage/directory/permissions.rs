@@ -1,12 +1,32 @@
-//! Checks that this user can access all files of a data directory. That may not be so after a start
-//! as another user.
+//! Checks that this user can access all files of a data directory, and keeps other users out.
 //!
-//! The engine would fail on one file after another, without naming any.
+//! After a start as another user, the engine would fail on one file after another, without naming
+//! any.
 
+use std::fs::Permissions;
 use std::io;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{Access, access};
+
+/// The permissions of the group and of all other users.
+const OF_OTHERS: u32 = 0o077;
+
+/// The permission of all users to reach the files in a folder.
+const ENTRY_FOR_ALL: u32 = 0o001;
+
+/// Takes a folder's permissions from everyone but its owner. Only the owner may do that.
+pub(crate) fn close(folder: &Path) -> io::Result<()> {
+    match folder.metadata()?.permissions().mode() {
+        mode if mode & OF_OTHERS == 0 => Ok(()),
+        mode => std::fs::set_permissions(folder, Permissions::from_mode(mode & !OF_OTHERS)),
+    }
+}
+
+pub(crate) fn is_open_to_all(folder: &Path) -> bool {
+    folder.metadata().is_ok_and(|found| found.permissions().mode() & ENTRY_FOR_ALL != 0)
+}
 
 /// Returns the first file or folder, in path order, that this user may not access, with the error.
 /// Missing paths pass, because they can be created.

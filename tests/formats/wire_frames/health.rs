@@ -42,6 +42,7 @@ pub fn operations(records: &mut Records) {
         &TROUBLE_CODES,
         &FLEET_CODES,
         &SETTING_CODES,
+        &[WarningCode::NotEncrypted],
     ]
     .concat();
     let first_codes = WarningCode::ALL.iter().filter(|code| !later_codes.contains(code));
@@ -53,6 +54,8 @@ pub fn operations(records: &mut Records) {
     records.another_answer(&DescribeHealth, "fleet", &report);
     report.warnings = SETTING_CODES.iter().map(|code| code.says("why")).collect();
     records.another_answer(&DescribeHealth, "settings", &report);
+    report.warnings = vec![WarningCode::NotEncrypted.says("why")];
+    records.another_answer(&DescribeHealth, "encryption", &report);
     report.warnings = RECOVERY_CODES.iter().map(|code| code.says("why")).collect();
     records.another_answer(&DescribeHealth, "recovery", &report);
     report.warnings = TRIGGER_CODES.iter().map(|code| code.says("why")).collect();
@@ -106,7 +109,9 @@ fn bulletins(records: &mut Records) {
         "is_disk_stalled": false,
         "is_disk_full": true,
     });
-    records.another_answer(&exchange, "trouble", &from_value(bulletin).expect("a bulletin"));
+    records.another_answer(&exchange, "trouble", &from_value(bulletin.clone()).expect("a bulletin"));
+    bulletin["is_disk_encrypted"] = json!(true);
+    records.another_answer(&exchange, "disk", &from_value(bulletin).expect("a bulletin"));
 }
 
 fn sickness(records: &mut Records) {

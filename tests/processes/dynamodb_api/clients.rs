@@ -70,7 +70,10 @@ mod needs_python {
         let python = Environment::with_requirements().python();
         assert_model_is_that_of(&python);
         let backups = tempfile::tempdir().expect("a folder");
-        let cluster = Cluster::start_with(3, &[("backup.directory", &format!("{:?}", backups.path()))]);
+        let cluster = Cluster::start_with(
+            3,
+            &[("backup.directory", &format!("{:?}", backups.path())), ("storage.encrypted", "true")],
+        );
         let endpoints: Vec<String> = cluster.nodes.iter().map(|node| format!("http://{}", node.http)).collect();
         let mut suite = Command::new(python);
         suite.arg(clients_folder().join("run.py")).args(["--endpoints", &endpoints.join(",")]);

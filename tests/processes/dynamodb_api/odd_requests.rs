@@ -15,7 +15,7 @@ struct Bed {
 
 impl Bed {
     fn new() -> Self {
-        let bed = Self { cluster: Cluster::start(1) };
+        let bed = Self { cluster: Cluster::start_with(1, &[("storage.encrypted", "true")]) };
         create_table(&bed.cluster.nodes[0].http, "orders");
         bed
     }

@@ -103,20 +103,6 @@ fn refused_keys_are_counted_and_administrative_actions_are_logged() {
     }
 }
 
-#[test]
-fn security_says_that_a_table_with_kms_is_not_encrypted() {
-    let cluster = roles::started();
-    let node = &cluster.nodes[0];
-    let mut create = roles::parameters(slipring::http::dynamodb::Operation::CreateTable, "payroll");
-    create["SSESpecification"] = json!({"Enabled": true, "SSEType": "KMS"});
-    assert_eq!(call(node, "admin", "CreateTable", &create).status, 200);
-    let said = admin(node, &["security"]);
-    assert!(
-        String::from_utf8_lossy(&[said.stdout, said.stderr].concat())
-            .contains("payroll, but Slipring encrypts no data")
-    );
-}
-
 /// Issues a certificate of six days, whose intermediate expires in this year.
 fn issue_through_intermediate(authority: &Authority, year: i32) {
     let mut middle = CertificateParams::default();

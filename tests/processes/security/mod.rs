@@ -2,6 +2,7 @@
 
 mod audit;
 pub mod authority;
+mod disks;
 pub mod encryption;
 mod key_file;
 mod keys;

@@ -122,6 +122,7 @@ impl Store {
             sse_specification_override: restore.sse_specification_override,
             vector_index_override: restore.vector_index_override,
         };
+        self.check_encryption(asked.sse_specification_override.as_ref())?;
         let (settings, left_out) = overrides(archive.definition(), &asked)?;
         let (table, settings) = (archive.table.name.to_string(), Some(settings));
         let task = BackupTask::RestoreTime { table, at_ms: Some(at_ms), target: target.clone(), settings, left_out };

@@ -14,7 +14,7 @@ use slipring_messages::backup::{
 use tokio::time::{Instant, sleep};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::describe::{self, TableState, backup_arn};
+use super::describe::{self, backup_arn};
 use super::overrides::overrides;
 use super::table::refuse_siblings;
 use crate::dynamodb::endpoint::{Caller, Reply};
@@ -278,6 +278,7 @@ impl Store {
         refuse_siblings(&source.schema)?;
         self.refuse_if_exists(target)?;
         let tables = vec![[source.schema.name.to_string(), target.to_owned()]];
+        self.check_encryption(restore.sse_specification_override.as_ref())?;
         let (settings, left_out) = overrides(source, &restore)?;
         let task = BackupTask::Restore { name: summary.name, tables, settings: Some(settings), left_out };
         self.begin_restore(task, target, caller).await
@@ -331,7 +332,7 @@ impl Store {
         let table = self.known_table(target).await?;
         Ok(Reply::object(|out| {
             out.name("TableDescription");
-            describe::write(out, &table.definition(), &TableState::just("CREATING"), caller);
+            describe::write(out, &table.definition(), &self.bare_state("CREATING"), caller);
         }))
     }
 

@@ -51,13 +51,15 @@ pub(super) struct TableState {
     pub(super) building: BTreeSet<String>,
     /// The newest stream.
     pub(super) stream: Option<Stream>,
+    /// The status of the encryption, in case the table asks for it.
+    pub(super) encryption: Option<&'static str>,
 }
 
 impl TableState {
     /// Returns a state with no counts and no unfinished indexes, for a table that was just created
     /// or changed.
     pub(super) fn just(status: &'static str) -> Self {
-        Self { status, counts: Counts::default(), building: BTreeSet::new(), stream: None }
+        Self { status, counts: Counts::default(), building: BTreeSet::new(), stream: None, encryption: None }
     }
 }
 
@@ -171,10 +173,10 @@ fn write_restore_summary(out: &mut JsonWriter, settings: &TableSettings, caller:
 }
 
 /// Writes the answer to `DeleteTable`, which has neither keys nor indexes.
-pub(super) fn write_deleted(out: &mut JsonWriter, table: &TableSchema, caller: &Caller<'_>) {
+pub(super) fn write_deleted(out: &mut JsonWriter, table: &TableSchema, state: &TableState, caller: &Caller<'_>) {
     out.object(|out| {
         out.name("TableName").text(table.name.as_str());
-        write_summary(out, table, &TableState::just("DELETING"), caller);
+        write_summary(out, table, state, caller);
     });
 }
 
@@ -197,7 +199,7 @@ fn write_summary(out: &mut JsonWriter, table: &TableSchema, state: &TableState, 
     });
     write_on_demand(out, on_demand_in_force(settings.billing, settings.echoed.on_demand));
     write_warm_throughput(out, settings.billing, settings.echoed.warm);
-    write_encryption(out, settings, caller);
+    write_encryption(out, settings, state, caller);
     // DynamoDB leaves this out for a table whose class was never set.
     if settings.is_infrequent {
         out.name("TableClassSummary").object(|out| out.name("TableClass").text("STANDARD_INFREQUENT_ACCESS"));
@@ -205,8 +207,8 @@ fn write_summary(out: &mut JsonWriter, table: &TableSchema, state: &TableState, 
     out.name("DeletionProtectionEnabled").boolean(settings.deletion_protected);
 }
 
-fn write_encryption(out: &mut JsonWriter, settings: &TableSettings, caller: &Caller<'_>) {
-    if let Some(key) = &settings.echoed.encrypted_with {
+fn write_encryption(out: &mut JsonWriter, settings: &TableSettings, state: &TableState, caller: &Caller<'_>) {
+    if let (Some(key), Some(status)) = (&settings.echoed.encrypted_with, state.encryption) {
         let region = region(caller);
         let arn = match key.as_str() {
             arn if arn.starts_with("arn:") => arn.to_owned(),
@@ -214,7 +216,7 @@ fn write_encryption(out: &mut JsonWriter, settings: &TableSettings, caller: &Cal
             name => format!("arn:aws:kms:{region}:{ACCOUNT}:key/{name}"),
         };
         out.name("SSEDescription").object(|out| {
-            out.name("Status").text("ENABLED");
+            out.name("Status").text(status);
             out.name("SSEType").text("KMS");
             out.name("KMSMasterKeyArn").text(&arn);
         });

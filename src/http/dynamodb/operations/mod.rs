@@ -41,6 +41,7 @@ mod capacity;
 mod collections;
 mod definitions;
 mod describe;
+mod encryption;
 mod expressions;
 mod failures;
 mod index_view;

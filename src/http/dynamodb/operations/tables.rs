@@ -44,9 +44,10 @@ impl Store {
             if changes.len() == 1 { changes.remove(0) } else { TableChange::Guarded { bindings: Vec::new(), changes } };
         self.change(&create.table_name, change).await?;
         let stream = settings.map(|settings| Stream { table: table.schema.id.0, settings, is_open: true });
+        let state = TableState { stream, ..self.bare_state("ACTIVE") };
         Ok(Reply::object(|out| {
             out.name("TableDescription");
-            describe::write(out, &table, &TableState { stream, ..TableState::just("ACTIVE") }, caller);
+            describe::write(out, &table, &state, caller);
         }))
     }
 
@@ -54,7 +55,7 @@ impl Store {
         if let Some(draining) = self.view().draining_table(&asked.table_name) {
             return Ok(Reply::object(|out| {
                 out.name("Table");
-                describe::write_deleted(out, draining, caller);
+                describe::write_deleted(out, draining, &self.bare_state("DELETING"), caller);
             }));
         }
         let table = self.known_table(&asked.table_name).await?;
@@ -65,13 +66,17 @@ impl Store {
         }))
     }
 
+    pub(super) fn bare_state(&self, status: &'static str) -> TableState {
+        TableState { encryption: self.encryption_status(), ..TableState::just(status) }
+    }
+
     async fn table_state(&self, table: &super::Table) -> Result<TableState, ApiError> {
         let latest =
             self.count_items.send(CountItems { table: table.id, awaits_logs: true }).await?.unwrap_or_default();
         let counts = self.census.shown(&self.view(), table, &latest);
         let building = self.unfinished_indexes(table).await;
         let status = if table.settings.later.is_restoring { "CREATING" } else { "ACTIVE" };
-        Ok(TableState { status, counts, building, stream: table.latest_stream() })
+        Ok(TableState { counts, building, stream: table.latest_stream(), ..self.bare_state(status) })
     }
 
     pub(super) async fn delete_table(&self, delete: DeleteTable, caller: &Caller<'_>) -> Result<Reply, ApiError> {
@@ -85,13 +90,14 @@ impl Store {
             out.name("TableDescription");
             match &state {
                 Some(state) => describe::write(out, &table.definition(), state, caller),
-                None => describe::write_deleted(out, &table, caller),
+                None => describe::write_deleted(out, &table, &self.bare_state("DELETING"), caller),
             }
         }))
     }
 
     pub(super) async fn update_table(&self, update: UpdateTable, caller: &Caller<'_>) -> Result<Reply, ApiError> {
         let table = self.table_to_change(&update.table_name).await?;
+        self.check_encryption(update.sse_specification.as_ref())?;
         let changes = table_update::changes(&table, &update, (self.wall)())?;
         let added = changes.iter().filter_map(|change| match change {
             SettingChange::AddIndex(index, _) => Some(index.name.clone()),
@@ -115,7 +121,7 @@ impl Store {
             _ => self.configured(table, changes).await?,
         };
         let status = if building.is_empty() { "ACTIVE" } else { "UPDATING" };
-        let state = TableState { building, stream: table.latest_stream(), ..TableState::just(status) };
+        let state = TableState { building, stream: table.latest_stream(), ..self.bare_state(status) };
         Ok(Reply::object(|out| {
             out.name("TableDescription");
             describe::write(out, &table.definition(), &state, caller);
@@ -226,6 +232,7 @@ impl Store {
         let (partition, sort) = keys(&create.key_schema)?;
         let billing = throughput::table_billing(create.billing_mode, create.provisioned_throughput.as_ref())?;
         let (on_demand, encryption) = (create.on_demand_throughput.as_ref(), create.sse_specification.as_ref());
+        self.check_encryption(encryption)?;
         let warm = throughput::warm(None, create.warm_throughput.as_ref());
         let mut settings = TableSettings {
             created_ms: (self.wall)(),

@@ -373,6 +373,7 @@ impl Cluster {
         let access = AccessCheck::new(node.key_file.subscribe(), &config, &metrics);
         move |founded, EndRecipients { storage_failed, left, expelled, twice }| Blueprint {
             memory: memory_of(&config, workers),
+            is_disk_encrypted: config.storage.encrypted,
             config,
             workers,
             local,

@@ -15,8 +15,8 @@ const END: &str = "<!-- end of what is generated -->\n";
 
 /// Settings that a table only stores and returns. A probe sees them in the answer, so it takes them
 /// for supported.
-const ONLY_STORED: [&str; 6] =
-    ["BillingMode", "OnDemandThroughput", "ProvisionedThroughput", "SSESpecification", "TableClass", "WarmThroughput"];
+const ONLY_STORED: [&str; 5] =
+    ["BillingMode", "OnDemandThroughput", "ProvisionedThroughput", "TableClass", "WarmThroughput"];
 
 /// How the page classifies a parameter, in the order of its rows.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

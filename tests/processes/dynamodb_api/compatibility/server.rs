@@ -91,7 +91,7 @@ impl Server {
         let backups = tempfile::tempdir().expect("a folder");
         let folder = format!("{:?}", backups.path());
         let settings = [("backup.directory", folder.as_str()), ("streams.shards", "2")];
-        let cluster = Cluster::start_with(3, &settings);
+        let cluster = Cluster::start_with(3, &[&settings[..], &[("storage.encrypted", "true")]].concat());
         Self { cluster, _backups: backups, runs, tables: Mutex::default() }
     }
 
