@@ -8,7 +8,6 @@ use slipring_dynamo::node_id::NodeId;
 use slipring_item::TableSchema;
 use slipring_metadata::{Command, CommandError, Metadata, RingChange, TableChange};
 use tokio::time::{Instant, sleep};
-use tracing::warn;
 
 use crate::bridge::peer_register::PeerRegister;
 
@@ -53,72 +52,44 @@ pub(super) fn check_ring_change(change: &RingChange, metadata: &Metadata) -> Res
     Ok(())
 }
 
-/// Like [`understood_by_all`], but a node that has just `started` waits until it has met the other
+/// Like [`check_table_change`], but a node that has just `started` waits until it has met the other
 /// members. Otherwise the first table of a new cluster would often be refused.
 pub(super) async fn once_versions_are_known(
-    change: TableChange,
+    change: &TableChange,
     metadata: &Metadata,
     local: &NodeId,
     register: &PeerRegister,
     started: Instant,
-) -> Result<TableChange, CommandError> {
+) -> Result<(), CommandError> {
     loop {
         let has_met_all = metadata.members().keys().all(|node| node == local || register.knows_lives(node));
-        let understood = understood_by_all(change.clone(), metadata, local, register);
-        if has_met_all || started.elapsed() >= MEETING_MAX || understood.as_ref() == Ok(&change) {
-            return understood;
+        let checked = check_table_change(change, metadata, local, register);
+        if checked.is_ok() || has_met_all || started.elapsed() >= MEETING_MAX {
+            return checked;
         }
         sleep(LOOK_INTERVAL).await;
     }
 }
 
-/// Returns the change in a form that all members understand.
-fn understood_by_all(
-    change: TableChange,
+/// Refuses a change of the tables that some member may not understand.
+fn check_table_change(
+    change: &TableChange,
     metadata: &Metadata,
     local: &NodeId,
     register: &PeerRegister,
-) -> Result<TableChange, CommandError> {
+) -> Result<(), CommandError> {
     let needed = FeatureLevel::LEADER_TABLES;
     // Only leader tables are older than recorded levels, and may rely on what members announce.
     match check_level(change.required_level(), metadata) {
-        Ok(()) => return Ok(change),
+        Ok(()) => return Ok(()),
         // The proposer raises the level first.
-        Err(_) if due_raise(metadata, local, register).is_some() => return Ok(change),
+        Err(_) if due_raise(metadata, local, register).is_some() => return Ok(()),
         Err(refused) if change.required_level() > needed => return Err(refused),
         Err(_) => {}
     }
     let is_behind = |node: &&NodeId| *node != local && register.level_of(node) < Some(needed);
-    let behind: Vec<&NodeId> = metadata.members().keys().filter(is_behind).collect();
-    if behind.is_empty() {
-        return Ok(change);
-    }
-    let nodes: Vec<String> = behind.iter().map(ToString::to_string).collect();
-    // A member that is merely down is no reason for a weaker table.
-    let is_upgrading = behind.iter().any(|node| register.level_of(node).is_some());
-    match without_leaders(change) {
-        Some(weaker) if is_upgrading => {
-            warn!(?nodes, "creating an lww table, because these members are too old for leader tables");
-            Ok(weaker)
-        }
-        _ => Err(CommandError::LeaderTablesUnknown { nodes }),
-    }
-}
-
-/// The DynamoDB API has no word for a table's mode, so its tables fall back to `lww`. Returns
-/// `None` for any other change that needs leaders.
-fn without_leaders(change: TableChange) -> Option<TableChange> {
-    match change {
-        TableChange::Create(mut schema) if schema.has_leader() => {
-            schema.settings.later.leadership = None;
-            (schema.settings.created_ms > 0).then_some(TableChange::Create(schema))
-        }
-        TableChange::Guarded { bindings, changes } => {
-            let changes = changes.into_iter().map(without_leaders).collect::<Option<_>>()?;
-            Some(TableChange::Guarded { bindings, changes })
-        }
-        other => Some(other).filter(|other| other.required_level().is_base()),
-    }
+    let nodes: Vec<String> = metadata.members().keys().filter(is_behind).map(ToString::to_string).collect();
+    if nodes.is_empty() { Ok(()) } else { Err(CommandError::LeaderTablesUnknown { nodes }) }
 }
 
 #[cfg(test)]
@@ -139,7 +110,7 @@ mod tests {
     use slipring_wire::handshake::Refusal;
     use slipring_wire::outbox::Outbox;
 
-    use super::{check_ring_change, due_raise, understood_by_all};
+    use super::{check_ring_change, check_table_change, due_raise};
     use crate::bridge::peer_register::{Dialled, PeerRegister};
 
     fn node(name: &str) -> NodeId {
@@ -162,15 +133,14 @@ mod tests {
     }
 
     /// Checks a change on node `a`. Each of `peers` has connected, and knows leader tables or not.
-    fn checked(change: TableChange, metadata: &Metadata, peers: &[(&str, bool)]) -> Result<TableChange, CommandError> {
+    fn checked(change: TableChange, metadata: &Metadata, peers: &[(&str, bool)]) -> Result<(), CommandError> {
         let register = Arc::new(PeerRegister::default());
         for &(name, knows_leader_tables) in peers {
             connect(&register, name, Claim { knows_leader_tables, ..Claim::default() }).unwrap();
         }
-        understood_by_all(change, metadata, &node("a"), &register)
+        check_table_change(&change, metadata, &node("a"), &register)
     }
 
-    /// Only the DynamoDB API gives a table a time of creation.
     fn lww(created_ms: u64) -> TableSchema {
         let mut table =
             TableSchema { name: TableName::new("orders").unwrap(), conflict: Conflict::Lww, ..TableSchema::kv() };
@@ -185,21 +155,24 @@ mod tests {
             let waits_for_c = Err(CommandError::LeaderTablesUnknown { nodes: vec!["c".to_owned()] });
             assert_eq!(with(&[("b", true)]), waits_for_c);
             assert_eq!(with(&[("b", true), ("c", false)]), waits_for_c);
-            assert_eq!(with(&[("b", true), ("c", true)]), Ok(change.clone()));
+            assert_eq!(with(&[("b", true), ("c", true)]), Ok(()));
         }
     }
 
     #[actix::test]
-    async fn a_table_of_the_dynamodb_api_falls_back_to_lww_only_beside_an_older_version() {
-        let (asked, made) = (TableChange::Create(lww(1).with_leader()), TableChange::Create(lww(1)));
+    async fn a_table_of_the_dynamodb_api_is_never_weakened_for_an_older_version() {
         let waits_for_c = Err(CommandError::LeaderTablesUnknown { nodes: vec!["c".to_owned()] });
-        assert_eq!(checked(asked.clone(), &founded(), &[("b", true)]), waits_for_c);
-        assert_eq!(checked(asked.clone(), &founded(), &[("b", false)]), Ok(made.clone()));
-        let guarded = |change| TableChange::Guarded {
-            bindings: Vec::new(),
-            changes: vec![TableChange::Drop { table: lww(1).name }, change],
-        };
-        assert_eq!(checked(guarded(asked), &founded(), &[("b", false)]), Ok(guarded(made)));
+        let asked = TableChange::Create(lww(1).with_leader());
+        assert_eq!(checked(asked, &founded(), &[("b", true), ("c", false)]), waits_for_c);
+    }
+
+    #[actix::test]
+    async fn a_strict_table_waits_for_the_feature_level() {
+        let mut table = lww(0);
+        table.settings.later.is_strict = true;
+        let at_level = |level| checked(TableChange::Create(table.clone()), &founded().with_feature_level(level), &[]);
+        assert_matches!(at_level(FeatureLevel::ABORT_MARKS), Err(CommandError::UpgradeNeeded { .. }));
+        assert_eq!(at_level(FeatureLevel::SAFE_DEFAULTS), Ok(()));
     }
 
     #[actix::test]
@@ -226,7 +199,7 @@ mod tests {
     async fn no_member_is_waited_for_once_a_leader_table_exists() {
         let (mut metadata, change) = (founded(), TableChange::Create(lww(0).with_leader()));
         metadata.apply(1, &Command::ChangeTables(change.clone())).unwrap();
-        assert_eq!(checked(change.clone(), &metadata, &[]), Ok(change));
+        assert_eq!(checked(change, &metadata, &[]), Ok(()));
     }
 
     #[test]

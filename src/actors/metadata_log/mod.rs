@@ -675,7 +675,7 @@ impl Handler<ChangeTables> for MetadataLog {
         let (metadata, local, register) = (Arc::clone(&self.told), self.view.local.clone(), Arc::clone(&self.register));
         let (proposer, number, opened) = (self.proposer(ctx), self.rng.random::<u64>(), self.opened);
         Box::pin(async move {
-            let change = mixed_versions::once_versions_are_known(change, &metadata, &local, &register, opened).await?;
+            mixed_versions::once_versions_are_known(&change, &metadata, &local, &register, opened).await?;
             // The first table of a new cluster must not depend on who wins a race with the leader.
             if let Some(command) = mixed_versions::due_raise(&metadata, &local, &register) {
                 let raised = change_metadata(proposer.clone(), !number, command).await;

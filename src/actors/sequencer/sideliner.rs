@@ -140,11 +140,12 @@ impl Sideliner {
             }
         }
         let next = self.seen.next(topology, &able, now_ms);
+        let epoch = topology.epoch();
         if !self.view.has_leader_tables() {
-            return next.map(|(node, sidelined)| RingChange::Sideline { node, sidelined });
+            return next.map(|(node, sidelined)| RingChange::SidelineAt { node, sidelined, epoch });
         }
         let node = first_gone(topology, &able)?.clone();
-        Some(RingChange::SidelineAt { node, sidelined: true, epoch: topology.epoch() })
+        Some(RingChange::SidelineAt { node, sidelined: true, epoch })
     }
 
     fn wish(&mut self, now_ms: u64) -> Option<Wish> {
@@ -273,10 +274,10 @@ async fn own_change(view: &View, wish: Wish, peers: Vec<Recipient<Together<Hinte
 
 async fn propose(log: &Recipient<ChangeRing>, change: RingChange) {
     match &change {
-        RingChange::Sideline { node, sidelined: true } | RingChange::SidelineAt { node, sidelined: true, .. } => {
+        RingChange::SidelineAt { node, sidelined: true, .. } => {
             info!(%node, "a sequencer is unreachable or sick: other nodes take over its partitions");
         }
-        RingChange::Sideline { node, .. } | RingChange::SidelineAt { node, .. } => {
+        RingChange::SidelineAt { node, .. } => {
             info!(%node, "a sequencer is reachable again and takes back its partitions");
         }
         _ => {
