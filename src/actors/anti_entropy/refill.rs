@@ -121,7 +121,7 @@ async fn fetch_from_all(state: &ComparisonState, key: &RecordKey) -> bool {
         let Some(recipients) = state.peers.borrow().get(source).cloned() else { return false };
         let copier = Copier { state, job: Job::Refill, peer_id: source, peer: &recipients, partition: key.partition() };
         if let Err(error) = copier.fetch_record(key).await {
-            debug!(%source, ?key, %error, "a record could not be fetched");
+            debug!(%source, partition = key.partition().0, %error, "a record could not be fetched");
             return false;
         }
     }

@@ -183,7 +183,7 @@ pub(crate) async fn repair(cx: &Coordination, read: &KeyRead, order: &[Replica],
         let (slot, insists) = (Slot::Own, Insistence::Nothing);
         let write = WriteReplica { trace, epoch, key, slot, siblings, conflict, insists };
         let outcome = ask(cx.replicas.of(&replica.node, read.key.partition()).map(|r| &r.write), write).await;
-        debug!(trace = %read.trace, key = ?read.key, node = %replica.node, ?outcome, "read repair");
+        debug!(trace = %read.trace, partition = read.key.partition().0, node = %replica.node, ?outcome, "read repair");
         cx.metrics.read_repair(outcome.is_ok());
     }
 }

@@ -9,7 +9,7 @@ use slipring_dynamo::versions::minter::Ground;
 use slipring_dynamo::versions::precedence::{Objection, later_tenure, objection};
 use slipring_dynamo::versions::siblings::{Fingerprint, Siblings};
 use slipring_dynamo::versions::version::VersionVector;
-use slipring_item::{Conflict, Key};
+use slipring_item::Conflict;
 use slipring_messages::LinkError;
 use slipring_messages::replica::{
     ANY_EPOCH, ConfirmWrite, CoordinateWrite, CoordinateWriteError, Slot, StaleEpoch, StoredRecord, WriteReplica,
@@ -90,7 +90,7 @@ impl Node {
         let (ahead_ms, max_skew_ms) = (seen.unix_ms().saturating_sub(now_ms), self.limits.max_clock_skew_ms);
         let refused = TooFarAhead { ahead_ms, max_skew_ms };
         self.metrics.clock_skew_refusals.inc();
-        warn!(trace = %write.trace, table = %write.key.table(), key = %item_key(&write.key), %refused, "refused a write whose context has a timestamp in the future");
+        warn!(trace = %write.trace, table = %write.key.table(), partition = write.key.partition().0, %refused, "refused a write whose context has a timestamp in the future");
         Err(refused)
     }
 
@@ -112,7 +112,7 @@ impl Node {
         if found == limits.siblings_warn {
             warn!(
                 table = %key.table(),
-                key = %item_key(key),
+                partition = key.partition().0,
                 siblings = found,
                 "a key has many siblings: its writers do not send back the context that they read"
             );
@@ -196,11 +196,6 @@ impl Node {
             self.hints.kept(&at, replaced, Kept { bytes, since_ms });
         }
     }
-}
-
-/// The key of a record's item, as a log line shows it.
-fn item_key(record: &RecordKey) -> String {
-    Key::from_bytes(record.key()).map_or_else(|_| record.key().escape_ascii().to_string(), |key| key.to_string())
 }
 
 impl Handler<Together<CoordinateWrite>> for Node {

@@ -40,6 +40,17 @@ fn assert_serves(cluster: &Cluster) {
 }
 
 #[test]
+fn the_warning_about_siblings_does_not_show_the_key() {
+    let cluster = Cluster::start_with(1, &[("limits.siblings_warn", "2")]);
+    let node = &cluster.nodes[0];
+    for _ in 0..2 {
+        ask(node, &["put", "kv", "ada@example.com", "{}"]);
+    }
+    node.wait_until("has warned", || node.log_text().contains("a key has many siblings"));
+    assert!(!node.log_text().contains("ada@example.com"), "{}", node.log_text());
+}
+
+#[test]
 fn log_lines_say_what_happened_without_rust_syntax() {
     let cluster = Cluster::start(1);
     let node = &cluster.nodes[0];
