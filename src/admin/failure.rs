@@ -127,6 +127,11 @@ pub enum Failure {
         /// A similar name, or all table names.
         hint: String,
     },
+    /// The JSON of a `delete` has attributes that the stored item lacks; nothing was deleted.
+    #[error(
+        "nothing was deleted, because the stored item differs from this JSON: to delete it anyway, give only its key"
+    )]
+    OtherItem,
     /// No task has that name; nothing was sent.
     #[error("there is no task `{task}`: it has finished or never existed; `tasks` lists the current ones")]
     NoSuchTask { task: String },
@@ -207,7 +212,7 @@ impl Failure {
             | Self::NoStream { .. }
             | Self::NoStreamToDrop { .. }
             | Self::NoStreamInMode { .. } => Exit::NotFound,
-            Self::NothingWaits { .. } => Exit::Conflict,
+            Self::NothingWaits { .. } | Self::OtherItem => Exit::Conflict,
             Self::BadItem(_) => Exit::VerificationFailed,
             Self::BackupTask { kind, .. } => task_exit(*kind),
             Self::Backup { .. } | Self::File { .. } | Self::OutputClosed | Self::CancelledRead => Exit::Failed,

@@ -6,7 +6,7 @@ use slipring_item::expression::{AttributeType, Comparator, Condition, Operand, S
 use slipring_item::partiql::{Statement, Verb};
 use slipring_item::{AttributeValue, value_from_dynamodb_json, value_from_json, value_to_json};
 
-use super::command::{Command, CreateArguments, IndexCommand, KeyArguments, PutArguments};
+use super::command::{Command, KeyArguments, PutArguments};
 use super::json_text;
 use super::parse::is_statement;
 use super::slips::{attribute_of, compared_attribute, tests_of};
@@ -70,13 +70,6 @@ pub fn about_command(command: &Command) -> Vec<String> {
         Command::Count(count) => vec![about_filter(count.condition.as_deref())],
         Command::Export(export) => vec![about_filter(export.condition.as_deref())],
         Command::Sql(sql) => vec![about_statement(&sql.statement.parsed)],
-        Command::Create(create) => {
-            vec![about_partition_key(create), create.sort.as_ref().and_then(|sort| about_name(&sort.name))]
-        }
-        Command::Alter(alter) => vec![alter.ttl_attribute.as_deref().and_then(about_name)],
-        Command::Index(IndexCommand::Create(index)) => {
-            vec![index.key.iter().chain(&index.sort).find_map(|key| about_name(&key.name))]
-        }
         _ => Vec::new(),
     };
     doubts.into_iter().flatten().map(|doubt| format!("note: {doubt}")).collect()
@@ -145,20 +138,6 @@ fn about_map(value: &AttributeValue) -> Option<String> {
     let name = members.keys().next().filter(|_| members.len() == 1)?;
     let is_type = TYPES.contains(&name.as_str()) || name.starts_with('$');
     is_type.then(|| format!("`{name}` is taken for the name of an attribute in a nested map, and not for a type"))
-}
-
-fn about_partition_key(create: &CreateArguments) -> Option<String> {
-    let name = &create.key.name;
-    let Some((first, second)) = name.split_once(',').filter(|_| !name.contains('=')) else { return about_name(name) };
-    let kind = create.key.kind;
-    Some(format!(
-        "`{name}` is taken for one name; for two keys, create the table with `--key {first} --sort {second}:{kind}`"
-    ))
-}
-
-fn about_name(name: &str) -> Option<String> {
-    name.contains([',', '=', '(', '{'])
-        .then(|| format!("`{name}` is taken for the name of one attribute; the option needs only a name, such as `id`"))
 }
 
 fn about_filter(text: Option<&str>) -> Option<String> {

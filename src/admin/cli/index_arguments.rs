@@ -39,7 +39,7 @@ impl FromStr for KeyAttributeArgument {
 }
 
 /// Parses the name of an attribute. A space around it is hard to see, and would make it match no
-/// item. So such a name needs backquotes, as in a condition.
+/// item. So such a name needs backquotes, as in a condition, and so does one that looks like a list.
 pub(super) fn attribute_name(text: &str) -> Result<String, String> {
     let quoted = text.strip_prefix('`').and_then(|rest| rest.strip_suffix('`'));
     let name = quoted.unwrap_or_else(|| text.trim());
@@ -49,6 +49,12 @@ pub(super) fn attribute_name(text: &str) -> Result<String, String> {
     if quoted.is_none() && name != text {
         return Err(format!(
             "the name {text:?} begins or ends with a space: type {name:?}, or enclose it in backquotes to keep the space"
+        ));
+    }
+    if quoted.is_none() && name.contains([',', '=', '(', '{']) {
+        return Err(format!(
+            "{name:?} would be the name of one attribute: type only a name, such as `id`, and give a sort key with \
+             --sort, or enclose this name in backquotes"
         ));
     }
     Ok(name.to_owned())
