@@ -3,7 +3,7 @@
 
 It uses the KV API and tries the next node when one does not answer. It needs only Python.
 
-    slipring-admin create guestbook --key page --sort at:N --conflict lww
+    slipring-admin create guestbook --key page --sort at:N
     python3 examples/guestbook.py [--port PORT] [NODE ...]
 """
 import argparse

@@ -37,7 +37,7 @@ def main():
         with Cluster(pathlib.Path(work), options.programs or PROGRAMS, options.base_port) as cluster:
             cluster.start_all()
             cluster.wait_for("all nodes serve", lambda: all(cluster.is_healthy(n) for n in range(3)))
-            cluster.wait_for("the table is there", lambda: cluster.admin(0, "create", "items", "--key", "id"))
+            cluster.wait_for("the table is there", lambda: cluster.admin(0, "create", "items", "--key", "id", "--mode", "siblings"))
             cluster.wait_for("the index is there", lambda: cluster.admin(0, "index", "create", "items", "by-value", "--key", "value:B"))
             rounds = [one_round(cluster, options) for _ in range(options.rounds)]
             # Each entry that the slow replica has missed is there now.

@@ -38,7 +38,7 @@ pub use cli::{
 };
 pub use commands::import;
 pub use commands::keys::with_key;
-pub use commands::tables::new_table;
+pub use commands::new_table::new_table;
 pub use files::export_form::row as csv_row;
 pub use files::formulas::Formulas;
 pub use files::{column_type, encoding, rename};

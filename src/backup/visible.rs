@@ -24,7 +24,12 @@ pub fn visible_entry(
     if conflict == Conflict::Lww {
         siblings.keep_latest();
     }
-    let (_, versions) = siblings.into_visible(at_ms);
+    let mut versions = siblings.versions().to_vec();
+    // A restore turns expiry off, and brings back the expired items that were not deleted yet.
+    for stamped in versions.iter_mut().filter(|version| conflict == Conflict::Lww && version.is_stamped()) {
+        stamped.expires_at_ms = None;
+    }
+    versions.retain(|version| version.is_visible(at_ms));
     let value = |Version { value, expires_at_ms, .. }: Version| {
         let bytes = value?;
         if !Intent::is_one(&bytes) {

@@ -4,10 +4,15 @@
 //!   TableSettings::ttl_attribute = "until"
 //!   { "id": ..., "until": 1780000000 }       seconds since the Unix epoch
 //! ```
+//!
+//! A table that hides expired items *stamps* each version with the time in its attribute. The stamp
+//! is stored where an item's own time to live is. But it only hides the item, and only while the
+//! table still hides by that attribute. The item is deleted as in any other table.
 
 use super::expression::{Comparator, Condition, DocumentPath, Operand, Source, Test};
 use super::modification::{Action, Modification};
 use super::number::Number;
+use super::schema::{Conflict, TableSchema};
 use super::table_settings::TableSettings;
 use super::value::{AttributeValue, Item};
 
@@ -40,14 +45,36 @@ pub fn attribute_expiry_ms(item: &Item, settings: &TableSettings, now_ms: u64) -
 /// attribute. A transaction's intent does not decode as an item, so the attribute never hides it.
 #[doc(hidden)]
 pub fn expires_at_ms(stored: Option<&[u8]>, own: Option<u64>, settings: &TableSettings, now_ms: u64) -> Option<u64> {
+    // A time to live that happens to look like a stamp would never end.
+    let own = own.map(|at_ms| at_ms + u64::from(stored.is_some_and(|item| is_stamp(item, at_ms))));
     let item = stored.filter(|_| settings.later.hides_expired).and_then(|bytes| Item::from_bytes(bytes).ok());
     own.into_iter().chain(item.and_then(|item| hidden_from_ms(&item, settings, now_ms))).min()
 }
 
-/// Whether [`hidden_from_ms`] gives this instant for some attribute of the item. Every attribute
-/// counts, because the table may have had another TTL attribute when the item was written.
-pub(super) fn follows_from_an_attribute(item: &Item, at_ms: u64) -> bool {
-    item.iter().any(|(_, value)| matches!(value, AttributeValue::N(until) if first_ms_after(until) == Some(at_ms)))
+/// Whether this expiry time may be a stamp, for a reader that does not have the item.
+#[doc(hidden)]
+pub fn may_be_stamp(at_ms: u64) -> bool {
+    at_ms.is_multiple_of(1_000)
+}
+
+/// Whether [`hidden_from_ms`] gives this instant for some attribute of the encoded item. Every
+/// attribute counts, because the table may have had another TTL attribute when it was written.
+#[doc(hidden)]
+pub fn is_stamp(item: &[u8], at_ms: u64) -> bool {
+    let gives_it =
+        |value: &AttributeValue| matches!(value, AttributeValue::N(until) if first_ms_after(until) == Some(at_ms));
+    may_be_stamp(at_ms) && Item::from_bytes(item).is_ok_and(|item| item.iter().any(|(_, value)| gives_it(value)))
+}
+
+/// Whether this table hides an encoded item from the instant of its stamp on.
+#[doc(hidden)]
+pub fn is_stamp_in_force(item: &[u8], at_ms: u64, table: &TableSchema) -> bool {
+    // Such a table has never had a TTL attribute, so this is the item's own time to live.
+    if table.conflict == Conflict::Siblings {
+        return true;
+    }
+    let attribute = table.settings.ttl_attribute.as_deref().filter(|_| table.settings.later.hides_expired);
+    attribute.is_some_and(|attribute| Item::from_bytes(item).is_ok_and(|item| is_hidden_by(&item, attribute, at_ms)))
 }
 
 /// Whether `attribute` is the reason why the item is hidden from `at_ms` on.
@@ -127,6 +154,24 @@ mod tests {
         for never in ["1", "1e50", "-1", "\"1780000001\""] {
             assert_eq!(hidden_from_ms(&until(never), &settings, NOW_S * 1_000), None, "{never}");
         }
+    }
+
+    #[test]
+    fn a_stamp_counts_only_while_the_table_hides_by_its_attribute() {
+        let (item, at_ms) = (until(&NOW_S.to_string()).to_bytes(), (NOW_S + 1) * 1_000);
+        assert!(is_stamp(&item, at_ms) && !is_stamp(&item, at_ms + 1_000));
+        for (attribute, hides, is_in_force) in [
+            (Some("until"), true, true),
+            (Some("until"), false, false),
+            (Some("end"), true, false),
+            (None, true, false),
+        ] {
+            let mut table = TableSchema::kv().with_leader();
+            (table.settings.ttl_attribute, table.settings.later.hides_expired) = (attribute.map(str::to_owned), hides);
+            assert_eq!(is_stamp_in_force(&item, at_ms, &table), is_in_force, "{attribute:?}, {hides}");
+        }
+        let own = expires_at_ms(Some(&item), Some(at_ms), &TableSettings::default(), 0).expect("it expires");
+        assert!(!is_stamp(&item, own));
     }
 
     proptest! {

@@ -19,7 +19,19 @@ impl Fingerprint {
         Some(Self(bytes.try_into().ok()?))
     }
 
-    pub(crate) fn of_encoded(item: &[u8]) -> Self {
+    #[doc(hidden)]
+    pub fn from_words([high, low]: [u64; 2]) -> Self {
+        Self((u128::from(high) << 64 | u128::from(low)).to_be_bytes())
+    }
+
+    #[doc(hidden)]
+    pub fn to_words(self) -> [u64; 2] {
+        let number = u128::from_be_bytes(self.0);
+        [(number >> 64) as u64, number as u64]
+    }
+
+    #[doc(hidden)]
+    pub fn of_encoded(item: &[u8]) -> Self {
         let digest = Sha256::digest(item);
         let mut half = [0; 16];
         half.copy_from_slice(&digest[..16]);

@@ -158,10 +158,17 @@ impl TableSchema {
         }
     }
 
-    /// Whether this is a leader table whose writes are acknowledged by the leader's disk alone.
+    /// Whether this is a leader table whose writes are acknowledged by the leader's disk alone. A
+    /// local index rules that out, because its consistent reads do not wait for the leader.
     #[must_use]
     pub fn has_asynchronous_followers(&self) -> bool {
-        self.has_leader() && self.w == Some(1)
+        self.has_leader() && self.w == Some(1) && self.settings.local_indexes.is_empty()
+    }
+
+    /// Whether only primaries count toward the table's quorums, even if the cluster's are sloppy.
+    #[must_use]
+    pub fn has_strict_quorums(&self) -> bool {
+        self.has_leader() || self.settings.later.is_strict
     }
 
     /// Returns this table as a leader table.

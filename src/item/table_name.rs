@@ -69,6 +69,12 @@ impl TableName {
         Self(format!("slipring.stream.{id}"))
     }
 
+    /// Whether the name is long enough for the DynamoDB API.
+    #[must_use]
+    pub fn fits_dynamodb(&self) -> bool {
+        self.0.len() >= 3
+    }
+
     /// The name as text.
     #[must_use]
     pub fn as_str(&self) -> &str {

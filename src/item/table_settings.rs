@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde::ser::SerializeStruct as _;
+use serde::ser::{SerializeMap as _, SerializeStruct as _};
 use serde::{Deserialize, Serialize, Serializer};
 
 use super::key_attribute::KeyAttribute;
@@ -26,8 +26,7 @@ pub const MAX_TAGS: usize = 50;
 /// The settings of a table, other than its keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct TableSettings {
-    /// The creation time in ms since the Unix epoch, or 0 if the table was not created through the
-    /// DynamoDB API.
+    /// The creation time in ms since the Unix epoch, or 0 if it is not known.
     pub created_ms: u64,
     /// The `TableId` of the DynamoDB API, drawn at random when the table is created.
     pub uuid: u128,
@@ -108,11 +107,36 @@ pub struct LaterSettings {
     /// Set for the hidden table that stores a stream.
     #[serde(default)]
     pub stream: Option<Stream>,
+    /// Whether only primaries count toward a quorum, whatever `replication.sloppy` says. It needs
+    /// `FeatureLevel::SAFE_DEFAULTS`.
+    #[serde(default)]
+    pub is_strict: bool,
+}
+
+impl LaterSettings {
+    /// Writes all fields with their names. A client skips a name that it does not know, whereas it
+    /// refuses an additional field that is known by its position.
+    fn serialize_with_names<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut out = serializer.serialize_map(Some(9))?;
+        out.serialize_entry("further_keys", &self.further_keys)?;
+        out.serialize_entry("hides_expired", &self.hides_expired)?;
+        out.serialize_entry("limits", &self.limits)?;
+        out.serialize_entry("is_restoring", &self.is_restoring)?;
+        out.serialize_entry("archive", &self.archive)?;
+        out.serialize_entry("restore", &self.restore)?;
+        out.serialize_entry("leadership", &self.leadership)?;
+        out.serialize_entry("stream", &self.stream)?;
+        out.serialize_entry("is_strict", &self.is_strict)?;
+        out.end()
+    }
 }
 
 /// Fields are known by their position, so only those at the end can be left out.
 impl Serialize for LaterSettings {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        if self.is_strict {
+            return self.serialize_with_names(serializer);
+        }
         let has_stream = self.stream.is_some();
         let has_leadership = has_stream || self.leadership.is_some();
         let has_restore = has_leadership || self.restore.is_some();
@@ -471,8 +495,18 @@ mod tests {
     }
 
     #[test]
+    fn a_client_that_lacks_the_last_field_reads_a_strict_table() {
+        #[derive(serde::Deserialize)]
+        struct Known {
+            hides_expired: bool,
+        }
+        let later = super::LaterSettings { hides_expired: true, is_strict: true, ..Default::default() };
+        assert!(rmp_serde::from_slice::<Known>(&rmp_serde::to_vec(&later).unwrap()).unwrap().hides_expired);
+    }
+
+    #[test]
     fn settings_round_trip_with_any_of_their_optional_fields() {
-        for combination in 0..128_u32 {
+        for combination in 0..256_u32 {
             let is_set = |bit: u32| combination & (1 << bit) != 0;
             let mut settings = TableSettings::default();
             settings.echoed.by_request_since_ms = is_set(0).then_some(1);
@@ -482,6 +516,7 @@ mod tests {
             settings.later.restore = is_set(4).then(restore);
             settings.later.leadership = is_set(5).then_some(Leadership { conversion: None });
             settings.later.stream = is_set(6).then(stream);
+            settings.later.is_strict = is_set(7);
             let bytes = rmp_serde::to_vec(&settings).unwrap();
             assert_eq!(rmp_serde::from_slice::<TableSettings>(&bytes).unwrap(), settings);
         }

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::codec::CodecError;
-use super::expiry::follows_from_an_attribute;
+use super::expiry::is_stamp;
 use super::index_key_rules::IndexKeyRules;
 use super::modification::{Action, Modification, Refused};
 use super::stream::{ChangeKind, ItemChange, StreamView};
@@ -62,6 +62,9 @@ pub enum Step {
 }
 
 impl Step {
+    /// The `ttl_ms` of an item that never expires.
+    pub const ENDLESS_TTL_MS: u64 = u64::MAX;
+
     /// Returns the change that the step makes or prepares.
     fn modification(&self) -> Option<&Modification> {
         match self {
@@ -241,7 +244,7 @@ impl Turn {
     /// from a TTL attribute is not kept, because the attribute may change.
     #[must_use]
     pub fn hidden_from(self, at_ms: Option<u64>) -> Self {
-        let is_own = |at_ms: &u64| self.decode().is_some_and(|item| !follows_from_an_attribute(&item, *at_ms));
+        let is_own = |at_ms: &u64| matches!(&self.held, Held::Item(Some(item)) if !is_stamp(item, *at_ms));
         Self { expires_at_ms: at_ms.filter(is_own), ..self }
     }
 
@@ -319,7 +322,8 @@ impl Turn {
             Step::ChangeWithTtl { modification, ttl_ms } => {
                 let outcome = self.change(modification);
                 if matches!(outcome, StepOutcome::Done { new: Some(_), .. }) {
-                    self.expires_at_ms = Some(self.now_ms.saturating_add(*ttl_ms));
+                    let ends = *ttl_ms != Step::ENDLESS_TTL_MS;
+                    self.expires_at_ms = ends.then(|| self.now_ms.saturating_add(*ttl_ms));
                 }
                 outcome
             }

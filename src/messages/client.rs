@@ -28,12 +28,14 @@ pub struct Put {
     pub table: String,
     /// The item, as `Item::to_bytes` encodes it.
     pub item: Bytes,
-    /// The versions of this key that the client has seen. With `None`, existing versions stay as
-    /// siblings, except on an `lww` table, where they are replaced.
+    /// The versions of this key that the client has seen. A `siblings` table keeps all others, and
+    /// any other table [refuses](PutError::is_stale_context) the write. With `None`, a leader or
+    /// `lww` table replaces whatever is there.
     pub context: Option<Context>,
     /// Hide the item after this many milliseconds.
     pub ttl_ms: Option<u64>,
-    /// Acknowledgements to wait for, instead of the table's W.
+    /// Acknowledgements to wait for, instead of the table's W. More than that is refused in a
+    /// leader table, and with a context in an `lww` table.
     pub w: Option<u8>,
     /// Give up after this many milliseconds, if that is sooner than `limits.request_timeout_ms`.
     pub timeout_ms: Option<u32>,
@@ -49,10 +51,10 @@ pub struct Delete {
     pub table: String,
     /// The key, as `Key::to_bytes` encodes it.
     pub key: Bytes,
-    /// The versions that the client has seen. With `None`, the coordinator first reads R replicas
-    /// and deletes the versions that they hold.
+    /// The versions that the client has seen. They count as in a [`Put`]. With `None`, all
+    /// current versions are deleted.
     pub context: Option<Context>,
-    /// Acknowledgements to wait for, instead of the table's W.
+    /// Acknowledgements to wait for, as in a [`Put`].
     pub w: Option<u8>,
     /// Give up after this many milliseconds, if that is sooner than `limits.request_timeout_ms`.
     pub timeout_ms: Option<u32>,
@@ -99,11 +101,11 @@ pub enum PutError {
     /// A limit was reached before any work was done. Nothing was written.
     #[error(transparent)]
     Overloaded(#[from] Overloaded),
-    /// The key has too many siblings, or too large ones. Nothing was written.
+    /// The key would have too many siblings, or too large ones. Nothing was written.
     #[error(transparent)]
     Refused(CoordinateWriteError),
-    /// A delete without a context must read first, and that read failed. Nothing was written.
-    #[error("could not read the item before deleting it: {0}")]
+    /// The write had to read the item first, and that read failed. Nothing was written.
+    #[error("could not read the item before writing it: {0}")]
     CannotReadFirst(GetError),
     /// Fewer than W replicas acknowledged by the deadline. The write may survive on those that did
     /// and may yet reach the others, so read before you write again.
@@ -128,6 +130,14 @@ pub enum PutError {
         /// The name of the table.
         table: String,
     },
+}
+
+impl PutError {
+    /// Whether a leader or `lww` table has a version that the write's context does not cover.
+    /// Nothing was written. Get the item again, and write with the new context.
+    pub fn is_stale_context(&self) -> bool {
+        *self == Self::Refused(CoordinateWriteError::STALE_CONTEXT)
+    }
 }
 
 /// The outcome of a write that fewer than W replicas acknowledged.

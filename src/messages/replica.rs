@@ -107,13 +107,11 @@ impl ConfirmWrite {
 pub enum CoordinateWriteError {
     /// The key has as many concurrent versions as the limit allows. Get it, merge them, and put
     /// with the context.
-    #[error(
-        "the key has {found} siblings (limits.siblings_max = {max}): get it, merge them, and put the result with its context"
-    )]
+    #[error("{}", too_many_siblings(*found, *max))]
     TooManySiblings {
         /// The number of siblings that the write would leave.
         found: u64,
-        /// The value of `limits.siblings_max`.
+        /// The value of `limits.siblings_max`, or 1 in a leader or `lww` table.
         max: u64,
     },
     /// The key's versions would together be too large to be read or replicated. Get it, merge them,
@@ -151,6 +149,22 @@ pub enum CoordinateWriteError {
     /// The sender's ring is too old.
     #[error(transparent)]
     Stale(#[from] StaleEpoch),
+}
+
+impl CoordinateWriteError {
+    /// The write's context does not cover the stored item, and the table keeps no second version.
+    pub const STALE_CONTEXT: Self = Self::TooManySiblings { found: 2, max: 1 };
+}
+
+fn too_many_siblings(found: u64, max: u64) -> String {
+    if max == 1 {
+        return "the item has a version that the write's context does not cover, and the table keeps only one: get \
+                the item again, and write with its context"
+            .to_owned();
+    }
+    format!(
+        "the key has {found} siblings (limits.siblings_max = {max}): get it, merge them, and put the result with its context"
+    )
 }
 
 /// Merges siblings into the replica's copy. The reply comes once they are as durable as

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use slipring_dynamo::versions::siblings::{Siblings, Version};
+use slipring_item::expiry::is_stamp;
 use slipring_item::expression::{Condition, EncodedFilter, Projection};
 use slipring_item::{CodecError, IndexKeys, Intent, Item};
 
@@ -182,8 +183,10 @@ impl Sifter<'_> {
             return siblings().map(Sifted::from);
         };
         let is_live = version.expires_at_ms.is_none_or(|expiry| now_ms < expiry);
-        let Some(item) = version.value.filter(|_| is_live) else { return Some(Sifted::Gone) };
-        if Intent::is_one(item) {
+        // Only the coordinator knows whether the table still hides a stamped item.
+        let is_stamped = |item: &[u8]| version.expires_at_ms.is_some_and(|at_ms| is_stamp(item, at_ms));
+        let Some(item) = version.value.filter(|item| is_live || is_stamped(item)) else { return Some(Sifted::Gone) };
+        if !is_live || Intent::is_one(item) {
             return siblings().map(Sifted::from);
         }
         let verdict = match self.sieve.shows {
@@ -200,6 +203,7 @@ impl Sifter<'_> {
     /// Like [`sift`](Self::sift), for a record that is decoded already.
     pub fn sift_decoded(&mut self, siblings: Siblings, now_ms: u64) -> Sifted {
         match siblings.versions() {
+            [version] if !version.is_visible(now_ms) && version.is_stamped() => siblings.into(),
             [version] if !version.is_visible(now_ms) => Sifted::Gone,
             [version] if !version.value.as_deref().is_some_and(Intent::is_one) => {
                 self.judge(vec![version.clone()]).map_or_else(|_| siblings.into(), Sifted::Judged)

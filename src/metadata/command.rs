@@ -178,6 +178,9 @@ impl TableChange {
     pub fn required_level(&self) -> FeatureLevel {
         match self {
             Self::Guarded { changes, .. } => changes.iter().map(Self::required_level).max().unwrap_or_default(),
+            Self::Create(schema) | Self::CreateWithStream(schema, _) if schema.settings.later.is_strict => {
+                FeatureLevel::SAFE_DEFAULTS
+            }
             Self::Create(schema) if schema.has_leader() => FeatureLevel::LEADER_TABLES,
             Self::Create(_) | Self::Alter(_) | Self::RaiseW(_) | Self::Configure { .. } | Self::Drop { .. } => {
                 FeatureLevel::BASE

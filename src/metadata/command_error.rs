@@ -101,7 +101,7 @@ pub enum CommandError {
     /// A leader table cannot have this R or W.
     #[error(
         "a leader table with n = {n} reads and writes with a majority of {majority}: leave r and w unset, or set only \
-         w = 1 for asynchronous followers"
+         w = 1 for asynchronous followers. Other quorums need a table from `create --mode lww` or `--mode siblings`"
     )]
     LeaderQuorum { n: u8, majority: u8 },
     /// The table cannot be converted to a leader table.

@@ -15,7 +15,9 @@ use slipring::dynamo::node_id::NodeId;
 use slipring::dynamo::ring::PartitionId;
 use slipring::dynamo::ring::preference_list::Role;
 use slipring::dynamo::versions::siblings::Siblings;
-use slipring::item::{Conflict, Conversion, ConversionStage, Leadership, TableName, TableSchema};
+use slipring::item::{
+    Billing, Conflict, Conversion, ConversionStage, IndexSchema, Leadership, Projected, TableName, TableSchema,
+};
 use slipring::messages::client::{WhereReplica, WhereReply};
 use slipring::messages::hints::HintsPending;
 use slipring::messages::leaders::{LeaderRow, LogsSummary};
@@ -68,7 +70,8 @@ fn row(leader: Option<&str>, partitions: u32, logs: Option<LogsSummary>) -> Lead
 #[test]
 fn create_takes_a_mode_or_a_conflict_rule() {
     for (options, conflict, has_leader) in [
-        ("", Conflict::Siblings, false),
+        ("", Conflict::Lww, true),
+        ("--conflict siblings", Conflict::Siblings, false),
         ("--conflict lww", Conflict::Lww, false),
         ("--mode siblings", Conflict::Siblings, false),
         ("--mode lww", Conflict::Lww, false),
@@ -78,6 +81,37 @@ fn create_takes_a_mode_or_a_conflict_rule() {
         let table = table(options);
         assert_eq!((table.conflict, table.has_leader()), (conflict, has_leader), "{options}");
     }
+}
+
+#[test]
+fn only_an_lww_table_that_is_asked_for_as_sloppy_counts_fallbacks() {
+    assert!(table("--mode lww").has_strict_quorums() && table("--conflict lww").has_strict_quorums());
+    assert!(!table("--mode lww --sloppy").has_strict_quorums());
+    assert!(!table("--mode siblings").has_strict_quorums());
+    assert_eq!(created("--sloppy"), Err(UsageError::SloppyLeader));
+}
+
+#[test]
+fn a_table_that_may_lose_writes_or_that_dynamodb_cannot_name_needs_a_mode() {
+    assert_eq!(created("--w 1"), Err(UsageError::OneWriteWithoutMode));
+    assert!(table("--mode leader --w 1").has_asynchronous_followers());
+    assert!(table("--n 1 --w 1").has_leader());
+    let Command::Create(short) = command("create t --key id") else { panic!("another command") };
+    assert_eq!(new_table(&short), Err(UsageError::ShortNameWithoutMode { table: "t".to_owned() }));
+}
+
+#[test]
+fn a_table_with_a_local_index_is_described_as_synchronous() {
+    let mut table = table("--sort at --mode leader --w 1");
+    table.settings.local_indexes.push(IndexSchema {
+        name: "by-total".to_owned(),
+        partition_key: "id".to_owned(),
+        sort_key: Some("total".to_owned()),
+        projection: Projected::All,
+        billing: Billing::PayPerRequest,
+    });
+    let view = TableView::new(&table, [3, 2, 2].into());
+    assert_eq!((view.followers, view.quorum.w), (Some("synchronous"), 2));
 }
 
 #[test]
@@ -131,7 +165,7 @@ fn tables_show_their_modes() {
     "#);
     let states: Vec<_> = views.0.iter().map(|view| (view.followers, view.conversion)).collect();
     assert_eq!(states, [(None, None), (Some("asynchronous"), None), (Some("synchronous"), Some("draining"))]);
-    assert!(text(&views.0[0]).contains("\nconflict       lww: the latest write wins\nprotection "));
+    assert!(text(&views.0[0]).contains("\nconflict       lww: the latest write wins\nfallbacks      never count"));
     assert!(text(&views.0[1]).contains("asynchronous: a write is acknowledged once the leader has stored it"));
     assert!(text(&views.0[2]).contains("\nconversion     draining: `tasks` shows the progress\n"));
 }

@@ -9,7 +9,7 @@ use slipring::item::{
     TableBinding, TableName, TableSchema, TableSettings,
 };
 use slipring::messages::TraceId;
-use slipring::messages::client::{Get, ListTables, Put, Where};
+use slipring::messages::client::{Get, ListTables, Put, Scan, Where};
 use slipring::messages::metadata::ChangeTables;
 use slipring::messages::modify::Modify;
 use slipring::metadata::TableChange;
@@ -152,6 +152,33 @@ fn what_is_over_goes(hides_expired: bool) {
     let ending = ending.expect("a run");
     let lines: Vec<String> = ending.lines.iter().map(ToString::to_string).collect();
     assert_eq!(ending.violations, [], "{}", lines.join("\n"));
+}
+
+#[test]
+fn a_hidden_item_is_deleted_only_while_its_table_has_expiry() {
+    let ending = play(&plan(), async |scene: &mut Scene| {
+        create_table(scene, LaterSettings { hides_expired: true, ..LaterSettings::default() }).await;
+        let mut client = scene.client("writer", 0);
+        let now_s = now_ms(&mut client).await / 1_000;
+        put(&mut client, "over", Some(now_s - 100)).await;
+        put(&mut client, "spared", Some(now_s + 60)).await;
+        assert!(!is_there(&mut client, "over").await);
+        scene.wait(Duration::from_secs(40)).await;
+
+        let table = TableName::new(TABLE).expect("a name");
+        let change = TableChange::Configure { table, changes: vec![SettingChange::TtlAttribute(None)] };
+        client.ask(&ChangeTables { change }).await.expect("it is sent").expect("it is changed");
+        scene.wait(Duration::from_secs(200)).await;
+        assert!(!is_there(&mut client, "over").await, "it was deleted in time");
+        assert!(is_there(&mut client, "spared").await);
+        let (trace, table) = (TraceId(5), TABLE.to_owned());
+        let scan = Scan { trace, table, cursor: None, until: None, limit: 100, r: None, timeout_ms: None };
+        assert_eq!(client.ask(&scan).await.expect("it is sent").expect("a page").items.len(), 2);
+        let step = Step::Change(Modification { condition: None, action: Action::Delete });
+        let delete = Modify { trace, table: TABLE.to_owned(), key: key("spared"), step, timeout_ms: None };
+        assert!(client.ask(&delete).await.expect("it is sent").expect("it is deleted").old.is_some());
+    });
+    assert_eq!(ending.expect("a run").violations, []);
 }
 
 #[test]

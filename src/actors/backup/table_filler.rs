@@ -13,8 +13,8 @@ use slipring_backup::{
     Batches, Content, Entries, Entry, EntryBatch, FolderError, Layout, Position, RestoreProgress, SavedValue,
 };
 use slipring_dynamo::pacing::{Job, Spent};
-use slipring_item::Item;
-use slipring_item::expiry::is_hidden_by;
+use slipring_item::Conflict;
+use slipring_item::expiry::is_stamp;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
@@ -146,13 +146,13 @@ async fn prepare(
     mut batches: Batches,
     bytes: usize,
 ) -> Result<Option<(Prepared, Batches)>, BackupError> {
-    let ttl_attribute = client.table.unfinished_restore().and_then(|restore| restore.ttl_attribute.clone());
+    let may_have_stamps = client.table.conflict == Conflict::Lww;
     let read = move || {
         let Some(mut batch) = batches.next_batch(bytes)? else { return Ok(None) };
         let mut content = Content::default();
         for entry in &mut batch.entries {
-            if let Some(attribute) = &ttl_attribute {
-                forget_expiry(entry, attribute);
+            if may_have_stamps {
+                forget_stamps(entry);
             }
             content.add(entry);
         }
@@ -162,11 +162,13 @@ async fn prepare(
 }
 
 /// A value keeps its own time to live, but not one that the original table's expiry gave it.
-fn forget_expiry(entry: &mut Entry, ttl_attribute: &str) {
-    let restored = |SavedValue { item, expires_at_ms }: &SavedValue| {
-        let is_of_table =
-            |at_ms: u64| Item::from_bytes(item).is_ok_and(|item| is_hidden_by(&item, ttl_attribute, at_ms));
-        SavedValue { item: item.clone(), expires_at_ms: expires_at_ms.filter(|at_ms| !is_of_table(*at_ms)) }
+fn forget_stamps(entry: &mut Entry) {
+    if entry.values().iter().all(|value| value.expires_at_ms.is_none()) {
+        return;
+    }
+    let restored = |SavedValue { item, expires_at_ms }: &SavedValue| SavedValue {
+        item: item.clone(),
+        expires_at_ms: expires_at_ms.filter(|at_ms| !is_stamp(item, *at_ms)),
     };
     *entry = Entry::new(entry.key.clone(), entry.values().iter().map(restored).collect());
 }

@@ -418,7 +418,7 @@ fn answer(cx: &Rc<Coordination>, one: &PlacedRead, found: Siblings, now_ms: u64,
         return;
     }
     let (place, trace, key) = (one.place, one.read.trace, &one.read.key);
-    let found = resolved(found, one.read.conflict);
+    let found = cx.readable(key.table(), resolved(found, one.read.conflict));
     let GetReply { versions, context } = reply(found, key.as_bytes(), now_ms);
     if !holds_intent(&versions) {
         return answers.give(place, Ok(GetReply { versions, context }));

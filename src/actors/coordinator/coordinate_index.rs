@@ -417,7 +417,7 @@ impl Search {
         siblings: &Siblings,
         now_ms: u64,
     ) -> Result<Vec<Version>, GetError> {
-        let found = resolved(siblings.clone(), self.conflict);
+        let found = cx.readable(&self.table, resolved(siblings.clone(), self.conflict));
         let mut visible: Vec<Version> = found.visible(now_ms).cloned().collect();
         if holds_intent(&visible) {
             visible = settle(cx, self.trace, &place.record(&self.table), visible).await?;

@@ -39,7 +39,7 @@ use super::confirmations::Confirmation;
 use super::coordination::{Coordination, Group, Terms};
 use super::failed_stamps::{delaying_failures, stamp_deadline};
 use super::item_checks::is_decided_alike;
-use super::leader_tables::{PlainWrite, write_at_leader};
+use super::ordered_writes::{OrderedWrite, PlainWrite, write_in_order};
 use super::replicas::{KeyRead, slot, slot_of};
 use crate::batching::waves::Waves;
 
@@ -67,18 +67,26 @@ pub(crate) struct KeyWrite {
     /// The latest timestamp that outranked an earlier attempt. No write that was acknowledged
     /// before this one began has a later timestamp.
     pub(crate) above: Option<HlcTime>,
-    /// Set for a client's put or delete, which goes to the leader if its table has one.
+    /// Set for a client's put or delete, which may have to go to the item's sequencer.
     pub(super) plain: Option<PlainWrite>,
 }
 
 impl KeyWrite {
-    /// Takes what the leader needs, if the table has one. It may have got one since the write
-    /// began.
-    fn for_leader(&mut self, cx: &Coordination) -> Option<PlainWrite> {
+    /// Whether a sequencer has to apply the write. Replicas that keep one version cannot check a
+    /// context, because each of them sees only some of the concurrent writes.
+    pub(super) fn needs_sequencer(&self) -> bool {
+        self.terms.has_leader() || (self.conflict == Conflict::Lww && self.context.is_some())
+    }
+
+    /// Takes a client's write away if it is for the sequencer. The table may have got a leader
+    /// since the write began.
+    fn for_sequencer(&mut self, cx: &Coordination) -> Option<OrderedWrite> {
         let is_converted =
             || cx.is_newer && cx.view.stored_table(self.key.table()).is_some_and(TableSchema::has_leader);
-        let has_leader = self.terms.has_leader() || is_converted();
-        self.plain.take_if(|_| has_leader)
+        let is_ordered = self.needs_sequencer() || is_converted();
+        let plain = self.plain.take_if(|_| is_ordered)?;
+        let (item, context) = (self.change.value.take(), self.context.take());
+        Some(OrderedWrite { trace: self.trace, key: self.key.clone(), item, context, plain })
     }
 
     /// Whether only its timestamp orders the write among the others of its key.
@@ -224,8 +232,8 @@ pub(crate) async fn coordinate_puts(
     answers: PutAnswers,
 ) {
     writes.retain_mut(|PlacedWrite { place, write, .. }| {
-        let Some(plain) = write.for_leader(&cx) else { return true };
-        let written = write_at_leader(Rc::clone(&cx), write.trace, write.key.clone(), write.change.value.take(), plain);
+        let Some(ordered) = write.for_sequencer(&cx) else { return true };
+        let written = write_in_order(Rc::clone(&cx), ordered);
         let (place, answers) = (*place, answers.clone());
         actix::spawn(async move { answers.give(place, written.await) });
         false
@@ -291,7 +299,7 @@ fn conclude(cx: &Rc<Coordination>, list: &PreferenceList, minted: &Minted, count
         }
         (Verdict::Reached, Some(time), _) => {
             cx.metrics.outranked_puts.inc();
-            debug!(trace = %minted.one.write.trace, key = ?minted.one.write.key, %time, "a write is outranked, and stamped anew");
+            debug!(trace = %minted.one.write.trace, partition = minted.one.write.key.partition().0, %time, "a write is outranked, and stamped anew");
             let write = KeyWrite { above: Some(*time), ..minted.one.write.clone() };
             retry_with_new_dot(cx, PlacedWrite::new(cx, minted.one.place, write), answers.clone());
         }
@@ -652,7 +660,7 @@ async fn hint_failures(cx: &Coordination, list: &PreferenceList, minted: &[Minte
         for (replica, error) in tally.failures() {
             let role = &list.replicas()[replica].role;
             let node = holder(list, tally, replica);
-            debug!(trace = %minted.one.write.trace, key = ?minted.one.write.key, %node, %error, "a replica did not take a write");
+            debug!(trace = %minted.one.write.trace, partition = minted.one.write.key.partition().0, %node, %error, "a replica did not take a write");
             let owner = match role {
                 Role::Primary => node,
                 Role::Fallback { for_node } => for_node,

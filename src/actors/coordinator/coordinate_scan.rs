@@ -322,7 +322,7 @@ impl<'a> Page<'a> {
         siblings: Siblings,
         now_ms: u64,
     ) -> Result<Taken, GetError> {
-        let siblings = resolved(siblings, reader.conflict);
+        let siblings = reader.cx.readable(key.table(), resolved(siblings, reader.conflict));
         let mut visible: Vec<Version> = siblings.visible(now_ms).cloned().collect();
         if self.found.has_room() && holds_intent(&visible) {
             visible = Box::pin(settle(&reader.cx, reader.trace, &key, visible)).await?;

@@ -224,7 +224,7 @@ impl Search<'_> {
     async fn read(&self, cx: &Rc<Coordination>, candidate: &Candidate) -> Result<Option<Bytes>, GetError> {
         let (trace, key, conflict) = (self.asked.trace, candidate.place.record(&self.stored_as), self.table.conflict);
         let read = KeyRead { trace, key: key.clone(), terms: self.terms, conflict };
-        let siblings = resolved(coordinate_get(Rc::clone(cx), read).await?, conflict);
+        let siblings = cx.readable(&self.stored_as, resolved(coordinate_get(Rc::clone(cx), read).await?, conflict));
         let versions = settle(cx, trace, &key, siblings.visible((cx.wall)()).cloned()).await?;
         Ok(newest(versions))
     }

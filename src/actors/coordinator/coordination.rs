@@ -19,6 +19,7 @@ use slipring_dynamo::replicas::read_kind::ReadKind;
 use slipring_dynamo::ring::PartitionId;
 use slipring_dynamo::ring::preference_list::{PreferenceList, replicas_of};
 use slipring_dynamo::ring::topology::Phase;
+use slipring_dynamo::versions::siblings::Siblings;
 use slipring_item::TableSchema;
 use slipring_memory::Meter;
 use slipring_messages::cluster::{View, WallClock};
@@ -236,7 +237,7 @@ pub struct Coordination {
     pub(crate) follower_reads: Option<Rc<FollowerReads>>,
     /// The nodes that scans and index queries ask in the view with which the request arrived.
     pub(crate) covers: Rc<Covers>,
-    /// Takes the writes of leader tables.
+    /// Takes the puts and deletes that need an order.
     pub(crate) sequencer: Option<Recipient<Modify>>,
 }
 
@@ -316,6 +317,11 @@ impl Coordination {
         may_go_on.then(|| Rc::new(Self { view, is_newer: true, ..self.clone() }))
     }
 
+    /// Returns a record as a client may read it now. `table` is its storage name.
+    pub(crate) fn readable(&self, table: &str, siblings: Siblings) -> Siblings {
+        siblings.without_void_stamps(|| self.view.stored_table(table))
+    }
+
     /// The table with this name.
     pub fn table(&self, name: &str) -> Option<&TableSchema> {
         self.view.table(name)
@@ -331,7 +337,7 @@ impl Coordination {
             (true, false) => Mode::Leader,
             (true, true) => Mode::Asynchronous,
         };
-        Ok(Terms { quorum, r, w, strict: table.has_leader(), mode })
+        Ok(Terms { quorum, r, w, strict: table.has_strict_quorums(), mode })
     }
 
     /// Returns terms for a read from enough primaries to overlap every write quorum.

@@ -112,7 +112,8 @@ async fn read_surely(
     table: &TableSchema,
 ) -> Result<Vec<Version>, GetError> {
     let read = KeyRead { trace, key, terms: cx.sure_terms(table)?, conflict: Conflict::Lww };
-    let (_, versions) = coordinate_get(Rc::clone(cx), read).await?.into_visible((cx.wall)());
+    let found = coordinate_get(Rc::clone(cx), read).await?;
+    let (_, versions) = cx.readable(&table.storage_name(), found).into_visible((cx.wall)());
     Ok(versions.into_iter().collect())
 }
 

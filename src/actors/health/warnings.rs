@@ -153,7 +153,8 @@ pub fn isolation(view: &View) -> Option<Warning> {
     if reachable > members / 2 && !misses_most_zones(view) {
         return None;
     }
-    let [reads, writes] = unserved(view, &view.reachable, view.quorum.into(), view.sloppy && !view.has_leader_tables());
+    let sloppy = view.sloppy && !view.tables.iter().any(TableSchema::has_strict_quorums);
+    let [reads, writes] = unserved(view, &view.reachable, view.quorum.into(), sloppy);
     let message = format!("this node reaches only {reachable} of {members} members, so /health answers 503");
     (reads.max(writes) > view.ring().partitions() as usize / 2).then(|| WarningCode::Isolated.says(message))
 }
@@ -315,13 +316,16 @@ fn warning_of_restore(table: &TableSchema) -> String {
 /// Warns if this node reaches too few nodes for R or W. Checks the default quorum and each
 /// leaderless table that has its own.
 fn warnings_of_quorum(view: &View) -> Vec<String> {
-    let has_own = |table: &&TableSchema| table.n.is_some() || table.r.is_some() || table.w.is_some();
+    let is_stricter = |table: &TableSchema| view.sloppy && table.has_strict_quorums();
+    let has_own = |table: &&TableSchema| table.n.or(table.r).or(table.w).is_some() || is_stricter(table);
     let own = view.tables.iter().filter(|table| !table.has_leader()).filter(has_own);
-    let own =
-        own.map(|table| (format!(" of the table `{}`", table.name), view.quorums(&table.storage_name(), None, None)));
-    let subjects = std::iter::once((String::new(), view.quorum.into())).chain(own);
-    let warning = |(whose, quorums): (String, Quorums)| {
-        let [reads, writes] = unserved(view, &view.reachable, quorums, view.sloppy);
+    let own = own.map(|table| {
+        let quorums = view.quorums(&table.storage_name(), None, None);
+        (format!(" of the table `{}`", table.name), quorums, view.sloppy && !is_stricter(table))
+    });
+    let subjects = std::iter::once((String::new(), view.quorum.into(), view.sloppy)).chain(own);
+    let warning = |(whose, quorums, sloppy): (String, Quorums, bool)| {
+        let [reads, writes] = unserved(view, &view.reachable, quorums, sloppy);
         let of = |count: usize| format!("{count} of {} partitions", view.ring().partition_ids().count());
         match (reads, writes) {
             (0, 0) => None,

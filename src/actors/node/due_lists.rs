@@ -39,7 +39,7 @@ fn read_due(storage: &dyn Storage, list: ListDue, now_ms: u64) -> Result<DueItem
         };
         let stored = storage.get(Space::Records, place.record(&list.table).as_bytes());
         let Ok(Some(record)) = decode_record(stored) else { continue };
-        items.extend(newest_visible(&record, now_ms).map(|item| (place.partition(), item)));
+        items.extend(newest_item(&record, now_ms).map(|item| (place.partition(), item)));
         bytes += record.siblings.payload_bytes();
         if bytes >= PAGE_BYTES {
             last = Some(entry);
@@ -54,15 +54,17 @@ fn read_all(storage: &dyn Storage, list: ListDue, now_ms: u64) -> Result<DueItem
     let prefixes = Vec::from_iter(list.partitions.iter().map(|partition| RecordKey::new(partition, &list.table, &[])));
     let page = read_records(storage, &prefixes, list.walked.as_deref(), ENTRIES_MAX, None).map_err(unreadable)?;
     let items = page.entries.into_iter().filter_map(|(key, value)| {
-        let item = newest_visible(&StoredRecord::from_bytes(&value)?, now_ms)?;
+        let item = newest_item(&StoredRecord::from_bytes(&value)?, now_ms)?;
         Some((RecordKey::try_from(key).ok()?.partition(), item))
     });
     let next = page.resume_after.map(|last| ListDue { walked: Some(last), ..list });
     Ok(DueItems { items: items.collect(), next })
 }
 
-fn newest_visible(record: &StoredRecord, now_ms: u64) -> Option<Bytes> {
-    record.siblings.visible(now_ms).max_by_key(|version| version.rank())?.value.clone()
+/// Returns the item of a record, also if a stamp hides it.
+fn newest_item(record: &StoredRecord, now_ms: u64) -> Option<Bytes> {
+    let items = record.siblings.versions().iter().filter(|version| version.is_visible(now_ms) || version.is_stamped());
+    items.max_by_key(|version| version.rank())?.value.clone()
 }
 
 /// Any shard reads the list for all of them.

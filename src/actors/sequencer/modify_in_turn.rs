@@ -305,8 +305,7 @@ impl TurnContext {
     async fn find(&self, subject: &Subject, table: &TableSchema) -> Result<(Option<Version>, Found), ModifyError> {
         let latest = |versions: Versions| versions.into_iter().max_by_key(Version::rank);
         if !table.has_leader() {
-            let GetReply { mut versions, context } = self.quorum(subject).read().await?;
-            versions.retain(|version| version.is_visible((self.links.wall)()));
+            let GetReply { versions, context } = self.quorum(subject).read().await?;
             let version = latest(versions);
             return Ok((version.clone(), Found::Quorum { version, context }));
         }
@@ -359,7 +358,13 @@ impl TurnContext {
         let needs_key = queue.iter().any(|queued| queued.modify.step.may_create_item_from_key());
         let key_attributes = if needs_key { self.key_attributes(table)? } else { Item::new() };
         let now_ms = (self.links.wall)();
-        let expired = version.take_if(|version| !version.is_visible(now_ms)).and_then(|version| version.value);
+        if let Some(version) = &mut version {
+            version.forget_void_stamp(table);
+        }
+        // Expiry deletes an item that a stamp hides, so it must find that item.
+        let only_expires = queue.iter().all(|queued| matches!(queued.modify.step, Step::Expire(_)));
+        let is_found = |version: &Version| version.is_visible(now_ms) || (only_expires && version.is_stamped());
+        let expired = version.take_if(|version| !is_found(version)).and_then(|version| version.value);
         let stored = version.as_ref().and_then(|version| version.value.clone());
         let turn = Turn::new(stored, key_attributes, now_ms).map_err(damaged)?;
         let mut turn = turn.hidden_from(version.as_ref().and_then(|version| version.expires_at_ms));

@@ -134,7 +134,7 @@ pub enum Command {
     #[command(after_help = "Examples:\n  get kv cart:1\n  get kv cart:1 --r 1\n  get kv cart:1 --json")]
     Get(GetArguments),
     /// Delete an item
-    #[command(after_help = "Without --context, all current siblings are deleted. With it, only those that the \
+    #[command(after_help = "Without --context, all current versions are deleted. With it, only those that the \
                             context covers are deleted.\n\nExamples:\n  delete kv cart:1\n  delete kv cart:1 --context AQx5…")]
     #[command(alias = "del")]
     Delete(DeleteArguments),
@@ -600,13 +600,15 @@ pub struct CreateArguments {
     /// Its own N, R and W.
     #[command(flatten)]
     pub quorum: OwnQuorum,
-    /// How writes are ordered; AWS SDKs need `leader` or `lww` [default: as --conflict says]
+    /// How writes are ordered; AWS SDKs need `leader` or `lww` [default: leader]
     #[arg(long, value_enum)]
     pub mode: Option<Mode>,
     /// How concurrent writes are resolved in a table without leaders
-    #[arg(long, value_enum, default_value = "siblings")]
-    #[arg(default_value_ifs = [("mode", "leader", Some("lww")), ("mode", "lww", Some("lww"))])]
-    pub conflict: ConflictArgument,
+    #[arg(long, value_enum)]
+    pub conflict: Option<ConflictArgument>,
+    /// Let other nodes stand in for unreachable replicas of an `lww` table; reads may miss writes
+    #[arg(long)]
+    pub sloppy: bool,
 }
 
 /// N, R and W of a table instead of the cluster's.
@@ -668,7 +670,7 @@ pub struct AlterArguments {
     /// Turn off expiry by attribute
     #[arg(long, group = "alteration")]
     pub no_ttl_attribute: bool,
-    /// Whether reads return expired items until they are deleted; applies to later writes
+    /// Whether reads return expired items until they are deleted; `hidden` applies to later writes
     #[arg(long, value_name = "HOW", group = "alteration")]
     pub expired: Option<ExpiredItems>,
     /// Turn on a stream of the changes of a leader table
@@ -726,10 +728,10 @@ pub struct PutArguments {
     /// Hide the item after this many seconds
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=MAX_TTL_S))]
     pub ttl: Option<u64>,
-    /// Wait for this many replicas instead of the table's W; a leader table ignores it
+    /// Wait for this many replicas instead of the table's W; at most that in a leader table
     #[arg(long, value_name = "W")]
     pub w: Option<u8>,
-    /// Replace the siblings that this context covers; `last` is the session's latest context
+    /// Replace only the versions that this context covers; `last` is the session's latest context
     #[arg(long, value_name = "CONTEXT")]
     pub context: Option<String>,
 }
@@ -754,10 +756,10 @@ pub struct DeleteArguments {
     /// Which item.
     #[command(flatten)]
     pub key: KeyArguments,
-    /// Delete only the siblings that this context covers; `last` is the session's latest context
+    /// Delete only the versions that this context covers; `last` is the session's latest context
     #[arg(long, value_name = "CONTEXT")]
     pub context: Option<String>,
-    /// Wait for this many replicas instead of the table's W; a leader table ignores it
+    /// Wait for this many replicas instead of the table's W; at most that in a leader table
     #[arg(long, value_name = "W")]
     pub w: Option<u8>,
 }

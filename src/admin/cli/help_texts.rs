@@ -18,7 +18,7 @@ Session commands:
   exit              leave (also Ctrl-D); Ctrl-C cancels a line or a running command
 
 A script stops at its first failure, unless it says: \\set ON_ERROR_STOP off
-To make a table for an AWS SDK: create orders --key id --mode leader
+To make a table for an AWS SDK: create orders --key id
 A PartiQL statement needs no command, and ends with a semicolon: SELECT * FROM orders;
 `help COMMAND` shows its arguments and examples.";
 
@@ -85,13 +85,13 @@ Examples:
 
 /// What follows the help of `create`.
 pub(crate) const CREATE_HELP: &str = "\
-For a table that AWS SDKs and PartiQL can use, give --mode leader and a name of at least three characters. Without \
---mode, the table keeps siblings, and the DynamoDB API cannot see it.
+Without --mode, the table is a leader table, which AWS SDKs and PartiQL can use too. They cannot see a table that \
+keeps siblings, or whose name has fewer than three characters.
 
 When the command returns, the table exists on every reachable node. Other nodes learn of it when they reconnect.
 
 Examples:
-  create accounts --key id --mode leader
+  create accounts --key id
   create orders --key customer --sort at:N --mode lww
   create carts --key id --mode siblings --w 1";
 
@@ -188,7 +188,8 @@ Examples:
 /// What follows the help of `put`.
 pub(crate) const PUT_HELP: &str = "\
 The JSON may omit the key attribute. In a `siblings` table, a put without --context adds a sibling, and a put with \
-the context of a `get` replaces the siblings that the `get` returned.
+the context of a `get` replaces the siblings that the `get` returned. Other tables refuse a put whose context does \
+not cover the stored item.
 
 Examples:
   put kv cart:1 {\"items\": [\"milk\"]}             in a session; in a shell put the JSON in quotes

@@ -2,9 +2,8 @@
 
 use clap::CommandFactory as _;
 use clap::parser::ValueSource;
-use slipring_item::TableSchema;
 
-use super::command::{Command, DeleteArguments, Program, PutArguments, TopSubject};
+use super::command::{Command, Program, TopSubject};
 
 /// Returns the warnings about the connection options of this process.
 pub(crate) fn of_process() -> Vec<String> {
@@ -22,12 +21,9 @@ pub(crate) fn of_process() -> Vec<String> {
     warnings
 }
 
-/// Returns the note about an option of a command that has run on this table.
-pub(crate) fn of_command(command: &Command, table: Option<&TableSchema>) -> Option<&'static str> {
+/// Returns the note about an option of a command that has run.
+pub(crate) fn of_command(command: &Command) -> Option<&'static str> {
     match command {
-        Command::Put(PutArguments { w: Some(_), .. }) | Command::Delete(DeleteArguments { w: Some(_), .. }) => {
-            table?.has_leader().then_some("--w has no effect in a leader table")
-        }
         Command::Alter(alter) if alter.shards.is_some() && alter.stream.is_none() => {
             Some("--shards has no effect without --stream")
         }

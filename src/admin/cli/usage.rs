@@ -57,6 +57,24 @@ pub enum UsageError {
     /// `--mode` and `--conflict` ask for different tables.
     #[error("--mode {mode} contradicts --conflict {conflict}: leave --conflict out")]
     ModeAndConflict { mode: Mode, conflict: Mode },
+    /// W = 1 means something else in each mode.
+    #[error(
+        "--w 1 needs a mode: add --mode siblings or --mode lww, or --mode leader for asynchronous followers, which can \
+         lose the last writes in a failover"
+    )]
+    OneWriteWithoutMode,
+    /// The DynamoDB API could not see the table.
+    #[error(
+        "DynamoDB clients cannot use the name `{table}`: choose one of at least three characters, or add --mode leader \
+         for a table that only the other APIs see"
+    )]
+    ShortNameWithoutMode { table: String },
+    /// A leader table has strict quorums.
+    #[error("a leader table has no sloppy quorums: leave --sloppy out, or use it with --mode lww")]
+    SloppyLeader,
+    /// `replication.sloppy` is off.
+    #[error("this cluster has no sloppy quorums: leave --sloppy out, or set replication.sloppy = true on all nodes")]
+    StrictCluster,
     /// Only an `lww` table can change its mode, and only to `leader`.
     #[error(
         "the mode of `{table}` cannot change from {present} to {asked}: export it, and import the file into a new table"

@@ -14,8 +14,8 @@ use slipring_messages::leaders::DescribeLeaders;
 use slipring_messages::load::DescribeLoad;
 
 use super::{
-    absence, access, archives, backups, count, export, history, import, indexes, keys, leaders, members, query, repair,
-    scan, security, settings, slow, sql, status, streams, sync, tables, tasks, top, triggers, truncate,
+    absence, access, archives, backups, count, described, export, history, import, indexes, keys, leaders, members,
+    query, repair, scan, security, settings, slow, sql, status, streams, sync, tables, tasks, top, triggers, truncate,
 };
 use crate::answer::{Answer, Format};
 use crate::cli::command::{Command, DeleteArguments, GetArguments, KeyArguments, PutArguments, WatchArguments};
@@ -67,7 +67,7 @@ async fn with_current_tables(session: &Session, command: &Command, format: Forma
     loop {
         let outcome = dispatch(session, command, format).await;
         let assumed = session.take_assumed();
-        if let Some(note) = ignored::of_command(command, assumed.as_ref()).filter(|_| outcome.is_ok()) {
+        if let Some(note) = ignored::of_command(command).filter(|_| outcome.is_ok()) {
             session.say(note);
         }
         let is_refused = is_for_items && matches!(outcome, Err(Failure::Usage(_) | Failure::NoSuchIndex { .. }));
@@ -240,16 +240,18 @@ async fn delete(session: &Session, arguments: &DeleteArguments, format: Format) 
     let context = context(session, arguments.context.as_deref())?;
     let (table, key) = key_of(session, &arguments.key).await?;
     let is_object = arguments.key.object && keys::as_text(&table, &arguments.key).is_none();
-    if is_object && keys::object(&table, &arguments.key)? != table.key_attributes(&key) {
-        session.say("note: only the key counts; for a condition on other attributes, use `DELETE FROM … WHERE …;`");
-    }
+    let object = is_object.then(|| keys::object(&table, &arguments.key)).transpose()?;
     // A context is valid only for its own key, so that key is not mistyped.
     let absence = if context.is_none() { absence::note(session, &table, &key).await } else { None };
+    let of_object = match object.filter(|object| *object != table.key_attributes(&key)) {
+        Some(object) => Some(described::context(session, &table, &key, &object).await?),
+        None => None,
+    };
     let message = Delete {
         trace: session.trace(),
         table: arguments.key.table.clone(),
         key: key.to_bytes(),
-        context,
+        context: context.or(of_object),
         w: arguments.w,
         timeout_ms: session.timeout_ms,
     };

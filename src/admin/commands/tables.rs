@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use slipring_client::CallError;
-use slipring_item::{Conflict, KeyAttribute, Mode, SettingChange, TableId, TableName, TableSchema, TableSettings};
+use slipring_item::{Conflict, Mode, SettingChange, TableName, TableSchema};
 use slipring_messages::admin::ReadMetrics;
 use slipring_messages::admin::{DescribeStatus, Status};
 use slipring_messages::index::DescribeIndexes;
@@ -13,11 +13,10 @@ use slipring_messages::metadata::{ChangeError, ChangeTables, DescribeMetadata};
 use slipring_messages::ring::DescribeTasks;
 use slipring_metadata::{Alteration, CommandError, QuorumChoice, TableChange};
 
+use super::new_table::new_table;
 use super::streams;
 use crate::answer::{Answer, Format};
-use crate::cli::command::{
-    AlterArguments, ConflictArgument, CreateArguments, DropArguments, ExpiredItems, KeyAttributeArgument, OwnQuorum,
-};
+use crate::cli::command::{AlterArguments, CreateArguments, DropArguments, ExpiredItems};
 use crate::cli::usage::UsageError;
 use crate::connection::session::{Session, now_ms};
 use crate::failure::Failure;
@@ -68,34 +67,14 @@ async fn status(session: &Session) -> Result<Status, Failure> {
     session.link.ask(&DescribeStatus).await
 }
 
-/// Returns the table that `create` asks for. Fails if the name is invalid, or if `--mode` and
-/// `--conflict` disagree.
-pub fn new_table(arguments: &CreateArguments) -> Result<TableSchema, UsageError> {
-    let OwnQuorum { n, r, w } = arguments.quorum;
-    let schema = TableSchema {
-        name: name(&arguments.table)?,
-        id: TableId::default(),
-        partition_key: key(&arguments.key),
-        sort_key: arguments.sort.as_ref().map(key),
-        n,
-        r,
-        w,
-        conflict: match arguments.conflict {
-            ConflictArgument::Siblings => Conflict::Siblings,
-            ConflictArgument::Lww => Conflict::Lww,
-        },
-        settings: TableSettings::default(),
-    };
-    match (arguments.mode, schema.mode()) {
-        (Some(Mode::Leader), Mode::Lww) => Ok(schema.with_leader()),
-        (Some(mode), conflict) if mode != conflict => Err(UsageError::ModeAndConflict { mode, conflict }),
-        _ => Ok(schema),
-    }
-}
-
 /// Creates a table and shows it.
 pub(crate) async fn create(session: &Session, arguments: &CreateArguments, format: Format) -> Result<Answer, Failure> {
     let mut schema = new_table(arguments)?;
+    if arguments.sloppy && !status(session).await?.sloppy {
+        return Err(UsageError::StrictCluster.into());
+    }
+    // A time marks an `lww` table as one from `CreateTable`, which `status` advises to convert.
+    schema.settings.created_ms = if schema.has_leader() { now_ms() } else { 0 };
     // Clients of the DynamoDB API tell tables of the same name apart by this `TableId`.
     schema.settings.uuid = uuid::Uuid::new_v4().as_u128();
     session.link.change(&ChangeTables { change: TableChange::Create(schema) }).await?;
@@ -152,7 +131,6 @@ pub(crate) async fn alter(session: &Session, arguments: &AlterArguments, format:
         until_shown(session, &arguments.table, |shown| shown.is_none_or(is_shown)).await?;
     }
     let moves = resizes || (raises_w && !ring_comes_to_rest(session).await?);
-    let has_hidden = hides_expired(&present);
     let mut answer = describe(session, &arguments.table, format).await?;
     if converts {
         answer = answer.note("the table is converted while it serves: `watch 2 tasks` shows the progress");
@@ -162,18 +140,7 @@ pub(crate) async fn alter(session: &Session, arguments: &AlterArguments, format:
             "replicas copy the table's items: `watch 2 tasks` shows the progress, `task cancel` undoes the change",
         );
     }
-    let table = session.table(&arguments.table).await?;
-    if let Some(attribute) = has_hidden.filter(|attribute| hides_expired(&table) != Some(attribute)) {
-        answer = answer.note(format!(
-            "items that were written with `--expired hidden` still expire by `{attribute}`: write them again to keep them"
-        ));
-    }
     Ok(answer)
-}
-
-/// The attribute by which writes to the table get an expiry of their own.
-fn hides_expired(table: &TableSchema) -> Option<&str> {
-    table.settings.ttl_attribute.as_deref().filter(|_| table.settings.later.hides_expired)
 }
 
 /// Whether the table has to be converted to get the mode that is asked for.
@@ -293,10 +260,6 @@ pub(super) async fn until(is_shown: impl AsyncFn() -> Result<bool, Failure>) -> 
 
 fn name(text: &str) -> Result<TableName, UsageError> {
     Ok(TableName::new(text)?)
-}
-
-fn key(argument: &KeyAttributeArgument) -> KeyAttribute {
-    KeyAttribute { name: argument.name.clone(), kind: argument.kind }
 }
 
 #[cfg(test)]

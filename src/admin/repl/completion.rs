@@ -30,9 +30,6 @@ impl CommandCompleter {
             [] => commands().chain(["help", "exit"].map(plain)).collect(),
             ["help"] => commands().collect(),
             ["create" | "alter", .., "--mode"] => ["leader", "lww", "siblings"].map(plain).to_vec(),
-            ["create", .., last] if word.is_empty() && !last.starts_with("--") && !before.contains(&"--mode") => {
-                vec![("--mode leader".to_owned(), Some("A table that AWS SDKs can use".to_owned()))]
-            }
             [name, ..] if word.starts_with("--") => options(&line, name),
             [name] if has_parts(&line, name) => parts(&line, name),
             [name] if takes_table(&line, name) => self.tables.list().iter().map(|table| plain(table)).collect(),
@@ -153,7 +150,6 @@ mod tests {
         assert_eq!(offered("lea"), ["leaders"]);
         assert_eq!(offered("leaders o"), ["orders"]);
         assert_eq!(offered("alter orders --m"), ["--mode"]);
-        assert_eq!(offered("create orders --key id "), ["--mode leader"]);
         assert_eq!(offered("create orders --key "), [""; 0]);
         assert_eq!(offered("create orders --mode l"), ["leader", "lww"]);
         assert_eq!(offered("get kv "), [""; 0]);

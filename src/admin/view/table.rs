@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use slipring_item::{Conflict, KeyAttribute, Mode, TableSchema, VectorIndex};
+use slipring_item::{Conflict, KeyAttribute, Mode, TableName, TableSchema, VectorIndex};
 use slipring_messages::index::IndexRow;
 use slipring_messages::leaders::LeaderRow;
 
@@ -27,6 +27,10 @@ pub struct TableView {
     /// `synchronous` or `asynchronous`. Omitted unless it is a leader table.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub followers: Option<&'static str>,
+    /// Whether only primaries count toward R and W, whatever `replication.sloppy` says. Omitted
+    /// unless it is an `lww` table.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub strict: Option<bool>,
     /// `fencing`, `draining` or `levelling`. Omitted unless the table is being converted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub conversion: Option<&'static str>,
@@ -82,7 +86,8 @@ impl From<&KeyAttribute> for KeyView {
 impl TableView {
     /// `cluster` is the quorum that applies unless the table sets its own.
     pub fn new(table: &TableSchema, cluster: QuorumView) -> Self {
-        let own = [("n", table.n), ("r", table.r), ("w", table.w)];
+        let own_w = table.w.filter(|_| !table.has_leader() || table.has_asynchronous_followers());
+        let own = [("n", table.n), ("r", table.r), ("w", own_w)];
         let indexes = table.settings.local_indexes.iter().chain(&table.settings.global_indexes);
         let [n, r, w] = table.quorum_numbers([cluster.n, cluster.r, cluster.w]);
         let (followers, w) = if table.has_asynchronous_followers() { ("asynchronous", 1) } else { ("synchronous", w) };
@@ -94,6 +99,7 @@ impl TableView {
             conflict: table.conflict,
             mode: table.mode(),
             followers: table.has_leader().then_some(followers),
+            strict: (table.mode() == Mode::Lww).then_some(table.has_strict_quorums()),
             conversion: conversion.map(|conversion| stage_of(conversion).0),
             leaders: BTreeMap::new(),
             quorum: QuorumView { n, r, w },
@@ -142,6 +148,13 @@ impl TableView {
                 "DynamoDB API",
                 "cannot see this table; it needs `create --mode leader` or `--mode lww`".to_owned(),
             ));
+        } else if TableName::new(&self.name).is_ok_and(|name| !name.fits_dynamodb()) {
+            lines.push(("DynamoDB API", "cannot see this table; it needs a name of three characters".to_owned()));
+        }
+        match self.strict {
+            Some(true) => lines.push(("fallbacks", "never count: the quorums are strict".to_owned())),
+            Some(false) => lines.push(("fallbacks", "count, unless `replication.sloppy` is false".to_owned())),
+            None => {}
         }
         if let Some(followers) = self.followers {
             let holder = if self.quorum.w == 1 { "the leader" } else { "a majority" };

@@ -87,6 +87,7 @@ pub struct TableRequests {
     rng: StdRng,
     get: Get,
     put: Put,
+    sends_contexts: bool,
     template: Template,
     success: Vec<u8>,
 }
@@ -97,6 +98,8 @@ pub struct TableShape {
     pub table: String,
     /// The name of the table's partition key.
     pub key_attribute: String,
+    /// Whether a put needs a context to replace the item. Elsewhere a context is a condition.
+    pub keeps_siblings: bool,
     pub value_bytes: usize,
     /// How keys are drawn.
     pub distribution: Distribution,
@@ -114,6 +117,7 @@ impl TableRequests {
             script: Script::Read(0),
             keys,
             distribution: shape.distribution,
+            sends_contexts: shape.keeps_siblings,
             rng,
             get: Get { trace, table: table.clone(), key: Bytes::new(), r: None, timeout_ms },
             put: Put { trace, table, item: Bytes::new(), context: None, ttl_ms: None, w: None, timeout_ms },
@@ -160,7 +164,7 @@ impl TableRequests {
         let asked = match next {
             Next::Read => InFlight::Read(own),
             Next::Write(context) => {
-                self.put.context = Some(context);
+                self.put.context = self.sends_contexts.then_some(context);
                 InFlight::Put(own)
             }
         };
@@ -308,7 +312,14 @@ mod tests {
 
     fn shape() -> TableShape {
         let (table, key_attribute) = ("kv".to_owned(), "key".to_owned());
-        TableShape { table, key_attribute, value_bytes: 100, distribution: Distribution::Uniform, timeout_ms: None }
+        TableShape {
+            table,
+            key_attribute,
+            keeps_siblings: true,
+            value_bytes: 100,
+            distribution: Distribution::Uniform,
+            timeout_ms: None,
+        }
     }
 
     fn requests(keys: usize) -> TableRequests {

@@ -47,9 +47,11 @@ pub fn load(load: &Load) -> Result<u64, Failure> {
     load.check()?;
     let outstanding = load.outstanding_per_connection();
     let (lanes, spread) = Route::lanes(load.route, &load.connect, map.as_ref(), connections, load.keys, outstanding)?;
+    let schema = first.schema(&load.table)?;
     let shape = TableShape {
         table: load.table.clone(),
-        key_attribute: first.key_attribute(&load.table)?,
+        keeps_siblings: schema.conflict == slipring::item::Conflict::Siblings,
+        key_attribute: schema.partition_key.name,
         value_bytes: load.value_bytes,
         distribution: load.distribution,
         timeout_ms: load.timeout_ms,

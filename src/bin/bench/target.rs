@@ -44,9 +44,8 @@ impl Target {
         BridgeStream::blocking(greeted.stream).map_err(|error| error.to_string())
     }
 
-    /// Returns the name of the partition key of `table`. The table must have a string partition key
-    /// and no sort key.
-    pub fn key_attribute(&self, table: &str) -> Result<String, Failure> {
+    /// Returns the schema of `table`, which must have a string partition key and no sort key.
+    pub fn schema(&self, table: &str) -> Result<TableSchema, Failure> {
         let usage = |reason: String| Failure::Usage { reason };
         let tables = runtime()?.block_on(self.tables())?;
         let schema = tables.into_iter().find(|schema| schema.name.to_string() == table);
@@ -54,7 +53,7 @@ impl Target {
         if schema.sort_key.is_some() || schema.partition_key.kind != KeyKind::S {
             return Err(usage(format!("the keys of `{table}` are not texts alone; choose another --table")));
         }
-        Ok(schema.partition_key.name)
+        Ok(schema)
     }
 
     /// Fetches the members and the partition owners from the node.

@@ -38,7 +38,7 @@ pub(crate) async fn list(visit: &Visit) -> Result<Page, Problem> {
 fn create_dialog() -> Markup {
     let modes = [
         ("leader", "leader: linearizable, like DynamoDB"),
-        ("lww", "lww: always writable, the latest write wins"),
+        ("lww", "lww: no leader, the latest write wins"),
         ("siblings", "siblings: always writable, keeps concurrent writes"),
     ];
     let fields = html! {

@@ -81,12 +81,15 @@ pub enum QuorumError {
         /// The N it must not exceed.
         n: u8,
     },
-    /// W is zero or exceeds N.
-    #[error("w = {w} is out of range: must be 1..={n} (n = {n})")]
+    /// W is zero, or more than the write can wait for.
+    #[error(
+        "w = {w} is out of range: must be 1..={n}, or be left out. It is at most n, and at most the table's w in a \
+         leader table or with a context in an lww table"
+    )]
     WriteOutOfRange {
         /// The refused W.
         w: u8,
-        /// The N it must not exceed.
+        /// The most replicas that the write can wait for.
         n: u8,
     },
 }

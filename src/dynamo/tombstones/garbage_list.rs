@@ -66,7 +66,8 @@ impl GarbageEntry {
     /// Returns the entry for a record with these siblings, or `None` if it needs none.
     #[must_use]
     pub fn of(record: &Bytes, siblings: &Siblings) -> Option<Self> {
-        let values = siblings.versions().iter().filter(|version| version.value.is_some());
+        // A stamped item is deleted by its TTL attribute, if its table still has that.
+        let values = siblings.versions().iter().filter(|version| version.value.is_some() && !version.is_stamped());
         let (fate, at_ms) = match values.filter_map(|version| version.expires_at_ms).min() {
             Some(expires_at_ms) => (Fate::Expires, expires_at_ms),
             None => {

@@ -11,10 +11,12 @@ use std::str::FromStr;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize};
+use slipring_item::Fingerprint;
 use thiserror::Error;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::hlc::HlcTime;
+use super::replaceable::Seen;
 use super::version::{Dot, ReplicaId, Span, VersionVector};
 
 const TOKEN_VERSION: u8 = 1;
@@ -57,6 +59,16 @@ impl Context {
     /// Whether the context has seen no write.
     pub fn is_empty(&self) -> bool {
         self.vector.is_empty()
+    }
+
+    /// Returns the item that this context names, if it is that of a write through a sequencer.
+    /// `found` is the context of a later read, which must be of the same key.
+    pub fn written_item(&self, found: &Self) -> Result<Option<Fingerprint>, ContextError> {
+        if self.key_hash != found.key_hash {
+            return Err(ContextError::AnotherKey);
+        }
+        let Some(Seen::Item(written)) = Seen::in_context(&self.vector) else { return Ok(None) };
+        Ok(Some(written))
     }
 
     /// Whether this context has seen everything that a later read of the key returned, which is the

@@ -4,6 +4,7 @@ pub mod context;
 pub mod hlc;
 pub mod minter;
 pub mod precedence;
+pub mod replaceable;
 pub mod sequencer_ceiling;
 pub mod siblings;
 pub mod version;

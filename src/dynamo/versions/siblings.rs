@@ -14,6 +14,7 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use slipring_item::{TableSchema, expiry};
 use smallvec::SmallVec;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -57,6 +58,19 @@ impl Version {
     /// Whether a reader at `now_ms` sees a value here.
     pub fn is_visible(&self, now_ms: u64) -> bool {
         self.value.is_some() && self.expires_at_ms.is_none_or(|expiry| now_ms < expiry)
+    }
+
+    /// Whether the expiry time is a [stamp](expiry) from a TTL attribute, and not the item's own.
+    pub fn is_stamped(&self) -> bool {
+        self.value.as_deref().zip(self.expires_at_ms).is_some_and(|(item, at_ms)| expiry::is_stamp(item, at_ms))
+    }
+
+    /// Forgets a stamp by which the table hides no more items. Only a reader's copy may lose it.
+    pub fn forget_void_stamp(&mut self, table: &TableSchema) {
+        let (Some(item), Some(at_ms)) = (&self.value, self.expires_at_ms) else { return };
+        if expiry::is_stamp(item, at_ms) && !expiry::is_stamp_in_force(item, at_ms, table) {
+            self.expires_at_ms = None;
+        }
     }
 
     /// Returns the order for last-write-wins. A later tenure always wins, and within a tenure the
@@ -165,6 +179,19 @@ impl Siblings {
             }
         }
         reaped
+    }
+
+    /// Returns a reader's copy whose versions have lost the stamps that `table` finds void. The
+    /// table is looked up only if there may be a stamp.
+    pub fn without_void_stamps<'a>(mut self, table: impl Fn() -> Option<&'a TableSchema>) -> Self {
+        for version in
+            self.versions.iter_mut().filter(|version| version.expires_at_ms.is_some_and(expiry::may_be_stamp))
+        {
+            if let Some(table) = table() {
+                version.forget_void_stamp(table);
+            }
+        }
+        self
     }
 
     /// Returns the context that a reader passes to its next write.

@@ -60,8 +60,8 @@ pub(super) enum KvError {
     TableRestoring { reason: String },
     /// There is no such item. The context covers what is known of the key, including any delete.
     NoSuchItem {
-        /// The context for the next write of this key.
-        context: Context,
+        /// The context for the next write of this key, unless that needs none.
+        context: Option<Context>,
     },
     /// The item does not satisfy `If-Match` or `If-None-Match`.
     PreconditionFailed,
@@ -188,7 +188,7 @@ impl KvError {
     /// Returns the context to send with the error, if any.
     pub(super) fn context(&self) -> Option<&Context> {
         match self {
-            Self::NoSuchItem { context } if !context.is_empty() => Some(context),
+            Self::NoSuchItem { context } => context.as_ref(),
             _ => None,
         }
     }
@@ -431,7 +431,7 @@ impl KvError {
 mod tests {
     use slipring_dynamo::node_id::NodeId;
     use slipring_dynamo::replicas::copies::QuorumError;
-    use slipring_dynamo::versions::context::{Context, ContextError};
+    use slipring_dynamo::versions::context::ContextError;
     use slipring_dynamo::versions::hlc::TooFarAhead;
     use slipring_messages::client::{FailureReason, GetError, PutError, ReplicaFailure, WriteOutcome};
     use slipring_messages::replica::{CoordinateWriteError, ReadReplicaError, StaleEpoch, StorageRefusal};
@@ -556,7 +556,7 @@ mod tests {
 
     #[test]
     fn a_key_that_was_never_written_has_no_context() {
-        let never = KvError::NoSuchItem { context: Context::new(b"k", Vec::new().into()) };
+        let never = KvError::NoSuchItem { context: None };
         assert_eq!((never.status(), never.context()), (404, None));
     }
 }

@@ -16,6 +16,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use slipring_dynamo::versions::context::Context;
+use slipring_dynamo::versions::replaceable::Seen;
 use slipring_item::{Action, Conflict, Item, Key, KeyError, KeyValue, Mode, Modification, Step, TableSchema};
 use slipring_messages::TraceId;
 use slipring_messages::client::{Delete, Get, GetReply, Put, PutError, PutReply, Query};
@@ -103,7 +104,7 @@ impl KvRequest<'_> {
         let key = whole_key(&address, table)?;
         let item = with_key(asked.basics.form.read(body)?, table, key.clone())?;
         if let Some(precondition) = self.precondition {
-            check_without_w(asked.w)?;
+            check_alone(precondition, asked.w, self.context.as_ref())?;
             let tag = entity_tag(&item);
             let modification =
                 Modification { condition: Some(precondition.in_table(table)?), action: Action::Put(item) };
@@ -156,7 +157,7 @@ impl KvRequest<'_> {
         check_n(&view, table, asked.basics)?;
         let key = whole_key(&address, table)?;
         if let Some(precondition) = self.precondition {
-            check_without_w(asked.w)?;
+            check_alone(precondition, asked.w, self.context.as_ref())?;
             let modification = Modification { condition: Some(precondition.in_table(table)?), action: Action::Delete };
             self.modify(table, &key, Step::Change(modification), asked.basics).await?;
             return Ok(KvReply::Body { body: document::of_change(0), context: None, tag: None });
@@ -220,6 +221,10 @@ impl KvRequest<'_> {
 
     fn has_unseen_version(&self, reply: &GetReply) -> Result<bool, KvError> {
         let Some(seen) = &self.context else { return Ok(!reply.context.is_empty()) };
+        if let Some(written) = seen.written_item(&reply.context)? {
+            let stored = reply.versions.first().and_then(|version| version.value.as_deref());
+            return Ok(Seen::of(stored) != Seen::Item(written));
+        }
         let dots = reply.versions.iter().map(|version| &version.dot);
         Ok(!seen.covers(&reply.context, dots)?)
     }
@@ -299,18 +304,25 @@ fn with_key(mut item: Item, table: &TableSchema, key: Key) -> Result<Item, KvErr
     Ok(item)
 }
 
-/// A conditional write always waits for the table's W, because the next one relies on that.
-fn check_without_w(w: Option<u8>) -> Result<(), KvError> {
-    match w {
-        Some(_) => Err(KvError::parameter("w", "cannot go together with If-Match or If-None-Match")),
-        None => Ok(()),
+/// Refuses what a conditional write would ignore. It always waits for the table's W, because the
+/// next one relies on that. An entity tag says all that a context does, but `*` says less.
+fn check_alone(precondition: Precondition, w: Option<u8>, context: Option<&Context>) -> Result<(), KvError> {
+    if w.is_some() {
+        return Err(KvError::parameter("w", "cannot go together with If-Match or If-None-Match"));
     }
+    if precondition == Precondition::Exists && context.is_some() {
+        let reason = "* cannot go together with X-Slipring-Context: send the ETag of the GET, or only the context";
+        return Err(KvError::parameter("If-Match", reason));
+    }
+    Ok(())
 }
 
 fn found(form: Form, conflict: Conflict, reply: GetReply) -> Result<KvReply, KvError> {
     let GetReply { versions, context } = reply;
     if versions.is_empty() {
-        return Err(KvError::NoSuchItem { context });
+        // Without siblings, only the empty context keeps a put from replacing an item that is new.
+        let is_needed = conflict == Conflict::Lww || !context.is_empty();
+        return Err(KvError::NoSuchItem { context: is_needed.then_some(context) });
     }
     let value = versions.iter().find_map(|version| version.value.as_deref()).filter(|_| conflict == Conflict::Lww);
     let tag = value.map(Item::from_bytes).transpose()?.as_ref().map(entity_tag);

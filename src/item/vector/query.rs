@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::definition::VectorIndex;
 use super::distance::{Distance, Ruler};
 use super::layout::{Point, VectorLayout};
+use crate::expiry::may_be_stamp;
 use crate::expression::Condition;
 use crate::partiql::split_key;
 use crate::value::Item;
@@ -103,7 +104,9 @@ impl Rater<'_> {
 
     pub fn matches(&self, point: Point<'_>) -> bool {
         let holds = |filter: &Condition| Item::from_bytes(point.filters).is_ok_and(|item| filter.holds(&item));
-        self.now_ms < point.expires_at_ms && self.query.filter.as_ref().is_none_or(holds)
+        // The coordinator reads the item, and knows whether its table still hides it.
+        let may_be_live = self.now_ms < point.expires_at_ms || may_be_stamp(point.expires_at_ms);
+        may_be_live && self.query.filter.as_ref().is_none_or(holds)
     }
 
     /// Returns the cost of an encoded item, if it is in the index and matches.

@@ -52,7 +52,7 @@ structs! {
     LaterSettings {
         further_keys: BTreeMap<String, FurtherKeys>, hides_expired: bool, limits: BTreeMap<String, IndexLimits>,
         is_restoring: bool, archive: Option<Archiving>, restore: Option<Box<Restore>>, leadership: Option<Leadership>,
-        stream: Option<Stream>,
+        stream: Option<Stream>, is_strict: bool,
     }
     FurtherKeys { partition: Vec<String>, sort: Vec<String> }
     IndexLimits { on_demand: Option<[Option<i64>; 2]>, warm: Option<[Option<i64>; 2]> }

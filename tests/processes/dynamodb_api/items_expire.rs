@@ -3,7 +3,7 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use crate::support::cluster::{Cluster, admin, ask, refusal};
+use crate::support::cluster::{Cluster, ask, refusal};
 use crate::support::dynamodb::{Connection, create_table};
 use serde_json::{Value, json};
 
@@ -62,17 +62,4 @@ fn items_go_when_their_time_is_over() {
     assert!(code == 2 && why.contains("put --ttl"), "{code}: {why}");
     let (code, why) = refusal(node, &["alter", "kv", "--ttl-attribute", "end"]);
     assert!(code == 2 && why.contains("put --ttl"), "{code}: {why}");
-}
-
-#[test]
-fn turning_expiry_off_says_which_items_still_expire() {
-    let cluster = Cluster::start(1);
-    create_table(&cluster.nodes[0].http, "orders");
-    let notes = |arguments: &[&str]| {
-        let output = admin(&cluster.nodes[0], &[&["alter", "orders"], arguments].concat());
-        assert!(output.status.success(), "{output:?}");
-        String::from_utf8_lossy(&output.stderr).into_owned()
-    };
-    assert_eq!(notes(&["--ttl-attribute", "until", "--expired", "hidden"]), "");
-    assert!(notes(&["--no-ttl-attribute"]).contains("still expire by `until`"));
 }

@@ -111,7 +111,7 @@ fn the_advice_on_streams_leads_to_a_leader_table_from_every_mode() {
 #[test]
 fn the_advice_on_siblings_merges_them() {
     let node = InMemory::start(&mut command());
-    node.must_run("create visits --key name --sort day");
+    node.must_run("create visits --key name --sort day --mode siblings");
     let key = "visits 'Ada Lovelace' --sort monday";
     for count in 0..2 {
         node.must_run(&format!(r#"put {key} {{"count": {count}}}"#));

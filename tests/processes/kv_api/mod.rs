@@ -106,6 +106,33 @@ fn a_table_of_the_last_write_has_no_siblings() {
 }
 
 #[test]
+fn a_stale_context_destroys_nothing_in_a_table_with_one_version() {
+    let cluster = Cluster::start(3);
+    let [a, b, c] = [&cluster.nodes[0], &cluster.nodes[1], &cluster.nodes[2]];
+    let stale = (409, "too_many_siblings".to_owned(), "no".to_owned());
+    for mode in ["leader", "lww"] {
+        ask(a, &["create", mode, "--key", "id", "--mode", mode]);
+        let path = &format!("/kv/{mode}/cart");
+        let absent = get(a, path).context();
+        let written = put(a, &format!("{path}?ttl_ms=3600000"), Some(&absent), "milk").context();
+        let read = get(b, path).context();
+        let latest = put(c, path, Some(&read), "milk and eggs").context();
+        for old in [&absent, &written, &read] {
+            assert_eq!(put(b, path, Some(old), "tea").code(), stale, "{mode}");
+            assert_eq!(call(b, "DELETE", path, Some(old), "").code(), stale, "{mode}");
+        }
+        assert_eq!(get(a, path).values(), ["milk and eggs"]);
+        let shown = String::from_utf8(cluster::admin(a, &["get", mode, "cart"]).stdout).expect("text");
+        assert!(!shown.contains("expires"), "a put ends the time to live: {shown}");
+        assert_eq!(call(a, "GET", &format!("{path}?wait_ms=50"), Some(&latest), "").status, 304);
+        assert_eq!(call(a, "GET", &format!("{path}?wait_ms=50"), Some(&written), "").status, 200);
+        assert_eq!(put(a, &format!("{path}?w=3"), Some(&latest), "tea").code().1, "invalid_quorum");
+        let deleted = call(a, "DELETE", &format!("{path}?w=2"), Some(&latest), "").context();
+        assert_eq!(put(b, path, Some(&deleted), "anew").status, 200);
+    }
+}
+
+#[test]
 fn a_conditional_put_sets_a_time_to_live_or_keeps_it() {
     let cluster = Cluster::start(1);
     let node = &cluster.nodes[0];

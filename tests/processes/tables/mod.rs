@@ -83,17 +83,37 @@ fn each_table_that_is_created_and_dropped_is_so_at_once() {
 }
 
 #[test]
+fn a_table_without_options_keeps_the_last_put_and_is_seen_by_dynamodb_clients() {
+    let cluster = Cluster::start(3);
+    let node = &cluster.nodes[0];
+    assert_eq!(ask(node, &["create", "users", "--key", "id"])["mode"], "leader");
+    let first = ask(node, &["put", "users", "ada", r#"{"role": "admin"}"#]);
+    ask(node, &["put", "users", "ada", r#"{"role": "guest"}"#]);
+    let (exit, said) =
+        refusal(node, &["delete", "users", "ada", "--context", first["context"].as_str().expect("text")]);
+    assert!(exit == 4 && said.contains("get the item again"), "{exit}: {said}");
+    let (exit, said) = refusal(node, &["delete", "users", "ada", "--w", "3"]);
+    assert!(exit == 2 && said.contains("must be 1..=2"), "{exit}: {said}");
+    assert_eq!(ask(node, &["get", "users", "ada"])["siblings"], json!([{"id": "ada", "role": "guest"}]));
+    let target = "X-Amz-Target: DynamoDB_20120810.DescribeTable\r\nContent-Type: application/x-amz-json-1.0\r\n";
+    let described = crate::support::http_client::ask(&node.http, "POST /", target, r#"{"TableName": "users"}"#).json();
+    assert!(described["Table"]["CreationDateTime"].as_f64().is_some_and(|time| time > 0.0), "{described}");
+}
+
+#[test]
 fn bad_requests_change_nothing_and_say_why() {
     let cluster = Cluster::start(1);
     let node = &cluster.nodes[0];
-    let cases: [(&[&str], i32, &str); 12] = [
-        (&["create", "kv", "--key", "id"], 4, "the table `kv` already exists"),
+    let cases: [(&[&str], i32, &str); 14] = [
+        (&["create", "kv", "--key", "id", "--mode", "siblings"], 4, "the table `kv` already exists"),
         (&["create", "a/b", "--key", "id"], 2, "'/' cannot stand in a table name"),
-        (&["create", "t", "--key", "id:X"], 2, "S, N or B"),
-        (&["create", "t", "--key", "id", "--sort", "id"], 2, "cannot be both"),
-        (&["create", "t", "--key", ""], 2, "1 to 255 bytes"),
-        (&["create", "t", "--key", "id", "--r", "4"], 2, "4"),
-        (&["create", "t", "--key", "id", "--w", "0"], 2, "0"),
+        (&["create", "new", "--key", "id:X"], 2, "S, N or B"),
+        (&["create", "new", "--key", "id", "--sort", "id"], 2, "cannot be both"),
+        (&["create", "new", "--key", ""], 2, "the name of an attribute is missing"),
+        (&["create", "new", "--key", "id", "--r", "4"], 2, "`create --mode lww`"),
+        (&["create", "new", "--key", "id", "--mode", "lww", "--w", "0"], 2, "w = 0"),
+        (&["create", "new", "--key", "id", "--w", "1"], 2, "add --mode siblings"),
+        (&["create", "t", "--key", "id"], 2, "at least three characters"),
         (&["create", "t"], 2, "--key"),
         (&["alter", "kv"], 2, "required"),
         (&["alter", "missing", "--w", "1"], 3, "there is no table `missing`"),
@@ -171,7 +191,7 @@ fn holders(node: &Node, table: &str, key: &str) -> usize {
 fn a_table_gets_more_copies_and_fewer_and_loses_nothing() {
     let cluster = Cluster::start(5);
     let [one, two, three, ..] = &cluster.nodes[..] else { panic!("five nodes") };
-    ask(one, &["create", "orders", "--key", "id"]);
+    ask(one, &["create", "orders", "--key", "id", "--mode", "siblings"]);
     wait_until_known(&cluster, &["kv", "orders"]);
     let keys: Vec<String> = (0..60).map(|number| format!("o{number}")).collect();
     for (at, key) in keys.iter().enumerate() {

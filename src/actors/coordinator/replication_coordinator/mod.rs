@@ -22,7 +22,7 @@ use slipring_dynamo::versions::context;
 use slipring_dynamo::versions::precedence::later_tenure;
 use slipring_dynamo::versions::siblings::Change;
 use slipring_dynamo::versions::version::VersionVector;
-use slipring_item::expiry::{self, hidden_from_ms};
+use slipring_item::expiry;
 use slipring_item::{Conflict, Item, Key, TableSchema};
 use slipring_memory::Meter;
 use slipring_messages::Overloaded;
@@ -58,7 +58,7 @@ use super::coordination::{Coordination, Permit, ReplicaRecipients, Replicas, Ter
 use super::covers::Covers;
 use super::follower_reads::FollowerReads;
 use super::item_checks::check_index_rules;
-use super::leader_tables::PlainWrite;
+use super::ordered_writes::PlainWrite;
 use super::read_routing::ReadRouting;
 use super::replicas::KeyRead;
 use super::settle_intents::{holds_intent, not_put_back, settle};
@@ -170,7 +170,7 @@ impl ReplicationCoordinator {
         Self { unfilled, ..self }
     }
 
-    /// Sets the sequencer through which plain writes of leader tables go.
+    /// Sets the sequencer through which ordered puts and deletes go.
     pub(crate) fn with_sequencer(self, sequencer: Recipient<Modify>) -> Self {
         Self { sequencer: Some(sequencer), ..self }
     }
@@ -250,9 +250,9 @@ impl ReplicationCoordinator {
         millis(self.started.elapsed())
     }
 
-    /// The writes of a leader table are counted at its leader.
+    /// A sequencer counts the writes that it applies.
     fn count_write(&mut self, write: &KeyWrite, now_ms: u64) {
-        if !write.terms.has_leader() {
+        if !write.needs_sequencer() {
             self.keys.count(&write.key, now_ms);
         }
     }
@@ -273,7 +273,8 @@ impl ReplicationCoordinator {
         let context = seen(table, delete.context.as_ref(), &key)?;
         let change = Change { value: None, expires_at_ms: None, tenure: 0 };
         let conflict = table.conflict;
-        let (trace, plain) = (delete.trace, Some(PlainWrite { table: delete.table.clone(), ttl_ms: None }));
+        let (trace, plain) =
+            (delete.trace, Some(PlainWrite { table: delete.table.clone(), ttl_ms: None, w: delete.w }));
         let write = KeyWrite { trace, key, terms, conflict, context, change, decided_in: None, above: None, plain };
         Ok((cx, write))
     }
@@ -353,10 +354,10 @@ fn key_write(cx: &Coordination, put: Put) -> Result<KeyWrite, PutError> {
     let context = seen(table, put.context.as_ref(), &key)?;
     let now_ms = (cx.wall)();
     let own = put.ttl_ms.map(|ttl| now_ms.saturating_add(ttl));
-    let expires_at_ms = own.into_iter().chain(hidden_from_ms(&item, &table.settings, now_ms)).min();
+    let expires_at_ms = expiry::expires_at_ms(Some(&put.item), own, &table.settings, now_ms);
     let change = Change { value: Some(put.item), expires_at_ms, tenure: 0 };
     let conflict = table.conflict;
-    let (trace, plain) = (put.trace, Some(PlainWrite { table: put.table, ttl_ms: put.ttl_ms }));
+    let (trace, plain) = (put.trace, Some(PlainWrite { table: put.table, ttl_ms: put.ttl_ms, w: put.w }));
     Ok(KeyWrite { trace, key, terms, conflict, context, change, decided_in: None, above: None, plain })
 }
 
@@ -503,6 +504,7 @@ async fn read_surely(
     if puts_back && !found.is_empty() {
         put_back(Rc::clone(&cx), read.clone(), found.clone()).await.map_err(not_put_back)?;
     }
+    let found = cx.readable(read.key.table(), found);
     let GetReply { versions, context } =
         reply(found, read.key.as_bytes(), if as_stored && decides { 0 } else { (cx.wall)() });
     if as_stored || !holds_intent(&versions) {

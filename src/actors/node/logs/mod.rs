@@ -151,7 +151,6 @@ struct LeaderTable {
 
 impl LeaderTable {
     fn of(metadata: &Metadata, table: &TableSchema) -> Option<Self> {
-        let settings = &table.settings;
         let is_archived = match table.transaction_generation() {
             // A decision goes into the archives of the transaction's tables.
             Some(_) => metadata.tables().iter().any(|other| other.archive_id().is_some()),
@@ -161,9 +160,7 @@ impl LeaderTable {
             is_converting: table.leadership()?.conversion.is_some(),
             quorums: metadata.quorums(table)?,
             fence: metadata.topology().table_fences.epoch_of(table.name.as_str()),
-            // A consistent read of a local index asks any majority, and does not wait for the
-            // leader.
-            is_asynchronous: table.has_asynchronous_followers() && settings.local_indexes.is_empty(),
+            is_asynchronous: table.has_asynchronous_followers(),
             is_archived,
             stores_transactions: table.transaction_generation().is_some(),
             is_draining: metadata.dropped_tables().contains(table.id),

@@ -144,6 +144,7 @@ fn definition(mut has: impl FnMut() -> bool) -> TableDefinition {
             hides_expired: has(),
             limits: BTreeMap::from_iter((has_global && has()).then(|| ("global".to_owned(), limits))),
             leadership: has_leader.then_some(Leadership { conversion: None }),
+            is_strict: false,
             // The cluster sets these.
             is_restoring: false,
             archive: None,

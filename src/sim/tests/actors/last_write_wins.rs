@@ -17,7 +17,7 @@ use slipring_metadata::{RingChange, TableChange};
 use slipring_storage::{Space, Storage as _};
 use tokio::time::sleep;
 
-use super::{KEY, delete, encoded, get, item, name, put, run, strict_cluster};
+use super::{KEY, cluster, delete, encoded, get, item, name, put, run, strict_cluster};
 use crate::Scene;
 
 const TABLE: &str = "pages";
@@ -48,6 +48,34 @@ async fn winner(scene: &Scene) -> Vec<String> {
     found.dedup();
     assert_eq!(found.len(), 1, "{found:?}");
     found.remove(0)
+}
+
+#[test]
+fn no_fallback_counts_for_a_strict_table_in_a_sloppy_cluster() {
+    for is_strict in [false, true] {
+        run(&cluster(5), async |scene| {
+            let name = TableName::new(TABLE).unwrap();
+            let mut table = TableSchema { name, conflict: Conflict::Lww, ..TableSchema::kv() };
+            table.settings.later.is_strict = is_strict;
+            scene.change_tables(TableChange::Create(table)).await;
+            let (primaries, _) = scene.placement(KEY);
+            scene.take_down(&primaries[1..]).await;
+            let outcome = scene.write(primaries[0], page("v")).await;
+            assert_eq!(outcome.is_err(), is_strict, "{outcome:?}");
+        });
+    }
+}
+
+#[test]
+fn one_of_the_concurrent_writes_with_the_same_context_is_applied() {
+    run_with_table(async |scene| {
+        let context = Some(scene.write(0, page("first")).await.unwrap().context);
+        let write = |node: usize| scene.write(node, Put { context: context.clone(), ..page(&node.to_string()) });
+        let outcomes = join_all((0..3).map(write)).await;
+        let stale = outcomes.iter().filter(|outcome| outcome.as_ref().is_err_and(PutError::is_stale_context));
+        assert_eq!(stale.count(), 2, "{outcomes:?}");
+        assert_eq!(winner(scene).await, [outcomes.iter().position(Result::is_ok).unwrap().to_string()]);
+    });
 }
 
 #[test]

@@ -59,7 +59,7 @@ fn a_restore_of_wide_items_and_many_siblings_stays_within_the_budget() {
     let settings = [SMALL_NODE[0], SMALL_NODE[1], ("ring.partitions", "8"), ("backup.directory", &directory)];
     let cluster = filled(3, &settings, 16, &maps(300_000));
     let node = &cluster.nodes[0];
-    ask(node, &["create", "forks", "--key", "id"]);
+    ask(node, &["create", "forks", "--key", "id", "--mode", "siblings"]);
     for _ in 0..60 {
         let put = http_client::ask(&node.http, "PUT /kv/forks/one", "", &text(100_000).to_string());
         assert_eq!(put.status, 200);

@@ -126,7 +126,7 @@ pub fn restore(address: &str, operation: &str, parameters: &Value) -> (u16, Valu
 
 /// Like [`create_table`], for a leaderless table, which `CreateTable` does not make.
 pub fn create_lww_table(node: &Node, name: &str) {
-    ask(node, &["create", name, "--key", "id", "--conflict", "lww"]);
+    ask(node, &["create", name, "--key", "id", "--mode", "lww", "--sloppy"]);
 }
 
 /// The item as all acknowledged writes have left it; null where there is none.
