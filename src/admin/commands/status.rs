@@ -18,9 +18,19 @@ use crate::view::metrics::MetricsView;
 use crate::view::sickness::SicknessView;
 use crate::view::status::{DiskRow, StatusView, clocks, conversion_advice};
 use crate::view::triggers::{MemberTriggers, TriggersView};
+use crate::view::units::count;
 
 pub(crate) async fn run(session: &Session, format: Format) -> Result<Answer, Failure> {
-    Ok(Answer::of(&view(session).await?, format))
+    let view = view(session).await?;
+    let silence = silence(view.reachable, view.disks.len());
+    Ok(silence.into_iter().fold(Answer::of(&view, format), Answer::note))
+}
+
+/// A member that its peers reach may not answer this program, and would then look healthy.
+fn silence(reachable: u32, answered: usize) -> Option<String> {
+    let silent = u64::from(reachable).saturating_sub(answered as u64);
+    let members = count(silent, "reachable member");
+    (silent > 0).then(|| format!("this program got no answer from {members}, whose disks and warnings are missing"))
 }
 
 pub async fn view(session: &Session) -> Result<StatusView, Failure> {
@@ -139,12 +149,18 @@ fn disk(status: &Status) -> DiskRow {
 
 #[cfg(test)]
 mod tests {
-    use super::{WarningCode, is_news, too_few_voters};
+    use super::{WarningCode, is_news, silence, too_few_voters};
 
     #[test]
     fn failing_requests_are_shown_once_whichever_member_knows_of_them() {
         let [own, other] = ["30 % fail", "31 % fail"].map(|message| WarningCode::RequestsFailing.says(message));
         assert_eq!([is_news(&other, &[]), is_news(&other, &[own])], [true, false]);
+    }
+
+    #[test]
+    fn a_status_without_a_reachable_member_says_so() {
+        assert!(silence(3, 2).unwrap().contains("1 reachable member,"));
+        assert_eq!([silence(3, 3), silence(2, 3)], [None, None]);
     }
 
     #[test]
