@@ -13,7 +13,7 @@ use super::definition::{Definition, Members, as_request, name_after};
 use super::error::SeedError;
 use super::handlers::Handlers;
 use super::plan::{PlanError, plan, stem_of_table, table_of_items};
-use super::template::Template;
+use super::template::{Template, misspelt_essential};
 use super::unknown::Supplied;
 use super::{serverless, yaml};
 
@@ -149,6 +149,10 @@ impl Folder {
         let refused = |error| SeedError::Refused { path: path.to_owned(), source: Box::new(error) };
         let Definition { name, requests, ignored } = Definition::of(members).map_err(refused)?;
         for member in ignored {
+            if let Some(meant) = misspelt_essential(&member) {
+                let reason = format!("{member} of the table {name} is misspelt: write {meant}");
+                return Err(SeedError::Definition { path: path.to_owned(), reason });
+            }
             self.warnings.push(format!("{}: {member} of the table {name} is not applied", path.display()));
         }
         self.stems.entry(name.clone()).or_insert(self.tables.len());

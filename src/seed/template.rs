@@ -28,6 +28,9 @@ const ESSENTIAL: [&str; 11] = [
 /// The essential properties that also have members which are not.
 const MIXED: [&str; 3] = ["GlobalSecondaryIndexes", "LocalSecondaryIndexes", "StreamSpecification"];
 
+/// The largest edit distance at which an unknown member is taken for an essential one.
+const TYPOS_MAX: usize = 2;
+
 const TABLE_TYPES: [&str; 3] = ["AWS::DynamoDB::Table", "AWS::DynamoDB::GlobalTable", "AWS::Serverless::SimpleTable"];
 
 #[derive(Debug, Default)]
@@ -53,14 +56,14 @@ impl Template {
                     found.warnings.push(format!("{id} is not expanded, so any tables in it are not created{reason}"));
                 }
                 Some(kind) if TABLE_TYPES.iter().any(|known| known.eq_ignore_ascii_case(kind)) => {
-                    found.warnings.push(format!("{id} is not created, because its Type is misspelt"));
+                    found.errors.push(format!("{id} has a misspelt Type: write one of {}", TABLE_TYPES.join(", ")));
                 }
                 Some(_) => {}
             }
         }
         for (id, misplaced) in template.as_object().into_iter().flatten() {
             if TABLE_TYPES.iter().any(|kind| misplaced["Type"] == *kind) {
-                found.warnings.push(format!("{id} is not created, because it is not within Resources"));
+                found.errors.push(format!("{id} is misplaced: move it into Resources"));
             }
         }
         found.errors.dedup();
@@ -78,7 +81,7 @@ impl Template {
             Err(Unresolved::Unbounded(unbounded)) => return Err(unbounded),
         }
         for name in ESSENTIAL.iter().chain(&["TableName"]).filter(|name| resource.get(name).is_some()) {
-            self.warnings.push(format!("{id}.{name} is not applied, because it is not within Properties"));
+            self.errors.push(format!("{id}.{name} is misplaced: move it into Properties"));
         }
         let properties = resolver.resolve(&resource["Properties"])?;
         if let Some(why) = reason_of(&properties) {
@@ -122,6 +125,13 @@ impl Template {
     }
 }
 
+/// Returns the essential member for which the last name of this path is a typo.
+pub(super) fn misspelt_essential(path: &str) -> Option<&'static str> {
+    let name = path.rsplit('.').next()?;
+    let edits = |known: &str| strsim::damerau_levenshtein(&known.to_lowercase(), &name.to_lowercase());
+    ESSENTIAL.into_iter().find(|known| *known != name && edits(known) <= TYPOS_MAX)
+}
+
 fn expand_simple_table(table: &mut Members) {
     let key = table.remove("PrimaryKey").unwrap_or_else(|| json!({"Name": "id", "Type": "String"}));
     let kind = match key["Type"].as_str().unwrap_or_default() {
@@ -136,11 +146,20 @@ fn expand_simple_table(table: &mut Members) {
 
 #[cfg(test)]
 mod tests {
-    use super::{Supplied, Template};
+    use super::{Supplied, Template, misspelt_essential};
     use crate::seed::yaml;
 
     #[test]
-    fn what_is_misplaced_or_misspelt_is_named() {
+    fn only_a_typo_counts_as_a_misspelt_member() {
+        assert_eq!(misspelt_essential("TimeToLiveSpecificaton"), Some("TimeToLiveSpecification"));
+        assert_eq!(misspelt_essential("GlobalSecondaryIndex"), Some("GlobalSecondaryIndexes"));
+        for other in ["KinesisStreamSpecification", "SSESpecification", "ImportSourceSpecification", "Replicas"] {
+            assert_eq!(misspelt_essential(other), None, "{other}");
+        }
+    }
+
+    #[test]
+    fn what_is_misplaced_or_misspelt_is_an_error() {
         let text = "
             Resources:
               Carts: {Type: 'AWS::DynamoDb::Table'}
@@ -148,7 +167,7 @@ mod tests {
             Orders: {Type: 'AWS::DynamoDB::Table'}
         ";
         let template = Template::read(&yaml::parse(text).unwrap(), &Supplied::default()).unwrap();
-        let named: Vec<_> = template.warnings.iter().filter_map(|warning| warning.split(' ').next()).collect();
+        let named: Vec<_> = template.errors.iter().filter_map(|error| error.split(' ').next()).collect();
         assert_eq!(named, ["Carts", "Notes.TableName", "Orders"]);
     }
 }
