@@ -226,8 +226,14 @@ pub(crate) async fn drop_table(
     let table = session.table(name.as_str()).await?;
     session.link.change(&ChangeTables { change: TableChange::drop_bound(&table) }).await?;
     until_shown(session, &arguments.table, |shown| shown.is_none()).await?;
-    let answer = list(session, format).await?;
-    Ok(answer.note(format!("`{}` is dropped; each node frees its room in the background", arguments.table)))
+    let mut answer = list(session, format).await?;
+    answer.notes.push(format!("`{name}` is dropped; each node frees its room in the background"));
+    // The request fails if the table has left no stream.
+    if streams::of_table(session, &table).await.is_ok_and(|streams| !streams.is_empty()) {
+        let deletion = format!("drop-streams {name} --confirm {name}");
+        answer.notes.push(format!("its stream stays readable for its retention, unless you run `{deletion}`"));
+    }
+    Ok(answer)
 }
 
 /// Shows the state of the metadata log on the connected node.
