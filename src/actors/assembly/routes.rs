@@ -72,9 +72,10 @@ pub(super) fn routes(
     counter: &Addr<ItemCounter>,
 ) -> Routes {
     let control = &foundation.control;
-    let Control { admin, backups, balancer, detector, garbage, handoff, indexer, lives, load, log, .. } = control;
+    let Control { admin, balancer, detector, garbage, handoff, indexer, lives, load, log, .. } = control;
     let Control { planner, repair, ring, transfer, .. } = control;
     let routes = of_clients(clients, foundation.blueprint.metrics.history.meter());
+    let routes = with_backups(routes, control);
     let routes = with_shards(routes, foundation)
         .each::<Where>(coordinator.clone())
         .each::<ListTables>(coordinator.clone())
@@ -108,25 +109,6 @@ pub(super) fn routes(
         .each::<DescribeProgress>(control.meter.clone())
         .together::<ReadIndexStates>(indexer.clone())
         .together::<CheckOwnIndex>(indexer.clone())
-        .together::<PauseWrites>(backups.clone())
-        .together::<HoldInstant>(backups.clone())
-        .together::<ResumeWrites>(backups.clone())
-        .together::<ReadHeld>(backups.clone())
-        .together::<ReleaseHeld>(backups.clone())
-        .together::<ReadBackupWork>(backups.clone())
-        .together::<ReadChanges>(backups.clone())
-        .together::<ForgetChanges>(backups.clone())
-        .together::<ReadBase>(backups.clone())
-        .together::<FindArchive>(backups.clone())
-        .each::<ListArchives>(backups.clone())
-        .each::<StartBackupTask>(backups.clone())
-        .each::<DescribeBackupTask>(backups.clone())
-        .each::<ListBackups>(backups.clone())
-        .each::<ListUsedKeys>(backups.clone())
-        .each::<ListForeignArchives>(backups.clone())
-        .each::<ListUnreadableArchives>(backups.clone())
-        .each::<ListForeignBackups>(backups.clone())
-        .together::<ShareBackupFolder>(backups.clone())
         .together::<ReadLoad>(load.clone())
         .each::<ReadLives>(lives.clone())
         .each::<RunStatement>(statements.clone())
@@ -173,6 +155,29 @@ pub(super) fn routes(
         .each::<DescribeTasks>(transfer.clone());
     debug_assert!(routes.missing().is_empty(), "operations without a receiver: {:?}", routes.missing());
     routes
+}
+
+fn with_backups(routes: Routes, Control { backups, .. }: &Control) -> Routes {
+    routes
+        .together::<PauseWrites>(backups.clone())
+        .together::<HoldInstant>(backups.clone())
+        .together::<ResumeWrites>(backups.clone())
+        .together::<ReadHeld>(backups.clone())
+        .together::<ReleaseHeld>(backups.clone())
+        .together::<ReadBackupWork>(backups.clone())
+        .together::<ReadChanges>(backups.clone())
+        .together::<ForgetChanges>(backups.clone())
+        .together::<ReadBase>(backups.clone())
+        .together::<FindArchive>(backups.clone())
+        .each::<ListArchives>(backups.clone())
+        .each::<StartBackupTask>(backups.clone())
+        .each::<DescribeBackupTask>(backups.clone())
+        .each::<ListBackups>(backups.clone())
+        .each::<ListUsedKeys>(backups.clone())
+        .each::<ListForeignArchives>(backups.clone())
+        .each::<ListUnreadableArchives>(backups.clone())
+        .each::<ListForeignBackups>(backups.clone())
+        .together::<ShareBackupFolder>(backups.clone())
 }
 
 /// Adds the operations that go to the worker of their partition.
