@@ -14,6 +14,7 @@ mod backups;
 mod command;
 mod command_error;
 mod dropped_tables;
+mod drops;
 mod fences;
 mod forks;
 mod former_members;

@@ -14,7 +14,9 @@ use slipring::messages::client::{
 };
 use slipring::messages::index::{QueryIndex, QueryIndexError, QueryIndexReply};
 use slipring::messages::modify::{Modified, Modify, ModifyError};
-use slipring::messages::streams::{DescribeStreams, ReadStream, StreamDescription, StreamError, StreamPage};
+use slipring::messages::streams::{
+    DescribeStreamSource, DescribeStreams, ReadStream, StreamDescription, StreamError, StreamPage,
+};
 use slipring::messages::transaction::{TransactError, TransactGet, TransactGetError, TransactWrite, Transacted};
 use slipring::messages::vectors::{Neighbours, SearchError, SearchVectors};
 use slipring::wire::handshake::Role;
@@ -83,6 +85,7 @@ fn every_operation_for_clients_is_covered() {
         operation::<DescribeTables, Vec<TableSchema>, AdminError>(),
         operation::<ReadStream, StreamPage, StreamError>(),
         operation::<DescribeStreams, Vec<StreamDescription>, StreamError>(),
+        operation::<DescribeStreamSource, TableSchema, StreamError>(),
         operation::<SearchVectors, Neighbours, SearchError>(),
     ];
     let for_clients: Vec<Operation> = Operation::ALL.iter().copied().filter(|it| it.is_for(&Role::Client)).collect();

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use serde_json::{from_value, json};
 use slipring::messages::LinkError;
+use slipring::messages::admin::AdminError;
 use slipring::messages::client::GetError;
 use slipring::messages::metadata::{
     ConfirmMetadata, FetchedMetadata, ListMembers, ProbeMetadata, ProposeError, ReadCommitted, RelayProposal,
@@ -31,5 +32,5 @@ pub fn operations(records: &mut Records) {
     };
     let list =
         json!({"revision": 42, "members": [member("n1")], "former": [{"member": member("n2"), "given_up_ms": 40}]});
-    records.operation(&ListMembers, &from_value(list).expect("a list"), &[]);
+    records.operation(&ListMembers, &from_value(list).expect("a list"), &[AdminError::Stopping]);
 }

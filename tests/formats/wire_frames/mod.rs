@@ -119,6 +119,7 @@ const NUMBERS: &[(&str, u16)] = &[
     ("DrainFeed", 121),
     ("ReadStream", 122),
     ("DescribeStreams", 123),
+    ("DescribeStreamSource", 124),
     ("RunStatement", 130),
     ("DescribeHealth", 140),
     ("ConfirmWrite", 141),
@@ -165,6 +166,7 @@ const NUMBERS: &[(&str, u16)] = &[
     ("ShareReading", 211),
     ("ReadKeptHistories", 212),
     ("ReadSlowRequests", 213),
+    ("ListMembers", 220),
 ];
 
 const FRAME_MAX_BYTES: usize = 1 << 20;

@@ -43,7 +43,8 @@ fn a_trigger_finishes_a_dropped_table_but_a_later_one_does_not_begin_there() {
     put(node, "old", 1);
     node.wait_until("fails to deliver", || row(node)["state"] == "failing");
     call(node, "DeleteTable", json!({"TableName": TABLE}));
-    cluster.nodes[0].restart();
+    cluster.kill(&[0]);
+    cluster.start_all();
     let node = &cluster.nodes[0];
     file.write(&(receiver.trigger("copy", TABLE, "") + &receiver.trigger("late", TABLE, "")));
     create(node, TABLE, BOTH);
