@@ -73,10 +73,7 @@ fn own_needs(command: &Command) -> Result<Vec<Need<'_>>, NotOffered> {
         Command::Alter(alter) => return Ok(to_alter(alter)),
         Command::Drop(drop) => Action::DELETE_TABLE.on_table(&drop.table),
         Command::DropStreams(drop) => Action::DELETE_TABLE.on_table(&drop.table),
-        Command::Truncate(truncate) => {
-            let delete_all = Action { role: Role::Admin, ..Action::DELETE_ITEM };
-            return Ok(vec![delete_all.on_table(&truncate.table), Action::SCAN.on_table(&truncate.table)]);
-        }
+        Command::Truncate(truncate) => return Ok(to_truncate(&truncate.table)),
         Command::Restore(restore) => {
             return Ok(Action::RESTORE_TO_POINT_IN_TIME.restoring(Resource::table(&restore.table), &restore.target));
         }
@@ -158,6 +155,11 @@ fn to_put(put: &PutArguments) -> Vec<Need<'_>> {
         needs.push(Action::EXPIRE_ITEM.on_table(&put.key.table));
     }
     needs
+}
+
+fn to_truncate(table: &str) -> Vec<Need<'_>> {
+    let delete_all = Action { role: Role::Admin, ..Action::DELETE_ITEM };
+    vec![delete_all.on_table(table), Action::SCAN.on_table(table)]
 }
 
 fn to_alter(alter: &AlterArguments) -> Vec<Need<'_>> {

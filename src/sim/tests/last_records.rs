@@ -79,7 +79,7 @@ impl Scene {
     fn keep_inserting(&self, node: usize, acknowledged: &Ids) -> JoinHandle<()> {
         let (ports, acknowledged) = (self.cluster.api_ports(), Rc::clone(acknowledged));
         spawn_boxed(async move {
-            for count in 0_u32.. {
+            for count in 0..u32::MAX {
                 let ids = Vec::from_iter((0..=count % 2).map(|part| format!("{node}-{count}-{part}")));
                 let (operation, body) = match &ids[..] {
                     [id] => (Operation::PutItem, put(id)),
