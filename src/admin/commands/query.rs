@@ -153,7 +153,7 @@ async fn search(
     arguments: &QueryArguments,
     listing: Listing,
 ) -> Result<(Searched, Vec<Considered>), Failure> {
-    let table = session.table(&arguments.table).await?;
+    let table = session.served_table(&arguments.table).await?;
     let planned = plan(&table, arguments);
     if let Err(Failure::NoSuchIndex { index, .. }) = &planned
         && session.vector_indexes().await?.named(table.id, index).is_some()

@@ -20,7 +20,7 @@ const SLICE_ITEMS: u32 = 1_000;
 
 /// Reads items up to the limit.
 pub(crate) async fn run(session: &Session, arguments: &ScanArguments, format: Format) -> Result<Answer, Failure> {
-    let table = session.table(&arguments.table).await?;
+    let table = session.served_table(&arguments.table).await?;
     let binding = TableBinding::of(&table).to_string();
     let mut listing = Listing::new(session, arguments.limit, format);
     match &arguments.key {
