@@ -105,7 +105,7 @@ inBrowser("a killed node shows on every page, and catches up when it is started"
 });
 
 inBrowser("when its own node dies, a page keeps its draft and offers another node", async (tab) => {
-  tab.expectErrors(/net::ERR_(CONNECTION|EMPTY_RESPONSE)/);
+  tab.expectErrors(/net::ERR_(CONNECTION|EMPTY_RESPONSE|SOCKET_NOT_CONNECTED)/);
   const other = await tab.page.context().newPage();
   await tab.open("item", { table: "people", key: "user-002" }, 1);
   await tab.sees("Open it on a", "body");

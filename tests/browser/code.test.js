@@ -8,7 +8,7 @@ import { inBrowser } from "./tab.js";
 
 const OWNER = `two\nlines ${HOSTILE}`;
 
-admin("create", "notes", "--key", HOSTILE, "--sort", "size:N", "--mode", "leader");
+admin("create", "notes", "--key", `\`${HOSTILE}\``, "--sort", "size:N", "--mode", "leader");
 admin("index", "create", "notes", "by-hash", "--key", "hash:B");
 load("notes", [1, 2, 3, 4, 5].map((size) => ({
   [HOSTILE]: size < 5 ? OWNER : "other",

@@ -184,7 +184,7 @@ inBrowser("siblings stand side by side, and are merged", async (tab) => {
 inBrowser("keys, values, names and errors stay text", async (tab) => {
   const markup = `</textarea></pre><img src=x onerror=alert(1)><script>alert(2)</script>"'`;
   const keys = [markup, "..", "--help", "a&b=c#d%00+ ", "\u202eשלום مرحبا", "👩‍👩‍👧", "two\nlines"];
-  admin("create", "hostile", "--key", markup, "--mode", "leader");
+  admin("create", "hostile", "--key", `\`${markup}\``, "--mode", "leader");
   load("hostile", keys.map((key) => ({ [markup]: key, [`${key}!`]: markup })));
   const isText = async () => assert.equal(await tab.page.locator("main :is(img, script)").count(), 0);
   for (const at of keys.keys()) {
