@@ -5,15 +5,10 @@
 //! on them. When two nodes meet and one refuses the other, they compare their [`MemberList`]s.
 
 use serde::{Deserialize, Serialize};
-use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_dynamo::node_id::NodeId;
 
 use super::log_ids::is_log_id_of;
 use super::membership::{Enrolled, MemberAddress};
-use super::state::Metadata;
-
-/// How many former members the metadata keeps.
-const FORMER_MAX: usize = 16;
 
 /// A member that was removed or replaced as dead.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,9 +22,9 @@ pub struct FormerMember {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct FormerMembers {
     /// The oldest first.
-    latest: Vec<FormerMember>,
+    pub(super) latest: Vec<FormerMember>,
     /// When an operator last began a move, or gave a node up.
-    changed_ms: u64,
+    pub(super) changed_ms: u64,
 }
 
 impl FormerMembers {
@@ -48,48 +43,13 @@ pub struct MemberList {
 
 impl Enrolled {
     /// Whether this is that node with that data directory.
-    fn is(&self, node: &NodeId, directory: u64) -> bool {
+    pub(super) fn is(&self, node: &NodeId, directory: u64) -> bool {
         self.known.member.id == *node && is_log_id_of(directory, self.log_id)
     }
 }
 
-impl Metadata {
-    /// Returns the latest members that were removed as dead, the oldest first.
-    pub fn former_members(&self) -> &[FormerMember] {
-        &self.former.latest
-    }
-
-    /// Whether this node was removed as dead while it had this data directory.
-    pub fn has_removed(&self, node: &NodeId, directory: u64) -> bool {
-        self.former.latest.iter().any(|former| former.member.is(node, directory))
-    }
-
-    pub fn member_list(&self) -> MemberList {
-        let members = self.members.values().cloned().collect();
-        MemberList { revision: self.revision, members, former: self.former.latest.clone() }
-    }
-
-    pub(super) fn note_time_of_change(&mut self, now_ms: u64) {
-        if self.feature_level >= FeatureLevel::SAFE_DEFAULTS {
-            self.former.changed_ms = now_ms;
-        }
-    }
-
-    pub(super) fn remove_dead_member(&mut self, node: &NodeId) {
-        let Some(member) = self.members.remove(node) else { return };
-        if self.feature_level < FeatureLevel::SAFE_DEFAULTS {
-            return;
-        }
-        let FormerMembers { latest, changed_ms } = &mut self.former;
-        latest.push(FormerMember { member, given_up_ms: *changed_ms });
-        if latest.len() > FORMER_MAX {
-            latest.remove(0);
-        }
-    }
-}
-
 impl MemberList {
-    /// Whether the node `local`, whose own list is `own`, must stop because `answerer` has this list.
+    /// Whether the node `local`, whose list is `own`, must stop because `answerer` has this one.
     pub fn expels(&self, answerer: &NodeId, own: &Self, local: &MemberAddress, directory: u64) -> bool {
         if self.admits(local, directory) {
             return false;
@@ -132,7 +92,6 @@ mod tests {
     use slipring_dynamo::ring::Member;
 
     use super::*;
-    use crate::tests::founded;
 
     /// Each name has one data directory, whose id is the name's letter.
     fn enrolled(name: char) -> Enrolled {
@@ -184,21 +143,5 @@ mod tests {
     #[test]
     fn a_member_that_is_behind_does_not_expel_a_node_that_has_joined_again() {
         assert!(!stops(('c', &list(20, "abc", &[('c', 7)])), ('a', &list(8, "ab", &[('c', 7)]))));
-    }
-
-    #[test]
-    fn the_latest_former_members_are_kept_once_all_members_can_read_them() {
-        for (level, kept) in [(FeatureLevel::ABORT_MARKS, 0), (FeatureLevel::SAFE_DEFAULTS, FORMER_MAX)] {
-            let mut metadata = founded().with_feature_level(level);
-            for member in ('f'..='z').map(enrolled) {
-                let name = member.known.member.id.clone();
-                metadata.members.insert(name.clone(), member);
-                metadata.remove_dead_member(&name);
-            }
-            assert_eq!(metadata.members(), founded().members());
-            assert_eq!(metadata.former_members().len(), kept);
-            assert!(metadata.former_members().last().is_none_or(|last| last.member == enrolled('z')));
-            assert_eq!(Metadata::from_bytes(&metadata.to_bytes()), Some(metadata));
-        }
     }
 }

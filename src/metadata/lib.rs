@@ -20,6 +20,7 @@ mod forks;
 mod former_members;
 mod log_ids;
 mod membership;
+mod removals;
 mod retention;
 mod settings;
 mod snapshot;

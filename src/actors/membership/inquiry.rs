@@ -3,7 +3,7 @@
 //! | the other node belongs to | this node stops if |
 //! |---|---|
 //! | this cluster | its list of members expels this node: see `MemberList::expels` |
-//! | another cluster | that cluster has, or has removed, a member with this node's name and address |
+//! | another cluster | a present or former member of it has this node's name and address |
 
 use std::rc::Rc;
 
