@@ -67,7 +67,8 @@ impl Listing {
     }
 
     /// Ends the list. The JSON gets the fields of `details`, and an empty text is `if_empty`.
-    pub(super) fn finish(mut self, details: impl Serialize, if_empty: &str) -> Answer {
+    /// `advice` says what shows the items that are left out.
+    pub(super) fn finish(mut self, details: impl Serialize, if_empty: &str, advice: &str) -> Answer {
         if self.is_json {
             let ending = json_line(&Ending { more: self.more, details });
             self.pending.extend(["],", ending.trim_start_matches('{')]);
@@ -79,10 +80,6 @@ impl Listing {
             return answer;
         }
         let answer = answer.exit(self.audience.exit_at_limit(self.asked));
-        if self.is_json {
-            answer
-        } else {
-            answer.note("there are more: `--limit N` shows them, and `export` writes all")
-        }
+        if self.is_json { answer } else { answer.note(format!("there are more: {advice} shows them")) }
     }
 }

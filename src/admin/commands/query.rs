@@ -114,7 +114,7 @@ impl View for ExplainView {
 pub(crate) async fn run(session: &Session, arguments: &QueryArguments, format: Format) -> Result<Answer, Failure> {
     let (search, _) = search(session, arguments, Listing::new(session, arguments.limit, format)).await?;
     let ((by, index), read) = (search.way(), search.read);
-    let answer = search.listing.finish(QueryDetails { by, index, read }, "no items");
+    let answer = search.listing.finish(QueryDetails { by, index, read }, "no items", "--limit N");
     Ok(match by == "scan" && arguments.condition.is_some() && !format.json {
         true => answer.note(format!("{read} items were read: `explain` says which index would help")),
         false => answer,

@@ -32,7 +32,7 @@ pub(crate) async fn run(session: &Session, arguments: &ScanArguments, format: Fo
             list_range(session, &binding, range, &mut listing).await?;
         }
     }
-    Ok(listing.finish((), "no items"))
+    Ok(listing.finish((), "no items", "--limit N or `export`"))
 }
 
 /// Returns the range of keys that `--from` and `--to` select within a partition key.

@@ -85,7 +85,7 @@ pub(super) async fn run(session: &Session, arguments: &SqlArguments, format: For
         }
     }
     let if_empty = if statement.parsed.is_read() { "no items" } else { "ok" };
-    let mut answer = listing.finish(SqlDetails { read: rows.read }, if_empty);
+    let mut answer = listing.finish(SqlDetails { read: rows.read }, if_empty, "`sql STATEMENT --limit N`");
     answer.notes.extend(absence);
     Ok(answer)
 }

@@ -234,7 +234,7 @@ fn a_script_that_expects_failures_runs_to_its_end_and_exits_with_its_last_failur
 #[test]
 fn a_session_goes_by_what_tables_are_now() {
     let cluster = Cluster::start(1);
-    let script = "\\json on\ncreate orders --key customer\nalter orders --r 1\ndescribe orders\n\
+    let script = "\\json on\ncreate orders --key customer --mode lww\nalter orders --r 1\ndescribe orders\n\
                   drop orders --confirm orders\ncreate orders --key number:N\nput orders 7 {\"sum\": 1}\nget orders 7\n";
     let said = admin_reading(&cluster.nodes[0], &[], script);
     assert_eq!(said.exit, 0, "{}", said.err);

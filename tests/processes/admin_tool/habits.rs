@@ -85,7 +85,6 @@ fn the_console_reads_each_line_as_a_script_does() {
     let mut wrong = Vec::new();
     for Case { line, changes, says, .. } in cases() {
         let says = match line.split(' ').next() {
-            Some("export") => "opens no file",
             Some("slipring-admin") => "Oslo",
             Some(r"\timing" | r"\set") => "needs a session",
             _ => says,
@@ -121,6 +120,8 @@ fn the_advised_lines_work() {
         let line = line.replace("TABLE", "todo").replace("SECONDS", "60").replace("CONDITION", "age > 1");
         let (_, err, exit) = script(node, &line);
         assert_eq!(exit, Some(0), "{line}: {err}");
+        // The line may have dropped the table.
+        script(node, "create todo --key id --mode leader");
         script(node, SEED);
     }
     assert!(refusal(node, &["list-tables"]).1.contains("type `tables`"));
