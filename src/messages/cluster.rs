@@ -148,8 +148,8 @@ impl View {
         self.shard_places.of(stream, shard).partition(self.ring())
     }
 
-    /// Returns what holds for one of [`Setting::RETENTIONS`]: the value that an operator has set, or
-    /// else the greatest of all members. `own` is that of this node's configuration.
+    /// Returns what holds for one of [`Setting::RETENTIONS`]: the value that an operator has set,
+    /// or else the greatest of all members. `own` is that of this node's configuration.
     pub fn retention(&self, setting: &Setting, own: u64) -> u64 {
         self.settings.get_or(setting, self.longest(setting, own))
     }

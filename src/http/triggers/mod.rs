@@ -11,8 +11,8 @@
 //! that leader, needs no heartbeats, and is woken when the shard gets a record. What the nodes must
 //! tell each other besides travels in their bulletins (`dynamo::bulletins`).
 //!
-//! The streams of a dropped table stay, so the trigger finishes them before it begins those of a new
-//! table with that name.
+//! The streams of a dropped table stay, so the trigger finishes them before it begins those of a
+//! new table with that name.
 //!
 //! | file | contents |
 //! |---|---|
