@@ -14,6 +14,9 @@ use super::{ENVIRONMENT_PREFIX, Key, SECTIONS, environment, keys};
 /// A name that is more edits away from a setting is not a misspelling of it.
 const EDITS_MAX: usize = 2;
 
+/// What other programs call the address to which `--connect` leads.
+const WORDS_FOR_CONNECT: [&str; 4] = ["host", "address", "bridge", "server"];
+
 /// A variable that would not do what it was meant to do.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("{} would have no effect: {advice}", variable.escape_debug())]
@@ -90,7 +93,8 @@ impl Invocation {
             has_variables |= known.is_some();
             let is_near =
                 edits_between(bare, &plain) <= 1 || edits_between(name, &format!("{own_prefix}{plain}")) <= EDITS_MAX;
-            if bare == plain || (known.is_some() && is_near) {
+            let is_synonym = plain == "connect" && WORDS_FOR_CONNECT.contains(&name);
+            if bare == plain || (known.is_some() && (is_near || is_synonym)) {
                 let meant = known.map_or(Meant::Flag(long.to_owned()), |known| Meant::Variable(known.into_owned()));
                 return (!self.has_flag(&plain)).then_some(meant);
             }
@@ -128,7 +132,8 @@ fn setting_meant(name: &str) -> Option<Meant> {
     let edits = |key: &&Key| edits_between(name, &key.path.replace('.', "_"));
     let misspelt = keys().filter(|key| edits(key) <= EDITS_MAX).min_by_key(edits);
     // An application may use a single word, such as `url`, for its own purposes.
-    let without_section = keys().find(|key| key.name == name && (key.section == "node" || name.contains('_')));
+    let is_distinct = |key: &Key| ["node", "cluster", "storage"].contains(&key.section) || name.contains('_');
+    let without_section = keys().find(|key| key.name == name && is_distinct(key));
     if let Some(key) = misspelt.or(without_section) {
         return Some(Meant::Variable(key.variable()));
     }
@@ -171,6 +176,12 @@ mod tests {
     }
 
     #[test]
+    fn a_setting_that_decides_on_the_cluster_is_recognized_without_its_section() {
+        let misses = invocation("SLIPRING_SEEDS=db1:7400").misses_of_settings();
+        assert_eq!(misses[0].advice, "did you mean SLIPRING__CLUSTER__SEEDS?");
+    }
+
+    #[test]
     fn the_variable_of_a_flag_is_recognized_in_other_spellings() {
         for line in [
             "SLIPRING_CONNECT=staging",
@@ -179,6 +190,7 @@ mod tests {
             "SLIPRING_ADMN_CONNECT=staging",
             "SLIPRIGN_ADMIN_CONNECT=staging",
             "slipring_admin_connect=staging",
+            "SLIPRING_HOST=staging",
             "SLIPRING_CONNECT=staging SLIPRING_ADMIN_CONNECT=production",
         ] {
             assert_eq!(advice_of_admin(line), "did you mean SLIPRING_ADMIN_CONNECT?", "{line}");

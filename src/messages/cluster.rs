@@ -440,7 +440,8 @@ pub enum Expelled {
     SecondCluster { said_by: NodeId, address: String },
     #[error(
         "two clusters have the same members: `{said_by}` at {address} belongs to the other one, and this node reaches \
-         no majority of its own. Stop the nodes of the cluster that you give up, and give them empty data directories"
+         no majority of its own. Stop the nodes of the cluster that you give up, and move their data directories \
+         away. If its volumes were missing at a start, that is the cluster whose `tables` lacks your tables"
     )]
     TwoClusters { said_by: NodeId, address: String },
 }

@@ -1,8 +1,10 @@
-//! The members that the cluster has removed as dead, and what follows if one of them runs again.
+//! The members that have left the cluster, and what follows if one of them runs again.
 //!
-//! Such a node was never told of its removal, and several of them can be a quorum of their old
-//! ring. They know only the members of their time, so the cluster keeps their addresses and calls
-//! on them. When two nodes meet and one refuses the other, they compare their [`MemberList`]s.
+//! A node that was removed as dead was never told, and several of them can be a quorum of their old
+//! ring. One with an empty disk may found a cluster. They may know no present member, so the
+//! cluster keeps their addresses and calls on them.
+//!
+//! When two nodes meet and one refuses the other, they compare their [`MemberList`]s.
 
 use serde::{Deserialize, Serialize};
 use slipring_dynamo::node_id::NodeId;
@@ -10,7 +12,7 @@ use slipring_dynamo::node_id::NodeId;
 use super::log_ids::is_log_id_of;
 use super::membership::{Enrolled, MemberAddress};
 
-/// A member that was removed or replaced as dead.
+/// A member that has left, or was removed or replaced.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FormerMember {
     pub member: Enrolled,

@@ -1,4 +1,4 @@
-//! Removes dead members, and keeps the latest of them as former members.
+//! Removes members, and keeps the latest of them as former members.
 
 use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_dynamo::node_id::NodeId;
@@ -10,12 +10,12 @@ use super::state::Metadata;
 const FORMER_MAX: usize = 16;
 
 impl Metadata {
-    /// Returns the latest members that were removed as dead, the oldest first.
+    /// Returns the latest members that have left or were removed, the oldest first.
     pub fn former_members(&self) -> &[FormerMember] {
         &self.former.latest
     }
 
-    /// Whether this node was removed as dead while it had this data directory.
+    /// Whether this node has ceased to be a member while it had this data directory.
     pub fn has_removed(&self, node: &NodeId, directory: u64) -> bool {
         self.former.latest.iter().any(|former| former.member.is(node, directory))
     }
@@ -31,16 +31,17 @@ impl Metadata {
         }
     }
 
-    pub(super) fn remove_dead_member(&mut self, node: &NodeId) {
-        let Some(member) = self.members.remove(node) else { return };
-        if self.feature_level < FeatureLevel::SAFE_DEFAULTS {
-            return;
-        }
+    /// Returns whether the node was a member.
+    pub(super) fn remove_member(&mut self, node: &NodeId) -> bool {
+        let Some(member) = self.members.remove(node) else { return false };
         let FormerMembers { latest, changed_ms } = &mut self.former;
-        latest.push(FormerMember { member, given_up_ms: *changed_ms });
+        if self.feature_level >= FeatureLevel::SAFE_DEFAULTS {
+            latest.push(FormerMember { member, given_up_ms: *changed_ms });
+        }
         if latest.len() > FORMER_MAX {
             latest.remove(0);
         }
+        true
     }
 }
 
@@ -58,7 +59,7 @@ mod tests {
             let others = metadata.members.clone();
             for log_id in 1..=20 {
                 metadata.members.insert(name.clone(), Enrolled { log_id, ..member.clone() });
-                metadata.remove_dead_member(&name);
+                metadata.remove_member(&name);
             }
             assert_eq!(metadata.members, others);
             assert_eq!(metadata.former_members().len(), kept);

@@ -517,7 +517,9 @@ impl Metadata {
         if let (Some(moving), None) = (self.topology.transition(), topology.transition()) {
             let mut dead = moving.lost().clone();
             dead.retain(|node| topology.ring().member(node).is_none());
-            dead.iter().for_each(|node| self.remove_dead_member(node));
+            for node in &dead {
+                self.remove_member(node);
+            }
         }
         self.topology = Arc::new(topology);
     }
@@ -526,7 +528,7 @@ impl Metadata {
         if self.topology.nodes().contains(node) {
             return Err(CommandError::StillOwns { node: node.clone() });
         }
-        Ok(self.members.remove(node).is_some())
+        Ok(self.remove_member(node))
     }
 
     fn readdress(&mut self, node: &NodeId, address: &str) -> Result<bool, CommandError> {

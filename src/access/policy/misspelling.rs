@@ -11,6 +11,11 @@ const EDITS_MAX: usize = 2;
 /// So few edits turn any shorter text into the beginning of some action.
 const BEGINNING_CHARS_MIN: usize = 5;
 
+/// Whether the name of another service is so close to DynamoDB's that it was meant for it.
+pub(super) fn resembles_dynamodb(service: &str) -> bool {
+    (1..=EDITS_MAX).contains(&strsim::damerau_levenshtein(service, "dynamodb"))
+}
+
 /// Returns the action that a pattern was meant to match, if it matches none.
 pub(super) fn action_meant(pattern: &Pattern) -> Option<&'static str> {
     let names = Vec::from_iter(Rule::actions().chain(Action::WITHOUT_OPERATION).map(|action| action.name));

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::json::Json;
-use super::misspelling::action_meant;
+use super::misspelling::{action_meant, resembles_dynamodb};
 use super::pattern::Pattern;
 use super::statement::{Effect, Selection, Service, Statement, StatementName};
 
@@ -98,7 +98,11 @@ fn check_spelling(effect: Effect, actions: &Selection) -> Result<(), String> {
     for pattern in &actions.patterns {
         if forbids_them && let Some(meant) = action_meant(pattern) {
             let written = quoted(pattern.as_str());
-            return Err(format!("has the action `{written}`, which forbids nothing: did you mean `{meant}`?"));
+            let meant = match pattern.as_str().strip_suffix('*') {
+                Some(_) => format!("a pattern that matches `{meant}` and its like"),
+                None => format!("`{meant}`"),
+            };
+            return Err(format!("has the action `{written}`, which forbids nothing: did you mean {meant}?"));
         }
     }
     Ok(())
@@ -241,7 +245,7 @@ fn action_pattern(wanted: Service, text: &str) -> Result<Option<Pattern>, String
     let lowered = text.to_ascii_lowercase();
     let is_name = |name: &str| !name.is_empty() && !name.contains([':', ',']);
     match lowered.split_once(':') {
-        Some((service, name)) if is_service_name(service) && is_name(name) => {
+        Some((service, name)) if is_service_name(service) && !resembles_dynamodb(service) && is_name(name) => {
             Ok((service == wanted.name()).then(|| Pattern::new(name)))
         }
         _ => Err(format!("has the action `{}`, which is not like `dynamodb:GetItem`", quoted(text))),
@@ -267,7 +271,7 @@ impl<'a> Arn<'a> {
             _ => return Err(malformed()),
         };
         if !Pattern::new(service).matches(SERVICE) {
-            let is_misspelt = !is_service_name(service) || service.eq_ignore_ascii_case(SERVICE);
+            let is_misspelt = !is_service_name(service) || service.eq_ignore_ascii_case(SERVICE) || resembles_dynamodb(service);
             return if is_misspelt { Err(malformed()) } else { Ok(None) };
         }
         let can_match = ["table/", "global-table/"].iter().any(|kind| Pattern::new(path).matches_some_after(kind));

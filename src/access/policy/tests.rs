@@ -155,6 +155,14 @@ fn a_misspelt_action_is_refused_where_it_would_forbid_nothing() {
 }
 
 #[test]
+fn a_misspelt_service_is_refused() {
+    let deny = |action: &str, resource: &str| policies(&json!({"Effect": "Deny", "Action": action, "Resource": resource}));
+    assert!(deny("dynamdb:DeleteItem", "*").is_err());
+    assert!(deny("dynamodb:*", "arn:aws:dynamdb:*:*:table/payroll").is_err());
+    assert!(deny("dax:DeleteItem", "*").is_ok());
+}
+
+#[test]
 fn both_halves_of_a_statement_for_two_services_have_a_meaning() {
     let meanings = |is_whole| {
         ["exports/*", "*"].map(|objects| {

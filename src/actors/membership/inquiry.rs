@@ -88,6 +88,8 @@ impl Answer {
     pub(super) fn verdict(&self, local: &LocalIdentity, view: &View, metadata: &Metadata) -> Option<Expelled> {
         let said_by = self.answerer.member.id.clone();
         match &self.members {
+            // A node that knows of its departure is handing its clients over.
+            Members::OfThisCluster(_) if !metadata.members().contains_key(&view.local) => None,
             Members::OfThisCluster(list) => {
                 let expels = list.expels(&said_by, &metadata.member_list(), &local.member, local.directory);
                 expels.then_some(Expelled::Removed { said_by })

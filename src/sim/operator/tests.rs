@@ -275,6 +275,19 @@ fn a_second_cluster_stops_once_the_first_one_reaches_it() {
 }
 
 #[test]
+fn a_founder_that_has_left_does_not_go_on_as_a_cluster_of_its_own() {
+    split(1, async |operator| {
+        operator.join_spares(3).await?;
+        operator.change_ring(RingChange::Stage(StagedChange::Leave { node: operator.stage.roster.name(0) })).await?;
+        operator.commit().await?;
+        operator.finish_move().await?;
+        operator.start_empty(&[0]).await;
+        operator.expect_one_cluster().await?;
+        expect_stopped(operator, &[0])
+    });
+}
+
+#[test]
 fn removed_nodes_that_reach_a_member_acknowledge_nothing() {
     split(3, async |operator| {
         remove_two_of_three(operator).await?;
