@@ -267,7 +267,7 @@ declare_config! {
         w: usize = 2,
             unit "replicas", within Rule::Integer { min: 1, max: 9 },
             choose "It must not exceed N. An acknowledged write survives the immediate loss of W - 1 disks.";
-        /// Whether other nodes may stand in for unreachable replicas of `siblings` and sloppy tables.
+        /// Whether other nodes may stand in for absent replicas of `siblings` and sloppy tables.
         sloppy: bool = true,
             unit "", within Rule::Switch,
             choose "True keeps writes available while replicas are down, but reads may miss those writes until they \

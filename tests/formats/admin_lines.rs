@@ -96,7 +96,7 @@ fn pasted_lines_are_neither_arguments_nor_part_of_a_comment() {
 fn help_teaches_a_table_for_sdks() {
     for (line, example) in [("help", "SDK: create orders"), ("help create", "Examples:\n  create accounts")] {
         let Ok(Request::Help(text)) = parse_line(line) else { panic!("{line} is no help") };
-        assert!(text.contains(&format!("{example} --key id --mode leader")), "{text}");
+        assert!(text.contains(&format!("{example} --key id\n")), "{text}");
     }
 }
 

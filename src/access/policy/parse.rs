@@ -271,7 +271,8 @@ impl<'a> Arn<'a> {
             _ => return Err(malformed()),
         };
         if !Pattern::new(service).matches(SERVICE) {
-            let is_misspelt = !is_service_name(service) || service.eq_ignore_ascii_case(SERVICE) || resembles_dynamodb(service);
+            let is_misspelt =
+                !is_service_name(service) || service.eq_ignore_ascii_case(SERVICE) || resembles_dynamodb(service);
             return if is_misspelt { Err(malformed()) } else { Ok(None) };
         }
         let can_match = ["table/", "global-table/"].iter().any(|kind| Pattern::new(path).matches_some_after(kind));

@@ -156,7 +156,8 @@ fn a_misspelt_action_is_refused_where_it_would_forbid_nothing() {
 
 #[test]
 fn a_misspelt_service_is_refused() {
-    let deny = |action: &str, resource: &str| policies(&json!({"Effect": "Deny", "Action": action, "Resource": resource}));
+    let deny =
+        |action: &str, resource: &str| policies(&json!({"Effect": "Deny", "Action": action, "Resource": resource}));
     assert!(deny("dynamdb:DeleteItem", "*").is_err());
     assert!(deny("dynamodb:*", "arn:aws:dynamdb:*:*:table/payroll").is_err());
     assert!(deny("dax:DeleteItem", "*").is_ok());

@@ -39,7 +39,8 @@ impl FromStr for KeyAttributeArgument {
 }
 
 /// Parses the name of an attribute. A space around it is hard to see, and would make it match no
-/// item. So such a name needs backquotes, as in a condition, and so does one that looks like a list.
+/// item. So such a name needs backquotes, as in a condition, and so does one that looks like a
+/// list.
 pub(super) fn attribute_name(text: &str) -> Result<String, String> {
     let quoted = text.strip_prefix('`').and_then(|rest| rest.strip_suffix('`'));
     let name = quoted.unwrap_or_else(|| text.trim());

@@ -1,6 +1,7 @@
 //! The command line: commands, their arguments and help, and the errors of a typed line.
 
 pub mod archive_command;
+mod backup_command;
 pub mod command;
 pub mod doubts;
 mod file_command;

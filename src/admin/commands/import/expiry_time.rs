@@ -1,4 +1,5 @@
-//! Refuses a record whose TTL attribute the table would ignore, so that its item would never expire.
+//! Refuses a record whose TTL attribute the table would ignore, so that its item would never
+//! expire.
 
 use std::ops::Range;
 

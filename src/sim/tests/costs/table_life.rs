@@ -22,6 +22,8 @@ fn round_trips_max(operation: Operation) -> u64 {
         // These begin with a look that each node takes once a second.
         UpdateContinuousBackups | UpdateTable | RestoreTableToPointInTime => 70,
         CreateBackup | RestoreTableFromBackup => 25,
+        // A table with a stream drains first: all its logs are taken over, and then asked twice.
+        DeleteTable => 25,
         _ => 5,
     }
 }
