@@ -122,9 +122,7 @@ impl Belonging {
                 let Some(answer) = answer else { return };
                 belonging.heed(&answer);
                 let BelongingParts { view, inquirer, .. } = &belonging.parts;
-                // Without a majority, this node may be left over from a restore of older snapshots.
-                let may_expel = !belonging.is_expelled && view.reaches_a_majority();
-                if may_expel && answer.needs_a_knock(&former, &inquirer.local.member) {
+                if !belonging.is_expelled && answer.needs_a_knock(&former, &inquirer.local.member, view) {
                     belonging.knock(former.address);
                 }
             }));

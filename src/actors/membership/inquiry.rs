@@ -77,8 +77,10 @@ impl Inquirer {
 impl Answer {
     /// Whether the other node has taken the place of this former member, and would not ask the node
     /// `local` by itself.
-    pub(super) fn needs_a_knock(&self, former: &MemberAddress, local: &MemberAddress) -> bool {
+    pub(super) fn needs_a_knock(&self, former: &MemberAddress, local: &MemberAddress, view: &View) -> bool {
         match &self.members {
+            // Without a majority, this node may be left over from a restore of older snapshots.
+            Members::OfThisCluster(_) if !view.reaches_a_majority() => false,
             Members::OfThisCluster(list) => !list.members.iter().any(|member| member.known == *local),
             Members::OfAnotherCluster(_) => self.answerer.member.id == former.member.id,
         }

@@ -288,6 +288,25 @@ fn a_founder_that_has_left_does_not_go_on_as_a_cluster_of_its_own() {
 }
 
 #[test]
+fn members_without_a_majority_stop_the_whole_second_cluster() {
+    split(5, async |operator| {
+        operator.lose(&[0, 1]).await?;
+        for dead in operator.names::<Vec<_>>(&[0, 1]) {
+            operator.stage_spare(Some(dead)).await?;
+        }
+        operator.commit().await?;
+        operator.finish_move().await?;
+        let founders = [0, 1, 2, 3, 4];
+        operator.isolate(&founders);
+        operator.start_empty(&founders).await;
+        operator.rest().await;
+        operator.stage.network.heal_all();
+        sleep(SPLIT_MAX).await;
+        expect_stopped(operator, &founders)
+    });
+}
+
+#[test]
 fn removed_nodes_that_reach_a_member_acknowledge_nothing() {
     split(3, async |operator| {
         remove_two_of_three(operator).await?;
