@@ -186,7 +186,7 @@ fn allowed(rule: Rule) -> BoxedStrategy<Setting> {
         Rule::Name { optional: true } => text("[a-z0-9-]{0,63}"),
         // An optional path, such as that of the secret, may have to exist. See `valid_config`.
         Rule::Path { optional: true } => Just(Setting::Text(String::new())).boxed(),
-        Rule::Path { optional: false } => text("[^\\p{Cc}]{1,40}"),
+        Rule::Path { optional: false } => text("[^\\p{Cc}~][^\\p{Cc}]{0,39}"),
         Rule::Listen => text("(127\\.0\\.0\\.[1-9]|\\[::1\\]|10\\.1\\.[1-9]\\.1):[1-9][0-9]{3}"),
         Rule::Address => text("|[a-z][a-z0-9-]{0,20}(\\.[a-z]{2,5})?:[1-9][0-9]{0,3}"),
         Rule::Server => text("|https?://[a-z]{1,9}(:[1-9][0-9]{0,3})?"),

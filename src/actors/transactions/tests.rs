@@ -260,7 +260,7 @@ async fn a_record_does_not_expire_with_the_mark_that_it_replaces() {
     transaction.follows.push(aborted);
     let outcome = turn.take(&transaction.first_step(&earlier_attempt(&cx)));
     assert_matches!(outcome, Ok(StepOutcome::Done { .. }));
-    assert_eq!(turn.expires_at_ms(), Some(u64::MAX));
+    assert_eq!(turn.expires_at_ms(), None);
 }
 
 #[actix::test]

@@ -4,7 +4,7 @@
 use slipring_item::expression::{Condition, Operand, Source, Test};
 
 use super::usage::UsageError;
-use super::words::{Word, quoted};
+use super::words::{Word, quoted, why_foreign};
 
 /// Returns why a line of a session with these words is refused, if it is.
 pub(super) fn in_words(words: &[Word<'_>]) -> Option<UsageError> {
@@ -16,14 +16,7 @@ pub(super) fn in_words(words: &[Word<'_>]) -> Option<UsageError> {
 /// Finds a word without quotes that has a meaning in a shell or in SQL, and none here.
 fn foreign_syntax(word: &Word<'_>) -> Option<String> {
     let text = &word.text;
-    let reason = match text.chars().next().filter(|_| word.typed == text)? {
-        '“' | '”' | '„' | '‘' | '’' | '`' => "only straight quotes enclose a word",
-        '$' | '~' => "a session expands no variables",
-        '>' | '<' | '|' | '&' => "a session has no pipes or redirections",
-        '#' => "a comment needs a line of its own",
-        _ if text.contains(';') => "a semicolon ends a command only at the end of the line",
-        _ => return None,
-    };
+    let reason = why_foreign(text).filter(|_| word.typed == text)?;
     Some(format!("{reason}; if you mean the text `{text}`, type `'{text}'`"))
 }
 

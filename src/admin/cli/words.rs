@@ -223,10 +223,22 @@ fn shell_word(line: &str, start: usize) -> Result<(String, usize), UsageError> {
     }
 }
 
+/// Returns why a session refuses this text without quotes: it has a meaning in a shell or in SQL.
+pub(super) fn why_foreign(text: &str) -> Option<&'static str> {
+    Some(match text.chars().next()? {
+        '“' | '”' | '„' | '‘' | '’' | '`' => "only straight quotes enclose a word",
+        '$' | '~' => "a session expands no variables",
+        '>' | '<' | '|' | '&' => "a session has no pipes or redirections",
+        '#' => "a comment needs a line of its own",
+        _ if text.contains(';') => "a semicolon ends a command only at the end of the line",
+        _ => return None,
+    })
+}
+
 /// Quotes a key that the REPL would otherwise not read as it is.
 pub(crate) fn quoted_key(key: &str) -> String {
     let is_plain = |c: char| !c.is_whitespace() && !c.is_control() && !matches!(c, '"' | '\'' | '\\');
-    if !key.is_empty() && !key.starts_with('-') && !key.ends_with(';') && key.chars().all(is_plain) {
+    if !key.is_empty() && !key.starts_with('-') && why_foreign(key).is_none() && key.chars().all(is_plain) {
         key.to_owned()
     } else {
         format!("{key:?}")

@@ -254,7 +254,9 @@ impl Replica {
             None => VersionVector::new(),
         };
         state.minted += 1;
-        let dot = Dot { replica: ReplicaId { directory: 1, epoch: 1 }, time: HlcTime::from_u64(state.minted) };
+        // No real dot has the time 1, which marks the context of an ordered write.
+        let time = HlcTime::from_u64(1 + state.minted);
+        let dot = Dot { replica: ReplicaId { directory: 1, epoch: 1 }, time };
         let now_ms = state.now_ms;
         let siblings = state.records.entry((table.to_owned(), key)).or_default();
         siblings.write(&seen, Mint { dot, since: HlcTime::from_u64(1) }, change);

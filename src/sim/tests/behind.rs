@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use slipring_item::{Mode, TableName};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::backups::restart_with_a_backup_folder;
 use super::{assert_holds, plan};
@@ -239,9 +239,21 @@ fn replicas_refuse_the_requests_of_a_node_that_has_missed_a_drop() {
             let Nodes { leader, lagging, third } = nodes(scene).await;
             scene.crash(lagging).await;
             assert!(table.recreate(leader).await);
+            // A node that reaches a member at its start catches up before it serves.
+            scene.refuse(lagging, third);
+            scene.refuse(third, lagging);
             scene.part(&[lagging], &[leader]);
             scene.start(lagging);
-            tokio::join!(fill(&table, lagging), succeeds(async || table.native_get(lagging, old[0]).await));
+            scene.settle().await;
+            scene.heal();
+            scene.part(&[lagging], &[leader]);
+            let keep_reading = async {
+                while !table.native_get(lagging, old[0]).await {
+                    sleep(Duration::from_millis(1)).await;
+                }
+            };
+            let (_, read) = tokio::join!(fill(&table, lagging), timeout(Duration::from_secs(20), keep_reading));
+            assert!(read.is_ok(), "the read never succeeds");
             for item in table.acknowledged_items() {
                 succeeds(async || table.native_get(third, item).await).await;
             }
