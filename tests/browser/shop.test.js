@@ -60,7 +60,7 @@ inBrowser("errors and events from before the page was opened are charted and lis
   }
   await assert.rejects(dynamodb("GetItem", { TableName: "misspelt", Key: { id: { S: "a" } } }));
   admin("backup", "create", "noon", "--table", "shop-products");
-  admin("alter", "shop-payments", "--ttl-attribute", `${HOSTILE}\n`);
+  admin("alter", "shop-payments", "--ttl-attribute", `\`${HOSTILE}\n\``);
   await tab.open("");
   await tab.sees(/shop-carts\s*PutItem\s*ValidationException\s*rejected\s*26/, "#recent-errors");
   const intervals = tab.page.locator("#errors-per-second rect");

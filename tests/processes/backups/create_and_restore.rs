@@ -304,7 +304,7 @@ fn a_restore_that_was_broken_off_goes_on() {
     assert_eq!(ask(node, &["describe", "again"])["restore"]["in_progress"], true);
     // No backup holds half a table.
     assert!(refusal(node, &["backup", "create", "half", "--table", "again"]).1.contains("still being restored"));
-    ask(node, &["backup", "create", "others"]);
+    assert_eq!(refusal(node, &["backup", "create", "others"]).0, 10, "the backup leaves a table out");
     let shown = ask(node, &["backup", "show", "others"])["tables"].to_string();
     assert!(shown.contains("notes") && !shown.contains("again"), "{shown}");
     std::fs::rename(&away, &manifest).expect("renamed");

@@ -44,6 +44,11 @@ async fn deleted_keys_leave_every_disk_once_all_nodes_agree() {
         PRODUCTION_TIMEOUT,
     ];
     let mut cluster = Cluster::start_with(3, &settings);
+    // A member that dies before it has declared its age would count with the default.
+    cluster.wait_for_feature_level();
+    for node in &cluster.nodes {
+        node.wait_until("knows the ages of all members", || tombstones(node)["min_age_s"] == 1);
+    }
     let client = cluster.nodes[0].client().await;
     for at in 0..KEYS {
         do_put(&client, &put(&key(at), "old", None)).await.expect("written");
