@@ -144,7 +144,8 @@ fn reads_are_always_fresh_exactly_if_the_quorums_overlap() {
 #[test]
 #[ignore = "slow"]
 fn at_least_w_of_the_replies_to_a_read_are_fresh() {
-    for trial in trials(&load("experiments/fresh-replies.toml").shortened(120), 1) {
+    // With W = 2, only three replies in a hundred are stale, so a small sample may have none.
+    for trial in trials(&load("experiments/fresh-replies.toml").shortened(600), 1) {
         let (w, at_once) = (usize::from(trial.case.setup.cluster.w), trial.freshness[0]);
         assert_eq!((trial.stale_gets, at_once.replies.all), (0, 5 * at_once.gets.all), "{}", trial.case.name);
         assert!(at_once.replies.fresh >= w * at_once.gets.all, "{}: {at_once:?}", trial.case.name);
