@@ -1,6 +1,6 @@
 //! The connection that carries the frames, and the TLS that needs no certificate.
 //!
-//! That TLS authenticates nobody by itself: the listener signs with a key that it has just made,
+//! That TLS alone authenticates neither side: the listener signs with a key that it has just made,
 //! and the dialler accepts any key (RFC 7250). The handshake then binds the session to the secret.
 
 use std::io;

@@ -129,7 +129,7 @@ impl Scene {
         self.take_step(record, Step::Change(modification)).await;
     }
 
-    /// Prepares two items for a transaction that nobody settles, and that is never overdue.
+    /// Prepares two items for a transaction that no node settles, and that is never overdue.
     async fn prepare_transaction(&mut self) -> BTreeSet<String> {
         let (ids, deadline_ms) = (["one", "two"], u64::MAX);
         let table = TableBinding::of(&self.stage.table(TABLE).unwrap()).to_string();

@@ -1,4 +1,4 @@
-//! The cluster secret alone encrypts the bridge, and nobody without it can prevent that.
+//! The cluster secret alone encrypts the bridge, and no relay without it can prevent that.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
