@@ -108,6 +108,8 @@ pub struct View {
     pub shard_places: Arc<ShardPlaces>,
     pub settings: Arc<ClusterSettings>,
     pub backups: Arc<BackupState>,
+    /// The tables with lower ids were created below `FeatureLevel::SAFE_DEFAULTS`.
+    pub first_table_of_level_7: TableId,
     /// The sick nodes and links.
     pub diagnosis: Arc<Diagnosis>,
 }
@@ -139,6 +141,13 @@ impl View {
     /// Returns the partition that stores a shard of a stream.
     pub fn partition_of_shard(&self, stream: TableId, shard: u16) -> PartitionId {
         self.shard_places.of(stream, shard).partition(self.ring())
+    }
+
+    /// Whether a parallel scan divides the global indexes of a table by a hash of their partition
+    /// keys, and not by the ring's partitions. The answer never changes while the table exists,
+    /// because a scan whose segments changed would miss some items and repeat others.
+    pub fn hashes_index_segments(&self, table: TableId) -> bool {
+        self.feature_level >= FeatureLevel::SAFE_DEFAULTS && table >= self.first_table_of_level_7
     }
 
     /// Returns what holds for one of [`Setting::RETENTIONS`]: the value that an operator has set,
@@ -488,6 +497,7 @@ impl View {
             dropped_tables: Arc::default(),
             settings: Arc::default(),
             backups: Arc::default(),
+            first_table_of_level_7: TableId::default(),
             diagnosis: Arc::default(),
         }
     }

@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use serde::ser::SerializeStruct as _;
 use serde::{Serialize, Serializer};
+use slipring_item::TableId;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::state::Metadata;
@@ -52,6 +53,7 @@ impl Serialize for Metadata {
             former,
             dropped_tables,
             backups,
+            first_table_of_level_7,
         } = self;
         let in_use = [
             !feature_level.is_base(),
@@ -61,6 +63,7 @@ impl Serialize for Metadata {
             !former.is_empty(),
             !dropped_tables.is_empty(),
             !backups.is_empty(),
+            *first_table_of_level_7 != TableId::default(),
         ];
         let later_fields = in_use.iter().rposition(|is_used| *is_used).map_or(0, |last| last + 1);
         let mut fields = serializer.serialize_struct("Metadata", FIRST_FIELDS + later_fields)?;
@@ -94,6 +97,9 @@ impl Serialize for Metadata {
         if later_fields > 6 {
             fields.serialize_field("backups", backups)?;
         }
+        if later_fields > 7 {
+            fields.serialize_field("first_table_of_level_7", first_table_of_level_7)?;
+        }
         fields.end()
     }
 }
@@ -102,8 +108,8 @@ impl Serialize for Metadata {
 mod tests {
     use serde::de::IgnoredAny;
     use slipring_dynamo::feature_level::FeatureLevel;
+    use slipring_item::VectorIndex;
     use slipring_item::vector::Distance;
-    use slipring_item::{TableId, VectorIndex};
 
     use super::*;
     use crate::tests::founded;

@@ -71,6 +71,9 @@ pub struct Metadata {
     /// Empty below `FeatureLevel::SAFE_DEFAULTS`.
     #[serde(default)]
     pub(super) backups: BackupState,
+    /// The tables with lower ids were created below `FeatureLevel::SAFE_DEFAULTS`.
+    #[serde(default)]
+    pub first_table_of_level_7: TableId,
 }
 
 /// Distinguishes a dropped table from one that this node has not heard of yet.
@@ -125,6 +128,7 @@ impl Metadata {
             former: FormerMembers::default(),
             dropped_tables: DroppedTables::default(),
             backups: BackupState::default(),
+            first_table_of_level_7: TableId::default(),
         }
     }
 
@@ -134,8 +138,16 @@ impl Metadata {
     }
 
     /// Sets the level without a command, for a log that begins with this metadata.
-    pub fn with_feature_level(self, feature_level: FeatureLevel) -> Self {
-        Self { feature_level, ..self }
+    pub fn with_feature_level(mut self, level: FeatureLevel) -> Self {
+        self.set_feature_level(level);
+        self
+    }
+
+    fn set_feature_level(&mut self, level: FeatureLevel) {
+        if self.feature_level < FeatureLevel::SAFE_DEFAULTS && level >= FeatureLevel::SAFE_DEFAULTS {
+            self.first_table_of_level_7 = TableId(self.next_table);
+        }
+        self.feature_level = level;
     }
 
     /// Returns the recorded feature level. Versions before 0.4.0 record none.
@@ -321,7 +333,7 @@ impl Metadata {
     fn raise_feature_level(&mut self, level: FeatureLevel, members: &[NodeId]) -> bool {
         let rises = level > self.feature_level && self.members_and_newcomers().all(|node| members.contains(node));
         if rises {
-            self.feature_level = level;
+            self.set_feature_level(level);
         }
         rises
     }

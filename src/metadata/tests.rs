@@ -669,6 +669,20 @@ fn raising_the_feature_level_is_void_if_another_node_is_staged_meanwhile() {
     assert_eq!(metadata.feature_level(), FeatureLevel::CURRENT);
 }
 
+#[test]
+fn the_tables_from_before_level_7_are_told_from_the_later_ones() {
+    let mut metadata = founded_by(&["a"]).with_feature_level(FeatureLevel::FLOOR);
+    let create = |name: &str| Command::ChangeTables(TableChange::Create(table(name)));
+    metadata.apply(1, &create("earlier")).unwrap();
+    let raise = Command::RaiseFeatureLevel { level: FeatureLevel::SAFE_DEFAULTS, members: vec![node("a")] };
+    metadata.apply(2, &raise).unwrap();
+    metadata.apply(3, &create("later")).unwrap();
+
+    let restarted = metadata.with_feature_level(FeatureLevel::CURRENT);
+    let later = restarted.tables().iter().filter(|table| table.id >= restarted.first_table_of_level_7);
+    assert_eq!(Vec::from_iter(later.map(|table| table.name.as_str())), ["later"]);
+}
+
 /// A log that an older version has written must give the same metadata when it is replayed.
 #[test]
 fn the_remaining_replicas_of_a_shrinking_table_copy_it_from_feature_level_two_on() {

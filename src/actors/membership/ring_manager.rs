@@ -192,6 +192,7 @@ impl Handler<MetadataChanged> for RingManager {
             shard_places: Arc::new(metadata.shard_places().clone()),
             settings: Arc::new(metadata.settings().clone()),
             backups: Arc::new(metadata.backups().clone()),
+            first_table_of_level_7: metadata.first_table_of_level_7,
             members,
             feature_level,
             topology: Arc::clone(topology),

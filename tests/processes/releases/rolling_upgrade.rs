@@ -6,8 +6,8 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::security::encryption::Tapped;
-use crate::streams::{BOTH, TABLE, briefly, call, create, key, records};
-use crate::support::cluster::{Cluster, PRODUCTION_TIMEOUT, ask, wait_until};
+use crate::streams::{BOTH, TABLE, briefly, call, create, key, records, text};
+use crate::support::cluster::{Cluster, Node, PRODUCTION_TIMEOUT, ask, wait_until};
 use crate::support::dynamodb::create_table;
 use crate::support::dynamodb::writers::{Client, Outcome, Run, Running};
 use crate::support::receiver::{Receiver, TriggersFile};
@@ -171,7 +171,37 @@ fn upgrade_with_a_secret() {
     }
 }
 
+fn upgrade_during_a_parallel_scan() {
+    let mut cluster = Cluster::prepare(3, &[("ring.partitions", "8")]);
+    start_previous_release(&mut cluster);
+    create_table(&cluster.nodes[0].http, TABLE);
+    ask(&cluster.nodes[0], &["index", "create", TABLE, "by-town", "--key", "town:N"]);
+    let ids = Vec::from_iter((10..70).map(|number| number.to_string()));
+    for id in &ids {
+        call(&cluster.nodes[0], "PutItem", json!({"TableName": TABLE, "Item": {"id": {"S": id}, "town": {"N": id}}}));
+    }
+    let scan = |node: &Node, segment: u32| {
+        let asked = json!({"TableName": TABLE, "IndexName": "by-town", "Segment": segment, "TotalSegments": 2});
+        let page = call(node, "Scan", asked);
+        Vec::from_iter(page["Items"].as_array().expect("items").iter().map(|item| text(&item["id"]["S"])))
+    };
+
+    let mut found = scan(&cluster.nodes[0], 0);
+    (0..3).for_each(|at| upgrade(&mut cluster, at));
+    let node = &cluster.nodes[0];
+    node.wait_until("reaches the feature level", || node.metric_sum("slipring_feature_level") == FEATURE_LEVEL);
+    found.extend(scan(node, 1));
+    found.sort();
+    assert_eq!(found, ids);
+}
+
 mod needs_previous_release {
+    #[test]
+    #[ignore = "needs the slipring-node of 0.7.0 (commit 33f9e9c) in SLIPRING_PREVIOUS_NODE"]
+    fn a_parallel_scan_of_an_index_finds_each_item_once_across_a_rolling_upgrade() {
+        super::upgrade_during_a_parallel_scan();
+    }
+
     #[test]
     #[ignore = "needs the slipring-node of 0.7.0 (commit 33f9e9c) in SLIPRING_PREVIOUS_NODE"]
     fn a_rolling_upgrade_encrypts_the_bridge_of_a_cluster_with_a_secret() {

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_dynamo::indexes::entry::EntryPlace;
 use slipring_dynamo::key_range::KeyRange;
 use slipring_dynamo::record_key::RecordKey;
@@ -58,10 +57,10 @@ impl<'a> IndexView<'a> {
     }
 
     /// Narrows a global index to a segment, so that each of its partition keys is in one. The
-    /// ring's partitions divide it instead if they achieve the same, or while older nodes run.
+    /// ring's partitions divide it instead if they achieve the same, or if they always have.
     pub(super) fn in_segment(self, number: u32, of: u32) -> Self {
         let follows_ring = self.keys.partition.iter().any(|part| part.name == self.table.partition_key.name);
-        let is_hashed = of > 1 && !follows_ring && self.table.has_level(FeatureLevel::SAFE_DEFAULTS);
+        let is_hashed = of > 1 && !follows_ring && self.table.hashes_index_segments();
         Self { segment: is_hashed.then_some(IndexSegment { number, of }), ..self }
     }
 

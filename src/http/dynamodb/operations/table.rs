@@ -88,6 +88,10 @@ impl Table {
         self.view.feature_level >= level
     }
 
+    pub(super) fn hashes_index_segments(&self) -> bool {
+        self.view.hashes_index_segments(self.id)
+    }
+
     /// The number of partitions of the ring.
     pub(super) fn partitions(&self) -> u32 {
         self.view.ring().partitions()
