@@ -271,7 +271,7 @@ fn the_api_refuses_the_selects_that_dynamodb_refuses_and_the_admin_runs_them() {
         ("artist IN [1, 'b'] AND n = 2", "Key artist", 1),
         ("artist = 'a' AND (n < 3 OR n < 2)", "Overlapping", 2),
         ("artist = 'a' AND (NOT n = 1 OR name = 'x')", "Primary key attribute: n", 2),
-        ("artist = 'a' AND n > 1 AND n < 3 ORDER BY n", "non-optional hash key", 1),
+        ("artist = 'a' AND (n = 1 OR name = 'x') AND (n = 2 OR name <> 'x') ORDER BY n", "non-optional hash key", 1),
     ];
     for (rest, expected, count) in cases {
         let statement = format!("SELECT name FROM songs WHERE {rest}");
@@ -279,6 +279,16 @@ fn the_api_refuses_the_selects_that_dynamodb_refuses_and_the_admin_runs_them() {
         let shown = admin(&songs.cluster.nodes[0], &["sql", &statement]);
         assert!(shown.status.success(), "{rest}");
         assert_eq!(String::from_utf8_lossy(&shown.stdout).matches(r#""name""#).count(), count, "{rest}");
+    }
+}
+
+#[test]
+fn a_select_sorts_a_partition_whatever_it_asks_of_the_sort_key() {
+    let songs = Songs::start();
+    for rest in ["n >= 1 AND n <= 2", "n < 3 AND n <> 0", "n > 0 AND NOT n >= 3"] {
+        let statement = format!("SELECT n FROM songs WHERE artist = 'a' AND {rest} ORDER BY n DESC");
+        let page = songs.call("ExecuteStatement", &json!({"Statement": statement}));
+        assert_eq!(page["Items"], json!([{"n": {"N": "2"}}, {"n": {"N": "1"}}]), "{rest}");
     }
 }
 

@@ -53,6 +53,14 @@ pub(super) fn of(condition: &Condition, keys: &IndexKeys) -> Result<Option<Vec<B
     Ok(Some(branches))
 }
 
+/// Whether `AND` joins several `OR`s that name keys. DynamoDB refuses to sort the scan that this
+/// can cause.
+pub(super) fn joins_choices(condition: &Condition, keys: &IndexKeys) -> bool {
+    let Condition::All(parts) = condition else { return false };
+    let choices = parts.iter().filter(|part| matches!(part, Condition::Any(_)) && names_key(part, keys));
+    choices.count() > 1
+}
+
 fn check_disjoint(branches: &[Branch], keys: &IndexKeys) -> Result<(), ApiError> {
     let mut spans = Vec::new();
     for branch in branches {

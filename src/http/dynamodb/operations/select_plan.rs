@@ -81,7 +81,8 @@ impl Rules {
             Self::DynamoDb => plan_of_branches(keys, index, condition)?,
             Self::Own => plan_of_keys(keys, index, condition)?,
         };
-        match plan.named.as_mut().filter(|_| !plan.costs_a_scan) {
+        let loses_order = self == Self::DynamoDb && plan.costs_a_scan && branches::joins_choices(condition, keys);
+        match plan.named.as_mut().filter(|_| !loses_order) {
             Some(named) => named.sort(self, order)?,
             None => self.check_unordered(
                 order,
