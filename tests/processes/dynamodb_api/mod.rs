@@ -10,6 +10,7 @@ mod indexes;
 mod items_expire;
 mod javascript_clients;
 mod odd_requests;
+mod older_items;
 mod pages;
 mod rust_sdk;
 mod selects_equal_queries;
