@@ -27,7 +27,7 @@ from report import fill, measured_on, table
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 TARGET = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target"))
 MIB = 2**20
-JOURNALS_MAX = 128 * MIB
+JOURNALS_MAX = 384 * MIB
 # The engine's cache is full within minutes, so that what grows beside it shows.
 CACHE_BYTES = 128 * MIB
 # How much more memory than in the first rounds is still called flat.

@@ -12,7 +12,7 @@ const RECORD_CACHE_MAX: u64 = 96 * MIB;
 const WRITE_BUFFERS: u64 = 8;
 
 /// Larger write buffers would slow a start down.
-const WRITE_BUFFER_MAX: u64 = 16 * MIB;
+const WRITE_BUFFER_MAX: u64 = 64 * MIB;
 
 /// More values in flight than this on one worker would not raise its throughput. They would time
 /// out with an unknown outcome, whereas a request that waits for a permit can still be refused.

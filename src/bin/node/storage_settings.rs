@@ -10,16 +10,16 @@ use slipring_storage::EngineOptions;
 /// temporarily.
 pub(super) fn engine_options(config: &Config, files: usize) -> EngineOptions {
     let shares = shares_of(config, config.node.workers);
-    EngineOptions {
+    let options = EngineOptions {
         open_files: files / 2,
         cache_bytes: config.storage.engine_cache_bytes,
         scan_cache_bytes: shares.vector_cache,
-        write_buffer_bytes: shares.write_buffer(),
         reserve_bytes: Some(config.storage.reserve_bytes).filter(|bytes| *bytes > 0),
         cut_rotten_tail: config.storage.durability == Durability::Interval,
         scrub_interval: Duration::from_secs(config.anti_entropy.audit_interval_s),
         ..EngineOptions::default()
-    }
+    };
+    options.with_write_buffers(shares.write_buffer(), &config.node.data_dir)
 }
 
 pub(super) fn durability(config: &Config) -> slipring_storage::Durability {

@@ -11,6 +11,7 @@ use fjall::{
 };
 
 use crate::Space;
+use crate::space_gate::probe_device;
 
 const MIB: u64 = 1024 * 1024;
 
@@ -56,6 +57,17 @@ pub(crate) const VALUE_FILE_BYTES: u64 = 16 * MIB;
 /// The smallest journal limit that fjall accepts, in bytes.
 const MIN_JOURNAL_BYTES: u64 = 64 * MIB;
 
+/// The default size of a write buffer, which suits a device of any size.
+const WRITE_BUFFER_BYTES: u64 = 16 * MIB;
+
+/// A larger write buffer takes at most this fraction of the device, because the journals of several
+/// must fit beside the data.
+const WRITE_BUFFERS_PER_DEVICE: u64 = 512;
+
+/// The journals must hold this many write buffers, or they would force early flushes. They have each
+/// record twice, and are deleted only as whole files.
+const WRITE_BUFFERS_PER_JOURNALS: u64 = 6;
+
 /// The engine's limits for memory and disk.
 ///
 /// With the defaults, the engine's memory is at most the cache (32 MiB), four write buffers of 16
@@ -95,7 +107,7 @@ impl Default for EngineOptions {
         Self {
             cache_bytes: 32 * MIB,
             scan_cache_bytes: 0,
-            write_buffer_bytes: 16 * MIB,
+            write_buffer_bytes: WRITE_BUFFER_BYTES,
             journal_bytes: 128 * MIB,
             open_files: OPEN_FILES,
             reserve_bytes: None,
@@ -107,6 +119,20 @@ impl Default for EngineOptions {
 }
 
 impl EngineOptions {
+    /// Takes write buffers of up to this size, as far as the folder's device has room for their
+    /// journals.
+    pub fn with_write_buffers(self, max_bytes: u64, folder: &Path) -> Self {
+        // Opening the engine reports a device that cannot be measured.
+        let device_bytes = probe_device(folder).map_or(0, |reading| reading.device_bytes);
+        self.fitted(max_bytes, device_bytes)
+    }
+
+    fn fitted(self, max_bytes: u64, device_bytes: u64) -> Self {
+        let write_buffer_bytes = max_bytes.min(WRITE_BUFFER_BYTES.max(device_bytes / WRITE_BUFFERS_PER_DEVICE));
+        let journal_bytes = self.journal_bytes.max(WRITE_BUFFERS_PER_JOURNALS * write_buffer_bytes);
+        Self { write_buffer_bytes, journal_bytes, ..self }
+    }
+
     pub(crate) fn database(&self, path: &Path) -> DatabaseBuilder<Database> {
         Database::builder(path)
             // fjall counts only the bytes of values and blocks. The allocator rounds them up and
@@ -162,5 +188,22 @@ pub(crate) fn keyspace_options(space: Space) -> KeyspaceCreateOptions {
             options.with_kv_separation(Some(separation))
         }
         Space::Hints | Space::Meta | Space::Indexes => options,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{EngineOptions, MIB};
+
+    #[test]
+    fn write_buffers_and_journals_grow_with_both_the_memory_and_the_device() {
+        let mebibytes = |memory: u64, device: u64| {
+            let options = EngineOptions::default().fitted(memory * MIB, device * MIB);
+            [options.write_buffer_bytes / MIB, options.journal_bytes / MIB]
+        };
+        assert_eq!(mebibytes(4, 1 << 20), [4, 128]);
+        assert_eq!(mebibytes(64, 400), [16, 128]);
+        assert_eq!(mebibytes(64, 16 << 10), [32, 192]);
+        assert_eq!(mebibytes(64, 1 << 20), [64, 384]);
     }
 }
