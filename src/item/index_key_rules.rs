@@ -4,6 +4,7 @@
 //! import checks its records. Items that are older than an index may break its rules. They stay in
 //! the table, and a restore brings them back unchecked.
 
+use super::codec::CodecError;
 use super::key::{KeyKind, MAX_PARTITION_KEY_BYTES};
 use super::key_attribute::KeyAttribute;
 use super::schema::{Conflict, TableSchema};
@@ -122,6 +123,11 @@ impl IndexKeyRules {
         self.vectors.iter().try_for_each(|rule| rule.check(old, new))
     }
 
+    /// Decodes the vectors of an encoded item.
+    pub(super) fn vectors_of(&self, item: &[u8]) -> Result<Item, CodecError> {
+        Item::decode_named(item, self.vectors.iter().map(|rule| rule.attribute.as_str()))
+    }
+
     pub(super) fn is_vector(&self, attribute: &str) -> bool {
         self.vectors.iter().any(|rule| rule.attribute == attribute)
     }
@@ -132,13 +138,18 @@ impl IndexKeyRules {
     ///
     /// [`IndexKeyError`] for the first rule that the item breaks.
     pub fn check(&self, item: &Item) -> Result<(), IndexKeyError> {
-        self.check_update(None, item)
+        self.violations(None, item).next().map_or(Ok(()), Err)
     }
 
     /// Checks only the attributes that an update changes, so that an item that is older than an
-    /// index can still be updated.
-    pub(crate) fn check_update(&self, old: Option<&Item>, new: &Item) -> Result<(), IndexKeyError> {
-        self.violations(old, new).next().map_or(Ok(()), Err)
+    /// index can still be updated. The items are encoded.
+    pub(super) fn check_update(&self, old: Option<&[u8]>, new: &[u8]) -> Result<Result<(), IndexKeyError>, CodecError> {
+        let keys = |item| Item::decode_named(item, self.attributes().map(|key| key.name.as_str()));
+        if self.keys.is_empty() {
+            return Ok(Ok(()));
+        }
+        let (old, new) = (old.map(keys).transpose()?, keys(new)?);
+        Ok(self.violations(old.as_ref(), &new).next().map_or(Ok(()), Err))
     }
 
     /// One error for each rule that a changed attribute breaks.
@@ -216,8 +227,9 @@ mod tests {
     #[test]
     fn an_update_may_keep_a_value_that_is_older_than_the_index() {
         let (rules, old) = (table(Conflict::Lww).index_key_rules(), item("name", 2_000));
-        assert_eq!(rules.check_update(Some(&old), &old), Ok(()));
-        assert!(rules.check_update(Some(&old), &item("name", 2_001)).is_err());
+        let updated = |new: &Item| rules.check_update(Some(&old.to_bytes()), &new.to_bytes()).unwrap();
+        assert_eq!(updated(&old), Ok(()));
+        assert!(updated(&item("name", 2_001)).is_err());
     }
 
     #[test]

@@ -8,9 +8,11 @@
 //!                          put | delete | update | keep ──▶ the new item
 //! ```
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::expression::{Condition, Update, UpdateError};
+use super::codec::{CodecError, EMPTY_ITEM};
+use super::expression::{Condition, EncodedFilter, Update, UpdateError, UpdateFailure};
 use super::index_key_rules::{IndexKeyError, IndexKeyRules};
 use super::value::{Item, ItemError};
 
@@ -67,46 +69,43 @@ impl Modification {
     /// [`Refused`] if the condition fails or the result is invalid. The item must then stay
     /// unchanged.
     pub fn decide(&self, present: Option<&Item>, key: &Item) -> Result<Option<Item>, Refused> {
-        self.decide_in_place(present.cloned(), key)
+        let present = present.map(Item::to_bytes);
+        let next = self.decide_encoded(&IndexKeyRules::default(), present.as_ref(), key);
+        // Nothing else keeps an item that was just encoded from being read.
+        let next = next.unwrap_or(Err(UpdateError::ItemTooDeep.into()))?;
+        next.map(|next| Item::from_bytes(&next).map_err(|_| UpdateError::ItemTooDeep.into())).transpose()
     }
 
-    /// Whether the outcome depends on the current item.
-    pub(super) fn reads_the_item(&self) -> bool {
-        self.condition.is_some() || matches!(self.action, Action::Update(_) | Action::Keep)
-    }
-
-    fn decide_in_place(&self, present: Option<Item>, key: &Item) -> Result<Option<Item>, Refused> {
-        if let Some(condition) = &self.condition
-            && !condition.holds(present.as_ref().unwrap_or(&Item::new()))
-        {
-            return Err(Refused::ConditionFailed);
-        }
-        let next = match &self.action {
-            Action::Put(item) => Some(item.clone()),
-            Action::Delete => None,
-            Action::Update(update) => update.apply_in_place(present, key)?,
-            Action::Keep => return Ok(present),
-        };
-        next.as_ref().map_or(Ok(()), Item::validate)?;
-        Ok(next)
-    }
-
-    /// Decides as [`decide`](Self::decide) does, and checks the index keys that the change writes.
-    pub(super) fn decide_under(
+    /// Like [`decide`](Self::decide), from and to encoded items. It also checks the index keys that
+    /// the change writes. The outer error means that the present item is damaged.
+    pub(super) fn decide_encoded(
         &self,
         rules: &IndexKeyRules,
-        present: Option<Item>,
+        present: Option<&Bytes>,
         key: &Item,
-    ) -> Result<Option<Item>, Refused> {
+    ) -> Result<Result<Option<Bytes>, Refused>, CodecError> {
         // An invalid put is refused whether or not its condition holds.
-        if let Action::Put(item) = &self.action {
-            rules.check(item)?;
+        if let Action::Put(item) = &self.action
+            && let Err(error) = rules.check(item)
+        {
+            return Ok(Err(error.into()));
         }
-        let index_keys_before = present.as_ref().map(|item| item.select(rules.attributes().map(|key| &key.name)));
-        let next = self.decide_in_place(present, key)?;
-        if let (Action::Update(_), Some(next)) = (&self.action, &next) {
-            rules.check_update(index_keys_before.as_ref(), next)?;
+        let old = present.map(Bytes::as_ref);
+        if let Some(condition) = &self.condition
+            && !EncodedFilter::new(condition).holds(old.unwrap_or(EMPTY_ITEM))?
+        {
+            return Ok(Err(Refused::ConditionFailed));
         }
-        Ok(next)
+        Ok(match &self.action {
+            Action::Put(item) => item.validate().map(|()| Some(item.to_bytes())).map_err(Refused::from),
+            Action::Delete => Ok(None),
+            Action::Keep => Ok(present.cloned()),
+            Action::Update(update) => match update.apply_to_encoded(old, key) {
+                Ok(None) => Ok(None),
+                Ok(Some(new)) => rules.check_update(old, &new)?.map(|()| Some(new)).map_err(Refused::from),
+                Err(UpdateFailure::Refused(error)) => Err(error.into()),
+                Err(UpdateFailure::Damaged(error)) => return Err(error),
+            },
+        })
     }
 }

@@ -146,8 +146,6 @@ impl Held {
 #[derive(Clone, Debug)]
 pub struct ReadModifyWrite {
     held: Held,
-    /// The item of `held`, if the last step has left it decoded.
-    item: Option<Item>,
     outcomes_bytes: usize,
     /// The key attributes.
     key: Item,
@@ -179,11 +177,10 @@ impl ReadModifyWrite {
     pub fn new(stored: Option<Bytes>, key: Item, now_ms: u64) -> Result<Self, CodecError> {
         let held = Held::of(stored)?;
         if let Held::Item(Some(item)) = &held {
-            Item::check_encoded(item)?;
+            Item::size_of_encoded(item)?;
         }
         Ok(Self {
             held,
-            item: None,
             outcomes_bytes: 0,
             key,
             index_keys: IndexKeyRules::default(),
@@ -234,12 +231,6 @@ impl ReadModifyWrite {
             || self.changes.iter().map(ItemChange::bytes).sum::<usize>() >= CHANGES_BYTES
     }
 
-    /// Frees the decoded item while the result is being written.
-    #[doc(hidden)]
-    pub fn pack(&mut self) {
-        self.item = None;
-    }
-
     /// Records that the stored item is hidden from `at_ms` on.
     ///
     /// Updates and conditional puts keep a time to live that a put gave the item. A time that comes
@@ -279,7 +270,7 @@ impl ReadModifyWrite {
         if let Held::Intent(intent) = &self.held {
             let (before, settled) = (intent.before.clone(), intent.clone().settled(decision));
             if let Some(item) = &settled {
-                Item::check_encoded(item)?;
+                Item::size_of_encoded(item)?;
             }
             self.note(before.as_ref(), settled.as_ref());
             self.held = Held::Item(settled);
@@ -299,15 +290,15 @@ impl ReadModifyWrite {
         };
         match &modification.action {
             Action::Put(item) => self.index_keys.check_vectors(None, item),
-            // An item with an intent takes no new change, so the step is checked again later.
-            Action::Update(update)
-                if self.intent().is_none() && update.paths().any(|path| self.index_keys.is_vector(path.root())) =>
-            {
-                let present = self.decode();
-                match modification.decide(present.as_ref(), &self.key) {
-                    Ok(Some(next)) => self.index_keys.check_vectors(present.as_ref(), &next),
-                    Ok(None) | Err(_) => Ok(()),
-                }
+            Action::Update(update) if update.paths().any(|path| self.index_keys.is_vector(path.root())) => {
+                // An item with an intent takes no new change, so the step is checked again later.
+                let Held::Item(old) = &self.held else { return Ok(()) };
+                let new = modification.decide_encoded(&IndexKeyRules::default(), old.as_ref(), &self.key);
+                let vectors = |item: &Bytes| self.index_keys.vectors_of(item).ok();
+                let Some(new) = new.ok().and_then(Result::ok).flatten().as_ref().and_then(vectors) else {
+                    return Ok(());
+                };
+                self.index_keys.check_vectors(old.as_ref().and_then(vectors).as_ref(), &new)
             }
             Action::Update(_) | Action::Delete | Action::Keep => Ok(()),
         }
@@ -320,9 +311,9 @@ impl ReadModifyWrite {
     /// [`CodecError`] if the stored value is damaged.
     pub fn take(&mut self, step: &Step) -> Result<StepOutcome, CodecError> {
         Ok(match step {
-            Step::Change(modification) => self.change(modification),
+            Step::Change(modification) => self.change(modification)?,
             Step::ChangeWithTtl { modification, ttl_ms } => {
-                let outcome = self.change(modification);
+                let outcome = self.change(modification)?;
                 if matches!(outcome, StepOutcome::Done { new: Some(_), .. }) {
                     let ends = *ttl_ms != Step::ENDLESS_TTL_MS;
                     self.expires_at_ms = ends.then(|| self.now_ms.saturating_add(*ttl_ms));
@@ -331,7 +322,7 @@ impl ReadModifyWrite {
             }
             Step::Expire(modification) => {
                 let (was_changed, noted) = (self.is_changed(), self.changes.len());
-                let outcome = self.change(modification);
+                let outcome = self.change(modification)?;
                 self.mark_as_expiry(noted);
                 if !was_changed && self.is_changed() && self.held == Held::Item(None) {
                     self.changed = Changed::OnlyByExpiry;
@@ -339,7 +330,7 @@ impl ReadModifyWrite {
                 outcome
             }
             Step::Prepare { transaction, deadline_ms, modification } => {
-                self.prepare(*transaction, *deadline_ms, modification)
+                self.prepare(*transaction, *deadline_ms, modification)?
             }
             Step::Settle { transaction, decision } => {
                 if self.intent().is_some_and(|intent| intent.transaction == *transaction) {
@@ -350,27 +341,12 @@ impl ReadModifyWrite {
         })
     }
 
-    fn decode(&self) -> Option<Item> {
-        let Held::Item(Some(bytes)) = &self.held else { return None };
-        Some(Item::from_bytes(bytes).expect("the item was checked"))
-    }
-
-    /// Gives the decoded item away, so that an update need not copy it.
-    fn decide(&mut self, modification: &Modification) -> Result<Option<Item>, Refused> {
-        let mut present = self.item.take();
-        if present.is_none() && modification.reads_the_item() {
-            present = self.decode();
-        }
-        modification.decide_under(&self.index_keys, present, &self.key)
-    }
-
-    fn change(&mut self, modification: &Modification) -> StepOutcome {
-        let Held::Item(present) = &self.held else { return StepOutcome::Waits };
+    fn change(&mut self, modification: &Modification) -> Result<StepOutcome, CodecError> {
+        let Held::Item(present) = &self.held else { return Ok(StepOutcome::Waits) };
         let old = present.clone();
         self.outcomes_bytes += old.as_ref().map_or(0, Bytes::len);
-        match self.decide(modification) {
-            Ok(next) => {
-                let new = next.as_ref().map(Item::to_bytes);
+        Ok(match modification.decide_encoded(&self.index_keys, old.as_ref(), &self.key)? {
+            Ok(new) => {
                 // A delete leaves a tombstone even where the read found no item. The read may have
                 // seen a delete that failed and that the next read will not see.
                 if old.is_some() || new.is_some() || modification.action == Action::Delete {
@@ -381,34 +357,37 @@ impl ReadModifyWrite {
                     self.expires_at_ms = None;
                 }
                 self.note(old.as_ref(), new.as_ref());
-                self.item = next;
                 self.held = Held::Item(new.clone());
                 StepOutcome::Done { old, new }
             }
             Err(Refused::ConditionFailed) => StepOutcome::ConditionFailed { present: old },
             Err(refused) => StepOutcome::Refused(refused),
-        }
+        })
     }
 
-    fn prepare(&mut self, transaction: TransactionId, deadline_ms: u64, modification: &Modification) -> StepOutcome {
+    fn prepare(
+        &mut self,
+        transaction: TransactionId,
+        deadline_ms: u64,
+        modification: &Modification,
+    ) -> Result<StepOutcome, CodecError> {
         let before = match &self.held {
             Held::Item(present) => present.clone(),
             Held::Intent(intent) if intent.transaction == transaction => {
-                return StepOutcome::Done { old: intent.before.clone(), new: intent.after.clone() };
+                return Ok(StepOutcome::Done { old: intent.before.clone(), new: intent.after.clone() });
             }
             // An older transaction waits for a younger one, never the reverse (wait-die). So there
             // is no deadlock, and the oldest transaction always makes progress.
             Held::Intent(intent) if transaction < intent.transaction && self.now_ms < deadline_ms => {
-                return StepOutcome::Waits;
+                return Ok(StepOutcome::Waits);
             }
-            Held::Intent(_) => return StepOutcome::InTransaction,
+            Held::Intent(_) => return Ok(StepOutcome::InTransaction),
         };
         if self.now_ms >= deadline_ms {
-            return StepOutcome::TooLate;
+            return Ok(StepOutcome::TooLate);
         }
-        match self.decide(modification) {
-            Ok(next) => {
-                let after = next.as_ref().map(Item::to_bytes);
+        Ok(match modification.decide_encoded(&self.index_keys, before.as_ref(), &self.key)? {
+            Ok(after) => {
                 self.held =
                     Held::Intent(Intent { transaction, deadline_ms, before: before.clone(), after: after.clone() });
                 // Clear the time to live, because hiding the intent would lose the value that its
@@ -419,7 +398,7 @@ impl ReadModifyWrite {
             }
             Err(Refused::ConditionFailed) => StepOutcome::ConditionFailed { present: before },
             Err(refused) => StepOutcome::Refused(refused),
-        }
+        })
     }
 
     /// Returns the value to store, if a step has changed it. `Some(None)` means that the item is

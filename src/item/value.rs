@@ -155,15 +155,6 @@ impl Item {
         self.0.get(name)
     }
 
-    /// Copies the attributes with these names.
-    pub(super) fn select<'a>(&self, names: impl Iterator<Item = &'a String>) -> Self {
-        names.filter_map(|name| Some((name.clone(), self.get(name)?.clone()))).collect()
-    }
-
-    pub(super) fn get_mut(&mut self, name: &str) -> Option<&mut AttributeValue> {
-        Arc::make_mut(&mut self.0).get_mut(name)
-    }
-
     /// Sets an attribute and returns the value that it had.
     pub fn insert(&mut self, name: impl Into<String>, value: AttributeValue) -> Option<AttributeValue> {
         Arc::make_mut(&mut self.0).insert(name.into(), value)
@@ -214,20 +205,23 @@ impl AttributeValue {
     }
 }
 
+pub(super) fn is_valid_name(name: &str) -> bool {
+    (1..=MAX_NAME_BYTES).contains(&name.len())
+}
+
 fn validate_names<'a>(
     entries: impl IntoIterator<Item = (&'a String, &'a AttributeValue)>,
     path: &Path<'_>,
 ) -> Result<(), ItemError> {
     for (name, value) in entries {
-        match name.len() {
-            0 => {
-                return Err(ItemError::EmptyName { path: path.to_string() });
-            }
-            bytes if bytes > MAX_NAME_BYTES => {
-                return Err(ItemError::NameTooLong { path: path.to_string(), bytes });
-            }
-            _ => validate_value(value, &path.name(name))?,
+        if !is_valid_name(name) {
+            let path = path.to_string();
+            return Err(match name.len() {
+                0 => ItemError::EmptyName { path },
+                bytes => ItemError::NameTooLong { path, bytes },
+            });
         }
+        validate_value(value, &path.name(name))?;
     }
     Ok(())
 }

@@ -207,7 +207,6 @@ pub(super) fn take_all(queue: Vec<Queued>, rmw: &mut ReadModifyWrite, confirms: 
             queued.answer.give(outcome);
         }
     }
-    rmw.pack();
     taken
 }
 

@@ -31,17 +31,24 @@ use bytes::Bytes;
 use super::number::NumberBytesError;
 use super::value::{AttributeValue, Item, MAX_DEPTH};
 
+mod cursor;
+mod edit;
 mod reader;
 mod skim;
 mod value_serde;
 mod walk;
 
+pub(super) use cursor::{Cursor, EncodedValue, Place};
+pub(super) use edit::{Edits, PartsWriter, encode_value, join_lists};
 use reader::Reader;
 pub(super) use walk::walk_alone;
 pub use walk::{Compound, Listener, Scalar, walk};
 
 /// The first byte of an encoded item.
 const VERSION: u8 = 1;
+
+/// The encoding of an item without attributes.
+pub(super) const EMPTY_ITEM: &[u8] = &[VERSION, 0];
 
 const TAG_S: u8 = 1;
 const TAG_N: u8 = 2;

@@ -7,6 +7,7 @@ use crate::number::Number;
 
 /// The unread bytes. The reader allocates nothing for a length or count before it has checked that
 /// they fit.
+#[derive(Clone, Copy)]
 pub(super) struct Reader<'a> {
     rest: &'a [u8],
 }
@@ -19,6 +20,10 @@ impl<'a> Reader<'a> {
             VERSION => Ok(reader),
             found => Err(CodecError::UnknownVersion { found }),
         }
+    }
+
+    pub(super) fn at(rest: &'a [u8]) -> Self {
+        Self { rest }
     }
 
     pub(super) fn rest(&self) -> &'a [u8] {

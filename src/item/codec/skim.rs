@@ -3,12 +3,15 @@
 //! Queries do this for every item. So the parts that are skipped are checked only for their
 //! lengths, and not for UTF-8 or for their order.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use bytes::Bytes;
 
+use super::cursor::{Cursor, EncodedValue, Place};
 use super::reader::Reader;
 use super::{
     CodecError, TAG_B, TAG_BS, TAG_FALSE, TAG_L, TAG_M, TAG_N, TAG_NS, TAG_NULL, TAG_S, TAG_SS, TAG_TRUE, VERSION,
-    put_varint, take_value,
+    put_varint,
 };
 use crate::size::{DOCUMENT_BYTES, ELEMENT_BYTES};
 use crate::value::{AttributeValue, Item, MAX_DEPTH};
@@ -22,47 +25,24 @@ impl Item {
 
     /// Decodes the attribute with this name, if the encoded item has one.
     pub(crate) fn attribute_of_encoded(bytes: &[u8], name: &str) -> Result<Option<AttributeValue>, CodecError> {
-        let mut reader = Reader::open(bytes)?;
-        for _ in 0..reader.count()? {
-            if reader.slice()? == name.as_bytes() {
-                return take_value(&mut reader, 1).map(Some);
-            }
-            skip_value(&mut reader, 1)?;
-        }
-        Ok(None)
+        Cursor::of_item(bytes)?.seek(Place::Name(name))?.map(EncodedValue::decode).transpose()
     }
 
-    /// Sets each value to that of the attribute with its name. The names must ascend.
-    pub(crate) fn decode_named(bytes: &[u8], named: &mut [(&str, Option<AttributeValue>)]) -> Result<(), CodecError> {
-        for (_, value) in named.iter_mut() {
-            *value = None;
-        }
-        let mut reader = Reader::open(bytes)?;
-        let mut wanted = named.iter_mut().peekable();
-        for _ in 0..reader.count()? {
-            let name = reader.slice()?;
-            while wanted.next_if(|(next, _)| next.as_bytes() < name).is_some() {}
-            match wanted.next_if(|(next, _)| next.as_bytes() == name) {
-                Some((_, value)) => *value = Some(take_value(&mut reader, 1)?),
-                None => drop(skip_value(&mut reader, 1)?),
-            }
-            if wanted.peek().is_none() {
-                break;
+    /// Decodes the attributes with these names, as far as the encoded item has them.
+    pub(crate) fn decode_named<'a>(bytes: &[u8], names: impl Iterator<Item = &'a str>) -> Result<Self, CodecError> {
+        let mut attributes = Cursor::of_item(bytes)?;
+        let mut named = BTreeMap::new();
+        for name in BTreeSet::from_iter(names) {
+            if let Some(value) = attributes.seek(Place::Name(name))? {
+                named.insert(name.to_owned(), value.decode()?);
             }
         }
-        Ok(())
+        Ok(Self::from_map(named))
     }
 
     /// Whether an encoded item has an attribute. Its value is not decoded.
     pub(crate) fn encoded_has(bytes: &[u8], name: &str) -> Result<bool, CodecError> {
-        let mut reader = Reader::open(bytes)?;
-        for _ in 0..reader.count()? {
-            if reader.slice()? == name.as_bytes() {
-                return Ok(true);
-            }
-            skip_value(&mut reader, 1)?;
-        }
-        Ok(false)
+        Ok(Cursor::of_item(bytes)?.seek(Place::Name(name))?.is_some())
     }
 
     /// Returns an encoded item with only the attributes whose names are wanted.
@@ -91,22 +71,36 @@ impl Item {
 type Skipped = Result<usize, CodecError>;
 
 /// Skips a count and as many elements.
+#[inline]
 fn skip_all(reader: &mut Reader<'_>, skip_one: impl Fn(&mut Reader<'_>) -> Skipped) -> Skipped {
-    (0..reader.count()?).map(|_| skip_one(reader)).sum()
+    let mut size = 0;
+    for _ in 0..reader.count()? {
+        size += skip_one(reader)?;
+    }
+    Ok(size)
 }
 
+#[inline]
 fn skip_entry(reader: &mut Reader<'_>, level: usize) -> Skipped {
     Ok(reader.slice()?.len() + skip_value(reader, level)?)
 }
 
-fn skip_value(reader: &mut Reader<'_>, level: usize) -> Skipped {
+/// Most values are scalars, which are skipped without a call.
+#[inline]
+pub(super) fn skip_value(reader: &mut Reader<'_>, level: usize) -> Skipped {
     if level > MAX_DEPTH {
         return Err(CodecError::TooDeep);
     }
-    Ok(match reader.byte()? {
-        TAG_S | TAG_B => reader.slice()?.len(),
-        TAG_N => reader.skip_number()?,
-        TAG_FALSE | TAG_TRUE | TAG_NULL => 1,
+    match reader.byte()? {
+        TAG_S | TAG_B => Ok(reader.slice()?.len()),
+        TAG_N => reader.skip_number(),
+        TAG_FALSE | TAG_TRUE | TAG_NULL => Ok(1),
+        tag => skip_compound(tag, reader, level),
+    }
+}
+
+fn skip_compound(tag: u8, reader: &mut Reader<'_>, level: usize) -> Skipped {
+    Ok(match tag {
         TAG_SS | TAG_BS => skip_all(reader, |reader| Ok(reader.slice()?.len()))?,
         TAG_NS => skip_all(reader, |reader| reader.skip_number())?,
         TAG_L => DOCUMENT_BYTES + skip_all(reader, |reader| Ok(ELEMENT_BYTES + skip_value(reader, level + 1)?))?,

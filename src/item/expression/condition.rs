@@ -117,7 +117,7 @@ impl Operand {
 }
 
 impl Source {
-    pub(super) fn of<'a>(&'a self, item: &'a impl Attributes) -> Option<&'a AttributeValue> {
+    fn of<'a>(&'a self, item: &'a impl Attributes) -> Option<&'a AttributeValue> {
         match self {
             Self::Path(path) => item.at(path),
             Self::Value(value) => Some(value),

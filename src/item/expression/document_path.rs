@@ -10,6 +10,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::codec::Place;
 use crate::value::{AttributeValue, Item};
 
 /// The maximum number of elements in a path, including the attribute name.
@@ -82,12 +83,17 @@ impl DocumentPath {
     /// Returns the value at this path in `item`, if there is one.
     #[must_use]
     pub fn find<'a>(&self, item: &'a Item) -> Option<&'a AttributeValue> {
-        self.find_within(item.get(&self.attribute)?)
+        self.find_from(0, item.get(&self.attribute)?)
     }
 
-    /// Follows the steps from the value of the top-level attribute.
-    pub(super) fn find_within<'a>(&self, root: &'a AttributeValue) -> Option<&'a AttributeValue> {
-        self.steps.iter().try_fold(root, |value, step| step.from(value))
+    /// Follows the remaining steps from the value to which the first `taken` steps lead.
+    pub(super) fn find_from<'a>(&self, taken: usize, value: &'a AttributeValue) -> Option<&'a AttributeValue> {
+        self.steps[taken..].iter().try_fold(value, |value, step| step.from(value))
+    }
+
+    /// Returns an element of the path. The attribute has the depth 0.
+    pub(super) fn place(&self, depth: usize) -> Place<'_> {
+        depth.checked_sub(1).map_or(Place::Name(&self.attribute), |step| self.steps[step].place())
     }
 
     /// Returns whether `other` is this path or lies inside it.
@@ -107,9 +113,16 @@ impl DocumentPath {
 }
 
 impl PathStep {
+    pub(super) fn place(&self) -> Place<'_> {
+        match self {
+            Self::Index(index) => Place::Index(*index),
+            Self::Name(name) => Place::Name(name),
+        }
+    }
+
     /// Follows the step from `value`. Returns `None` if the target is missing or `value` has the
     /// wrong type.
-    pub(super) fn from<'a>(&self, value: &'a AttributeValue) -> Option<&'a AttributeValue> {
+    fn from<'a>(&self, value: &'a AttributeValue) -> Option<&'a AttributeValue> {
         match (self, value) {
             (Self::Name(name), AttributeValue::M(entries)) => entries.get(name),
             (Self::Index(index), AttributeValue::L(values)) => values.get(usize::try_from(*index).ok()?),

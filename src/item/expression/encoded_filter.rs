@@ -1,46 +1,53 @@
-//! Evaluates a condition on many encoded items, and decodes only the attributes that it names.
+//! Evaluates a condition on many encoded items, and decodes only the values that it names.
 
 use super::ast::Condition;
 use super::condition::Attributes;
 use super::document_path::DocumentPath;
+use super::locate::locate;
 use crate::CodecError;
 use crate::fingerprint::Fingerprint;
-use crate::value::{AttributeValue, Item};
+use crate::value::AttributeValue;
 
-/// A condition, with room for the attributes that it looks at.
+/// A condition, with room for the values that it looks at.
 #[derive(Debug)]
 pub struct EncodedFilter<'a> {
     condition: &'a Condition,
-    /// Each name, in ascending order, with its value in the last item.
-    named: Vec<(&'a str, Option<AttributeValue>)>,
+    /// They are sorted, and none lies inside another.
+    paths: Vec<&'a DocumentPath>,
+    /// The value at each path in the last item.
+    values: Vec<Option<AttributeValue>>,
 }
 
 impl<'a> EncodedFilter<'a> {
     /// Prepares a condition for many items.
     pub fn new(condition: &'a Condition) -> Self {
-        let mut names: Vec<&str> = condition.paths().into_iter().map(DocumentPath::root).collect();
-        names.sort_unstable();
-        names.dedup();
-        Self { condition, named: names.into_iter().map(|name| (name, None)).collect() }
+        let mut paths = condition.paths();
+        paths.sort_unstable();
+        paths.dedup_by(|later, earlier| earlier.contains(later));
+        Self { condition, values: vec![None; paths.len()], paths }
     }
 
     /// Like [`Condition::holds`].
     pub fn holds(&mut self, encoded: &[u8]) -> Result<bool, CodecError> {
-        Item::decode_named(encoded, &mut self.named)?;
-        Ok(self.condition.holds_for(&PartlyDecoded { encoded, named: &self.named }))
+        self.values.fill(None);
+        locate(encoded, &self.paths, |at, value| {
+            self.values[at] = Some(value.decode()?);
+            Ok(())
+        })?;
+        Ok(self.condition.holds_for(&PartlyDecoded { encoded, filter: self }))
     }
 }
 
 struct PartlyDecoded<'a> {
     encoded: &'a [u8],
-    named: &'a [(&'a str, Option<AttributeValue>)],
+    filter: &'a EncodedFilter<'a>,
 }
 
 impl Attributes for PartlyDecoded<'_> {
     fn at(&self, path: &DocumentPath) -> Option<&AttributeValue> {
-        let place = self.named.binary_search_by_key(&path.root(), |(name, _)| name).ok()?;
-        let (_, value) = &self.named[place];
-        path.find_within(value.as_ref()?)
+        let EncodedFilter { paths, values, .. } = self.filter;
+        let around = paths[1..].partition_point(|decoded| *decoded <= path);
+        path.find_from(paths[around].steps().len(), values[around].as_ref()?)
     }
 
     fn fingerprint(&self) -> Fingerprint {

@@ -15,7 +15,9 @@
 //! | `placeholders` | the `#names` and `:values` that all expressions of a request share |
 //! | `resolve`, `resolve_update` | raw trees to resolved expressions, with checks of operands |
 //! | `ast`, `document_path` | resolved expressions |
-//! | `condition`, `projection`, `update` | evaluation on an item |
+//! | `condition`, `encoded_filter`, `projection` | evaluation on an item |
+//! | `update`, `changes`, `update_error` | the new item after an update |
+//! | `locate` | the values at paths in an encoded item |
 //! | `update_size` | the limit on the names and values of an update |
 //! | `key_condition`, `index_condition`, `key_span` | which items a query reads |
 //! | `key_selection` | which items a statement reads |
@@ -30,6 +32,7 @@
 #[cfg(test)]
 mod arbitrary;
 mod ast;
+mod changes;
 mod comparison_operator;
 mod condition;
 mod condition_parser;
@@ -43,6 +46,7 @@ mod key_span;
 mod legacy;
 mod legacy_error;
 mod lexer;
+mod locate;
 mod parser;
 mod placeholders;
 mod plain_text;
@@ -55,6 +59,7 @@ mod resolve_update;
 mod survey;
 mod syntax;
 mod update;
+mod update_error;
 mod update_size;
 mod wire;
 
@@ -88,4 +93,5 @@ pub use print::Printed;
 pub use projection::Projection;
 pub use query_plan::{Access, Considered, QueryPlan};
 pub use resolve::MAX_ALTERNATIVES;
-pub use update::UpdateError;
+pub use update_error::UpdateError;
+pub(super) use update_error::UpdateFailure;

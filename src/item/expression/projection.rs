@@ -16,8 +16,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::document_path::{DocumentPath, PathStep};
-use crate::CodecError;
-use crate::value::{AttributeValue, Item};
+use crate::codec::{CodecError, Cursor, EncodedValue, PartsWriter, Place};
+use crate::value::Item;
 
 /// Which parts of items to return.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -29,7 +29,7 @@ pub struct Projection {
 
 /// Paths by their first element.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Tree(BTreeMap<String, Branch>);
+struct Tree(BTreeMap<String, Branch>);
 
 #[derive(Clone, Debug)]
 enum Branch {
@@ -53,21 +53,39 @@ impl Projection {
     }
 
     /// Returns the projected parts of `item`.
+    ///
+    /// # Panics
+    ///
+    /// If the item is nested deeper than [`Item::validate`] allows.
     #[must_use]
     pub fn apply(&self, item: &Item) -> Item {
-        self.tree.pick(item)
+        let picked = self.apply_to_encoded(&item.to_bytes());
+        picked.and_then(|picked| Item::from_bytes(&picked)).expect("the item is not too deep")
     }
 
-    /// Like [`apply`](Self::apply), from and to encoded items. Nothing is decoded unless a path is
-    /// nested.
+    /// Like [`apply`](Self::apply), from and to encoded items.
     #[doc(hidden)]
     pub fn apply_to_encoded(&self, item: &[u8]) -> Result<Bytes, CodecError> {
-        let named = Item::select_encoded(item, |name| self.tree.0.contains_key(name))?;
-        if self.paths.iter().all(|path| path.steps().is_empty()) {
-            return Ok(named);
-        }
-        Ok(self.apply(&Item::from_bytes(&named)?).to_bytes())
+        let mut out = Vec::new();
+        let branches = self.tree.0.iter().map(|(name, branch)| (Place::Name(name), branch));
+        pick_parts(branches, Cursor::of_item(item)?, &mut out)?;
+        Ok(out.into())
     }
+}
+
+/// Writes a document with the picked parts, and returns their number.
+fn pick_parts<'a>(
+    branches: impl Iterator<Item = (Place<'a>, &'a Branch)>,
+    mut parts: Cursor<'_>,
+    out: &mut Vec<u8>,
+) -> Result<usize, CodecError> {
+    let mut picked = PartsWriter::like(&parts, out);
+    for (place, branch) in branches {
+        if let Some(value) = parts.seek(place)? {
+            picked.add(place, |out| branch.pick(value, out))?;
+        }
+    }
+    Ok(picked.finish())
 }
 
 impl PartialEq for Projection {
@@ -91,11 +109,6 @@ impl From<Projection> for Vec<DocumentPath> {
 }
 
 impl Tree {
-    pub(super) fn pick(&self, item: &Item) -> Item {
-        let picked = self.0.iter().filter_map(|(name, branch)| Some((name.clone(), branch.pick(item.get(name)?)?)));
-        picked.collect()
-    }
-
     fn add(&mut self, path: &DocumentPath) {
         match (path.steps(), self.0.get_mut(path.root())) {
             (_, Some(Branch::Whole)) => {}
@@ -133,27 +146,16 @@ impl Branch {
         steps.iter().rev().fold(Self::Whole, |branch, step| Self::Within(BTreeMap::from([(step.clone(), branch)])))
     }
 
-    fn pick(&self, value: &AttributeValue) -> Option<AttributeValue> {
+    /// Writes what is picked of the value, and returns whether that is anything.
+    fn pick(&self, value: EncodedValue<'_>, out: &mut Vec<u8>) -> Result<bool, CodecError> {
         let Self::Within(branches) = self else {
-            return Some(value.clone());
+            let (bytes, _) = value.measure()?;
+            out.extend_from_slice(bytes);
+            return Ok(true);
         };
-        let mut picked = branches.iter().filter_map(|(step, branch)| Some((step, branch.pick(step.from(value)?)?)));
-        match value {
-            // The steps are sorted, so that the elements come in their order.
-            AttributeValue::L(_) => {
-                let values: Vec<_> = picked.map(|(_, value)| value).collect();
-                (!values.is_empty()).then_some(AttributeValue::L(values))
-            }
-            AttributeValue::M(_) => {
-                let name = |step: &PathStep| match step {
-                    PathStep::Name(name) => name.clone(),
-                    PathStep::Index(index) => index.to_string(),
-                };
-                let entries: BTreeMap<_, _> = picked.map(|(step, value)| (name(step), value)).collect();
-                (!entries.is_empty()).then_some(AttributeValue::M(entries))
-            }
-            _ => picked.next().map(|(_, value)| value),
-        }
+        let Some(parts) = value.parts()? else { return Ok(false) };
+        let branches = branches.iter().map(|(step, branch)| (step.place(), branch));
+        Ok(pick_parts(branches, parts, out)? > 0)
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::ast::{Addend, Members, SetOperand, SetValue, Source, Update, UpdateStyle};
 use super::document_path::{DocumentPath, PathStep};
-use super::update::UpdateError;
+use super::update_error::UpdateError;
 use crate::number::Number;
 use crate::value::MAX_ITEM_BYTES;
 

@@ -87,7 +87,7 @@ impl VectorIndex {
         if let Some(vector) = Item::attribute_of_encoded(item, &self.attribute)? {
             whole.insert(self.attribute.clone(), rounded(vector));
         }
-        Ok(wanted.apply(&whole).to_bytes())
+        wanted.apply_to_encoded(&whole.to_bytes())
     }
 }
 
