@@ -34,10 +34,6 @@ impl StoredItem {
         Item::size_of_encoded(&self.0).expect("the bytes are valid")
     }
 
-    pub(super) fn decode(&self) -> Item {
-        Item::from_bytes(&self.0).expect("the bytes are valid")
-    }
-
     pub(super) fn is_empty(&self) -> bool {
         self.size() == 0
     }

@@ -36,6 +36,7 @@ pub use error::StatementError;
 pub use keys::{KeyMistake, check_key, split_key};
 pub use tokens::{CHARS_MAX, parse_number, possible_tables, value_bytes, without_leading_comments};
 
+use super::codec::{CodecError, encode_borrowed};
 use super::expression::{Condition, DocumentPath, PathStep, Update};
 use super::value::Item;
 
@@ -103,13 +104,11 @@ impl Statement {
 }
 
 impl Select {
-    /// Returns the columns of an item, encoded.
-    pub fn row(&self, item: &Item) -> bytes::Bytes {
-        if self.columns.is_empty() {
-            return item.to_bytes();
-        }
-        let columns = self.columns.iter().filter_map(|path| Some((column_name(path), path.find(item)?)));
-        super::codec::encode_borrowed(&columns.collect())
+    /// Returns the named columns of an encoded item, encoded. `SELECT *` names none.
+    pub fn row(&self, item: &[u8]) -> Result<bytes::Bytes, CodecError> {
+        let named = Item::decode_named(item, self.columns.iter().map(DocumentPath::root))?;
+        let columns = self.columns.iter().filter_map(|path| Some((column_name(path), path.find(&named)?)));
+        Ok(encode_borrowed(&columns.collect()))
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use slipring_item::expression::{Condition, ExpressionKind, Update, UpdateStyle};
+use slipring_item::expression::{Condition, ExpressionKind, Projection, Update, UpdateStyle};
 use slipring_item::{Action, CodecError, Key, Modification, Step};
 use slipring_messages::client::{Get, GetFromPrimaries};
 use slipring_messages::modify::{ChangeItem, Modified, Modify, QuorumGet};
@@ -63,8 +63,8 @@ impl Store {
         let table = self.table(&get.table_name).await?;
         let key = table.key(&get.key)?;
         let stored = self.read_stored(&table, &key, get.consistent_read).await?;
-        if projection.is_none() && !capacity::is_asked(get.return_consumed_capacity) {
-            return whole(stored.as_deref()).map_err(failures::damaged);
+        if !capacity::is_asked(get.return_consumed_capacity) {
+            return reply_of_stored(stored, projection.as_ref()).map_err(failures::damaged);
         }
         let found = StoredItem::optional(stored).map_err(failures::damaged)?;
         let cost = capacity::of_read(capacity::billed_size(&table, found.as_ref()), get.consistent_read).into();
@@ -211,14 +211,18 @@ impl Store {
     }
 }
 
-/// Builds the reply to a get without a projection directly from the stored bytes.
-fn whole(stored: Option<&[u8]>) -> Result<Reply, CodecError> {
+/// Builds the reply to a get directly from the stored bytes. It checks only those that it shows.
+fn reply_of_stored(stored: Option<Bytes>, projection: Option<&Projection>) -> Result<Reply, CodecError> {
     /// Extra capacity for JSON's braces, quotes, type names and a few escapes.
     const MARKS: usize = 128;
-    let Some(stored) = stored else { return Ok(Reply::empty()) };
+    let stored = match (stored, projection) {
+        (None, _) => return Ok(Reply::empty()),
+        (Some(whole), None) => whole,
+        (Some(whole), Some(projection)) => projection.apply_to_encoded(&whole)?,
+    };
     let mut out = JsonWriter::with_capacity(stored.len() + stored.len() / 8 + MARKS);
     let mut written = Ok(());
-    out.object(|out| written = out.name("Item").stored_item(stored));
+    out.object(|out| written = out.name("Item").stored_item(&stored));
     written.map(|()| out.into())
 }
 

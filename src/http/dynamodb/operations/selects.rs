@@ -9,7 +9,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use slipring_dynamo::key_range::KeyRange;
 use slipring_item::expression::{Condition, KeySpan};
-use slipring_item::partiql::{CHARS_MAX, Select};
+use slipring_item::partiql::{CHARS_MAX, Select, split_key};
 use slipring_item::{IndexKeys, Item, Key, KeyValue};
 use slipring_messages::client::QueryRanges;
 use slipring_messages::filtered::{self, FilteredReads};
@@ -25,6 +25,7 @@ use crate::dynamodb::error::ApiError;
 use crate::dynamodb::requests::{ExecuteStatement, StartKey};
 use crate::dynamodb::stored_item::StoredItem;
 use crate::large_reads::LargeRead;
+use crate::request_scope;
 
 /// A page begins no further partition key after this many reads, even if they have found nothing.
 const READS_MAX: usize = 500;
@@ -72,7 +73,27 @@ impl Store {
         (select, condition): (&Select, Option<&Condition>),
         request: &ExecuteStatement,
     ) -> Result<Rows, ApiError> {
-        self.select_by(Rules::DynamoDb, table, (select, condition), request).await
+        let is_plain = select.index.is_none() && select.order.is_empty() && request.next_token.is_none();
+        let Some(key) = condition.filter(|_| is_plain).and_then(|condition| only_key(table, condition)) else {
+            return self.select_by(Rules::DynamoDb, table, (select, condition), request).await;
+        };
+        let rows = self.select_item(table, select, &key, request.consistent_read).await?;
+        request_scope::note_items(rows.items.len() as u64, rows.items.len() as u64);
+        Ok(rows)
+    }
+
+    /// Reads one item as `GetItem` does, which is cheaper than a page of it.
+    pub(super) async fn select_item(
+        &self,
+        table: &Table,
+        select: &Select,
+        key: &Key,
+        consistent: Option<bool>,
+    ) -> Result<Rows, ApiError> {
+        let item = self.read(table, key, consistent).await?;
+        let cost = capacity::of_read(capacity::billed_size(table, item.as_ref()), consistent).into();
+        let items = Vec::from_iter(item.map(|item| row(select, item)).transpose()?);
+        Ok(Rows { items, cost, ..Rows::default() })
     }
 
     pub(super) async fn select_by(
@@ -126,7 +147,7 @@ impl Store {
         };
         let cost = of_ranges.unwrap_or(found.cost);
         let next_token = resume.map(|resume| URL_SAFE_NO_PAD.encode(encoded(&resume)));
-        let items = found.items.iter().map(|stored| row(select, &Item::from_bytes(stored).map_err(failures::damaged)?));
+        let items = found.items.into_iter().map(|item| row(select, StoredItem::new(item).map_err(failures::damaged)?));
         Ok(Rows { items: items.collect::<Result<_, _>>()?, read: found.scanned, next_token, cost })
     }
 
@@ -228,6 +249,12 @@ impl Store {
     }
 }
 
+/// Returns the key of the table, if the condition asks for that and nothing else.
+fn only_key(table: &Table, condition: &Condition) -> Option<Key> {
+    let (key, _) = split_key(condition, table.key_names()).filter(|(_, rest)| rest.is_empty())?;
+    table.key(&key).ok()
+}
+
 /// Whether the range is what remains of another one after this position.
 fn follows(range: &KeyRange, position: &Bytes) -> bool {
     *range == range.clone().after(position.clone())
@@ -240,8 +267,11 @@ fn ends_with(range: &KeyRange, key: &[u8]) -> bool {
 }
 
 /// Columns can overlap, as `a` and `a.b` do, and would then repeat a large value many times.
-pub(super) fn row(select: &Select, item: &Item) -> Result<StoredItem, ApiError> {
-    let row = StoredItem::new(select.row(item)).map_err(failures::damaged)?;
+pub(super) fn row(select: &Select, item: StoredItem) -> Result<StoredItem, ApiError> {
+    if select.columns.is_empty() {
+        return Ok(item);
+    }
+    let row = select.row(item.as_bytes()).and_then(StoredItem::new).map_err(failures::damaged)?;
     if row.size() > 2 * item.size() + CHARS_MAX {
         return Err(ApiError::validation("The columns of the statement overlap, and repeat too much of an item"));
     }

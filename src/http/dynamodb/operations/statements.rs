@@ -87,7 +87,9 @@ impl Store {
             return Err(ApiError::validation("Provided list of item keys contains duplicates"));
         }
         let run = async |(single, asked): (&Result<Single<'_>, ApiError>, &ParameterizedStatement)| match single {
-            Ok(single) if single.statement.is_read() => self.read_single(single, asked.consistent_read).await,
+            Ok(Single { statement: Statement { verb: Verb::Select(select), .. }, table, key, .. }) => {
+                self.select_item(table, select, key, asked.consistent_read).await
+            }
             Ok(single) => self.write_single(single, shows_item(asked.return_values_on_condition_check_failure)).await,
             Err(error) => Err(error.clone()),
         };
@@ -196,12 +198,6 @@ impl Store {
         Ok(Single { statement, table, key, rest })
     }
 
-    async fn read_single(&self, single: &Single<'_>, consistent: Option<bool>) -> Result<Rows, ApiError> {
-        let item = self.read(&single.table, &single.key, consistent).await?;
-        let cost = capacity::of_read(capacity::billed_size(&single.table, item.as_ref()), consistent).into();
-        Ok(Rows { items: Vec::from_iter(single.row(item.as_ref())?), cost, ..Rows::default() })
-    }
-
     async fn write_single(&self, single: &Single<'_>, shows: bool) -> Result<Rows, ApiError> {
         let (verb, Modification { condition, action }) = (&single.statement.verb, single.modification()?);
         let wanted = Wanted { old_and_new: true, on_failure: shows };
@@ -228,7 +224,7 @@ impl Single<'_> {
     /// Returns what a `SELECT` shows of its item.
     fn row(&self, item: Option<&StoredItem>) -> Result<Option<StoredItem>, ApiError> {
         let Verb::Select(select) = &self.statement.verb else { return Ok(None) };
-        item.map(|item| row(select, &item.decode())).transpose()
+        item.map(|item| row(select, item.clone())).transpose()
     }
 
     /// An `INSERT` needs the item to be missing, and an `UPDATE` or `EXISTS` needs it to be there.
