@@ -28,6 +28,7 @@ use super::context::{Backups, KnownArchive};
 use super::error::{ArchiveError, BackupError};
 use super::mount_guard::open_to_write;
 use super::own_log;
+use crate::background::Reporter;
 
 /// The interval between two checks for archives that have ended.
 const TIDY_INTERVAL: Duration = Duration::from_secs(600);
@@ -83,10 +84,17 @@ pub(super) async fn keep_log(backups: Rc<Backups>) {
         known.is_some_and(|known| known.head.borrow().as_ref().is_some_and(|head| !is_open(&backups, &head.heading)))
     };
     let mut orphaned = BTreeSet::new();
+    let reporter = Reporter::new(&backups.cluster, "change-log");
     loop {
         match own_log::tidy_up(&backups, &orphaned, is_finished).await {
-            Ok(found) => orphaned = found,
-            Err(error) => warn!(%error, "archived entries could not be deleted from the change log"),
+            Ok(found) => {
+                orphaned = found;
+                reporter.succeeded();
+            }
+            Err(error) => {
+                warn!(%error, "archived entries could not be deleted from the change log");
+                reporter.failed(error);
+            }
         }
         sleep(TIDY_INTERVAL).await;
     }

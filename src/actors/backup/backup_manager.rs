@@ -203,9 +203,17 @@ impl Actor for BackupManager {
         ctx.spawn(lost_archives::replace_lost_archives(Rc::clone(&self.0)).into_actor(self));
         ctx.spawn(health::monitor(Rc::clone(&self.0)).into_actor(self));
         if let Some(scheduled) = self.0.settings.schedule.map(Scheduled::new) {
+            let reporter = Rc::new(background::Reporter::new(&self.0.cluster, "scheduled-backups"));
             ctx.run_interval(SCHEDULE_POLL_INTERVAL, move |manager, _| {
-                let (backups, scheduled) = (Rc::clone(&manager.0), Rc::clone(&scheduled));
-                spawn_boxed(async move { scheduled.look(&backups).await });
+                let (backups, scheduled, reporter) =
+                    (Rc::clone(&manager.0), Rc::clone(&scheduled), Rc::clone(&reporter));
+                spawn_boxed(async move {
+                    match scheduled.look(&backups).await {
+                        Some(Ok(())) => reporter.succeeded(),
+                        Some(Err(error)) => reporter.failed(error),
+                        None => {}
+                    }
+                });
             });
         }
     }

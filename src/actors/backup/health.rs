@@ -1,4 +1,4 @@
-//! Shows in `status` and in the metrics when backups or archives fail.
+//! Shows in `status`, in `tasks` and in the metrics when backups or archives fail.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -11,6 +11,7 @@ use tokio::time::sleep;
 use super::archives::is_open;
 use super::context::{Backups, KnownArchive};
 use super::lost_archives::unattended_for;
+use crate::background::Reporter;
 
 /// A scheduled backup is overdue after two intervals plus this time for taking it.
 const BACKUP_ALLOWANCE_S: u64 = 3_600;
@@ -24,8 +25,13 @@ const GAP_SHOWN_MS: u64 = 86_400_000;
 
 /// Runs for as long as the node does. It never accesses the location, because that may hang.
 pub(super) async fn monitor(backups: Rc<Backups>) {
+    let reporter = Reporter::new(&backups.cluster, "archives");
     loop {
         publish(&backups);
+        match failing_archives(&backups).as_slice() {
+            [] => reporter.succeeded(),
+            problems => reporter.failed(problems.join("; ")),
+        }
         sleep(backups.settings.archive_interval).await;
     }
 }

@@ -49,16 +49,17 @@ impl Scheduled {
         Rc::new(Self { schedule, known: RefCell::default(), is_at_work: Cell::default(), not_before: Cell::default() })
     }
 
-    /// Takes a backup if one is due.
-    pub(super) async fn look(&self, backups: &Backups) {
+    /// Takes a backup if one is due. Returns `None` while an earlier attempt runs, or in the pause
+    /// after a failed one.
+    pub(super) async fn look(&self, backups: &Backups) -> Option<Result<(), BackupError>> {
         if self.is_at_work.get() || self.not_before.get().is_some_and(|at| Instant::now() < at) {
-            return;
+            return None;
         }
         self.is_at_work.set(true);
-        // `run_task` has already logged why a backup failed.
-        let failed = self.take_if_due(backups).await.is_err();
-        self.not_before.set(failed.then(|| Instant::now() + PAUSE));
+        let outcome = self.take_if_due(backups).await;
+        self.not_before.set(outcome.is_err().then(|| Instant::now() + PAUSE));
         self.is_at_work.set(false);
+        Some(outcome)
     }
 
     fn is_due(&self, now_s: u64) -> bool {

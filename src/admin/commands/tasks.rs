@@ -43,7 +43,9 @@ pub(crate) async fn list(session: &Session, format: Format) -> Result<Answer, Fa
 /// Lists the background jobs of each member, with their last errors.
 pub(crate) async fn list_jobs(session: &Session, format: Format) -> Result<Answer, Failure> {
     let measured = measured(session).await?;
-    let notes = measured.silent.iter().map(|node| format!("{node} does not answer, so its jobs are missing"));
+    let members = session.link.ask(&DescribeNodes).await?;
+    let missing = members.iter().map(|row| &row.name).filter(|node| !measured.jobs.contains_key(*node));
+    let notes = missing.map(|node| format!("{node} has not reported its jobs, so they are missing"));
     Ok(notes.fold(Answer::of(&JobsView::of(&measured.jobs), format), Answer::note))
 }
 

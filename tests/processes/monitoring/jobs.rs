@@ -30,3 +30,33 @@ fn a_job_that_fails_on_one_member_is_named_by_another() {
     assert!(failed[0]["last_error"].as_str().is_some_and(|error| error.contains("backups")), "{jobs}");
     assert!(failing.metric_sum("slipring_job_failures_total") >= 1.0);
 }
+
+#[test]
+fn failing_archives_and_scheduled_backups_are_jobs_too() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let location = folder.path().join("backups");
+    let directory = format!("{location:?}");
+    let settings = [("backup.directory", &*directory), ("backup.interval_s", "1"), ("backup.archive_interval_s", "1")];
+    let cluster = Cluster::start_with(1, &settings);
+    let node = &cluster.nodes[0];
+    ask(node, &["create", "orders", "--key", "id"]);
+    ask(node, &["archive", "on", "orders"]);
+    std::fs::rename(&location, folder.path().join("gone")).expect("a folder");
+    std::fs::write(&location, "this is no folder").expect("a file");
+
+    for job in ["archives", "scheduled-backups"] {
+        let note = format!("the job {job} has failed");
+        node.wait_until(&note, || String::from_utf8_lossy(&admin(node, &["tasks"]).stderr).contains(&note));
+    }
+}
+
+#[test]
+fn the_list_of_jobs_names_a_member_that_is_down() {
+    let mut cluster = Cluster::start(3);
+    cluster.nodes[2].kill();
+    let (asked, down) = (&cluster.nodes[0], &cluster.nodes[2].name);
+    asked.wait_until_sees(down, false);
+
+    let notes = admin(asked, &["tasks", "--jobs"]).stderr;
+    assert!(String::from_utf8_lossy(&notes).contains(&format!("{down} has not reported its jobs")));
+}
