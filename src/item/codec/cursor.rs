@@ -1,7 +1,7 @@
 //! Finds the parts of an encoded item by their names and indexes, without decoding the others.
 
 use super::reader::Reader;
-use super::skim::skip_value;
+use super::skip::skip_value;
 use super::{CodecError, TAG_B, TAG_L, TAG_M, TAG_N, TAG_S, VERSION, take_value};
 use crate::value::AttributeValue;
 

@@ -35,6 +35,7 @@ mod cursor;
 mod edit;
 mod reader;
 mod skim;
+mod skip;
 mod value_serde;
 mod walk;
 

@@ -1,7 +1,4 @@
 //! Finds attributes of an encoded item, or its size, without decoding the rest.
-//!
-//! Queries do this for every item. So the parts that are skipped are checked only for their
-//! lengths, and not for UTF-8 or for their order.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,18 +6,15 @@ use bytes::Bytes;
 
 use super::cursor::{Cursor, EncodedValue, Place};
 use super::reader::Reader;
-use super::{
-    CodecError, TAG_B, TAG_BS, TAG_FALSE, TAG_L, TAG_M, TAG_N, TAG_NS, TAG_NULL, TAG_S, TAG_SS, TAG_TRUE, VERSION,
-    put_varint,
-};
-use crate::size::{DOCUMENT_BYTES, ELEMENT_BYTES};
-use crate::value::{AttributeValue, Item, MAX_DEPTH};
+use super::skip::{skip_attributes, skip_value};
+use super::{CodecError, VERSION, put_varint};
+use crate::value::{AttributeValue, Item};
 
 impl Item {
     /// Returns the [size](Self::size) of an encoded item.
     #[doc(hidden)]
     pub fn size_of_encoded(bytes: &[u8]) -> Result<usize, CodecError> {
-        skip_all(&mut Reader::open(bytes)?, |reader| skip_entry(reader, 1))
+        skip_attributes(&mut Reader::open(bytes)?)
     }
 
     /// Decodes the attribute with this name, if the encoded item has one.
@@ -65,48 +59,6 @@ impl Item {
         }
         Ok(selected.into())
     }
-}
-
-/// The size of what was skipped, by DynamoDB's rules.
-type Skipped = Result<usize, CodecError>;
-
-/// Skips a count and as many elements.
-#[inline]
-fn skip_all(reader: &mut Reader<'_>, skip_one: impl Fn(&mut Reader<'_>) -> Skipped) -> Skipped {
-    let mut size = 0;
-    for _ in 0..reader.count()? {
-        size += skip_one(reader)?;
-    }
-    Ok(size)
-}
-
-#[inline]
-fn skip_entry(reader: &mut Reader<'_>, level: usize) -> Skipped {
-    Ok(reader.slice()?.len() + skip_value(reader, level)?)
-}
-
-/// Most values are scalars, which are skipped without a call.
-#[inline]
-pub(super) fn skip_value(reader: &mut Reader<'_>, level: usize) -> Skipped {
-    if level > MAX_DEPTH {
-        return Err(CodecError::TooDeep);
-    }
-    match reader.byte()? {
-        TAG_S | TAG_B => Ok(reader.slice()?.len()),
-        TAG_N => reader.skip_number(),
-        TAG_FALSE | TAG_TRUE | TAG_NULL => Ok(1),
-        tag => skip_compound(tag, reader, level),
-    }
-}
-
-fn skip_compound(tag: u8, reader: &mut Reader<'_>, level: usize) -> Skipped {
-    Ok(match tag {
-        TAG_SS | TAG_BS => skip_all(reader, |reader| Ok(reader.slice()?.len()))?,
-        TAG_NS => skip_all(reader, |reader| reader.skip_number())?,
-        TAG_L => DOCUMENT_BYTES + skip_all(reader, |reader| Ok(ELEMENT_BYTES + skip_value(reader, level + 1)?))?,
-        TAG_M => DOCUMENT_BYTES + skip_all(reader, |reader| Ok(ELEMENT_BYTES + skip_entry(reader, level + 1)?))?,
-        tag => return Err(CodecError::UnknownTag { tag }),
-    })
 }
 
 #[cfg(test)]

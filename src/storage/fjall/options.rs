@@ -64,8 +64,8 @@ const WRITE_BUFFER_BYTES: u64 = 16 * MIB;
 /// must fit beside the data.
 const WRITE_BUFFERS_PER_DEVICE: u64 = 512;
 
-/// The journals must hold this many write buffers, or they would force early flushes. They have each
-/// record twice, and are deleted only as whole files.
+/// The journals must hold this many write buffers, or they would force early flushes. They have
+/// each record twice, and are deleted only as whole files.
 const WRITE_BUFFERS_PER_JOURNALS: u64 = 6;
 
 /// The engine's limits for memory and disk.
