@@ -532,3 +532,21 @@ fn an_update_is_as_large_as_the_names_and_values_that_it_sets_or_adds() {
         assert_eq!([checked(0), checked(1)], [Ok(()), Err(UpdateError::ItemTooLarge)], "{text}");
     }
 }
+
+#[test]
+fn an_update_stores_no_empty_name_and_no_empty_set() {
+    let given = |value| SetOperand { first_of: Vec::new(), otherwise: Source::Value(value) };
+    let empty_set = || AttributeValue::Ss([].into());
+    let list = |values| given(AttributeValue::L(values));
+    let cases = [
+        ("", SetValue::Of(given(AttributeValue::Null)), "an attribute name in $ is empty"),
+        ("a", SetValue::Of(given(empty_set())), "$.a is an empty set"),
+        ("a", SetValue::Appended(list(vec![AttributeValue::Null]), list(vec![empty_set()])), "$.a[1] is an empty set"),
+    ];
+    for (name, value, expected) in cases {
+        let sets = vec![(DocumentPath::attribute(name), value)];
+        let update = Update { sets, ..Update::nothing(crate::expression::UpdateStyle::Expression) };
+        let error = update.apply(Some(&Item::new()), &Item::new()).unwrap_err();
+        assert!(error.to_string().ends_with(expected), "{error}");
+    }
+}
