@@ -4,7 +4,9 @@
 use std::time::Duration;
 
 use actix::Recipient;
+use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_dynamo::leaders::log::{Ballot, Captured, LogId};
+use slipring_dynamo::leaders::packed_change::PackedChange;
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::ring::preference_list::replicas_of;
@@ -76,7 +78,10 @@ impl LeaderLog<'_> {
             Change { value, expires_at_ms, leader_epoch: 0 }
         });
         let value = change.as_ref().and_then(|change| change.value.as_ref());
-        let changes = stream.and_then(|(stream, _)| Captured::new(stream, rmw.changes().to_vec(), value));
+        let may_share = self.view.feature_level >= FeatureLevel::SAFE_DEFAULTS;
+        let pack = if may_share { PackedChange::as_difference } else { PackedChange::whole };
+        let changes = rmw.changes().iter().cloned().map(pack);
+        let changes = stream.and_then(|(stream, _)| Captured::new(stream, changes.collect(), value));
         ProposeWrite {
             log: self.id(),
             key: self.key.clone(),

@@ -3,9 +3,10 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use slipring_item::{ItemChange, TableId};
+use slipring_item::TableId;
 
 use super::log::{Entry, PartitionLog, Position};
+use super::packed_change::PackedChange;
 
 /// A feed takes entries up to this size, or one larger entry.
 const FEED_BYTES: usize = 256 << 10;
@@ -23,7 +24,7 @@ pub struct FedEntry {
     pub position: Position,
     /// The item's key, as `Key::to_bytes` encodes it.
     pub key: Bytes,
-    pub changes: Vec<ItemChange>,
+    pub changes: Vec<PackedChange>,
 }
 
 impl FedEntry {

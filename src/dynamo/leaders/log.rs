@@ -5,9 +5,10 @@ use std::fmt;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use slipring_item::{ItemChange, TableId, TableSchema};
+use slipring_item::{TableId, TableSchema};
 use smallvec::SmallVec;
 
+use super::packed_change::PackedChange;
 use crate::record_key::RecordKey;
 use crate::ring::PartitionId;
 use crate::versions::siblings::Siblings;
@@ -68,14 +69,14 @@ pub struct Captured {
     /// The id of the table that stores the stream.
     pub stream: TableId,
     /// There is at least one.
-    pub changes: Vec<ItemChange>,
+    pub changes: Vec<PackedChange>,
     /// Whether the last new image is left out, because it is the entry's own value.
     pub ends_in_value: bool,
 }
 
 impl Captured {
     /// Returns `None` if there are no changes. `value` is what the entry writes.
-    pub fn new(stream: TableId, mut changes: Vec<ItemChange>, value: Option<&Bytes>) -> Option<Box<Self>> {
+    pub fn new(stream: TableId, mut changes: Vec<PackedChange>, value: Option<&Bytes>) -> Option<Box<Self>> {
         let ends_in_value = changes.last_mut()?.new.take_if(|new| Some(&*new) == value).is_some();
         Some(Box::new(Self { stream, changes, ends_in_value }))
     }
@@ -93,7 +94,7 @@ impl Entry {
     }
 
     /// Returns those changes, with all their images.
-    pub(crate) fn changes(&self) -> Vec<ItemChange> {
+    pub(crate) fn changes(&self) -> Vec<PackedChange> {
         let (Some((_, written)), Some(captured)) = (&self.write, &self.captured) else { return Vec::new() };
         let mut changes = captured.changes.clone();
         if let Some(last) = changes.last_mut().filter(|_| captured.ends_in_value) {
@@ -107,7 +108,7 @@ impl Entry {
         let write = |(key, siblings): &(RecordKey, Siblings)| {
             key.as_bytes().len() + siblings.payload_bytes() + size_of_val(siblings.context().spans())
         };
-        let changes = self.captured.iter().flat_map(|captured| &captured.changes).map(ItemChange::bytes);
+        let changes = self.captured.iter().flat_map(|captured| &captured.changes).map(PackedChange::bytes);
         ENTRY_OVERHEAD_BYTES + self.write.as_ref().map_or(0, write) + changes.sum::<usize>()
     }
 }

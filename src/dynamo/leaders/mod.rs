@@ -86,6 +86,7 @@ pub(crate) mod freshness_lease;
 pub mod handover;
 pub mod leader;
 pub mod log;
+pub mod packed_change;
 pub mod progress_board;
 pub mod progress_journal;
 pub mod substitutes;

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use slipring_item::ItemChange;
 
 use super::gaps::Gaps;
 use super::periods::Periods;
 use crate::leaders::log::Position;
+use crate::leaders::packed_change::PackedChange;
 use crate::ring::PartitionId;
 
 /// The number under which the head is stored, after all blocks.
@@ -32,7 +32,7 @@ pub struct Block {
     /// The partitions that these records came from.
     pub(super) taken: Taken,
     /// Each item's encoded key and its change. There is at least one.
-    pub records: Vec<(Bytes, ItemChange)>,
+    pub records: Vec<(Bytes, PackedChange)>,
 }
 
 impl Block {

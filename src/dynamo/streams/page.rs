@@ -76,6 +76,7 @@ impl Filling {
         }
         let from = self.page.next;
         for (number, (key, change)) in (block.first..).zip(block.records).filter(|(number, _)| *number >= from) {
+            let change = change.unpacked();
             self.bytes += key.len() + change.bytes();
             self.is_full |= self.bytes > PAGE_BYTES && !self.page.records.is_empty();
             if !self.wants_more() {

@@ -13,6 +13,7 @@ use super::retention::Retention;
 use super::shard::Shard;
 use crate::leaders::feed::Feed;
 use crate::leaders::log::{Ballot, Captured, Entry, PartitionLog};
+use crate::leaders::packed_change::PackedChange;
 use crate::record_key::RecordKey;
 use crate::ring::PartitionId;
 use crate::versions::siblings::Siblings;
@@ -66,7 +67,11 @@ impl Source {
             old: Some(Bytes::copy_from_slice(&number.to_be_bytes())),
             new: Some(vec![0; bytes].into()),
         };
-        let captured = Captured::new(STREAM, (self.changes..self.changes + changes).map(change).collect(), None);
+        let captured = Captured::new(
+            STREAM,
+            (self.changes..self.changes + changes).map(change).map(PackedChange::whole).collect(),
+            None,
+        );
         let write = Some((RecordKey::new(PartitionId(0), "t#1", &[partition as u8]), Siblings::default()));
         let position = self.log.push(Entry { ballot: self.ballot, write, captured });
         self.log.commit(position.index);
@@ -296,7 +301,7 @@ fn where_periods_close_a_new_timeline_begins_with_a_new_one() {
 #[test]
 fn trimming_a_block_that_overlaps_a_kept_one_sweeps_no_further_than_that() {
     let block = |numbers: std::ops::Range<u64>, at_ms| {
-        let change = ItemChange { kind: ChangeKind::Remove, old: None, new: None };
+        let change = PackedChange::whole(ItemChange { kind: ChangeKind::Remove, old: None, new: None });
         let records = numbers.clone().map(|_| (Bytes::new(), change.clone())).collect();
         Block { first: numbers.start, offset: 0, at_ms, taken: BTreeMap::new(), records }
     };

@@ -5,10 +5,13 @@
 
 use slipring_consensus::Content;
 use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::leaders::packed_change::PackedChange;
 use slipring_messages::archive::ReadChanges;
 use slipring_messages::filtered::{FilterIndex, FilterRanges, FilterTerms};
 use slipring_messages::gossip_states::ExchangeGossipStates;
+use slipring_messages::leaders::{LogStep, StepPartitionLog};
 use slipring_messages::metadata::{DescribeDisk, Propose, StepLog};
+use slipring_messages::streams::FeedShard;
 use slipring_messages::vectors::RankEntries;
 use slipring_metadata::Command;
 use slipring_wire::frame::{Frame, FrameKind};
@@ -28,6 +31,9 @@ pub(super) fn required_level(operation: Operation, frame: &Frame) -> Option<Feat
 fn level_of_request(operation: Operation, frame: &Frame) -> Option<FeatureLevel> {
     match operation {
         Operation::ExchangeGossipStates => Some(request::<ExchangeGossipStates>(frame)?.gossip_state.required_level()),
+        Operation::FeedShard => {
+            level_of_changes(request::<FeedShard>(frame)?.entries.iter().flat_map(|entry| &entry.changes))
+        }
         Operation::FilterIndex => level_of_terms(&request::<FilterIndex>(frame)?.terms),
         Operation::FilterRanges => level_of_terms(&request::<FilterRanges>(frame)?.terms),
         Operation::Propose => level_of_command(&request::<Propose>(frame)?.command),
@@ -35,8 +41,17 @@ fn level_of_request(operation: Operation, frame: &Frame) -> Option<FeatureLevel>
             request::<RankEntries>(frame)?.query.compares_doubles().then_some(FeatureLevel::SAFE_DEFAULTS)
         }
         Operation::StepLog => level_of_entries(&request::<StepLog>(frame)?),
+        Operation::StepPartitionLog => {
+            let LogStep::Append { append, .. } = request::<StepPartitionLog>(frame)?.step else { return None };
+            let captured = append.entries.iter().filter_map(|entry| entry.captured.as_ref());
+            level_of_changes(captured.flat_map(|captured| &captured.changes))
+        }
         _ => None,
     }
+}
+
+fn level_of_changes<'a>(mut changes: impl Iterator<Item = &'a PackedChange>) -> Option<FeatureLevel> {
+    changes.any(PackedChange::is_difference).then_some(FeatureLevel::SAFE_DEFAULTS)
 }
 
 fn level_of_reply(operation: Operation, frame: &Frame) -> Option<FeatureLevel> {

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use slipring_dynamo::leaders::feed::FedEntry;
 use slipring_dynamo::leaders::log::{Append, Ballot, Captured, Entry, LogId, Position};
+use slipring_dynamo::leaders::packed_change::PackedChange;
 use slipring_dynamo::ring::PartitionId;
 use slipring_item::{ChangeKind, ItemChange, Stream, StreamSettings, StreamView, TableBinding, TableId};
 use slipring_messages::client::GetError;
@@ -29,12 +30,16 @@ fn changes() -> Vec<ItemChange> {
     [ChangeKind::Insert, ChangeKind::Modify, ChangeKind::Remove, ChangeKind::Expire].map(change).to_vec()
 }
 
+fn packed() -> Vec<PackedChange> {
+    changes().into_iter().map(PackedChange::whole).collect()
+}
+
 pub fn feeds(records: &mut Records) {
-    let captured = Some(Box::new(Captured { stream: STREAM, changes: changes(), ends_in_value: true }));
+    let captured = Some(Box::new(Captured { stream: STREAM, changes: packed(), ends_in_value: true }));
     let entries = vec![Entry { ballot: POSITION.ballot, write: Some((record_key(), siblings())), captured }];
     let append = Append { ballot: POSITION.ballot, previous: POSITION, entries, committed: 11, trimmed: 9 };
     records.another("captured", &StepPartitionLog { log: LOG, step: LogStep::Append { append, is_paused: false } });
-    let entries = vec![FedEntry { position: POSITION, key: Bytes::from_static(b"key"), changes: changes() }];
+    let entries = vec![FedEntry { position: POSITION, key: Bytes::from_static(b"key"), changes: packed() }];
     let feed = FeedShard {
         stream: STREAM,
         source: LOG.partition,
@@ -45,6 +50,10 @@ pub fn feeds(records: &mut Records) {
         lost_before: None,
     };
     records.operation(&feed, &(), &[FeedError::NotReady, FeedError::Link(LinkError::TimedOut)]);
+    let image = |middle: &[u8]| Some([&[1; 16], middle, &[2; 32]].concat().into());
+    let change = ItemChange { kind: ChangeKind::Modify, old: image(b"old"), new: image(b"newer") };
+    let difference = FedEntry { changes: vec![PackedChange::as_difference(change)], ..feed.entries[0].clone() };
+    records.another("difference", &FeedShard { entries: vec![difference], ..feed });
     records.another("lost", &FeedShard { entries: Vec::new(), lost_before: Some(8), ..feed });
     records.operation(&DrainFeed { log: LOG, stream: STREAM }, &(), &[FeedError::NotReady]);
 }
