@@ -17,6 +17,7 @@ keys! {
     STATS_ENTRIES = b"census/tally/",
     CHANGE_LOG = b"changes/",
     DISK_PROBE = b"disk_probe",
+    DOUBTED_ENTRIES = b"doubted_entries/",
     GARBAGE = b"garbage/",
     LOST_HINTS = b"hints_dirty/",
     CLOCK_CEILINGS = b"hlc_ceiling/",

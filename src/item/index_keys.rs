@@ -21,7 +21,7 @@ use super::key::{KeyValue, MAX_PARTITION_KEY_BYTES, MAX_SORT_KEY_BYTES};
 use super::key_attribute::KeyAttribute;
 use super::key_bytes::decode;
 use super::schema::TableSchema;
-use super::table_settings::IndexSchema;
+use super::table_settings::{IndexSchema, Projected};
 use super::transaction::Intent;
 use super::value::Item;
 
@@ -199,6 +199,20 @@ impl TableSchema {
         let all = |names: &[&str]| names.iter().map(|name| defined(name).cloned()).collect::<Option<Vec<_>>>();
         let [partition, sort] = self.settings.key_names(index);
         Some(IndexKeys { partition: all(&partition)?, sort: all(&sort)? })
+    }
+
+    /// Returns the attributes that an index projects, including all keys. `None` stands for all.
+    #[doc(hidden)]
+    pub fn projected_names(&self, index: &IndexSchema) -> Option<BTreeSet<String>> {
+        let mut names = match &index.projection {
+            Projected::All => return None,
+            Projected::KeysOnly => BTreeSet::new(),
+            Projected::Include(names) => names.iter().cloned().collect(),
+        };
+        let of_table = std::iter::once(&self.partition_key).chain(&self.sort_key);
+        names.extend(of_table.map(|key| key.name.clone()));
+        names.extend(self.settings.key_names(index).into_iter().flatten().map(str::to_owned));
+        Some(names)
     }
 
     /// Returns the distinct keys of the table's indexes.

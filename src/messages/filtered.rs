@@ -34,6 +34,14 @@ pub struct BoundedPushdown {
     pub pushdown: Arc<Pushdown>,
     /// The read ends with the first item that takes the sum of the sizes beyond this.
     pub max_size: usize,
+    /// How many of the first items a replica may sum. It needs `FeatureLevel::SAFE_DEFAULTS`. No
+    /// sum reaches beyond these items or beyond `max_size`, so a page never ends inside one.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub summable: usize,
+}
+
+fn is_zero(count: &usize) -> bool {
+    *count == 0
 }
 
 /// Reads about as many rows as the slice's limit says.
@@ -60,7 +68,8 @@ pub struct FilteredReads {
 #[rtype(result = "()")]
 pub struct ReadPlainly;
 
-/// A row for each visible item of a slice, whether or not it has passed the filter.
+/// The visible items of a slice, whether or not they have passed the filter. Each has a row, unless
+/// it is part of a sum.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Rows<P = SearchPlace> {
     pub rows: Vec<Row>,

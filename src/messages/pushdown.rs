@@ -4,10 +4,12 @@
 //! travel. Otherwise the coordinator applies it to what a quorum has.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::AddAssign;
 
 use bytes::Bytes;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
+use slipring_dynamo::indexes::projection::EntryProjection;
 use slipring_dynamo::versions::siblings::{Siblings, Version};
 use slipring_item::expiry::is_stamp;
 use slipring_item::expression::{Condition, EncodedFilter, Projection};
@@ -101,6 +103,17 @@ pub enum Verdict {
     },
     /// The siblings that have passed. There may be none.
     Versions(Vec<Version>),
+    /// Items in a row, none of which shows anything. Their row has the key of the last one.
+    Summed(Sum),
+}
+
+/// What a page needs to know of items that are rejected, or only counted.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Sum {
+    pub items: u32,
+    /// How many of them have passed the filter.
+    pub passed: u32,
+    pub size: u32,
 }
 
 /// What a replica has made of a record.
@@ -122,6 +135,12 @@ impl Pushdown {
 
     pub fn is_costly(&self) -> bool {
         self.passes() > CHEAP_PASSES_MAX
+    }
+
+    /// Whether the entries of an index have all that it looks at.
+    pub fn is_served_by(&self, projection: &EntryProjection) -> bool {
+        let lens = self.index.as_ref().filter(|lens| !lens.is_local && self.shows != Shows::Whole);
+        self.shows != Shows::Versions && projection.covers(lens.and_then(|lens| lens.projected.as_ref()))
     }
 
     pub fn evaluator(&self) -> Evaluator<'_> {
@@ -169,26 +188,49 @@ impl Verdict {
     /// Returns the size that counts for pages.
     pub fn size(&self) -> usize {
         match self {
-            Self::Evaluated { size, .. } => *size as usize,
+            Self::Evaluated { size, .. } | Self::Summed(Sum { size, .. }) => *size as usize,
             Self::Hidden | Self::Versions(_) => 0,
         }
+    }
+
+    /// Returns for how many items it stands.
+    pub fn items(&self) -> usize {
+        if let Self::Summed(sum) = self { sum.items as usize } else { 1 }
+    }
+
+    /// Returns the sum of this one item, if a page needs nothing else of it.
+    pub fn as_sum(&self) -> Option<Sum> {
+        let Self::Evaluated { size, shown, index_key: None, metered: None } = self else { return None };
+        shown.as_ref().is_none_or(Bytes::is_empty).then(|| Sum {
+            items: 1,
+            passed: shown.is_some().into(),
+            size: *size,
+        })
     }
 
     /// Returns the siblings that have passed, if the pushdown shows versions.
     pub fn into_versions(self) -> Vec<Version> {
         match self {
             Self::Versions(versions) => versions,
-            Self::Hidden | Self::Evaluated { .. } => Vec::new(),
+            Self::Hidden | Self::Evaluated { .. } | Self::Summed(_) => Vec::new(),
         }
     }
 
     /// Returns the bytes of the values that it holds.
     pub fn payload_bytes(&self) -> usize {
         match self {
-            Self::Hidden => 0,
+            Self::Hidden | Self::Summed(_) => 0,
             Self::Evaluated { shown, index_key, .. } => shown.iter().chain(index_key).map(Bytes::len).sum(),
             Self::Versions(versions) => versions.iter().flat_map(|version| &version.value).map(Bytes::len).sum(),
         }
+    }
+}
+
+impl AddAssign for Sum {
+    fn add_assign(&mut self, other: Self) {
+        self.items += other.items;
+        self.passed += other.passed;
+        self.size += other.size;
     }
 }
 
@@ -284,16 +326,35 @@ impl Evaluator<'_> {
         }
     }
 
+    /// Judges the item in an index entry, which has a valid key of the pushdown's segment.
+    pub fn judge_entry(
+        &mut self,
+        index_key: Bytes,
+        item: &[u8],
+        keep: impl FnOnce(&[u8]) -> Bytes,
+    ) -> Result<Verdict, CodecError> {
+        self.evaluate_under(self.pushdown.index.as_ref().map(|_| index_key), item, keep)
+    }
+
     fn admits(&mut self, item: &[u8]) -> Result<bool, CodecError> {
         self.filter.as_mut().map_or(Ok(true), |filter| filter.holds(item))
     }
 
     fn evaluate(&mut self, item: &[u8], keep: impl FnOnce(&[u8]) -> Bytes) -> Result<Verdict, CodecError> {
-        let Pushdown { shows, index, meter, .. } = self.pushdown;
-        let index_key = index.as_ref().and_then(|index| index.keys.valid_key_of(item).filter(|key| index.covers(key)));
-        if index.is_some() && index_key.is_none() {
-            return Ok(Verdict::Hidden);
+        let Some(index) = &self.pushdown.index else { return self.evaluate_under(None, item, keep) };
+        match index.keys.valid_key_of(item).filter(|key| index.covers(key)) {
+            None => Ok(Verdict::Hidden),
+            index_key => self.evaluate_under(index_key, item, keep),
         }
+    }
+
+    fn evaluate_under(
+        &mut self,
+        index_key: Option<Bytes>,
+        item: &[u8],
+        keep: impl FnOnce(&[u8]) -> Bytes,
+    ) -> Result<Verdict, CodecError> {
+        let Pushdown { shows, index, meter, .. } = self.pushdown;
         let names = index.as_ref().and_then(|index| index.projected.as_ref());
         let projected = names.map(|names| Item::select_encoded(item, |name| names.contains(name))).transpose()?;
         let in_index = projected.as_deref().unwrap_or(item);

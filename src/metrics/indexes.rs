@@ -17,6 +17,7 @@ pub struct IndexMetrics {
     pub pages: Counter,
     pub nodes_asked: Counter,
     pub items_loaded: Counter,
+    pub records_read: Counter,
     pub vectors_compared: Counter,
     lags: Family<IndexLabels, Gauge>,
 }
@@ -44,6 +45,8 @@ impl IndexMetrics {
         registry.register("index_nodes_asked", asked, metrics.nodes_asked.clone());
         let loaded = "Items that nodes have loaded for the index pages that this node has coordinated";
         registry.register("index_items_loaded", loaded, metrics.items_loaded.clone());
+        let read = "Records that this node has read for index queries, because their entries did not hold enough";
+        registry.register("index_records_read", read, metrics.records_read.clone());
         let compared = "Vectors that this node has compared for searches of vector indexes";
         registry.register("index_vectors_compared", compared, metrics.vectors_compared.clone());
         let lag =

@@ -54,25 +54,7 @@ pub trait Storage: Send + Sync + 'static {
         limit: usize,
         visitor: &mut Visitor<'_>,
     ) -> Result<bool, ReadError> {
-        let (mut left, mut last) = (limit.max(1), None::<Bytes>);
-        while left > 0 {
-            let rest = last.as_deref().map_or(range, |last| range.after(last));
-            let page = self.scan(space, rest, left.min(VISITED_AT_ONCE))?;
-            let mut entries: Vec<_> = page.entries.iter().map(|(key, value)| (key, Some(value.as_ref()))).collect();
-            entries.extend(page.corrupt.iter().map(|key| (key, None)));
-            entries.sort_by(|(one, _), (other, _)| if range.descends() { other.cmp(one) } else { one.cmp(other) });
-            for (at, (key, value)) in entries.iter().enumerate() {
-                if visitor(key, *value).is_break() {
-                    return Ok(at + 1 < entries.len() || page.resume_after.is_some());
-                }
-            }
-            left -= entries.len();
-            last = page.resume_after;
-            if last.is_none() {
-                return Ok(false);
-            }
-        }
-        Ok(true)
+        LiveView(self).visit(space, range, limit, visitor)
     }
 
     /// Like [`scan`](Self::scan) of [`Space::Indexes`], for a range that is read again and again.
@@ -171,6 +153,35 @@ pub trait StorageView {
 
     /// Like [`Storage::scan`].
     fn scan(&self, space: Space, range: ScanRange<'_>, limit: usize) -> Result<ScanPage, ReadError>;
+
+    /// Like [`Storage::visit`]. The visitor may read from this view.
+    fn visit(
+        &self,
+        space: Space,
+        range: ScanRange<'_>,
+        limit: usize,
+        visitor: &mut Visitor<'_>,
+    ) -> Result<bool, ReadError> {
+        let (mut left, mut last) = (limit.max(1), None::<Bytes>);
+        while left > 0 {
+            let rest = last.as_deref().map_or(range, |last| range.after(last));
+            let page = self.scan(space, rest, left.min(VISITED_AT_ONCE))?;
+            let mut entries: Vec<_> = page.entries.iter().map(|(key, value)| (key, Some(value.as_ref()))).collect();
+            entries.extend(page.corrupt.iter().map(|key| (key, None)));
+            entries.sort_by(|(one, _), (other, _)| if range.descends() { other.cmp(one) } else { one.cmp(other) });
+            for (at, (key, value)) in entries.iter().enumerate() {
+                if visitor(key, *value).is_break() {
+                    return Ok(at + 1 < entries.len() || page.resume_after.is_some());
+                }
+            }
+            left -= entries.len();
+            last = page.resume_after;
+            if last.is_none() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
 }
 
 struct LiveView<'a, S: ?Sized>(&'a S);

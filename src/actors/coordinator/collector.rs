@@ -21,7 +21,8 @@ pub(super) struct Collector<'a> {
     pub(super) rows: Vec<Row>,
     pub(super) budget: PageBudget,
     limit: usize,
-    /// The sum of the rows' sizes.
+    /// The number and the total size of the items in the rows.
+    items: usize,
     size: usize,
     has_left_out: bool,
     bounded: Option<(&'a BoundedPushdown, Evaluator<'a>)>,
@@ -42,6 +43,7 @@ impl<'a> Collector<'a> {
             rows: Vec::new(),
             budget,
             limit: limit.max(1) as usize,
+            items: 0,
             size: 0,
             has_left_out: false,
             passes: bounded.map_or(0, |bounded| bounded.pushdown.passes()),
@@ -55,6 +57,10 @@ impl<'a> Collector<'a> {
         self.limit
     }
 
+    pub(super) fn items(&self) -> usize {
+        self.items
+    }
+
     fn max_size(&self) -> usize {
         self.bounded.as_ref().map_or(usize::MAX, |(bounded, _)| bounded.max_size)
     }
@@ -65,11 +71,12 @@ impl<'a> Collector<'a> {
         Some(BoundedPushdown {
             pushdown: Arc::clone(&bounded.pushdown),
             max_size: bounded.max_size.saturating_sub(self.size),
+            summable: bounded.summable.min(self.limit).saturating_sub(self.items),
         })
     }
 
     pub(super) fn has_room(&self) -> bool {
-        self.rows.len() < self.limit && self.size <= self.max_size()
+        self.items < self.limit && self.size <= self.max_size()
     }
 
     /// Whether the reply should go without another slice.
@@ -77,19 +84,25 @@ impl<'a> Collector<'a> {
         self.has_left_out || !self.has_room() || self.budget.is_mostly_used()
     }
 
-    /// Returns how many more rows are wanted, judging by the sizes of those so far.
+    /// Returns how many more items are wanted, judging by the sizes of those so far.
     pub(super) fn room(&self) -> usize {
-        let by_count = self.limit - self.rows.len();
-        let average = self.size.checked_div(self.rows.len()).unwrap_or(0);
+        let by_count = self.limit - self.items;
+        let average = self.size.checked_div(self.items).unwrap_or(0);
         let by_size = self.max_size().saturating_sub(self.size).checked_div(average);
         // Too few would cost another round trip.
         by_size.map_or(by_count, |rows| by_count.min(rows.saturating_add(rows / 8 + 1)))
     }
 
-    /// Adds a row that a replica has judged, if it fits.
+    /// Adds a row that a replica has judged, if it fits. A sum must fit as a whole. It may not if
+    /// its replica has not seen all earlier items, and the next read then begins with its items.
     pub(super) fn add(&mut self, place: RowPlace, verdict: Verdict) -> bool {
-        let fits =
-            self.has_room() && self.budget.admit(size_of::<Row>() + place.as_bytes().len() + verdict.payload_bytes());
+        let has_room = match &verdict {
+            Verdict::Summed(_) => {
+                self.items + verdict.items() <= self.limit && self.size + verdict.size() <= self.max_size()
+            }
+            _ => self.has_room(),
+        };
+        let fits = has_room && self.budget.admit(size_of::<Row>() + place.as_bytes().len() + verdict.payload_bytes());
         if fits {
             self.push(place, verdict);
         }
@@ -114,6 +127,7 @@ impl<'a> Collector<'a> {
     }
 
     fn push(&mut self, place: RowPlace, verdict: Verdict) {
+        self.items += verdict.items();
         self.size += verdict.size();
         self.rows.push(Row { place, verdict });
     }

@@ -136,7 +136,7 @@ impl Pager {
         page.fill(reader, &mut std::iter::once((partition, query.range))).await?;
         if let Some(table) = table {
             let mut tables = self.with_long_queries.borrow_mut();
-            if page.found.rows.len() >= SLICE_ITEMS as usize {
+            if page.found.items() >= SLICE_ITEMS as usize {
                 tables.insert(table)
             } else {
                 tables.remove(&table)
@@ -232,7 +232,7 @@ impl<'a> Page<'a> {
             if self.found.is_full() || (may_end_early && Instant::now() >= half_time) {
                 return Ok(());
             }
-            self.is_long |= self.found.rows.len() >= SLICE_ITEMS as usize;
+            self.is_long |= self.found.items() >= SLICE_ITEMS as usize;
             ahead.drain(..self.range_ends.len() - finished_before);
             if let Some(last) = &self.last {
                 let (_, range) = &mut ahead[0];
@@ -271,7 +271,7 @@ impl<'a> Page<'a> {
     }
 
     fn records_so_far(&self) -> usize {
-        self.found.rows.len() + self.skipped
+        self.found.items() + self.skipped
     }
 
     /// Whether the partitions so far had fewer records than one each, and many more are to be read.

@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use parking_lot::{Mutex, MutexGuard};
 use slipring_dynamo::indexes::entry::IndexOwner;
+use slipring_dynamo::indexes::partition_set::PartitionSet;
+use slipring_dynamo::ring::PartitionId;
 use slipring_item::{IndexId, TableId};
 use slipring_messages::index::IndexState;
 use tokio::time::Instant;
@@ -17,6 +19,8 @@ pub struct IndexRegister {
     shards_by_index: Mutex<BTreeMap<IndexOwner, Vec<Option<Progress>>>>,
     /// The age of each table's oldest hint on this node, in seconds.
     lags: Mutex<BTreeMap<TableId, u64>>,
+    /// The partitions whose entries queries must check against their records.
+    doubted: Mutex<PartitionSet>,
     pub(crate) upcoming: Arc<UpcomingEntries>,
 }
 
@@ -54,6 +58,14 @@ impl IndexRegister {
     pub(crate) fn is_built(&self, index: IndexOwner) -> bool {
         let is_done = |progress: &Option<Progress>| progress.is_some_and(|progress| progress.done >= progress.total);
         self.shards_by_index().get(&index).is_some_and(|shards| shards.iter().all(is_done))
+    }
+
+    pub(crate) fn doubt(&self, partition: PartitionId) {
+        self.doubted.lock().insert(partition);
+    }
+
+    pub(crate) fn doubted(&self) -> PartitionSet {
+        self.doubted.lock().clone()
     }
 
     /// Records the age of the oldest hint of each table that has any, in seconds.

@@ -86,10 +86,10 @@ impl Node {
         ranges: Vec<Scanned<Filtered>>,
     ) -> Result<Vec<ScanSlice<Filtered>>, ReadReplicaError> {
         let mut slices = Vec::with_capacity(ranges.len());
-        for (&(partition, _), Scanned { slice, damaged, stored_bytes }) in scan.ranges.iter().zip(ranges) {
+        for (&(partition, _), Scanned { slice, damaged, stored, stored_bytes }) in scan.ranges.iter().zip(ranges) {
             self.records.note_damaged(partition, damaged);
             self.records.load().count_slice(partition, stored_bytes);
-            self.metrics.reads.filtered.inc_by(slice.records.len() as u64);
+            self.metrics.reads.filtered.inc_by(stored as u64);
             slices.push(ScanSlice { has_gaps: self.has_gaps(partition, &scan.table, damaged), ..slice });
         }
         slices.truncate(self.servable_ranges(scan)?);

@@ -10,8 +10,9 @@ use slipring_messages::replica::{ReadReplicaError, Slot, StoredRecord};
 use slipring_storage::{ScanRange, Space, Storage};
 
 use super::disk_reads::{Overtaken, Reply};
-use super::indexes::{Cursor, OwnPartitions, ShardIndex};
+use super::index_walk::{Cursor, OwnPartitions};
 use super::node_parts::StorageKey;
+use super::shard_index::ShardIndex;
 use super::{Node, ShardHandler, unreadable};
 use crate::cluster::receives;
 
@@ -52,7 +53,7 @@ impl Check {
             };
             for (entry, value) in self.index.entries(&key, &record.siblings) {
                 let wrong = match storage.get(Space::Indexes, &entry) {
-                    Ok(Some(stored)) if stored == value => continue,
+                    Ok(Some(stored)) if stored == value || !self.index.believes(&stored) => continue,
                     Ok(Some(_)) => WrongKind::Stale,
                     Ok(None) | Err(_) => WrongKind::Missing,
                 };

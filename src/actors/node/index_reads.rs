@@ -1,43 +1,27 @@
-//! Serves queries by index: it scans a range of entries, and reads the record of each.
-
-use std::ops::Bound;
+//! Serves queries by index: it waits for the logs, and has a reader fill an `index_slice`.
 
 use actix::{AsyncContext as _, Context, Message};
-use bytes::Bytes;
-use slipring_dynamo::indexes::entry::{EntryPlace, IndexOwner, OWNER_BYTES};
+use slipring_dynamo::indexes::entry::{EntryPlace, IndexOwner};
 use slipring_dynamo::leaders::log::LogId;
-use slipring_dynamo::ring::PartitionId;
-use slipring_item::{IndexKeys, TableSchema};
+use slipring_item::TableSchema;
 use slipring_messages::batched::{Batched, ReplyTo};
 use slipring_messages::filtered::{FilterIndex, FilterTerms};
 use slipring_messages::index::{IndexSlice, ReadIndex, ReadIndexError};
 use slipring_messages::leaders::Drained;
 use slipring_messages::pushdown::Filtered;
-use slipring_messages::replica::{ReadReplicaError, StoredRecord};
-use slipring_storage::{ScanRange, Space, Storage};
+use slipring_messages::replica::ReadReplicaError;
+use slipring_storage::Storage;
 use slipring_system::boxed_task::spawn_boxed;
-use slipring_wire::budget::PageBudget;
-use tokio::time::Instant;
 
 use super::disk_reads::page_priority;
-use super::indexes::ShardIndex;
-use super::lookups::decode_record;
-use super::slices::is_due;
-use super::{Node, ShardHandler, unreadable};
+use super::index_slice::{SliceTerms, Sliced, read_slice};
+use super::shard_index::ShardIndex;
+use super::{Node, ShardHandler};
 use crate::cluster::receives;
 use crate::node::any_shard;
 
-/// The most entries that are scanned at once. A slice ends after such a scan.
-const ENTRIES_MAX: usize = 256;
-
 /// A slice is smaller than a reply, because the coordinator merges the slices of many nodes.
 const SLICE_MAX_BYTES: usize = 1024 * 1024;
-
-/// A slice never leaves out a damaged record, because it may be the only one that is asked for.
-enum Sliced {
-    Whole(IndexSlice<Filtered>),
-    Damaged(PartitionId),
-}
 
 /// Where a slice goes. Only a read that has terms is filtered.
 enum IndexReply {
@@ -150,14 +134,17 @@ impl Node {
         };
         let priority = page_priority(read.trace, terms.as_ref().map(|terms| &*terms.bounded.pushdown));
         let (is_filtered, budget) = (terms.is_some(), self.limits.page_budget().at_most(SLICE_MAX_BYTES));
+        let register = self.records.indexes().register();
         let read = move |storage: &dyn Storage, due_at| {
-            Ok((read_slice(storage, &index, &read, terms.as_ref(), budget, due_at)?, index, read))
+            let terms = SliceTerms { index: &index, read: &read, filter: terms.as_ref(), budget, due_at };
+            Ok((read_slice(storage, &register, terms)?, index, read))
         };
         self.read_page(priority, read, move |node, found| {
             let checked = found.map_err(ReadIndexError::from).and_then(|(sliced, index, read)| {
                 node.check_still_readable(&read, &index)?;
                 match sliced {
-                    Sliced::Whole(slice) => {
+                    Sliced::Whole { slice, records } => {
+                        node.metrics.indexes.records_read.inc_by(records);
                         node.metrics.reads.filtered.inc_by(if is_filtered { slice.found.len() as u64 } else { 0 });
                         Ok(IndexSlice { is_behind, ..slice })
                     }
@@ -170,74 +157,6 @@ impl Node {
             reply.give(checked);
         });
     }
-}
-
-fn read_slice(
-    storage: &dyn Storage,
-    index: &ShardIndex,
-    read: &ReadIndex,
-    terms: Option<&FilterTerms>,
-    mut budget: PageBudget,
-    due_at: Option<Instant>,
-) -> Result<Sliced, ReadReplicaError> {
-    let bound = |bound: &Bound<Bytes>| bound.as_ref().map(|place| index.owner.stored(place));
-    let (prefix, from, to) = (index.owner.stored(&read.range.prefix), bound(&read.range.from), bound(&read.range.to));
-    let up = ScanRange::prefix(&prefix).between(from.as_ref().map(AsRef::as_ref), to.as_ref().map(AsRef::as_ref));
-    let range = if read.range.descends { up.descending() } else { up };
-    // Otherwise an item whose index key changes meanwhile would be under neither key.
-    let view = storage.view();
-    let mut slice = IndexSlice::default();
-    let mut evaluator = terms.map(|terms| (terms.bounded.pushdown.evaluator(), terms.now_ms));
-    let lens = terms.and_then(|terms| terms.bounded.pushdown.index.as_ref());
-    let is_wanted = |place: &EntryPlace| {
-        read.partitions.contains(place.partition()) && lens.is_none_or(|lens| lens.covers(place.as_bytes()))
-    };
-    let mut last = None::<Bytes>;
-    // One entry more than the limit shows whether the range ends there.
-    let mut count = ENTRIES_MAX.min(read.limit as usize + 1);
-    loop {
-        let rest = last.as_deref().map_or(range, |last| range.after(last));
-        let page = view.scan(Space::Indexes, rest, count).map_err(unreadable)?;
-        for (entry, _) in page.entries {
-            if slice.found.len() >= read.limit as usize || (!slice.found.is_empty() && is_due(due_at)) {
-                return Ok(ended_early(slice));
-            }
-            let Some(place) = EntryPlace::of_entry(&entry).filter(is_wanted) else { continue };
-            let stored = match decode_record(view.get(Space::Records, place.record(&read.table).as_bytes())) {
-                Err(ReadReplicaError::Corrupt) => return Ok(Sliced::Damaged(place.partition())),
-                loaded => loaded?,
-            };
-            let Some(stored) = stored.filter(|stored| belongs_at(&place, &index.keys, stored)) else { continue };
-            if !budget.admit_record(place.as_bytes(), &stored.siblings) {
-                return Ok(ended_early(slice));
-            }
-            let record = match &mut evaluator {
-                Some((evaluator, now_ms)) => evaluator.filter_decoded(stored.siblings, *now_ms),
-                None => stored.siblings.into(),
-            };
-            slice.found.push((place, record));
-        }
-        last = page.resume_after;
-        if last.is_none() || count == ENTRIES_MAX || slice.found.len() >= read.limit as usize {
-            return Ok(Sliced::Whole(IndexSlice { covers_up_to: last.as_ref().map(place_bytes), ..slice }));
-        }
-        count = ENTRIES_MAX.min(count * 2);
-    }
-}
-
-/// A write that was refused may have left an entry behind.
-fn belongs_at(place: &EntryPlace, keys: &IndexKeys, record: &StoredRecord) -> bool {
-    let mut values = record.siblings.versions().iter().filter_map(|version| version.value.as_ref());
-    values.any(|value| keys.is_key_of(place.index_key(), value))
-}
-
-/// Marks the slice as covering the index only up to its last record.
-fn ended_early(slice: IndexSlice<Filtered>) -> Sliced {
-    Sliced::Whole(IndexSlice { covers_up_to: slice.found.last().map(|(place, _)| place.as_bytes().clone()), ..slice })
-}
-
-fn place_bytes(entry: &Bytes) -> Bytes {
-    entry.slice(OWNER_BYTES.min(entry.len())..)
 }
 
 receives! { part of Node:

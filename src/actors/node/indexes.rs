@@ -4,6 +4,7 @@
 //!   a record changes     its old entries are deleted and its new ones written
 //!   an index is added    the shard clears its old entries, and then indexes its records, slice by
 //!                        slice; concurrent writes add their own entries
+//!   a projection changes the shard rewrites the entries, slice by slice, while queries go on
 //!   an index is dropped  its entries are deleted, slice by slice
 //! ```
 //!
@@ -13,42 +14,40 @@
 //! A mark on disk records the progress of a build, and is written with the entries. So a build
 //! resumes after a restart, and a restarted shard knows its indexes before it receives the
 //! metadata.
+//!
+//! A query believes an entry that holds its item, so no write may leave an old entry behind. The
+//! entries of a damaged record are unknown. Its partition is therefore *doubted* for good, and
+//! queries read the records of all its entries.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
-use slipring_dynamo::indexes::entry::{EntryPlace, IndexOwner};
-use slipring_dynamo::meta_keys;
+use slipring_dynamo::feature_level::FeatureLevel;
+use slipring_dynamo::indexes::entry::IndexOwner;
+use slipring_dynamo::indexes::projection::EntryProjection;
 use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::ring::PartitionId;
 use slipring_dynamo::stats::ShardStats;
 use slipring_dynamo::versions::siblings::Siblings;
 use slipring_item::due_list::DueList;
-use slipring_item::vector::VectorLayout;
-use slipring_item::{IndexId, IndexKeys, TableId, TableSchema, TransactionTables, VectorIndex};
+use slipring_item::{TableId, TableSchema, TransactionTables, VectorIndex};
 use slipring_messages::index::{BuiltSlice, SweptEntries};
-use slipring_messages::replica::{ReadReplicaError, StoredRecord};
+use slipring_messages::replica::StoredRecord;
 use slipring_metadata::{LiveTables, Metadata};
-use slipring_storage::{Batch, Hole, ReadError, ScanPage, ScanRange, Space, Storage};
+use slipring_storage::{Batch, ReadError, ScanPage, Space, Storage};
 use tokio::time::Instant;
 
+use super::index_marks::{Mark, doubt_entries, doubted_partitions, mark_key, owner_of, stored_marks};
+use super::index_walk::{Clearing, Cursor, OldEntries, OwnPartitions, Walked};
 use super::node_parts::{Pending, StorageKey};
-use super::unreadable;
+use super::shard_index::ShardIndex;
 use crate::indexes::index_register::{IndexRegister, Progress};
 use crate::indexes::upcoming::{Announcement, UpcomingEntries};
 
-/// The key prefix of the build marks. The shard and the index follow.
-const MARK_KEY_PREFIX: &[u8] = meta_keys::INDEX_BUILDS;
-
 /// Builds rest for this long after the disk has refused one of their batches.
 const REFUSAL_PAUSE: Duration = Duration::from_millis(500);
-
-/// One slice of a clearing reads at most this many pages. It must pass over the entries of other
-/// shards faster than those shards add them.
-const CLEARING_PAGES_MAX: usize = 64;
 
 /// What a shard knows of its indexes.
 pub(super) struct NodeIndexes {
@@ -68,162 +67,17 @@ pub(super) struct NodeIndexes {
     /// Indexes whose marks on disk may overstate the progress, each with the ticket that deletes
     /// the mark.
     stale_marks: BTreeMap<IndexOwner, u64>,
+    /// The entries that the pending writes of each record delete. The disk may refuse one write and
+    /// take the next, so each repeats the deletions of those before it.
+    unsettled: BTreeMap<Bytes, BTreeSet<Bytes>>,
+    /// The partitions that this shard has doubted since its start. Each write there repeats that,
+    /// for the same reason.
+    doubted: BTreeSet<PartitionId>,
     /// Whether the shard has received the metadata since the process started.
     has_metadata: bool,
     /// No build has a higher number than this.
     builds: u64,
     register: Arc<IndexRegister>,
-}
-
-/// An index, and this shard's progress in building it.
-#[derive(Clone)]
-pub(super) struct ShardIndex {
-    pub(super) owner: IndexOwner,
-    pub(super) keys: IndexKeys,
-    /// Set for a vector index, whose entries have values.
-    vectors: Option<VectorLayout>,
-    /// The name under which the table is stored.
-    pub(super) table: String,
-    /// Where the build continues, or `None` if it is complete.
-    next: Option<Cursor>,
-    /// Set until the old entries are deleted. The shard adds no entries meanwhile.
-    clearing: Option<Clearing>,
-    /// If a batch up to this ticket is refused, records that the build has passed may lack entries.
-    uncertain_up_to: u64,
-    /// The number of its build, which changes when the index is created or built anew.
-    build: u64,
-}
-
-/// A position in a walk through the old entries of an index. It is not stored, because a restarted
-/// shard can begin again with the entries that remain.
-#[derive(Clone, Default, PartialEq, Eq)]
-struct Clearing {
-    after: Option<Bytes>,
-}
-
-/// Entries that a shard deletes before it builds their index.
-pub(super) struct OldEntries {
-    keys: Vec<Bytes>,
-    /// Where the clearing continues, or `None` at the end.
-    next: Option<Clearing>,
-}
-
-/// A position in a walk through the records of a table.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Cursor {
-    partition: u32,
-    /// The last record seen in that partition.
-    after: Option<Bytes>,
-}
-
-impl Cursor {
-    /// Encodes the cursor for the indexer, which keeps it between slices.
-    pub(super) fn to_bytes(&self) -> Bytes {
-        [&self.partition.to_be_bytes()[..], self.after.as_deref().unwrap_or_default()].concat().into()
-    }
-
-    /// Decodes the result of `to_bytes`.
-    pub(super) fn after(bytes: &Bytes) -> Self {
-        let Some((partition, last)) = bytes.split_first_chunk::<4>() else { return Self::default() };
-        let after = (!last.is_empty()).then(|| bytes.slice(partition.len()..));
-        Self { partition: u32::from_be_bytes(*partition), after }
-    }
-}
-
-/// Stored keys and values, and the cursor to continue from (`None` at the end).
-pub(super) type Walked = (Vec<(Bytes, Bytes)>, Option<Cursor>);
-
-/// The partitions of one shard.
-#[derive(Clone, Copy)]
-pub(super) struct OwnPartitions {
-    shard: usize,
-    shards: usize,
-    /// The number of partitions in the ring.
-    partitions: u32,
-}
-
-impl OwnPartitions {
-    pub(super) fn contains(self, partition: PartitionId) -> bool {
-        partition.shard_of(self.shards) == self.shard
-    }
-
-    /// A malformed entry belongs to every shard.
-    fn contains_entry(self, entry: &Bytes) -> bool {
-        EntryPlace::of_entry(entry).is_none_or(|place| self.contains(place.partition()))
-    }
-
-    /// Returns about `limit` entries of these partitions, from the position of the clearing.
-    pub(super) fn old_entries(
-        self,
-        storage: &dyn Storage,
-        index: &ShardIndex,
-        limit: usize,
-    ) -> Result<OldEntries, ReadReplicaError> {
-        let prefix = index.owner.to_bytes();
-        let all = ScanRange::prefix(&prefix);
-        let mut old = OldEntries { keys: Vec::new(), next: index.clearing.clone() };
-        for _ in 0..CLEARING_PAGES_MAX {
-            let Some(Clearing { after }) = &old.next else { break };
-            let range = after.as_deref().map_or(all, |last| all.after(last));
-            let page = storage.scan(Space::Indexes, range, limit).map_err(unreadable)?;
-            let keys = page.entries.into_iter().map(|(key, _)| key).chain(page.corrupt);
-            old.keys.extend(keys.filter(|key| self.contains_entry(key)));
-            old.next = page.resume_after.map(|last| Clearing { after: Some(last) });
-            if old.keys.len() >= limit {
-                break;
-            }
-        }
-        Ok(old)
-    }
-
-    /// Returns the next records of a table in these partitions. Unreadable records are
-    /// skipped, because the write that replaces one adds its entries.
-    pub(super) fn walk(
-        self,
-        storage: &dyn Storage,
-        table: &str,
-        mut at: Cursor,
-        limit: usize,
-    ) -> Result<Walked, ReadReplicaError> {
-        let (mut records, mut steps) = (Vec::new(), 0);
-        while steps < limit {
-            if at.partition >= self.partitions {
-                return Ok((records, None));
-            }
-            steps += 1;
-            if self.contains(PartitionId(at.partition)) {
-                let prefix = RecordKey::new(PartitionId(at.partition), table, &[]);
-                let all = ScanRange::prefix(prefix.as_bytes());
-                let range = at.after.as_deref().map_or(all, |last| all.after(last));
-                let page = storage.scan(Space::Records, range, limit - steps + 1).map_err(unreadable)?;
-                steps += page.entries.len();
-                records.extend(page.entries);
-                if let Some(last) = page.resume_after {
-                    at.after = Some(last);
-                    continue;
-                }
-            }
-            at = Cursor { partition: at.partition + 1, after: None };
-        }
-        Ok((records, Some(at)))
-    }
-}
-
-/// The stored build state of an index on one shard.
-#[derive(Serialize, Deserialize)]
-struct Mark {
-    keys: IndexKeys,
-    table: String,
-    /// The shard count. A different count divides the records differently, which voids `next`.
-    shards: usize,
-    next: Option<Cursor>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    vectors: Option<VectorLayout>,
-}
-
-fn owner_of(table: TableId, keys: &IndexKeys, vectors: Option<&VectorLayout>) -> IndexOwner {
-    let IndexId(index) = vectors.map_or_else(|| keys.id(), VectorLayout::id);
-    IndexOwner { table: table.0, index }
 }
 
 impl NodeIndexes {
@@ -236,39 +90,15 @@ impl NodeIndexes {
         register: Arc<IndexRegister>,
     ) -> Result<Self, ReadError> {
         let mut by_table: BTreeMap<TableId, Vec<ShardIndex>> = BTreeMap::new();
-        let own = mark_prefix(shard);
-        let mut resharded = BTreeSet::new();
-        for (key, value) in storage.scan(Space::Meta, ScanRange::prefix(MARK_KEY_PREFIX), usize::MAX)?.entries {
-            let Some(mark) = rmp_serde::from_slice::<Mark>(&value).ok() else { continue };
-            let Some(table) = TableSchema::stored_id(&mark.table) else { continue };
-            let owner = owner_of(table, &mark.keys, mark.vectors.as_ref());
-            if mark.shards != shards {
-                resharded.insert(owner);
-            }
-            let is_own = key.starts_with(&own) && mark.shards == shards;
-            let next = if is_own { mark.next } else { Some(Cursor::default()) };
-            let of_table = by_table.entry(table).or_default();
-            match of_table.iter_mut().find(|known| known.owner == owner) {
-                Some(known) if is_own => known.next = next,
-                Some(_) => {}
-                None => of_table.push(ShardIndex {
-                    owner,
-                    keys: mark.keys,
-                    vectors: mark.vectors,
-                    table: mark.table,
-                    next,
-                    clearing: None,
-                    uncertain_up_to: 0,
-                    build: 0,
-                }),
+        for (key, owner, mark) in stored_marks(storage)? {
+            let is_own = key == mark_key(shard, owner) && mark.shards == shards;
+            let of_table = by_table.entry(TableId(owner.table)).or_default();
+            if is_own || of_table.iter().all(|known| known.owner != owner) {
+                of_table.retain(|known| known.owner != owner);
+                of_table.push(ShardIndex::from_mark(owner, if is_own { mark } else { mark.at_start() }));
             }
         }
-        for index in by_table.values_mut().flatten() {
-            // A mark of another shard count relies on the entries, and that count may come back.
-            if index.is_at_start() && !resharded.contains(&index.owner) {
-                index.clearing = Some(Clearing::default());
-            }
-        }
+        doubted_partitions(storage)?.into_iter().for_each(|partition| register.doubt(partition));
         Ok(Self {
             shard,
             shards,
@@ -279,6 +109,8 @@ impl NodeIndexes {
             refused_at: None,
             unheard_of: stats.totals().of_tables().filter_map(|(table, _)| TableSchema::stored_id(table)).collect(),
             stale_marks: BTreeMap::new(),
+            unsettled: BTreeMap::new(),
+            doubted: BTreeSet::new(),
             has_metadata: false,
             builds: 0,
             register,
@@ -298,6 +130,10 @@ impl NodeIndexes {
     /// `earlier` was copied.
     pub(super) fn still(&self, earlier: &ShardIndex) -> Option<&ShardIndex> {
         self.index(earlier.owner).filter(|index| index.build == earlier.build)
+    }
+
+    pub(super) fn register(&self) -> Arc<IndexRegister> {
+        Arc::clone(&self.register)
     }
 
     pub(super) fn upcoming(&self) -> &UpcomingEntries {
@@ -327,89 +163,6 @@ impl NodeIndexes {
     }
 }
 
-impl ShardIndex {
-    /// Whether the build has not passed any record yet.
-    fn is_at_start(&self) -> bool {
-        self.next == Some(Cursor::default())
-    }
-
-    /// Returns the storage keys of a record's entries. An invalid vector has a key but no entry.
-    fn entry_keys(&self, record: &RecordKey, siblings: &Siblings) -> BTreeSet<Bytes> {
-        let values = siblings.versions().iter().filter_map(|version| version.value.as_ref());
-        let keys = values.flat_map(IndexKeys::items_in).filter_map(|item| match &self.vectors {
-            Some(layout) => layout.key_of(&item),
-            None => self.keys.of_encoded(&item),
-        });
-        keys.map(|key| self.stored_key(&key, record)).collect()
-    }
-
-    /// Returns the storage keys and the values of a record's entries.
-    pub(super) fn entries(&self, record: &RecordKey, siblings: &Siblings) -> BTreeMap<Bytes, Bytes> {
-        let Some(layout) = &self.vectors else {
-            return self.entry_keys(record, siblings).into_iter().map(|key| (key, Bytes::new())).collect();
-        };
-        let mut entries: BTreeMap<Bytes, Vec<u8>> = BTreeMap::new();
-        for version in siblings.versions() {
-            let items = version.value.iter().flat_map(IndexKeys::items_in);
-            for (key, point) in items.filter_map(|item| layout.entry_of(&item, version.expires_at_ms)) {
-                entries.entry(self.stored_key(&key, record)).or_default().extend(point);
-            }
-        }
-        entries.into_iter().map(|(key, points)| (key, points.into())).collect()
-    }
-
-    fn stored_key(&self, index_key: &[u8], record: &RecordKey) -> Bytes {
-        self.owner.stored(EntryPlace::new(index_key, record).as_bytes())
-    }
-
-    fn to_mark(&self, shards: usize) -> Bytes {
-        let Self { keys, vectors, table, next, .. } = self.clone();
-        Bytes::from(rmp_serde::to_vec(&Mark { keys, table, shards, next, vectors }).expect("a mark is plain data"))
-    }
-}
-
-/// Returns the indexes that all shards have finished building, according to the marks on disk.
-pub fn built_on(storage: &dyn Storage, shards: usize) -> Result<BTreeSet<IndexOwner>, ReadError> {
-    let marks = storage.scan(Space::Meta, ScanRange::prefix(MARK_KEY_PREFIX), usize::MAX)?.entries;
-    let mut built: BTreeMap<IndexOwner, usize> = BTreeMap::new();
-    for mark in marks.iter().filter_map(|(_, value)| rmp_serde::from_slice::<Mark>(value).ok()) {
-        let table = TableSchema::stored_id(&mark.table).filter(|_| mark.next.is_none() && mark.shards == shards);
-        if let Some(table) = table {
-            *built.entry(owner_of(table, &mark.keys, mark.vectors.as_ref())).or_default() += 1;
-        }
-    }
-    Ok(built.into_iter().filter(|(_, built)| *built == shards).map(|(owner, _)| owner).collect())
-}
-
-/// Adds the deletion of the marks of those indexes that may be wrong after these holes. An older
-/// record that shows again lacks its entries.
-pub(crate) fn forget_builds(
-    storage: &dyn Storage,
-    holes: &[Hole],
-    doubtful: &BTreeSet<PartitionId>,
-    batch: &mut Batch,
-) -> Result<(), ReadError> {
-    for (key, value) in storage.scan(Space::Meta, ScanRange::prefix(MARK_KEY_PREFIX), usize::MAX)?.entries {
-        let Ok(mark) = rmp_serde::from_slice::<Mark>(&value) else { continue };
-        let Some(table) = TableSchema::stored_id(&mark.table) else { continue };
-        let entries = owner_of(table, &mark.keys, mark.vectors.as_ref()).to_bytes();
-        let records = |partition: &PartitionId| RecordKey::new(*partition, &mark.table, &[]);
-        let is_affected = |hole: &Hole| match hole.space {
-            Space::Indexes => hole.touches(&entries),
-            Space::Records if !hole.is_one_key() => doubtful.iter().any(|one| hole.touches(records(one).as_bytes())),
-            Space::Records | Space::Hints | Space::Meta => false,
-        };
-        if holes.iter().any(is_affected) {
-            batch.delete(Space::Meta, key);
-        }
-    }
-    Ok(())
-}
-
-fn mark_prefix(shard: usize) -> Vec<u8> {
-    [MARK_KEY_PREFIX, shard.to_string().as_bytes(), b"/"].concat()
-}
-
 /// The next step of a shard's builds.
 pub(super) enum BuildStep {
     Done,
@@ -422,39 +175,59 @@ pub(super) enum BuildStep {
         from: Cursor,
         end: Option<Cursor>,
     },
+    /// The entries of the records at `from` are due to get the index's projection.
+    Rewrite {
+        index: Box<ShardIndex>,
+        from: Cursor,
+    },
 }
 
 impl NodeIndexes {
-    fn index_mark_key(&self, owner: IndexOwner) -> Bytes {
-        [&mark_prefix(self.shard)[..], &owner.to_bytes()].concat().into()
-    }
-
     /// Adds the index changes for a replaced record to the current batch.
     pub(super) fn replace_entries(
         &mut self,
-        at: &StorageKey,
+        record: &RecordKey,
         before: &Siblings,
         after: &Siblings,
         pending: &mut Pending,
     ) {
-        let Ok(record) = RecordKey::try_from(at.key.clone()) else { return };
         let Some(table) = TableSchema::stored_id(record.table()) else { return };
         if self.tables.is_unheard_of(table) {
             self.unheard_of.insert(table);
         }
         let Some(indexes) = self.by_table.get(&table) else { return };
-        // An earlier, uncommitted write of this key may fail while this one commits. So write all
-        // index entries, not only the changed ones.
-        let is_certain = !pending.contains(at);
+        let is_settled = !pending.contains(&StorageKey { space: Space::Records, key: record.as_bytes().clone() });
+        let mut gone = self.unsettled.remove(record.as_bytes()).unwrap_or_default();
         for index in indexes.iter().filter(|index| index.clearing.is_none()) {
-            let (before, after) = (index.entries(&record, before), index.entries(&record, after));
-            let gone = before.keys().filter(|entry| !after.contains_key(*entry));
-            gone.for_each(|entry| pending.batch().delete(Space::Indexes, entry.clone()));
-            // A build skips records with pending writes, so write all entries during a build too.
-            let has_those_before = is_certain && index.next.is_none();
-            let new = after.into_iter().filter(|(entry, value)| !has_those_before || before.get(entry) != Some(value));
-            new.for_each(|(entry, value)| pending.batch().put(Space::Indexes, entry, value));
+            gone.extend(index.entry_keys(record, before));
+            let lasting = if is_settled { index.lasting_entries(record, before) } else { BTreeMap::new() };
+            for (entry, value) in index.entries(record, after) {
+                gone.remove(&entry);
+                if lasting.get(&entry) != Some(&value) {
+                    pending.batch().put(Space::Indexes, entry, value);
+                }
+            }
         }
+        if !gone.is_empty() {
+            gone.iter().for_each(|entry| pending.batch().delete(Space::Indexes, entry.clone()));
+            self.unsettled.insert(record.as_bytes().clone(), gone);
+        }
+        if self.doubted.contains(&record.partition()) {
+            doubt_entries(record.partition(), pending.batch());
+        }
+    }
+
+    /// Records that the disk has reported the last pending write of a record.
+    pub(super) fn settled(&mut self, record: &Bytes) {
+        self.unsettled.remove(record);
+    }
+
+    /// Doubts the entries of a partition, one of whose records is damaged or lost.
+    pub(super) fn doubt(&mut self, partition: PartitionId, pending: &mut Pending) {
+        self.register.doubt(partition);
+        self.doubted.insert(partition);
+        doubt_entries(partition, pending.batch());
+        pending.next_ticket();
     }
 
     /// Adds and drops indexes to match new metadata.
@@ -463,6 +236,8 @@ impl NodeIndexes {
         self.partitions = metadata.topology().ring().partitions();
         let mut before = std::mem::take(&mut self.by_table);
         let mut marks = Vec::new();
+        // An earlier version would change a record without the item in its entry.
+        let may_project = metadata.feature_level() >= FeatureLevel::SAFE_DEFAULTS;
         self.lists.clear();
         let listed = metadata.tables().iter().filter(|table| table.transaction_generation().is_none());
         for schema in listed.chain(TransactionTables::among(metadata.tables()).all()) {
@@ -481,23 +256,25 @@ impl NodeIndexes {
                 if present.iter().any(|index| index.owner == owner) {
                     continue;
                 }
+                let projection = (may_project && vectors.is_none()).then(|| EntryProjection::of(schema, &keys));
+                let projection = projection.flatten().map(Arc::new);
                 let of_table = before.entry(schema.id).or_default();
                 if let Some(at) = of_table.iter().position(|index| index.owner == owner) {
-                    present.push(of_table.swap_remove(at));
+                    present.push(of_table.swap_remove(at).with_projection(projection));
                     continue;
                 }
                 // A table that has just been created has no records.
                 let is_new = self.has_metadata && known.is_unheard_of(schema.id);
                 let is_empty = is_new && !self.unheard_of.contains(&schema.id);
                 let next = (!is_empty).then(Cursor::default);
-                let clearing = (!is_empty).then(Clearing::default);
                 let table = schema.storage_name().into_owned();
+                let mark = Mark { keys, table, shards: self.shards, next, vectors, projection, rewrite: None };
                 self.builds += 1;
-                let index =
-                    ShardIndex { owner, keys, vectors, table, next, clearing, uncertain_up_to: 0, build: self.builds };
+                let index = ShardIndex { build: self.builds, ..ShardIndex::from_mark(owner, mark) };
                 marks.push((owner, index.to_mark(self.shards)));
                 present.push(index);
             }
+            present.iter_mut().for_each(|index| index.lists_transactions = schema.transaction_generation().is_some());
             if !present.is_empty() {
                 self.by_table.insert(schema.id, present);
             }
@@ -517,7 +294,7 @@ impl NodeIndexes {
 
     /// No client asks for a list, so its mark must not make a full disk refuse a batch.
     fn put_mark(&self, owner: IndexOwner, mark: Bytes, pending: &mut Pending) -> u64 {
-        let key = self.index_mark_key(owner);
+        let key = mark_key(self.shard, owner);
         if !self.lists.contains(&owner) {
             return pending.put(Space::Meta, key, mark);
         }
@@ -526,7 +303,7 @@ impl NodeIndexes {
     }
 
     fn delete_mark(&mut self, owner: IndexOwner, pending: &mut Pending) {
-        let key = self.index_mark_key(owner);
+        let key = mark_key(self.shard, owner);
         let ticket = pending.delete(Space::Meta, key);
         self.stale_marks.insert(owner, ticket);
     }
@@ -535,7 +312,7 @@ impl NodeIndexes {
     /// because a full disk may refuse some. Otherwise a recreated index would count as built after
     /// a restart.
     pub(super) fn delete_stale_marks(&self, batch: &mut Batch) {
-        self.stale_marks.keys().for_each(|owner| batch.delete(Space::Meta, self.index_mark_key(*owner)));
+        self.stale_marks.keys().for_each(|owner| batch.delete(Space::Meta, mark_key(self.shard, *owner)));
     }
 
     /// Records that the batch with ticket `last` is on disk.
@@ -572,22 +349,27 @@ impl NodeIndexes {
         let unfinished = self.by_table.values().flatten().filter(|index| index.next.is_some());
         let unfinished = unfinished.min_by_key(|index| self.lists.contains(&index.owner));
         let may_build = self.partitions > 0 && self.refused_at.is_none_or(|at| at.elapsed() >= REFUSAL_PAUSE);
-        let Some(index @ ShardIndex { owner, next: Some(next), .. }) = unfinished.filter(|_| may_build) else {
+        if !may_build {
             return BuildStep::Done;
+        }
+        let Some(index @ ShardIndex { owner, next: Some(next), .. }) = unfinished else {
+            let due = self.by_table.values().flatten().find_map(|index| Some((index, index.rewrite.clone()?)));
+            return due
+                .map_or(BuildStep::Done, |(index, from)| BuildStep::Rewrite { index: index.clone().into(), from });
         };
         // The clearing and the walk must each see all earlier writes, so wait for the mark before
         // them: the writes are on disk once it is. Wait at the end too, because the build skipped
         // records with pending writes, and those writes may still be refused.
         let is_first = index.is_at_start();
         let is_last = next.partition >= self.partitions;
-        let mark = StorageKey { space: Space::Meta, key: self.index_mark_key(*owner) };
+        let mark = StorageKey { space: Space::Meta, key: mark_key(self.shard, *owner) };
         if (is_first || is_last) && pending.contains(&mark) {
             return BuildStep::Wait;
         }
         if index.clearing.is_some() {
             return BuildStep::Clear(Box::new(index.clone()));
         }
-        let end = (!is_last).then_some(Cursor { partition: self.partitions, after: None });
+        let end = (!is_last).then_some(Cursor::at(self.partitions));
         BuildStep::Read { index: Box::new(index.clone()), from: next.clone(), end }
     }
 
@@ -618,24 +400,37 @@ impl NodeIndexes {
         (records, next): Walked,
         pending: &mut Pending,
     ) -> BuiltSlice {
-        if self.still(index).is_none_or(|present| present.next != index.next) {
+        let Some(present) = self.still(index).filter(|present| present.next == index.next) else {
             return BuiltSlice::default();
-        }
-        let owner = index.owner;
-        for (key, value) in &records {
-            let record = RecordKey::try_from(key.clone()).ok().zip(StoredRecord::from_bytes(value));
-            let entries = record.map(|(key, record)| index.entries(&key, &record.siblings)).unwrap_or_default();
-            entries.into_iter().for_each(|(entry, value)| pending.batch().put(Space::Indexes, entry, value));
-        }
-        let mark = ShardIndex { next: next.clone(), ..index.clone() }.to_mark(self.shards);
+        };
+        let (owner, built) = (index.owner, put_entries(present, &records, pending.batch()));
+        let mark = ShardIndex { next: next.clone(), ..present.clone() }.to_mark(self.shards);
         let ticket = self.put_mark(owner, mark, pending);
         for index in self.all_mut().filter(|index| index.owner == owner) {
             index.next = next.clone();
             index.uncertain_up_to = ticket;
         }
         self.index(owner).into_iter().for_each(|index| self.note(index));
-        let bytes = records.iter().map(|(key, value)| (key.len() + value.len()) as u64).sum();
-        BuiltSlice { records: records.len() as u64, bytes, is_done: false }
+        built
+    }
+
+    /// Like [`add_to_index`](Self::add_to_index), for a built index whose projection has changed.
+    /// An entry that a full disk leaves as it was only makes queries read its record.
+    pub(super) fn rewrite_entries(
+        &mut self,
+        index: &ShardIndex,
+        (records, rewrite): Walked,
+        pending: &mut Pending,
+    ) -> BuiltSlice {
+        let is_unchanged = |present: &&ShardIndex| {
+            present.next.is_none() && present.rewrite == index.rewrite && present.projection == index.projection
+        };
+        let Some(present) = self.still(index).filter(is_unchanged) else { return BuiltSlice::default() };
+        let built = put_entries(present, &records, pending.batch());
+        let mark = ShardIndex { rewrite: rewrite.clone(), ..present.clone() }.to_mark(self.shards);
+        self.put_mark(index.owner, mark, pending);
+        self.all_mut().filter(|present| present.owner == index.owner).for_each(|index| index.rewrite = rewrite.clone());
+        built
     }
 
     /// Deletes this shard's entries in a page, if the index of the first one has been dropped.
@@ -658,4 +453,15 @@ impl NodeIndexes {
         }
         swept
     }
+}
+
+/// Adds the entries of stored records to a batch.
+fn put_entries(index: &ShardIndex, records: &[(Bytes, Bytes)], batch: &mut Batch) -> BuiltSlice {
+    for (key, value) in records {
+        let record = RecordKey::try_from(key.clone()).ok().zip(StoredRecord::from_bytes(value));
+        let entries = record.map(|(key, record)| index.entries(&key, &record.siblings)).unwrap_or_default();
+        entries.into_iter().for_each(|(entry, value)| batch.put(Space::Indexes, entry, value));
+    }
+    let bytes = records.iter().map(|(key, value)| (key.len() + value.len()) as u64).sum();
+    BuiltSlice { records: records.len() as u64, bytes, is_done: false }
 }

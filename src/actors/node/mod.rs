@@ -23,7 +23,12 @@ mod hint_search;
 mod hints;
 mod index_builds;
 mod index_check;
+mod index_marks;
 mod index_reads;
+mod index_slice;
+#[cfg(test)]
+mod index_tests;
+mod index_walk;
 mod indexes;
 mod load;
 mod log_driver;
@@ -34,11 +39,13 @@ pub mod node_trees;
 mod pages;
 mod reads;
 mod record_store;
+mod regroup;
 mod repair;
 mod restored_pages;
 mod ring;
 mod seek;
 mod sequencer_ceiling;
+mod shard_index;
 mod slices;
 mod standstill;
 mod surveys;
@@ -90,12 +97,12 @@ use crate::load::client_load::ClientLoad;
 use crate::recovery::unfilled::Unfilled;
 
 pub(crate) use disk_reads::ShardReaders;
-pub use indexes::built_on;
-pub(crate) use indexes::forget_builds;
+pub(crate) use index_marks::forget_builds;
+pub use index_marks::{built_on, doubted_partitions};
 pub(crate) use log_driver::AttachLogs;
-pub use logs::regroup_logs;
 pub(crate) use logs::rewind_logs;
 pub use node_parts::hint_key;
+pub use regroup::regroup;
 pub use slipring_messages::cluster::WallClock;
 
 /// The configured limits of a [`Node`].

@@ -34,6 +34,11 @@ impl StorageKey {
             Slot::HintFor(target) => Self { space: Space::Hints, key: hint_key(target, key) },
         }
     }
+
+    /// Returns the key if it is that of this node's own record.
+    pub(crate) fn record(&self) -> Option<RecordKey> {
+        RecordKey::try_from(self.key.clone()).ok().filter(|_| self.space == Space::Records)
+    }
 }
 
 /// Where to reply once a write is on disk or has been refused.

@@ -35,10 +35,12 @@ use slipring_storage::{Batch, CommitError, CommitOutcome, Committer, ReadError, 
 
 use super::NodeLimits;
 use super::change_log::ChangeLog;
-use super::indexes::{NodeIndexes, OldEntries, ShardIndex, Walked};
+use super::index_walk::{OldEntries, Walked};
+use super::indexes::NodeIndexes;
 use super::load::LoadCounts;
 use super::node_parts::{Acknowledgement, CeilingWrite, Found, Pending, Record, RecordCache, StorageKey, Written};
 use super::node_trees::{AuditSlice, NodeTrees};
+use super::shard_index::ShardIndex;
 use super::votes::Votes;
 use crate::archive_backlog::ArchiveBacklog;
 use crate::indexes::index_register::IndexRegister;
@@ -269,6 +271,7 @@ impl RecordStore {
             WriteBase { record: Rc::new(record), is_damaged: true }
         });
         if is_damaged {
+            self.doubt_entries(&at);
             self.withhold_vote(key, &Slot::Own);
         }
         let mut siblings = base.siblings.clone();
@@ -284,18 +287,19 @@ impl RecordStore {
     pub(super) fn remove(&mut self, at: StorageKey, stored: Option<&Siblings>) {
         match stored {
             Some(stored) => self.replace(&at, stored, &Siblings::default()),
-            None => self.trees.distrust(&at),
+            None => {
+                self.trees.distrust(&at);
+                self.doubt_entries(&at);
+            }
         }
         self.pending.delete(at.space, at.key);
     }
 
     /// Updates a record's sums, index entries and garbage list entry in the open batch.
     fn replace(&mut self, at: &StorageKey, before: &Siblings, after: &Siblings) {
-        if at.space != Space::Records {
-            return;
-        }
-        self.replace_in_sums(at, before, after);
-        self.indexes.replace_entries(at, before, after, &mut self.pending);
+        let Some(key) = at.record() else { return };
+        self.replace_in_sums(&key, before, after);
+        self.indexes.replace_entries(&key, before, after, &mut self.pending);
         let (before, after) = (GarbageEntry::of(&at.key, before), GarbageEntry::of(&at.key, after));
         if let Some(before) = before.filter(|before| after.as_ref() != Some(before)) {
             self.pending.batch().delete(Space::Meta, before.to_key());
@@ -306,11 +310,18 @@ impl RecordStore {
     }
 
     /// Updates a record's Merkle tree and its statistics.
-    fn replace_in_sums(&mut self, at: &StorageKey, before: &Siblings, after: &Siblings) {
-        let Ok(key) = RecordKey::try_from(at.key.clone()) else { return };
-        let change = Replacement::new(&key, before, after);
+    fn replace_in_sums(&mut self, key: &RecordKey, before: &Siblings, after: &Siblings) {
+        let change = Replacement::new(key, before, after);
         self.trees.replace(&change);
         self.stats.replace(&change);
+    }
+
+    /// Notes that the index entries of an unreadable record stay behind. The write that overwrites
+    /// or deletes it must follow.
+    pub(super) fn doubt_entries(&mut self, at: &StorageKey) {
+        if let Some(key) = at.record() {
+            self.indexes.doubt(key.partition(), &mut self.pending);
+        }
     }
 
     /// Takes a damaged copy out of read quorums. The write that overwrites it must follow.
@@ -344,6 +355,10 @@ impl RecordStore {
 
     pub(super) fn add_to_index(&mut self, index: &ShardIndex, walked: Walked) -> BuiltSlice {
         self.indexes.add_to_index(index, walked, &mut self.pending)
+    }
+
+    pub(super) fn rewrite_entries(&mut self, index: &ShardIndex, walked: Walked) -> BuiltSlice {
+        self.indexes.rewrite_entries(index, walked, &mut self.pending)
     }
 
     pub(super) fn sweep_entries(&mut self, page: ScanPage) -> SweptEntries {
@@ -443,6 +458,9 @@ impl RecordStore {
             if refusal.is_some() && !written.superseded {
                 self.take_back(&written.at, written.record.as_deref());
             }
+            if written.at.space == Space::Records && !written.superseded {
+                self.indexes.settled(&written.at.key);
+            }
             // Deletions come from background work, which must not evict hot records.
             if refusal.is_none() && written.record.is_some() {
                 self.cache.insert(written.at.clone(), written.record.clone());
@@ -460,9 +478,7 @@ impl RecordStore {
     /// Rolls the sums back after a refused write or deletion, because the old record is still
     /// stored.
     fn take_back(&mut self, at: &StorageKey, refused: Option<&StoredRecord>) {
-        if at.space != Space::Records {
-            return;
-        }
+        let Some(key) = at.record() else { return };
         let held = match self.storage.get(at.space, &at.key) {
             Ok(bytes) => bytes.and_then(|bytes| StoredRecord::from_bytes(&bytes)),
             Err(_) => {
@@ -472,7 +488,7 @@ impl RecordStore {
         };
         let held = held.map(|record| record.siblings).unwrap_or_default();
         let nothing = Siblings::default();
-        self.replace_in_sums(at, refused.map_or(&nothing, |record| &record.siblings), &held);
+        self.replace_in_sums(&key, refused.map_or(&nothing, |record| &record.siblings), &held);
     }
 
     /// Tells anti-entropy of the damaged records that a read has met.
@@ -511,6 +527,9 @@ impl RecordStore {
                 // The cache may still hold a record that the disk has lost. A repair write would
                 // then look redundant and be skipped.
                 self.cache.clear();
+            }
+            if finding.corrected > 0 && !finding.was_distrusted {
+                self.indexes.doubt(partition, &mut self.pending);
             }
             self.submit();
             if let Some(batch) = self.trees.alone(&mut self.pending) {

@@ -11,7 +11,7 @@ use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::ring::PartitionId;
 use slipring_dynamo::versions::siblings::Siblings;
 use slipring_messages::filtered::FilterTerms;
-use slipring_messages::pushdown::{Evaluator, Filtered};
+use slipring_messages::pushdown::{Evaluator, Filtered, Sum, Verdict};
 use slipring_messages::replica::{ReadReplicaError, ScanSlice, StoredRecord};
 use slipring_storage::{ScanRange, Space, Storage};
 use slipring_wire::budget::PageBudget;
@@ -46,7 +46,7 @@ pub(super) struct Blocks {
 }
 
 impl Blocks {
-    fn copy(&mut self, bytes: &[u8]) -> Bytes {
+    pub(super) fn copy(&mut self, bytes: &[u8]) -> Bytes {
         self.copied += bytes.len();
         if self.free.capacity() < bytes.len() {
             let block_bytes = (GROWTH * self.copied).min(BLOCK_BYTES);
@@ -55,6 +55,18 @@ impl Blocks {
         self.free.extend_from_slice(bytes);
         self.free.split().freeze()
     }
+
+    fn copy_key(&mut self, key: &[u8]) -> RecordKey {
+        RecordKey::try_from(self.copy(key)).expect("it begins with a table's prefix")
+    }
+}
+
+pub(super) enum Decoded<R> {
+    Record(R),
+    /// The decoder has added the record to its sum.
+    Summed,
+    /// The bytes are not a record.
+    Damaged,
 }
 
 /// Turns stored records into what a reply holds.
@@ -62,8 +74,12 @@ pub(super) trait Decoder {
     /// Its default takes the place of a damaged record.
     type Record: Default;
 
-    /// Returns `None` if the bytes are not a record.
-    fn decode(&mut self, stored: &[u8], blocks: &mut Blocks) -> Option<Self::Record>;
+    fn decode(&mut self, stored: &[u8], blocks: &mut Blocks) -> Decoded<Self::Record>;
+
+    /// Ends the present sum, and returns what stands for its records.
+    fn take_sum(&mut self) -> Option<Self::Record> {
+        None
+    }
 
     /// Whether the reply should end although it has room.
     fn has_enough(&self) -> bool {
@@ -77,8 +93,8 @@ pub(super) struct WholeRecords;
 impl Decoder for WholeRecords {
     type Record = Siblings;
 
-    fn decode(&mut self, stored: &[u8], _: &mut Blocks) -> Option<Siblings> {
-        StoredRecord::from_bytes(stored).map(|record| record.siblings)
+    fn decode(&mut self, stored: &[u8], _: &mut Blocks) -> Decoded<Siblings> {
+        StoredRecord::from_bytes(stored).map_or(Decoded::Damaged, |record| Decoded::Record(record.siblings))
     }
 }
 
@@ -86,27 +102,38 @@ impl Decoder for WholeRecords {
 pub(super) struct FilteredRecords<'a> {
     terms: &'a FilterTerms,
     evaluator: Evaluator<'a>,
-    /// The sum of the items' sizes.
+    /// The number and the total size of the items so far.
+    items: usize,
     size: usize,
+    sum: Option<Sum>,
     gone_in_a_row: usize,
 }
 
 impl<'a> FilteredRecords<'a> {
     pub(super) fn new(terms: &'a FilterTerms) -> Self {
-        Self { terms, evaluator: terms.bounded.pushdown.evaluator(), size: 0, gone_in_a_row: 0 }
+        Self { terms, evaluator: terms.bounded.pushdown.evaluator(), items: 0, size: 0, sum: None, gone_in_a_row: 0 }
     }
 }
 
 impl Decoder for FilteredRecords<'_> {
     type Record = Filtered;
 
-    fn decode(&mut self, stored: &[u8], blocks: &mut Blocks) -> Option<Filtered> {
-        let filtered = self.evaluator.filter(stored, self.terms.now_ms, |item| blocks.copy(item))?;
-        if let Filtered::Judged(verdict) = &filtered {
-            self.size += verdict.size();
-        }
+    fn decode(&mut self, stored: &[u8], blocks: &mut Blocks) -> Decoded<Filtered> {
+        let Some(filtered) = self.evaluator.filter(stored, self.terms.now_ms, |item| blocks.copy(item)) else {
+            return Decoded::Damaged;
+        };
         self.gone_in_a_row = if matches!(filtered, Filtered::Gone) { self.gone_in_a_row + 1 } else { 0 };
-        Some(filtered)
+        let Filtered::Judged(verdict) = &filtered else { return Decoded::Record(filtered) };
+        self.items += 1;
+        self.size += verdict.size();
+        let may_sum = self.items <= self.terms.bounded.summable && self.size <= self.terms.bounded.max_size;
+        let Some(item) = verdict.as_sum().filter(|_| may_sum) else { return Decoded::Record(filtered) };
+        *self.sum.get_or_insert_default() += item;
+        Decoded::Summed
+    }
+
+    fn take_sum(&mut self) -> Option<Filtered> {
+        self.sum.take().map(Verdict::Summed).map(Filtered::Judged)
     }
 
     fn has_enough(&self) -> bool {
@@ -120,6 +147,8 @@ pub(super) struct Scanned<R> {
     pub(super) slice: ScanSlice<R>,
     /// How many of its records are damaged. Other replicas must supply those.
     pub(super) damaged: usize,
+    /// The number and the size of the records that were read.
+    pub(super) stored: usize,
     pub(super) stored_bytes: usize,
 }
 
@@ -128,6 +157,8 @@ pub(super) struct SliceReader<'a, D> {
     storage: &'a dyn Storage,
     decoder: D,
     blocks: Blocks,
+    /// The key of the last record in the decoder's sum.
+    last_summed: Vec<u8>,
     /// How many more records may be read.
     room: usize,
     /// Counts the stored bytes, so that it bounds the work too.
@@ -145,7 +176,8 @@ impl<'a, D: Decoder> SliceReader<'a, D> {
         due_at: Option<Instant>,
     ) -> Self {
         let room = limit.max(1) as usize;
-        Self { storage, decoder, blocks: Blocks::default(), room, budget, due_at, bytes_since_look: 0 }
+        let (blocks, last_summed) = Default::default();
+        Self { storage, decoder, blocks, last_summed, room, budget, due_at, bytes_since_look: 0 }
     }
 
     /// Returns the beginning of the first range, and of those that follow within the limits.
@@ -184,6 +216,7 @@ impl<'a, D: Decoder> SliceReader<'a, D> {
             if has_left_out || self.is_done() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         };
         let has_more = storage.visit(Space::Records, keys, room, &mut visitor).map_err(unreadable)?;
+        self.end_sum(&mut scanned);
         if has_more || has_left_out {
             let Some((last, _)) = scanned.slice.records.last() else { return Ok(None) };
             scanned.slice.covers_up_to = Some(last.clone());
@@ -197,14 +230,30 @@ impl<'a, D: Decoder> SliceReader<'a, D> {
         if !self.budget.admit(bytes) {
             return false;
         }
-        let key = RecordKey::try_from(self.blocks.copy(key)).expect("it begins with a table's prefix");
-        let record = stored.and_then(|stored| self.decoder.decode(stored, &mut self.blocks));
         self.room -= 1;
         self.bytes_since_look += bytes.max(STEP_BYTES / STEP_RECORDS);
-        scanned.damaged += usize::from(record.is_none());
+        scanned.stored += 1;
         scanned.stored_bytes += bytes;
-        scanned.slice.records.push((key, record.unwrap_or_default()));
+        let record = match stored.map_or(Decoded::Damaged, |stored| self.decoder.decode(stored, &mut self.blocks)) {
+            Decoded::Record(record) => record,
+            Decoded::Summed => {
+                key.clone_into(&mut self.last_summed);
+                return true;
+            }
+            Decoded::Damaged => {
+                scanned.damaged += 1;
+                D::Record::default()
+            }
+        };
+        self.end_sum(scanned);
+        scanned.slice.records.push((self.blocks.copy_key(key), record));
         true
+    }
+
+    fn end_sum(&mut self, scanned: &mut Scanned<D::Record>) {
+        if let Some(sum) = self.decoder.take_sum() {
+            scanned.slice.records.push((self.blocks.copy_key(&self.last_summed), sum));
+        }
     }
 
     fn is_done(&mut self) -> bool {
@@ -275,7 +324,7 @@ mod tests {
             }
 
             let pushdown = Arc::new(Pushdown { filter: None, shows: Shows::Whole, index: None, meter: None });
-            let terms = FilterTerms { bounded: BoundedPushdown { pushdown, max_size: 0 }, now_ms: 0, log_ends: Vec::new() };
+            let terms = FilterTerms { bounded: BoundedPushdown { pushdown, max_size: 0, summable: 0 }, now_ms: 0, log_ends: Vec::new() };
             let budget = PageBudget::default().at_most(max_bytes);
             let due_at = is_late.then(Instant::now);
             let whole = || SliceReader::new(&storage, WholeRecords, limit, budget, due_at);

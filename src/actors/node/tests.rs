@@ -42,6 +42,8 @@ use tokio::sync::oneshot::Receiver;
 
 use super::lookups::load;
 use super::node_parts::StorageKey;
+use super::record_store::{RecordStore, StoreParts};
+use super::votes::Votes;
 use super::{Committed, Node, NodeLimits, NodeParts, ShardReaders};
 use crate::archive_backlog::ArchiveBacklog;
 use crate::boot_clock::BootClock;
@@ -91,6 +93,24 @@ impl Committer for HeldCommitter {
     fn backlog_bytes(&self) -> usize {
         0
     }
+}
+
+/// Opens a store that reads from `storage`, and leaves its batches with `disk`.
+pub(super) fn open_records(directory: u64, storage: Arc<dyn Storage>, disk: &Arc<HeldDisk>) -> RecordStore {
+    let parts = StoreParts {
+        shard: 0,
+        shards: 1,
+        replica: ReplicaId { directory, epoch: 1 << 32 },
+        wall: Arc::new(|| 1_000_000),
+        storage,
+        committer: Box::new(HeldCommitter(Arc::clone(disk))),
+        limits: LIMITS,
+        indexes: Arc::default(),
+        votes: Votes::default(),
+        archive_backlog: ArchiveBacklog::default(),
+        metrics: Metrics::new(),
+    };
+    RecordStore::open(parts).unwrap()
 }
 
 struct NoFailure;

@@ -72,11 +72,15 @@ impl Node {
             .check_room(&write.slot, replaced, siblings.payload_bytes())
             .map_err(|target| CoordinateWriteError::HintsFull { target, max_bytes })?;
         let record = StoredRecord { born: base.born, siblings: siblings.clone() };
+        let at = StorageKey::of(&write.key, &write.slot);
+        if is_damaged {
+            self.records.doubt_entries(&at);
+        }
         // A sequenced write follows from a quorum's read, so it supersedes the damaged copy.
         if is_damaged && !is_sequenced {
             self.records.withhold_vote(&write.key, &write.slot);
         }
-        self.store(StorageKey::of(&write.key, &write.slot), &base.siblings, replaced, record);
+        self.store(at, &base.siblings, replaced, record);
         Ok(siblings)
     }
 
@@ -152,10 +156,11 @@ impl Node {
         if write.conflict == Conflict::Lww {
             siblings.keep_latest();
         }
+        let at = StorageKey::of(&write.key, &write.slot);
         // Replace a damaged copy even if the merge changed nothing. Otherwise a key that the other
         // replicas do not hold stays unreadable here until its next write.
         if siblings == base.siblings && !is_damaged {
-            return Ok(self.records.pending().ticket(&StorageKey::of(&write.key, &write.slot)));
+            return Ok(self.records.pending().ticket(&at));
         }
         // No other node would keep a hint in place of one that this node keeps for its own write.
         let is_own_hint = write.slot != Slot::Own && write.epoch == ANY_EPOCH;
@@ -167,14 +172,10 @@ impl Node {
             return Err(WriteReplicaError::HintsFull { target, max_bytes: self.limits.hints.max_bytes });
         }
         if is_damaged {
+            self.records.doubt_entries(&at);
             self.records.withhold_vote(&write.key, &write.slot);
         }
-        self.store(
-            StorageKey::of(&write.key, &write.slot),
-            &base.siblings,
-            replaced,
-            StoredRecord { born: base.born, siblings },
-        );
+        self.store(at, &base.siblings, replaced, StoredRecord { born: base.born, siblings });
         Ok(Some(self.records.pending().last_ticket()))
     }
 

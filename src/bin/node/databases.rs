@@ -16,7 +16,6 @@ use slipring_actors::access::AccessCheck;
 use slipring_actors::archive_backlog::ArchiveBacklog;
 use slipring_actors::assembly::{Foundation, start_control, start_sequencer, start_shard, start_worker};
 use slipring_actors::load::client_load::ClientLoad;
-use slipring_actors::node::regroup_logs;
 use slipring_actors::node_context::{NodeContext, nobody_connected};
 use slipring_config::Config;
 use slipring_http::item_counts::CountCache;
@@ -95,7 +94,6 @@ impl DatabaseFactory {
 
     fn separate_context(&self) -> Result<NodeContext, Box<dyn Error>> {
         let storage: Arc<dyn Storage> = Arc::new(VolatileStorage::default());
-        regroup_logs(storage.as_ref(), 1)?;
         let mut founded = self.node_context.founded.clone();
         founded.identity.uuid = Uuid::new_v4();
         let mut config = Config::clone(&self.node_context.config);

@@ -29,7 +29,7 @@ use slipring_actors::bridge::level_gate::LevelGate;
 use slipring_actors::cluster_time::ClusterTime;
 use slipring_actors::load::client_load::ClientLoad;
 use slipring_actors::membership::founding::{Callers, LISTENING_TIME, LocalIdentity, found_or_join};
-use slipring_actors::node::regroup_logs;
+use slipring_actors::node::regroup;
 use slipring_actors::node_context::{NodeContext, memory_of, nobody_connected};
 use slipring_config::{Config, Dialect, LimitsSection};
 use slipring_dynamo::versions::version::ReplicaId;
@@ -133,7 +133,7 @@ pub fn run(mut config: Config, metrics: Metrics, mut options: Options) -> Result
     } else {
         Home::on_disk(&config, files.engine, options.is_restored, std::mem::take(&mut options.damaged))?
     };
-    regroup_logs(storage.as_ref(), config.node.workers)?;
+    regroup(storage.as_ref(), config.node.workers)?;
     let commit = Arc::new(GroupCommit::start(Arc::clone(&storage), durability(&config))?);
     let readers = (!options.in_memory).then(|| ReaderPool::start(Arc::clone(&storage), config.storage.reader_threads));
     let readers = readers.transpose()?.map(|pool| Arc::new(pool) as Arc<dyn Readers>);

@@ -9,7 +9,7 @@
 //! ```
 //!
 //! An entry is stored on the replicas of its record, and is written in the same batch. So it exists
-//! if and only if the record does. Its value is empty, except in a vector index.
+//! if and only if the record does. `projection` has its value, except in a vector index.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

@@ -4,4 +4,5 @@ pub(crate) mod cover;
 pub mod entry;
 pub mod merge;
 pub mod partition_set;
+pub mod projection;
 pub mod ranking;

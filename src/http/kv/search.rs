@@ -97,7 +97,7 @@ async fn read_page(
     let mut items = Vec::new();
     let mut read = 0;
     let mut bytes = 0;
-    let bounded = BoundedPushdown { pushdown: Arc::new(search.pushdown()), max_size: usize::MAX };
+    let bounded = BoundedPushdown { pushdown: Arc::new(search.pushdown()), max_size: usize::MAX, summable: 0 };
     loop {
         let slice = search.slice(trace, (read as u32).clamp(SLICE_FIRST, SLICE_MAX), asked.basics.timeout_ms);
         let filtered = FilteredRead { slice, bounded: bounded.clone(), is_eventual: false };

@@ -2,8 +2,9 @@
 //! as a client sees it.
 //!
 //! ```text
-//!   records on a disk ──▶ their entries ──▶ all present
-//!   a query by index  ──▶ the items with that value in a scan
+//!   records on a disk   ──▶ their entries ──▶ all present
+//!   entries with items  ──▶ their records have those items
+//!   a query by index    ──▶ the items with that value in a scan
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,8 +12,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
-use slipring_actors::node::built_on;
+use slipring_actors::node::{built_on, doubted_partitions};
 use slipring_dynamo::indexes::entry::{EntryPlace, IndexOwner};
+use slipring_dynamo::indexes::projection::EntryProjection;
 use slipring_dynamo::key_range::KeyRange;
 use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::versions::siblings::Version;
@@ -36,6 +38,9 @@ pub(crate) async fn check(cluster: &Cluster, stage: &Stage, rng: &mut StdRng) {
         for (record, entry) in missing(cluster, at, table) {
             stage.report(format!("n{at} holds {record:?}, and its index lacks {}", entry.escape_ascii()));
         }
+        for entry in known.tables().iter().flat_map(|table| untrue(&cluster.disk(at).storage, table)) {
+            stage.report(format!("n{at}'s index entry {} holds an item that its record lacks", entry.escape_ascii()));
+        }
     }
     let node = stage.roster.serving().first().copied().unwrap_or_default();
     let Some(scanned) = scan(stage, node, rng).await else { return };
@@ -58,6 +63,27 @@ fn missing(cluster: &Cluster, at: usize, table: &TableSchema) -> Vec<(RecordKey,
     let held = keys.filter(|key| cluster.holders(key.partition()).contains(&at));
     held.flat_map(|key| lacking(disk, table, &key, |_| true).into_iter().map(move |entry| (key.clone(), entry)))
         .collect()
+}
+
+/// Returns the entries that a query would believe, although their readable records differ.
+fn untrue(disk: &MemoryStorage, table: &TableSchema) -> Vec<Bytes> {
+    let doubted = doubted_partitions(disk).unwrap_or_default();
+    let mut untrue = Vec::new();
+    for keys in table.keys_of_indexes() {
+        let Some(projection) = EntryProjection::of(table, &keys) else { continue };
+        let prefix = IndexOwner { table: table.id.0, index: keys.id().0 }.to_bytes();
+        let page = disk.scan(Space::Indexes, ScanRange::prefix(&prefix), usize::MAX).unwrap_or_default();
+        for (entry, value) in page.entries.into_iter().filter(|(_, value)| projection.has_encoded(value)) {
+            let Some(place) = EntryPlace::of_entry(&entry) else { continue };
+            let Ok(stored) = disk.get(Space::Records, place.record(&table.storage_name()).as_bytes()) else { continue };
+            let record = stored.and_then(|bytes| StoredRecord::from_bytes(&bytes));
+            let expected = record.and_then(|record| projection.encode(&keys, &record.siblings));
+            if expected != Some(value) && !doubted.contains(&place.partition()) {
+                untrue.push(entry);
+            }
+        }
+    }
+    untrue
 }
 
 /// Returns the index entries that a disk lacks for one of its records.

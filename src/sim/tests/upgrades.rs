@@ -14,7 +14,7 @@ use slipring_messages::admin::DescribeStatus;
 use slipring_messages::metadata::{ChangeError, ChangeTables, RecoverMetadata};
 use slipring_messages::ring::{CommitPlan, DescribePlan, StageNode};
 use slipring_metadata::{CommandError, TableChange};
-use slipring_storage::{Batch, Persist, Space, Storage as _};
+use slipring_storage::{Batch, Persist, ScanRange, Space, Storage as _};
 use tokio::time::{Instant, sleep};
 
 use super::{keys, plan, seed, timeline};
@@ -81,7 +81,7 @@ fn key(number: usize) -> Json {
 }
 
 fn item(number: usize, colour: &str) -> Json {
-    json!({"id": {"S": number.to_string()}, "colour": {"S": colour}})
+    json!({"id": {"S": number.to_string()}, "colour": {"S": colour}, "note": {"S": "both images share this text"}})
 }
 
 /// A client that uses one table through the DynamoDB API of one node.
@@ -134,7 +134,7 @@ impl TableClient<'_> {
             "BillingMode": "PAY_PER_REQUEST",
             "KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}],
             "AttributeDefinitions": [{"AttributeName": "id", "AttributeType": "S"}],
-            "StreamSpecification": {"StreamEnabled": true, "StreamViewType": "KEYS_ONLY"},
+            "StreamSpecification": {"StreamEnabled": true, "StreamViewType": "NEW_AND_OLD_IMAGES"},
         });
         let created = self.call_on_table(Operation::CreateTable, definition).await;
         created["TableDescription"]["LatestStreamArn"].clone()
@@ -288,6 +288,37 @@ async fn start_upgraded(scene: &mut Scene, nodes: &[usize]) {
 async fn upgrade(scene: &mut Scene, nodes: &[usize]) {
     scene.cluster.crash(nodes, false).await;
     start_upgraded(scene, nodes).await;
+}
+
+#[test]
+fn index_entries_get_their_items_only_after_the_upgrade_although_a_node_crashes_meanwhile() {
+    assert_holds_at(PREVIOUS, async |scene| {
+        let client = TableClient { scene, node: 0, table: "items" };
+        client.create().await;
+        client.fill().await;
+        client.transact().await;
+        client.add_and_query_index().await;
+        let entries_with_items = |scene: &Scene| {
+            let table =
+                scene.stage.roster.newest().tables().iter().find(|one| one.name.as_str() == "items").unwrap().id;
+            let prefix = table.0.to_be_bytes();
+            let on =
+                |node| scene.cluster.disk(node).storage.scan(Space::Indexes, ScanRange::prefix(&prefix), usize::MAX);
+            (0..NODES).flat_map(|node| on(node).unwrap().entries).filter(|(_, value)| !value.is_empty()).count()
+        };
+        upgrade(scene, &[0]).await;
+        TableClient { scene, node: 0, table: "items" }.fill().await;
+        assert_eq!(entries_with_items(scene), 0);
+
+        (1..NODES).for_each(|node| scene.cluster.set_level(node, FeatureLevel::CURRENT));
+        scene.cluster.crash(&[1, 2, 3], false).await;
+        (1..NODES).for_each(|node| scene.start(node));
+        while entries_with_items(scene) == 0 {
+            sleep(Duration::from_millis(1)).await;
+        }
+        upgrade(scene, &[0, 1]).await;
+        wait_until("all entries have their items", async || entries_with_items(scene) == 3 * ITEMS).await;
+    });
 }
 
 #[test]

@@ -66,11 +66,11 @@ fn level_of_reply(operation: Operation, frame: &Frame) -> Option<FeatureLevel> {
     }
 }
 
-/// A reply has metered sizes only if these terms have asked for them.
+/// A reply has metered sizes and sums only if these terms have asked for them.
 fn level_of_terms(terms: &FilterTerms) -> Option<FeatureLevel> {
     let pushdown = &terms.bounded.pushdown;
     let has_segment = pushdown.index.as_ref().is_some_and(|index| index.segment.is_some());
-    (has_segment || pushdown.meter.is_some()).then_some(FeatureLevel::SAFE_DEFAULTS)
+    (has_segment || pushdown.meter.is_some() || terms.bounded.summable > 0).then_some(FeatureLevel::SAFE_DEFAULTS)
 }
 
 fn level_of_entries(step: &StepLog) -> Option<FeatureLevel> {

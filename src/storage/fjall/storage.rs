@@ -341,25 +341,7 @@ impl Storage for FjallStorage {
     ) -> Result<bool, ReadError> {
         let engine = self.engine();
         let engine = engine.as_ref().ok_or_else(|| closed(space))?;
-        let Some(bounds) = range.bounds() else { return Ok(false) };
-        let mut entries = engine.keyspace(space).range(bounds);
-        let mut next = || if range.descends() { entries.next_back() } else { entries.next() };
-        let mut last = None::<Slice>;
-        for _ in 0..limit.max(1) {
-            let Some(entry) = next() else { return Ok(false) };
-            let read = read_entry(entry, |entry: fjall::Guard, on_key| entry.into_inner_if(on_key));
-            let (key, stored) =
-                read.map_err(|error| failed_scan(engine, space, last.as_deref().unwrap_or_default(), error))?;
-            let value = stored.as_ref().and_then(|stored| frame::payload(space, &key, stored).ok());
-            if value.is_none() {
-                engine.findings.suspect(space, &key);
-            }
-            if visitor(&key, value).is_break() {
-                break;
-            }
-            last = Some(key);
-        }
-        Ok(next().is_some())
+        visit_entries(engine, space, range, limit, |bounds| engine.keyspace(space).range(bounds), visitor)
     }
 
     fn scan_cached_entries(&self, range: ScanRange<'_>, limit: usize) -> Result<ScanPage, ReadError> {
@@ -504,6 +486,45 @@ impl StorageView for FjallView<'_> {
         let entries = |bounds: KeyBounds| Ok(snapshot.range(engine.keyspace(space), bounds));
         scan_entries(engine, space, range, limit, entries, |entry: fjall::Guard, on_key| entry.into_inner_if(on_key))
     }
+
+    fn visit(
+        &self,
+        space: Space,
+        range: ScanRange<'_>,
+        limit: usize,
+        visitor: &mut Visitor<'_>,
+    ) -> Result<bool, ReadError> {
+        let (Some(snapshot), Some(engine)) = (&self.snapshot, &*self.engine) else { return Err(closed(space)) };
+        visit_entries(engine, space, range, limit, |bounds| snapshot.range(engine.keyspace(space), bounds), visitor)
+    }
+}
+
+fn visit_entries(
+    engine: &Engine,
+    space: Space,
+    range: ScanRange<'_>,
+    limit: usize,
+    entries: impl FnOnce(KeyBounds) -> fjall::Iter,
+    visitor: &mut Visitor<'_>,
+) -> Result<bool, ReadError> {
+    let Some(mut entries) = range.bounds().map(entries) else { return Ok(false) };
+    let mut next = || if range.descends() { entries.next_back() } else { entries.next() };
+    let mut last = None::<Slice>;
+    for _ in 0..limit.max(1) {
+        let Some(entry) = next() else { return Ok(false) };
+        let read = read_entry(entry, |entry: fjall::Guard, on_key| entry.into_inner_if(on_key));
+        let (key, stored) =
+            read.map_err(|error| failed_scan(engine, space, last.as_deref().unwrap_or_default(), error))?;
+        let value = stored.as_ref().and_then(|stored| frame::payload(space, &key, stored).ok());
+        if value.is_none() {
+            engine.findings.suspect(space, &key);
+        }
+        if visitor(&key, value).is_break() {
+            break;
+        }
+        last = Some(key);
+    }
+    Ok(next().is_some())
 }
 
 fn get_value(

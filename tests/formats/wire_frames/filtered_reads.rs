@@ -14,7 +14,7 @@ use slipring_item::{IndexKeys, KeyAttribute, KeyKind};
 use slipring_messages::TraceId;
 use slipring_messages::filtered::{BoundedPushdown, FilterIndex, FilterRanges, FilterTerms, SurveyPartitions};
 use slipring_messages::index::{IndexSlice, ReadIndex, ReadIndexError};
-use slipring_messages::pushdown::{Filtered, IndexLens, IndexSegment, Meter, Metered, Pushdown, Shows, Verdict};
+use slipring_messages::pushdown::{Filtered, IndexLens, IndexSegment, Meter, Metered, Pushdown, Shows, Sum, Verdict};
 use slipring_messages::replica::{ReadReplicaError, ScanRanges, ScanSlice};
 
 use super::Records;
@@ -39,7 +39,7 @@ fn terms_with(shows: Shows, segment: Option<IndexSegment>, meter: Option<Meter>)
         index: Some(index),
         meter,
     };
-    let bounded = BoundedPushdown { pushdown: Arc::new(pushdown), max_size: 1 << 20 };
+    let bounded = BoundedPushdown { pushdown: Arc::new(pushdown), max_size: 1 << 20, summable: 0 };
     FilterTerms { bounded, now_ms: 1_000, log_ends: vec![(PARTITION, END)] }
 }
 
@@ -65,6 +65,16 @@ pub fn operations(records: &mut Records) {
     for (name, shows) in [("whole", Shows::Whole), ("count", Shows::Nothing), ("versions", Shows::Versions)] {
         records.another(name, &FilterRanges { scan: scan.clone(), terms: terms(shows) });
     }
+
+    let mut summing = FilterRanges { scan: scan.clone(), terms: terms(Shows::Nothing) };
+    summing.terms.bounded.summable = 250;
+    records.another("sums", &summing);
+    let sum = Filtered::Judged(Verdict::Summed(Sum { items: 40, passed: 3, size: 900 }));
+    records.another_answer(
+        &summing,
+        "summed",
+        &vec![ScanSlice { records: vec![(key.clone(), sum)], ..ScanSlice::default() }],
+    );
 
     let (partitions, range) = ([PARTITION].into_iter().collect(), KeyRange::default());
     let read = ReadIndex {

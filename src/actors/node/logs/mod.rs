@@ -58,7 +58,7 @@ use slipring_messages::cluster::View;
 use slipring_messages::health::WarningCode;
 use slipring_messages::replica::StoredRecord;
 use slipring_metrics::Metrics;
-use slipring_storage::{ReadError, Space};
+use slipring_storage::ReadError;
 use slipring_wire::frame::PEER_FRAME_MIN_BYTES;
 use slots::{Queue, Slots, Visit};
 use tracing::error;
@@ -72,7 +72,7 @@ use super::votes::Votes;
 use crate::load::client_load::ClientLoad;
 
 pub(super) use effect::{Effect, Feeding, Fetching, Read, ReadReply, Sent};
-pub use segments::regroup_logs;
+pub(super) use segments::regroup_logs;
 pub(crate) use segments::rewind_logs;
 
 /// The pace of retries and of news that no request waits for.
@@ -274,8 +274,7 @@ impl Logs {
 
     /// Records that a write of this key has been committed.
     pub(super) fn overtake(&mut self, at: &StorageKey, record: Option<&Rc<StoredRecord>>) {
-        if at.space == Space::Records
-            && let Ok(key) = RecordKey::try_from(at.key.clone())
+        if let Some(key) = at.record()
             && let Some(log) = LogId::of(&key).and_then(|id| self.all.get_mut(id))
         {
             log.replaced.overtake(&key, record);

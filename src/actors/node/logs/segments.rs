@@ -214,12 +214,8 @@ fn stored_shards(storage: &dyn Storage) -> Result<Option<usize>, ReadError> {
     Ok(first.and_then(|key| usize::try_from(u64::from_be_bytes(*key[PREFIX.len()..].first_chunk()?)).ok()))
 }
 
-/// Prepares the logs of leader tables for this many shards. Call it before anything else writes.
-///
-/// # Errors
-///
-/// Fails if the number has changed, and the disk cannot be read or written.
-pub fn regroup_logs(storage: &dyn Storage, shards: usize) -> io::Result<()> {
+/// Prepares the logs of leader tables for this many shards.
+pub(crate) fn regroup_logs(storage: &dyn Storage, shards: usize) -> io::Result<()> {
     let stored = stored_shards(storage).map_err(io::Error::other)?;
     let Some(before) = stored.filter(|before| *before != shards) else { return Ok(()) };
     for shard in 0..before {

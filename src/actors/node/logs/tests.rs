@@ -15,7 +15,6 @@ use slipring_dynamo::replicas::copies::Quorum;
 use slipring_dynamo::ring::claim::claim;
 use slipring_dynamo::ring::{Member, PartitionId};
 use slipring_dynamo::versions::siblings::Change;
-use slipring_dynamo::versions::version::ReplicaId;
 use slipring_item::{Archiving, Billing, IndexSchema, Projected, TableId, TableName, TableSchema};
 use slipring_messages::batched::Answers;
 use slipring_messages::cluster::MemberAddress;
@@ -31,14 +30,12 @@ use super::effect::{Effect, Sent};
 use super::moves::REVIEWED_AT_ONCE;
 use super::writer::{LogWriter, Replies};
 use super::{Logs, QUIET_TICKS};
-use crate::archive_backlog::ArchiveBacklog;
 use crate::load::client_load::ClientLoad;
 use crate::node::indexes::BuildStep;
 use crate::node::lookups::load;
 use crate::node::node_parts::{Found, StorageKey};
-use crate::node::record_store::{RecordStore, StoreParts, refusal_of};
-use crate::node::tests::{HeldCommitter, HeldDisk, LIMITS, founded_alone};
-use crate::node::votes::Votes;
+use crate::node::record_store::{RecordStore, refusal_of};
+use crate::node::tests::{HeldDisk, LIMITS, founded_alone, open_records};
 
 const PARTITION: PartitionId = PartitionId(0);
 const LEADER: usize = 0;
@@ -70,24 +67,6 @@ fn archived_table() -> TableSchema {
     let mut table = table();
     table.settings.later.archive = Some(Archiving { id: 1, days: 1 });
     table
-}
-
-/// Opens a store that reads from `storage`, and leaves its batches with `disk`.
-fn open_records(directory: u64, storage: Arc<dyn Storage>, disk: &Arc<HeldDisk>) -> RecordStore {
-    let parts = StoreParts {
-        shard: 0,
-        shards: 1,
-        replica: ReplicaId { directory, epoch: 1 << 32 },
-        wall: Arc::new(|| 1_000_000),
-        storage,
-        committer: Box::new(HeldCommitter(Arc::clone(disk))),
-        limits: LIMITS,
-        indexes: Arc::default(),
-        votes: Votes::default(),
-        archive_backlog: ArchiveBacklog::default(),
-        metrics: Metrics::new(),
-    };
-    RecordStore::open(parts).unwrap()
 }
 
 impl Replica {

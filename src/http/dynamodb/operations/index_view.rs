@@ -79,13 +79,7 @@ impl<'a> IndexView<'a> {
 
     /// Returns the attributes of an entry, including the keys. `None` stands for all.
     pub(super) fn projected(&self) -> Option<BTreeSet<String>> {
-        let named = match &self.schema.projection {
-            Projected::All => return None,
-            Projected::KeysOnly => &[][..],
-            Projected::Include(names) => &names[..],
-        };
-        let keys = self.table.key_names().chain(self.key_names()).map(str::to_owned);
-        Some(named.iter().cloned().chain(keys).collect())
+        self.table.projected_names(self.schema)
     }
 
     /// Whether a request shows attributes that a local index must fetch from its table.

@@ -1,5 +1,6 @@
 //! Collects the rows of a query or scan until the page is full.
 
+use std::iter::repeat_n;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use slipring_item::expression::{Condition, Projection};
 use slipring_item::{Item, Key};
 use slipring_memory::FILTERED_ITEMS;
 use slipring_messages::filtered::{BoundedPushdown, Row, RowPlace};
-use slipring_messages::pushdown::{Meter, Metered, Pushdown, Shows, Verdict};
+use slipring_messages::pushdown::{Meter, Metered, Pushdown, Shows, Sum, Verdict};
 use tokio::time::Instant;
 
 use super::capacity::{Cost, Reads};
@@ -46,6 +47,7 @@ pub(super) struct Page<'a> {
     index: Option<&'a IndexView<'a>>,
     pushdown: Arc<Pushdown>,
     limit: Option<u32>,
+    /// An item that is only counted is empty.
     items: Vec<Bytes>,
     scanned: u32,
     bytes: usize,
@@ -128,18 +130,36 @@ impl<'a> Page<'a> {
 
     /// Returns what the next read should do with its items.
     pub(super) fn bounded(&self) -> BoundedPushdown {
-        BoundedPushdown { pushdown: Arc::clone(&self.pushdown), max_size: PAGE_MAX_BYTES.saturating_sub(self.bytes) }
+        let max_size = PAGE_MAX_BYTES.saturating_sub(self.bytes);
+        BoundedPushdown { pushdown: Arc::clone(&self.pushdown), max_size, summable: 0 }
+    }
+
+    /// Like [`bounded`](Self::bounded), for a read whose rows are the next ones of the page.
+    pub(super) fn bounded_with_sums(&self) -> BoundedPushdown {
+        let summable = if self.table.has_level(FeatureLevel::SAFE_DEFAULTS) { self.room() as usize } else { 0 };
+        BoundedPushdown { summable, ..self.bounded() }
     }
 
     /// Adds the rows of a slice, until the page is full.
     pub(super) fn take(&mut self, rows: Vec<Row>) {
         let mut last = None;
         for Row { place, verdict } in rows {
-            let Verdict::Evaluated { size, shown, index_key, metered } = verdict else { continue };
-            self.note_cost(&place, size, metered);
-            self.bytes += size as usize;
-            self.scanned += 1;
-            self.items.extend(shown);
+            self.bytes += verdict.size();
+            let index_key = match verdict {
+                Verdict::Evaluated { size, shown, index_key, metered } => {
+                    self.note_cost(&place, size, metered);
+                    self.scanned += 1;
+                    self.items.extend(shown);
+                    index_key
+                }
+                Verdict::Summed(Sum { items, passed, size }) => {
+                    self.note_cost(&place, size, None);
+                    self.scanned += items;
+                    self.items.extend(repeat_n(Bytes::new(), passed as usize));
+                    None
+                }
+                Verdict::Hidden | Verdict::Versions(_) => continue,
+            };
             last = Some((place, index_key));
             if self.limit == Some(self.scanned) || self.bytes > PAGE_MAX_BYTES {
                 self.is_full = true;
@@ -163,7 +183,8 @@ impl<'a> Page<'a> {
     /// Like [`take`](Self::take), for a slice that covers the table's keys up to `covered`. A short
     /// slice has run out of time, and ends a page that is late too.
     pub(super) fn take_in_time(&mut self, rows: Vec<Row>, covered: Option<&[u8]>) {
-        let is_late = rows.len() < self.room() as usize && self.began.elapsed() >= PASSING_MAX;
+        let items: usize = rows.iter().map(|row| row.verdict.items()).sum();
+        let is_late = items < self.room() as usize && self.began.elapsed() >= PASSING_MAX;
         self.take(rows);
         // A place in an index needs attributes that a deleted item no longer has.
         if let Some(key) = covered.filter(|_| is_late && !self.is_full && self.index.is_none()) {

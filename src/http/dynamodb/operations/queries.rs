@@ -130,8 +130,8 @@ impl Store {
     /// Reads the slice, and those that follow it, until the page is full.
     async fn fill(&self, page: &mut Page<'_>, mut slice: Slice, consistent: Option<bool>) -> Result<(), ApiError> {
         loop {
-            let filtered =
-                FilteredRead { slice: slice.clone(), bounded: page.bounded(), is_eventual: consistent != Some(true) };
+            let bounded = page.bounded_with_sums();
+            let filtered = FilteredRead { slice: slice.clone(), bounded, is_eventual: consistent != Some(true) };
             let Rows { rows, next } = self.filtered.send(filtered).await?.map_err(failures::of_index_query)?;
             let covered = match (&slice, &next) {
                 (Slice::Key(_), Some(SearchPlace::After(key))) => Some(key.as_ref()),

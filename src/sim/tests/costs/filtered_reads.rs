@@ -228,6 +228,21 @@ fn a_scan_reads_each_record_once_and_sends_none_that_it_rejects() {
 }
 
 #[test]
+fn a_replica_sends_one_sum_for_the_items_that_it_rejects_or_counts() {
+    measure(&Plan { nodes: 5, ..plan(8) }, async |scene| {
+        let keys = Vec::from_iter((0..16).flat_map(|partition| (0..200).map(move |sort| key(partition, sort))));
+        put_all(scene, 0, &keys, "v").await;
+        rest().await;
+        for (value, count) in [("other", 0), ("v", keys.len())] {
+            let meter = scene.meter();
+            let page = scene.call(Operation::Scan, count_of(value, true)).await;
+            assert_eq!([&page["Count"], &page["ScannedCount"]], [count, keys.len()]);
+            assert!(meter(scene).bytes_sent < 20_000, "{:?}", meter(scene));
+        }
+    });
+}
+
+#[test]
 fn a_long_query_reads_each_record_once_even_if_its_log_is_rarely_read() {
     measure(&plan(8), async |scene| {
         put_all(scene, 0, &Vec::from_iter((0..LONG).map(|sort| key("long", sort))), "v").await;

@@ -8,6 +8,7 @@ mod copies;
 mod filtered_reads;
 mod fleet;
 mod index_builds;
+mod index_entries;
 mod progress;
 mod requests;
 mod slow_replicas;
