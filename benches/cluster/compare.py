@@ -96,7 +96,6 @@ def slipring(system, count, options):
         tempfile.TemporaryDirectory(prefix="compare-", dir=options.dir) as work,
         Cluster(pathlib.Path(work), BENCH.parent, options.base_port, LOG__FILTER="warn", **settings) as cluster,
     ):
-        cluster.has_own_sessions = True  # The nodes are scheduled as Redis and etcd are.
         cluster.found(count)
         for n in cluster.running:
             put = ["--connect", cluster.bridge(n), "--requests", "1", "--warmup", "0", "--keys", "1", "--reads", "0"]

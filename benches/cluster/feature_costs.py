@@ -17,12 +17,33 @@ import statistics
 import sys
 import tempfile
 import time
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from cluster import BASE_PORT, SingleNode, cpu_s, single_node
-from feature_work import GROUPS, Feature
+import feature_interfaces
+import feature_items
+import feature_tables
+from cluster import BASE_PORT, SingleNode, cpu_s
+from feature_parts import Feature, Nodes
 from report import row
+
+# Each group prepares its nodes, and then yields its features.
+GROUPS: dict[str, Callable[[Nodes], Iterator[Feature]]] = {
+    "small-items": feature_items.small_items,
+    "wide-items": feature_items.wide_items,
+    "batches": feature_items.batches,
+    "queries": feature_items.queries,
+    "streams": feature_items.streams,
+    "vectors": feature_items.vectors,
+    "whole-tables": feature_tables.whole_tables,
+    "expiry": feature_tables.expiry,
+    "triggers": feature_tables.triggers,
+    "many-tables": feature_tables.many_tables,
+    "kv-api": feature_interfaces.kv_api,
+    "rust-client": feature_interfaces.rust_client,
+    "console": feature_interfaces.console,
+}
 
 # A node is idle once it uses less than this share of a core for this long.
 IDLE_SHARE = 0.03
@@ -54,7 +75,7 @@ def main() -> None:
 def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     add = parser.add_argument
-    add("builds", nargs="+", type=Path, metavar="FOLDER", help="a folder with slipring-node and slipring-admin")
+    add("builds", nargs="+", type=Path, metavar="FOLDER", help="a folder with the programs")
     add("--only", nargs="+", choices=GROUPS, default=list(GROUPS), help="which groups to measure (default: all)")
     add("--rounds", type=int, default=3, help="how often each feature is measured (default %(default)s)")
     add("--dir", type=Path, help="a folder on the disk to measure")
@@ -69,9 +90,19 @@ def arguments() -> argparse.Namespace:
 
 
 def start(stack: contextlib.ExitStack, build: Path, number: int, options: argparse.Namespace) -> SingleNode:
-    backups = stack.enter_context(tempfile.TemporaryDirectory(dir=options.dir))
-    settings = {"BACKUP__DIRECTORY": backups, "NODE__WORKERS": "2"}
-    return stack.enter_context(single_node(options.dir, build.resolve(), options.base_port + number, **settings))
+    work = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="slipring-", dir=options.dir)))
+    (work / "backups").mkdir()
+    (work / feature_tables.TRIGGERS_FILE).touch()
+    settings = {
+        "BACKUP__DIRECTORY": str(work / "backups"),
+        "STREAMS__TRIGGERS_FILE": str(work / feature_tables.TRIGGERS_FILE),
+        "GARBAGE__WALK_INTERVAL_S": "2",
+        "NODE__WORKERS": "2",
+    }
+    node = stack.enter_context(SingleNode(work, build.resolve(), options.base_port + number, **settings))
+    node.start(0)
+    node.wait_for("the node serves", lambda: node.is_healthy(0))
+    return node
 
 
 def measure(nodes: list[SingleNode], feature: Feature, turn: int) -> list[float]:
