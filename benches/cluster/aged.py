@@ -207,8 +207,7 @@ def running(work: Path, options: Options) -> Iterator[DistantCluster]:
     cluster = DistantCluster(work, options)
     targets = {cluster.relay_port(n): options.base_port + n for n in range(4)}
     with relay(targets, ROUND_TRIP_MS), cluster:
-        cluster.start_all()
-        cluster.wait_for("the nodes reach each other", lambda: cluster.sum("peer_up") == 9)
+        cluster.found()
         cluster.wait_for("the nodes are ready", lambda: all(map(cluster.is_healthy, range(3))))
         cluster.wait_for("each node leads its partitions", lambda: cluster.sum("nodes_sidelined") == 0)
         yield cluster

@@ -63,8 +63,7 @@ def main() -> None:
                 file.write_text("".join(f"[{table}]\ntable = '{table}'\n{keys}\n" for table in tables))
                 cluster.wait_for("the triggers run", lambda: cluster.sum("triggers_running") == len(tables))
 
-            cluster.start_all()
-            cluster.wait_for("the nodes reach each other", lambda: cluster.sum("peer_up") == len(NODES) ** 2)
+            cluster.found()
             create_with_stream(cluster, "busy")
             define(["busy"])
             print_delays(cluster, options.rate, options.duration)

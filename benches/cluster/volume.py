@@ -297,8 +297,7 @@ def loaded_cluster(options: Options) -> Iterator[DefaultCluster]:
     with tempfile.TemporaryDirectory(prefix="slipring-", dir=options.dir) as work:
         settings = {**memory_setting(options), "BACKUP__DIRECTORY": f"{work}/backups"}
         with DefaultCluster(Path(work), options.programs, BASE_PORT, **settings) as cluster:
-            cluster.start_all()
-            cluster.wait_for("the nodes reach each other", cluster.is_connected)
+            cluster.found()
             create_table(cluster.http_port(0), TABLE)
             say(f"loading {options.items:,} items into three nodes")
             ports = [cluster.http_port(n) for n in NODES]
