@@ -79,12 +79,22 @@ pub fn built_on(storage: &dyn Storage, shards: usize) -> Result<BTreeSet<IndexOw
     Ok(built.into_iter().filter(|(_, built)| *built == shards).map(|(owner, _)| owner).collect())
 }
 
-/// Returns the deletion of the marks of other shard counts. The builds that follow clear their
-/// indexes, so those marks would be wrong if their count came back.
-pub(super) fn forget_other_counts(storage: &dyn Storage, shards: usize) -> Result<Batch, ReadError> {
+/// Returns the writes that replace the marks of other shard counts. A complete index stays so. Any
+/// other one is cleared and built anew, because its progress is that of other shards.
+pub(super) fn regroup_marks(storage: &dyn Storage, shards: usize) -> Result<Batch, ReadError> {
     let mut batch = Batch::default();
-    let others = stored_marks(storage)?.into_iter().filter(|(.., mark)| mark.shards != shards);
-    others.for_each(|(key, ..)| batch.delete(Space::Meta, key));
+    let mut complete: BTreeMap<(IndexOwner, usize), Vec<Mark>> = BTreeMap::new();
+    for (key, owner, mark) in stored_marks(storage)?.into_iter().filter(|(.., mark)| mark.shards != shards) {
+        batch.delete(Space::Meta, key);
+        if mark.next.is_none() {
+            complete.entry((owner, mark.shards)).or_default().push(mark);
+        }
+    }
+    for ((owner, _), mut marks) in complete.into_iter().filter(|((_, before), marks)| marks.len() == *before) {
+        let is_rewritten = marks.iter().all(|mark| mark.rewrite.is_none() && mark.projection == marks[0].projection);
+        let mark = Mark { shards, rewrite: (!is_rewritten).then(Cursor::default), ..marks.swap_remove(0) }.to_bytes();
+        (0..shards).for_each(|shard| batch.put_into_reserve(Space::Meta, mark_key(shard, owner), mark.clone()));
+    }
     Ok(batch)
 }
 

@@ -4,7 +4,7 @@ use std::io;
 
 use slipring_storage::{Persist, Storage};
 
-use super::index_marks::forget_other_counts;
+use super::index_marks::regroup_marks;
 use super::logs::regroup_logs;
 
 /// Call it before anything else writes. It changes nothing if the number is the same.
@@ -14,7 +14,7 @@ use super::logs::regroup_logs;
 /// Fails if the disk cannot be read or written.
 pub fn regroup(storage: &dyn Storage, shards: usize) -> io::Result<()> {
     regroup_logs(storage, shards)?;
-    let batch = forget_other_counts(storage, shards).map_err(io::Error::other)?;
+    let batch = regroup_marks(storage, shards).map_err(io::Error::other)?;
     if !batch.is_empty() {
         storage.commit(&batch, Persist::Sync).map_err(io::Error::other)?;
     }

@@ -217,6 +217,32 @@ fn it_is_shown_how_far_an_index_is_behind() {
 }
 
 #[test]
+fn an_index_answers_from_its_entries_after_kills_and_with_another_number_of_workers() {
+    let mut cluster = Cluster::start_with(1, &[("node.workers", "4")]);
+    let connect = |cluster: &Cluster| [Connection::open(&cluster.nodes[0].http).expect("the node takes connections")];
+    create_table(&cluster.nodes[0].http, "people");
+    add_index(&mut connect(&cluster)[0]);
+    cluster.nodes[0].wait_until("the index is built", || index_status(&mut connect(&cluster)[0]) == "ACTIVE");
+    for (round, workers) in ["4", "2", "4"].into_iter().enumerate() {
+        let [mut connection] = connect(&cluster);
+        for at in 0..40 {
+            let mut item = person(at + round);
+            item["id"] = person(at)["id"].take();
+            put(&mut connection, &item);
+        }
+        cluster.kill(&[0]);
+        cluster.nodes[0].set("node.workers", workers);
+        cluster.nodes[0].start();
+        cluster.nodes[0].wait_until_ready();
+        let mut connections = connect(&cluster);
+        wait_until_every_index_is_current(&cluster, &mut connections);
+        assert_eq!(cluster.metric_sum("slipring_index_records_read_total"), 0.0);
+        assert_eq!(cluster.metric_sum("slipring_index_records_built_total"), 0.0, "the index stays built");
+        assert_eq!(verified(&cluster.nodes[0])["wrong"], 0);
+    }
+}
+
+#[test]
 fn wrong_entries_are_found_and_repaired() {
     let mut cluster = Cluster::start(1);
     create_table(&cluster.nodes[0].http, "people");

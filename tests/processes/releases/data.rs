@@ -84,6 +84,7 @@ fn released_indexes_backups_and_archives_still_work() {
         let _playground = release.start();
         release.assert_whole();
         release.assert_indexes_are_right("orders", "orders", &["by-city", "by-total"]);
+        release.assert_entries_get_their_items("orders", "by-city");
         assert_eq!(release.ask(&["describe", "orders"])["ttl_attribute"], "until");
 
         assert_eq!(release.ask(&["backup", "verify", "released"])["problems"], json!([]));
@@ -433,6 +434,27 @@ impl Release {
         lines.sort_unstable();
         assert!(!lines.is_empty());
         assert_eq!(exported, lines, "{table}");
+    }
+
+    /// Each scan of the index finds the same items, and in the end one reads no record for that.
+    fn assert_entries_get_their_items(&self, table: &str, index: &str) {
+        let records_read = || {
+            let pages = (0..3).filter_map(|number| http_get(&self.nodes.http(number), "/metrics"));
+            let counter = |text: &str| {
+                text.lines().find(|line| line.starts_with("slipring_index_records_read")).map(str::to_owned)
+            };
+            Vec::from_iter(pages.map(|(_, text)| counter(&text).expect("the counter")))
+        };
+        let mut connection = Connection::open(&self.nodes.http(0)).expect("the node takes connections");
+        let request = json!({"TableName": table, "IndexName": index});
+        let mut scan = || connection.ask("Scan", &request).expect("an answer").json();
+        let first = scan();
+        assert_eq!(first["Count"], self.expected[table].len(), "{first}");
+        wait_until("the entries have their items", || {
+            let before = records_read();
+            assert_eq!(scan(), first);
+            records_read() == before
+        });
     }
 
     /// These indexes of `table` have an entry for each item of `original` on each of the three
