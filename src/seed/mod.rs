@@ -144,7 +144,7 @@ async fn load_items(link: &Arc<Link>, table: &str, path: &Path) -> Result<(), Se
         types: Vec::new(),
         decimal_mark: None,
         bare_cells: false,
-        concurrency: 32,
+        concurrency: 256,
         retry_for: 60,
     };
     let answer = import::run(&session, &arguments, Format::default()).await;

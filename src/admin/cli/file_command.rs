@@ -36,8 +36,8 @@ pub struct ImportArguments {
     /// Keep the apostrophe of a CSV cell such as `'=1+1`
     #[arg(long)]
     pub bare_cells: bool,
-    /// How many records are written concurrently
-    #[arg(long, value_name = "N", default_value_t = 32, value_parser = clap::value_parser!(u16).range(1..=1024))]
+    /// The most records that are written concurrently
+    #[arg(long, value_name = "N", default_value_t = 256, value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub concurrency: u16,
     /// How long to retry each record while nodes are down or busy
     #[arg(long, value_name = "SECONDS", default_value_t = 60)]

@@ -29,9 +29,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use encoding_rs::Encoding;
+use futures_util::FutureExt as _;
 use futures_util::stream::{self, StreamExt as _};
 use slipring_item::TableBinding;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Semaphore, mpsc, oneshot};
 
 pub use self::column_types::CellError;
 use self::decimal_mark::DecimalMark;
@@ -58,6 +59,9 @@ const KEPT: &str = "the stored items that differ may be newer than the file; `--
 
 /// How many items are prepared ahead. Each has at most 400 KB.
 const READ_AHEAD: usize = 256;
+
+/// The size of the items in flight. Large ones gain nothing from sharing their messages and syncs.
+const IN_FLIGHT_BYTES: usize = 8 << 20;
 
 /// Detects a file's format and reads its records. The attribute `key` becomes the partition key.
 pub fn read(input: Input, declared: Option<&'static Encoding>, key: &str) -> Result<Contents, FileError> {
@@ -97,7 +101,10 @@ pub async fn load(
     {
         let candidates = stream::poll_fn(|context| candidates.poll_recv(context));
         let going_on = candidates.take_while(|_| std::future::ready(!store.has_stopped()));
-        let stored = going_on.map(|candidate| store.take(candidate)).buffer_unordered(arguments.concurrency.into());
+        let room = Semaphore::new(IN_FLIGHT_BYTES);
+        let admit = async |candidate: Candidate| (room.acquire_many(candidate.bytes()).await, candidate);
+        let store_one = |(permit, candidate)| store.take(candidate).map(|()| drop(permit));
+        let stored = going_on.then(admit).map(store_one).buffer_unordered(arguments.concurrency.into());
         let mut stored = std::pin::pin!(stored);
         while stored.next().await.is_some() {}
     }

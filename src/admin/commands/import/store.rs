@@ -49,6 +49,12 @@ pub(super) enum Candidate {
 }
 
 impl Candidate {
+    /// Returns the size of its item.
+    pub(super) fn bytes(&self) -> u32 {
+        let Self::Read { item: Ok(Some(prepared)), .. } = self else { return 0 };
+        prepared.item.len() as u32
+    }
+
     pub(super) fn of(record: io::Result<Record>, preparer: &mut Preparer) -> Self {
         record.map_or_else(Self::Unreadable, |record| {
             let (place, read_bytes) = (record.place, record.read_bytes);
