@@ -18,8 +18,9 @@ use super::{cursor, document};
 use crate::large_reads::LargeRead;
 use crate::store::Store;
 
-/// The number of items in the first read from the replicas. It doubles up to the second figure.
-const SLICE_FIRST: u32 = 300;
+/// The first read from the replicas is for no more items than the page has room for. Later ones
+/// begin with the first figure, and double up to the second.
+const SLICE_MIN: u32 = 300;
 const SLICE_MAX: u32 = 2_000;
 
 /// A page ends after this many items have been evaluated, however few matched.
@@ -98,8 +99,10 @@ async fn read_page(
     let mut read = 0;
     let mut bytes = 0;
     let bounded = BoundedPushdown { pushdown: Arc::new(search.pushdown()), max_size: usize::MAX, summable: 0 };
+    // One item more shows whether the search ends with this page.
+    let mut limit = SLICE_MIN.min(asked.limit + 1);
     loop {
-        let slice = search.slice(trace, (read as u32).clamp(SLICE_FIRST, SLICE_MAX), asked.basics.timeout_ms);
+        let slice = search.slice(trace, limit, asked.basics.timeout_ms);
         let filtered = FilteredRead { slice, bounded: bounded.clone(), is_eventual: false };
         let Rows { rows, next } = match store.filtered.send(filtered).await.map_err(|_| KvError::NotServing)? {
             Err(QueryIndexError::Building { .. }) if may_read_all && items.is_empty() => {
@@ -113,6 +116,7 @@ async fn read_page(
         };
         let mut left = rows.len();
         read += left;
+        limit = (read as u32).clamp(SLICE_MIN, SLICE_MAX);
         for Row { place, verdict } in rows {
             left -= 1;
             let place = place.into_entry();
