@@ -83,20 +83,9 @@ class TableWork(NamedTuple):
         return self.admin("import", "{table}-imported", "{file}")(node, turn)
 
     def copy(self, node: SingleNode, turn: int) -> int:
-        table, endpoint = self.table(turn), f"http://{node.http(0)}"
-        admin(
-            node,
-            "sync",
-            "run",
-            "--source",
-            endpoint,
-            "--target",
-            endpoint,
-            "--table",
-            f"{table}={table}-copy",
-            "--once",
-        )
-        return self.size
+        endpoint = f"http://{node.http(0)}"
+        ends = ["--source", endpoint, "--target", endpoint, "--table", "{table}={table}-copy"]
+        return self.admin("sync", "run", *ends, "--state", "{file}.sync", "--once")(node, turn)
 
     def restore_archive(self, node: SingleNode, turn: int) -> int:
         table = self.table(turn)
