@@ -1,5 +1,7 @@
 //! Streams that are turned on and off, trimmed, backed up, and cut off from their table.
 
+use std::assert_matches;
+
 use serde_json::{Value, json};
 
 use super::{
@@ -58,21 +60,31 @@ fn old_records_are_trimmed_and_a_closed_stream_is_deleted_in_the_end() {
     assert_eq!(error(node, "DescribeStream", json!({"StreamArn": arn})), "ResourceNotFoundException");
 }
 
-#[test]
-fn a_stream_stays_within_its_bytes() {
+/// Puts an item 60 times with these texts of 30 KB, and returns how many records fit into 1 MiB.
+fn records_that_fit(letter: impl Fn(u8) -> u8) -> usize {
     let (cluster, arn) = started(1, &[("streams.max_bytes", "1048576")]);
     let node = &cluster.nodes[0];
     for count in 0..60 {
-        let mut large = item("a", count);
-        large["text"] = json!({"S": "x".repeat(30_000)});
+        let mut large = item("a", count.into());
+        large["text"] = json!({"S": char::from(letter(count)).to_string().repeat(30_000)});
         call(node, "PutItem", json!({"TableName": TABLE, "Item": large}));
     }
     let bytes = || ask(node, &["streams"])[0]["bytes"].as_f64().expect("a size");
     node.wait_until("trims", || bytes() <= 1_048_576.0 && node.metric_sum("slipring_stream_bytes") == bytes());
     let kept = briefly(&records(node, &arn));
-    assert!((15..=17).contains(&kept.len()), "{kept:?}");
     assert_eq!(kept.last().map(String::as_str), Some("MODIFY a 58 59"));
     assert!(node.metric_sum("slipring_stream_early_trims_total") > 0.0);
+    kept.len()
+}
+
+#[test]
+fn a_stream_stays_within_its_bytes() {
+    assert_matches!(records_that_fit(|count| b'x' + count % 2), 15..=17);
+}
+
+#[test]
+fn an_old_image_takes_no_room_for_what_the_new_one_has_too() {
+    assert_matches!(records_that_fit(|_| b'x'), 31..=34);
 }
 
 #[test]
