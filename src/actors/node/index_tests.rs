@@ -108,6 +108,19 @@ impl Indexed {
     }
 }
 
+#[test]
+fn a_record_that_always_has_a_pending_write_repeats_only_the_pending_deletions() {
+    let mut indexed = Indexed::new();
+    indexed.write(Some((0, 0)));
+    for team in 1..20 {
+        indexed.write(Some((team, 0)));
+        indexed.report(false);
+    }
+    let batches = indexed.disk.batches.lock();
+    let of_index = batches[0].1.writes().iter().filter(|write| write.space() == Space::Indexes);
+    assert_eq!(of_index.count(), 3, "one new entry, and the deletions of two writes");
+}
+
 proptest! {
     #[test]
     fn the_entries_on_a_disk_are_those_of_its_record_whichever_batches_it_refuses(

@@ -41,7 +41,7 @@ use tokio::time::Instant;
 
 use super::index_marks::{Mark, doubt_entries, doubted_partitions, mark_key, owner_of, stored_marks};
 use super::index_walk::{Clearing, Cursor, OldEntries, OwnPartitions, Walked};
-use super::node_parts::{Pending, StorageKey};
+use super::node_parts::{Pending, StorageKey, Written};
 use super::shard_index::ShardIndex;
 use crate::indexes::index_register::{IndexRegister, Progress};
 use crate::indexes::upcoming::{Announcement, UpcomingEntries};
@@ -67,9 +67,9 @@ pub(super) struct NodeIndexes {
     /// Indexes whose marks on disk may overstate the progress, each with the ticket that deletes
     /// the mark.
     stale_marks: BTreeMap<IndexOwner, u64>,
-    /// The entries that the pending writes of each record delete. The disk may refuse one write and
-    /// take the next, so each repeats the deletions of those before it.
-    unsettled: BTreeMap<Bytes, BTreeSet<Bytes>>,
+    /// The entries that the pending writes of each record delete, each with its first ticket. The
+    /// disk may refuse one write and take the next, so each repeats the deletions before it.
+    unsettled: BTreeMap<Bytes, BTreeMap<Bytes, u64>>,
     /// The partitions that this shard has doubted since its start. Each write there repeats that,
     /// for the same reason.
     doubted: BTreeSet<PartitionId>,
@@ -183,7 +183,8 @@ pub(super) enum BuildStep {
 }
 
 impl NodeIndexes {
-    /// Adds the index changes for a replaced record to the current batch.
+    /// Adds the index changes for a replaced record to the current batch. Its write must take the
+    /// next ticket.
     pub(super) fn replace_entries(
         &mut self,
         record: &RecordKey,
@@ -197,9 +198,10 @@ impl NodeIndexes {
         }
         let Some(indexes) = self.by_table.get(&table) else { return };
         let is_settled = !pending.contains(&StorageKey { space: Space::Records, key: record.as_bytes().clone() });
+        let ticket = pending.last_ticket() + 1;
         let mut gone = self.unsettled.remove(record.as_bytes()).unwrap_or_default();
         for index in indexes.iter().filter(|index| index.clearing.is_none()) {
-            gone.extend(index.entry_keys(record, before));
+            gone.extend(index.entry_keys(record, before).into_iter().map(|entry| (entry, ticket)));
             let lasting = if is_settled { index.lasting_entries(record, before) } else { BTreeMap::new() };
             for (entry, value) in index.entries(record, after) {
                 gone.remove(&entry);
@@ -209,7 +211,7 @@ impl NodeIndexes {
             }
         }
         if !gone.is_empty() {
-            gone.iter().for_each(|entry| pending.batch().delete(Space::Indexes, entry.clone()));
+            gone.keys().for_each(|entry| pending.batch().delete(Space::Indexes, entry.clone()));
             self.unsettled.insert(record.as_bytes().clone(), gone);
         }
         if self.doubted.contains(&record.partition()) {
@@ -217,9 +219,14 @@ impl NodeIndexes {
         }
     }
 
-    /// Records that the disk has reported the last pending write of a record.
-    pub(super) fn settled(&mut self, record: &Bytes) {
-        self.unsettled.remove(record);
+    /// Takes the disk's report on a write of a record. If that is not refused, `committed` is the
+    /// last ticket on disk.
+    pub(super) fn settled(&mut self, written: &Written, committed: Option<u64>) {
+        if !written.superseded {
+            self.unsettled.remove(&written.at.key);
+        } else if let Some(gone) = self.unsettled.get_mut(&written.at.key) {
+            gone.retain(|_, ticket| Some(*ticket) > committed);
+        }
     }
 
     /// Doubts the entries of a partition, one of whose records is damaged or lost.

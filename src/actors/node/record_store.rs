@@ -458,8 +458,8 @@ impl RecordStore {
             if refusal.is_some() && !written.superseded {
                 self.take_back(&written.at, written.record.as_deref());
             }
-            if written.at.space == Space::Records && !written.superseded {
-                self.indexes.settled(&written.at.key);
+            if written.at.space == Space::Records {
+                self.indexes.settled(&written, refusal.is_none().then_some(outcome.last));
             }
             // Deletions come from background work, which must not evict hot records.
             if refusal.is_none() && written.record.is_some() {

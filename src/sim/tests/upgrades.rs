@@ -313,7 +313,9 @@ fn index_entries_get_their_items_only_after_the_upgrade_although_a_node_crashes_
         (1..NODES).for_each(|node| scene.cluster.set_level(node, FeatureLevel::CURRENT));
         scene.cluster.crash(&[1, 2, 3], false).await;
         (1..NODES).for_each(|node| scene.start(node));
+        let began = Instant::now();
         while entries_with_items(scene) == 0 {
+            assert!(began.elapsed() < Duration::from_secs(20), "no entry gets its item");
             sleep(Duration::from_millis(1)).await;
         }
         upgrade(scene, &[0, 1]).await;
