@@ -34,6 +34,7 @@ mod repl;
 mod script;
 pub mod view;
 
+pub use cli::slips::tests_of;
 pub use cli::{archive_command, command, doubts, json_text, parse, statement_text, usage, words};
 pub use commands::import;
 pub use commands::keys::with_key;

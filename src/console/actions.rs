@@ -21,12 +21,14 @@ use super::permissions::needs;
 use super::playground::zones::Zone;
 use super::playground::{Order, Playground, ShopOrder};
 use super::visit::{Problem, Visit};
-use super::{reply, shown};
+use super::{controls, reply, shown};
 
 pub(super) async fn run(visit: &Visit) -> Result<Reply, Problem> {
     let form = visit.form().await?;
     let line = CommandLine::of_form(&form)?;
-    let (command, json) = match line.request()? {
+    let is_typed = form.get("line").is_some();
+    let request = line.request().map_err(|error| if is_typed { error } else { controls::unparsed(error) })?;
+    let (command, json) = match request {
         Request::Run { command, json } => (command, json),
         Request::Help(text) => return Ok(Outcome::of_blocks(&[Block::Preformatted(text)]).reply()),
         _ => return Err(Problem::Refused("this is not a command: `help` lists them".to_owned())),
@@ -36,6 +38,9 @@ pub(super) async fn run(visit: &Visit) -> Result<Reply, Problem> {
     let is_administrative = needs.iter().any(|need| need.action.role == Role::Admin);
     let action = if is_administrative { line.to_string() } else { line.without_arguments().to_string() };
     let _ = visit.authorize(&action, &needs)?;
+    if !is_typed {
+        controls::check_name(&command)?;
+    }
     let session = shown::session_for(visit, &form).await?;
     shown::check(&session, &form, &command).await?;
     let revocation = visit.revocation(&action, needs);
@@ -54,7 +59,7 @@ pub(super) async fn run(visit: &Visit) -> Result<Reply, Problem> {
         Ok(answer)
     });
     running.await;
-    Ok(reply_about(visit, &job, if form.get("line").is_some() { Detail::All } else { Detail::Sentences }))
+    Ok(reply_about(visit, &job, if is_typed { Detail::All } else { Detail::Sentences }))
 }
 
 /// Shows the command line of a form that is being filled in.
@@ -88,7 +93,7 @@ pub(super) async fn order(visit: &Visit) -> Result<Reply, Problem> {
     let (orders, done) = match form.text("order") {
         "add" => (vec![Order::Add], "a new node is starting: join it to give it a share of the data".to_owned()),
         "kill" => (vec![Order::Kill(node.to_owned())], format!("`{node}` was killed with `kill -9`")),
-        "start" => (vec![Order::Start(node.to_owned())], format!("`{node}` is starting")),
+        "start" => return start(visit, playground, &[node]).await,
         "kill-zone" => {
             let zone = zone_named(visit, playground, node).await?;
             let own = visit.state.parts.config.node.name.as_str();
@@ -96,7 +101,7 @@ pub(super) async fn order(visit: &Visit) -> Result<Reply, Problem> {
         }
         "start-zone" => {
             let zone = zone_named(visit, playground, node).await?;
-            (zone.orders_to_start(), format!("the nodes of `{}` are starting", zone.name))
+            return start(visit, playground, &zone.stopped_nodes()).await;
         }
         "load-shop" => return order_shop(playground, ShopOrder::Load, "the example shop is loaded").await,
         "send-traffic" => return order_shop(playground, ShopOrder::SendTraffic, "the traffic has begun").await,
@@ -107,6 +112,11 @@ pub(super) async fn order(visit: &Visit) -> Result<Reply, Problem> {
         playground.ask(order).await.map_err(Problem::Refused)?;
     }
     Ok(Outcome::of_blocks(&[Block::Line(done)]).reply())
+}
+
+async fn start(visit: &Visit, playground: &Playground, nodes: &[&str]) -> Result<Reply, Problem> {
+    let state = playground.start(&visit.session(), nodes).await.map_err(Problem::Refused)?;
+    Ok(Outcome::of_blocks(&[Block::Line(state)]).reply())
 }
 
 async fn zone_named(visit: &Visit, playground: &Playground, name: &str) -> Result<Zone, Problem> {

@@ -8,7 +8,7 @@
 //! | `--name` | an option, which is left out if its value is empty |
 //! | `--name...` | the same option for each word of the value |
 //! | `:` and `=` | appends this sign and the value to the option before it, as in `--key id:N` |
-//! | `line` | a whole command or a statement, as typed in a session |
+//! | `line` | a whole command or a statement, as typed in a session; the other fields add options |
 
 use std::fmt;
 
@@ -45,9 +45,6 @@ impl CommandLine {
     }
 
     pub(crate) fn of_form(fields: &Fields) -> Result<Self, UsageError> {
-        if let Some(line) = typed_line(fields) {
-            return Ok(Self(words_of(line)?));
-        }
         let all = |name| fields.all(name).collect::<Vec<_>>();
         let mut options: Vec<(&str, String)> = Vec::new();
         for (name, value) in fields.iter() {
@@ -62,6 +59,13 @@ impl CommandLine {
             }
         }
         let options: Vec<(&str, &str)> = options.iter().map(|(name, value)| (*name, value.as_str())).collect();
+        if let Some(line) = typed_line(fields) {
+            let flags: Vec<&str> = fields.all("command").filter(|word| word.starts_with("--")).collect();
+            let mut words = words_of(line)?;
+            // Behind the arguments, they might follow a `--`.
+            let arguments = words.split_off(words.len().min(1));
+            return Ok(Self([words, Self::new(&flags.join(" "), &[], &options).0, arguments].concat()));
+        }
         let mut arguments = all("argument");
         let listed = fields.all("argument...").flat_map(|list| list.split([' ', ',']));
         arguments.extend(listed.filter(|word| !word.is_empty()));
@@ -128,6 +132,9 @@ mod tests {
         let form = b"command=x&--table=a&%3D=b&--table=&%3D=unchecked&--type...=a:N,+--type+'b+c':JSON";
         let line = CommandLine::of_form(&Fields::parse(form)).unwrap();
         assert_eq!(line.to_string(), "slipring-admin x --table a=b --type a:N --type 'b c:JSON'");
+        let form = b"command=export&line=export+--+-t&--ttl-attribute=until&command=--bom";
+        let line = CommandLine::of_form(&Fields::parse(form)).unwrap();
+        assert_eq!(line.to_string(), "slipring-admin export --ttl-attribute until --bom -- -t");
     }
 
     fn text() -> impl Strategy<Value = String> {

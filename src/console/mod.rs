@@ -15,6 +15,7 @@
 //! | `gate`, `ticket`, `permissions` | who may come in; the cookie; the role of each command |
 //! | `state`, `visit` | what all requests share; one request |
 //! | `fields`, `command_line` | the fields of a form, and the command that they spell |
+//! | `controls` | a command's messages in the terms of its form |
 //! | `repeats`, `shown` | a form acts once, and only on what its page has shown |
 //! | `actions`, `transfers`, `jobs` | run commands, imports and exports in the background |
 //! | `job_requests` | follows a job through any node |
@@ -32,6 +33,7 @@ mod assets;
 mod audit;
 mod code;
 mod command_line;
+mod controls;
 mod difference;
 mod fields;
 mod gate;

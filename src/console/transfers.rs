@@ -21,8 +21,8 @@ use tokio::sync::mpsc::Sender;
 use super::actions::{add_job, reply_about};
 use super::command_line::CommandLine;
 use super::html::outcome::Detail;
-use super::shown;
 use super::visit::{Problem, Visit};
+use super::{controls, shown};
 
 /// Larger files need `slipring-admin import`, which takes no memory or disk space from a node.
 pub(super) const UPLOAD_BYTES_MAX: u64 = 256 << 20;
@@ -38,7 +38,7 @@ const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(60);
 /// The body is the file, so the form's other fields are in the query string.
 pub(super) async fn import(visit: &Visit) -> Result<Reply, Problem> {
     let line = CommandLine::of_form(&visit.query)?;
-    let arguments = match line.command()? {
+    let arguments = match line.command().map_err(controls::unparsed)? {
         Command::Import(arguments) if is_checked(visit, &arguments.table) => arguments,
         _ => return Err(not_this_table()),
     };
@@ -76,7 +76,7 @@ async fn receive(visit: &Visit) -> Result<std::fs::File, Problem> {
 /// Starts an export, which then waits for its download.
 pub(super) async fn export(visit: &Visit) -> Result<Reply, Problem> {
     let line = CommandLine::of_form(&visit.form().await?)?;
-    let arguments = match line.command()? {
+    let arguments = match line.command().map_err(controls::unparsed)? {
         Command::Export(arguments) if is_checked(visit, &arguments.table) => arguments,
         _ => return Err(not_this_table()),
     };

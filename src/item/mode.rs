@@ -19,6 +19,12 @@ pub enum Mode {
 }
 
 impl TableSchema {
+    /// Whether the DynamoDB API serves the table. That API has neither siblings nor short names.
+    #[doc(hidden)]
+    pub fn fits_dynamodb(&self) -> bool {
+        self.mode() != Mode::Siblings && self.name.fits_dynamodb()
+    }
+
     #[doc(hidden)]
     pub fn mode(&self) -> Mode {
         match self.conflict {

@@ -75,6 +75,12 @@ impl TableName {
         self.0.len() >= 3
     }
 
+    /// Whether the DynamoDB API takes a text as the name of a table or of an index.
+    #[doc(hidden)]
+    pub fn is_valid_in_dynamodb(text: &str) -> bool {
+        Self::new(text).is_ok_and(|name| name.fits_dynamodb())
+    }
+
     /// The name as text.
     #[must_use]
     pub fn as_str(&self) -> &str {

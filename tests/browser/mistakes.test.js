@@ -3,7 +3,7 @@
 
 import assert from "node:assert/strict";
 
-import { admin, ask, createPeople, dynamodb, stored } from "./cluster.js";
+import { admin, ask, createPeople, dynamodb, file, stored } from "./cluster.js";
 import { inBrowser } from "./tab.js";
 
 const UPDATE = "UPDATE people SET age = age + 1 WHERE id = 'user-000'";
@@ -108,6 +108,110 @@ inBrowser("a space does not become a part of a name", async (tab) => {
   await tab.fill({ Attribute: "age ", Value: "30" });
   await tab.press("Add");
   assert.equal(await tab.field("Condition").inputValue(), "age = 30");
+});
+
+inBrowser("a table and an index get only names that DynamoDB clients can use", async (tab) => {
+  await tab.open("tables");
+  await tab.press("Create a table");
+  await tab.fill({ Name: "ab", "Partition key": "id" });
+  await tab.press("Create");
+  await tab.sees(/at least three characters$/, "dialog .error");
+
+  await tab.open("table", { table: "people" });
+  await tab.press("Create an index");
+  await tab.fill({ Name: "by age", "Partition key": "name" });
+  await tab.press("Create");
+  await tab.sees('cannot use "by age" as the name of an index', "dialog .error");
+  await tab.inspect("index with a space");
+  assert.doesNotMatch(admin("tables") + admin("index", "list"), /^ab\b|by age/m);
+});
+
+inBrowser("an import and an export advise by the fields of their forms", async (tab) => {
+  admin("create", "bills", "--key", "id");
+  const advice = async (content, expected, values = {}) => {
+    await tab.open("items", { table: "bills" });
+    await tab.press("Import");
+    await tab.field("File").setInputFiles(file("bills.csv", content));
+    if (Object.keys(values).length > 0) await tab.unfold("Encoding and CSV");
+    await tab.fill(values);
+    await tab.press("Import");
+    await tab.sees(expected, ".outcome:not(.running)");
+    assert.doesNotMatch((await tab.texts(".outcome p")).join(), /--/);
+  };
+  await advice("number,amount\na,1\n", "with the field “Attribute that becomes the partition key”");
+  await advice(Buffer.from("id,größe\na,1\n", "latin1"), "with the field “Encoding”");
+  assert.ok(await tab.field("Encoding").isVisible());
+  await tab.inspect("import in another encoding");
+  await advice("id\na\n", "Invalid value 'western'", { Encoding: "western" });
+  await advice("id;amount\na;1.000\n", "in the field “Decimal mark”", { "Types of the columns": "amount:N" });
+  await advice("id,amount\na,12.5\n", "amount:N in the field “Types of the columns”");
+  await tab.inspect("import of strings");
+  await advice("id,amount\na,13\n", "the option “Replace the stored items");
+
+  admin("put", "bills", "b", "{}", "--ttl", "3600");
+  await tab.open("items", { table: "bills" });
+  await tab.press("Export");
+  await tab.press("Download");
+  await tab.sees("the field “Attribute for the time to live”", ".outcome.attention");
+  await tab.press("Export");
+  await tab.unfold("Items with a time to live");
+  await tab.fill({ "Attribute for the time to live": "until" });
+  assert.match((await tab.downloads("Download")).content, /"until":\d+/);
+});
+
+inBrowser("a query that fails or finds nothing names its own cause", async (tab) => {
+  admin("create", "sales", "--key", "id");
+  admin("import", "sales", file("sales.csv", "id,amount\na,12.5\n"));
+  for (const [where, expected] of [
+    ["SELEC *", "expected SELECT"],
+    ["SELECT * FROM sales LIMIT 1", "the field “Page size”, not LIMIT"],
+    ["id = a", 'for a string, type "a"; for an attribute'],
+    ["id = = 1", "cannot be used: Syntax error"],
+    ["SELECT * FROM sales WHERE amount > 1", "amount is a string"],
+    ["amount > 1", /amount is a string, but the condition has a number.*amount:N/],
+  ]) {
+    await tab.open("items", { table: "sales", where });
+    await tab.sees(expected);
+    const said = await tab.texts("#find p, #results :is(.error, .empty, .offer)");
+    assert.doesNotMatch(said.join(), /--|quotes\.|single quotes|Expression/);
+  }
+  await tab.inspect("items of another type");
+});
+
+inBrowser("the builder begins each comparison anew", async (tab) => {
+  await tab.open("items", { table: "people" });
+  await tab.unfold("Build the condition");
+  await tab.fill({ Attribute: "age", Operator: ">", Value: "30" });
+  await tab.press("Add");
+  await tab.fill({ Attribute: "address.city", Value: "Oslo" });
+  await tab.press("Add");
+  await tab.field("Attribute").pressSequentially("agent");
+  await tab.fill({ Value: "007" });
+  await tab.press("Add");
+  await tab.fill({ Type: "Number", Attribute: "floor", Value: "2" });
+  await tab.press("Add");
+  const expected = 'age > 30 and address.city = "Oslo" and agent = "007" and floor = 2';
+  assert.equal(await tab.field("Condition").inputValue(), expected);
+});
+
+inBrowser("the conflict of a new item ends with its key", async (tab) => {
+  await tab.open("item", { table: "people" });
+  const key = tab.field("Partition key: id (S)");
+  const conflict = async () => {
+    await key.fill("user-001");
+    await tab.press("Save");
+    await tab.sees("an item with this key exists");
+  };
+  await conflict();
+  await key.fill("user-002");
+  assert.equal(await tab.control("Save my draft anyway").count(), 0);
+
+  // The key can also change while the node's answer is on its way.
+  await conflict();
+  await key.evaluate((input) => (input.value = "newcomer"));
+  await tab.follow("Save my draft anyway");
+  assert.deepEqual(stored("people", "newcomer"), [{ id: "newcomer" }]);
+  assert.equal(stored("people", "user-001")[0].name, "Bo");
 });
 
 inBrowser("Commit does not apply what another operator has staged meanwhile", async (tab) => {

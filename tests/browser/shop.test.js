@@ -100,6 +100,22 @@ inBrowser("a query begins with the table or index and its keys", async (tab) => 
   assert.deepEqual(await column(tab, 1), ["customer-08", "customer-16"]);
 });
 
+inBrowser("the latest paid orders come from an index, and are exported in that order", async (tab) => {
+  await tab.open("items", { table: "shop-orders" });
+  await tab.choose({ "Table or index": "by-status" });
+  await tab.fill({ "Partition key: status (S)": "paid", Order: "Descending" });
+  await tab.follow("Run");
+  const shown = await column(tab, 2);
+  assert.ok(shown.length >= 20);
+  assert.deepEqual(shown, shown.toSorted().reverse());
+  await tab.follow("total");
+  await tab.press("Export the result");
+  await tab.sees("The file has the order of the query", "dialog[open]");
+  await tab.inspect("export of a result");
+  const lines = (await tab.downloads("Download")).content.trim().split("\n");
+  assert.deepEqual(lines.slice(0, shown.length).map((line) => JSON.parse(line).placed), shown);
+});
+
 inBrowser("paths are built, maps unfold, and columns are chosen and sorted", async (tab) => {
   await tab.open("items", { table: "shop-orders" });
   await tab.unfold("Build the condition");
@@ -216,7 +232,7 @@ inBrowser("an item is duplicated, several are deleted, and an emptied table is r
   await tab.press("Import");
   await tab.field("File").setInputFiles(file("products.csv", content));
   await tab.unfold("Encoding and CSV");
-  await tab.fill({ "Types of the columns": report.match(/--type.*/)[0] });
+  await tab.fill({ "Types of the columns": report.match(/with (.*) in the field “Types of the columns”/)[1] });
   await tab.succeeds("Import");
   assert.equal(admin("export", "shop-products"), before);
 });

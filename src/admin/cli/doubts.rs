@@ -158,7 +158,7 @@ fn about_statement(statement: &Statement) -> Option<String> {
     let table = &statement.table;
     let Some(condition) = &statement.condition else {
         let deletes = matches!(statement.verb, Verb::Delete(_));
-        return deletes.then(|| format!("to delete all items, type `truncate {table} --confirm {table}`"));
+        return deletes.then(|| format!("to delete all items, use `truncate {table} --confirm {table}`"));
     };
     let tests = tests_of(condition);
     if let Some(name) = tests.iter().copied().find_map(compared_attribute).or(copied_attribute(&statement.verb)) {

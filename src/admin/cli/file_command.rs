@@ -63,6 +63,9 @@ pub struct ExportArguments {
     /// Only the items in this index, in its order
     #[arg(long, value_name = "NAME")]
     pub index: Option<String>,
+    /// Write the items of a partition key or an index in descending order
+    #[arg(long)]
+    pub descending: bool,
     /// Rename the partition key to this attribute, the inverse of `import --key`
     #[arg(long, value_name = "ATTR", value_parser = attribute_name)]
     pub key: Option<String>,

@@ -55,7 +55,7 @@ pub(super) fn attribute_name(text: &str) -> Result<String, String> {
     if quoted.is_none() && name.contains([',', '=', '(', '{']) {
         return Err(format!(
             "{name:?} would be the name of one attribute: type only a name, such as `id`, and give a sort key with \
-             --sort, or enclose this name in backquotes"
+             `--sort`, or enclose this name in backquotes"
         ));
     }
     Ok(name.to_owned())

@@ -87,11 +87,7 @@ pub(crate) fn checked_condition(text: &str) -> Result<Condition, UsageError> {
     let condition = Condition::from_plain_text(text)?;
     let mut compared = tests_of(&condition).into_iter().filter_map(compared_attribute);
     let Some(name) = compared.find(|name| !text.contains(&format!("`{name}`"))) else { return Ok(condition) };
-    let text = format!(
-        "`{name}` has no quotes: for a string, type `\"{name}\"` in a condition in single quotes; to compare two \
-         attributes, put the second name in backquotes"
-    );
-    Err(UsageError::Arguments { text })
+    Err(UsageError::Unquoted { name: name.to_owned() })
 }
 
 /// Parses the condition of a command that changes items. An empty prefix is what a shell leaves of
@@ -118,21 +114,18 @@ fn looks_for_nothing(test: &Test) -> bool {
 /// Parses the changes of `update`. As in a condition, an attribute in the place of a value needs
 /// backquotes.
 pub(crate) fn checked_update(text: &str) -> Result<Update, UsageError> {
-    let refused = |text: String| UsageError::Arguments { text };
-    let update =
-        Update::from_plain_text(text).map_err(|error| refused(format!("the changes cannot be used: {error}")))?;
+    let refused = |error| UsageError::Arguments { text: format!("the changes cannot be used: {error}") };
+    let update = Update::from_plain_text(text).map_err(refused)?;
     let mut copied = update.sets.iter().filter_map(|(_, value)| match value {
         SetValue::Of(operand) => attribute_of(&operand.otherwise),
         _ => None,
     });
     let Some(name) = copied.find(|name| !text.contains(&format!("`{name}`"))) else { return Ok(update) };
-    Err(refused(format!(
-        "`{name}` has no quotes: for a string, type `\"{name}\"` in changes in single quotes; to copy an attribute, \
-         put its name in backquotes"
-    )))
+    Err(UsageError::Unquoted { name: name.to_owned() })
 }
 
-pub(super) fn tests_of(condition: &Condition) -> Vec<&Test> {
+/// Returns the tests that a condition is made of.
+pub fn tests_of(condition: &Condition) -> Vec<&Test> {
     match condition {
         Condition::Test(test) => vec![test.as_ref()],
         Condition::Not(inner) => tests_of(inner),

@@ -98,6 +98,18 @@ pub enum UsageError {
     /// The condition cannot be parsed.
     #[error("the condition cannot be used: {0}")]
     Condition(#[from] PlainTextError),
+    /// A word without quotes stands where a value is usual.
+    #[error(
+        "`{name}` has no quotes: for a string, type `\"{name}\"`, and put the whole argument in single quotes; for an \
+         attribute, put its name in backquotes"
+    )]
+    Unquoted { name: String },
+    /// The DynamoDB API serves the table, but could not name its index.
+    #[error(
+        "DynamoDB clients cannot use {index:?} as the name of an index: choose 3 to 255 of the characters a-z, A-Z, \
+         0-9, '_', '.' and '-'"
+    )]
+    IndexName { index: String },
     /// An attribute is already a key with another type.
     #[error("`{attribute}` is a key of the table or of another index with type {known}, not {asked}")]
     OtherType {
@@ -111,7 +123,7 @@ pub enum UsageError {
     #[error(transparent)]
     TableName(#[from] TableNameError),
     /// `drop` needs `--confirm` with the table's name.
-    #[error("nothing was dropped: --confirm must repeat the table's name, `{table}`, not `{confirmed}`")]
+    #[error("nothing was dropped: the confirmation must repeat the table's name, `{table}`, not `{confirmed}`")]
     NotConfirmed { table: String, confirmed: String },
     /// `watch` repeats only commands that display something.
     #[error("`watch` repeats commands that show something, not `{command}`")]

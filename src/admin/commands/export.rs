@@ -125,7 +125,8 @@ async fn copy<W: Write>(
     mut drain: impl AsyncFnMut() -> io::Result<()>,
     table: &TableSchema,
 ) -> Result<ExportView, Failure> {
-    let mut matches = Matches::of(session, table, arguments.condition.clone(), arguments.index.clone())?;
+    let (condition, index) = (arguments.condition.clone(), arguments.index.clone());
+    let mut matches = Matches::in_order(session, table, condition, index, arguments.descending)?;
     matches.retry_for = Duration::from_secs(arguments.retry_for);
     let key = &table.partition_key.name;
     let keys = [key, arguments.key.as_ref().unwrap_or(key)].map(String::clone);
@@ -133,7 +134,7 @@ async fn copy<W: Write>(
     let own_ttl = OwnTtl::of(arguments, table);
     for (is_given, option) in [(arguments.bare_cells, "--bare-cells"), (arguments.bom, "--bom")] {
         if is_given && !matches!(form, ExportForm::Csv | ExportForm::Tsv) {
-            session.say(&format!("{option} has no effect on JSON"));
+            session.say(&format!("`{option}` has no effect on JSON"));
         }
     }
     let form = match form {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use slipring_item::{
     Billing, FurtherKeys, IndexSchema, KeyAttribute, MAX_KEY_ATTRIBUTES, Projected, SettingChange, TableBinding,
-    TableSchema, VectorIndex,
+    TableName, TableSchema, VectorIndex,
 };
 use slipring_messages::index::{CheckIndex, DescribeIndexes};
 use slipring_messages::metadata::ChangeTables;
@@ -48,8 +48,17 @@ async fn list(session: &Session, table: Option<&str>, format: Format) -> Result<
     Ok(Answer::of(&view, format))
 }
 
+/// Returns the table of a new index. Refuses a name that the table's DynamoDB clients cannot send.
+async fn table_for_new(session: &Session, name: &IndexName) -> Result<TableSchema, Failure> {
+    let table = session.served_table(&name.table).await?;
+    if table.fits_dynamodb() && !TableName::is_valid_in_dynamodb(&name.index) {
+        return Err(UsageError::IndexName { index: name.index.clone() }.into());
+    }
+    Ok(table)
+}
+
 async fn create(session: &Session, arguments: &CreateIndexArguments, format: Format) -> Result<Answer, Failure> {
-    let table = session.served_table(&arguments.name.table).await?;
+    let table = table_for_new(session, &arguments.name).await?;
     let attribute = |asked: &KeyAttributeArgument| -> Result<KeyAttribute, UsageError> {
         let own = std::iter::once(&table.partition_key).chain(&table.sort_key);
         let known = table.settings.attributes.iter().chain(own).find(|known| known.name == asked.name);
@@ -105,7 +114,7 @@ async fn create_vector(
     format: Format,
 ) -> Result<Answer, Failure> {
     let CreateVectorArguments { name, attribute, dimensions, distance, key, filter, project } = arguments;
-    let table = session.served_table(&name.table).await?;
+    let table = table_for_new(session, name).await?;
     let typed = |asked: &KeyAttributeArgument| KeyAttribute { name: asked.name.clone(), kind: asked.kind };
     let mut index = VectorIndex::new(name.index.clone(), attribute.clone(), *dimensions, (*distance).into());
     index.partition_key = key.as_ref().map(typed);

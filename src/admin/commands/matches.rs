@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use slipring_client::CallError;
 use slipring_dynamo::versions::siblings::Version;
-use slipring_item::expression::Access;
+use slipring_item::expression::{Access, Condition};
 use slipring_item::{TableBinding, TableSchema};
 use slipring_messages::index::QueryIndexError;
 use slipring_messages::search::{Found, Search, Slice};
@@ -48,16 +48,45 @@ impl<'a> Matches<'a> {
         condition: Option<String>,
         index: Option<String>,
     ) -> Result<Self, Failure> {
-        let query = QueryArguments { table: table.name.to_string(), condition, index, descending: false, limit: None };
+        Self::in_order(session, table, condition, index, false)
+    }
+
+    /// Fails if the order is `descending`, and only a scan finds the items.
+    pub(super) fn in_order(
+        session: &'a Session,
+        table: &TableSchema,
+        condition: Option<String>,
+        index: Option<String>,
+        descending: bool,
+    ) -> Result<Self, Failure> {
+        let query = QueryArguments { table: table.name.to_string(), condition, index, descending, limit: None };
         let (search, _) = plan(table, &query)?;
         Ok(Self {
             session,
             search: search.bound_to(TableBinding::of(table).to_string()),
             takes_all: query.condition.is_none() && query.index.is_none(),
-            may_scan: query.index.is_none(),
+            may_scan: query.index.is_none() && !descending,
             is_over: false,
             retry_for: RETRY_FOR,
         })
+    }
+
+    /// Scans the table, because an index may miss items.
+    pub(super) fn of_condition(session: &'a Session, table: &TableSchema, condition: &Condition) -> Self {
+        let (mut search, _) = Search::new(table, condition, None, false);
+        search.read_all();
+        let search = search.bound_to(TableBinding::of(table).to_string());
+        Self { session, search, takes_all: false, may_scan: false, is_over: false, retry_for: RETRY_FOR }
+    }
+
+    /// Reads until the first match.
+    pub(super) async fn is_empty(mut self) -> Result<bool, Failure> {
+        while let Some(found) = self.next_keys().await? {
+            if !found.is_empty() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     pub(super) fn access(&self) -> &Access {

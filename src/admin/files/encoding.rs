@@ -22,7 +22,7 @@ pub(crate) const GZIP_SIGNATURE: &[u8] = &[0x1F, 0x8B];
 
 /// Returns the encoding that `--encoding` names. The error gives examples of valid names.
 pub fn named(label: &str) -> Result<&'static Encoding, String> {
-    let unknown = "the names are those of browsers, such as windows-1252, iso-8859-2, shift_jis, gbk, utf-16le";
+    let unknown = "encodings are named as in browsers, such as windows-1252, iso-8859-2, shift_jis, gbk, utf-16le";
     Encoding::for_label_no_replacement(label.as_bytes()).ok_or_else(|| unknown.to_owned())
 }
 

@@ -69,7 +69,7 @@ pub(crate) fn is_wrapping(extension: &str) -> bool {
 pub(crate) fn refusal_by_name(file: &Path) -> Option<io::Error> {
     let (extension, _) = extension(file);
     if is_wrapping(&extension) && extension != "gzip" {
-        let reason = format!("it is packed as `.{extension}`: unpack it first, because `import` unpacks only gzip");
+        let reason = format!("it is packed as `.{extension}`: unpack it first, because an import unpacks only gzip");
         return Some(io::Error::new(io::ErrorKind::Unsupported, reason));
     }
     by_name(file).map(not_importable)

@@ -99,7 +99,7 @@ async function send(form, submitter) {
     return ownOutcome("failed", "Failed", "This file is too large for the console. Use slipring-admin import.");
   }
   // Without a table, a restore would take all of them.
-  if (form.querySelector("[data-about]") && !form.querySelector("[data-about] :checked")) {
+  if (form.querySelector("[data-about]") && !form.querySelector("[data-about] [name]:checked")) {
     return ownOutcome("failed", "Failed", "Choose at least one table.");
   }
   const reply = file
@@ -113,6 +113,17 @@ async function send(form, submitter) {
 }
 
 /**
+ * Makes the fields visible that an outcome names.
+ * @param {HTMLFormElement} form
+ * @param {HTMLElement} outcome
+ */
+function unfoldNamedFields(form, outcome) {
+  for (const label of form.querySelectorAll("details label > span")) {
+    if (outcome.textContent?.includes(`“${label.textContent}”`)) label.closest("details")?.setAttribute("open", "");
+  }
+}
+
+/**
  * Shows an outcome, and follows it until its job has ended.
  * @param {HTMLFormElement} form
  * @param {HTMLElement} outcome
@@ -122,6 +133,7 @@ async function conclude(form, outcome, isDryRun) {
   const result = form.querySelector(".result");
   if (result && (isDryRun || outcome.matches(".failed") || form.matches(".inline"))) {
     result.replaceChildren(outcome);
+    unfoldNamedFields(form, outcome);
     outcome.scrollIntoView({ block: "nearest" });
     return follow(outcome);
   }
@@ -190,6 +202,14 @@ async function open(opener) {
   void check(form);
 }
 
+/**
+ * Makes the checkboxes of a fieldset follow the one that stands for all.
+ * @param {HTMLInputElement} all
+ */
+function checkAll(all) {
+  for (const input of all.closest("fieldset")?.querySelectorAll("input") ?? []) input.checked = all.checked;
+}
+
 export function startForms() {
   ignoreRepeatedInput();
   document.addEventListener("submit", submit);
@@ -199,6 +219,7 @@ export function startForms() {
     if (target.matches(".cancel")) target.closest("dialog")?.close();
   });
   document.addEventListener("input", ({ target }) => {
+    if (target instanceof HTMLInputElement && target.matches("fieldset .all")) checkAll(target);
     const form = target instanceof Element ? target.closest("form") : null;
     clearTimeout(checkTimer);
     if (form) checkTimer = setTimeout(() => check(form), CHECK_DELAY_MS);

@@ -55,6 +55,17 @@ function startBuilder(builder) {
   /** @param {string} name */
   const columnNamed = (name) => [...builder.querySelectorAll("option")].find((it) => it.dataset.type && it.value === name);
   const column = () => columnNamed(attribute.value) ?? columnNamed(attribute.value.trim());
+  /** Whether the visitor has picked the type of this comparison. */
+  let isTypePicked = false;
+  const showType = () => {
+    const known = column()?.dataset.type;
+    if (known) type.value = { N: "N", NS: "N", BOOL: "BOOL" }[known] ?? "S";
+    else if (!isTypePicked) type.value = "S";
+  };
+  const showOperands = () => {
+    one(builder, "#upper-field", HTMLElement).hidden = operator.value !== "between";
+    value.disabled = operator.value.includes("exist");
+  };
   const add = () => {
     if (!attribute.value.trim()) return attribute.focus();
     const earlier = /\bor\b/i.test(condition.value) ? `(${condition.value})` : condition.value.trim();
@@ -65,16 +76,15 @@ function startBuilder(builder) {
     const added = comparison({ ...parts, value: value.value, upper: upper.value });
     condition.value = earlier ? `${earlier} and ${added}` : added;
     attribute.value = value.value = upper.value = "";
+    operator.value = "=";
+    isTypePicked = false;
+    showType();
+    showOperands();
     attribute.focus();
   };
-  attribute.addEventListener("input", () => {
-    const known = column();
-    if (known) type.value = ["N", "BOOL"].find((name) => name === known.dataset.type) ?? "S";
-  });
-  operator.addEventListener("change", () => {
-    one(builder, "#upper-field", HTMLElement).hidden = operator.value !== "between";
-    value.disabled = operator.value.includes("exist");
-  });
+  attribute.addEventListener("input", showType);
+  type.addEventListener("change", () => (isTypePicked = true));
+  operator.addEventListener("change", showOperands);
   one(builder, "#add", HTMLElement).addEventListener("click", add);
   // Running the query also takes a comparison that was filled in but not added.
   condition.form?.addEventListener("submit", () => attribute.value && add());
@@ -109,6 +119,10 @@ function startEditor(form) {
   document.querySelector("#delete-dialog form")?.setAttribute("data-then", back.href);
   let isEdited = false;
   form.addEventListener("input", () => (isEdited = true));
+  // The conflict of a new item is about its key, which any edit may change.
+  if (!form.elements.namedItem("stored-key")) {
+    form.addEventListener("input", () => one(form, ".result", Element).replaceChildren());
+  }
   document.addEventListener("saved", () => (isEdited = false));
   addEventListener("beforeunload", (event) => isEdited && event.preventDefault());
   form.addEventListener("keydown", (event) => {

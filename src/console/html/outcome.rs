@@ -11,6 +11,7 @@ use slipring_http::relay::Reply;
 use super::blocks::{Rows, blocks};
 use super::parts::{command, error, sentence};
 use crate::console::command_line::CommandLine;
+use crate::console::controls::{explained, reworded};
 use crate::console::fields::address;
 use crate::console::jobs::Job;
 use crate::console::reply;
@@ -18,9 +19,17 @@ use crate::console::reply;
 /// How much of a command's output is shown.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Detail {
+    /// For a typed command.
     All,
-    /// No tables and no lists, because the page behind the toast shows those.
+    /// For a form: no tables and no lists, because the page behind the toast shows those.
     Sentences,
+}
+
+impl Detail {
+    fn notes(self, notes: &[String]) -> Html {
+        let worded = |note: &String| if self == Self::All { note.clone() } else { reworded(note) };
+        html! { @for note in notes { p.note { (sentence(&worded(note))) } } }
+    }
 }
 
 pub(crate) struct Outcome {
@@ -54,10 +63,11 @@ impl Outcome {
 
     pub(crate) fn of_job(job: &Job, detail: Detail) -> Self {
         let reported = job.report.read().clone();
-        let remarks = html! { @for remark in &reported.remarks { p.note { (sentence(remark)) } } };
+        let remarks = detail.notes(&reported.remarks);
         let outcome = match job.result.borrow().as_ref().filter(|_| job.has_ended()) {
             Some(Ok(answer)) => Self::of_answer(answer, detail).with(&remarks),
-            Some(Err(failure)) => Self::failed(failure).with(&remarks),
+            Some(Err(failure)) if detail == Detail::All => Self::failed(failure).with(&remarks),
+            Some(Err(failure)) => Self::failed(&explained(failure)).with(&remarks),
             None => {
                 let (done, total) = reported.steps.unzip();
                 let body =
@@ -77,8 +87,7 @@ impl Outcome {
         let is_shown =
             |block: &&Block| detail == Detail::All || matches!(block, Block::Line(_) | Block::Preformatted(_));
         let output: Vec<Block> = answer.blocks.iter().filter(is_shown).cloned().collect();
-        let body =
-            html! { (blocks(&output, Rows::default())) @for note in &answer.notes { p.note { (sentence(note)) } } };
+        let body = html! { (blocks(&output, Rows::default())) (detail.notes(&answer.notes)) };
         Self::new(if answer.exit == Exit::Ok { "done" } else { "attention" }, body)
     }
 

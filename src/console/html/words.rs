@@ -22,12 +22,13 @@ pub(super) fn in_place_of(command: &str, points_to_it: bool) -> Option<Html> {
         ["links"] => link("links", "nodes#links"),
         ["metadata"] => link("metadata log", "nodes#metadata-log"),
         ["settings"] => link("page of settings", "settings"),
-        ["slow"] => link("slow requests", "history#slow-and-failed-requests"),
+        ["slow"] => link("slow requests", "slow"),
         ["hints"] => link("hints", "repair#hints"),
         ["repair", "status"] => link("comparisons", "repair#comparisons"),
         ["top", "nodes"] => link("load by node", "load"),
         ["backup", "list"] => link("list of backups", "backups"),
         ["leaders", table] => link("leaders", &(about("ring", table) + "#leaders")),
+        ["index", "list", table] => link("table's page", &about("table", table)),
         ["streams", table] => link("stream", &about("stream", table)),
         ["alter", table, "--mode", "leader"] | ["alter", table, "--ttl-attribute", _] => {
             link("table's page", &about("table", table))
@@ -52,7 +53,8 @@ pub(super) fn explanation(column: &str) -> Option<&'static str> {
         "BUSY" => "Busy is the processor time of the last five minutes. 100 % is one core for each worker.",
         "STAGE" => {
             "A request can wait for its client's body, for admission, for a leader or its failover, for that leader's \
-             follower, or for a replica. Work is the node's own disk or processor."
+             follower, or for a replica. Quorum names the replicas that it lacked. Work is the node's own disk or \
+             processor."
         }
         "LONG WAITS" => {
             "These waits took 50 ms or more, in the last five minutes. They show what a slow leader waits for."

@@ -42,6 +42,8 @@ pub(crate) struct ItemPage {
     pub(crate) access: Option<Access>,
     /// The cursor of the next page.
     pub(crate) next: Option<String>,
+    /// A likely reason why nothing was found.
+    pub(crate) hint: Option<String>,
 }
 
 /// Where a page begins. A position means nothing in another table or another index.
@@ -106,6 +108,7 @@ pub(crate) async fn browse(
         read,
         access: Some(search.access().clone()),
         next: next.map(|bytes| URL_SAFE_NO_PAD.encode(bytes)),
+        hint: None,
     })
 }
 

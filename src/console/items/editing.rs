@@ -100,7 +100,8 @@ pub(crate) async fn save(visit: &Visit) -> Result<Reply, Problem> {
     }
     let page = item_address("item", &table, &key);
     let stored = Stored::read(&session, &table, key.clone()).await?;
-    let is_seen = stored.tag() == form.text("seen");
+    // A new item may have got a free key since its first one was refused.
+    let is_seen = stored.tag() == form.text("seen") || (is_new(&form) && stored.siblings.is_empty());
     // Not even the item's version or its time to live changes then.
     if is_seen && stored.is_exactly(&item) && ttl_ms.is_none() {
         return Ok(said("the item is unchanged, so nothing was written").then(page).reply());
@@ -175,8 +176,8 @@ fn said(text: &str) -> Outcome {
 /// Shows the other client's version beside the draft, with a button that replaces exactly that.
 fn conflict(stored: &Stored<'_>, form: &Fields, draft: Option<&Item>) -> Reply {
     let verb = if draft.is_some() { "saved" } else { "deleted" };
-    let cause = match (form.text("seen"), stored.siblings.is_empty()) {
-        ("absent", _) => "an item with this key exists",
+    let cause = match (is_new(form) || form.text("seen") == "absent", stored.siblings.is_empty()) {
+        (true, _) => "an item with this key exists",
         (_, true) => "another client has deleted the item, or it has expired",
         (_, false) => "another client has changed the item",
     };
@@ -200,6 +201,10 @@ fn conflict(stored: &Stored<'_>, form: &Fields, draft: Option<&Item>) -> Reply {
 async fn table_of(visit: &Visit, session: &Session, form: &Fields) -> Result<TableSchema, Problem> {
     let table = session.served_table(visit.table()).await?;
     if bound(&table) == form.text("binding") { Ok(table) } else { Err(Problem::TableReplaced) }
+}
+
+fn is_new(form: &Fields) -> bool {
+    form.get("stored-key").is_none()
 }
 
 fn stored_key(form: &Fields) -> Option<Key> {

@@ -5,6 +5,7 @@ pub(super) mod api_request;
 pub(super) mod browsing;
 pub(super) mod dialect;
 pub(super) mod editing;
+pub(super) mod mismatch;
 pub(super) mod query;
 pub(super) mod stored;
 

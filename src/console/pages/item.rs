@@ -18,7 +18,6 @@ use crate::console::html::forms::{dangerous_opener, field};
 use crate::console::html::layout::Page;
 use crate::console::html::panel::Panel;
 use crate::console::html::parts::command;
-use crate::console::items::api_request::is_served;
 use crate::console::items::dialect::Dialect;
 use crate::console::items::editing::{editor, identity, key_line, verdict};
 use crate::console::items::item_address;
@@ -54,7 +53,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
             .around(&form(visit, &table, Some(&stored), &draft)))
         (neighbours)
         (replicas)
-        @if is_served(&table) {
+        @if table.fits_dynamodb() {
             section.panel { details #code {
                 summary { "Get this item in code" }
                 (programs(&ApiRequest::get_item(visit.table(), &key_attributes), &visit.endpoint()))

@@ -8,6 +8,7 @@ use slipring_messages::triggers::DescribeTriggers;
 
 use super::{sizes, stream};
 use crate::console::command_line::CommandLine;
+use crate::console::controls;
 use crate::console::fields::address;
 use crate::console::html::blocks::Rows;
 use crate::console::html::forms::{
@@ -44,7 +45,7 @@ fn create_dialog() -> Html {
     let fields = html! {
         (field("Name", "argument").required())
         (key_attribute(field("Partition key", "--key").required()))
-        (key_attribute(field("Sort key", "--sort").placeholder("none")))
+        (key_attribute(field(controls::SORT, "--sort").placeholder("none")))
         (select("Mode", "--mode", &modes, "leader"))
         details { summary { "Replication" } (quorum_fields("the cluster's")) }
     };
@@ -172,7 +173,7 @@ fn index_dialogs(table: &TableSchema) -> Html {
             (subject("Table"))
             (field("Name", "argument").required())
             (key_attribute(field("Partition key", "--key").required()))
-            (key_attribute(field("Sort key", "--sort").placeholder("none")))
+            (key_attribute(field(controls::SORT, "--sort").placeholder("none")))
             (field("Projection", "--project").placeholder("all")
                 .hint("`all`, `keys`, or attributes separated by commas."))
         }))

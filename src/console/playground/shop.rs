@@ -1,5 +1,5 @@
 //! The tables, the sample items and the requests of the example shop. The tables are those of
-//! `examples/shop`.
+//! `examples/shop`, but here an order also has a status, and an index by it.
 
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
@@ -43,22 +43,26 @@ pub(super) fn tables() -> [Call; 4] {
         let element = |(name, kind)| json!({"AttributeName": name, "KeyType": kind});
         Value::from_iter(names.iter().copied().zip(["HASH", "RANGE"]).map(element))
     };
+    let definitions = |names: &[&str]| {
+        Value::from_iter(names.iter().map(|name| json!({"AttributeName": name, "AttributeType": "S"})))
+    };
     let table = |name: &str, key: &[&str]| {
-        let attributes = Value::from_iter(key.iter().map(|name| json!({"AttributeName": name, "AttributeType": "S"})));
         json!({
             "TableName": name,
             "KeySchema": schema(key),
-            "AttributeDefinitions": attributes,
+            "AttributeDefinitions": definitions(key),
             "BillingMode": "PAY_PER_REQUEST",
         })
     };
+    let index = |name: &str, key: &[&str]| {
+        let all = json!({"ProjectionType": "ALL"});
+        json!([{"IndexName": name, "KeySchema": schema(key), "Projection": all}])
+    };
     let mut carts = table(CARTS, &["customer", "product"]);
-    carts["GlobalSecondaryIndexes"] = json!([{
-        "IndexName": "by-product",
-        "KeySchema": schema(&["product", "customer"]),
-        "Projection": {"ProjectionType": "ALL"},
-    }]);
+    carts["GlobalSecondaryIndexes"] = index("by-product", &["product", "customer"]);
     let mut orders = table(ORDERS, &["customer", "placed"]);
+    orders["AttributeDefinitions"] = definitions(&["customer", "placed", "status"]);
+    orders["GlobalSecondaryIndexes"] = index("by-status", &["status", "placed"]);
     orders["StreamSpecification"] = json!({"StreamEnabled": true, "StreamViewType": "NEW_AND_OLD_IMAGES"});
     [table(PRODUCTS, &["product"]), table(PAYMENTS, &["placed"]), carts, orders].map(|table| ("CreateTable", table))
 }

@@ -43,4 +43,5 @@ pub use error::{ApiError, CancellationCode, CancellationReason, Message};
 pub use json_out::JsonWriter;
 pub use operation::Operation;
 pub(super) use operations::LambdaRecord;
+pub use operations::refusal_of_select;
 pub use requests::Request;

@@ -118,8 +118,12 @@ impl Replaced {
     ///
     /// Other errors quote names and values, not placeholders.
     fn explain(&self, error: &ExpressionError) -> PlainTextError {
-        let message = error.to_string();
-        if !matches!(error, ExpressionError::Invalid { problem, .. } if matches!(**problem, Problem::Syntax { .. })) {
+        let ExpressionError::Invalid { problem, .. } = error else {
+            return PlainTextError::Expression(shortened(error.to_string()));
+        };
+        // Typed text stands in no parameter such as `FilterExpression` that the message could name.
+        let message = problem.to_string();
+        if !matches!(**problem, Problem::Syntax { .. }) {
             return PlainTextError::Expression(shortened(message));
         }
         let (mut explained, mut rest) = (String::new(), message.as_str());
@@ -346,6 +350,7 @@ mod tests {
         assert_eq!(refused("age > 3x"), PlainTextError::NotANumber { text: "3x".to_owned() });
         let PlainTextError::Expression(text) = refused("city \"Oslo\"") else { panic!("another error") };
         assert!(text.contains("Oslo") && !text.contains(":v0"), "{text}");
+        assert!(text.starts_with("Syntax error"), "{text}");
     }
 
     #[test]

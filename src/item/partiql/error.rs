@@ -207,7 +207,7 @@ impl Mistake {
         let words = match self {
             Self::Number { error, .. } => return Some(error.to_string()),
             Self::NoStatement(_) => STATEMENT_EXPECTED,
-            Self::Clause("LIMIT") => "use the command `sql \"STATEMENT\" --limit N`, not LIMIT",
+            Self::Clause("LIMIT") => "use `sql \"STATEMENT\" --limit N`, not LIMIT",
             Self::NoTable => "expected the name of a table, which needs double quotes if it has a hyphen,",
             Self::InsertIntoIndex | Self::ChangeOfIndex | Self::CheckOfIndex => "only a SELECT can name an index",
             Self::OrderTerm(_) | Self::NoPath | Self::EmptyName | Self::OperandOfIs => "expected a name",

@@ -95,7 +95,7 @@ fn source(Aliased { node, alias }: &Aliased, origin: Origin) -> Parsed<(String, 
         [PathStep::Index(_)] => return Err(node.span.refuse(Mistake::NoTable)),
         _ => return Err(node.span.refuse(Mistake::LongSource)),
     };
-    if origin == Origin::Api && !TableName::new(table.as_str()).is_ok_and(|name| name.fits_dynamodb()) {
+    if origin == Origin::Api && !TableName::is_valid_in_dynamodb(&table) {
         return Err(node.span.refuse(Mistake::TableName));
     }
     Ok((table, index))

@@ -70,3 +70,16 @@ fn an_ambiguous_number_needs_the_decimal_mark() {
     ask(node, &[&import[..], &["--decimal-mark", ","]].concat());
     assert_eq!(ask(node, &["get", "kv", "a"])["siblings"][0]["count"], 12_000);
 }
+
+#[test]
+fn an_export_descends_only_by_a_key() {
+    let cluster = Cluster::start(1);
+    let node = &cluster.nodes[0];
+    ask(node, &["create", "days", "--key", "id", "--sort", "day:N"]);
+    for day in ["1", "2", "3"] {
+        ask(node, &["put", "days", "a", "--sort", day, "{}"]);
+    }
+    let output = admin(node, &["export", "days", "--form", "csv", "--where", "id = 'a'", "--descending"]);
+    assert_eq!(String::from_utf8_lossy(&output.stdout), "id,day\na,3\na,2\na,1\n");
+    assert_eq!(refusal(node, &["export", "days", "--descending"]).0, 2);
+}

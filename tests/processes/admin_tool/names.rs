@@ -1,4 +1,4 @@
-//! A space around the name of an attribute never becomes a part of it by mistake.
+//! No attribute and no index gets a name by mistake that clients would not use.
 
 use serde_json::json;
 
@@ -31,4 +31,19 @@ fn lists_may_have_spaces_and_other_names_need_backquotes_for_them() {
     let index = &described["Table"]["GlobalSecondaryIndexes"][0];
     assert_eq!(index["Projection"]["NonKeyAttributes"], json!(["first name", "age", " x"]));
     assert_eq!(index["KeySchema"][1]["AttributeName"], "city");
+}
+
+#[test]
+fn an_index_of_a_dynamodb_table_needs_a_name_that_the_api_takes() {
+    let cluster = Cluster::start(1);
+    let node = &cluster.nodes[0];
+    ask(node, &["create", "people", "--key", "id"]);
+    for name in ["ix", "by city", "größe"] {
+        let vector = ["index", "create-vector", "people", name, "--dimensions", "2", "--attribute", "v"];
+        for command in [&["index", "create", "people", name, "--key", "city"][..], &vector] {
+            let (exit, said) = refusal(node, command);
+            assert!(exit == 2 && said.contains("choose 3 to 255"), "{command:?}: {said}");
+        }
+    }
+    ask(node, &["index", "create", "kv", "ix", "--key", "city"]);
 }

@@ -152,10 +152,10 @@ async fn open(
         }
         Kind::JsonLines | Kind::JsonDocument => {
             if arguments.decimal_mark.is_some() {
-                session.say("--decimal-mark has no effect on JSON");
+                session.say("`--decimal-mark` has no effect on JSON");
             }
             if arguments.bare_cells {
-                session.say("--bare-cells has no effect on JSON");
+                session.say("`--bare-cells` has no effect on JSON");
             }
             &[]
         }

@@ -6,8 +6,10 @@ use slipring_admin::command::QueryArguments;
 use slipring_item::TableSchema;
 
 use crate::console::command_line::CommandLine;
+use crate::console::controls;
 use crate::console::fields::address;
 use crate::console::html::forms::{Dialog, field, flag, hidden, select, subject};
+use crate::console::items::query::ItemQuery;
 use crate::console::items::stored::bound;
 use crate::console::transfers::UPLOAD_BYTES_MAX;
 use crate::console::visit::Visit;
@@ -15,16 +17,22 @@ use crate::console::visit::Visit;
 pub(super) fn all(visit: &Visit, table: &TableSchema) -> Html {
     let may = |action| visit.may(action, table.name.as_str());
     html! {
-        (export(table, Dialog::new("export", "Export the whole table", "export"), &[]))
+        (export(table, Dialog::new("export", "Export the whole table", "export"), &[], &html! {}))
         @if may(Action::PUT_ITEM) { (import(table)) (delete_selected(table)) }
         @if may(Action::UPDATE_TABLE) { (truncate(table)) }
     }
 }
 
-pub(super) fn export_result(table: &TableSchema, query: &QueryArguments) -> Html {
-    let [condition, index] = [&query.condition, &query.index].map(|text| text.as_deref().unwrap_or_default());
+pub(super) fn export_result(query: &ItemQuery<'_>, arguments: &QueryArguments) -> Html {
+    let [condition, index] = [&arguments.condition, &arguments.index].map(|text| text.as_deref().unwrap_or_default());
     let dialog = Dialog::new("export-result", "Export the items of all pages", "export");
-    export(table, dialog, &[("--where", condition), ("--index", index)])
+    let order = html! {
+        @if arguments.descending { (hidden("command", "--descending")) }
+        @if query.fields.get("by").is_some() {
+            p { "The file has the order of the query, because a click on a column sorts only this page." }
+        }
+    };
+    export(query.table, dialog, &[("--where", condition), ("--index", index)], &order)
 }
 
 pub(super) fn delete_result(table: &TableSchema, query: &QueryArguments) -> Html {
@@ -92,23 +100,23 @@ fn import(table: &TableSchema) -> Html {
             strong { "Every cell of a CSV file becomes a string" }
             ", unless it is a key or you give its column a type below."
         }
-        (field("Attribute that becomes the partition key", "--key").placeholder(&table.partition_key.name))
-        (flag("Replace the stored items that differ from the file", "--replace"))
-        (flag("Leave out the attributes that are null", "--skip-nulls"))
+        (field(controls::KEY, "--key").placeholder(&table.partition_key.name))
+        (flag(controls::REPLACE, "--replace"))
+        (flag(controls::SKIP_NULLS, "--skip-nulls"))
         details {
             summary { "Encoding and CSV" }
-            (field("Encoding", "--encoding").placeholder("UTF-8").hint("For example `windows-1252`."))
-            (field("Types of the columns", "--type...").placeholder("price:N address:JSON")
+            (field(controls::ENCODING, "--encoding").placeholder("UTF-8").hint("For example `windows-1252`."))
+            (field(controls::TYPES, "--type...").placeholder("price:N address:JSON")
                 .hint("The types are N, S, B, BOOL and JSON. You can paste what an export to CSV has printed."))
-            (select("Decimal mark", "--decimal-mark", &marks, ""))
-            (flag("Keep the apostrophe of a cell such as '=1+1", "--bare-cells"))
+            (select(controls::DECIMAL_MARK, "--decimal-mark", &marks, ""))
+            (flag(controls::BARE_CELLS, "--bare-cells"))
         }
     };
     let title = format!("Import a file into {}", table.name);
     Dialog::new("import", &title, "import").on(table).posting_to(&action).around("Import", &fields)
 }
 
-fn export(table: &TableSchema, dialog: Dialog<'_>, options: &[(&str, &str)]) -> Html {
+fn export(table: &TableSchema, dialog: Dialog<'_>, options: &[(&str, &str)], order: &Html) -> Html {
     let (name, action) = (table.name.as_str(), address("export", &[("table", table.name.as_str())]));
     let formats = [
         ("JSON Lines", "jsonl", "export"),
@@ -129,6 +137,13 @@ fn export(table: &TableSchema, dialog: Dialog<'_>, options: &[(&str, &str)]) -> 
         }
         p.note { "CSV and TSV do not keep the types of values. Choose JSON for a file that you will import again." }
         p.note { "A text such as =1+1 gets a leading apostrophe there, so that a spreadsheet does not run it." }
+        (order)
+        details {
+            summary { "Items with a time to live" }
+            (field(controls::TTL_ATTRIBUTE, "--ttl-attribute").placeholder("none")
+                .hint("It gets the time at which its item expires, in seconds since 1970."))
+            (flag(controls::WITHOUT_TTL, "--without-ttl"))
+        }
     };
     dialog.posting_to(&action).around("Download", &fields)
 }

@@ -77,11 +77,12 @@ fn builder(columns: &Columns) -> Html {
             div.row {
                 label { span { "Attribute" } input #attribute list="attributes" autocomplete="off"; }
                 label {
-                    span { "Operator" } select #operator { @for operator in operators { option { (operator) } } }
+                    span { "Operator" }
+                    select #operator autocomplete="off" { @for operator in operators { option { (operator) } } }
                 }
                 label {
                     span { "Type" }
-                    select #type {
+                    select #type autocomplete="off" {
                         option value="S" { "String" }
                         option value="N" { "Number" }
                         option value="BOOL" { "Boolean" }

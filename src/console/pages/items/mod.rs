@@ -11,23 +11,28 @@ use slipring_access::Action;
 use slipring_admin::command::{Command, QueryArguments};
 use slipring_admin::doubts;
 use slipring_admin::statement_text::{SqlArguments, StatementText};
-use slipring_item::expression::Access;
-use slipring_item::{Projected, TableSchema};
+use slipring_item::expression::{Access, Condition};
+use slipring_item::{Item, TableSchema};
 
 use self::grid::Columns;
 use self::statement::{allowed_statement, confirmation, is_statement, sql_line};
 use crate::console::code::ApiRequest;
 use crate::console::command_line::CommandLine;
+use crate::console::controls::{explained, reworded};
 use crate::console::fields::address;
 use crate::console::html::code::programs;
 use crate::console::html::forms::{dangerous_opener, hidden, opener};
 use crate::console::html::layout::Page;
 use crate::console::html::panel::Panel;
 use crate::console::html::parts::{empty, error, sentence};
-use crate::console::items::api_request::{is_served, of_query};
+use crate::console::items::api_request::{of_query, of_statement};
 use crate::console::items::browsing::{ItemPage, browse, selected};
+use crate::console::items::mismatch::mismatch;
 use crate::console::items::query::ItemQuery;
 use crate::console::visit::{Problem, Visit};
+
+/// An empty result is compared with this many items.
+const SAMPLE_ITEMS: u32 = 10;
 
 /// The result that is shown below the query form.
 enum Shown {
@@ -46,7 +51,7 @@ impl Shown {
                 Command::Sql(SqlArguments { statement: statement.clone(), limit: None })
             }
         };
-        doubts::about_command(&command)
+        doubts::about_command(&command).iter().map(|note| reworded(note)).collect()
     }
 }
 
@@ -67,7 +72,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
     let query = ItemQuery { table: &table, fields: &visit.query };
     let shown = match statement.transpose() {
         Ok(statement) => find(visit, &query, statement).await,
-        Err(mistake) => Err(Problem::Refused(mistake.to_string())),
+        Err(mistake) => Err(Problem::Refused(reworded(&mistake.to_string()))),
     };
     let columns = match &shown {
         Ok(Shown::Matches(page, _) | Shown::Selected(page, _)) => Columns::of(&query, page),
@@ -89,15 +94,36 @@ async fn find(visit: &Visit, query: &ItemQuery<'_>, statement: Option<StatementT
     let (session, after) = (visit.session(), visit.query.get("after"));
     Ok(match statement {
         Some(read) if read.parsed.is_read() => {
-            Shown::Selected(selected(&session, &read, query.limit(), after).await?, read)
+            let mut page = selected(&session, &read, query.limit(), after).await?;
+            page.hint = why_empty(visit, query, &page, read.parsed.condition.as_ref()).await;
+            Shown::Selected(page, read)
         }
         Some(write) => Shown::Write(write),
         None => {
             let arguments = query.arguments()?;
             let _ = visit.authorize(&"query", &[Action::SCAN.on_table(query.table.name.as_str())])?;
-            Shown::Matches(browse(&session, query.table, &arguments, after).await?, arguments)
+            let mut page = browse(&session, query.table, &arguments, after).await?;
+            let condition = arguments.condition.as_deref().and_then(|text| Condition::from_plain_text(text).ok());
+            page.hint = why_empty(visit, query, &page, condition.as_ref()).await;
+            Shown::Matches(page, arguments)
         }
     })
+}
+
+/// Looks at the table's first items for the reason why a query has found nothing.
+async fn why_empty(
+    visit: &Visit,
+    query: &ItemQuery<'_>,
+    page: &ItemPage,
+    condition: Option<&Condition>,
+) -> Option<String> {
+    let table = query.table.name.to_string();
+    let is_empty = page.items.is_empty() && query.before("found") == 0;
+    let condition = condition.filter(|_| is_empty && visit.may(Action::SCAN, &table))?;
+    let first = QueryArguments { table, condition: None, index: None, descending: false, limit: Some(SAMPLE_ITEMS) };
+    let sample = browse(&visit.session(), query.table, &first, None).await.ok()?;
+    let items: Vec<Item> = sample.items.into_iter().map(|row| row.item).collect();
+    mismatch(condition, &items)
 }
 
 fn table_tools(visit: &Visit, table: &TableSchema) -> Html {
@@ -115,13 +141,21 @@ fn table_tools(visit: &Visit, table: &TableSchema) -> Html {
 
 fn results(visit: &Visit, query: &ItemQuery<'_>, columns: &Columns, shown: &Result<Shown, Problem>) -> Html {
     match shown {
+        Err(Problem::Command(failure)) => Panel::new("Results").around(&error(&explained(failure))),
         Err(problem) => Panel::new("Results").around(&error(problem)),
         Ok(Shown::Write(statement)) => {
             Panel::of("Results", sql_line(&statement.text)).around(&confirmation(query.table, statement))
         }
         Ok(Shown::Selected(page, statement)) => Panel::of("Results", sql_line(&statement.text)).around(&html! {
             (listing(query, columns, page, false))
-            (code(visit, &ApiRequest::select(&statement.text), false))
+            @if query.table.fits_dynamodb() {
+                @match of_statement(query.table, statement) {
+                    Ok(request) => (code(visit, Some(&request), &[])),
+                    Err(reason) => {
+                        (code(visit, None, &[format!("the DynamoDB API cannot run this statement: {reason}")]))
+                    },
+                }
+            }
         }),
         Ok(Shown::Matches(page, arguments)) => matches(visit, query, columns, page, arguments),
     }
@@ -154,14 +188,12 @@ fn matches(
         @if may_update { (dangerous_opener("Update the result", "update-result", "")) }
         @if may_delete { (dangerous_opener("Delete the result", "delete-result", "")) }
     };
-    let access = page.access.as_ref().unwrap_or(&Access::Scan);
-    let read_index = if let Access::Index(name, _) = access { query.table.settings.index(name) } else { None };
-    let is_projected = read_index.is_some_and(|index| index.projection != Projected::All);
+    let (request, notes) = of_query(query.table, arguments, page.access.as_ref().unwrap_or(&Access::Scan));
     Panel::of("Results", line).tools(true, tools).around(&html! {
         (paging::index_offers(query, page, arguments))
         (listing(query, columns, page, may_write))
-        @if is_served(query.table) { (code(visit, &of_query(query.table, arguments, access), is_projected)) }
-        @if is_narrowed { (dialogs::export_result(query.table, arguments)) }
+        @if query.table.fits_dynamodb() { (code(visit, Some(&request), &notes)) }
+        @if is_narrowed { (dialogs::export_result(query, arguments)) }
         @if may_update { (dialogs::update_result(query.table, arguments)) }
         @if may_delete { (dialogs::delete_result(query.table, arguments)) }
     })
@@ -171,19 +203,18 @@ fn listing(query: &ItemQuery<'_>, columns: &Columns, page: &ItemPage, is_selecta
     html! {
         @if page.items.is_empty() { (paging::without_items(query, page)) }
         @else { (grid::grid(query, columns, page, is_selectable)) }
+        @if let Some(hint) = &page.hint { div.offer { p { (sentence(hint)) } } }
         (paging::pager(query, page))
         @if !page.items.is_empty() { (grid::picker(query, columns)) }
     }
 }
 
-fn code(visit: &Visit, request: &ApiRequest, is_projected: bool) -> Html {
+fn code(visit: &Visit, request: Option<&ApiRequest>, notes: &[String]) -> Html {
     html! {
         details #code {
             summary { "This request as code" }
-            (programs(request, &visit.endpoint()))
-            @if is_projected {
-                p.note { "Unlike the console, the DynamoDB API sees only the attributes that this index projects." }
-            }
+            @for note in notes { p.note { (sentence(note)) } }
+            @if let Some(request) = request { (programs(request, &visit.endpoint())) }
         }
     }
 }

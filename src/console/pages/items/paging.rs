@@ -44,9 +44,8 @@ pub(super) fn without_items(query: &ItemQuery<'_>, page: &ItemPage) -> Html {
     let has_keys = query.key_fields().iter().any(|key| query.fields.get(&key.name).is_some());
     let why = match query.fields.get("where") {
         _ if has_found => "no more items",
-        _ if page.access.is_none() => "no item was found. In a statement, a string stands in single quotes.",
-        Some(condition) if condition.contains(['"', '\'']) => "no item matches the condition",
-        Some(_) => "no item matches the condition. A word without quotes is the name of an attribute.",
+        _ if page.access.is_none() => "no item was found",
+        Some(_) => "no item matches the condition",
         None if has_keys => "no item has such a key",
         None => "there are no items here",
     };

@@ -13,7 +13,14 @@ use crate::console::visit::{Problem, Visit};
 
 /// `update > 3` is a condition on the attribute `update`.
 pub(super) fn is_statement(text: &str) -> bool {
-    begins_like_statement(text) && Condition::from_plain_text(text).is_err()
+    (begins_like_statement(text) || goes_on_like_statement(text)) && Condition::from_plain_text(text).is_err()
+}
+
+/// Recognizes a statement whose first word is mistyped, by a keyword before any comparison.
+fn goes_on_like_statement(text: &str) -> bool {
+    let head = text.split(['=', '<', '>', '(', '\'']).next().unwrap_or_default();
+    let is_keyword = |word: &str| ["*", "FROM", "INTO", "SET"].iter().any(|keyword| word.eq_ignore_ascii_case(keyword));
+    head.split_whitespace().skip(1).any(is_keyword)
 }
 
 /// Parses a statement, and refuses a visitor who may not run it with `sql`.
@@ -44,6 +51,23 @@ pub(super) fn confirmation(table: &TableSchema, statement: &StatementText) -> Ht
             pre tabindex="0" { (statement.text) }
             div.row { button.primary { "Run the statement" } }
             div.result role="status" {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{StatementText, is_statement};
+
+    #[test]
+    fn a_mistyped_verb_is_the_mistake_of_a_statement() {
+        for text in ["SELEC *", "selct name from people", r#"UPDTE "a-b" SET n = 1"#, "INSRT INTO t VALUE {'a': 1}"] {
+            assert!(is_statement(text), "{text}");
+            let mistake = text.parse::<StatementText>().unwrap_err().to_string();
+            assert!(mistake.contains("expected SELECT") && mistake.ends_with("column 1"), "{mistake}");
+        }
+        for text in ["update > 3", "not set = 1", r#"note = "far from here" and"#, "updated >"] {
+            assert!(!is_statement(text), "{text}");
         }
     }
 }

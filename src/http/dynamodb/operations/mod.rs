@@ -88,6 +88,7 @@ use crate::store::{Store, is_ready};
 pub(crate) use batches::Quota;
 pub(crate) use facts::FactFinder;
 pub(crate) use reach::Reach;
+pub use select_plan::refusal_of_select;
 pub(crate) use stream_record::LambdaRecord;
 use table::Table;
 

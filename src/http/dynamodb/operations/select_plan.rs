@@ -103,6 +103,14 @@ impl Rules {
     }
 }
 
+/// Returns why this API refuses to read these keys for a `SELECT` that the console has run.
+pub fn refusal_of_select(keys: &IndexKeys, select: &Select, condition: Option<&Condition>) -> Option<ApiError> {
+    if let Err(reason) = check_single_attributes(keys) {
+        return Some(ApiError::validation(reason));
+    }
+    Rules::DynamoDb.plan(keys, None, &select.order, condition).map_or_else(Some, |plan| plan.refusal)
+}
+
 /// Refuses an index that DynamoDB's statements cannot read.
 pub(super) fn check_index(table: &Table, name: &str) -> Result<(), ApiError> {
     if table.vector_indexes().iter().any(|index| index.name == name) {
