@@ -1,15 +1,19 @@
-//! Ceilings for the allocations of a get, a put and a transaction on three simulated nodes. They
-//! include those of the client and the simulated network. Alone in its process, because it counts
-//! for the process.
+//! Ceilings for the allocations of a get, a put, a transaction and a change of a table on three
+//! simulated nodes. They include those of the client and the simulated network. Each test is alone
+//! in its process, because it counts for the process.
 //!
 //! Each ceiling is a little above what the request costs. Lower it when a change gains.
 
 use std::alloc::System;
+use std::ops::Range;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use parking_lot::Mutex;
 use slipring_client::Client;
-use slipring_item::{Action, AttributeValue, Item, Key, KeyValue, Modification, Step, TableName, TableSchema, Token};
+use slipring_item::{
+    Action, AttributeValue, Item, Key, KeyValue, Modification, SettingChange, Step, TableName, TableSchema, Token,
+};
 use slipring_messages::TraceId;
 use slipring_messages::client::Get;
 use slipring_messages::metadata::ChangeTables;
@@ -23,6 +27,8 @@ use tokio::time::sleep;
 
 #[global_allocator]
 static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
+
+static ALONE: Mutex<()> = Mutex::new(());
 
 const TABLE: &str = "items";
 const BURSTS: usize = 20;
@@ -121,6 +127,7 @@ async fn allocations_of_each<M: BridgeRequest>(client: &Client, request: fn(usiz
 
 #[test]
 fn gets_puts_and_transactions_stay_below_their_ceilings() {
+    let _alone = ALONE.lock();
     let ending = play(&plan(), async |scene: &mut Scene| {
         let mut visitor = scene.client("counter", 0);
         let table = TableSchema { name: TableName::new(TABLE).unwrap(), ..TableSchema::kv() }.with_leader();
@@ -136,6 +143,43 @@ fn gets_puts_and_transactions_stay_below_their_ceilings() {
         assert!(puts <= 108, "a put makes {puts} allocations");
         assert!(transactions <= 945, "a transaction makes {transactions} allocations");
         assert!(with_tokens <= 1_215, "a transaction with a token makes {with_tokens} allocations");
+    });
+    assert_eq!(ending.unwrap().violations, []);
+}
+
+/// Creates these tables, and changes each so that it has a fence.
+async fn add_tables(client: &Client, numbers: Range<usize>) {
+    for number in numbers {
+        let table = TableName::new(format!("table-{number}")).unwrap();
+        let schema = TableSchema { name: table.clone(), ..TableSchema::kv() }.with_leader();
+        let changes = vec![SettingChange::TtlAttribute(Some("until".to_owned()))];
+        for change in [TableChange::Create(schema), TableChange::Configure { table, changes }] {
+            client.request(&ChangeTables { change }).await.unwrap();
+        }
+    }
+}
+
+/// Returns the allocations of adding one table, beyond those of an idle cluster.
+async fn allocations_of_a_table(client: &Client, existing: usize) -> usize {
+    const ADDED: usize = 10;
+    allocations_during(async {}).await;
+    let idle = allocations_during(async {}).await;
+    let busy = allocations_during(add_tables(client, existing..existing + ADDED)).await;
+    (busy - idle) / ADDED
+}
+
+#[test]
+fn a_change_of_one_table_allocates_hardly_more_among_many() {
+    let _alone = ALONE.lock();
+    let ending = play(&plan(), async |scene: &mut Scene| {
+        let mut visitor = scene.client("counter", 0);
+        let client = visitor.connection().await.unwrap();
+        add_tables(client, 0..10).await;
+        let among_few = allocations_of_a_table(client, 10).await;
+        add_tables(client, 20..200).await;
+        let among_many = allocations_of_a_table(client, 200).await;
+        println!("among 10 tables: {among_few}, among 200: {among_many}");
+        assert!(among_many <= among_few * 5 / 4, "{among_few} allocations have become {among_many}");
     });
     assert_eq!(ending.unwrap().violations, []);
 }

@@ -156,7 +156,7 @@ impl NodeContext {
             feature_level: metadata.feature_level(),
             reachable: [local.clone()].into(),
             local,
-            tables: Arc::new(metadata.tables().to_vec()),
+            tables: metadata.tables().clone(),
             vector_indexes: Arc::new(metadata.vector_indexes.clone()),
             dropped_tables: Arc::new(metadata.dropped_tables().clone()),
             shard_places: Arc::new(metadata.shard_places().clone()),

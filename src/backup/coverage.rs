@@ -113,7 +113,7 @@ mod tests {
             first_table_of_level_7: Default::default(),
             diagnosis: Arc::default(),
             reachable: BTreeSet::new(),
-            tables: Arc::new(vec![TableSchema::kv()]),
+            tables: vec![TableSchema::kv()].into(),
         });
         Coverage::new(&view, view.tables.iter())
     }

@@ -36,7 +36,7 @@ pub(super) fn authorized_view() -> Option<Arc<View>> {
 }
 
 pub(super) fn note_table(view: &Arc<View>, name: &str) {
-    if let Ok(at) = view.tables.binary_search_by(|table| table.name.as_str().cmp(name)) {
+    if let Ok(at) = view.tables.place(name) {
         let _ = NOTES.try_with(|notes| notes.borrow_mut().tables.push((Arc::clone(view), at)));
     }
 }

@@ -128,8 +128,10 @@ impl TableSchema {
 
     /// Returns those of the tables that store streams, each with its stream.
     #[doc(hidden)]
-    pub fn streams_among(tables: &[Self]) -> impl Iterator<Item = (&Self, &Stream)> {
-        tables.iter().filter_map(|table| Some((table, table.stream()?)))
+    pub fn streams_among<'a>(
+        tables: impl IntoIterator<Item = &'a Self>,
+    ) -> impl Iterator<Item = (&'a Self, &'a Stream)> {
+        tables.into_iter().filter_map(|table| Some((table, table.stream()?)))
     }
 
     /// Returns the hidden table that stores a new stream of this one. It has as many replicas.

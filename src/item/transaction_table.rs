@@ -8,6 +8,8 @@
 //! Generation 0 is [`TableSchema::transactions`], which has the cluster's N, R and W and no leader.
 //! It serves clusters that are not upgraded yet, and those whose tables are all of that kind.
 
+use std::sync::Arc;
+
 use super::schema::{TableId, TableSchema};
 use super::table_name::TableName;
 
@@ -73,10 +75,11 @@ pub struct TransactionTables<'a> {
 
 impl<'a> TransactionTables<'a> {
     /// Finds them among all tables of a cluster, which are sorted by name.
-    pub fn among(tables: &'a [TableSchema]) -> Self {
+    pub fn among(tables: &'a [Arc<TableSchema>]) -> Self {
         let first_name = TableSchema::transactions().name.as_str();
         let start = tables.partition_point(|table| table.name.as_str() < first_name);
-        let similar = tables[start..].iter().take_while(|table| table.name.as_str().starts_with(first_name));
+        let similar =
+            tables[start..].iter().map(Arc::as_ref).take_while(|table| table.name.as_str().starts_with(first_name));
         let mut former: Vec<_> = similar.filter(|table| table.transaction_generation().is_some()).collect();
         former.sort_unstable_by_key(|table| table.transaction_generation());
         let current = former.pop().unwrap_or_else(|| TableSchema::transactions());

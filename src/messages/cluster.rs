@@ -19,7 +19,9 @@ use slipring_item::{
     IndexId, IndexKeyRules, Stream, TableBinding, TableDefinition, TableId, TableName, TableSchema, TransactionTables,
     VectorIndexes,
 };
-use slipring_metadata::{BackupState, ClusterSettings, DroppedTables, Enrolled, Metadata, Setting};
+use slipring_metadata::{
+    BackupState, ClusterSettings, Definitions, DroppedTables, Enrolled, Metadata, Setting, Tables,
+};
 use thiserror::Error;
 use uuid::Uuid;
 
@@ -104,7 +106,7 @@ pub struct View {
     pub reachable: BTreeSet<NodeId>,
     /// The tables, in the order of their names. They include the hidden ones, and the dropped ones
     /// that still drain.
-    pub tables: Arc<Vec<TableSchema>>,
+    pub tables: Tables,
     pub dropped_tables: Arc<DroppedTables>,
     pub vector_indexes: Arc<VectorIndexes>,
     pub shard_places: Arc<ShardPlaces>,
@@ -250,6 +252,10 @@ impl View {
         TableDefinition { schema: table.clone(), vector_indexes: self.vector_indexes.of(table.id).to_vec() }
     }
 
+    pub fn definitions(&self) -> Definitions<'_> {
+        Definitions { tables: &self.tables, vector_indexes: &self.vector_indexes, dropped: &self.dropped_tables }
+    }
+
     pub fn billed<'a>(&'a self, schema: &'a TableSchema) -> BilledTable<'a> {
         BilledTable { schema, vector_indexes: self.vector_indexes.of(schema.id) }
     }
@@ -267,7 +273,7 @@ impl View {
     }
 
     pub fn transaction_tables(&self) -> TransactionTables<'_> {
-        TransactionTables::among(&self.tables)
+        self.tables.of_transactions()
     }
 
     /// Returns the sequencer of a table's partition. `None` stands for a table with the default N.
@@ -319,10 +325,9 @@ impl View {
     }
 
     fn any_table(&self, name: &str) -> Option<&TableSchema> {
-        match self.tables.binary_search_by(|table| table.name.as_str().cmp(name)) {
-            Ok(at) => self.tables.get(at),
-            Err(_) => Some(TableSchema::transactions()).filter(|table| table.name.as_str() == name),
-        }
+        self.tables
+            .named(name)
+            .or_else(|| Some(TableSchema::transactions()).filter(|table| table.name.as_str() == name))
     }
 
     /// Returns the table that serves a request. `asked` is a table name or a [`TableBinding`]. A
@@ -498,7 +503,7 @@ impl View {
             sloppy: true,
             feature_level: FeatureLevel::FLOOR,
             reachable: members.iter().map(|member| member.id.clone()).collect(),
-            tables: Arc::new(vec![TableSchema::kv()]),
+            tables: vec![TableSchema::kv()].into(),
             vector_indexes: Arc::default(),
             shard_places: Arc::default(),
             dropped_tables: Arc::default(),

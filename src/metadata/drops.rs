@@ -8,6 +8,8 @@
 //! may hold changes that a stream still lacks. So the table first *drains*: clients no longer see
 //! it and it takes no new writes, but it keeps its name, its items and its logs.
 
+use std::collections::BTreeSet;
+
 use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_item::{TableBinding, TableId, TableName, TableSchema, TableSettings};
 
@@ -68,9 +70,9 @@ impl Metadata {
     }
 
     pub(super) fn forget_what_no_stream_needs(&mut self) {
-        let streams = || TableSchema::streams_among(&self.tables);
-        let with_streams: Vec<u32> = streams().map(|(_, stream)| stream.table).collect();
-        self.shard_places.retain(|stream| streams().any(|(stored, _)| stored.id == stream));
+        let ids = TableSchema::streams_among(&self.tables).map(|(stored, stream)| (stored.id, stream.table));
+        let (streams, with_streams): (BTreeSet<TableId>, BTreeSet<u32>) = ids.unzip();
+        self.shard_places.retain(|stream| streams.contains(&stream));
         self.dropped_tables.0.retain(|id, dropped| dropped.is_draining || with_streams.contains(&id.0));
     }
 }

@@ -86,8 +86,7 @@ impl Metadata {
         for (name, n) in existing {
             topology.table_fences.raise(name.as_str(), TableFence { epoch, n });
         }
-        let exists = |name: &str| self.tables.binary_search_by(|table| table.name.as_str().cmp(name)).is_ok();
-        topology.table_fences.trim(exists);
+        topology.table_fences.trim(self.tables.iter().map(|table| table.name.as_str()));
         Ok(true)
     }
 
@@ -115,7 +114,7 @@ impl Metadata {
 
     /// The table may be draining.
     fn named(&self, name: &TableName) -> Option<&TableSchema> {
-        self.place(name).ok().map(|at| &self.tables[at]).filter(|table| !table.is_hidden())
+        self.tables.named(name.as_str()).filter(|table| !table.is_hidden())
     }
 
     fn replicas_of(&self, table: &TableSchema) -> u8 {
@@ -216,7 +215,7 @@ mod tests {
                 prop_assert_eq!(metadata.apply(number, command), of_older_members.apply(number, command));
                 for table in before.tables() {
                     let fence = metadata.topology.table_fences.epoch_of(table.name.as_str());
-                    prop_assert_eq!(fence > before.topology.epoch(), !metadata.tables().contains(table));
+                    prop_assert_eq!(fence > before.topology.epoch(), metadata.tables().iter().all(|now| now != table));
                 }
             }
             prop_assert!(of_older_members.topology.table_fences.is_empty());

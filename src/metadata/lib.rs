@@ -13,6 +13,7 @@
 
 mod backup_state;
 mod backups;
+mod changed_tables;
 mod command;
 mod command_error;
 mod dropped_tables;
@@ -31,11 +32,13 @@ mod settings;
 mod snapshot;
 mod state;
 mod streams;
+mod tables;
 mod timelines;
 mod transaction_tables;
 mod vector_indexes;
 
 pub use backup_state::{BackupSchedule, BackupState};
+pub use changed_tables::{ChangedTables, Definitions};
 pub use command::{Alteration, Command, DiskRecovery, QuorumChoice, RingChange, StageReport, TableChange};
 pub use command_error::{CommandError, TABLES_MAX};
 pub use dropped_tables::{DroppedTable, DroppedTables};
@@ -45,6 +48,7 @@ pub use log_ids::{is_log_id_of, next_log_id};
 pub use membership::{Enrolled, MemberAddress, Plan, Share, StagedChange};
 pub use settings::{ClusterSettings, Notation, Setting};
 pub use state::Metadata;
+pub use tables::Tables;
 pub use transaction_tables::has_too_wide_transaction_table;
 
 #[cfg(test)]

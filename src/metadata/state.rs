@@ -24,6 +24,7 @@ use super::former_members::FormerMembers;
 use super::live_tables::LiveTables;
 use super::membership::{self, Enrolled, MemberAddress, Plan, StagedChange};
 use super::settings::ClusterSettings;
+use super::tables::Tables;
 
 /// How many outcomes are kept to detect retries. It exceeds the number of proposals that occur
 /// while a proposer retries.
@@ -47,9 +48,9 @@ pub struct Metadata {
     pub(super) staged: Vec<StagedChange>,
     /// The revision in which a change was last staged.
     pub(super) staged_at: u64,
-    /// Sorted by name. They include the hidden tables of streams and transactions, and the dropped
-    /// tables that still drain.
-    pub(super) tables: Vec<TableSchema>,
+    /// They include the hidden tables of streams and transactions, and the dropped tables that
+    /// still drain.
+    pub(super) tables: Tables,
     /// The id of the next table. Ids are never reused.
     pub(super) next_table: u32,
     /// The outcomes of the latest proposals, by number, so that a retried proposal is applied once.
@@ -96,7 +97,7 @@ impl Metadata {
             topology: Arc::new(Topology::settled(ring)),
             staged: Vec::new(),
             staged_at: 0,
-            tables: vec![TableSchema::kv()],
+            tables: vec![TableSchema::kv()].into(),
             next_table: TableId::BUILT_IN.0 + 1,
             recent: VecDeque::new(),
             feature_level: FeatureLevel::BASE,
@@ -158,7 +159,7 @@ impl Metadata {
 
     /// Returns all tables, sorted by name.
     #[must_use]
-    pub fn tables(&self) -> &[TableSchema] {
+    pub fn tables(&self) -> &Tables {
         &self.tables
     }
 
@@ -225,7 +226,7 @@ impl Metadata {
         let outcome = self.change(command).map(|()| self.revision);
         debug_assert_eq!(self.counters().join(before), self.counters(), "no counter goes back");
         debug_assert!(self.revision > before.revision || self.counters() == before, "each change has a revision");
-        debug_assert!(self.tables.is_sorted_by(|one, next| one.name.as_str() < next.name.as_str()));
+        debug_assert!(self.tables.iter().is_sorted_by(|one, next| one.name.as_str() < next.name.as_str()));
         self.recent.push_back((number, outcome.clone()));
         if self.recent.len() > RECENT_MAX {
             self.recent.pop_front();
@@ -446,11 +447,11 @@ impl Metadata {
         let refused = |reason: CancelError| CommandError::NotCancelled { began, reason: reason.to_string() };
         let resized: BTreeMap<u32, [u8; 3]> =
             topology.transition().map_or_else(BTreeMap::new, |it| it.resized().clone());
-        let is_resized = |table: &&mut TableSchema| resized.contains_key(&table.id.0);
-        let now = self.tables.iter().filter(|table| resized.contains_key(&table.id.0));
+        let is_resized = |table: &TableSchema| resized.contains_key(&table.id.0);
+        let now = self.tables.iter().filter(|table| is_resized(table));
         let now = now.map(|table| (table.id.0, self.numbers(table))).collect();
         topology.cancel(self.feature_level, began, now).map_err(refused)?;
-        for table in self.tables.iter_mut().filter(is_resized) {
+        for table in self.tables.chosen_mut(is_resized) {
             if let Some(numbers) = resized.get(&table.id.0) {
                 let own = |at: usize| Some(numbers[at]).filter(|number| *number != self.defaults[at]);
                 table.n = own(0);
@@ -602,13 +603,14 @@ impl Metadata {
         if self.place(&schema.name).is_ok() {
             return Err(CommandError::TableExists { table: schema.name.clone() });
         }
-        if self.tables.iter().filter(|table| self.counts_toward_limit(table)).count() >= TABLES_MAX {
+        let counted = || self.tables.iter().filter(|table| self.counts_toward_limit(table)).count();
+        if self.tables.len() >= TABLES_MAX && counted() >= TABLES_MAX {
             return Err(CommandError::TooManyTables);
         }
         if !schema.is_hidden() {
             self.widen_transaction_table(Some(schema));
         }
-        self.insert_table(TableSchema { id: TableId(self.next_table), ..schema.clone() });
+        self.tables.insert(TableSchema { id: TableId(self.next_table), ..schema.clone() });
         self.next_table += 1;
         Ok(true)
     }
@@ -617,11 +619,6 @@ impl Metadata {
     fn counts_toward_limit(&self, table: &TableSchema) -> bool {
         let is_left_behind = table.stream().is_some_and(|stream| self.dropped_tables.contains(TableId(stream.table)));
         table.transaction_generation().is_none() && !is_left_behind
-    }
-
-    pub(super) fn insert_table(&mut self, table: TableSchema) {
-        let at = self.place(&table.name).expect_err("no other table has this name");
-        self.tables.insert(at, table);
     }
 
     fn alter(&mut self, alteration: &Alteration, copies_for_w: bool) -> Result<bool, CommandError> {
@@ -642,7 +639,7 @@ impl Metadata {
         }
         // A stream has as many replicas as its table.
         let ids: Vec<TableId> = self.streams_of(present.id).map(|(stream, _)| stream.id).chain([present.id]).collect();
-        self.tables.iter_mut().filter(|table| ids.contains(&table.id)).for_each(|table| table.n = n);
+        self.tables.chosen_mut(|table| ids.contains(&table.id)).for_each(|table| table.n = n);
         self.tables[at] = altered;
         if level.changes() {
             self.resize(&ids, before, level)?;
@@ -713,7 +710,7 @@ impl Metadata {
         if self.topology.transition().is_some() || self.topology.ring().epoch() != *ring_epoch {
             return false;
         }
-        let reported = self.tables.iter_mut().filter(|table| tables.contains(&table.id));
+        let reported = self.tables.chosen_mut(|table| tables.contains(&table.id));
         let mut changed = false;
         for leadership in reported.filter_map(|table| table.settings.later.leadership.as_mut()) {
             let before = leadership.clone();
@@ -761,7 +758,7 @@ impl Metadata {
     }
 
     pub(super) fn place(&self, table: &TableName) -> Result<usize, usize> {
-        self.tables.binary_search_by(|known| known.name.as_str().cmp(table.as_str()))
+        self.tables.place(table.as_str())
     }
 }
 

@@ -49,16 +49,16 @@ impl Metadata {
 
     /// Returns the id of the stream, if the table had an open one.
     pub(super) fn close_open_stream(&mut self, table: TableId) -> Option<TableId> {
-        let mut streams =
-            self.tables.iter_mut().filter_map(|stored| Some((stored.id, stored.settings.later.stream.as_mut()?)));
-        let (id, open) = streams.find(|(_, stream)| stream.table == table.0 && stream.is_open)?;
-        open.is_open = false;
-        Some(id)
+        let is_open = |stored: &TableSchema| stored.stream().is_some_and(|it| it.table == table.0 && it.is_open);
+        let stored = self.tables.chosen_mut(is_open).next()?;
+        stored.settings.later.stream.as_mut()?.is_open = false;
+        Some(stored.id)
     }
 
     pub(super) fn drop_closed_stream(&mut self, id: TableId) -> bool {
-        let is_it = |table: &mut TableSchema| table.id == id && table.stream().is_some_and(|stream| !stream.is_open);
-        let is_dropped = self.tables.extract_if(.., is_it).count() > 0;
+        let is_it = |table: &TableSchema| table.id == id && table.stream().is_some_and(|stream| !stream.is_open);
+        let is_dropped = self.tables.iter().any(is_it);
+        self.tables.retain(|table| !is_it(table));
         self.forget_what_no_stream_needs();
         is_dropped
     }

@@ -13,7 +13,6 @@ use slipring_dynamo::ring::claim::claim;
 use slipring_dynamo::ring::{Member, PartitionId, Ring};
 use slipring_item::{
     Conflict, ConversionStage, Leadership, StreamSettings, StreamView, TableId, TableName, TableSchema,
-    TransactionTables,
 };
 
 use super::{
@@ -102,7 +101,7 @@ proptest! {
         for id in given {
             prop_assert_eq!(one.live_tables().is_dropped(id), !one.tables().iter().any(|table| table.id == id));
         }
-        prop_assert!(one.tables().windows(2).all(|pair| pair[0].name.as_str() < pair[1].name.as_str()));
+        prop_assert!(one.tables().iter().is_sorted_by(|one, next| one.name < next.name));
         prop_assert_eq!(Metadata::from_bytes(&one.to_bytes()), Some(one));
     }
 }
@@ -627,10 +626,10 @@ fn a_stream_follows_its_table_and_cannot_be_named() {
     metadata
         .apply(4, &Command::ChangeTables(TableChange::Alter(Alteration { table: table.clone(), n, r, w })))
         .unwrap();
-    let quorums: Vec<_> = metadata.tables()[1..].iter().filter_map(|table| metadata.quorums(table)).collect();
+    let quorums: Vec<_> = metadata.tables().iter().skip(1).filter_map(|table| metadata.quorums(table)).collect();
     assert_eq!(quorums.iter().map(|it| (it.before.n(), it.now.n())).collect::<Vec<_>>(), [(3, 1), (3, 1)]);
     metadata.apply(5, &drop_table(table)).unwrap();
-    assert_eq!(metadata.tables(), [TableSchema::kv()]);
+    assert_eq!(metadata.tables(), founded().tables());
 }
 
 #[test]
@@ -654,7 +653,7 @@ fn a_table_is_not_created_without_the_stream_that_it_asks_for() {
     let mut metadata = founded();
     let create = TableChange::CreateWithStream(table("orders").with_leader(), StreamSettings { shards: 17, ..STREAM });
     assert_matches!(metadata.apply(1, &Command::ChangeTables(create)), Err(CommandError::Stream { .. }));
-    assert_eq!(metadata.tables(), [TableSchema::kv()]);
+    assert_eq!(metadata.tables(), founded().tables());
 }
 
 #[test]
@@ -716,7 +715,7 @@ proptest! {
         let mut generation = 0;
         for (number, command) in (0..).zip(&commands) {
             let _ = metadata.apply(number, command);
-            let transactions = TransactionTables::among(metadata.tables());
+            let transactions = metadata.tables().of_transactions();
             for table in metadata.tables().iter().filter(|table| table.has_leader() && !table.is_hidden()) {
                 prop_assert!(transactions.current.n >= table.n.or(Some(3)));
             }
@@ -730,7 +729,7 @@ proptest! {
 fn a_table_wider_than_the_cluster_does_not_raise_the_quorum_of_all_transactions() {
     let mut metadata = founded().with_feature_level(FeatureLevel::CURRENT);
     metadata.apply(1, &create(TableSchema { n: Some(5), ..table("wide").with_leader() })).expect("it is created");
-    assert_eq!(TransactionTables::among(metadata.tables()).current.n, Some(3));
+    assert_eq!(metadata.tables().of_transactions().current.n, Some(3));
 }
 
 fn lose_disks(losses: &[(&str, u64)]) -> Command {

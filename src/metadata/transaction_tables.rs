@@ -3,9 +3,10 @@
 
 use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_dynamo::ring::Ring;
-use slipring_item::{Mode, TableId, TableSchema, TransactionId, TransactionTables};
+use slipring_item::{Mode, TableId, TableSchema, TransactionId};
 
 use super::state::Metadata;
+use super::tables::Tables;
 
 /// Narrowing stops here, so that enough generations remain to widen the table to any N.
 const NARROWED_GENERATION_MAX: u16 = TransactionId::GENERATION_MAX - u8::MAX as u16;
@@ -29,8 +30,8 @@ fn needed_replicas<'a>(tables: impl Iterator<Item = &'a TableSchema>, default_n:
 }
 
 /// Whether the current transaction table should make way for one with fewer replicas.
-pub fn has_too_wide_transaction_table(tables: &[TableSchema], default_n: u8, ring: &Ring) -> bool {
-    let generations = TransactionTables::among(tables);
+pub fn has_too_wide_transaction_table(tables: &Tables, default_n: u8, ring: &Ring) -> bool {
+    let generations = tables.of_transactions();
     generations.current.n > Some(needed_replicas(tables.iter(), default_n, ring))
         && generations.current_generation() < NARROWED_GENERATION_MAX
 }
@@ -41,7 +42,7 @@ impl Metadata {
     pub(super) fn widen_transaction_table(&mut self, new: Option<&TableSchema>) {
         let tables = || self.tables.iter().chain(new);
         let needed = needed_replicas(tables(), self.default_n(), self.topology.ring());
-        let is_enough = match TransactionTables::among(&self.tables).current.n {
+        let is_enough = match self.tables.of_transactions().current.n {
             Some(n) => n >= needed,
             None => tables().filter(|table| takes_transactions(table)).all(has_default_replication),
         };
@@ -61,7 +62,7 @@ impl Metadata {
     }
 
     pub(super) fn drop_transaction_table(&mut self, id: TableId) -> bool {
-        let is_former = TransactionTables::among(&self.tables).former.iter().any(|table| table.id == id);
+        let is_former = self.tables.of_transactions().former.iter().any(|table| table.id == id);
         if is_former {
             self.tables.retain(|table| table.id != id);
         }
@@ -69,15 +70,15 @@ impl Metadata {
     }
 
     fn begin_generation(&mut self, n: u8) {
-        let generation = TransactionTables::among(&self.tables).current_generation() + 1;
+        let generation = self.tables.of_transactions().current_generation() + 1;
         if self.tables.iter().any(takes_transactions) {
             // A sequencer that has not heard of this must begin no transaction in the former table.
             self.renew_ballots();
             if generation == 1 {
-                self.insert_table(TableSchema::transactions().clone());
+                self.tables.insert(TableSchema::transactions().clone());
             }
         }
-        self.insert_table(TableSchema::for_transactions(generation, TableId(self.next_table), n));
+        self.tables.insert(TableSchema::for_transactions(generation, TableId(self.next_table), n));
         self.next_table += 1;
     }
 }

@@ -365,7 +365,7 @@ fn view() -> View {
         first_table_of_level_7: Default::default(),
         diagnosis: Arc::default(),
         reachable: [id].into(),
-        tables: Arc::new(vec![table]),
+        tables: vec![table].into(),
     }
 }
 

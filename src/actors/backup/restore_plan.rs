@@ -12,7 +12,7 @@
 use std::collections::BTreeSet;
 
 use slipring_item::{Restore, RestoreOrigin, SettingChange, TableBinding, TableDefinition, TableId, TableSchema};
-use slipring_metadata::TableChange;
+use slipring_metadata::{TableChange, Tables};
 
 use super::error::RestoreError;
 
@@ -52,7 +52,7 @@ pub(super) struct PlannedTable {
 }
 
 /// The ids of the restores that are not finished.
-pub(super) fn unfinished(tables: &[TableSchema]) -> BTreeSet<u64> {
+pub(super) fn unfinished(tables: &Tables) -> BTreeSet<u64> {
     tables.iter().filter_map(TableSchema::unfinished_restore).map(|restore| restore.id).collect()
 }
 

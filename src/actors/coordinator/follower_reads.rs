@@ -108,10 +108,13 @@ impl FollowerReads {
     }
 
     /// A replica stays current in the next view, but the covers may change.
-    pub(super) fn view_changed(&self, view: &View) {
-        let live: BTreeSet<TableId> = view.tables.iter().map(|table| table.id).collect();
+    pub(super) fn view_changed(&self, before: &View, view: &View) {
         let mut tables = self.tables.borrow_mut();
-        tables.retain(|id, _| live.contains(id));
+        // A read that was under way may have brought back a table that was dropped earlier.
+        if !view.tables.gone_since(&before.tables).is_empty() {
+            let live: BTreeSet<TableId> = view.tables.iter().map(|table| table.id).collect();
+            tables.retain(|id, _| live.contains(id));
+        }
         for table in tables.values_mut() {
             table.summary = None;
         }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use slipring_item::{TableId, TableSchema};
 use slipring_messages::cluster::View;
 use slipring_messages::hints::HintsWaiting;
+use slipring_metadata::Tables;
 use slipring_metrics::{IndexLabels, IndexMetrics};
 
 use super::index_register::IndexRegister;
@@ -16,45 +17,59 @@ use super::index_register::IndexRegister;
 pub(crate) struct IndexLag {
     register: Arc<IndexRegister>,
     metrics: IndexMetrics,
-    shown: BTreeSet<IndexLabels>,
+    /// The view and the lags that the metrics show.
+    view: Option<Arc<View>>,
+    lags: BTreeMap<TableId, u64>,
 }
 
 impl IndexLag {
     pub(crate) fn new(register: Arc<IndexRegister>, metrics: IndexMetrics) -> Self {
-        Self { register, metrics, shown: BTreeSet::new() }
+        Self { register, metrics, view: None, lags: BTreeMap::new() }
     }
 
-    /// Updates the lag from the hints that are waiting now.
-    pub(crate) fn note(&mut self, view: &View, waiting: &[HintsWaiting], now_ms: u64) {
+    /// Updates the lag from the hints that are waiting now. Each change of a table leads here, so
+    /// only the tables with another definition or another lag are visited.
+    pub(crate) fn note(&mut self, view: &Arc<View>, waiting: &[HintsWaiting], now_ms: u64) {
         let lags = lags(&view.tables, waiting, now_ms);
-        let mut shown = BTreeSet::new();
-        for table in view.tables.iter() {
-            let lag_s = lags.get(&table.id).copied().unwrap_or(0);
-            for (index, _) in view.indexes_of(table) {
-                let labels = IndexLabels { table: table.name.to_string(), index: index.to_owned() };
-                self.metrics.lags(&labels, lag_s);
-                shown.insert(labels);
-            }
+        let before = self.view.replace(Arc::clone(view));
+        let mut names = match &before {
+            Some(before) => view.definitions().changed_since(before.definitions()),
+            None => view.tables.iter().map(|table| table.name.as_str()).collect(),
+        };
+        if lags != self.lags {
+            let differing = view.tables.iter().filter(|table| lags.get(&table.id) != self.lags.get(&table.id));
+            names.extend(differing.map(|table| table.name.as_str()));
         }
-        self.shown.difference(&shown).for_each(|gone| self.metrics.forget(gone));
-        self.shown = shown;
+        for name in names {
+            let present = labels_of(view, name);
+            let former = before.as_deref().map(|before| labels_of(before, name)).unwrap_or_default();
+            former.difference(&present).for_each(|gone| self.metrics.forget(gone));
+            let lag_s = view.tables.named(name).and_then(|table| lags.get(&table.id)).copied().unwrap_or(0);
+            present.iter().for_each(|labels| self.metrics.lags(labels, lag_s));
+        }
+        self.lags.clone_from(&lags);
         self.register.note_lags(lags);
     }
 }
 
+fn labels_of(view: &View, table: &str) -> BTreeSet<IndexLabels> {
+    let indexes = view.tables.named(table).into_iter().flat_map(|table| view.indexes_of(table));
+    indexes.map(|(index, _)| IndexLabels { table: table.to_owned(), index: index.to_owned() }).collect()
+}
+
 /// Returns the age of the oldest hint of each table that has any, in seconds.
-fn lags(tables: &[TableSchema], waiting: &[HintsWaiting], now_ms: u64) -> BTreeMap<TableId, u64> {
+fn lags(tables: &Tables, waiting: &[HintsWaiting], now_ms: u64) -> BTreeMap<TableId, u64> {
     let mut oldest: BTreeMap<&str, u64> = BTreeMap::new();
     for (table, since_ms) in waiting.iter().flat_map(|waiting| &waiting.oldest_by_table) {
         let known = oldest.entry(table).or_insert(*since_ms);
         *known = (*known).min(*since_ms);
     }
-    let lag = |table: &TableSchema| {
-        let since_ms = oldest.get(&*table.storage_name())?;
+    let lag = |(stored, since_ms): (&str, u64)| {
+        let table = tables.named(TableSchema::shown_name(stored)).filter(|table| table.storage_name() == stored)?;
         // Round up, so that a lag below one second does not show as zero.
-        Some((table.id, now_ms.saturating_sub(*since_ms).div_ceil(1_000).max(1)))
+        Some((table.id, now_ms.saturating_sub(since_ms).div_ceil(1_000).max(1)))
     };
-    tables.iter().filter_map(lag).collect()
+    oldest.into_iter().filter_map(lag).collect()
 }
 
 #[cfg(test)]
@@ -62,6 +77,7 @@ mod tests {
     use slipring_dynamo::node_id::NodeId;
     use slipring_item::{TableId, TableName, TableSchema};
     use slipring_messages::hints::{HintsPending, HintsWaiting};
+    use slipring_metadata::Tables;
 
     use super::lags;
 
@@ -82,7 +98,7 @@ mod tests {
             name: TableName::new(name).expect("a name"),
             ..TableSchema::kv()
         };
-        let tables = [table(3, "orders"), table(4, "people"), table(5, "quiet")];
+        let tables = Tables::from(vec![table(3, "orders"), table(4, "people"), table(5, "quiet")]);
         let [orders, people] = [0, 1].map(|at: usize| tables[at].storage_name().into_owned());
         // `people#1` is a dropped table of the same name.
         let hints = [waiting(&[(&orders, 9_000), ("people#1", 10)]), waiting(&[(&orders, 7_500), (&people, 9_999)])];

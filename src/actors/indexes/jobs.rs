@@ -1,10 +1,11 @@
 //! The jobs that build a shard's new indexes, and delete the entries of its dropped ones.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use slipring_dynamo::pacing::Job;
+use slipring_item::TableSchema;
+use slipring_item::due_list::DueList;
 use slipring_messages::cluster::View;
 use slipring_messages::index::{BuildIndexes, SweepIndexes};
 use slipring_util::backoff::Backoff;
@@ -41,8 +42,19 @@ pub(super) fn start(cluster: &Cluster) {
     }
 }
 
-fn have_tables_changed(before: &View, now: &View) -> bool {
-    !Arc::ptr_eq(&before.tables, &now.tables)
+/// Whether a table has lost an index or a due list, or is gone with one.
+fn has_lost_an_index(before: &View, now: &View) -> bool {
+    let keys_of = |table: &TableSchema| {
+        let lists = DueList::ALL.into_iter().filter_map(|list| list.keys_in(table));
+        Vec::from_iter(table.keys_of_indexes().into_iter().chain(lists))
+    };
+    let has_lost = |former: &TableSchema| {
+        let present = now.tables.named(former.name.as_str()).filter(|table| table.id == former.id);
+        let kept = present.map(keys_of).unwrap_or_default();
+        keys_of(former).iter().any(|keys| !kept.contains(keys))
+    };
+    let [former, _] = now.tables.differences(&before.tables);
+    before.vector_indexes != now.vector_indexes || former.into_iter().any(has_lost)
 }
 
 struct Build {
@@ -71,8 +83,11 @@ impl BackgroundJob for Build {
         Ok(Outcome::Idle(LOOK_INTERVAL))
     }
 
+    /// A new feature level may change what entries hold.
     fn is_news(before: &View, now: &View) -> bool {
-        have_tables_changed(before, now)
+        before.tables != now.tables
+            || before.vector_indexes != now.vector_indexes
+            || before.feature_level != now.feature_level
     }
 }
 
@@ -108,8 +123,9 @@ impl BackgroundJob for Sweep {
         Ok(Outcome::Idle(LOOK_INTERVAL))
     }
 
+    /// No other change wakes the sweep, because it takes a step for each index that exists.
     fn is_news(before: &View, now: &View) -> bool {
-        have_tables_changed(before, now)
+        has_lost_an_index(before, now)
     }
 }
 

@@ -164,7 +164,7 @@ impl Handler<MetadataChanged> for RingManager {
             }
         }
         let same_tables =
-            metadata.tables() == self.view.tables.as_slice() && metadata.vector_indexes == *self.view.vector_indexes;
+            *metadata.tables() == self.view.tables && metadata.vector_indexes == *self.view.vector_indexes;
         let same_members = members == *self.view.members;
         let topology = metadata.topology();
         self.cluster.metrics().ring.knows(topology.epoch());
@@ -185,9 +185,8 @@ impl Handler<MetadataChanged> for RingManager {
         if !metadata.members().contains_key(&self.view.local) {
             self.cluster.context().left.do_send(LeftCluster);
         }
-        let (tables, members) = (Arc::new(metadata.tables().to_vec()), Arc::new(members));
         self.publish(View {
-            tables,
+            tables: metadata.tables().clone(),
             vector_indexes: Arc::new(metadata.vector_indexes.clone()),
             dropped_tables: Arc::new(metadata.dropped_tables().clone()),
             shard_places: Arc::new(metadata.shard_places().clone()),
@@ -195,7 +194,7 @@ impl Handler<MetadataChanged> for RingManager {
             backups: Arc::new(metadata.backups().clone()),
             purges: Arc::new(metadata.purges().clone()),
             first_table_of_level_7: metadata.first_table_of_level_7,
-            members,
+            members: Arc::new(members),
             feature_level,
             topology: Arc::clone(topology),
             ..View::clone(&self.view)

@@ -5,6 +5,8 @@
 //! During an archive's first copy, the shard also logs each record that it replaces, because the
 //! copy may not have reached that record yet.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use slipring_backup::archive::log_entry;
@@ -73,8 +75,9 @@ impl ChangeLog {
 
     /// Whether this metadata turns an archive off, or drops its table.
     pub(super) fn ends_with(&self, metadata: &Metadata) -> bool {
-        let goes_on = |archive: u64| metadata.tables().iter().any(|table| table.archive_id() == Some(archive));
-        metadata.revision() >= self.logged.revision && !self.logged.tables.iter().all(|(_, archive)| goes_on(*archive))
+        let archive_of = |table: &str| metadata.tables().named(TableSchema::shown_name(table))?.archive_id();
+        let ends = |(table, archive): &(String, u64)| archive_of(table) != Some(*archive);
+        metadata.revision() >= self.logged.revision && self.logged.tables.iter().any(ends)
     }
 
     pub(super) fn follow(&mut self, metadata: &Metadata, pending: &mut Pending) {
@@ -86,7 +89,8 @@ impl ChangeLog {
         if metadata.revision() >= self.logged.revision && differs {
             // Mark the end of the archive, so that it does not look complete if the table is
             // dropped later.
-            for (name, archive) in self.logged.tables.iter().filter(|logged| !tables.contains(logged)) {
+            let going_on = BTreeSet::from_iter(&tables);
+            for (name, archive) in self.logged.tables.iter().filter(|logged| !going_on.contains(logged)) {
                 if metadata.tables().iter().any(|table| table.storage_name() == **name) {
                     pending.put(Space::Meta, log_entry::end_key(*archive), Bytes::new());
                 }

@@ -17,7 +17,7 @@ use slipring_item::{
     AttributeValue, Billing, IndexSchema, Item, KeyAttribute, KeyKind, Projected, TableName, TableSchema,
 };
 use slipring_messages::replica::{Slot, StoredRecord};
-use slipring_metadata::{Command, TableChange};
+use slipring_metadata::{ChangedTables, Command, TableChange};
 use slipring_storage::{CommitError, CommitOutcome, Persist, ScanRange, Space, Storage as _};
 
 use super::lookups::load;
@@ -61,9 +61,10 @@ impl Indexed {
         let mut metadata = founded_alone();
         let members = vec![NodeId::new("a").unwrap()];
         metadata.apply(1, &Command::RaiseFeatureLevel { level: FeatureLevel::CURRENT, members }).unwrap();
-        records.follow(&metadata);
+        records.follow(&ChangedTables::between(None, &metadata));
+        let before = metadata.clone();
         metadata.apply(2, &Command::ChangeTables(TableChange::Create(table.clone()))).unwrap();
-        records.follow(&metadata);
+        records.follow(&ChangedTables::between(Some(&before), &metadata));
         records.submit();
         let table = metadata.tables().iter().find(|created| created.name == table.name).unwrap();
         let key = RecordKey::new(PartitionId(0), &table.storage_name(), b"key");

@@ -32,10 +32,10 @@ use slipring_dynamo::ring::PartitionId;
 use slipring_dynamo::stats::ShardStats;
 use slipring_dynamo::versions::siblings::Siblings;
 use slipring_item::due_list::DueList;
-use slipring_item::{TableId, TableSchema, TransactionTables, VectorIndex};
+use slipring_item::{TableId, TableSchema, VectorIndex};
 use slipring_messages::index::{BuiltSlice, SweptEntries};
 use slipring_messages::replica::StoredRecord;
-use slipring_metadata::{LiveTables, Metadata};
+use slipring_metadata::{ChangedTables, LiveTables};
 use slipring_storage::{Batch, ReadError, ScanPage, Space, Storage};
 use tokio::time::Instant;
 
@@ -241,17 +241,24 @@ impl NodeIndexes {
         pending.next_ticket();
     }
 
-    /// Adds and drops indexes to match new metadata.
-    pub(super) fn follow(&mut self, metadata: &Metadata, pending: &mut Pending) {
-        let known = std::mem::replace(&mut self.tables, metadata.live_tables());
+    /// Adds and drops indexes to match the changed tables.
+    pub(super) fn follow(&mut self, changed: &ChangedTables<'_>, pending: &mut Pending) {
+        let metadata = changed.metadata;
         self.partitions = metadata.topology().ring().partitions();
-        let mut before = std::mem::take(&mut self.by_table);
+        let mut tables = changed.ids();
+        // The first table of transactions need not be listed in the metadata.
+        tables.insert(TableId::TRANSACTIONS);
+        if !self.has_metadata {
+            // The marks on disk may belong to tables that are gone.
+            tables.extend(self.by_table.keys());
+        }
+        let mut before: BTreeMap<_, _> = tables.iter().filter_map(|id| self.by_table.remove_entry(id)).collect();
         let mut marks = Vec::new();
         // An earlier version would change a record without the item in its entry.
         let may_project = metadata.feature_level() >= FeatureLevel::SAFE_DEFAULTS;
-        self.lists.clear();
-        let listed = metadata.tables().iter().filter(|table| table.transaction_generation().is_none());
-        for schema in listed.chain(TransactionTables::among(metadata.tables()).all()) {
+        self.lists.retain(|owner| !tables.contains(&TableId(owner.table)));
+        let listed = changed.present.iter().copied().filter(|table| table.transaction_generation().is_none());
+        for schema in listed.chain(metadata.tables().of_transactions().all()) {
             let mut present: Vec<ShardIndex> = Vec::new();
             let mut ordered = schema.keys_of_indexes();
             for keys in DueList::ALL.into_iter().filter_map(|list| list.keys_in(schema)) {
@@ -275,7 +282,7 @@ impl NodeIndexes {
                     continue;
                 }
                 // A table that has just been created has no records.
-                let is_new = self.has_metadata && known.is_unheard_of(schema.id);
+                let is_new = self.has_metadata && self.tables.is_unheard_of(schema.id);
                 let is_empty = is_new && !self.unheard_of.contains(&schema.id);
                 let next = (!is_empty).then(Cursor::default);
                 let table = schema.storage_name().into_owned();
@@ -294,13 +301,15 @@ impl NodeIndexes {
             self.register.forget(gone.owner);
             self.delete_mark(gone.owner, pending);
         }
-        self.unheard_of.retain(|table| metadata.live_tables().is_unheard_of(*table));
+        self.tables.follow(changed);
+        self.unheard_of.retain(|table| self.tables.is_unheard_of(*table));
         self.has_metadata = true;
         for (owner, mark) in marks {
             let ticket = self.put_mark(owner, mark, pending);
-            self.all_mut().filter(|index| index.owner == owner).for_each(|index| index.uncertain_up_to = ticket);
+            let of_table = self.by_table.get_mut(&TableId(owner.table)).into_iter().flatten();
+            of_table.filter(|index| index.owner == owner).for_each(|index| index.uncertain_up_to = ticket);
         }
-        self.by_table.values().flatten().for_each(|index| self.note(index));
+        tables.iter().filter_map(|id| self.by_table.get(id)).flatten().for_each(|index| self.note(index));
     }
 
     /// No client asks for a list, so its mark must not make a full disk refuse a batch.

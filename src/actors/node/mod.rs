@@ -82,6 +82,7 @@ use slipring_messages::load::TakeCounts;
 use slipring_messages::metadata::{MetadataChanged, ReadEnforcedEpoch};
 use slipring_messages::replica::ReadReplicaError;
 use slipring_messages::storage::StorageFailed;
+use slipring_metadata::{ChangedTables, Metadata};
 use slipring_metrics::Metrics;
 use slipring_storage::{CommitOutcome, Committer, ReadError, Space, Storage};
 use slipring_wire::budget::PageBudget;
@@ -149,6 +150,8 @@ pub struct Node {
     clock: Arc<BootClock>,
     log_driver: LogDriver,
     hints: Hints,
+    /// The revision that the records, the ring and the logs have followed last.
+    metadata: Option<Arc<Metadata>>,
     ring: KnownRing,
     sequenced: SequencedWrites,
     lookups: Lookups,
@@ -226,6 +229,7 @@ impl Node {
             logs: Logs::load(local.clone(), &records, limits, client_load.clone(), metrics.clone())?,
             log_driver: LogDriver::default(),
             hints: Hints::load(&records, limits.hints, metrics.clone())?,
+            metadata: None,
             ring: KnownRing::load(local, records.storage())?,
             sequenced: SequencedWrites::default(),
             lookups: Lookups::default(),
@@ -342,9 +346,11 @@ impl ShardHandler<MetadataChanged> for Node {
         if self.records.changes().ends_with(&metadata) {
             self.logs.archive_unapplied(&metadata, &mut self.records);
         }
-        self.records.follow(&metadata);
-        self.ring.follow(&metadata, &mut self.records);
-        self.logs.follow(&metadata, self.ring.up_to_date().cloned(), &self.records);
+        let before = self.metadata.replace(Arc::clone(&metadata));
+        let changed = ChangedTables::between(before.as_deref(), &metadata);
+        self.records.follow(&changed);
+        self.ring.follow(&changed, &mut self.records);
+        self.logs.follow(&changed, self.ring.up_to_date().cloned(), &self.records);
     }
 }
 

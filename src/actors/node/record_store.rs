@@ -17,19 +17,19 @@ use slipring_dynamo::anti_entropy::tree_log::TreeLog;
 use slipring_dynamo::meta_keys;
 use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::ring::PartitionId;
-use slipring_dynamo::stats::{self, CountedIndex, CountedIndexes, Definitions, Replacement, ShardStats};
+use slipring_dynamo::stats::{self, CountedIndex, CountedIndexes, Replacement, ShardStats};
 use slipring_dynamo::tombstones::garbage_list::GarbageEntry;
 use slipring_dynamo::versions::hlc::HlcTime;
 use slipring_dynamo::versions::minter::{Ground, Minter};
 use slipring_dynamo::versions::siblings::{Mint, Siblings};
 use slipring_dynamo::versions::version::ReplicaId;
-use slipring_item::VectorIndex;
+use slipring_item::{TableSchema, VectorIndex};
 use slipring_messages::batched::Answers;
 use slipring_messages::cluster::WallClock;
 use slipring_messages::index::{BuiltSlice, SweptEntries};
 use slipring_messages::repair::{AuditProgress, RepairError};
 use slipring_messages::replica::{ReadReplicaError, Slot, StorageRefusal, StoredRecord};
-use slipring_metadata::Metadata;
+use slipring_metadata::{ChangedTables, Metadata};
 use slipring_metrics::Metrics;
 use slipring_storage::{Batch, CommitError, CommitOutcome, Committer, ReadError, ScanPage, ScanRange, Space, Storage};
 
@@ -194,10 +194,15 @@ impl RecordStore {
     }
 
     /// Adds and drops indexes and archives.
-    pub(super) fn follow(&mut self, metadata: &Metadata) {
-        self.indexes.follow(metadata, &mut self.pending);
-        self.stats.define(counted_indexes(metadata));
-        self.changes.follow(metadata, &mut self.pending);
+    pub(super) fn follow(&mut self, changed: &ChangedTables<'_>) {
+        self.indexes.follow(changed, &mut self.pending);
+        for table in changed.gone() {
+            self.stats.define(&table.storage_name(), CountedIndexes::new());
+        }
+        for table in &changed.present {
+            self.stats.define(&table.storage_name(), counted_indexes(changed.metadata, table));
+        }
+        self.changes.follow(changed.metadata, &mut self.pending);
     }
 
     pub(super) fn cached(&mut self, at: &StorageKey) -> Option<Record> {
@@ -581,18 +586,10 @@ fn stored_stats(storage: &dyn Storage, shard: usize) -> impl Iterator<Item = (By
     })
 }
 
-fn counted_indexes(metadata: &Metadata) -> Definitions {
-    let mut definitions = Definitions::new();
-    for table in metadata.tables() {
-        let mut indexes = CountedIndexes::new();
-        indexes.extend(table.keys_of_indexes().into_iter().map(|keys| (keys.id(), CountedIndex::Ordered(keys))));
-        let layouts = metadata.vector_indexes.of(table.id).iter().map(VectorIndex::layout);
-        indexes.extend(layouts.map(|layout| (layout.id(), CountedIndex::Vectors(layout))));
-        if !indexes.is_empty() {
-            definitions.insert(table.storage_name().into_owned(), indexes);
-        }
-    }
-    definitions
+fn counted_indexes(metadata: &Metadata, table: &TableSchema) -> CountedIndexes {
+    let ordered = table.keys_of_indexes().into_iter().map(|keys| (keys.id(), CountedIndex::Ordered(keys)));
+    let layouts = metadata.vector_indexes.of(table.id).iter().map(VectorIndex::layout);
+    ordered.chain(layouts.map(|layout| (layout.id(), CountedIndex::Vectors(layout)))).collect()
 }
 
 /// Returns why the disk has refused these writes, if it has.

@@ -14,7 +14,7 @@ use slipring_dynamo::versions::siblings::Siblings;
 use slipring_item::{TableId, TableSchema};
 use slipring_messages::batched::ReplyTo;
 use slipring_messages::replica::{ReadReplica, ReadReplicaError, StaleEpoch, StorageRefusal};
-use slipring_metadata::{LiveTables, Metadata};
+use slipring_metadata::{ChangedTables, LiveTables};
 use slipring_storage::{Batch, ReadError, Space, Storage};
 
 use super::node_parts::StorageKey;
@@ -196,13 +196,17 @@ impl KnownRing {
         self.tables.dropped()
     }
 
-    pub(super) fn follow(&mut self, metadata: &Metadata, records: &mut RecordStore) {
-        self.tables = metadata.live_tables();
+    pub(super) fn follow(&mut self, changed: &ChangedTables<'_>, records: &mut RecordStore) {
+        let metadata = changed.metadata;
+        self.tables.follow(changed);
         self.newest_table_fence = metadata.topology().table_fences.newest();
         self.widest = metadata.widest();
         let n = metadata.topology().ring().n();
-        let settled = metadata.tables().iter().filter(|_| metadata.topology().transition().is_none());
-        self.replicas = settled.map(|table| (table.id, table.n.map_or(n, usize::from).max(n))).collect();
+        for table in &changed.former {
+            self.replicas.remove(&table.id);
+        }
+        let settled = changed.present.iter().filter(|_| metadata.topology().transition().is_none());
+        self.replicas.extend(settled.map(|table| (table.id, table.n.map_or(n, usize::from).max(n))));
         self.topology = Some(Arc::clone(metadata.topology()));
         let epoch = self.epoch();
         self.promised.retain(|_, promised| *promised > epoch);

@@ -106,7 +106,7 @@ fn view(local: &NodeId, changes: &[(&NodeId, bool)]) -> Arc<View> {
         first_table_of_level_7: Default::default(),
         diagnosis: Arc::default(),
         reachable: members.iter().map(|member| member.id.clone()).collect::<BTreeSet<_>>(),
-        tables: Arc::new(vec![TableSchema { conflict: Conflict::Lww, ..TableSchema::kv() }]),
+        tables: vec![TableSchema { conflict: Conflict::Lww, ..TableSchema::kv() }].into(),
     })
 }
 
@@ -281,7 +281,7 @@ fn a_request_with_a_newer_ring_makes_the_node_fetch_it() {
 fn a_table_is_gone_only_if_the_node_that_asks_has_heard_so() {
     play(async {
         let stage = Stage::set();
-        let without_tables = |view: Arc<View>| Arc::new(View { tables: Arc::default(), ..View::clone(&view) });
+        let without_tables = |view: Arc<View>| Arc::new(View { tables: Vec::new().into(), ..View::clone(&view) });
         let [asking, asked] = [&stage.first, &stage.local].map(|node| view(node, &[(&stage.first, true)]));
         stage.cluster.publish(without_tables(asked));
         let (cluster, other) = start_other(&asking, &stage);
@@ -299,7 +299,7 @@ fn a_checked_key_is_not_used_once_its_name_has_passed_to_another_table() {
     let earlier = view(&NodeId::new("a").unwrap(), &[]);
     let known = Place::of(&earlier, &put(), None).unwrap().key;
     let table = TableSchema { id: TableId(7), ..earlier.tables[0].clone() };
-    let later = View { tables: Arc::new(vec![table.clone()]), ..View::clone(&earlier) };
+    let later = View { tables: vec![table.clone()].into(), ..View::clone(&earlier) };
     let missing = ModifyError::NoSuchTable { table: "kv".to_owned() };
     assert_eq!(Place::of(&later, &put(), Some(known)).err(), Some(missing), "its key attributes may differ");
     assert_eq!(Place::of(&later, &put(), None).unwrap().key.table(), table.storage_name());

@@ -265,7 +265,7 @@ mod tests {
     /// Returns the view of the node that leads a stream's only shard.
     fn view_of_leader() -> View {
         let settings = StreamSettings { view: StreamView::KeysOnly, shards: 1, created_ms: 1 };
-        let tables = Arc::new(vec![TableSchema::kv().for_its_stream(TableId(2), settings)]);
+        let tables = vec![TableSchema::kv().for_its_stream(TableId(2), settings)].into();
         let view = View { tables, ..View::of_members(&["a", "b"], 2) };
         View { local: StoredShard::of(&view, &view.tables[0], 0).leader(&view).unwrap().clone(), ..view }
     }

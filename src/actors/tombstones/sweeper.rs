@@ -4,7 +4,6 @@
 //! anything to sweep. Afterwards the engine reclaims the disk space.
 
 use std::cell::Cell;
-use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +12,6 @@ use bytes::Bytes;
 use slipring_dynamo::pacing::Job;
 use slipring_dynamo::pacing::batch_size::BatchSize;
 use slipring_dynamo::purge::Stage;
-use slipring_item::TableId;
 use slipring_messages::cluster::View;
 use slipring_messages::garbage::SweepRecords;
 use slipring_storage::Usage;
@@ -117,8 +115,7 @@ impl BackgroundJob for Sweeper {
     /// A move has ended, a table is gone, or a purge has come further.
     fn is_news(before: &View, now: &View) -> bool {
         let has_moved = now.topology.transition().is_none() && before.topology.last_step() != now.topology.last_step();
-        let tables: BTreeSet<TableId> = now.tables.iter().map(|table| table.id).collect();
-        has_moved || before.purges != now.purges || before.tables.iter().any(|table| !tables.contains(&table.id))
+        has_moved || before.purges != now.purges || !now.tables.gone_since(&before.tables).is_empty()
     }
 }
 

@@ -117,7 +117,7 @@ fn accounts() -> TableSchema {
 }
 
 fn view(tables: &[TableSchema]) -> Arc<View> {
-    let tables = Arc::new([tables, &[TableSchema::for_transactions(1, TableId(1), 1)]].concat());
+    let tables = [tables, &[TableSchema::for_transactions(1, TableId(1), 1)]].concat().into();
     Arc::new(View { tables, ..View::of_members(&["a"], 1) })
 }
 
@@ -307,7 +307,7 @@ async fn a_record_without_a_token_is_led_by_its_coordinator_unless_that_is_sick(
 #[actix::test]
 async fn only_small_requests_with_a_token_go_to_a_healthy_leader() {
     let (cx, _) = started(&[accounts()], &[]);
-    let tables = Arc::clone(&cx.view().tables);
+    let tables = cx.view().tables.clone();
     let mut view = View { tables, ..View::of_members(&["a", "b", "c"], 3) };
     let write = |request| WriteItems { request, omits_items: true };
     let with_token = |number: u32| {

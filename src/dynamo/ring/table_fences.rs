@@ -8,6 +8,7 @@
 //! A fence belongs to the name, because it must outlast a dropped table.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
@@ -26,7 +27,7 @@ pub struct TableFence {
 /// The fences, by the names of their tables.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct TableFences(BTreeMap<String, TableFence>);
+pub struct TableFences(BTreeMap<Arc<str>, TableFence>);
 
 impl TableFences {
     pub fn is_empty(&self) -> bool {
@@ -35,6 +36,11 @@ impl TableFences {
 
     pub fn get(&self, table: &str) -> Option<TableFence> {
         self.0.get(table).copied()
+    }
+
+    /// Returns the fences in the order of their names.
+    pub fn iter(&self) -> impl Iterator<Item = (&str, TableFence)> {
+        self.0.iter().map(|(name, fence)| (&**name, *fence))
     }
 
     /// Returns the least epoch that a request for this table must assume.
@@ -48,16 +54,26 @@ impl TableFences {
     }
 
     pub fn raise(&mut self, table: &str, fence: TableFence) {
-        self.0.insert(table.to_owned(), fence);
+        self.0.insert(table.into(), fence);
     }
 
-    /// Forgets the oldest fences of the names that no table has.
-    pub fn trim(&mut self, exists: impl Fn(&str) -> bool) {
-        let dropped = self.0.iter().filter(|(name, _)| !exists(name));
-        let mut epochs: Vec<u64> = dropped.map(|(_, fence)| fence.epoch).collect();
-        epochs.sort_unstable();
-        if let Some(oldest_kept) = epochs.into_iter().nth_back(DROPPED_MAX - 1) {
-            self.0.retain(|name, fence| fence.epoch >= oldest_kept || exists(name));
+    /// Forgets the oldest fences of the names that no table has. `tables` are sorted.
+    pub fn trim<'a>(&mut self, tables: impl Iterator<Item = &'a str>) {
+        if self.0.len() <= DROPPED_MAX {
+            return;
+        }
+        let mut tables = tables.peekable();
+        let mut dropped = Vec::new();
+        for (name, fence) in &self.0 {
+            while tables.next_if(|table| *table < &**name).is_some() {}
+            if tables.peek() != Some(&&**name) {
+                dropped.push((fence.epoch, Arc::clone(name)));
+            }
+        }
+        dropped.sort_unstable();
+        let Some(&(oldest_kept, _)) = dropped.iter().nth_back(DROPPED_MAX - 1) else { return };
+        for (_, name) in dropped.iter().take_while(|(epoch, _)| *epoch < oldest_kept) {
+            self.0.remove(name);
         }
     }
 }
@@ -71,7 +87,7 @@ mod tests {
         let mut fences = TableFences::default();
         for epoch in 1..=1_000 {
             fences.raise(&format!("table{epoch}"), TableFence { epoch, n: 3 });
-            fences.trim(|name| name == "table1");
+            fences.trim(["other", "table1", "without-a-fence"].into_iter());
         }
         assert_eq!(fences.0.len(), DROPPED_MAX + 1);
         assert_eq!(fences.epoch_of("table1"), 1);

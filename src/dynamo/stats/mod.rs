@@ -33,7 +33,7 @@ pub use sizes::RecordSizes;
 pub use totals::{TableTotal, Totals};
 
 /// The indexes of the tables that have any, by the storage name of the table.
-pub type Definitions = BTreeMap<String, CountedIndexes>;
+type Definitions = BTreeMap<String, CountedIndexes>;
 
 pub struct ShardStats {
     entries: StatsByPrefix,
@@ -108,14 +108,16 @@ impl ShardStats {
         Self { entries, sums, totals, definitions: Definitions::new(), journal, outdated, recounted, recount: None }
     }
 
-    pub fn define(&mut self, definitions: Definitions) {
-        let before = std::mem::replace(&mut self.definitions, definitions);
-        let mut outdated = Vec::new();
-        for (table, _) in self.definitions.iter().filter(|(table, indexes)| before.get(*table) != Some(indexes)) {
+    /// Sets the indexes of the table with this storage name.
+    pub fn define(&mut self, table: &str, indexes: CountedIndexes) {
+        if indexes.is_empty() {
+            self.definitions.remove(table);
+        } else if self.definitions.get(table) != Some(&indexes) {
+            self.definitions.insert(table.to_owned(), indexes);
             let prefixes = self.sums.keys().map(|partition| RecordKey::new(*partition, table, &[]));
-            outdated.extend(prefixes.filter(|prefix| self.lacks_an_index(prefix)));
+            let outdated: Vec<RecordKey> = prefixes.filter(|prefix| self.lacks_an_index(prefix)).collect();
+            self.outdated.extend(outdated);
         }
-        self.outdated.extend(outdated);
     }
 
     fn lacks_an_index(&self, prefix: &RecordKey) -> bool {

@@ -72,8 +72,8 @@ impl Shard {
     }
 
     fn set_index(&mut self, exists: bool) {
-        let indexes = CountedIndexes::from([(index().id(), CountedIndex::Ordered(index()))]);
-        self.stats.define(TABLES.iter().filter(|_| exists).map(|name| ((*name).to_owned(), indexes.clone())).collect());
+        let indexes = CountedIndexes::from_iter(exists.then(|| (index().id(), CountedIndex::Ordered(index()))));
+        TABLES.iter().for_each(|name| self.stats.define(name, indexes.clone()));
     }
 
     fn matches_root(&self) -> bool {

@@ -222,7 +222,7 @@ fn view() -> Arc<View> {
         first_table_of_level_7: Default::default(),
         diagnosis: Arc::default(),
         reachable: BTreeSet::from([member.id]),
-        tables: Arc::new(vec![blobs, TableSchema::kv(), orders]),
+        tables: vec![blobs, TableSchema::kv(), orders].into(),
     })
 }
 

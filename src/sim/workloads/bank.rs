@@ -21,7 +21,7 @@ use slipring_item::expression::{
 };
 use slipring_item::{
     Action, AttributeValue, Conflict, Item, Key, KeyValue, Modification, TableName, TableSchema, Token,
-    TransactionRecord, TransactionTables,
+    TransactionRecord,
 };
 use slipring_messages::TraceId;
 use slipring_messages::client::{Put, Scan};
@@ -230,7 +230,7 @@ impl BankWorkload {
     async fn left_over(&mut self, node: usize) -> Option<usize> {
         let known = self.stage.roster.newest();
         let mut left = 0;
-        for table in TransactionTables::among(known.tables()).all() {
+        for table in known.tables().of_transactions().all() {
             left += self.left_over_in(table, node).await?;
         }
         Some(left)

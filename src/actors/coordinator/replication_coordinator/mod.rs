@@ -567,7 +567,7 @@ impl Handler<ViewChanged> for ReplicationCoordinator {
 
     fn handle(&mut self, ViewChanged(view): ViewChanged, _: &mut Self::Context) {
         self.routing.view_changed(&view);
-        self.follower_reads.view_changed(&view);
+        self.follower_reads.view_changed(&self.view, &view);
         self.covers = Rc::default();
         self.view = view;
     }

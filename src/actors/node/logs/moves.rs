@@ -1,20 +1,18 @@
 //! Lets the logs follow the metadata: they give up old ballots, go to new replicas, and are deleted
 //! with their table or partition.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use slipring_dynamo::leaders::log::LogId;
 use slipring_dynamo::leaders::voters::Voters;
 use slipring_dynamo::ring::PartitionId;
 use slipring_dynamo::ring::topology::{Phase, Topology};
-use slipring_item::TableId;
 use slipring_messages::replica::StorageRefusal;
-use slipring_metadata::Metadata;
+use slipring_metadata::ChangedTables;
 use slipring_storage::Storage;
 
 use super::replica::{Log, Role, Waiter};
-use super::{Catalog, LeaderTable, Logs};
+use super::{LeaderTable, Logs};
 use crate::node::record_store::RecordStore;
 
 /// About this many idle logs follow a new ring at once. A shard can have hundreds of thousands, and
@@ -23,26 +21,29 @@ pub(super) const REVIEWED_AT_ONCE: usize = 1_024;
 
 impl Logs {
     /// Takes new metadata. Only the logs of changed partitions and tables follow it.
-    pub(crate) fn follow(&mut self, metadata: &Metadata, topology: Option<Arc<Topology>>, records: &RecordStore) {
+    pub(crate) fn follow(
+        &mut self,
+        changed: &ChangedTables<'_>,
+        topology: Option<Arc<Topology>>,
+        records: &RecordStore,
+    ) {
         let before = std::mem::replace(&mut self.topology, topology.clone());
-        let catalog_before = std::mem::replace(&mut self.catalog, Catalog::of(metadata));
-        let tables_before = &catalog_before.tables;
+        let dropped_before = self.catalog.live_tables.dropped();
+        let tables_before = self.catalog.follow(changed);
         let Some(topology) = topology else { return };
-        let known = tables_before.keys().chain(self.catalog.tables.keys());
-        let altered = known.filter(|table| tables_before.get(table) != self.catalog.tables.get(table)).copied();
-        let changed: BTreeSet<TableId> = altered.collect();
         let mut concerned = self.all.busy();
         for &id in &concerned {
-            let fence_before = tables_before.get(&id.table).map(|table| table.fence);
+            let table = tables_before.get(&id.table).map_or(self.catalog.tables.get(&id.table), Option::as_ref);
+            let fence_before = table.map(|table| table.fence);
             self.doubt_outdated_writes(id, fence_before);
         }
-        if catalog_before.live_tables.dropped() != self.catalog.live_tables.dropped() {
+        if dropped_before != self.catalog.live_tables.dropped() {
             concerned.extend(self.all.ids().filter(|id| self.catalog.live_tables.is_dropped(id.table)));
         }
         for partition in topology.ring().partition_ids() {
             let step = |topology: &Topology| (topology.fence(partition), topology.phase(partition));
             if before.as_deref().map(step) == Some(step(&topology)) {
-                concerned.extend(changed.iter().map(|&table| LogId { partition, table }));
+                concerned.extend(tables_before.keys().map(|&table| LogId { partition, table }));
                 continue;
             }
             self.unreviewed.insert(partition.move_rank(), partition);

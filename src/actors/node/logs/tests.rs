@@ -22,7 +22,7 @@ use slipring_messages::leaders::{
     LeadError, LeaderRead, LogError, LogReply, ModifyRecord, Proposal, ProposeWrite, ReadAsLeader,
 };
 use slipring_messages::replica::Slot;
-use slipring_metadata::{Command, Enrolled, Metadata, RingChange, TableChange};
+use slipring_metadata::{ChangedTables, Command, Enrolled, Metadata, RingChange, TableChange};
 use slipring_metrics::Metrics;
 use slipring_storage::{CommitError, CommitOutcome, EngineOptions, FjallStorage, Persist, ScanRange, Space, Storage};
 
@@ -74,8 +74,8 @@ impl Replica {
         let disk = HeldDisk::new();
         let mut records = open_records(directory, Arc::new(disk.storage.clone()), &disk);
         let mut logs = Logs::load(name.clone(), &records, LIMITS, ClientLoad::default(), Metrics::new()).unwrap();
-        records.follow(metadata);
-        logs.follow(metadata, Some(Arc::clone(metadata.topology())), &records);
+        records.follow(&ChangedTables::between(None, metadata));
+        logs.follow(&ChangedTables::between(None, metadata), Some(Arc::clone(metadata.topology())), &records);
         logs.allow_leading();
         Self { logs, records, disk }
     }
@@ -233,7 +233,7 @@ impl Replicas {
             let change = RingChange::Sideline { node: logs.local.clone(), sidelined };
             metadata.apply(index, &Command::ChangeRing(change)).unwrap();
         }
-        logs.follow(&metadata, Some(Arc::clone(metadata.topology())), records);
+        logs.follow(&ChangedTables::between(None, &metadata), Some(Arc::clone(metadata.topology())), records);
         self.run();
         self.sync(&[LEADER]);
     }
@@ -338,8 +338,9 @@ fn an_index_is_built_if_the_metadata_after_a_crash_is_older_than_its_records() {
     let replicas = Replicas::led(indexed_table());
     let disk = &replicas.all[LEADER].disk;
     let mut records = open_records(1, Arc::new(disk.storage.clone()), disk);
-    records.follow(&founded_alone());
-    records.follow(&replicas.metadata);
+    let older = founded_alone();
+    records.follow(&ChangedTables::between(None, &older));
+    records.follow(&ChangedTables::between(Some(&older), &replicas.metadata));
     assert!(!matches!(records.indexes().next_step(records.pending()), BuildStep::Done));
 }
 
@@ -421,7 +422,7 @@ fn idle_logs_follow_a_new_ring_over_several_ticks() {
     for (index, change) in (1_000..).zip(failovers) {
         metadata.apply(index, &Command::ChangeRing(change)).unwrap();
     }
-    logs.follow(&metadata, Some(Arc::clone(metadata.topology())), &records);
+    logs.follow(&ChangedTables::between(None, &metadata), Some(Arc::clone(metadata.topology())), &records);
     assert_eq!(logs.all.ids().count(), count / 2);
     logs.tick(&records);
     assert_eq!(logs.all.ids().count(), 0);

@@ -44,7 +44,7 @@ pub(super) fn refuse_siblings(table: &TableSchema) -> Result<(), ApiError> {
 impl Table {
     /// Finds a table by name. Refuses tables that keep siblings, which this API cannot show.
     pub(super) fn find(view: Arc<View>, name: &str) -> Result<Self, ApiError> {
-        let at = view.tables.binary_search_by(|table| table.name.as_str().cmp(name));
+        let at = view.tables.place(name);
         let is_visible = |table: &TableSchema| !table.is_hidden() && !view.dropped_tables.contains(table.id);
         let at = at.ok().filter(|at| is_visible(&view.tables[*at])).ok_or_else(ApiError::table_not_found)?;
         refuse_siblings(&view.tables[at])?;

@@ -9,6 +9,7 @@ mod filtered_reads;
 mod fleet;
 mod index_builds;
 mod index_entries;
+mod many_tables;
 mod progress;
 mod requests;
 mod slow_replicas;
