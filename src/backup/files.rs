@@ -27,10 +27,16 @@ pub enum KeyStanding {
     /// New files get the same key, or the location is plain.
     #[default]
     Current,
-    /// The key only decrypts.
-    Retired,
+    /// The key with this id only decrypts.
+    Retired(String),
     /// The node lacks the key with this id.
     Missing(String),
+}
+
+impl KeyStanding {
+    pub(super) fn missing(self) -> Option<String> {
+        if let Self::Missing(id) = self { Some(id) } else { None }
+    }
 }
 
 /// Whether the whole disk or server is busy or unreachable, so the file itself may be sound.

@@ -19,7 +19,7 @@ use super::piece::{PackName, Piece, PieceError};
 use super::s3_client::{BucketAccess, BucketSettings};
 
 /// The file name suffix of a manifest.
-const SUFFIX: &str = ".backup";
+pub(super) const SUFFIX: &str = ".backup";
 
 /// This file marks a folder that backups were written to. It stays when they are deleted.
 const MARKER: &str = "slipring-backups";
@@ -462,6 +462,14 @@ impl Folder {
     /// A file that cannot be read counts as current, because its readers report what is wrong.
     pub(super) fn key_standing(&self, name: &str) -> KeyStanding {
         self.files.key_standing(name).unwrap_or_default()
+    }
+
+    /// Returns the id of the file's key if the node lacks that key. Only an outage is an error.
+    pub(super) fn missing_key(&self, name: &str) -> Result<Option<String>, FolderError> {
+        match self.files.key_standing(name).map_err(|error| self.failed(name, error)) {
+            Err(error) if error.is_outage() => Err(error),
+            standing => Ok(standing.ok().and_then(KeyStanding::missing)),
+        }
     }
 
     pub(super) fn file_bytes(&self, name: &str) -> Result<u64, FolderError> {

@@ -30,6 +30,8 @@
 //! | `pack_cache` | reads packs from it with few requests |
 //! | `folder` | the files of all backups, by kind |
 //! | `catalog` | all backups of a folder, and which cluster each belongs to |
+//! | `obstacles` | why a listed backup cannot be restored |
+//! | `trial` | whether a node could use a location |
 //! | `base` | the earlier backup that a new one builds on |
 //! | `checkpoint` | saves the work of a backup that does not finish |
 //! | `damage` | the packs in which damage was found |
@@ -71,6 +73,7 @@ mod layers;
 mod manifest;
 #[cfg(test)]
 mod mock_bucket;
+mod obstacles;
 mod pack_cache;
 pub mod pending;
 mod piece;
@@ -83,6 +86,7 @@ mod section;
 #[cfg(test)]
 mod tests;
 pub mod transfer;
+mod trial;
 mod visible;
 mod writing;
 
@@ -99,6 +103,7 @@ pub use folder::{Contents, Finding, Folder, FolderError};
 pub use in_memory::MemoryFolder;
 pub use layers::{Known, Layer};
 pub use manifest::{Manifest, ManifestError, TableBackup};
+pub use obstacles::obstacles;
 pub use piece::{PackName, PackWriter, Piece, PieceError};
 pub use reading::{Checked, TableReader, check, check_tables, layers_of};
 pub use restore_progress::{Content, RestoreIdentity, RestoreProgress};
@@ -106,5 +111,6 @@ pub use retention::{ScheduledBackup, outlived};
 pub use s3_client::{BucketAccess, BucketSettings};
 pub use schedule::{is_backup_due, scheduled_at_s, scheduled_name};
 pub use section::{Listing, Section, SectionWriter};
+pub use trial::{try_creating, try_using};
 pub use visible::{Decisions, decided, visible_entry};
 pub use writing::BackupWriter;

@@ -298,6 +298,9 @@ pub enum FailureKind {
     Internal,
 }
 
+/// The prefix of the problem of a backup that may be sound, but needs a key that the node lacks.
+pub const NEEDS_KEY: &str = "cannot be restored: it needs ";
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupSummary {
     pub name: String,

@@ -1,4 +1,5 @@
-//! The progress of moves, refills and drops, in bytes and items. Each node measures its own.
+//! The progress of moves, refills, drops and restores, in bytes and items. Each node measures its
+//! own.
 //!
 //! ```text
 //!  DescribeProgress  operator, or PartitionTransfer: report the tasks of these members
@@ -6,6 +7,7 @@
 //!  ReadJobs          node to node, for the operator: report your background jobs
 //!  ReadSizes         node to a source of its partitions, and node to shard
 //!  ReadDropped       node to shard
+//!  ReadRestores      ProgressMeter to BackupManager, in one process
 //! ```
 
 use std::collections::BTreeMap;
@@ -14,7 +16,7 @@ use actix::Message;
 use serde::ser::SerializeMap as _;
 use serde::{Deserialize, Serialize, Serializer};
 use slipring_dynamo::node_id::NodeId;
-use slipring_dynamo::progress::Progress;
+use slipring_dynamo::progress::{Progress, Standing};
 use slipring_dynamo::ring::PartitionId;
 use slipring_dynamo::stats::{Count, TableTotal};
 
@@ -44,19 +46,23 @@ pub struct ClusterProgress {
     /// The background jobs of each member. It is filled only if all members were asked.
     #[serde(default)]
     pub jobs: BTreeMap<NodeId, Vec<JobReport>>,
+    /// They stand apart from `tasks`, because 0.7.0 cannot read [`Work::Restore`].
+    #[serde(default)]
+    pub restores: Vec<MeasuredTask>,
 }
 
-/// The jobs are written with the names of all fields, because 0.7.0 skips an unknown name, but
-/// refuses an unknown position.
+/// Jobs and restores are written with the names of all fields, because 0.7.0 skips an unknown name,
+/// but refuses an unknown position.
 impl Serialize for ClusterProgress {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        if self.jobs.is_empty() {
+        if self.jobs.is_empty() && self.restores.is_empty() {
             return (&self.tasks, &self.silent).serialize(serializer);
         }
-        let mut out = serializer.serialize_map(Some(3))?;
+        let mut out = serializer.serialize_map(Some(4))?;
         out.serialize_entry("tasks", &self.tasks)?;
         out.serialize_entry("silent", &self.silent)?;
         out.serialize_entry("jobs", &self.jobs)?;
+        out.serialize_entry("restores", &self.restores)?;
         out.end()
     }
 }
@@ -66,6 +72,11 @@ impl ClusterProgress {
     pub fn of_move(&self, began: u64, owner: &NodeId) -> Option<&MeasuredTask> {
         let is_that_move = |work: &Work| matches!(work, Work::Move { began: epoch, .. } if *epoch == began);
         self.tasks.iter().find(|task| task.owner == *owner && is_that_move(&task.work))
+    }
+
+    /// Returns the restore or the import that fills this table.
+    pub fn of_restore(&self, name: &str) -> Option<&MeasuredTask> {
+        self.restores.iter().find(|task| matches!(&task.work, Work::Restore { table, .. } if table == name))
     }
 }
 
@@ -99,6 +110,9 @@ pub enum Work {
     Refill,
     /// The node deletes the items of the dropped tables that had this name.
     Drop { table: String },
+    /// The node restores or imports this table. An import first checks its files, and counts their
+    /// bytes meanwhile. It needs `FeatureLevel::SAFE_DEFAULTS`.
+    Restore { table: String, is_checking: bool },
 }
 
 impl Work {
@@ -108,6 +122,7 @@ impl Work {
             Self::Move { .. } => "move",
             Self::Refill => "refill",
             Self::Drop { .. } => "drop",
+            Self::Restore { .. } => "restore",
         }
     }
 }
@@ -132,6 +147,11 @@ pub struct PartitionSize {
 #[derive(Message)]
 #[rtype(result = "Vec<(String, TableTotal)>")]
 pub struct ReadDropped;
+
+/// Asks how far this node's running restores and imports have come.
+#[derive(Message)]
+#[rtype(result = "Vec<(Work, Standing)>")]
+pub struct ReadRestores;
 
 /// Requests the state of the receiver's background jobs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]

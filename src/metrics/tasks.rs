@@ -1,4 +1,5 @@
-//! The progress of this node's moves, refills and drops. A kind has series only while it runs.
+//! The progress of this node's moves, refills, drops and restores. A kind has series only while it
+//! runs.
 
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -8,7 +9,7 @@ use slipring_messages::progress::MeasuredTask;
 use super::registry::Registry;
 
 /// The values of the label `kind`.
-const KINDS: [&str; 3] = ["move", "refill", "drop"];
+const KINDS: [&str; 4] = ["move", "refill", "drop", "restore"];
 
 /// One gauge, and how it follows from the tasks of a kind.
 struct Figure {
@@ -21,7 +22,8 @@ struct Figure {
 const FIGURES: [Figure; 7] = [
     Figure {
         name: "task_done_bytes",
-        help: "Bytes of items that this node's running tasks have fetched or deleted, by kind: move, refill or drop",
+        help: "Bytes of items that this node's running tasks have fetched or deleted, by kind: move, refill, drop \
+               or restore",
         of_task: |progress| Some(progress.standing.done.bytes),
         of_two: u64::saturating_add,
     },

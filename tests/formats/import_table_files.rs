@@ -19,7 +19,7 @@ const CSV: ImportForm = ImportForm { is_gzip: false, delimiter: Some(b','), head
 
 fn open(bucket: &Path, prefix: &str, form: ImportForm) -> Result<(Import, TransferEnd), String> {
     let bucket = Folder::open(bucket).expect("a folder");
-    Import::checked(bucket, prefix, &TableDefinition::of_schema(TableSchema::kv()), form)
+    Import::checked(bucket, prefix, &TableDefinition::of_schema(TableSchema::kv()), form, drop)
         .map_err(|error| error.to_string())
 }
 

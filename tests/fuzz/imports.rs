@@ -72,7 +72,8 @@ fn admin_import(input: &[u8]) -> Parsed {
 
 /// Reads all files of a bucket as `ImportTable` does.
 fn import_table(bucket: &Path, form: ImportForm) -> Result<Vec<Item>, Box<dyn Error>> {
-    let (mut import, end) = Import::checked(Folder::open(bucket)?, "", &TableDefinition::of_schema(table()), form)?;
+    let (mut import, end) =
+        Import::checked(Folder::open(bucket)?, "", &TableDefinition::of_schema(table()), form, drop)?;
     let entries = std::iter::from_fn(|| import.next_entries().expect("the files were checked")).flatten();
     let items: Vec<Item> = entries.map(|entry| Item::from_bytes(&entry.values()[0].item).expect("an item")).collect();
     assert_eq!(items.len() as u64, end.items);

@@ -17,6 +17,7 @@ use super::archives::{
 use super::context::Backups;
 use super::error::{ArchiveError, BackupError, RestoreError};
 use super::first_copy::await_protection;
+use super::gauge::Size;
 use super::latest_time::{check_unambiguous, shortfall};
 use super::lost_archives::{is_lost, replace};
 use super::restore_plan::Target;
@@ -204,7 +205,7 @@ pub(super) async fn replayed_source(
     layouts: EarlierLayouts,
 ) -> Result<Vec<Source>, BackupError> {
     let replay = replay(backups, archive, at_ms, layouts[0]).await?;
-    Ok(vec![Source { layout: replay.layout(), entries: Box::new(replay), keys: None }])
+    Ok(vec![Source { layout: replay.layout(), entries: Box::new(replay), size: Size::Unknown }])
 }
 
 /// A request to restore an archived table at a point in time, as a new table.

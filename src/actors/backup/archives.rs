@@ -11,7 +11,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use slipring_backup::archive::{Chain, Head, Heading, Timeline};
+use slipring_backup::archive::{Chain, Head, Heading, KeysInUse, Timeline};
 use slipring_backup::{BackupName, Folder, FolderError};
 use slipring_dynamo::feature_level::FeatureLevel;
 use slipring_item::{Archiving, RestoreSource, SettingChange, TableId, TableSchema};
@@ -47,6 +47,9 @@ const CATCH_UP_MAX: Duration = Duration::from_secs(5);
 /// A round that another node has under way may take the place of an archive's last segment.
 const END_ATTEMPTS: usize = 3;
 
+/// The interval between two checks for other keys.
+const KEYS_INTERVAL: Duration = Duration::from_secs(1);
+
 /// An archive that can be read.
 pub(super) struct OpenArchive {
     pub(super) id: u64,
@@ -73,6 +76,18 @@ pub(super) async fn keep_archives(backups: Rc<Backups>) {
             && let Err(error) = look(&backups).await
         {
             fail_unseen(&backups, &[], &error);
+        }
+    }
+}
+
+/// Has the archives looked at whenever the keys change, because that may mend or harm them.
+pub(super) async fn follow_keys(backups: Rc<Backups>) {
+    let keys = &backups.cluster.context().backup_keys;
+    let mut known = keys.ids();
+    while !known.is_empty() {
+        sleep(KEYS_INTERVAL).await;
+        if std::mem::replace(&mut known, keys.ids()) != known {
+            backups.archives_due.notify_one();
         }
     }
 }
@@ -218,10 +233,15 @@ pub(super) async fn maintain_archive(
 ) -> Result<bool, BackupError> {
     let known = backups.archive(id);
     let turn = known.turn.lock().await;
+    let trouble = || (known.failure.borrow().is_some(), known.describe_missing_keys());
+    let trouble_before = trouble();
     let attended = maintain_locked(backups, place, (id, &known), is_waiting).await;
     match &attended {
         Ok(_) => drop(known.failure.take()),
         Err(error) => known.fail(error),
+    }
+    if trouble() != trouble_before {
+        backups.health_due.notify_one();
     }
     drop(turn);
     let is_restorable = known.head.borrow().as_ref().is_some_and(|head| !head.heading.spans().is_empty());
@@ -247,9 +267,7 @@ async fn maintain_locked(
     let Some(heading) = next_heading(backups, &head.heading) else {
         return delete_if_outlived(backups, place, (id, known), &head.heading).await.map(|()| false);
     };
-    let (looked_at, last) = (Arc::clone(&chain), head.clone());
-    let keys = backups.blocking(move || looked_at.keys_in_use(&last)).await?;
-    known.keys.replace(keys);
+    known.keys.replace(keys_in_use(backups, &chain, &head).await?);
     let stands_still = known.moved.get().elapsed() >= backups.settings.archive_interval * TAKEOVER_INTERVALS;
     if !(is_waiting || stands_still || head.heading.writer == heading.writer) {
         return Ok(false);
@@ -267,6 +285,11 @@ async fn maintain_locked(
     known.learn(outcome.head);
     known.problem.replace(outcome.problem.map(|problem| problem.to_string()));
     Ok(outcome.has_more)
+}
+
+async fn keys_in_use(backups: &Backups, chain: &Arc<Chain>, head: &Head) -> Result<KeysInUse, BackupError> {
+    let (chain, head) = (Arc::clone(chain), head.clone());
+    backups.blocking(move || chain.keys_in_use(&head)).await
 }
 
 /// Whether this cluster still adds to the archive that ends with this heading.
@@ -500,18 +523,27 @@ pub(super) async fn list(backups: &Backups, asked: &ListArchives) -> Result<Vec<
         let problem = "its archive is not in backup.directory of this node".to_owned();
         ArchiveSummary::new(view.definition(table), true, Vec::new(), Some(problem))
     });
-    let here = found.iter().map(|OpenArchive { id, head, .. }| {
-        let present = view.tables.iter().find(|table| table.archive_id() == Some(*id));
-        let known = backups.archive(*id);
-        let problem = known.obstacle().or_else(|| known.describe_missing_key());
-        let problem = problem.or_else(|| describe_first_copy(&head.heading.timeline));
-        let problem = problem.filter(|_| is_open(backups, &head.heading));
-        let problem = head.damage.clone().or(problem).or_else(|| flaw(&head.heading));
-        let table = present.map_or_else(|| head.heading.definition(), |table| view.definition(table));
-        let awaits_start = head.heading.timeline.protected_since_ms().is_none();
-        ArchiveSummary { awaits_start, ..ArchiveSummary::new(table, present.is_some(), head.heading.spans(), problem) }
-    });
-    Ok(here.chain(elsewhere).collect())
+    let mut listed = Vec::new();
+    for archive in &found {
+        listed.push(summarize(backups, archive).await?);
+    }
+    listed.extend(elsewhere);
+    Ok(listed)
+}
+
+async fn summarize(backups: &Backups, archive: &OpenArchive) -> Result<ArchiveSummary, BackupError> {
+    let OpenArchive { id, chain, head } = archive;
+    let missing_keys = keys_in_use(backups, chain, head).await?.describe_missing();
+    let problem = backups.archive(*id).obstacle().or_else(|| describe_first_copy(&head.heading.timeline));
+    let problem = problem.filter(|_| is_open(backups, &head.heading));
+    let problem = head.damage.clone().or(problem).or_else(|| flaw(&head.heading));
+    let problem = problem.into_iter().chain(missing_keys).reduce(|first, second| format!("{first}; {second}"));
+
+    let view = backups.view();
+    let present = view.tables.iter().find(|table| table.archive_id() == Some(*id));
+    let table = present.map_or_else(|| head.heading.definition(), |table| view.definition(table));
+    let awaits_start = head.heading.timeline.protected_since_ms().is_none();
+    Ok(ArchiveSummary { awaits_start, ..ArchiveSummary::new(table, present.is_some(), head.heading.spans(), problem) })
 }
 
 fn describe_first_copy(timeline: &Timeline) -> Option<String> {
@@ -558,7 +590,7 @@ mod tests {
     const DAY_MS: u64 = 86_400_000;
 
     fn set_tables(backups: &Backups, tables: Vec<TableSchema>) {
-        backups.view.replace(Arc::new(View { tables: Arc::new(tables), ..(*backups.view()).clone() }));
+        backups.view.replace(Arc::new(View { tables: tables.into(), ..(*backups.view()).clone() }));
     }
 
     /// Turns on the archive of the node's only table.

@@ -16,7 +16,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{Actor, AsyncContext as _, Context, Handler, Message, ResponseFuture, WrapFuture as _};
+use actix::{Actor, AsyncContext as _, Context, Handler, Message, MessageResult, ResponseFuture, WrapFuture as _};
+use slipring_item::TableSchema;
 use slipring_messages::admin::AdminError;
 use slipring_messages::archive::{
     ArchiveSummary, FindArchive, ForgetChanges, ListArchives, ListForeignArchives, ListUnreadableArchives, ReadChanges,
@@ -29,6 +30,7 @@ use slipring_messages::backup::{
 use slipring_messages::batched::Batched;
 use slipring_messages::cluster::{ReadView, View, ViewChanged};
 use slipring_messages::metadata::AwaitViewOf;
+use slipring_messages::progress::ReadRestores;
 use slipring_messages::transfer::{AskTransfers, Transfer};
 use slipring_system::boxed_task::spawn_boxed;
 use slipring_util::backoff::Backoff;
@@ -68,6 +70,7 @@ receives! { BackupManager:
     AttachClients,
     ShowBackup,
     AskTransfers,
+    ReadRestores,
     Batched<PauseWrites> => batched(),
     Batched<HoldInstant> => batched(),
     Batched<ResumeWrites> => batched(),
@@ -199,6 +202,7 @@ impl Actor for BackupManager {
         });
         ctx.spawn(mount_guard::remember_marked_folder(Rc::clone(&self.0)).into_actor(self));
         ctx.spawn(archives::keep_archives(Rc::clone(&self.0)).into_actor(self));
+        ctx.spawn(archives::follow_keys(Rc::clone(&self.0)).into_actor(self));
         ctx.spawn(archives::keep_log(Rc::clone(&self.0)).into_actor(self));
         ctx.spawn(lost_archives::replace_lost_archives(Rc::clone(&self.0)).into_actor(self));
         ctx.spawn(health::monitor(Rc::clone(&self.0)).into_actor(self));
@@ -232,10 +236,10 @@ impl Handler<ViewChanged> for BackupManager {
 
     fn handle(&mut self, ViewChanged(view): ViewChanged, _: &mut Self::Context) {
         let before = self.0.view.replace(Arc::clone(&view));
-        let archives = before.tables.iter().filter_map(|table| Some((table, table.archive_id()?)));
-        for (_, archive) in
-            archives.filter(|(table, _)| view.table(table.name.as_str()).is_none_or(|now| now.id != table.id))
-        {
+        let changed = view.definitions().changed_since(before.definitions());
+        let former = changed.into_iter().filter_map(|name| before.tables.named(name));
+        let dropped = former.filter(|table| view.table(table.name.as_str()).is_none_or(|now| now.id != table.id));
+        for archive in dropped.filter_map(TableSchema::archive_id) {
             self.0.drops.borrow_mut().insert(archive, self.0.now_ms());
         }
     }
@@ -336,6 +340,14 @@ impl Handler<DescribeBackupTask> for BackupManager {
             let _ = resume_pending(&backups).await;
             Ok(backups.tasks.borrow().get(&number).map(|(_, progress)| progress.now()))
         })
+    }
+}
+
+impl Handler<ReadRestores> for BackupManager {
+    type Result = MessageResult<ReadRestores>;
+
+    fn handle(&mut self, _: ReadRestores, _: &mut Self::Context) -> Self::Result {
+        MessageResult(self.0.tasks.borrow().values().filter_map(|(_, progress)| progress.gauge.read()).collect())
     }
 }
 

@@ -9,7 +9,6 @@ use std::time::Duration;
 use actix::{Message, Recipient};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
-use slipring_backup::KeyStanding;
 use slipring_backup::archive::{Head, KeysInUse};
 use slipring_config::Config;
 use slipring_dynamo::node_id::NodeId;
@@ -119,6 +118,8 @@ pub(super) struct Backups {
     pub(super) archives: RefCell<BTreeMap<u64, Rc<KnownArchive>>>,
     /// Ends the pause before the next round of the archives.
     pub(super) archives_due: Notify,
+    /// Ends the pause before the warnings are brought up to date.
+    pub(super) health_due: Notify,
     /// When this node heard that the table of an archive was dropped, by archive.
     pub(super) drops: RefCell<BTreeMap<u64, u64>>,
     /// When this node's log was last read for each archive.
@@ -174,9 +175,8 @@ impl KnownArchive {
         self.failure.borrow().clone().or_else(|| self.problem.borrow().clone())
     }
 
-    pub(super) fn describe_missing_key(&self) -> Option<String> {
-        let KeyStanding::Missing(id) = &self.keys.borrow().oldest else { return None };
-        Some(format!("its older times need the key {id}, which backup.encryption_key_file lacks"))
+    pub(super) fn describe_missing_keys(&self) -> Option<String> {
+        self.keys.borrow().describe_missing()
     }
 
     pub(super) fn learn(&self, head: Option<Head>) {
@@ -202,6 +202,7 @@ impl Backups {
         Self {
             archives: RefCell::default(),
             archives_due: Notify::new(),
+            health_due: Notify::new(),
             drops: RefCell::default(),
             log_reads: RefCell::default(),
             gaps: RefCell::default(),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use slipring_item::TableSchema;
 use slipring_messages::admin::BACKUP_WARNING;
 use slipring_util::calendar::utc;
-use tokio::time::sleep;
+use tokio::time::timeout;
 
 use super::archives::is_open;
 use super::context::{Backups, KnownArchive};
@@ -32,7 +32,7 @@ pub(super) async fn monitor(backups: Rc<Backups>) {
             [] => reporter.succeeded(),
             problems => reporter.failed(problems.join("; ")),
         }
-        sleep(backups.settings.archive_interval).await;
+        let _ = timeout(backups.settings.archive_interval, backups.health_due.notified()).await;
     }
 }
 
@@ -90,7 +90,7 @@ fn failing_archive(backups: &Backups, table: &TableSchema) -> Option<String> {
     if let Some(time) = unattended {
         return Some(format!("no node has archived `{name}` for {} s: see `nodes` and `archive list`", time.as_secs()));
     }
-    if let Some(problem) = known.as_ref().and_then(|known| known.describe_missing_key()) {
+    if let Some(problem) = known.as_ref().and_then(|known| known.describe_missing_keys()) {
         return Some(format!("the archive of `{name}` cannot be restored in full: {problem}"));
     }
     let lag = lag(backups, id).filter(|lag| *lag > backups.settings.archive_interval * 3 + LAG_ALLOWANCE)?;

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use object_store::aws::AwsCredential;
-use slipring_backup::{BackupKeys, BucketAccess, BucketSettings, Folder, FolderError, MemoryFolder};
+use slipring_backup::{
+    BackupKeys, BucketAccess, BucketSettings, Folder, FolderError, MemoryFolder, try_creating, try_using,
+};
 use slipring_config::{BACKUPS_IN_MEMORY, BucketKey, Config};
 use slipring_dynamo::meta_keys;
 use slipring_storage::{Batch, Persist, Space, Storage};
@@ -15,6 +17,9 @@ use super::error::BackupError;
 
 /// A client is waiting for the answer, so a request to a bucket is repeated only for this long.
 const BRIEF_RETRY_TIME: Duration = Duration::from_secs(3);
+
+/// How long a check of the configuration waits for each answer of a bucket.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The key prefix under which a node records the folders that its cluster has written to.
 const KNOWN_PREFIX: &[u8] = meta_keys::BACKUP_FOLDERS;
@@ -87,6 +92,24 @@ impl BackupLocation {
             }
         }
     }
+}
+
+/// Fails unless this process could use the configured backup location. This blocks on the disk or
+/// the server.
+pub fn check_location(config: &Config) -> Result<(), FolderError> {
+    let location = match BackupLocation::configured(config) {
+        None | Some(BackupLocation::InMemory(_)) => return Ok(()),
+        Some(BackupLocation::Folder(path)) if !path.exists() => return try_creating(&path),
+        Some(folder @ BackupLocation::Folder(_)) => folder,
+        Some(BackupLocation::Bucket(settings, key_file)) => {
+            let timeout = settings.timeout.min(CHECK_TIMEOUT);
+            BackupLocation::Bucket(BucketSettings { timeout, ..settings }, key_file)
+        }
+    };
+    let keys = BackupKeys::default();
+    // Loading the configuration has reported a key file that cannot be used.
+    keys.replace(config.backup_keys().unwrap_or_default().iter().map(|key| key.0));
+    try_using(location.open_with(Some(BRIEF_RETRY_TIME))?, &keys)
 }
 
 /// Reads the key anew for each request. While the file is being replaced, the first key is used.

@@ -10,6 +10,7 @@ mod context;
 mod early_snapshot;
 mod error;
 mod first_copy;
+mod gauge;
 mod health;
 mod latest_time;
 pub(crate) mod location;
@@ -39,3 +40,4 @@ mod transfers;
 
 pub(crate) use backup_manager::start;
 pub(crate) use context::{AttachClients, RestoreClients, configured_schedule};
+pub use location::check_location;

@@ -9,6 +9,7 @@ use slipring_messages::cluster::View;
 
 use super::context::Backups;
 use super::error::{BackupError, RestoreError};
+use super::gauge::Size;
 use super::restore_plan::{PlannedTable, Target};
 use super::restore_tables::{EarlierLayouts, plan_restore, restore_tables};
 use super::table_filler::Source;
@@ -91,7 +92,8 @@ impl OpenBackup {
             if earlier != Some(layout) {
                 unchecked.push(place);
             }
-            sources.push(Source { entries: Box::new(reader), layout, keys: Some(self.manifest.tables[place].keys) });
+            let size = Size::Keys(self.manifest.tables[place].keys);
+            sources.push(Source { entries: Box::new(reader), layout, size });
         }
         let folder = Arc::clone(&self.folder);
         let manifest = Arc::clone(&self.manifest);

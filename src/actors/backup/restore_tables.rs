@@ -207,7 +207,7 @@ async fn restore_table(
     reach: impl Fn(u64, u64),
 ) -> Result<u64, BackupError> {
     let client = TableClient::new(backups, table)?;
-    let expected_keys = source.keys;
+    let expected_keys = source.size.keys();
     fill(&client, source, &mut saved, found == Found::Unfinished, progress, reach).await?;
     verify(&client, &mut saved, expected_keys).await?;
     let keys = saved.stored().keys;

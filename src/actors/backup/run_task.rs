@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use slipring_backup::{
     BackupName, Catalog, Folder, FolderError, Manifest, TableBackup, check, delete_backup, delete_own_left_over,
-    layers_of,
+    layers_of, obstacles,
 };
 use slipring_dynamo::history::events::{Event, EventKind};
 use slipring_item::{RestoreSource, TableSchema};
@@ -183,29 +183,42 @@ fn with_table_sizes(folder: &Folder, mut manifest: Manifest) -> Manifest {
     manifest
 }
 
-/// Lists all backups, oldest first.
+/// Lists all backups, oldest first, each with what keeps this node from restoring it.
 pub(super) async fn list(backups: &Backups) -> Result<Vec<BackupSummary>, AdminError> {
-    let Catalog { manifests, unreadable, .. } = catalog(backups).await?;
-    let with_problem = |(name, error): (BackupName, FolderError)| BackupSummary {
-        name: name.to_string(),
-        problems: vec![error.to_string()],
-        ..BackupSummary::default()
-    };
-    let mut listed: Vec<_> = manifests.iter().map(summary).chain(unreadable.into_iter().map(with_problem)).collect();
+    let mut listed = read_briefly(backups, summaries).await?;
     listed.sort_by(|one, other| (one.taken_at_ms, &one.name).cmp(&(other.taken_at_ms, &other.name)));
+    Ok(listed)
+}
+
+fn summaries(folder: &Folder) -> Result<Vec<BackupSummary>, FolderError> {
+    let catalog = Catalog::read(folder)?;
+    let mut obstacles = obstacles(folder, &catalog)?;
+    let mut listed = Vec::new();
+    for manifest in &catalog.manifests {
+        let problems = obstacles.remove(&manifest.name).unwrap_or_default();
+        listed.push(BackupSummary { problems, ..summary(manifest) });
+    }
+    // The other backups have no manifest that can be read.
+    for (name, problems) in obstacles {
+        listed.push(BackupSummary { name: name.into(), problems, ..BackupSummary::default() });
+    }
     Ok(listed)
 }
 
 /// The names of the backups that other clusters have taken, each with its cluster.
 pub(super) async fn list_foreign(backups: &Backups) -> Result<BTreeMap<String, String>, AdminError> {
-    let manifests = catalog(backups).await?.manifests.into_iter();
+    let manifests = read_briefly(backups, Catalog::read).await?.manifests.into_iter();
     let foreign = manifests.filter(|manifest| manifest.cluster != backups.settings.cluster);
     Ok(foreign.map(|manifest| (manifest.name.into(), manifest.cluster)).collect())
 }
 
-async fn catalog(backups: &Backups) -> Result<Catalog, AdminError> {
-    let Ok(location) = backups.location() else { return Ok(Catalog::default()) };
-    backups.blocking(move || Catalog::read(&location.open_briefly()?)).await.map_err(unreadable)?.map_err(unreadable)
+/// A node without a location has nothing to read.
+async fn read_briefly<T: Default + Send + 'static>(
+    backups: &Backups,
+    read: fn(&Folder) -> Result<T, FolderError>,
+) -> Result<T, AdminError> {
+    let Ok(location) = backups.location() else { return Ok(T::default()) };
+    backups.blocking(move || read(&location.open_briefly()?)).await.map_err(unreadable)?.map_err(unreadable)
 }
 
 pub(super) fn unreadable(error: impl ToString) -> AdminError {

@@ -13,12 +13,14 @@ use slipring_backup::{
     Batches, Content, Entries, Entry, EntryBatch, FolderError, Layout, Position, RestoreProgress, SavedValue,
 };
 use slipring_dynamo::pacing::{Job, Spent};
+use slipring_dynamo::stats::Count;
 use slipring_item::Conflict;
 use slipring_item::expiry::is_stamp;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use super::error::BackupError;
+use super::gauge::{Size, Tally, count_of};
 use super::page_writer::PageWriter;
 use super::saved_progress;
 use super::table_client::TableClient;
@@ -39,8 +41,7 @@ const ENTRIES_PER_REPORT: usize = 256;
 pub(super) struct Source {
     pub(super) entries: Box<dyn Entries>,
     pub(super) layout: Layout,
-    /// How many entries there are, if that is known beforehand.
-    pub(super) keys: Option<u64>,
+    pub(super) size: Size,
 }
 
 /// A batch as the table is to hold it.
@@ -65,9 +66,10 @@ pub(super) async fn fill(
     progress: &Progress,
     reach: impl Fn(u64, u64),
 ) -> Result<(), BackupError> {
-    let Source { entries, layout, keys } = source;
+    let Source { entries, layout, size } = source;
     saved.read_from(layout);
-    let show = |saved: &RestoreProgress| match keys {
+    let mut tally = Tally::new(size, saved.stored().keys);
+    let show = |saved: &RestoreProgress| match size.keys() {
         Some(keys) => reach(saved.stored().keys, keys),
         None => reach(saved.position().part as u64, layout.parts as u64),
     };
@@ -87,6 +89,7 @@ pub(super) async fn fill(
         Ok::<_, BackupError>(Some(((prepared, permit), batches)))
     };
     let write = async |(Prepared { batch, content }, _permit)| {
+        let count = count_of(&batch.entries);
         let left = match &pages {
             Some(pages) => pages.store(batch.entries).await,
             None => batch.entries,
@@ -94,19 +97,21 @@ pub(super) async fn fill(
         // Puts do not pay for their time. The pacer takes them for clients, and they would yield to
         // themselves.
         client.put(&left, is_resumed).await?;
-        Ok((batch.end, content))
+        Ok((batch.end, content, count))
     };
     let batches = stream::try_unfold(Batches::new(entries, saved.position()), read);
     let written = batches.map_ok(write).try_buffered(IN_FLIGHT_BATCHES);
     let mut written = pin!(written.ready_chunks(IN_FLIGHT_BATCHES));
     while let Some(outcomes) = written.next().await {
         let keys_before = saved.stored().keys;
-        let recorded = record(saved, outcomes);
+        let recorded = record(saved, &mut tally, outcomes);
         saved_progress::save(client.backups, client.table, saved).await;
         progress.add(saved.stored().keys - keys_before);
         show(saved);
+        progress.gauge.show_writing(&client.table.name, tally.standing([saved.position().part, layout.parts]));
         recorded?;
     }
+    progress.gauge.clear();
     reach(1, 1);
     Ok(())
 }
@@ -114,10 +119,12 @@ pub(super) async fn fill(
 /// Records the batches up to the first one that has failed.
 fn record(
     saved: &mut RestoreProgress,
-    outcomes: Vec<Result<(Position, Content), BackupError>>,
+    tally: &mut Tally,
+    outcomes: Vec<Result<(Position, Content, Count), BackupError>>,
 ) -> Result<(), BackupError> {
     for outcome in outcomes {
-        let (end, content) = outcome?;
+        let (end, content, count) = outcome?;
+        tally.add(count);
         saved.store(end, content);
     }
     Ok(())
@@ -135,9 +142,10 @@ pub(super) async fn fill_in_order(
     saved.read_from(source.layout);
     let advance = |entries: u64| {
         progress.add(entries);
-        progress.reach_in_table(0, 1, progress.now().items, source.keys.unwrap_or_default());
+        progress.reach_in_table(0, 1, progress.now().items, source.size.keys().unwrap_or_default());
     };
     advance(saved.stored().keys);
+    let mut tally = Tally::new(source.size, saved.stored().keys);
     let throttle = client.backups.throttle();
     let mut batches = Batches::new(source.entries, saved.position());
     loop {
@@ -147,6 +155,9 @@ pub(super) async fn fill_in_order(
         for entries in prepared.batch.entries.chunks(ENTRIES_PER_REPORT) {
             client.put(entries, is_resumed).await?;
             advance(entries.len() as u64);
+            tally.add(count_of(entries));
+            let parts = [saved.position().part, source.layout.parts];
+            progress.gauge.show_writing(&client.table.name, tally.standing(parts));
         }
         saved.store(prepared.batch.end, prepared.content);
         saved_progress::save(client.backups, client.table, saved).await;

@@ -6,17 +6,19 @@ use slipring_backup::Manifest;
 use slipring_messages::backup::{BackupProgress, BackupSummary};
 
 use super::error::BackupError;
+use super::gauge::Gauge;
 
 /// The progress that a task writes and an operator reads.
 #[derive(Default)]
 pub(super) struct Progress {
     number: u64,
     state: RefCell<BackupProgress>,
+    pub(super) gauge: Gauge,
 }
 
 impl Progress {
     pub(super) fn of_task(number: u64) -> Self {
-        Self { number, state: RefCell::default() }
+        Self { number, ..Self::default() }
     }
 
     pub(super) fn number(&self) -> u64 {
@@ -50,6 +52,7 @@ impl Progress {
     }
 
     pub(super) fn end(&self, outcome: Result<BackupSummary, BackupError>) {
+        self.gauge.clear();
         let mut progress = self.state.borrow_mut();
         progress.failure = outcome.as_ref().err().map(BackupError::kind);
         progress.ended = Some(outcome.map_err(|error| error.to_string()));

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use slipring_backup::FolderError;
 use slipring_backup::transfer::{Import, Register, export};
+use slipring_dynamo::stats::Count;
 use slipring_item::{Restore, RestoreOrigin, RestoreSource};
 use slipring_messages::backup::{BackupSummary, FailureKind};
 use slipring_messages::transfer::{Direction, ImportForm, Transfer, TransferEnd};
@@ -12,6 +13,7 @@ use slipring_messages::transfer::{Direction, ImportForm, Transfer, TransferEnd};
 use super::archive_tasks::{holding_by_id, replay};
 use super::context::Backups;
 use super::error::{ArchiveError, BackupError};
+use super::gauge::Size;
 use super::peer_tasks::is_running_on;
 use super::restore_plan::{PlannedTable, Target};
 use super::restore_tables::{import_into, run_of};
@@ -80,11 +82,15 @@ async fn import_table(
     let mut permit = None;
     let source = async {
         permit.replace(backups.transfer_permits.acquire().await);
-        let checked =
-            backups.blocking(move || Import::checked(buckets.open_bucket(&bucket, false)?, &prefix, &table, form));
+        let (gauge, name) = (progress.gauge.clone(), table.schema.name.clone());
+        let show = move |standing| gauge.show_checking(&name, standing);
+        let check = move || Import::checked(buckets.open_bucket(&bucket, false)?, &prefix, &table, form, show);
+        let checked = backups.blocking(check);
         let (import, counted) = checked.await?.map_err(BackupError::ImportRefused)?;
         end = counted;
-        Ok(Source { layout: import.layout(), entries: Box::new(import), keys: Some(end.items) })
+        progress.gauge.clear();
+        let size = Size::Counted(Count { items: end.items, bytes: end.bytes });
+        Ok(Source { layout: import.layout(), entries: Box::new(import), size })
     };
     let planned = match resumed {
         Some(planned) => planned.clone(),

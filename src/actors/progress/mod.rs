@@ -1,4 +1,5 @@
-//! Measures this node's moves, refills and drops, and reports those of all members to operators.
+//! Measures this node's moves, refills, drops and restores, and reports those of all members to
+//! operators.
 
 mod fetches;
 pub(crate) mod progress_meter;

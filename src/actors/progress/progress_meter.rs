@@ -22,7 +22,7 @@ use slipring_messages::admin::AdminError;
 use slipring_messages::batched::Batched;
 use slipring_messages::cluster::View;
 use slipring_messages::progress::{
-    ClusterProgress, DescribeProgress, MeasuredTask, ReadDropped, ReadJobs, ReadProgress, ReadSizes, Work,
+    ClusterProgress, DescribeProgress, MeasuredTask, ReadDropped, ReadJobs, ReadProgress, ReadRestores, ReadSizes, Work,
 };
 use slipring_messages::repair::DescribeRepair;
 use slipring_util::calendar::millis;
@@ -79,6 +79,7 @@ impl ProgressMeter {
             let view = self.cluster.view();
             let mut readings = self.read_fetches(&view, &mut trail).await;
             readings.extend(self.read_drops(&trail).await);
+            readings.extend(self.read_restores(&view).await);
             let tasks = trail.follow(&view.local, readings, millis(started.elapsed()));
             self.cluster.metrics().tasks.show(&tasks);
             self.latest.replace(tasks);
@@ -151,6 +152,17 @@ impl ProgressMeter {
         tables.into_iter().map(reading).collect()
     }
 
+    async fn read_restores(&self, view: &View) -> Vec<Reading> {
+        if view.feature_level < FeatureLevel::SAFE_DEFAULTS {
+            return Vec::new();
+        }
+        let reading = |(work, standing): (Work, Standing)| {
+            let effort = Effort { slices: standing.done.items, is_held_up: false };
+            Reading { work, standing, effort, held_up: None }
+        };
+        self.cluster.send(ReadRestores).await.into_iter().flatten().map(reading).collect()
+    }
+
     async fn describe(self, owners: Option<Vec<NodeId>>) -> ClusterProgress {
         let view = self.cluster.view();
         let is_asked =
@@ -166,7 +178,8 @@ impl ProgressMeter {
         let silent = view.member_ids().filter(|node| is_asked(node) && !replies.contains_key(*node)).cloned().collect();
         let mut tasks: Vec<MeasuredTask> = replies.into_values().flatten().collect();
         tasks.sort_by_key(|task| (task.work.clone(), task.owner.clone()));
-        ClusterProgress { tasks, silent, jobs }
+        let restores = tasks.extract_if(.., |task| matches!(task.work, Work::Restore { .. })).collect();
+        ClusterProgress { tasks, silent, jobs, restores }
     }
 }
 
@@ -178,7 +191,10 @@ impl Trail {
         for Reading { work, standing, effort, held_up } in readings {
             let mut speedometer = earlier.remove(&work).unwrap_or_else(|| Speedometer::new(now_ms, standing, effort));
             speedometer.observe(now_ms, standing, effort);
-            tasks.push(MeasuredTask::new(local.clone(), work.clone(), speedometer.progress(), held_up));
+            let mut progress = speedometer.progress();
+            // Nobody knows how long an obstacle lasts.
+            progress.eta_s = progress.eta_s.filter(|_| held_up.is_none());
+            tasks.push(MeasuredTask::new(local.clone(), work.clone(), progress, held_up));
             self.speedometers.insert(work, speedometer);
         }
         tasks

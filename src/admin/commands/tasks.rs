@@ -31,7 +31,8 @@ pub(crate) async fn list(session: &Session, format: Format) -> Result<Answer, Fa
     for table in tables.iter().filter(|table| table.settings.later.is_restoring) {
         let number = table.unfinished_restore().map_or(0, |restore| restore.run);
         let progress = session.link.ask(&DescribeBackupTask { number }).await?;
-        tasks.0.push(TaskView::of_restore(table, progress.and_then(|progress| progress.percent)));
+        let percent = progress.and_then(|progress| progress.percent);
+        tasks.0.push(TaskView::of_restore(table, percent, measured.of_restore(table.name.as_str())));
     }
     if tables.iter().filter_map(TableSchema::leadership).any(|leadership| leadership.conversion.is_some()) {
         let members: Vec<NodeId> = session.link.ask(&DescribeNodes).await?.into_iter().map(|row| row.name).collect();

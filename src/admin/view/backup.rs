@@ -1,7 +1,7 @@
 //! `backup …`.
 
 use serde::Serialize;
-use slipring_messages::backup::BackupSummary;
+use slipring_messages::backup::{BackupSummary, NEEDS_KEY};
 
 use super::units;
 use crate::answer::{Paint, View};
@@ -22,7 +22,7 @@ pub(crate) struct BackupView {
     /// The bytes that were newly written. Only set right after the backup is taken.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub new_bytes: Option<u64>,
-    /// The damage that was found.
+    /// The damage that was found, and the keys that the node lacks.
     pub problems: Vec<String>,
     /// Tables that the backup lacks, because they were being restored.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -62,7 +62,15 @@ impl From<BackupSummary> for BackupView {
     }
 }
 
+fn is_damage(problem: &str) -> bool {
+    !problem.starts_with(NEEDS_KEY)
+}
+
 impl BackupView {
+    pub(crate) fn is_damaged(&self) -> bool {
+        self.problems.iter().any(|problem| is_damage(problem))
+    }
+
     fn items(&self) -> u64 {
         self.tables.iter().map(|table| table.items).sum()
     }
@@ -81,11 +89,11 @@ impl View for BackupsView {
                 Cell::new(backup.tables.len().to_string()),
                 Cell::new(units::count(backup.items(), "").trim_end_matches([' ', 's']).to_owned()),
                 Cell::new(units::bytes(backup.bytes)),
-                match backup.problems.first() {
-                    Some(problem) => alarming(problem, true),
-                    None if backup.other_cluster.is_some() => Cell::new("of another cluster"),
-                    None if backup.left_out.is_empty() => Cell::new("listed"),
-                    None => alarming(&format!("lacks {}", backup.left_out.join(", ")), true),
+                match backup.problems.as_slice() {
+                    [] if backup.other_cluster.is_some() => Cell::new("of another cluster"),
+                    [] if backup.left_out.is_empty() => Cell::new("listed"),
+                    [] => alarming(&format!("lacks {}", backup.left_out.join(", ")), true),
+                    problems => alarming(&problems.join("; "), true),
                 },
             ]);
         }
@@ -106,7 +114,10 @@ impl View for BackupView {
             text += &format!("  {table}: {}\n", units::count(*items, "item"));
         }
         text.extend(self.left_out.iter().map(|table| format!("  {table}: left out, because it was being restored\n")));
-        text.extend(self.problems.iter().map(|problem| format!("damaged: {problem}\n")));
+        for problem in &self.problems {
+            let label = if is_damage(problem) { "damaged: " } else { "" };
+            text += &format!("{label}{problem}\n");
+        }
         text.extend(self.other_cluster.iter().map(|cluster| format!("taken by another cluster: {cluster}\n")));
         text.extend(self.needed_keys.iter().map(|key| format!("needs the key {key}\n")));
         text.extend(self.verdict.map(|verdict| format!("{verdict}\n")));

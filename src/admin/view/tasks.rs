@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 use slipring_dynamo::node_id::NodeId;
-use slipring_dynamo::progress::Progress;
+use slipring_dynamo::progress::{Progress, Standing};
 use slipring_item::{Conversion, ConversionStage, TableSchema};
 use slipring_messages::index::{IndexRow, IndexState};
 use slipring_messages::progress::{ClusterProgress, MeasuredTask, Work};
@@ -24,8 +24,9 @@ pub struct TaskView {
     /// The node that does the work.
     pub owner: String,
     /// `copying`, `returning`, `releasing` or `stalled` for a move, `building` for an index,
-    /// `restoring` for a restore, and `fencing`, `draining` or `levelling` for a conversion. A
-    /// refill is `refilling` and a drop `deleting`, unless they are `stalled`.
+    /// `restoring` for a restore or an import, `checking` while an import first reads its files,
+    /// and `fencing`, `draining` or `levelling` for a conversion. A refill is `refilling` and a
+    /// drop `deleting`, unless they are `stalled`.
     pub state: &'static str,
     /// Whether the move was cancelled and is being reversed.
     pub returns: bool,
@@ -56,7 +57,8 @@ pub struct TaskView {
     pub volume: Option<VolumeView>,
 }
 
-/// The items of a move, a refill or a drop, and their size by DynamoDB's rules.
+/// The items of a move, a refill or a drop, and their size by DynamoDB's rules. A restore counts
+/// their stored size, and an import that is `checking` the size of its files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct VolumeView {
     pub bytes_done: u64,
@@ -100,6 +102,14 @@ fn part_of(done: u64, total: Option<u64>, show: fn(u64) -> String) -> String {
     format!("{} of {}", show(done), total.map_or_else(|| "?".to_owned(), show))
 }
 
+fn percent_of(standing: &Standing) -> u32 {
+    let (done, total) = match standing.total() {
+        Some(total) => (standing.done.bytes, total.bytes),
+        None => (standing.partitions_done.into(), (standing.partitions_done + standing.partitions_left).into()),
+    };
+    (100 * done / total.max(1)) as u32
+}
+
 /// How many stages a conversion has.
 const STAGES: usize = 3;
 
@@ -115,7 +125,7 @@ pub(super) fn stage_of(conversion: &Conversion) -> (&'static str, usize) {
 impl From<TaskRow> for TaskView {
     fn from(row: TaskRow) -> Self {
         let waiting = row.report.as_ref().map(|report| report.waiting);
-        let is_owner_silent = row.state == TaskState::Stalled && row.report.is_none();
+        let is_owner_silent = row.report.is_none();
         let MoveTended { last_error, next_try_ms, held_up, .. } = row.report.unwrap_or_default();
         let held_up = if is_owner_silent { Some("its owner does not answer".to_owned()) } else { held_up };
         Self {
@@ -204,10 +214,11 @@ impl TaskView {
         building.map(view).collect()
     }
 
-    /// The restore of a table that is not served yet. Only its node knows the `percent`.
-    pub(crate) fn of_restore(table: &TableSchema, percent: Option<u8>) -> Self {
+    /// The restore of a table that is not served yet. Only its node knows the `percent`, which
+    /// stands in while nothing is `measured`.
+    pub(crate) fn of_restore(table: &TableSchema, percent: Option<u8>, measured: Option<&MeasuredTask>) -> Self {
         let restore = table.unfinished_restore();
-        Self {
+        let view = Self {
             id: format!("restore-{}", table.name),
             owner: restore.map_or_else(|| "-".to_owned(), |restore| restore.node.clone()),
             state: "restoring",
@@ -215,6 +226,15 @@ impl TaskView {
             total: 100,
             last_error: restore.and_then(|restore| restore.last_error.clone()),
             ..Self::default()
+        };
+        let Some(MeasuredTask { work, progress, .. }) = measured else { return view };
+        Self {
+            state: if matches!(work, Work::Restore { is_checking: true, .. }) { "checking" } else { view.state },
+            done: percent_of(&progress.standing),
+            eta_s: progress.eta_s,
+            idle_s: progress.idle_s,
+            volume: Some((*progress).into()),
+            ..view
         }
     }
 

@@ -1,11 +1,13 @@
 //! Reads, appends and deletes the segment files of one archive.
 
+use std::collections::BTreeSet;
 use std::io::ErrorKind;
 
 use slipring_messages::archive::LoggedChange;
 
 use super::segment::{Hash, Heading, MAX_SEGMENT_BYTES, Segment};
 use crate::deleting::LEFT_OVER_AGE;
+use crate::encrypted::describe_missing;
 use crate::files::KeyStanding;
 use crate::folder::{ARCHIVES, Finding, Folder, FolderError};
 
@@ -29,10 +31,17 @@ pub struct Head {
 /// What the keys of an archive's segments are to this node.
 #[derive(Clone, Debug, Default)]
 pub struct KeysInUse {
-    /// That of the oldest segment that a restore may need.
-    pub oldest: KeyStanding,
+    /// The ids of the keys that a restore may need, and that the node lacks.
+    missing: BTreeSet<String>,
     /// That of the first segment that a restore of the latest time needs.
     pub of_newest_base: KeyStanding,
+}
+
+impl KeysInUse {
+    pub fn describe_missing(&self) -> Option<String> {
+        let times = if matches!(self.of_newest_base, KeyStanding::Missing(_)) { "times" } else { "older times" };
+        (!self.missing.is_empty()).then(|| format!("its {times} need {}", describe_missing(&self.missing)))
+    }
 }
 
 /// The result of reading all segments.
@@ -72,13 +81,27 @@ impl Chain {
         self.folder.used_keys()
     }
 
+    /// Looks only at the first segments of bases, because every new key begins a base.
     pub fn keys_in_use(&self, head: &Head) -> KeysInUse {
         let timeline = &head.heading.timeline;
         let standing = |segment| self.folder.key_standing(&file_name(segment));
-        KeysInUse {
-            oldest: standing(timeline.first_needed()),
-            of_newest_base: timeline.newest_base_segment().map(standing).unwrap_or_default(),
+        let bases: Vec<u64> = timeline.base_segments().collect();
+        let Some(newest) = bases.last() else {
+            let missing = BTreeSet::from_iter(standing(timeline.first_needed()).missing());
+            return KeysInUse { missing, ..KeysInUse::default() };
+        };
+        let of_newest_base = standing(*newest);
+        let mut missing = BTreeSet::from_iter(of_newest_base.clone().missing());
+        // The bases of one key follow each other, so a binary search skips them.
+        let mut rest = bases.as_slice();
+        while let [first, later @ ..] = rest
+            && let of_first = standing(*first)
+            && of_first != of_newest_base
+        {
+            rest = &later[later.partition_point(|segment| standing(*segment) == of_first)..];
+            missing.extend(of_first.missing());
         }
+        KeysInUse { missing, of_newest_base }
     }
 
     /// Opens an existing archive.

@@ -253,8 +253,9 @@ impl Timeline {
         self.copying.as_ref().map(|copying| &copying.cursor)
     }
 
-    pub(super) fn newest_base_segment(&self) -> Option<u64> {
-        self.bases.last().map(|base| base.begin.segment)
+    /// The segment with which each base begins, the oldest first.
+    pub(super) fn base_segments(&self) -> impl Iterator<Item = u64> {
+        self.bases.iter().map(|base| base.begin.segment)
     }
 
     /// Returns the cursor from which this round should copy a base, if one is due. Up to W - 1

@@ -16,6 +16,7 @@ mod stream;
 mod tests;
 
 use std::collections::{BTreeSet, VecDeque};
+use std::fmt::Display;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -83,7 +84,7 @@ impl Encrypted {
         };
         let Some(header) = rest.first_chunk() else { return Ok(None) };
         let id = KeyId(*id);
-        let unknown = || io::Error::other(format!("it needs the key {id}, which backup.encryption_key_file lacks"));
+        let unknown = || io::Error::other(format!("it needs {}", describe_missing([id])));
         let key = self.location.keys.find(id).ok_or_else(unknown)?;
         lock(&self.used_keys).insert(id);
         Ok(Cipher::of(header, &key.bytes, &self.associated_data(name)))
@@ -201,13 +202,19 @@ impl Files for Encrypted {
         Ok(match keys.find(id) {
             None => KeyStanding::Missing(id.to_string()),
             Some(_) if keys.first().is_some_and(|first| first.id == id) => KeyStanding::Current,
-            Some(_) => KeyStanding::Retired,
+            Some(_) => KeyStanding::Retired(id.to_string()),
         })
     }
 
     fn used_keys(&self) -> Vec<String> {
         lock(&self.used_keys).iter().map(KeyId::to_string).collect()
     }
+}
+
+/// Names the keys with these ids, which the node lacks.
+pub(super) fn describe_missing(ids: impl IntoIterator<Item = impl Display>) -> String {
+    let keys: Vec<String> = ids.into_iter().map(|id| format!("the key {id}")).collect();
+    format!("{}, which backup.encryption_key_file lacks", keys.join(" and "))
 }
 
 /// A read asks for one byte more than it needs, to learn whether its last segment ends the file.

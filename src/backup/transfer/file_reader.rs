@@ -2,6 +2,8 @@
 
 use std::io::{self, BufRead as _, Cursor, Read};
 use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use flate2::read::MultiGzDecoder;
 use md5::{Digest as _, Md5};
@@ -15,6 +17,19 @@ const PART_BYTES: u64 = 4 * 1024 * 1024;
 
 const GZIP_MARK: &[u8] = b"\x1F\x8B";
 
+/// The bytes of the files that were opened, and how many of those were read, before any unpacking.
+#[derive(Default)]
+pub(super) struct Odometer {
+    pub(super) opened: u64,
+    read: Arc<AtomicU64>,
+}
+
+impl Odometer {
+    pub(super) fn read(&self) -> u64 {
+        self.read.load(Ordering::Relaxed)
+    }
+}
+
 struct Parts {
     folder: Folder,
     name: String,
@@ -22,15 +37,23 @@ struct Parts {
     part: Cursor<Vec<u8>>,
     /// The hash of the parts so far, and the MD5 that the whole file must have.
     check: Option<(Md5, String)>,
+    bytes_read: Arc<AtomicU64>,
 }
 
 /// Opens a file and decompresses it if needed. The reader's errors wrap a [`FolderError`] if the
 /// bucket has failed.
-pub(super) fn open_text(bucket: &Folder, file: &InputFile, is_gzip: bool) -> Result<Box<dyn Read + Send>, FolderError> {
+pub(super) fn open_text(
+    bucket: &Folder,
+    file: &InputFile,
+    is_gzip: bool,
+    odometer: &mut Odometer,
+) -> Result<Box<dyn Read + Send>, FolderError> {
     let folder = bucket.within(&file.folder)?;
     let left = 0..folder.file_bytes(&file.name)?;
     let check = file.expected.as_ref().map(|expected| (Md5::new(), expected.md5_checksum.clone()));
-    let mut parts = Parts { folder, name: file.name.clone(), left, part: Cursor::default(), check };
+    odometer.opened += left.end;
+    let bytes_read = Arc::clone(&odometer.read);
+    let mut parts = Parts { folder, name: file.name.clone(), left, part: Cursor::default(), check, bytes_read };
     parts.fetch()?;
     let is_packed = parts.part.get_ref().starts_with(GZIP_MARK);
     if is_packed != is_gzip && !parts.part.get_ref().is_empty() {
@@ -77,6 +100,8 @@ impl Read for Parts {
         if self.part.fill_buf()?.is_empty() && !self.left.is_empty() {
             self.fetch().and_then(|()| self.check_md5()).map_err(io::Error::other)?;
         }
-        self.part.read(buffer)
+        let bytes = self.part.read(buffer)?;
+        self.bytes_read.fetch_add(bytes as u64, Ordering::Relaxed);
+        Ok(bytes)
     }
 }

@@ -5,11 +5,13 @@
 
 use std::io;
 
+use slipring_dynamo::progress::Standing;
+use slipring_dynamo::stats::Count;
 use slipring_item::{IndexKeyRules, Item, TableDefinition, TableSchema};
 use slipring_messages::transfer::{ImportForm, TransferEnd};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::file_reader::open_text;
+use super::file_reader::{Odometer, open_text};
 use super::listing::{InputFile, find_files};
 use super::records::{RecordError, Records};
 use crate::entries::{Entries, Layout};
@@ -35,11 +37,12 @@ pub struct Import {
     counted: TransferEnd,
     /// The hash of all items in their order, each with the number of its file.
     digest: u64,
+    odometer: Odometer,
 }
 
 impl Import {
     /// Finds the files and reads them once, so that a damaged file is found before anything is
-    /// imported. Also returns the counts of their items.
+    /// imported. Also returns the counts of their items. `show` learns how far that has come.
     ///
     /// # Errors
     ///
@@ -49,15 +52,19 @@ impl Import {
         prefix: &str,
         table: &TableDefinition,
         form: ImportForm,
+        mut show: impl FnMut(Standing),
     ) -> Result<(Self, TransferEnd), FolderError> {
         let (files, counted) = (find_files(&bucket, prefix)?, TransferEnd::default());
         let rules = table.index_key_rules();
         let table = table.schema_with_search_attributes();
-        let mut import = Self { bucket, table, rules, form, files, opened: 0, open: None, counted, digest: 0 };
+        let odometer = Odometer::default();
+        let mut import =
+            Self { bucket, table, rules, form, files, opened: 0, open: None, counted, digest: 0, odometer };
         while let Some(entries) = import.next_entries()? {
             for value in entries.iter().flat_map(Entry::values) {
                 import.digest = xxh3_64_with_seed(&value.item, import.digest ^ import.opened as u64);
             }
+            show(import.standing());
         }
         import.opened = 0;
         let counted = std::mem::take(&mut import.counted);
@@ -69,13 +76,23 @@ impl Import {
         Layout { digest: self.digest, parts: self.files.len() }
     }
 
+    /// Measures in the bytes of files. Those that are not open yet count as large as the others,
+    /// because asking for their sizes would take a request each.
+    fn standing(&self) -> Standing {
+        let done = Count { items: self.counted.items, bytes: self.odometer.read() };
+        let all_bytes = self.odometer.opened as f64 * self.files.len() as f64 / self.opened as f64;
+        let bytes = (all_bytes as u64).saturating_sub(done.bytes);
+        let items = (bytes as f64 * done.items as f64 / done.bytes.max(1) as f64) as u64;
+        Standing { done, left: Some(Count { items, bytes }), ..Standing::default() }
+    }
+
     fn current(&self) -> &InputFile {
         &self.files[self.opened - 1]
     }
 
     fn open_next(&mut self) -> Result<Records, FolderError> {
         self.opened += 1;
-        let text = open_text(&self.bucket, self.current(), self.form.is_gzip)?;
+        let text = open_text(&self.bucket, &self.files[self.opened - 1], self.form.is_gzip, &mut self.odometer)?;
         Records::open(text, &self.form, &self.table).map_err(|error| self.unreadable(error))
     }
 

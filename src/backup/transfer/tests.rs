@@ -18,7 +18,7 @@ const GZIP: ImportForm = ImportForm { is_gzip: true, delimiter: None, header: No
 fn checked(bucket: &Path, prefix: &str, form: ImportForm) -> Result<(Import, TransferEnd), String> {
     let mut table = TableSchema::kv();
     table.settings.attributes = vec![KeyAttribute { name: "age".to_owned(), kind: KeyKind::N }];
-    Import::checked(Folder::open(bucket).unwrap(), prefix, &TableDefinition::of_schema(table), form)
+    Import::checked(Folder::open(bucket).unwrap(), prefix, &TableDefinition::of_schema(table), form, drop)
         .map_err(|error| error.to_string())
 }
 
@@ -49,6 +49,21 @@ fn export_entries(bucket: &Path, prefix: &str, entries: &mut dyn Entries) -> Res
         vector_indexes: Vec::new(),
     };
     export(&Folder::open(bucket).unwrap(), &transfer, (entries, 0), &|| 0).map_err(|error| error.to_string())
+}
+
+#[test]
+fn the_check_of_a_single_file_shows_how_many_of_its_bytes_are_read() {
+    let bucket = tempfile::tempdir().unwrap();
+    let line = format!("{}\n", json!({"Item": {"key": {"S": "a"}, "text": {"S": "x".repeat(100_000)}}}));
+    std::fs::write(bucket.path().join("all"), line.repeat(100)).unwrap();
+    let (folder, table) = (Folder::open(bucket.path()).unwrap(), TableDefinition::of_schema(TableSchema::kv()));
+    let mut shown = Vec::new();
+    Import::checked(folder, "", &table, ImportForm::default(), |standing| shown.push(standing)).unwrap();
+
+    let file_bytes = 100 * line.len() as u64;
+    assert!(shown.iter().all(|standing| standing.total().unwrap().bytes == file_bytes), "{shown:?}");
+    let tenths = Vec::from_iter(shown.iter().map(|standing| 10 * standing.done.bytes / file_bytes));
+    assert_eq!(tenths, [4, 8, 10]);
 }
 
 #[test]
@@ -114,6 +129,7 @@ fn a_record_that_does_not_fit_an_index_is_refused() {
         "lines",
         &TableDefinition::of_schema(table),
         ImportForm::default(),
+        drop,
     )
     .unwrap();
     assert_eq!((counted.items, counted.refused), (1, 3));

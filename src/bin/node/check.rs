@@ -1,5 +1,6 @@
 //! `--check`: finds what would keep the node from starting, also while it runs.
 
+use slipring_actors::backup::check_location;
 use slipring_actors::membership::founding::{FoundingError, check_founded};
 use slipring_config::{AccessKeyPair, Config};
 use slipring_http::sts::Issuers;
@@ -17,10 +18,10 @@ use super::start_error::StartError;
 /// The warnings of one check, or why the node would not start.
 type Outcome = Result<Vec<String>, StartError>;
 
-/// Reports all that is wrong with the certificate, the key files and the data directory. Returns
-/// whether the node would start with them.
+/// Reports all that is wrong with the certificate, the key files, the backup location and the data
+/// directory. Returns whether the node would start with them.
 pub fn passes(config: &Config, is_in_memory: bool) -> bool {
-    let mut outcomes = vec![check_certificates(config), check_key_files(config)];
+    let mut outcomes = vec![check_certificates(config), check_key_files(config), check_backups(config)];
     if !is_in_memory {
         outcomes.push(check_data_directory(config).or_else(excuse_if_unreadable));
     }
@@ -43,6 +44,12 @@ fn check_key_files(config: &Config) -> Outcome {
     // Loading the configuration has reported a key file that cannot be used.
     let keys = config.access_key_file().keys().unwrap_or_default();
     Ok(keys.iter().filter_map(warning_of_lists).collect())
+}
+
+/// A node starts without its backup location, because that may be away for a while.
+fn check_backups(config: &Config) -> Outcome {
+    let warning = |error| format!("backups and archives cannot use backup.directory: {error}");
+    Ok(Vec::from_iter(check_location(config).err().map(warning)))
 }
 
 fn excuse_if_unreadable(error: StartError) -> Outcome {

@@ -12,6 +12,7 @@ use slipring_messages::gossip_states::ExchangeGossipStates;
 use slipring_messages::leaders::{LogStep, StepPartitionLog};
 use slipring_messages::metadata::{DescribeDisk, Propose, StepLog};
 use slipring_messages::modify::SequenceModify;
+use slipring_messages::progress::{ReadProgress, Work};
 use slipring_messages::streams::FeedShard;
 use slipring_messages::transaction::PassTransaction;
 use slipring_messages::vectors::RankEntries;
@@ -66,6 +67,10 @@ fn level_of_reply(operation: Operation, frame: &Frame) -> Option<FeatureLevel> {
         }
         Operation::SequenceModify => {
             reply::<SequenceModify>(frame)?.ok()?.write_units.map(|_| FeatureLevel::SAFE_DEFAULTS)
+        }
+        Operation::ReadProgress => {
+            let tasks = reply::<ReadProgress>(frame)?.ok()?;
+            tasks.iter().any(|task| matches!(task.work, Work::Restore { .. })).then_some(FeatureLevel::SAFE_DEFAULTS)
         }
         Operation::ReadChanges => {
             let page = reply::<ReadChanges>(frame)?.ok()?;

@@ -226,6 +226,49 @@ fn after_the_loss_of_a_key_status_names_it_and_new_times_and_backups_can_be_rest
 }
 
 #[test]
+fn the_lists_name_the_key_that_a_backup_or_an_ended_archive_needs() {
+    let folder = tempfile::tempdir().unwrap();
+    let cluster = started_in(folder.path(), "a");
+    let node = &cluster.nodes[0];
+    fill(node);
+    let lost = format!("the key {}, which", key_ids(node)[0].as_str().unwrap());
+    write_beside(node, "backup-keys", &key_file("ba"));
+    node.wait_until("has both keys", || key_ids(node).len() == 2);
+    ask(node, &["backup", "create", "second"]);
+    ask(node, &["backup", "create", "third", "--full"]);
+    ask(node, &["archive", "off", "orders"]);
+    write_beside(node, "backup-keys", &key_file("b"));
+    node.wait_until("has one key", || key_ids(node).len() == 1);
+
+    let problem = json!([format!("cannot be restored: it needs {lost} backup.encryption_key_file lacks")]);
+    let listed = ask(node, &["backup", "list"]);
+    let problems = Vec::from_iter(listed.as_array().unwrap().iter().map(|backup| &backup["problems"]));
+    assert_eq!(problems, [&problem, &problem, &json!([])]);
+    let shown = admin(node, &["backup", "show", "second"]);
+    assert!(shown.status.code() == Some(1) && !String::from_utf8_lossy(&shown.stdout).contains("damaged"), "{shown:?}");
+    let archives = ask(node, &["archive", "list"]);
+    assert!(archives[0]["problems"].to_string().contains(&lost), "{archives}");
+}
+
+/// The archive's next round is due only long after the test has given up.
+#[test]
+#[ignore = "slow"]
+fn the_warning_of_a_missing_key_comes_and_goes_with_the_file() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut cluster = started_in(folder.path(), "a");
+    cluster.nodes[0].set("backup.archive_interval_s", "120");
+    cluster.nodes[0].restart();
+    let node = &cluster.nodes[0];
+    node.wait_until_ready();
+    fill(node);
+    let warns = || ask(node, &["status"])["warnings"].to_string().contains("encryption_key_file lacks");
+    for (digits, is_missing) in [("b", true), ("ba", false)] {
+        write_beside(node, "backup-keys", &key_file(digits));
+        node.wait_until(&format!("warns: {is_missing}"), || warns() == is_missing);
+    }
+}
+
+#[test]
 fn status_names_a_member_that_lacks_a_key() {
     let mut cluster = Cluster::prepare(3, &[("ring.partitions", "8")]);
     for (node, digits) in cluster.nodes.iter_mut().zip(["ab", "ba", "a"]) {

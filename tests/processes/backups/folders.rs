@@ -101,6 +101,7 @@ fn a_bucket_that_is_away_is_an_error_on_every_surface() {
     cluster.nodes[0].set("backup.s3_key_file", &format!("{:?}", key_file.path()));
     cluster.start_all();
     let node = &cluster.nodes[0];
+    assert!(check(node).contains("cannot use backup.directory: s3://nightly/db"));
     assert!(refusal(node, &["backup", "show", "x"]).1.contains("the backups cannot be read"));
     assert!(dynamodb(node, "ListBackups", &json!({})).contains("ServiceUnavailable"));
     let request = json!({"BackupArn": "arn:aws:dynamodb:us-east-1:000000000000:table/kv/backup/x"});
@@ -130,6 +131,50 @@ fn a_sound_table_is_restored_from_a_damaged_backup_and_a_full_backup_stands_alon
     ask(node, &["backup", "restore", "second", "--table", "orders=back"]);
     assert_eq!(ask(node, &["get", "back", "a"])["siblings"], json!([{"id": "a"}]));
     assert_eq!(ask(node, &["backup", "verify", "full"])["problems"], json!([]));
+}
+
+#[test]
+fn the_list_names_a_pack_that_is_missing() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let cluster = start(1, folder.path());
+    let node = &cluster.nodes[0];
+    ask(node, &["backup", "create", "first"]);
+    let mut names = std::fs::read_dir(folder.path()).expect("a folder").map(|file| file.expect("a file").file_name());
+    let pack = names.find(|name| name.to_string_lossy().ends_with(".pack")).expect("a pack");
+    std::fs::remove_file(folder.path().join(&pack)).expect("removed");
+    assert_eq!(ask(node, &["backup", "list"])[0]["problems"], json!([format!("{} is missing", pack.display())]));
+}
+
+/// Returns the warnings of `--check`, which must pass because the node would start.
+fn check(node: &Node) -> String {
+    let checked = node.command().arg("--check").output().expect("it runs");
+    assert!(checked.status.success(), "{checked:?}");
+    String::from_utf8_lossy(&checked.stderr).into_owned()
+}
+
+#[test]
+fn the_check_warns_of_a_folder_that_cannot_be_used_and_leaves_nothing_behind() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let path = |name: &str| folder.path().join(name);
+    let mut cluster = Cluster::prepare(1, &[]);
+    let mut check_of = |name: &str| {
+        cluster.nodes[0].set("backup.directory", &format!("{:?}", path(name)));
+        check(&cluster.nodes[0])
+    };
+    for usable in ["", "new/backups"] {
+        assert!(!check_of(usable).contains("backup.directory"), "{usable}");
+    }
+    assert_eq!(std::fs::read_dir(folder.path()).expect("a folder").count(), 0);
+
+    std::fs::write(path("slipring-encrypted"), "").expect("written");
+    for (name, reason) in [
+        ("", "is encrypted: set backup.encryption_key_file"),
+        ("slipring-encrypted", "slipring-encrypted: "),
+        ("slipring-encrypted/backups", "it cannot be created in"),
+    ] {
+        let said = check_of(name);
+        assert!(said.contains("cannot use backup.directory") && said.contains(reason), "{name}: {said}");
+    }
 }
 
 #[test]

@@ -289,6 +289,13 @@ fn an_import_of_one_file_is_paced_shows_its_progress_and_resumes_in_the_middle()
     let halfway = site.wait_for_task(number, |progress| progress.items > LARGE_ITEMS / 4 || progress.ended.is_some());
     assert_eq!(halfway.ended, None, "the import was over too soon");
     assert_eq!(halfway.percent.map(u64::from), Some(halfway.items * 100 / LARGE_ITEMS));
+    let mut task = Value::Null;
+    site.node().wait_until("tells the time left", || {
+        task = ask(site.node(), &["tasks"])[0].take();
+        task["eta_s"].is_u64()
+    });
+    let megabytes = |field: &str| task[field].as_u64().map(|bytes| bytes / 1_000_000);
+    assert_matches!([megabytes("bytes_done"), megabytes("bytes_total")], [Some(4..17), Some(17)], "{task}");
     site.restart();
     assert_eq!(site.count("imported"), LARGE_ITEMS);
     let put_again = site.node().metric_sum("slipring_restore_put_items_total");

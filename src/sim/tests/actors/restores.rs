@@ -13,6 +13,7 @@ use slipring_item::{Conflict, Item, Mode, TableBinding, TableName, TableSchema};
 use slipring_messages::TraceId;
 use slipring_messages::backup::{BackupTask, DescribeBackupTask, StartBackupTask};
 use slipring_messages::client::{Delete, Get, Put, Scan};
+use slipring_messages::progress::DescribeProgress;
 use slipring_messages::replica::{ANY_EPOCH, ReadReplica, Slot};
 use slipring_messages::restore::{RestorePage, RestoredItem};
 use slipring_metadata::TableChange;
@@ -231,6 +232,22 @@ fn a_restore_starts_over_if_an_item_of_an_earlier_run_has_gone() {
         let [_, put] = scene.restored_items();
         assert_eq!(put, ITEMS);
         scene.assert_complete().await;
+    });
+}
+
+#[test]
+fn every_member_shows_the_bytes_and_the_time_left_of_a_restore() {
+    run(&plan(), async |scene| {
+        let _folder = scene.prepare_original(Mode::Lww).await;
+        scene.slow_down_restores().await;
+        scene.restore_a_third(from_the_backup()).await;
+        let progress = scene.operate(1, DescribeProgress::default()).await.of_restore(COPY).unwrap().progress;
+        let total = progress.standing.total().unwrap();
+        assert_eq!((total.items, total.bytes / 1_000_000), (ITEMS, 12));
+        assert_matches!(progress.eta_s, Some(6..=12), "{progress:?}");
+        scene.wait_until_restored().await;
+        scene.wait(Duration::from_secs(2)).await;
+        assert_eq!(scene.operate(1, DescribeProgress::default()).await.restores, []);
     });
 }
 
