@@ -68,13 +68,18 @@ impl HistoryMetrics {
         lock(&self.events).add(event);
     }
 
+    /// Adds the events of this node's earlier processes.
+    pub fn recall(&self, events: Vec<Event>) {
+        lock(&self.events).merge(events);
+    }
+
     pub fn events_since(&self, at_ms: u64) -> Vec<Event> {
         lock(&self.events).since(at_ms)
     }
 }
 
 /// Returns the name within what a client has asked for, or nothing if no table can have it.
-fn table_name(asked: &str) -> String {
+pub(super) fn table_name(asked: &str) -> String {
     if let Some(binding) = TableBinding::parse(asked) {
         return binding.name.to_string();
     }

@@ -3,14 +3,19 @@
 use std::time::Duration;
 
 use serde_json::Value;
+use slipring_dynamo::history::intervals::Period;
 use slipring_dynamo::node_id::NodeId;
-use slipring_messages::history::{ReadHistory, ReadKeptHistories};
+use slipring_messages::history::{ReadHistory, ReadKeptHistories, ReadSlowRequests, SlowRequest};
 use slipring_sim::{Plan, Scene, Seen};
 
 use crate::seeded::play;
 
 /// Longer than the time between two readings of the meters.
 const A_READING: Duration = Duration::from_secs(3);
+
+fn calm(nodes: usize) -> Plan {
+    Plan { nodes, n: 3, r: 2, w: 2, faults: Vec::new(), ..Plan::drawn_from(0).without_moves() }
+}
 
 async fn put_five(scene: &mut Scene, prefix: &str) {
     let mut writer = scene.client("writer", 0);
@@ -39,8 +44,7 @@ fn node_events_in(history: &Value) -> Vec<&str> {
 
 #[test]
 fn a_crash_is_recorded_once_and_each_request_only_by_its_coordinator() {
-    let plan = Plan { nodes: 3, n: 3, r: 2, w: 2, faults: Vec::new(), ..Plan::drawn_from(0).without_moves() };
-    let ending = play(&plan, async |scene: &mut Scene| {
+    let ending = play(&calm(3), async |scene: &mut Scene| {
         put_five(scene, "before").await;
         scene.crash(2).await;
         scene.settle().await;
@@ -54,15 +58,14 @@ fn a_crash_is_recorded_once_and_each_request_only_by_its_coordinator() {
         let expected = ["node `n0` started", "node `n2` became unreachable", "node `n2` is reachable again"];
         assert_eq!(node_events_in(&history), expected);
         assert_eq!(puts_in(&history_of(scene, 1).await), 0);
-        assert_eq!(node_events_in(&history_of(scene, 2).await), ["node `n2` started"]);
+        assert_eq!(node_events_in(&history_of(scene, 2).await), ["node `n2` started"; 2]);
     });
     assert_eq!(ending.expect("a run").violations, []);
 }
 
 #[test]
 fn two_other_members_keep_the_requests_of_a_node_that_has_crashed() {
-    let plan = Plan { nodes: 5, n: 3, r: 2, w: 2, faults: Vec::new(), ..Plan::drawn_from(0).without_moves() };
-    let ending = play(&plan, async |scene: &mut Scene| {
+    let ending = play(&calm(5), async |scene: &mut Scene| {
         scene.settle().await;
         put_five(scene, "before").await;
         scene.wait(A_READING).await;
@@ -76,6 +79,85 @@ fn two_other_members_keep_the_requests_of_a_node_that_has_crashed() {
             kept.extend(copies.into_values().map(|copy| puts_in(&serde_json::to_value(copy).expect("JSON"))));
         }
         assert_eq!(kept, [5, 5]);
+    });
+    assert_eq!(ending.expect("a run").violations, []);
+}
+
+async fn restart_one_by_one(scene: &mut Scene) {
+    for node in scene.members() {
+        scene.crash(node).await;
+        scene.start(node);
+        scene.settle().await;
+    }
+    scene.wait(A_READING).await;
+}
+
+#[test]
+fn the_past_outlives_two_rolling_restarts_and_is_counted_once() {
+    let ending = play(&calm(3), async |scene: &mut Scene| {
+        scene.settle().await;
+        for round in ["first", "second"] {
+            put_five(scene, round).await;
+            scene.wait(A_READING).await;
+            restart_one_by_one(scene).await;
+        }
+        for period in [Period::Hour, Period::Day] {
+            let reply = scene.client("operator", 0).ask(&ReadHistory { period, table: None }).await;
+            let history = serde_json::to_value(reply.expect("it is sent").expect("it is answered")).expect("JSON");
+            assert_eq!(puts_in(&history), 10, "{period:?}");
+            assert_eq!(node_events_in(&history).iter().filter(|text| **text == "node `n0` started").count(), 3);
+        }
+    });
+    assert_eq!(ending.expect("a run").violations, []);
+}
+
+#[test]
+fn the_past_of_a_member_that_has_left_outlives_a_rolling_restart() {
+    let ending = play(&calm(4), async |scene: &mut Scene| {
+        scene.settle().await;
+        scene.client("writer", 3).put("key", &Seen::default()).await.expect("it is written");
+        scene.wait(A_READING).await;
+        assert!(scene.leave(3).await);
+        scene.settle().await;
+        restart_one_by_one(scene).await;
+
+        let asked = ReadKeptHistories::new(Vec::new(), ReadHistory { period: Period::Hour, table: None });
+        let mut kept = Vec::new();
+        for node in 0..3 {
+            let copies = scene.client("operator", node).ask(&asked).await.expect("it is sent").expect("it is answered");
+            kept.extend(copies.into_values().map(|copy| puts_in(&serde_json::to_value(copy).expect("JSON"))));
+        }
+        assert_eq!(kept, [1, 1]);
+    });
+    assert_eq!(ending.expect("a run").violations, []);
+}
+
+async fn slow_requests_at(scene: &mut Scene, node: usize, wants_details: bool) -> Vec<SlowRequest> {
+    let reply = scene.client("operator", node).ask(&ReadSlowRequests { wants_details }).await;
+    reply.expect("it is sent").expect("it is answered").requests
+}
+
+#[test]
+fn a_request_over_the_bridge_that_lacks_a_quorum_is_listed_with_the_missing_replicas() {
+    let ending = play(&Plan { sloppy: false, ..calm(5) }, async |scene: &mut Scene| {
+        scene.settle().await;
+        let (primaries, others) = scene.primaries_and_others("key");
+        for node in [primaries[1], primaries[2]] {
+            scene.crash(node).await;
+        }
+        scene.settle().await;
+        assert!(scene.client("reader", others[0]).get("key", None).await.is_none());
+
+        let listed = slow_requests_at(scene, others[0], true).await.pop().expect("a request");
+        assert_eq!((&*listed.operation, &*listed.stage, listed.status), ("get", "quorum", Some(503)));
+        let details = listed.details.expect("details");
+        let mut dead = [primaries[1], primaries[2]].map(|node| format!("n{node}"));
+        dead.sort();
+        assert_eq!(Vec::from_iter(details.missing.iter().map(NodeId::as_str)), dead);
+        assert_eq!(details.key.as_deref(), Some("key"));
+        assert!(details.reason.is_some_and(|reason| reason.contains("quorum not reached")));
+        assert!(slow_requests_at(scene, others[0], false).await.iter().all(|listed| listed.details.is_none()));
+        primaries[1..].iter().for_each(|node| scene.start(*node));
     });
     assert_eq!(ending.expect("a run").violations, []);
 }

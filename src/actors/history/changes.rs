@@ -1,5 +1,6 @@
 //! Describes how one view of the cluster differs from the one before.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -15,23 +16,27 @@ pub(super) struct Changes {
     view: Arc<View>,
     /// The members that were reachable, and are not now. The first contact with a peer is no event.
     lost: BTreeSet<NodeId>,
+    /// Until this is set, the node replays the metadata log, whose old changes are no news.
+    pub(super) has_caught_up: bool,
 }
 
 impl Changes {
     pub(super) fn since(view: Arc<View>) -> Self {
-        Self { view, lost: BTreeSet::new() }
+        Self { view, lost: BTreeSet::new(), has_caught_up: false }
     }
 
     pub(super) fn up_to(&mut self, now: Arc<View>) -> Vec<(EventKind, String)> {
         let before = std::mem::replace(&mut self.view, Arc::clone(&now));
-        let by_kind = [
+        let mut by_kind = vec![
             (EventKind::Node, self.of_nodes(&before, &now)),
             (EventKind::Node, sickness::recoveries(&before.diagnosis, &now.diagnosis)),
             (EventKind::Node, sickness::onsets(&before.diagnosis, &now.diagnosis)),
-            (EventKind::Leader, of_leaders(&before, &now)),
-            (EventKind::Move, of_moves(&before, &now)),
-            (EventKind::Table, of_tables(&before, &now)),
         ];
+        if self.has_caught_up {
+            by_kind.push((EventKind::Leader, of_leaders(&before, &now)));
+            by_kind.push((EventKind::Move, of_moves(&before, &now)));
+            by_kind.push((EventKind::Table, of_tables(&before, &now)));
+        }
         by_kind.into_iter().flat_map(|(kind, texts)| texts.into_iter().map(move |text| (kind, text))).collect()
     }
 
@@ -94,19 +99,19 @@ fn of_moves(before: &View, now: &View) -> Vec<String> {
 }
 
 fn of_tables(before: &View, now: &View) -> Vec<String> {
-    if before.tables == now.tables && before.vector_indexes == now.vector_indexes {
-        return Vec::new();
-    }
-    let mut former: BTreeMap<TableId, &TableSchema> = before.listed_tables().map(|table| (table.id, table)).collect();
-    let [streamed_before, streamed_now] = [before, now].map(streamed_tables);
+    let names = now.definitions().changed_since(before.definitions());
+    let [former, present] =
+        [before, now].map(|view| names.iter().filter_map(|name| view.table(name)).filter(|table| !table.is_hidden()));
+    let mut former: BTreeMap<TableId, &TableSchema> = former.map(|table| (table.id, table)).collect();
+    let streamed = LazyCell::new(|| [before, now].map(streamed_tables));
     let mut texts = Vec::new();
-    for table in now.listed_tables() {
+    for table in present {
         let Some(old) = former.remove(&table.id) else {
             texts.push(format!("table `{}` was created", table.name));
             continue;
         };
         let mut changes = of_table((before, old), (now, table));
-        changes.extend(switched("its stream", [&streamed_before, &streamed_now].map(|ids| ids.contains(&table.id.0))));
+        changes.extend(switched("its stream", streamed.each_ref().map(|ids| ids.contains(&table.id.0))));
         texts.extend(changes.into_iter().map(|change| format!("table `{}`: {change}", table.name)));
     }
     former.values().map(|table| format!("table `{}` was dropped", table.name)).chain(texts).collect()

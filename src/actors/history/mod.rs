@@ -1,44 +1,50 @@
 //! Records the node's requests and the cluster's events, and reports them to operators.
 //!
 //! It reads the meters of both HTTP APIs and of the bridge, and compares each view with the one
-//! before. The history is in memory, so it begins with the process, but two other members keep a
-//! copy of its counts. No request depends on it. The same readings show the node's alarm, which
-//! goes into its gossip state.
+//! before. The history is in memory, but two other members keep `copies`, from which a node gets
+//! its past back. No request depends on it. The same readings show the node's alarm, which goes
+//! into its gossip state.
 
 mod changes;
+mod copies;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{Actor, AsyncContext as _, Context, Handler};
+use actix::{Actor, AsyncContext as _, Context, Handler, Message, WrapFuture as _};
 use slipring_dynamo::alarm::{Alarm, AlarmWatch, Measurement};
 use slipring_dynamo::gossip_states::Announcement;
 use slipring_dynamo::history::events::{Event, EventKind};
 use slipring_dynamo::history::intervals::{Intervals, Period, Reading};
-use slipring_dynamo::history::keepers::keepers_of;
-use slipring_dynamo::node_id::NodeId;
 use slipring_messages::admin::AdminError;
-use slipring_messages::batched::{Answers, Batched};
+use slipring_messages::batched::Batched;
 use slipring_messages::cluster::{View, ViewChanged};
 use slipring_messages::gossip_states::Announce;
 use slipring_messages::history::{
-    NodeHistory, ReadHistory, ReadKeptHistories, ReadSlowRequests, ShareReading, SlowReport,
+    KeepHistory, NodeHistory, ReadHistory, ReadKeptHistories, ReadSlowRequests, RecallHistory, ShareReading, SlowReport,
 };
+use slipring_messages::metadata::ConfirmMetadata;
 use slipring_util::calendar::millis;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use self::changes::Changes;
+use self::copies::Copies;
 use crate::cluster::{Cluster, receives};
 
 const READING_INTERVAL_MS: u64 = Period::FiveMinutes.interval_ms();
+
+const CONFIRM_PAUSE: Duration = Duration::from_millis(100);
+
+/// The metadata is current. As a message, it comes after the views that have led up to that.
+#[derive(Message)]
+#[rtype(result = "()")]
+struct CaughtUp;
 
 struct HistoryRecorder {
     cluster: Cluster,
     view: Arc<View>,
     intervals: Intervals,
-    /// The copies of other members' intervals.
-    kept: BTreeMap<NodeId, Intervals>,
+    copies: Copies,
     changes: Changes,
     started: Instant,
     /// The time of the previous reading, and the processor time until then.
@@ -52,6 +58,8 @@ struct HistoryRecorder {
 
 receives! { HistoryRecorder:
     Batched<ShareReading> => with_sender(|share| &share.from),
+    Batched<KeepHistory> => batched(),
+    Batched<RecallHistory> => with_sender(|recall| &recall.from),
     ReadHistory => each(),
     ReadKeptHistories => each(),
     ReadSlowRequests => each(),
@@ -63,7 +71,7 @@ pub(crate) fn start(cluster: &Cluster) {
         cluster: cluster.clone(),
         view: cluster.view(),
         intervals: Intervals::default(),
-        kept: BTreeMap::new(),
+        copies: Copies::default(),
         changes: Changes::since(cluster.view()),
         started: Instant::now(),
         previous: (Instant::now(), (cluster.context().cpu)().unwrap_or_default()),
@@ -71,6 +79,9 @@ pub(crate) fn start(cluster: &Cluster) {
         announced: Alarm::default(),
         slow_after: (!slow_after.is_zero()).then_some(slow_after),
     };
+    // The port has refused requests while the node waited to start or to be joined. They belong to
+    // no interval, and in the first one they would look like an outage.
+    drop(cluster.metrics().history.take_reading());
     recorder.record(EventKind::Node, format!("node `{}` started", cluster.local()));
     cluster.subscribe(cluster.start(recorder));
 }
@@ -86,6 +97,7 @@ impl HistoryRecorder {
         let due_ms = (now_ms + READING_INTERVAL_MS / 2).next_multiple_of(READING_INTERVAL_MS);
         ctx.run_later(Duration::from_millis(due_ms - now_ms), move |recorder, ctx| {
             recorder.take_reading(due_ms - 1);
+            recorder.exchange(ctx);
             recorder.read_later(ctx);
         });
     }
@@ -100,22 +112,6 @@ impl HistoryRecorder {
         self.announce_alarm(&reading);
         self.share(&reading);
         self.intervals.record(reading);
-    }
-
-    /// A reading that is lost leaves a gap in the copy.
-    fn share(&self, reading: &Reading) {
-        let members = Vec::from_iter(self.view.members.iter().map(|known| &known.member));
-        let keepers = keepers_of(&self.view.local, &members).into_iter();
-        for keeper in keepers.filter(|node| self.view.reachable.contains(*node)) {
-            let shared = ShareReading {
-                from: self.view.local.clone(),
-                at_ms: reading.at_ms,
-                measured_ms: reading.measured_ms,
-                counts: reading.counts.clone().into_iter().collect(),
-                latencies: reading.latencies.clone(),
-            };
-            self.cluster.deliver(keeper, Batched { requests: vec![shared], answers: Answers::ignored() });
-        }
     }
 
     fn announce_alarm(&mut self, reading: &Reading) {
@@ -139,62 +135,48 @@ impl Actor for HistoryRecorder {
 
     fn started(&mut self, ctx: &mut Self::Context) {
         self.read_later(ctx);
+        let (cluster, recorder) = (self.cluster.clone(), ctx.address());
+        let catching_up = async move {
+            while let Ok(Err(_)) = cluster.send(ConfirmMetadata).await {
+                sleep(CONFIRM_PAUSE).await;
+            }
+            recorder.do_send(CaughtUp);
+        };
+        ctx.spawn(catching_up.into_actor(self));
+    }
+}
+
+impl Handler<CaughtUp> for HistoryRecorder {
+    type Result = ();
+
+    fn handle(&mut self, _: CaughtUp, _: &mut Self::Context) {
+        self.changes.has_caught_up = true;
     }
 }
 
 impl Handler<ViewChanged> for HistoryRecorder {
     type Result = ();
 
-    fn handle(&mut self, ViewChanged(view): ViewChanged, _: &mut Self::Context) {
-        if view.members != self.view.members {
-            let members = Vec::from_iter(view.members.iter().map(|known| &known.member));
-            let now_ms = self.cluster.now_ms();
-            self.kept.retain(|node, intervals| match view.ring().member(node) {
-                Some(_) => keepers_of(node, &members).contains(&&view.local),
-                None => !intervals.points(Period::Day, None, now_ms).is_empty(),
-            });
-        }
-        self.view = Arc::clone(&view);
-        for (kind, text) in self.changes.up_to(view) {
+    fn handle(&mut self, ViewChanged(view): ViewChanged, ctx: &mut Self::Context) {
+        let before = std::mem::replace(&mut self.view, Arc::clone(&view));
+        self.cluster.metrics().slow_requests.follow(&view);
+        for (kind, text) in self.changes.up_to(Arc::clone(&view)) {
             self.record(kind, text);
         }
-    }
-}
-
-impl Handler<Batched<ShareReading>> for HistoryRecorder {
-    type Result = ();
-
-    fn handle(&mut self, Batched { requests, answers }: Batched<ShareReading>, _: &mut Self::Context) {
-        for (at, ShareReading { from, at_ms, measured_ms, counts, latencies }) in requests.into_iter().enumerate() {
-            let reading =
-                Reading { at_ms, measured_ms, counts: counts.into_iter().collect(), latencies, ..Reading::default() };
-            self.kept.entry(from).or_default().record(reading);
-            answers.give(at, Ok(()));
+        if view.members != before.members || view.reachable != before.reachable {
+            self.exchange(ctx);
         }
-    }
-}
-
-impl Handler<ReadKeptHistories> for HistoryRecorder {
-    type Result = Result<BTreeMap<NodeId, NodeHistory>, AdminError>;
-
-    fn handle(&mut self, asked: ReadKeptHistories, _: &mut Self::Context) -> Self::Result {
-        let (now_ms, period, table) = (self.cluster.now_ms(), asked.read.period, asked.read.table.as_deref());
-        let copy = |intervals: &Intervals| NodeHistory {
-            points: intervals.points(period, table, now_ms),
-            totals: intervals.totals(period, table, now_ms),
-            ..NodeHistory::default()
-        };
-        let has_left = |node: &NodeId| self.view.members.iter().all(|known| known.member.id != *node);
-        let wanted = self.kept.iter().filter(|(node, _)| asked.nodes.contains(node) || has_left(node));
-        Ok(wanted.map(|(node, intervals)| (node.clone(), copy(intervals))).collect())
+        if view.members != before.members {
+            self.follow_members();
+        }
     }
 }
 
 impl Handler<ReadSlowRequests> for HistoryRecorder {
     type Result = Result<SlowReport, AdminError>;
 
-    fn handle(&mut self, _: ReadSlowRequests, _: &mut Self::Context) -> Self::Result {
-        Ok(self.cluster.metrics().slow_requests.report(self.cluster.now_ms()))
+    fn handle(&mut self, asked: ReadSlowRequests, _: &mut Self::Context) -> Self::Result {
+        Ok(self.cluster.metrics().slow_requests.report(self.cluster.now_ms(), asked.wants_details))
     }
 }
 

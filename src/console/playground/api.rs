@@ -1,5 +1,5 @@
 //! Calls the DynamoDB API as an SDK behind a load balancer would: the nodes take turns, and a
-//! request that fails is sent to the next one.
+//! request that fails is sent to the next one. A new node gets its first turn once it is healthy.
 
 use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -48,7 +48,12 @@ impl Api {
         Ok(Self { http: http.build().map_err(io::Error::other)?, nodes: Mutex::default(), turn: AtomicUsize::new(0) })
     }
 
-    pub(super) fn add_node(&self, address: String) {
+    /// A node that waits to be joined would refuse its share of the requests.
+    pub(super) async fn add_node(&self, address: String) {
+        let health = format!("http://{address}/health");
+        while !self.http.get(&health).send().await.is_ok_and(|reply| reply.status().is_success()) {
+            sleep(ROUND_PAUSE).await;
+        }
         let mut nodes = self.nodes.lock();
         if !nodes.contains(&address) {
             nodes.push(address);
@@ -56,12 +61,13 @@ impl Api {
     }
 
     pub(super) async fn call(&self, call: &Call) -> Result<Answer, CallError> {
-        let mut nodes = self.nodes.lock().clone();
-        let first = self.turn.fetch_add(1, Ordering::Relaxed) % nodes.len().max(1);
-        nodes.rotate_left(first);
+        let turn = self.turn.fetch_add(1, Ordering::Relaxed);
         let began = Instant::now();
         let mut failure = None;
         while began.elapsed() < RETRY_FOR {
+            let mut nodes = self.nodes.lock().clone();
+            let first = turn % nodes.len().max(1);
+            nodes.rotate_left(first);
             for node in &nodes {
                 match self.attempt(node, call).await {
                     Err(CallError::Unavailable(reason)) => failure = Some(reason),
@@ -70,7 +76,7 @@ impl Api {
             }
             sleep(ROUND_PAUSE).await;
         }
-        Err(CallError::Unavailable(failure.unwrap_or_else(|| "the playground has no nodes".to_owned())))
+        Err(CallError::Unavailable(failure.unwrap_or_else(|| "no node of the playground serves".to_owned())))
     }
 
     async fn attempt(&self, node: &str, (operation, parameters): &Call) -> Result<Value, CallError> {

@@ -66,7 +66,8 @@ impl ExampleShop {
 
     /// Lets the shop use the node with this HTTP address.
     pub fn add_node(&self, address: String) {
-        self.api.add_node(address);
+        let api = Arc::clone(&self.api);
+        tokio::spawn(async move { api.add_node(address).await });
     }
 
     pub(super) async fn obey(&self, order: ShopOrder) -> Result<Option<TrafficReport>, String> {

@@ -57,6 +57,19 @@ impl EventLog {
         of_kind.push_back(event);
     }
 
+    /// Adds what another node has kept of this log.
+    pub fn merge(&mut self, events: Vec<Event>) {
+        for event in events {
+            let of_kind = self.0.entry(event.kind).or_default();
+            if !of_kind.contains(&event) {
+                of_kind.insert(of_kind.partition_point(|known| known.at_ms <= event.at_ms), event);
+            }
+            if of_kind.len() > OF_EACH_KIND_MAX {
+                of_kind.pop_front();
+            }
+        }
+    }
+
     pub fn since(&self, at_ms: u64) -> Vec<Event> {
         self.0.values().flatten().filter(|event| event.at_ms >= at_ms).cloned().collect()
     }
@@ -98,6 +111,14 @@ mod tests {
         (2..1_000).for_each(|at_ms| log.add(event(at_ms, EventKind::Table)));
         let kept = log.since(0);
         assert_eq!((kept.len(), kept[0].at_ms, kept[OF_EACH_KIND_MAX].at_ms), (OF_EACH_KIND_MAX + 1, 1, 999));
+    }
+
+    #[test]
+    fn recalled_events_stand_once_before_the_new_ones() {
+        let mut log = EventLog::default();
+        log.add(event(9, EventKind::Node));
+        (0..2).for_each(|_| log.merge(vec![event(1, EventKind::Node), event(2, EventKind::Node)]));
+        assert_eq!(Vec::from_iter(log.since(0).iter().map(|event| event.at_ms)), [1, 2, 9]);
     }
 
     #[test]

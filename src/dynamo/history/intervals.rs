@@ -3,6 +3,9 @@
 //!
 //! Intervals begin at multiples of their length on the wall clock, so those of different nodes line
 //! up. Rates divide by the time that was really measured, so a wrong clock does not distort them.
+//!
+//! Nodes exchange copies of intervals. An interval knows its first and its last reading, so no
+//! reading counts twice, however often and in whatever order the copies arrive.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -55,6 +58,10 @@ impl Period {
     pub const fn interval_ms(self) -> u64 {
         [2_000, 20_000, 300_000][self as usize]
     }
+
+    const fn intervals(self) -> usize {
+        (self.length_ms() / self.interval_ms()) as usize
+    }
 }
 
 /// What a node has measured since its previous reading.
@@ -76,12 +83,46 @@ struct Interval {
     measured_ms: u64,
     counts: BTreeMap<Arc<Series>, Count>,
     latencies: Histogram,
+    /// The times of the first and the last reading.
+    span_ms: Option<(u64, u64)>,
+    /// A copy has none, so it tells only about this process.
+    usage: Option<Usage>,
+}
+
+/// What the process has used during an interval.
+#[derive(Clone, Copy, Default)]
+struct Usage {
+    measured_ms: u64,
     busy_ms: u64,
     /// At the latest reading.
     disk_used_bytes: u64,
 }
 
+/// The requests of one interval, on their way to another node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IntervalCopy {
+    period: Period,
+    span_ms: (u64, u64),
+    measured_ms: u64,
+    counts: Vec<(Series, Count)>,
+    latencies: Histogram,
+}
+
 impl Interval {
+    fn overlaps(&self, (first_ms, last_ms): (u64, u64)) -> bool {
+        self.span_ms.is_some_and(|(from_ms, to_ms)| from_ms <= last_ms && first_ms <= to_ms)
+    }
+
+    fn add(&mut self, span_ms: (u64, u64), measured_ms: u64, counts: &[(Arc<Series>, Count)], latencies: &Histogram) {
+        let (first_ms, last_ms) = self.span_ms.unwrap_or(span_ms);
+        self.span_ms = Some((first_ms.min(span_ms.0), last_ms.max(span_ms.1)));
+        self.measured_ms += measured_ms;
+        self.latencies.add(latencies);
+        for (series, count) in counts {
+            self.count(series, *count);
+        }
+    }
+
     fn count(&mut self, series: &Arc<Series>, count: Count) {
         let is_alike = |known: &&Arc<Series>| known.kind.error.is_empty() == series.kind.error.is_empty();
         let has_room = self.counts.contains_key(series) || self.counts.keys().filter(is_alike).count() < SERIES_MAX;
@@ -145,21 +186,32 @@ impl Point {
 pub struct Intervals([BTreeMap<u64, Interval>; Period::ALL.len()]);
 
 impl Intervals {
+    /// Adds a reading of this process.
     pub fn record(&mut self, reading: Reading) {
-        let mut counts: Vec<_> =
-            reading.counts.into_iter().map(|(series, count)| (self.shared(series), count)).collect();
-        counts.sort_by_key(|(_, count)| Reverse(count.requests));
+        self.add(reading, true);
+    }
+
+    /// Adds a reading of another node, unless a copy has brought it already.
+    pub fn keep(&mut self, reading: Reading) {
+        self.add(reading, false);
+    }
+
+    fn add(&mut self, reading: Reading, is_own: bool) {
+        let counts = self.shared(reading.counts);
+        let span_ms = (reading.at_ms, reading.at_ms);
         for (period, row) in Period::ALL.into_iter().zip(&mut self.0) {
             let begins_ms = reading.at_ms - reading.at_ms % period.interval_ms();
             let interval = row.entry(begins_ms).or_default();
-            interval.measured_ms += reading.measured_ms;
-            interval.busy_ms += reading.busy_ms;
-            interval.disk_used_bytes = reading.disk_used_bytes;
-            interval.latencies.add(&reading.latencies);
-            for (series, count) in &counts {
-                interval.count(series, *count);
+            if is_own || !interval.overlaps(span_ms) {
+                interval.add(span_ms, reading.measured_ms, &counts, &reading.latencies);
             }
-            if row.len() as u64 > period.length_ms() / period.interval_ms() {
+            if is_own {
+                let usage = interval.usage.get_or_insert_default();
+                usage.measured_ms += reading.measured_ms;
+                usage.busy_ms += reading.busy_ms;
+                usage.disk_used_bytes = reading.disk_used_bytes;
+            }
+            if row.len() > period.intervals() {
                 // Intervals from the future are left over from a wrong clock.
                 match row.last_key_value().is_some_and(|(last_ms, _)| *last_ms > begins_ms) {
                     true => row.pop_last(),
@@ -169,13 +221,53 @@ impl Intervals {
         }
     }
 
-    /// Intervals share the names of a series that goes on.
-    fn shared(&self, series: Series) -> Arc<Series> {
+    /// Returns a copy of each interval, those of the longest period first.
+    pub fn copies(&self, now_ms: u64) -> Vec<IntervalCopy> {
+        let copy = |period: Period, interval: &Interval| {
+            Some(IntervalCopy {
+                period,
+                span_ms: interval.span_ms?,
+                measured_ms: interval.measured_ms,
+                counts: interval.counts_of(None).map(|(series, count)| (series.clone(), count)).collect(),
+                latencies: interval.latencies.clone(),
+            })
+        };
+        let of_period = |period| self.within(period, now_ms).rev().filter_map(move |(_, it)| copy(period, it));
+        Period::ALL.into_iter().rev().flat_map(of_period).collect()
+    }
+
+    /// Adds a copy to its interval. If the two may have a reading in common, the fuller one stays.
+    pub fn merge(&mut self, copy: IntervalCopy) {
+        let IntervalCopy { period, span_ms, measured_ms, counts, latencies } = copy;
+        let counts = self.shared(counts);
+        let row = &mut self.0[period as usize];
+        let interval = row.entry(span_ms.0 - span_ms.0 % period.interval_ms()).or_default();
+        if interval.overlaps(span_ms) {
+            if interval.measured_ms >= measured_ms {
+                return;
+            }
+            *interval = Interval { usage: interval.usage, ..Interval::default() };
+        }
+        interval.add(span_ms, measured_ms, &counts, &latencies);
+        if row.len() > period.intervals() {
+            row.pop_first();
+        }
+    }
+
+    /// Puts the most frequent series first. Intervals share the names of a series that goes on.
+    fn shared(&self, counts: impl IntoIterator<Item = (Series, Count)>) -> Vec<(Arc<Series>, Count)> {
         let latest = self.0[Period::Day as usize].values().next_back();
-        match latest.and_then(|latest| latest.counts.get_key_value(&series)) {
+        let shared = |series: Series| match latest.and_then(|latest| latest.counts.get_key_value(&series)) {
             Some((known, _)) => Arc::clone(known),
             None => Arc::new(series),
-        }
+        };
+        let mut counts = Vec::from_iter(counts.into_iter().map(|(series, count)| (shared(series), count)));
+        counts.sort_by_key(|(_, count)| Reverse(count.requests));
+        counts
+    }
+
+    fn usage(&self, period: Period, now_ms: u64) -> Vec<Usage> {
+        self.within(period, now_ms).filter_map(|(_, interval)| interval.usage).collect()
     }
 
     fn within(&self, period: Period, now_ms: u64) -> impl DoubleEndedIterator<Item = (&u64, &Interval)> {
@@ -202,20 +294,20 @@ impl Intervals {
 
     /// Returns the use of the processor in the last five minutes. 100 is one core for each worker.
     pub fn busy_percent(&self, now_ms: u64) -> Option<u64> {
-        let recent = || self.within(Period::FiveMinutes, now_ms).map(|(_, interval)| interval);
-        let measured_ms: u64 = recent().map(|interval| interval.measured_ms).sum();
-        let busy_ms: u64 = recent().map(|interval| interval.busy_ms).sum();
+        let recent = self.usage(Period::FiveMinutes, now_ms);
+        let measured_ms: u64 = recent.iter().map(|usage| usage.measured_ms).sum();
+        let busy_ms: u64 = recent.iter().map(|usage| usage.busy_ms).sum();
         (measured_ms >= BUSY_MS_MIN).then(|| busy_ms * 100 / measured_ms)
     }
 
     /// Returns the lesser growth of the two halves of the history, so that a single import does not
     /// count as a trend. Each half must have an hour.
     pub fn disk_growth_per_hour(&self, now_ms: u64) -> Option<u64> {
-        let day: Vec<&Interval> = self.within(Period::Day, now_ms).map(|(_, interval)| interval).collect();
-        let growth = |half: &[&Interval]| {
+        let day = self.usage(Period::Day, now_ms);
+        let growth = |half: &[Usage]| {
             let (first, rest) = half.split_first()?;
             let bytes = rest.last()?.disk_used_bytes.saturating_sub(first.disk_used_bytes);
-            let hours = rest.iter().map(|interval| interval.measured_ms).sum::<u64>() as f64 / HOUR_MS as f64;
+            let hours = rest.iter().map(|usage| usage.measured_ms).sum::<u64>() as f64 / HOUR_MS as f64;
             (hours >= 1.0).then(|| (bytes as f64 / hours).round() as u64)
         };
         let (earlier, later) = day.split_at(day.len() / 2);
@@ -278,6 +370,38 @@ mod tests {
         assert_eq!(growth(36, |step| step * 100), Some(1_200));
         assert_eq!(growth(36, |step| if step < 30 { 0 } else { 1 << 30 }), Some(0));
         assert_eq!(growth(12, |step| step * 100), None);
+    }
+
+    fn recorded(steps: std::ops::Range<u64>) -> Intervals {
+        let mut intervals = Intervals::default();
+        steps.for_each(|step| intervals.record(Reading { busy_ms: 1_000, ..reading(START_MS + step * 2_000, [1]) }));
+        intervals
+    }
+
+    fn merge(into: &mut Intervals, from: &Intervals) {
+        from.copies(START_MS + 100_000).into_iter().for_each(|copy| into.merge(copy));
+    }
+
+    fn requests(intervals: &Intervals) -> [u64; 3] {
+        Period::ALL.map(|period| intervals.totals(period, None, START_MS + 100_000)[0].1.requests)
+    }
+
+    #[test]
+    fn the_past_is_added_once_to_the_intervals_that_a_restart_has_divided() {
+        let (past, mut own) = (recorded(0..13), recorded(15..30));
+        merge(&mut own, &past);
+        merge(&mut own, &past);
+        assert_eq!(requests(&own), [28; 3]);
+        assert_eq!(own.busy_percent(START_MS + 100_000), Some(50));
+    }
+
+    #[test]
+    fn a_keeper_takes_the_fuller_copy_and_no_reading_twice() {
+        let mut kept = recorded(5..8);
+        merge(&mut kept, &recorded(0..9));
+        merge(&mut kept, &recorded(0..4));
+        (8..10).for_each(|step| kept.keep(reading(START_MS + step * 2_000, [1])));
+        assert_eq!(requests(&kept), [10; 3]);
     }
 
     proptest! {

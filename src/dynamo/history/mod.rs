@@ -5,7 +5,7 @@
 //! | `counts` | requests by table, operation and error, and their latencies |
 //! | `intervals` | those counts over time, in three resolutions |
 //! | `events` | what has happened to nodes, leaders, tables and backups |
-//! | `keepers` | which members keep a copy of those counts |
+//! | `keepers` | which members keep a copy of those counts and events |
 //! | `waits` | what has held a slow request up |
 
 pub mod counts;

@@ -4,7 +4,9 @@ use serde_json::{from_value, json};
 use slipring_messages::LinkError;
 use slipring_messages::admin::AdminError;
 use slipring_messages::console::{JobReply, ReadJob};
-use slipring_messages::history::{NodeHistory, ReadHistory, ReadKeptHistories, ReadSlowRequests, ShareReading};
+use slipring_messages::history::{
+    KeepHistory, NodeHistory, ReadHistory, ReadKeptHistories, ReadSlowRequests, RecallHistory, ShareReading, SlowReport,
+};
 
 use super::Records;
 
@@ -32,6 +34,13 @@ pub fn operations(records: &mut Records) {
         json!({"from": "n1", "at_ms": 1999, "measured_ms": 2000, "counts": history.totals, "latencies": {"40": 7}});
     let shared: ShareReading = from_value(shared).expect("a request");
     records.operation(&shared, &(), &[LinkError::TimedOut]);
+    let interval = json!({
+        "period": "Hour", "span_ms": [1999, 3999], "measured_ms": 4000, "counts": history.totals, "latencies": {"40": 7},
+    });
+    let part = json!({"node": "n1", "intervals": [interval], "events": history.events});
+    let part: KeepHistory = from_value(part).expect("a request");
+    records.operation(&part, &(), &[LinkError::TimedOut]);
+    records.operation(&RecallHistory { from: part.node }, &(), &[LinkError::TimedOut]);
     let kept = ReadKeptHistories::new(vec![shared.from.clone()], request);
     records.operation(&kept, &[(shared.from, history)].into(), &[AdminError::Stopping]);
 
@@ -41,7 +50,12 @@ pub fn operations(records: &mut Records) {
     });
     let report =
         json!({"requests": [slow], "waits": [{"peer": "n1", "stage": "leader", "count": 2, "longest_ms": 790}]});
-    records.operation(&ReadSlowRequests, &from_value(report).expect("a reply"), &[AdminError::Stopping]);
+    let mut report: SlowReport = from_value(report).expect("a reply");
+    records.operation(&ReadSlowRequests::default(), &report, &[AdminError::Stopping]);
+    records.another("details", &ReadSlowRequests { wants_details: true });
+    let details = json!({"missing": ["n1", "n2"], "reason": "why", "access_key": "app", "key": "k", "sort": "s"});
+    report.requests[0].details = from_value(details).expect("details");
+    records.another_answer(&ReadSlowRequests::default(), "detailed", &report);
 
     let request = r#"{"key_id": "ops", "id": "1f.a", "part": {"Outcome": {"is_detailed": true}}}"#;
     let request: ReadJob = serde_json::from_str(request).expect("a request");

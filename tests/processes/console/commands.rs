@@ -42,7 +42,7 @@ fn a_restarted_node_lists_each_event_once() {
     let node = &cluster.nodes[2];
     node.wait_until_ready();
     let events = || ask(node, &["events"]).to_string();
-    node.wait_until("catches up", || node.metric_sum(r#"slipring_events_total{kind="table"}"#) > 0.0);
+    node.wait_until("catches up", || ask(node, &["tables"]).to_string().contains("meanwhile"));
     node.wait_until("is back", || events().contains("node `n2` is reachable again"));
     for event in ["node `n2` became unreachable", "table `meanwhile` was created"] {
         assert_eq!(events().matches(event).count(), 1, "{event}: {}", events());
@@ -73,4 +73,30 @@ fn truncate_empties_each_kind_of_table_and_no_other() {
         assert_eq!(ask(node, &["truncate", table, "--confirm", table]), json!({"deleted": 1_200}));
         assert_eq!(ask(node, &["count", table]), json!({"items": 0, "bytes": 0}));
     }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_rolling_restart_keeps_the_events_and_repeats_none() {
+    let mut cluster = Cluster::start(3);
+    cluster.wait_for_feature_level();
+    create_table(&cluster.nodes[0].http, "earlier");
+    let creations = |cluster: &Cluster| {
+        let events = rows(&ask(&cluster.nodes[0], &["events"]), &["event", "time"]);
+        Vec::from_iter(events.into_iter().filter(|event| event[0] == "table `earlier` was created"))
+    };
+    // The keepers get a node's events with its next reading.
+    let readings = |cluster: &Cluster| rows(&ask(&cluster.nodes[0], &["history", "--last", "5m"])["points"], &[]).len();
+    let until_then = readings(&cluster);
+    cluster.nodes[0].wait_until("has further readings", || readings(&cluster) > until_then + 1);
+    assert_eq!(creations(&cluster).len(), 1);
+
+    for node in 0..3 {
+        cluster.kill(&[node]);
+        cluster.nodes[node].start();
+        cluster.wait_until_connected();
+        ask(&cluster.nodes[node], &["tables"]);
+    }
+    assert_eq!(creations(&cluster).len(), 1);
+    assert_eq!(cluster.nodes[0].metric_sum(r#"slipring_events_total{kind="table"}"#), 0.0);
 }
