@@ -63,9 +63,10 @@ impl Needs {
     }
 }
 
-static ROUTES: [(&str, Needs, Serves); 37] = [
+static ROUTES: [(&str, Needs, Serves); 38] = [
     ("", Needs::Cluster, Serves::Page(|it| Box::pin(pages::overview::show(it)))),
     ("history", Needs::Cluster, Serves::Page(|it| Box::pin(pages::history::show(it)))),
+    ("slow", Needs::Cluster, Serves::Page(|it| Box::pin(pages::slow::show(it)))),
     ("items", Needs::Table(&[]), Serves::Page(|it| Box::pin(pages::items::show(it)))),
     ("item", Needs::Table(&[Action::GET_ITEM]), Serves::Page(|it| Box::pin(pages::item::show(it)))),
     ("tables", Needs::Key, Serves::Page(|it| Box::pin(pages::tables::list(it)))),

@@ -41,8 +41,6 @@ pub(super) struct Entrance {
     pub(super) request_log: RequestLog,
     /// Both APIs of a worker share it.
     pub(super) problem_pace: Rc<LinePace>,
-    /// Paces the list of slow requests, which does not depend on the settings of the log.
-    pub(super) listing_pace: LinePace,
     pub(super) metrics: Metrics,
     refusal_pace: LinePace,
 }
@@ -64,7 +62,6 @@ impl Entrance {
             counter: RequestCounter::new(metrics),
             request_log: admission.request_log,
             problem_pace: Rc::clone(problem_pace),
-            listing_pace: LinePace::default(),
             metrics: metrics.clone(),
             refusal_pace: LinePace::default(),
         }

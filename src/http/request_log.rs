@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use slipring_config::{Config, LoggedRequests};
 
 /// A worker logs this many problems in a second, because a flood of lines would add to an overload.
-pub(super) const PROBLEMS_PER_SECOND: u32 = 10;
+const PROBLEMS_PER_SECOND: u32 = 10;
 
 /// The settings of the request log.
 #[derive(Clone, Copy, Debug)]

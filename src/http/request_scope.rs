@@ -5,6 +5,7 @@
 use std::cell::{Cell, RefCell};
 use std::time::{Duration, Instant};
 
+use slipring_item::Key;
 use slipring_memory::Tenant;
 use slipring_messages::TraceId;
 use slipring_metrics::Units;
@@ -19,8 +20,18 @@ struct Scope {
     tenant: Cell<Tenant>,
     notes: Cell<Notes>,
     index: RefCell<Option<String>>,
+    key: RefCell<NotedKey>,
     unprocessed_reason: RefCell<Option<String>>,
     units: RefCell<UnitsByTable>,
+}
+
+#[derive(Default)]
+enum NotedKey {
+    #[default]
+    None,
+    /// Most keys need no allocation.
+    One(SmallVec<u8, 64>),
+    Several,
 }
 
 type UnitsByTable = SmallVec<(String, Units), 1>;
@@ -42,8 +53,8 @@ pub(super) struct Notes {
 
 /// Runs `work` as the request with this trace id.
 pub(super) fn within<F: Future>(trace: TraceId, work: F) -> impl Future<Output = F::Output> {
-    let (tenant, notes, index, unprocessed_reason, units) = Default::default();
-    SCOPE.scope(Scope { trace, tenant, notes, index, unprocessed_reason, units }, work)
+    let (tenant, notes, index, key, unprocessed_reason, units) = Default::default();
+    SCOPE.scope(Scope { trace, tenant, notes, index, key, unprocessed_reason, units }, work)
 }
 
 pub(super) fn trace() -> Option<TraceId> {
@@ -69,6 +80,27 @@ pub(super) fn index() -> Option<String> {
 
 pub(super) fn note_index(name: &str) {
     let _ = SCOPE.try_with(|scope| scope.index.replace(Some(name.to_owned())));
+}
+
+/// Notes the encoded key of an item, or the partition key of a query.
+pub(super) fn note_key(bytes: &[u8]) {
+    let _ = SCOPE.try_with(|scope| {
+        let mut noted = scope.key.borrow_mut();
+        match &*noted {
+            NotedKey::None => *noted = NotedKey::One(bytes.into()),
+            NotedKey::One(known) if known[..] == *bytes => {}
+            NotedKey::One(_) | NotedKey::Several => *noted = NotedKey::Several,
+        }
+    });
+}
+
+/// Returns the request's key, if it has exactly one.
+pub(super) fn key() -> Option<Key> {
+    let key = SCOPE.try_with(|scope| match &*scope.key.borrow() {
+        NotedKey::One(bytes) => Key::from_bytes(bytes).ok(),
+        NotedKey::None | NotedKey::Several => None,
+    });
+    key.unwrap_or_default()
 }
 
 pub(super) fn note_items(scanned: u64, returned: u64) {

@@ -13,11 +13,10 @@ use std::time::Duration;
 use actix_web::HttpRequest;
 use slipring_actors::access::Account;
 use slipring_dynamo::alarm::Fate;
-use slipring_dynamo::history::waits::{Stage, Wait, culprit};
 use slipring_dynamo::node_id::NodeId;
+use slipring_item::Key;
 use slipring_messages::Overloaded;
-use slipring_messages::history::SlowRequest;
-use slipring_util::calendar::millis;
+use slipring_metrics::{Ended, Listing};
 use tokio::time::Instant;
 use tracing::{Level, event};
 
@@ -25,7 +24,7 @@ use super::body::{self, Body};
 use super::connections::connection_slots;
 use super::entrance::{Entrance, LOGGED_BYTES_MAX, client_address};
 use super::request_counter::Answered;
-use super::request_log::{PROBLEMS_PER_SECOND, Problem, RequestLog, amazon_trace, application_trace};
+use super::request_log::{Problem, RequestLog, amazon_trace, application_trace};
 use super::request_scope::{self, Notes};
 
 /// A verbose line has this much of a body, a path or a message.
@@ -164,46 +163,49 @@ impl<'a> Tracked<'a> {
         if is_slow {
             entrance.metrics.tables.slow.inc();
         }
-        if problem.is_some() && entrance.listing_pace.admit(PROBLEMS_PER_SECOND, now.into_std()).is_some() {
-            self.list(ending, took);
+        let is_listed = problem.is_some() && entrance.metrics.slow_requests.has_room();
+        let left_out = entrance.request_log.admit(problem, &entrance.problem_pace, now.into_std());
+        if !is_listed && left_out.is_none() {
+            return;
         }
-        if let Some(left_out) = entrance.request_log.admit(problem, &entrance.problem_pace, now.into_std()) {
-            // The message of a refusal may quote values.
-            let has_message = entrance.request_log.is_verbose || problem == Some(Problem::Failed);
-            let message = if has_message { message() } else { None };
-            let message = message.or_else(request_scope::unprocessed_reason);
-            self.log(problem, ending, took, message.as_deref(), left_out);
+        // The message of a refusal may quote values.
+        let has_failed = problem == Some(Problem::Failed);
+        let message = if has_failed || entrance.request_log.is_verbose { message() } else { None };
+        let unprocessed = request_scope::unprocessed_reason();
+        if is_listed {
+            self.list(ending, took, message.clone().filter(|_| has_failed).or_else(|| unprocessed.clone()));
+        }
+        if let Some(left_out) = left_out {
+            self.log(problem, ending, took, message.or(unprocessed).as_deref(), left_out);
         }
     }
 
-    /// Returns what has held the request up.
-    fn culprit(&self, ending: Option<Ending>, took: Duration) -> Wait {
+    fn ended<'b>(&'b self, ending: Option<Ending>, took: Duration, key: Option<&'b Key>) -> Ended<'b> {
         let notes = request_scope::notes();
-        let slow_requests = &self.arrival.entrance.metrics.slow_requests;
-        let mut waits =
-            request_scope::trace().map(|it| slow_requests.waits_of(it, self.arrived_at)).unwrap_or_default();
-        let own = [(Stage::Client, self.receiving.unwrap_or_default()), (Stage::Admission, notes.waited)];
-        waits.extend(own.map(|(stage, lasted)| Wait { node: None, stage, lasted, is_over: true }));
-        culprit(&waits, took, fate(ending, notes) == Fate::Served)
+        Ended {
+            trace: request_scope::trace(),
+            took,
+            receiving: self.receiving.unwrap_or_default(),
+            admission: notes.waited,
+            has_failed: fate(ending, notes) == Fate::Failed,
+            table: &self.table,
+            key,
+        }
     }
 
     /// Adds the request to the list that `slow` shows.
-    fn list(&self, ending: Option<Ending>, took: Duration) {
-        let Arrival { entrance, id, operation, has_table, .. } = self.arrival;
-        let wait = self.culprit(ending, took);
-        let request = SlowRequest {
+    fn list(&self, ending: Option<Ending>, took: Duration, reason: Option<String>) {
+        let Arrival { http, entrance, id, operation, has_table, .. } = self.arrival;
+        let listing = Listing {
             id: id.to_string(),
-            operation: operation.to_owned(),
+            operation,
             table: has_table(&self.table).then(|| self.table.clone()),
             status: ending.map(|ending| ending.status),
-            error: ending.and_then(|ending| ending.error).map(str::to_owned),
-            took_ms: millis(took),
-            waited_for: wait.node,
-            stage: wait.stage.name().to_owned(),
-            stage_ms: millis(wait.lasted),
-            ..SlowRequest::default()
+            error: ending.and_then(|ending| ending.error),
+            reason,
+            access_key: entrance.claimed_key(http),
         };
-        entrance.metrics.slow_requests.record(request);
+        entrance.metrics.slow_requests.list(&self.ended(ending, took, request_scope::key().as_ref()), listing);
     }
 
     fn log(
@@ -224,7 +226,9 @@ impl<'a> Tracked<'a> {
         let trace_id = header("traceparent").and_then(application_trace);
         let trace_id = trace_id.or_else(|| amazon_trace(header("x-amzn-trace-id")?));
         let notes = request_scope::notes();
-        let wait = problem.map(|_| self.culprit(ending, took));
+        let item_key = problem.and_then(|_| request_scope::key());
+        let wait = problem.map(|_| entrance.metrics.slow_requests.blame(&self.ended(ending, took, item_key.as_ref())));
+        let peers = Vec::from_iter(wait.iter().flat_map(|wait| &wait.nodes).map(NodeId::as_str)).join(",");
         macro_rules! line {
             ($level:expr, $text:literal) => {
                 event!(
@@ -241,7 +245,7 @@ impl<'a> Tracked<'a> {
                     reason = reason.map(|reason| cut(reason, VERBOSE_BYTES_MAX)),
                     took_ms = milliseconds(took),
                     waited_ms = milliseconds(notes.waited),
-                    waited_for = wait.as_ref().and_then(|wait| wait.node.as_ref()).map(NodeId::as_str),
+                    waited_for = (!peers.is_empty()).then_some(peers.as_str()),
                     stage = wait.as_ref().map(|wait| wait.stage.name()),
                     stage_ms = wait.as_ref().map(|wait| milliseconds(wait.lasted)),
                     scanned = notes.scanned,

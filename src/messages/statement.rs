@@ -5,6 +5,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+use super::TraceId;
+
 /// Runs a statement as the DynamoDB API's `ExecuteStatement` does.
 #[derive(Clone, Debug, PartialEq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<StatementPage, StatementFailure>")]
@@ -15,6 +17,15 @@ pub struct RunStatement {
     pub limit: u32,
     /// The token of the previous page.
     pub next_token: Option<String>,
+    /// The node that receives the statement gives it an id.
+    #[serde(skip)]
+    pub trace: TraceId,
+}
+
+impl RunStatement {
+    pub fn new(text: String, limit: u32, next_token: Option<String>) -> Self {
+        Self { text, limit, next_token, trace: TraceId::default() }
+    }
 }
 
 /// One page of a `SELECT`, or what a write returns.

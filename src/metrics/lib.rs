@@ -93,7 +93,7 @@ pub use repair::RepairMetrics;
 pub use ring::RingMetrics;
 pub use routing::{PeerRouting, RoutingMetrics};
 pub use security::SecurityMetrics;
-pub use slow_requests::OngoingWait;
+pub use slow_requests::{Ended, Listing, OngoingWait};
 pub use statements::StatementMetrics;
 pub(crate) use streams::StreamMetrics;
 pub use sts::StsMetrics;

@@ -12,6 +12,7 @@ await createPeople();
 const PAGES = [
   "", "history", "items", "item?table=people&key=user-001", "tables", "table?table=people", "stream?table=people",
   "ring", "nodes", "node?name=a", "load", "repair", "backups", "settings", "command", "simulator",
+  "slow",
 ];
 
 /** Writes about ten items a second through each node while the steps run. */
@@ -57,7 +58,7 @@ inBrowser("a slow request leads to the node that has held it up", async (tab) =>
   await tab.open("");
   await tab.follow("History", "nav");
   const row = tab.page.locator("#slow-and-failed-requests tr", { hasText: "PutItem" }).first();
-  assert.match(await row.innerText(), /^c\s+leader\s.*people\s+b\s/s);
+  assert.match(await row.innerText(), /^c\s+leader\s.*people\s+user-\d+\s+b\s/s);
   await tab.inspect("history with a slow request");
   await Promise.all([tab.page.waitForEvent("load"), row.getByRole("link").click()]);
   await tab.sees("Node c", "h1");
@@ -106,4 +107,22 @@ inBrowser("every page shows a killed node within five seconds, and the charts ke
     await tab.sees("This node does not answer");
     await tab.inspect("node degraded");
   });
+});
+
+inBrowser("with two nodes dead, the failed requests name both, and can be searched and paged", async (tab) => {
+  process.kill(processOf("b"), "SIGKILL");
+  await eventually("b and c are missed", () => ask("nodes").filter((node) => node.reachable).length === 1);
+  const read = (key) => fetch(`${urls[0]}/kv/people/${key}?timeout_ms=100`);
+  for (let at = 0; at < 30; at++) await read(`lost-${at}`).then(() => sleep(60));
+
+  await tab.open("history");
+  await tab.follow("Search all", "#slow-and-failed-requests");
+  await tab.fill({ Search: "LOST-" });
+  await tab.follow("Search");
+  const rows = () => tab.texts("#requests tr:has-text('lost-')");
+  assert.equal((await rows()).length, 25);
+  assert.match((await rows())[0], /^b and c\s+quorum\s.*people\s+lost-29\s+a\s/s);
+  await tab.inspect("slow requests");
+  await tab.follow("Earlier");
+  assert.deepEqual((await rows()).map((row) => row.match(/lost-\d+/)[0]), [4, 3, 2, 1, 0].map((at) => `lost-${at}`));
 });

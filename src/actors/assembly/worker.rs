@@ -19,6 +19,7 @@ use crate::backup::location::BackupLocation;
 use crate::backup::{AttachClients, RestoreClients};
 use crate::bridge::bridge_listener::{BridgeListener, ListenerParts, Nonces};
 use crate::bridge::bridge_session::Surroundings;
+use crate::bridge::counting::Counter;
 use crate::bridge::links;
 use crate::bridge::routes::{Batches, Routes};
 use crate::bridge::statement_relay::StatementRelay;
@@ -84,7 +85,7 @@ fn start_listener(
         time: Arc::clone(&node_context.time),
         clock: Arc::clone(&node_context.clock),
         routes,
-        meter: node_context.metrics.history.meter(),
+        counter: Counter::new(node_context),
         access: node_context.access.clone(),
         views: cluster.views().watch(),
         memory: node_context.memory.clone(),

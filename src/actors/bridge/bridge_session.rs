@@ -11,8 +11,9 @@ use std::time::Duration;
 use actix::{Actor, AsyncContext, Context, Handler, Message};
 use prometheus_client::metrics::counter::Counter;
 use slipring_memory::{Grant, Memory, Shortage};
+use slipring_messages::TraceId;
 use slipring_messages::cluster::View;
-use slipring_metrics::{Outcome, RequestMeter};
+use slipring_metrics::Outcome;
 use slipring_system::boxed_task::spawn_boxed;
 use slipring_wire::bundle::{Part, PartId};
 use slipring_wire::frame::{Frame, FrameKind, PADDING, Timed, UNSENT_REPLY};
@@ -20,10 +21,10 @@ use slipring_wire::handshake::Role;
 use slipring_wire::operation::Operation;
 use slipring_wire::outline::Outline;
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tracing::warn;
 
-use super::counting::count;
+use super::counting::{self, Arrival, Subject};
 use super::demands::{Need, refusal};
 use super::intake::Intake;
 use super::level_gate::LevelGate;
@@ -51,7 +52,7 @@ pub(crate) struct Surroundings {
     /// Where operations go.
     pub routes: Routes,
     /// Counts the requests of clients that no route gets.
-    pub meter: RequestMeter,
+    pub counter: counting::Counter,
     pub access: AccessCheck,
     /// Tell the check which table an id stands for.
     pub views: watch::Receiver<Arc<View>>,
@@ -79,6 +80,7 @@ pub(crate) struct BridgeSession {
 struct Waited {
     operation: Operation,
     frame: Frame,
+    since: Instant,
     outcome: Result<Grant, Obstacle>,
 }
 
@@ -156,30 +158,29 @@ impl BridgeSession {
         self.intake.waits(&frame);
         let memory = self.surroundings.memory.clone();
         let level_gate = Arc::clone(&self.level_gate);
-        let session = ctx.address();
+        let (session, since) = (ctx.address(), Instant::now());
         spawn_boxed(async move {
             let has_passed =
                 level_gate.admits(operation) || timeout(GATE_TIMEOUT, level_gate.until_open()).await.is_ok();
             let outcome =
                 if has_passed { need.admit(&memory).await.map_err(Obstacle::Memory) } else { Err(Obstacle::LevelGate) };
-            session.do_send(Waited { operation, frame, outcome });
+            session.do_send(Waited { operation, frame, since, outcome });
         });
     }
 
-    fn take_waited(&self, Waited { operation, frame, outcome }: Waited) -> Result<(), Misbehaviour> {
+    fn take_waited(&self, Waited { operation, frame, since, outcome }: Waited) -> Result<(), Misbehaviour> {
         self.intake.left(&frame);
         if self.is_abandoned(operation) {
             return Ok(());
         }
         if matches!(outcome, Err(Obstacle::Memory(Shortage::Busy(_)))) {
             self.surroundings.throttled.inc();
-            let table = Outline::of(&frame.payload).table.unwrap_or_default();
-            count(&self.surroundings.meter, operation, table, Outcome::Overloaded, None);
+            self.count_throttled(operation, &frame, since.elapsed());
         }
         let id = PartId::alone(frame.id);
         match outcome {
             Ok(grant) => {
-                let mut requests = Requests::default();
+                let mut requests = Requests::after(since.elapsed());
                 requests.add(operation, Part { id, payload: &frame.payload }, grant);
                 self.surroundings.routes.pass_on(requests, &self.caller)?;
             }
@@ -196,6 +197,20 @@ impl BridgeSession {
             },
         }
         Ok(())
+    }
+
+    fn count_throttled(&self, operation: Operation, frame: &Frame, waited: Duration) {
+        let Surroundings { counter, views, .. } = &*self.surroundings;
+        let arrival = Arrival {
+            table: Outline::of(&frame.payload).table.unwrap_or_default().to_owned(),
+            view: Arc::clone(&views.borrow()),
+            subject: Subject::Many,
+            trace: counter.identify(&mut TraceId::default()),
+            access_key: self.caller.access_key(),
+            waited,
+            admitted_at: Instant::now(),
+        };
+        counter.end(operation, &arrival, Outcome::Overloaded, &String::new);
     }
 
     /// A revoked key is served nothing from the first moment. This only frees its connection.

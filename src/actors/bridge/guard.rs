@@ -127,6 +127,11 @@ impl Guard {
         }
     }
 
+    /// Returns the id of the caller's access key, if it has one.
+    pub(super) fn key_id(&self) -> Option<String> {
+        self.operator.as_ref().map(|operator| operator.credentials().id.clone())
+    }
+
     /// Whether the caller's key has been removed, or its session has expired.
     pub(super) fn is_revoked(&self) -> bool {
         self.operator.as_ref().is_some_and(|operator| operator.why_invalid().is_some())

@@ -207,6 +207,7 @@ mod tests {
     use crate::boot_clock::BootClock;
     use crate::bridge::bridge_listener::{BridgeListener, ListenerParts, Nonces};
     use crate::bridge::bridge_session::Surroundings;
+    use crate::bridge::counting::Counter;
     use crate::bridge::routes::{Batches, Routes};
     use crate::cluster_time::ClusterTime;
     use crate::membership::founding::LocalIdentity;
@@ -243,7 +244,7 @@ mod tests {
             first_table_of_level_7: Default::default(),
             diagnosis: Arc::default(),
             reachable: BTreeSet::new(),
-            tables: Arc::new(vec![TableSchema::kv()]),
+            tables: vec![TableSchema::kv()].into(),
         })
     }
 
@@ -355,7 +356,7 @@ mod tests {
             time: right_clock(),
             clock: BootClock::for_test(),
             routes,
-            meter: Default::default(),
+            counter: Counter::new(&NodeContext::for_tests(&View::of_members(&["a"], 1))),
             refused: metrics.refused_connections.clone(),
             late_writes: metrics.late_writes.clone(),
         })

@@ -4,6 +4,7 @@ use slipring_messages::client::{GetError, PutError};
 use slipring_messages::cluster::View;
 use slipring_messages::index::QueryIndexError;
 use slipring_messages::modify::ModifyError;
+use slipring_messages::statement::{StatementFailure, StatementFailureKind};
 use slipring_messages::transaction::{TransactError, TransactGetError};
 use slipring_messages::vectors::SearchError;
 
@@ -135,5 +136,16 @@ impl Refusal for TransactGetError {
 
     fn retryable(cause: GetError) -> Self {
         Self::Get(cause)
+    }
+}
+
+/// The evaluator has checked its refusals itself.
+impl Refusal for StatementFailure {
+    fn blames<'a>(&'a self, _: &'a str) -> Option<&'a str> {
+        None
+    }
+
+    fn retryable(cause: GetError) -> Self {
+        Self { kind: StatementFailureKind::NotServing, reason: cause.to_string() }
     }
 }

@@ -12,8 +12,7 @@ use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::ring::PartitionId;
 use slipring_memory::{Grant, Shortage};
 use slipring_messages::batched::{Answers, Batched};
-use slipring_messages::cluster::View;
-use slipring_metrics::{Outcome, RequestMeter};
+use slipring_metrics::Outcome;
 use slipring_system::boxed_task::spawn_boxed;
 use slipring_wire::bundle::{Part, PartId};
 use slipring_wire::frame::{DENIED_REPLY, Frame, FrameKind, Payload, PayloadError, UNSENT_REPLY, decode_timed};
@@ -23,7 +22,7 @@ use slipring_wire::outbox::Outbox;
 use tokio::time::Instant;
 use tracing::warn;
 
-use super::counting::{Counting, count};
+use super::counting::{Arrival, Counter, Counting, ItemRequest};
 use super::demands;
 use super::guard::{Guard, Review};
 use super::refusals::{Refusal, Refusals};
@@ -67,6 +66,10 @@ impl Caller {
         }
     }
 
+    pub(super) fn access_key(&self) -> Option<String> {
+        self.guard.as_ref()?.key_id()
+    }
+
     fn refuse(&self, operation: Operation, id: PartId, refusal: &access::Refusal) -> Result<(), PayloadError> {
         let throttled = match refusal {
             access::Refusal::OverRate(limit) => demands::refusal(operation, Shortage::Busy(limit.clone())),
@@ -97,7 +100,7 @@ pub(crate) struct Routes {
 
 /// Takes the requests of one operation that came in one read.
 trait Route: Send + Sync {
-    fn pass_on(&self, parts: Vec<(Part<'_>, Grant)>, caller: &Caller) -> Result<(), Misbehaviour>;
+    fn pass_on(&self, parts: Vec<(Part<'_>, Grant)>, caller: &Caller, waited: Duration) -> Result<(), Misbehaviour>;
 }
 
 impl Routes {
@@ -117,9 +120,9 @@ impl Routes {
 
     /// Dispatches the requests of one read, ordered by operation.
     pub(super) fn pass_on(&self, requests: Requests<'_>, caller: &Caller) -> Result<(), Misbehaviour> {
-        for (operation, parts) in requests.0 {
+        for (operation, parts) in requests.parts {
             let unknown = Misbehaviour::UnknownOperation { number: operation.number() };
-            self.routes.get(&operation).ok_or(unknown)?.pass_on(parts, caller)?;
+            self.routes.get(&operation).ok_or(unknown)?.pass_on(parts, caller, requests.waited)?;
         }
         Ok(())
     }
@@ -127,11 +130,19 @@ impl Routes {
 
 /// The requests of one read, by operation.
 #[derive(Default)]
-pub(super) struct Requests<'a>(BTreeMap<Operation, Vec<(Part<'a>, Grant)>>);
+pub(super) struct Requests<'a> {
+    parts: BTreeMap<Operation, Vec<(Part<'a>, Grant)>>,
+    waited: Duration,
+}
 
 impl<'a> Requests<'a> {
+    /// For requests that have waited this long to be admitted.
+    pub(super) fn after(waited: Duration) -> Self {
+        Self { waited, ..Self::default() }
+    }
+
     pub(super) fn add(&mut self, operation: Operation, part: Part<'a>, grant: Grant) {
-        self.0.entry(operation).or_default().push((part, grant));
+        self.parts.entry(operation).or_default().push((part, grant));
     }
 }
 
@@ -151,14 +162,30 @@ pub(crate) struct OfClients<M: BridgeRequest> {
     refusals: Refusals<M::Error>,
 }
 
-impl<M: BridgeRequest<Error: Refusal>> OfClients<M> {
+impl<M: ItemRequest<Error: Refusal>> OfClients<M> {
     pub(crate) fn new(
-        meter: RequestMeter,
+        counter: Counter,
         tables: &CurrentTables,
         table: fn(&M) -> &str,
         outcome: fn(&M::Result) -> Outcome,
     ) -> Self {
-        Self { counting: Counting { meter, table, outcome }, refusals: Refusals::new(tables) }
+        let (trace, subject, reason) = (M::trace_mut, M::subject, M::Error::to_string);
+        Self { counting: Counting { counter, table, trace, subject, outcome, reason }, refusals: Refusals::new(tables) }
+    }
+}
+
+impl<M: BridgeRequest> OfClients<M> {
+    fn arrival(&self, message: &mut M, caller: &Caller, waited: Duration) -> Arrival {
+        let Self { counting, refusals } = self;
+        Arrival {
+            table: (counting.table)(message).to_owned(),
+            view: refusals.tables.assumed(),
+            subject: (counting.subject)(message),
+            trace: counting.counter.identify((counting.trace)(message)),
+            access_key: caller.access_key(),
+            waited,
+            admitted_at: Instant::now(),
+        }
     }
 }
 
@@ -171,23 +198,7 @@ struct Running {
     review: Option<Review>,
 }
 
-#[derive(Clone)]
-struct Arrival {
-    table: String,
-    at: Instant,
-    view: Arc<View>,
-}
-
 impl Running {
-    fn new<M: BridgeRequest>(id: PartId, grant: Grant, message: &M, of_clients: Option<&OfClients<M>>) -> Self {
-        let arrival = of_clients.map(|OfClients { counting, refusals }| Arrival {
-            table: (counting.table)(message).to_owned(),
-            at: Instant::now(),
-            view: refusals.tables.assumed(),
-        });
-        Self { id, grant: Mutex::new(grant), arrival, review: None }
-    }
-
     fn end<M: BridgeRequest>(&self, outbox: &Outbox, mut answer: M::Result, of_clients: Option<&Arc<OfClients<M>>>) {
         if let Some(review) = &self.review {
             review(&mut answer);
@@ -215,7 +226,8 @@ impl Running {
         counting: &Counting<M>,
         arrival: &Arrival,
     ) {
-        count(&counting.meter, M::OPERATION, &arrival.table, (counting.outcome)(answer), Some(arrival.at.elapsed()));
+        let reason = || answer.as_ref().err().map(counting.reason).unwrap_or_default();
+        counting.counter.end(M::OPERATION, arrival, (counting.outcome)(answer), &reason);
         self.reply(outbox, M::OPERATION, answer);
     }
 
@@ -242,11 +254,12 @@ struct Each<M: BridgeRequest> {
 }
 
 impl<M: BridgeRequest> Route for Each<M> {
-    fn pass_on(&self, parts: Vec<(Part<'_>, Grant)>, caller: &Caller) -> Result<(), Misbehaviour> {
+    fn pass_on(&self, parts: Vec<(Part<'_>, Grant)>, caller: &Caller, waited: Duration) -> Result<(), Misbehaviour> {
         let outbox = &caller.outbox;
         for (part, grant) in parts {
-            let Some((message, review)) = caller.admit::<M>(part)? else { continue };
-            let running = Running { review, ..Running::new(part.id, grant, &message, self.of_clients.as_deref()) };
+            let Some((mut message, review)) = caller.admit::<M>(part)? else { continue };
+            let arrival = self.of_clients.as_ref().map(|it| it.arrival(&mut message, caller, waited));
+            let running = Running { id: part.id, grant: Mutex::new(grant), arrival, review };
             spawn_boxed(answer(self.receiver.send(message), outbox.clone(), running, self.of_clients.clone()));
         }
         Ok(())
@@ -288,19 +301,20 @@ impl<M: BridgeRequest> Batches<M> {
 }
 
 impl<M: BridgeRequest> Route for Batches<M> {
-    fn pass_on(&self, parts: Vec<(Part<'_>, Grant)>, caller: &Caller) -> Result<(), Misbehaviour> {
+    fn pass_on(&self, parts: Vec<(Part<'_>, Grant)>, caller: &Caller, waited: Duration) -> Result<(), Misbehaviour> {
         let Caller { role, outbox, .. } = caller;
         let share = parts.len() / self.receivers.len();
         let mut by_receiver: Vec<(Vec<Running>, Vec<M>)> = Vec::new();
         by_receiver.resize_with(self.receivers.len(), || (Vec::with_capacity(share), Vec::with_capacity(share)));
         for (part, grant) in parts {
-            let Some((message, review)) = caller.admit::<M>(part)? else { continue };
+            let Some((mut message, review)) = caller.admit::<M>(part)? else { continue };
             if let Some(sender) = self.sender {
                 check_name(role, sender(&message))?;
             }
             let receiver = (self.partition)(&message).shard_of(self.receivers.len());
             let (running, requests) = &mut by_receiver[receiver];
-            running.push(Running { review, ..Running::new(part.id, grant, &message, self.of_clients.as_deref()) });
+            let arrival = self.of_clients.as_ref().map(|it| it.arrival(&mut message, caller, waited));
+            running.push(Running { id: part.id, grant: Mutex::new(grant), arrival, review });
             requests.push(message);
         }
         for (receiver, (running, requests)) in self.receivers.iter().zip(by_receiver) {
@@ -387,7 +401,9 @@ mod tests {
         };
         let caller = Caller { role: Role::Client, outbox: outbox.clone(), accepted_at: Duration::ZERO, guard: None };
         gate.close();
-        routes.pass_on(Requests([(operation, vec![(part, Grant::default())])].into()), &caller).unwrap();
+        let mut requests = Requests::default();
+        requests.add(operation, part, Grant::default());
+        routes.pass_on(requests, &caller).unwrap();
         assert!(!is_answered().await);
         gate.open();
         assert!(is_answered().await);

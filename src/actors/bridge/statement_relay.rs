@@ -6,6 +6,7 @@ use std::future::ready;
 use actix::{Actor, Context, Handler, Message, ResponseFuture};
 use slipring_messages::statement::{RunStatement, StatementFailure, StatementPage};
 
+use super::counting::of_statement;
 use crate::cluster::receives;
 
 type Running = ResponseFuture<Result<StatementPage, StatementFailure>>;
@@ -22,7 +23,7 @@ pub(crate) struct StatementRelay {
 
 receives! { StatementRelay:
     AttachEvaluator,
-    RunStatement => each(),
+    RunStatement => each_counted(|_| "", of_statement),
 }
 
 impl Actor for StatementRelay {

@@ -13,6 +13,7 @@ use slipring_messages::metadata::ConfirmMetadata;
 use slipring_metrics::Outcome;
 use slipring_wire::operation::BridgeRequest;
 
+use crate::bridge::counting::{Counter, ItemRequest};
 use crate::bridge::refusals::Refusal;
 use crate::bridge::routes::{Batches, OfClients, Routes};
 use crate::current_tables::CurrentTables;
@@ -154,14 +155,14 @@ pub(crate) struct Entry<'a, M: Received> {
 }
 
 impl Thread<'_> {
-    fn of_clients<M: BridgeRequest<Error: Refusal>>(
+    fn of_clients<M: ItemRequest<Error: Refusal>>(
         self,
         table: fn(&M) -> &str,
         outcome: fn(&M::Result) -> Outcome,
     ) -> OfClients<M> {
         let confirm = self.mailboxes.borrow().of::<ConfirmMetadata>().of_thread(0).clone();
         let tables = CurrentTables { views: self.views.watch(), confirm };
-        OfClients::new(self.context.metrics.history.meter(), &tables, table, outcome)
+        OfClients::new(Counter::new(self.context), &tables, table, outcome)
     }
 }
 
@@ -178,7 +179,7 @@ impl<M: BridgeRequest + Received> Entry<'_, M> {
     /// Like [`each`](Self::each), for a client's requests, which count in the node's history.
     pub(crate) fn each_counted(self, table: fn(&M) -> &str, outcome: fn(&M::Result) -> Outcome)
     where
-        M::Error: Refusal,
+        M: ItemRequest<Error: Refusal>,
     {
         let of_clients = self.thread.of_clients(table, outcome);
         self.thread.mailboxes.borrow_mut().routes.each(self.own_actor(), Some(of_clients));
@@ -197,7 +198,7 @@ where
     /// Like [`batched`](Self::batched), for a client's requests, which count in the node's history.
     pub(crate) fn batched_counted(self, table: fn(&M) -> &str, outcome: fn(&M::Result) -> Outcome)
     where
-        M::Error: Refusal,
+        M: ItemRequest<Error: Refusal>,
     {
         let of_clients = Some(Arc::new(self.thread.of_clients(table, outcome)));
         self.route(|batches| Batches { of_clients, ..batches });

@@ -238,7 +238,7 @@ pub enum Command {
     #[command(after_help = "Examples:\n  events\n  events --last 1h")]
     Events(EventsArguments),
     /// List the latest slow and failed requests, with the node and the stage that each waited for
-    #[command(after_help = "Examples:\n  slow\n  slow --node b --limit 100")]
+    #[command(after_help = "Examples:\n  slow\n  slow --node b --limit 100\n  slow --keys --search quorum")]
     Slow(SlowArguments),
     /// Add the items of a JSON or CSV file to a table
     #[command(after_help = IMPORT_HELP)]

@@ -31,6 +31,15 @@ pub struct SlowArguments {
     /// Only the request whose id begins like this
     #[arg(long, value_name = "ID")]
     pub(crate) id: Option<String>,
+    /// Only the requests that have this text in a column or in their reason, in any case
+    #[arg(long, value_name = "TEXT")]
+    pub(crate) search: Option<String>,
+    /// Show the keys of their items too
+    #[arg(long)]
+    pub(crate) keys: bool,
+    /// Leave out this many of the latest requests
+    #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
+    pub(crate) skip: usize,
     /// How many requests to list [default: 20 at a terminal, otherwise all]
     #[arg(long, value_name = "N")]
     pub(crate) limit: Option<u32>,

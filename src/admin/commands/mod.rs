@@ -27,7 +27,7 @@ pub mod run;
 pub(super) mod scan;
 pub(super) mod security;
 pub mod settings;
-mod slow;
+pub mod slow;
 pub mod sql;
 pub mod status;
 pub mod streams;

@@ -48,7 +48,7 @@ impl Rows {
     }
 
     async fn read_page(&mut self, session: &Session, statement: &StatementText, slice: u32) -> Result<(), Failure> {
-        let message = RunStatement { text: statement.text.clone(), limit: slice, next_token: self.next_token.take() };
+        let message = RunStatement::new(statement.text.clone(), slice, self.next_token.take());
         let reply = request(&session.link.client().await?, &message).await?;
         let page = reply.map_err(|error| Failure::Statement { error, writes: !statement.parsed.is_read() })?;
         for bytes in &page.items {

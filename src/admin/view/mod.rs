@@ -28,7 +28,7 @@ pub(crate) mod restore;
 pub(crate) mod security;
 pub mod settings;
 pub(crate) mod sickness;
-pub(crate) mod slow;
+pub mod slow;
 pub mod status;
 pub mod stream;
 pub(crate) mod survival;

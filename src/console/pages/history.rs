@@ -7,6 +7,7 @@ use slipring_admin::view::history::{ClusterHistory, EventRow, RequestsView};
 use slipring_admin::view::units::duration;
 use slipring_dynamo::history::intervals::Period;
 
+use super::slow;
 use crate::console::command_line::CommandLine;
 use crate::console::fields::address;
 use crate::console::html::blocks::{Rows, blocks};
@@ -20,7 +21,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
     let period = Period::named(visit.query.text("last")).unwrap_or(Period::Hour);
     let table = visit.query.get("table");
     let session = visit.session();
-    let (history, slow) = tokio::join!(collect(&session, period, table), slow_requests(visit, &[]));
+    let (history, slow) = tokio::join!(collect(&session, period, table), slow::panel(visit, ""));
     let history = history?;
     let (requests, all_events) = (history.requests(), history.events().0);
     let last = [("--last", period.name())];
@@ -79,13 +80,6 @@ pub(super) fn charts(visit: &Visit, history: &ClusterHistory, requests: &Request
             @for gap in history.gaps() { p.note { (sentence(&gap)) "." } }
         }
     }
-}
-
-/// Lists the slow and failed requests. Each leads to the page of the node that has held it up.
-pub(super) async fn slow_requests(visit: &Visit, options: &[(&str, &str)]) -> Html {
-    Panel::of("Slow and failed requests", CommandLine::new("slow", &[], options))
-        .run_with(visit, Rows::of_nodes())
-        .await
 }
 
 /// Lists events, the latest first.

@@ -20,5 +20,6 @@ pub(super) mod ring;
 pub(super) mod settings;
 pub(super) mod sign_in;
 pub(super) mod sizes;
+pub(super) mod slow;
 pub(super) mod stream;
 pub(super) mod tables;

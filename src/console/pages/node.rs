@@ -13,7 +13,7 @@ use slipring_dynamo::history::intervals::Period;
 use slipring_messages::admin::{DescribeNodes, DescribeStatus, NodeRow};
 use slipring_messages::health::DescribeHealth;
 
-use super::history;
+use super::{history, slow};
 use crate::console::html::blocks::{Rows, blocks};
 use crate::console::html::layout::Page;
 use crate::console::html::panel::Panel;
@@ -25,11 +25,10 @@ pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
     let members = session.link.ask(&DescribeNodes).await?;
     let member = members.iter().find(|member| member.name.as_str() == name);
     let member = member.ok_or_else(|| Problem::Refused(format!("`{name}` is not a member of the cluster")))?;
-    let of_node = [("--node", name)];
     let (status, recent, slow, settings) = tokio::join!(
         status_of(&session, member),
         collect(&session, Period::FiveMinutes, None),
-        history::slow_requests(visit, &of_node),
+        slow::panel(visit, name),
         of_members(&session, false),
     );
     let (recent, settings) = (recent?.of_node(name), settings?.of_node(name));

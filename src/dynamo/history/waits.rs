@@ -21,13 +21,17 @@ pub enum Stage {
     /// A leader's follower.
     Follower,
     Replica,
+    /// Replicas that its node cannot reach.
+    Quorum,
     /// Nothing in particular: the node's own disk or processor, or many short waits.
     Work,
+    /// Nothing, because it has failed at once.
+    Nothing,
 }
 
 impl Stage {
     pub const fn name(self) -> &'static str {
-        ["client", "admission", "leader", "failover", "follower", "replica", "work"][self as usize]
+        ["client", "admission", "leader", "failover", "follower", "replica", "quorum", "work", "none"][self as usize]
     }
 }
 
@@ -42,12 +46,50 @@ pub struct Wait {
     pub is_over: bool,
 }
 
+/// The replicas of a failed request that its node cannot reach.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Absence {
+    pub nodes: Vec<NodeId>,
+    /// Whether the others are too few for the table's quorum.
+    pub breaks_quorum: bool,
+    /// Whether they are known to be the request's replicas, and not just any members.
+    pub is_exact: bool,
+}
+
+/// What has held a request up, or has made it fail.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Blame {
+    /// Empty for the node that has received the request.
+    pub nodes: Vec<NodeId>,
+    pub stage: Stage,
+    pub lasted: Duration,
+}
+
+/// `absence` is `None` unless the request has failed.
+///
+/// Without a quorum, no wait can end well, so the missing replicas come first. Fewer missing
+/// replicas still explain a failure that nothing else does, because a request may ask for all.
+pub fn blame(waits: &[Wait], took: Duration, absence: Option<Absence>) -> Blame {
+    let Wait { node, stage, lasted, .. } = culprit(waits, took, absence.is_none());
+    let is_explained = stage != Stage::Work && lasted >= LONG_WAIT;
+    let is_own = is_explained && matches!(stage, Stage::Client | Stage::Admission);
+    match absence {
+        Some(Absence { nodes, breaks_quorum, is_exact })
+            if !nodes.is_empty() && !is_own && (breaks_quorum || is_exact && !is_explained) =>
+        {
+            Blame { nodes, stage: Stage::Quorum, lasted: took }
+        }
+        Some(_) if took < LONG_WAIT => Blame { nodes: Vec::new(), stage: Stage::Nothing, lasted: Duration::ZERO },
+        _ => Blame { nodes: Vec::from_iter(node), stage, lasted },
+    }
+}
+
 /// Returns the wait that explains at least half of a request's time.
 ///
 /// A request that was served has not needed a replica that has still not answered. A message to a
 /// follower belongs to no request in particular, so it only explains the wait for this node's
 /// leader.
-pub fn culprit(waits: &[Wait], took: Duration, is_served: bool) -> Wait {
+fn culprit(waits: &[Wait], took: Duration, is_served: bool) -> Wait {
     let was_needed = |wait: &Wait| wait.is_over || !is_served || wait.stage == Stage::Leader;
     let (of_followers, others): (Vec<&Wait>, Vec<&Wait>) = waits
         .iter()
@@ -85,6 +127,32 @@ mod tests {
         let blamed = |leader| culprit(&[wait(leader, Stage::Leader, 795, true), follower.clone()], TOOK, true).stage;
         assert_eq!([blamed(""), blamed("b")], [Stage::Follower, Stage::Leader]);
         assert_eq!(culprit(&[follower], TOOK, true).stage, Stage::Work);
+    }
+
+    fn absent(nodes: &[&str], breaks_quorum: bool, is_exact: bool) -> Option<Absence> {
+        Some(Absence { nodes: nodes.iter().map(|node| NodeId::new(node).unwrap()).collect(), breaks_quorum, is_exact })
+    }
+
+    #[test]
+    fn a_missing_quorum_is_blamed_with_all_its_nodes_whatever_the_request_has_waited_for() {
+        for waits in [vec![], vec![wait("b", Stage::Failover, 790, true)]] {
+            let blamed = blame(&waits, TOOK, absent(&["b", "c"], true, false));
+            assert_eq!((blamed.stage, blamed.nodes.len()), (Stage::Quorum, 2));
+        }
+        let upload = [wait("", Stage::Client, 790, true)];
+        assert_eq!(blame(&upload, TOOK, absent(&["b", "c"], true, true)).stage, Stage::Client);
+    }
+
+    #[test]
+    fn one_missing_node_is_blamed_only_if_it_is_a_replica_and_nothing_else_explains_the_failure() {
+        let stage = |waits: &[Wait], is_exact| blame(waits, TOOK, absent(&["c"], false, is_exact)).stage;
+        assert_eq!([stage(&[], true), stage(&[], false)], [Stage::Quorum, Stage::Work]);
+        assert_eq!(stage(&[wait("b", Stage::Replica, 790, false)], true), Stage::Replica);
+    }
+
+    #[test]
+    fn a_request_that_fails_at_once_has_waited_for_nothing() {
+        assert_eq!(blame(&[], Duration::from_millis(1), Some(Absence::default())).stage, Stage::Nothing);
     }
 
     proptest! {

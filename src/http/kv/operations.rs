@@ -140,6 +140,7 @@ impl KvRequest<'_> {
             timeout_ms: asked.basics.timeout_ms,
         };
         drop(item);
+        request_scope::note_key(&key.to_bytes());
         let answer = self.store.put.ask(put);
         let reply = answer.await.map_err(|_| failure::lost())?;
         written(reply, tag)
@@ -160,6 +161,7 @@ impl KvRequest<'_> {
             step,
             timeout_ms: basics.timeout_ms,
         };
+        request_scope::note_key(&modify.key);
         self.store.modify.send(modify).await.map_err(|_| failure::lost())?.map(drop).map_err(KvError::from)
     }
 
@@ -184,6 +186,7 @@ impl KvRequest<'_> {
             w: asked.w,
             timeout_ms: asked.basics.timeout_ms,
         };
+        request_scope::note_key(&delete.key);
         let reply = self.store.delete.send(delete).await.map_err(|_| failure::lost())?;
         written(reply, None)
     }
@@ -196,6 +199,7 @@ impl KvRequest<'_> {
             r: asked.r,
             timeout_ms: asked.basics.timeout_ms,
         };
+        request_scope::note_key(&get.key);
         let form = asked.basics.form;
         match asked.wait {
             None => found(form, table.conflict, self.look(&get).await?),
@@ -267,6 +271,7 @@ impl KvRequest<'_> {
             r: asked.r,
             timeout_ms: asked.basics.timeout_ms,
         };
+        request_scope::note_key(&query.partition_key);
         let _turn = self.store.large_reads.admit(LargeRead::Query).await?;
         let reply = self.store.query.send(query).await.map_err(|_| KvError::NotServing)??;
         let items = reply.items.iter().map(|versions| asked.basics.form.siblings(versions));

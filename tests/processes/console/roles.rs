@@ -58,7 +58,7 @@ fn every_address_needs_its_role_and_its_table() {
             "items" | "item" | "table" | "stream" | "check" | "convert" | "export" => ("read", Reach::OneTable),
             "size" | "replicas" | "record" => ("read", Reach::OneTable),
             "save" | "delete" | "delete-items" | "import" => ("write", Reach::OneTable),
-            "" | "ring" | "nodes" | "load" | "repair" | "backups" | "settings" | "history" | "restorable" => {
+            "" | "ring" | "nodes" | "load" | "repair" | "backups" | "settings" | "history" | "slow" | "restorable" => {
                 ("read", Reach::AllTables)
             }
             "node" | "simulator" | "simulate" | "simulation" => ("read", Reach::AllTables),

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::support::cluster::{Cluster, Node, PRODUCTION_TIMEOUT, ask};
+use crate::support::cluster::{Cluster, Node, PRODUCTION_TIMEOUT, admin, ask};
 use crate::support::dynamodb::{Connection, create_table, headers};
 use crate::support::http_client::{self, Answer};
 
@@ -199,6 +199,48 @@ fn a_put_that_waits_for_a_stalled_leader_names_it_in_the_log_and_in_the_list() {
     let listed = &slow["requests"][0];
     assert_eq!(json!([listed["node"], listed["waited_for"], listed["table"]]), json!(["n0", "n2", "orders"]), "{slow}");
     assert!(!slow.to_string().contains(MARK) && node.metric_sum("slipring_long_waits_total") >= 1.0);
+}
+
+#[test]
+fn with_two_nodes_dead_each_surface_lists_its_failure_with_both_of_them() {
+    let mut cluster = Cluster::start_with(3, &[JSON, ("limits.request_timeout_ms", "500")]);
+    create_table(&cluster.nodes[0].http, "orders");
+    cluster.kill(&[1, 2]);
+    let node = &cluster.nodes[0];
+    node.wait_until("misses both", || ["n1", "n2"].iter().all(|peer| node.sees(peer) == Some(false)));
+
+    let answer = send(node, "PutItem", "", &marked_put());
+    http_client::ask(&node.http, &format!("GET /kv/orders/{MARK}"), "", "");
+    admin(node, &["put", "orders", MARK, "{}"]);
+    admin(node, &["sql", &format!("SELECT * FROM orders WHERE id = '{MARK}'")]);
+    let line = line_of(node, &answer);
+    assert_eq!(json!([line["waited_for"], line["stage"]]), json!(["n1,n2", "quorum"]), "{line}");
+
+    let slow = ask(node, &["slow", "--keys", "--node", "n2"]);
+    for (operation, key) in [("PutItem", Some(MARK)), ("get", Some(MARK)), ("put", Some(MARK)), ("sql", None)] {
+        let mut requests = slow["requests"].as_array().expect("a list").iter();
+        let row = requests.find(|row| row["operation"] == operation).unwrap_or(&Value::Null);
+        assert_eq!(json!([row["stage"], row["missing"], row["key"]]), json!(["quorum", ["n1", "n2"], key]), "{slow}");
+    }
+    assert!(!ask(node, &["slow"]).to_string().contains(MARK));
+}
+
+#[test]
+fn the_requests_that_a_node_has_refused_before_its_join_are_not_in_the_history() {
+    let mut cluster = Cluster::start(1);
+    let new = cluster.add_node();
+    cluster.nodes[new].start();
+    let (founder, newcomer) = (&cluster.nodes[0], &cluster.nodes[new]);
+    newcomer.wait_until_waiting();
+    assert_eq!(send(newcomer, "PutItem", "", &marked_put()).status, 503);
+    ask(founder, &["cluster", "join", &newcomer.bridge]);
+    ask(founder, &["cluster", "commit"]);
+    newcomer.wait_until_healthy();
+
+    send(newcomer, "ListTables", "", &json!({}));
+    let history = || ask(founder, &["history", "--last", "5m"]);
+    founder.wait_until("counts the newcomer's request", || history()["operations"].to_string().contains("ListTables"));
+    assert_eq!(history()["errors"], json!([]));
 }
 
 #[test]

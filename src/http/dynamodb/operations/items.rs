@@ -20,6 +20,7 @@ use crate::dynamodb::requests::{
     ReturnValues, ReturnValuesOnConditionCheckFailure, UpdateItem, check_storable,
 };
 use crate::dynamodb::stored_item::StoredItem;
+use crate::request_scope;
 
 /// The item before and after a write, if it was wanted.
 pub(super) struct Returned {
@@ -154,6 +155,7 @@ impl Store {
     /// Reads the stored bytes of an item.
     async fn read_stored(&self, table: &Table, key: &Key, consistent: Option<bool>) -> Result<Option<Bytes>, ApiError> {
         let (trace, name, key) = (self.traces.current(), table.name.as_str().to_owned(), key.to_bytes());
+        request_scope::note_key(&key);
         let has_complete_log = table.leadership().is_some_and(|leadership| leadership.conversion.is_none());
         let reply = if consistent == Some(true) && has_complete_log {
             // Plain reads of a leader table are linearizable, and they travel in batches.
@@ -182,6 +184,7 @@ impl Store {
         wanted: Wanted,
     ) -> Result<Returned, ApiError> {
         let record_key = table.record_key(key);
+        request_scope::note_key(record_key.key());
         let modify = Modify {
             trace: self.traces.current(),
             table: table.name.as_str().to_owned(),

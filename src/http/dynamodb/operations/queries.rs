@@ -25,6 +25,7 @@ use crate::dynamodb::endpoint::Reply;
 use crate::dynamodb::error::ApiError;
 use crate::dynamodb::requests::{Query, Scan, Select, StartKey};
 use crate::large_reads::LargeRead;
+use crate::request_scope;
 
 impl Store {
     pub(super) async fn run_query(&self, query: Query) -> Result<Reply, ApiError> {
@@ -111,6 +112,7 @@ impl Store {
     ) -> Result<(), ApiError> {
         let table = page.table;
         let partition_key = Key { partition: partition.clone(), sort: None }.partition_bytes();
+        request_scope::note_key(&partition_key);
         let query = client::Query {
             trace: self.traces.current(),
             table: table.binding(),

@@ -263,7 +263,7 @@ fn of_bridge(operation: Native, stored: &Stored) -> Case {
         }
         Native::DescribeStreams => framed(&DescribeStreams { table: None, stream: None }),
         Native::RunStatement => {
-            framed(&RunStatement { text: format!("SELECT * FROM {TABLE}"), limit, next_token: None })
+            framed(&RunStatement::new(format!("SELECT * FROM {TABLE}"), limit, None))
         }
         other => panic!("{other:?} needs a case"),
     }
