@@ -48,11 +48,26 @@ inBrowser("the charts of the history use the width of the page", async (tab) => 
   await tab.inspect("history");
 });
 
+inBrowser("the cluster's health stays in sight on a long page", async (tab) => {
+  await tab.open("history");
+  for (const width of [390, 1280]) {
+    await tab.page.setViewportSize({ width, height: 800 });
+    await tab.page.locator("#by-node").scrollIntoViewIfNeeded();
+    const { y } = await tab.page.locator("#pulse").boundingBox();
+    assert.ok((await tab.page.evaluate(() => scrollY)) > 500 && y >= 0 && y < 100, `at ${y} of a width of ${width}`);
+  }
+});
+
 inBrowser("a setting is changed and reset", async (tab) => {
   await tab.open("settings");
   const ceiling = "tr:has-text('background.bytes_per_s')";
   await tab.submit({ opener: "Change", within: ceiling, values: { Value: "50MiB" }, button: "Set" });
   await tab.sees("50MiB", "#settings-of-the-cluster");
+  admin("settings", "set", "streams.retention_s", "3600");
+  await tab.follow("Show the defaults");
+  await tab.sees("3600, which the cluster has in place of 86400", "#configuration-of-the-members");
+  admin("settings", "reset", "streams.retention_s");
+  await tab.follow("Hide the defaults");
   await tab.inspect("settings");
   await tab.succeeds("Reset", ceiling);
   assert.doesNotMatch(admin("settings"), /50MiB/);
@@ -128,8 +143,8 @@ inBrowser("when its own node dies, a page keeps its draft and offers another nod
   assert.ok(wasAsked, "the unsaved draft was given up without a question");
   assert.equal(tab.page.url(), `${urls[2]}/console/item?table=people&key=user-002`);
   await other.getByRole("button", { name: "Start b" }).click();
-  await other.close();
   await eventually("b is back", () => ask("nodes").every((node) => node.reachable));
+  await other.close();
 });
 
 inBrowser("nodes join, are balanced, are replaced and leave, by plan and commit", async (tab) => {
@@ -170,4 +185,16 @@ inBrowser("nodes join, are balanced, are replaced and leave, by plan and commit"
   assert.equal(stored("people", "user-059")[0].age, 79);
   await tab.open("history");
   await tab.sees(/Node d left.*All partitions have moved.*began to move.*Node d joined/s, "#events");
+
+  await tab.open("");
+  await tab.sees("Kill e", "#first-steps");
+  assert.doesNotMatch(await tab.page.locator("#first-steps").innerText(), /is down/);
+  // A page that was opened before the leave still has the button that starts the node.
+  await tab.page.locator("#first-steps form:has([value=kill])").evaluate((form) => {
+    form.elements.order.value = "start";
+    form.elements.node.value = "d";
+    form.classList.add("pinned");
+  });
+  await tab.press("Kill e", "#first-steps");
+  await tab.sees("is not a member of the cluster", ".outcome.failed");
 });

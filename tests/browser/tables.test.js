@@ -82,14 +82,18 @@ inBrowser("a backup is created, verified, restored and deleted", async (tab) => 
 
   await tab.press("Restore", row("nightly"));
   assert.equal(await tab.field("New name of people").inputValue(), "people-restored");
+  assert.equal(await tab.page.locator("dialog[open] :checked").count(), 0);
+  await tab.sees("the stream, point-in-time recovery and expiry by an attribute are off", "dialog[open]");
+  await tab.field("All tables").check();
+  assert.equal(await tab.page.locator("dialog[open] [type=checkbox]:not(:checked)").count(), 0);
   await tab.fill({ "New name of people": "people" });
   await tab.press("Restore");
   await tab.sees("people", "dialog .error");
   await tab.inspect("restore refused");
   await tab.press("Cancel");
   await tab.press("Restore", row("nightly"));
-  await tab.field("New name of people").waitFor();
-  await tab.succeeds("Restore");
+  await tab.page.getByRole("checkbox", { name: /^people / }).check();
+  assert.match(await tab.succeeds("Restore"), /has no stream/);
   assert.deepEqual([stored("people", "user-007").length, stored("people-restored", "user-007").length], [0, 1]);
 
   await tab.submit({ opener: "Archive a table", values: { Table: "people" }, button: "Turn on" });

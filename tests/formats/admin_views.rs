@@ -638,7 +638,7 @@ fn plans_and_tasks() {
     };
     let held_up = MoveTended { held_up: Some("repair is paused".to_owned()), ..MoveTended::default() };
     let tasks = TasksView::from(vec![
-        task(TaskState::Copying, Some(52), None),
+        TaskRow { returns: false, ..task(TaskState::Copying, Some(52), Some(MoveTended::default())) },
         task(TaskState::Stalled, None, Some(report)),
         task(TaskState::Copying, None, Some(held_up)),
     ]);
@@ -648,9 +648,9 @@ fn plans_and_tasks() {
     move-2-d  d      stalled    71 of 192      -      -  140/min     -   0 s       2 s  3 from a: no answer
     move-2-d  d      returning  71 of 192      -      -  140/min     -   0 s         -  repair is paused
     "#);
-    insta::assert_snapshot!(json(&tasks), @r#"[{"id":"move-2-d","owner":"d","state":"copying","returns":false,"done":71,"total":192,"per_minute":140.0,"eta_s":52,"idle_s":0,"last_error":null,"waiting":null,"next_try_s":null,"held_up":null},{"id":"move-2-d","owner":"d","state":"stalled","returns":true,"done":71,"total":192,"per_minute":140.0,"eta_s":null,"idle_s":0,"last_error":"3 from a: no answer","waiting":2,"next_try_s":2,"held_up":null},{"id":"move-2-d","owner":"d","state":"returning","returns":true,"done":71,"total":192,"per_minute":140.0,"eta_s":null,"idle_s":0,"last_error":null,"waiting":0,"next_try_s":null,"held_up":"repair is paused"}]"#);
+    insta::assert_snapshot!(json(&tasks), @r#"[{"id":"move-2-d","owner":"d","state":"copying","returns":false,"done":71,"total":192,"per_minute":140.0,"eta_s":52,"idle_s":0,"last_error":null,"waiting":0,"next_try_s":null,"held_up":null},{"id":"move-2-d","owner":"d","state":"stalled","returns":true,"done":71,"total":192,"per_minute":140.0,"eta_s":null,"idle_s":0,"last_error":"3 from a: no answer","waiting":2,"next_try_s":2,"held_up":null},{"id":"move-2-d","owner":"d","state":"returning","returns":true,"done":71,"total":192,"per_minute":140.0,"eta_s":null,"idle_s":0,"last_error":null,"waiting":0,"next_try_s":null,"held_up":"repair is paused"}]"#);
     assert_eq!(text(&TasksView::from(Vec::new())), "nothing moves\n");
-    let without_owner = TasksView::from(vec![task(TaskState::Stalled, None, None)]);
+    let without_owner = TasksView::from(vec![task(TaskState::Copying, None, None)]);
     assert!(text(&without_owner).ends_with("its owner does not answer\n"));
     let details = TaskDetailsView(tasks.0[1..2].to_vec());
     insta::assert_snapshot!(text(&details), @r#"

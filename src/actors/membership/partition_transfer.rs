@@ -237,6 +237,11 @@ impl PartitionTransfer {
         let mut rows: Vec<TaskRow> = self.progress.iter().map(|(node, progress)| self.row(node, progress)).collect();
         for row in &mut rows {
             row.report = report.remove(&row.owner);
+            if row.report.is_none() {
+                // The earlier speed of an owner that does not answer tells nothing.
+                (row.eta_s, row.per_minute) = (None, 0.0);
+                continue;
+            }
             let Some(task) = measured.of_move(row.began, &row.owner) else { continue };
             row.eta_s = task.progress.eta_s;
             if let Some(report) = &mut row.report {
@@ -275,8 +280,9 @@ impl PartitionTransfer {
     /// Describes a member that has handed over its partitions and only has to leave.
     fn leaver_row(&self, node: &NodeId, since: Instant) -> TaskRow {
         let held_up = match self.view.reachable.contains(node) {
-            true => "it hands over what it keeps for other nodes, and leaves then",
-            false => "it is down; if it does not come back, it is taken out by itself after a while",
+            true if since.elapsed() < STALLED_AFTER => None,
+            true => Some("it still hands over what it keeps for other nodes, and leaves then"),
+            false => Some("it is down; if it does not come back, it is taken out by itself after a while"),
         };
         TaskRow {
             began: self.view.topology.epoch(),
@@ -288,7 +294,7 @@ impl PartitionTransfer {
             per_minute: 0.0,
             eta_s: None,
             idle_s: since.elapsed().as_secs(),
-            report: Some(MoveTended { held_up: Some(held_up.to_owned()), ..MoveTended::default() }),
+            report: Some(MoveTended { held_up: held_up.map(str::to_owned), ..MoveTended::default() }),
         }
     }
 

@@ -1,8 +1,8 @@
 //! `settings`: shows or changes the cluster's settings, and shows those of each member.
 
 use futures_util::future::join_all;
-use slipring_messages::admin::DescribeNodes;
-use slipring_messages::settings::{ChangeSetting, DescribeConfiguration, DescribeSettings};
+use slipring_messages::admin::{DescribeNodes, DescribeStatus};
+use slipring_messages::settings::{ChangeSetting, DescribeConfiguration, DescribeSettings, SettingValue};
 
 use crate::answer::{Answer, Format};
 use crate::cli::settings_command::{SettingCommand, SettingsArguments};
@@ -32,7 +32,19 @@ pub(super) async fn run(session: &Session, arguments: &SettingsArguments, format
 
 /// Fetches the configuration of each member. Without `all`, it leaves out what none has changed.
 pub async fn of_members(session: &Session, all: bool) -> Result<ConfigurationsView, Failure> {
-    let members = session.link.ask(&DescribeNodes).await?;
+    let link = &session.link;
+    let (members, settings, status) =
+        tokio::try_join!(link.ask(&DescribeNodes), link.ask(&DescribeSettings), link.ask(&DescribeStatus))?;
     let replies = join_all(members.iter().map(|member| session.ask_member(member, &DescribeConfiguration))).await;
-    Ok(ConfigurationsView::new(members.iter().map(|member| member.name.to_string()).zip(replies), all))
+    let mut view = ConfigurationsView::new(members.iter().map(|member| member.name.to_string()).zip(replies), all);
+    for member in &members {
+        let node = member.name.as_str();
+        for row in settings.iter().filter(|row| row.is_set) {
+            view.overrule(node, &row.name, &row.value);
+        }
+        for (key, number) in [("node.weight", member.weight.into()), ("replication.n", status.quorum[0].into())] {
+            view.overrule(node, key, &SettingValue { number, text: number.to_string() });
+        }
+    }
+    Ok(view)
 }

@@ -1,9 +1,9 @@
 //! The configurations of all members, side by side.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
-use slipring_messages::settings::ConfiguredKey;
+use slipring_messages::settings::{ConfiguredKey, SettingValue};
 
 use crate::answer::View;
 use crate::blocks::{Block, Cell, Grid, alarming};
@@ -18,15 +18,33 @@ pub struct ConfigurationsView {
     silent: Vec<String>,
 }
 
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 struct KeyView {
     name: String,
     /// `fixed`, `cluster` or `node`.
     scope: String,
     /// Each member's value, as TOML.
     values: BTreeMap<String, String>,
+    /// The cluster's value, for each member whose own it overrides. Omitted if empty.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    in_force: BTreeMap<String, String>,
     #[serde(skip)]
     is_changed: bool,
+}
+
+impl KeyView {
+    /// Whether members act on different values, although they must agree.
+    fn disagrees(&self) -> bool {
+        let values = BTreeSet::from_iter(self.values.values());
+        self.scope == "cluster" && self.in_force.is_empty() && values.len() > 1
+    }
+
+    fn text_of(&self, node: &str, configured: &str) -> String {
+        match self.in_force.get(node) {
+            Some(value) => format!("{value}, which the cluster has in place of {configured}"),
+            None => configured.to_owned(),
+        }
+    }
 }
 
 impl ConfigurationsView {
@@ -40,13 +58,22 @@ impl ConfigurationsView {
                 continue;
             };
             for ConfiguredKey { name, scope, value, is_default, .. } in configured {
-                let unknown = KeyView { name: name.clone(), scope, values: BTreeMap::new(), is_changed: false };
+                let unknown = KeyView { name: name.clone(), scope, ..KeyView::default() };
                 let key = keys.entry(name).or_insert(unknown);
                 key.values.insert(node.clone(), value);
                 key.is_changed |= !is_default;
             }
         }
         Self { keys: keys.into_values().filter(|key| all || key.is_changed).collect(), silent }
+    }
+
+    /// Notes that the cluster has this value of a key, whatever the member is configured with.
+    pub(crate) fn overrule(&mut self, node: &str, name: &str, value: &SettingValue) {
+        let Some(key) = self.keys.iter_mut().find(|key| key.name == name) else { return };
+        let differs = |configured: &String| *configured != value.text && *configured != value.number.to_string();
+        if key.values.get(node).is_some_and(differs) {
+            key.in_force.insert(node.to_owned(), value.text.clone());
+        }
     }
 
     pub fn silence(&self) -> Option<String> {
@@ -68,18 +95,18 @@ impl View for ConfigurationsView {
         let members = self.keys.iter().map(|key| key.values.len()).max().unwrap_or(0);
         let mut grid = Grid::new(&["CONFIGURED", "SCOPE", "MEMBERS", "VALUE"]);
         for key in &self.keys {
-            let mut by_value: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+            let mut by_value: BTreeMap<String, Vec<&str>> = BTreeMap::new();
             for (node, value) in &key.values {
-                by_value.entry(value).or_default().push(node);
+                by_value.entry(key.text_of(node, value)).or_default().push(node);
             }
-            let disagrees = key.scope == "cluster" && by_value.len() > 1;
+            let disagrees = key.disagrees();
             for (value, nodes) in by_value {
                 let named = match nodes.len() {
                     count if count == members && count > 1 && self.silent.is_empty() => "all".to_owned(),
                     ..=NAMED_MAX => nodes.join(", "),
                     count => format!("{} and {} more", nodes[..NAMED_MAX].join(", "), count - NAMED_MAX),
                 };
-                grid.row([Cell::new(&key.name), Cell::new(&key.scope), Cell::new(named), alarming(value, disagrees)]);
+                grid.row([Cell::new(&key.name), Cell::new(&key.scope), Cell::new(named), alarming(&value, disagrees)]);
             }
         }
         if members == 0 { Vec::new() } else { vec![grid.into()] }
@@ -99,6 +126,17 @@ mod tests {
             key
         };
         (node.to_owned(), Some(vec![key("streams.retention_s", retention, "86400"), key("streams.shards", "1", "1")]))
+    }
+
+    #[test]
+    fn a_value_of_the_cluster_stands_before_those_that_it_overrides() {
+        let mut view = ConfigurationsView::new([member("a", "86400"), member("b", "10")].into_iter(), false);
+        for node in ["a", "b"] {
+            view.overrule(node, "streams.retention_s", &SettingValue { number: 10, text: "10".to_owned() });
+        }
+        let text = view.text(Paint::default());
+        assert!(text.contains("a        10, which the cluster has in place of 86400\n"), "{text}");
+        assert!(text.contains("b        10\n") && !view.keys[0].disagrees(), "{text}");
     }
 
     #[test]

@@ -23,6 +23,9 @@ use crate::console::visit::{Problem, Visit};
 /// Listing backups and archives may take requests to a bucket.
 const REFRESH_S: u32 = 10;
 
+const LEFT_OFF: &str = "In a restored table, the stream, point-in-time recovery and expiry by an attribute are off. A \
+                        time to live that was set on a write still applies.";
+
 pub(crate) async fn show(visit: &Visit) -> Result<Page, Problem> {
     let (session, is_admin) = (visit.session(), visit.manages_cluster());
     let (tables, survey) = tokio::join!(session.tables(), visit.survey(Duration::from_secs(REFRESH_S.into())));
@@ -108,8 +111,7 @@ fn backup_dialogs(tables: &[TableSchema], now: &str, listed_ms: u64) -> Html {
         (Dialog::new("restore", "Restore a backup", "backup restore").around("Restore", &html! {
             (subject("Backup"))
             p {
-                "A restore never overwrites items. It turns expiry by an attribute off, but a time to live that was \
-                 set on a write still applies."
+                "A restore never overwrites items. " (LEFT_OFF)
             }
             div "data-about"="restorable" {}
         }))
@@ -131,12 +133,13 @@ pub(crate) async fn show_restorable(visit: &Visit) -> Result<Reply, Problem> {
     Ok(reply::fragment(&html! {
         fieldset {
             legend { "Tables, and the names that they get" }
+            @if backup.tables.len() > 1 { label.flag { input.all type="checkbox"; span { "All tables" } } }
             @for (table, items) in &backup.tables { div.row {
                 @let name = if exists(table) { free_name(table, is_taken) } else { table.clone() };
                 // The name of an unchecked table goes to this empty option.
                 (hidden("--table", ""))
                 label.flag {
-                    input type="checkbox" name="--table" value=(table) checked[*items > 0 || !exists(table)];
+                    input type="checkbox" name="--table" value=(table);
                     span { (table) " " small { (count(*items, "item")) } }
                 }
                 label { span.unseen { "New name of " (table) } input name="=" value=(name) autocomplete="off"; }
@@ -168,6 +171,7 @@ fn archive_dialogs(tables: &[TableSchema], now: &str) -> Html {
             (subject("Table"))
             (field("Time", "--at").placeholder("the latest").hint(&format!("With its zone, such as `{now}`.")))
             (field("Name of the new table", "--as").required())
+            p { (LEFT_OFF) }
         }))
         (Dialog::new("archive-off", "Stop archiving", "archive off").dangerous().around("Turn off", &html! {
             (subject("Table")) p { "Later changes cannot be recovered. The archive is kept for its retention period." }

@@ -10,10 +10,11 @@ use crate::console::html::code::programs;
 use crate::console::html::forms::order;
 use crate::console::playground::shop::{ORDERS, PRODUCTS};
 use crate::console::playground::zones::Zone;
-use crate::console::playground::{Order, PlaygroundNode, ShopOrder, TrafficReport};
+use crate::console::playground::{PlaygroundNode, ShopOrder, TrafficReport};
 use crate::console::visit::Visit;
 
 pub(super) struct FirstSteps {
+    /// Only the members. A node that has left is not down, and cannot come back.
     nodes: Vec<PlaygroundNode>,
     has_shop: bool,
     traffic: Option<TrafficReport>,
@@ -23,9 +24,10 @@ impl FirstSteps {
     /// Returns `None` unless the visitor may give orders to a playground.
     pub(super) async fn of(visit: &Visit) -> Option<Self> {
         let playground = visit.state.parts.playground.as_ref().filter(|_| visit.manages_cluster())?;
-        let tables = visit.session().tables().await.ok()?;
+        let session = visit.session();
+        let tables = session.tables().await.ok()?;
         Some(Self {
-            nodes: playground.ask(Order::List).await.ok()?,
+            nodes: playground.members(&session).await.ok()?,
             has_shop: [ORDERS, PRODUCTS].iter().all(|name| tables.iter().any(|table| table.name.as_str() == *name)),
             traffic: playground.ask_shop(ShopOrder::Report).await.ok()?,
         })

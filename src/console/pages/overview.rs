@@ -90,7 +90,11 @@ fn health(visit: &Visit, status: &StatusView, stopped: &[&str], advice: &[(Strin
             }
             ul.findings {
                 @for warning in &status.problems { li {
-                    span.badge.warning { "Problem" }
+                    @if warning.code == WarningCode::PartitionsMoving {
+                        span.badge { "Move" }
+                    } @else {
+                        span.badge.warning { "Problem" }
+                    }
                     p { (sentence(&warning.message)) }
                     div.tools {
                         @if warning.code == WarningCode::NodesUnreachable {

@@ -9,6 +9,7 @@
 
 mod api;
 mod ledger;
+mod members;
 pub(super) mod shop;
 mod traffic;
 pub(super) mod zones;

@@ -39,8 +39,7 @@ impl Zone {
         running.into_iter().map(|node| Order::Kill(node.name.clone())).collect()
     }
 
-    pub(crate) fn orders_to_start(&self) -> Vec<Order> {
-        let stopped = self.nodes.iter().filter(|node| node.pid.is_none());
-        stopped.map(|node| Order::Start(node.name.clone())).collect()
+    pub(crate) fn stopped_nodes(&self) -> Vec<&str> {
+        self.nodes.iter().filter(|node| node.pid.is_none()).map(|node| node.name.as_str()).collect()
     }
 }

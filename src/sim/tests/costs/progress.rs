@@ -1,4 +1,5 @@
-//! Every member shows how many bytes a move, a refill or a drop has left, and when it will end.
+//! Every member shows how many bytes a move, a refill, a drop or an import has left, and when it
+//! will end.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -9,11 +10,12 @@ use slipring_http::dynamodb::Operation;
 use slipring_messages::counts::CountItems;
 use slipring_messages::progress::{DescribeProgress, MeasuredTask, Work};
 use slipring_messages::repair::{ControlRepair, RepairAction};
-use slipring_messages::ring::{CommitPlan, DescribePlan, DescribeTasks, StageNode, TaskRow, TaskState};
+use slipring_messages::ring::{ChangeRing, CommitPlan, DescribePlan, DescribeTasks, StageNode, TaskRow, TaskState};
 use slipring_messages::settings::ChangeSetting;
+use slipring_metadata::{RingChange, StagedChange};
 use tokio::time::{Instant, sleep};
 
-use super::{TABLE, measure, plan, rest, spread, with};
+use super::{TABLE, definition, measure, plan, rest, spread, with};
 use crate::{Plan, Scene};
 
 const JOINER: usize = 3;
@@ -111,6 +113,52 @@ fn a_move_of_large_partitions_is_stalled_only_while_it_is_paused() {
 }
 
 #[test]
+fn a_move_to_a_dead_node_has_no_time_left() {
+    measure(&Plan { spares: 1, ..plan(32) }, async |scene| {
+        limit_repair(scene, 20_000).await;
+        load(scene, 0..800, 1_000).await;
+        let address = scene.stage.addresses[JOINER].clone();
+        scene.ask(&StageNode { address, replaces: None }).await.unwrap();
+        let plan = scene.ask(&DescribePlan).await.unwrap();
+        scene.ask(&CommitPlan { planned_at: plan.planned_at }).await.unwrap();
+        sleep(seconds(1)).await;
+        while only_move_at(scene, 0).await.done == 0 {
+            sleep(seconds(1)).await;
+        }
+
+        scene.crash(JOINER).await;
+        let row = only_move_at(scene, 0).await;
+        assert_eq!((row.state, row.eta_s, row.report), (TaskState::Copying, None, None));
+        scene.start(JOINER);
+        scene.settle().await;
+        time_until_no_task_is_left(scene).await;
+    });
+}
+
+#[test]
+fn a_healthy_leave_is_never_held_up() {
+    measure(&Plan { nodes: 4, ..plan(4) }, async |scene| {
+        load(scene, 0..40, 100).await;
+        let change = RingChange::Stage(StagedChange::Leave { node: scene.stage.roster.name(3) });
+        scene.ask(&ChangeRing { change }).await.unwrap();
+        let plan = scene.ask(&DescribePlan).await.unwrap();
+        scene.ask(&CommitPlan { planned_at: plan.planned_at }).await.unwrap();
+        let (mut operator, mut has_seen_leaver) = (scene.client("operator", 0), false);
+        while scene.stage.roster.newest().members().len() == 4 {
+            for row in operator.ask(&DescribeTasks::default()).await.unwrap().unwrap() {
+                has_seen_leaver |= row.total == 0;
+                let report = row.report.clone().expect("the owner answers");
+                assert_eq!((report.held_up, report.last_error), (None, None), "{row:?}");
+            }
+            sleep(Duration::from_millis(10)).await;
+        }
+        assert!(has_seen_leaver);
+        scene.stage.roster.retire(3, false);
+        scene.cluster.obey().await;
+    });
+}
+
+#[test]
 fn a_refill_keeps_its_figures_through_a_restart_and_names_the_source_that_it_waits_for() {
     measure(&plan(4), async |scene| {
         limit_repair(scene, 8_000).await;
@@ -158,6 +206,43 @@ fn a_drop_is_a_task_of_each_replica_until_the_items_are_deleted() {
         }
         time_until_no_task_is_left(scene).await;
         assert_eq!(scene.total(|metrics| metrics.metadata.dropped_records.get()), 3 * table.items);
+    });
+}
+
+#[test]
+fn the_import_of_a_single_file_tells_its_bytes_and_when_it_will_end() {
+    measure(&plan(4), async |scene| {
+        let folder = tempfile::tempdir().unwrap();
+        let bucket = folder.path().join("buckets/moving");
+        let value = json!({"v": {"S": "x".repeat(100_000)}});
+        let lines = spread(0..200).map(|key| format!("{}\n", json!({"Item": with(key, &value)})));
+        std::fs::create_dir_all(&bucket).unwrap();
+        std::fs::write(bucket.join("items.json"), String::from_iter(lines)).unwrap();
+        scene.cluster.configure(|config| {
+            config.backup.directory = Some(folder.path().to_owned());
+            config.backup.bytes_per_s = 1_000_000;
+        });
+        scene.restart_all().await;
+        let import = json!({
+            "S3BucketSource": {"S3Bucket": "moving"},
+            "InputFormat": "DYNAMODB_JSON",
+            "TableCreationParameters": definition("moved"),
+        });
+        scene.call(Operation::ImportTable, import).await;
+        let progress_now = async |scene: &mut Scene| {
+            let all = scene.client("operator", 1).ask(&DescribeProgress::default()).await.unwrap().unwrap();
+            all.of_restore("moved").map(|task| task.progress)
+        };
+
+        sleep(seconds(12)).await;
+        let (progress, asked) = (progress_now(scene).await.unwrap(), Instant::now());
+        let (done, total) = (progress.standing.done, progress.standing.total().unwrap());
+        assert_eq!((total.items, total.bytes / 1_000_000), (200, 20));
+        assert!((5_000_000..15_000_000).contains(&done.bytes), "{progress:?}");
+        while progress_now(scene).await.is_some() {
+            sleep(seconds(1)).await;
+        }
+        assert!(progress.eta_s.unwrap().abs_diff(asked.elapsed().as_secs()) <= 5, "{progress:?}");
     });
 }
 
