@@ -139,7 +139,7 @@ impl HistoryRecorder {
         parts
     }
 
-    /// Forgets the histories that other members keep now. That of a former member stays for its day.
+    /// Forgets the histories that other members keep now. A former member's stays for its day.
     pub(super) fn follow_members(&mut self) {
         let (view, now_ms) = (&self.view, self.cluster.now_ms());
         let Copies { kept, given, reminded } = &mut self.copies;
