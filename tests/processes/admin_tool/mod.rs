@@ -11,6 +11,7 @@ mod import_settles_with_all_replicas;
 mod lost_connections;
 mod names;
 mod settings;
+mod spreadsheets;
 mod sql;
 mod terminal;
 mod whole_results;
