@@ -5,6 +5,7 @@
 //!  DescribePurge      operator: report its progress
 //!  ListExports        operator: list the exports, which a purge leaves alone
 //!  ReadPurgeWait      node to node, for the operator: say what you are waiting for
+//!  HasBackupLocation  node to node, for the operator: say whether you can hold backups
 //!  ReportPurge        Purger to MetadataLog
 //!  CompareReplicas    Purger to AntiEntropy
 //!  ReadBacklog, FindLeftovers, ReviewGarbageList    Purger to its shards
@@ -70,8 +71,13 @@ pub enum MemberState {
 #[rtype(result = "Result<String, LinkError>")]
 pub struct ReadPurgeWait;
 
-/// Lists the exports that the DynamoDB API has begun. The reply is `None` if the node has no backup
-/// location, and so knows neither exports nor backups nor archives.
+/// Asks a member whether it has a `backup.directory`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
+#[rtype(result = "Result<bool, LinkError>")]
+pub struct HasBackupLocation;
+
+/// Lists the exports that the DynamoDB API has begun. The reply is `None` if no member has a backup
+/// location, so that there are neither exports nor backups nor archives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Option<Vec<ExportRow>>, AdminError>")]
 pub struct ListExports;

@@ -403,6 +403,10 @@ operations! {
     ReadKeptHistories = 212 for Admin, history::ReadKeptHistories => std::collections::BTreeMap<slipring_dynamo::node_id::NodeId, history::NodeHistory>, admin::AdminError;
     /// List the node's latest slow and failed requests.
     ReadSlowRequests = 213 for Admin, history::ReadSlowRequests => history::SlowReport, admin::AdminError;
+    /// Keep a part of a node's history.
+    KeepHistory = 214 for Peer(SAFE_DEFAULTS), history::KeepHistory => (), slipring_messages::LinkError;
+    /// Give a node that has started the histories that it is to hold.
+    RecallHistory = 215 for Peer(SAFE_DEFAULTS), history::RecallHistory => (), slipring_messages::LinkError;
     /// List the present and the former members.
     ListMembers = 220 for Admin, metadata::ListMembers => metadata::MemberList, admin::AdminError;
     /// Find the first key of a range that may have a value.
@@ -421,4 +425,6 @@ operations! {
     ListExports = 332 for Admin, slipring_messages::purge::ListExports => Option<Vec<slipring_messages::purge::ExportRow>>, admin::AdminError;
     /// Read what the node's part of a purge waits for.
     ReadPurgeWait = 333 for Peer(SAFE_DEFAULTS), slipring_messages::purge::ReadPurgeWait => String, slipring_messages::LinkError;
+    /// Ask whether the node has a folder or a bucket for backups.
+    HasBackupLocation = 334 for Peer(SAFE_DEFAULTS), slipring_messages::purge::HasBackupLocation => bool, slipring_messages::LinkError;
 }

@@ -124,6 +124,7 @@ const DECODERS: &[(u16, Decode)] = decoders![
     slipring_messages::purge::DescribePurge,
     slipring_messages::purge::ListExports,
     slipring_messages::purge::ReadPurgeWait,
+    slipring_messages::purge::HasBackupLocation,
     settings::ChangeSetting,
     settings::DescribeSettings,
     progress::ReadSizes,
@@ -137,6 +138,8 @@ const DECODERS: &[(u16, Decode)] = decoders![
     slipring_messages::history::ShareReading,
     slipring_messages::history::ReadKeptHistories,
     slipring_messages::history::ReadSlowRequests,
+    slipring_messages::history::KeepHistory,
+    slipring_messages::history::RecallHistory,
 ];
 
 fn decode_message<M: BridgeRequest>(kind: FrameKind, payload: &[u8]) -> Parsed {

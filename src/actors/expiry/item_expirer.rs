@@ -19,6 +19,7 @@ use slipring_item::due_list::DueList;
 use slipring_item::expiry::{expired_by, removal};
 use slipring_item::{Item, Step, TableBinding, TableSchema};
 use slipring_messages::TraceId;
+use slipring_messages::cluster::View;
 use slipring_messages::index::ListDue;
 use slipring_messages::metadata::ConfirmMetadata;
 use slipring_messages::modify::Modify;
@@ -28,6 +29,9 @@ use tokio::time::{Instant, sleep};
 use super::pace;
 use crate::background::{self, BackgroundJob, JobError, Outcome};
 use crate::cluster::Cluster;
+
+/// The pause between two rounds while a purge waits for them.
+const PURGE_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Starts the deletion of expired items. One worker does this for the whole node.
 pub(crate) fn start(cluster: &Cluster) {
@@ -60,7 +64,13 @@ impl BackgroundJob for ItemExpirer {
             let walk = Walk { cluster: &self.cluster, table, attribute, round_began };
             failure = walk.run().await.err().or(failure);
         }
-        failure.map_or(Ok(Outcome::Idle(self.interval)), Err)
+        let is_awaited = view.purges.due_values_ms().is_some();
+        let pause = if is_awaited { PURGE_INTERVAL.min(self.interval) } else { self.interval };
+        failure.map_or(Ok(Outcome::Idle(pause)), Err)
+    }
+
+    fn is_news(before: &View, now: &View) -> bool {
+        before.purges.due_values_ms() != now.purges.due_values_ms()
     }
 }
 

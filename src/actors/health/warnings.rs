@@ -115,7 +115,8 @@ impl Observations {
         all.extend(configuration::warnings_of_members(view, &self.findings));
         if self.usage.refuses_puts {
             all.push(WarningCode::DiskFull.says(
-                "the disk is full: writes are refused until there is space, reads go on. Enlarge it, or `drop` a table",
+                "the disk is full: writes are refused until there is space, reads go on. Enlarge it, or delete other \
+                 programs' files. Unless the last byte is gone, `drop` of a table works too",
             ));
         }
         all.extend(coded(WarningCode::HintsPending, warning_of_hints(&self.hints)));
@@ -563,7 +564,7 @@ mod tests {
             first_table_of_level_7: Default::default(),
             diagnosis: Arc::default(),
             reachable: reachable.iter().map(|name| node(name)).collect(),
-            tables: Arc::new(vec![careful]),
+            tables: vec![careful].into(),
         }
     }
 
@@ -585,8 +586,8 @@ mod tests {
         let table = |(id, name, n)| {
             TableSchema { id: TableId(id), name: TableName::new(name).unwrap(), n, ..TableSchema::kv() }.with_leader()
         };
-        let tables = Arc::new([(1, "carts", None), (2, "logs", Some(1)), (3, "orders", None)].map(table).to_vec());
-        let warnings = |reachable| warnings_of_majority(&View { tables: Arc::clone(&tables), ..view(reachable) });
+        let tables = [(1, "carts", None), (2, "logs", Some(1)), (3, "orders", None)].map(table).to_vec();
+        let warnings = |reachable| warnings_of_majority(&View { tables: tables.clone().into(), ..view(reachable) });
         assert_eq!(warnings(&["a", "b", "c"]), [""; 0]);
         assert_matches!(&warnings(&["a", "b"])[..], [only] if only.starts_with("22 of 64 partitions of logs lack"));
         assert!(warnings(&["a"])[1].starts_with("64 of 64 partitions of carts, orders lack a majority"));
@@ -597,7 +598,7 @@ mod tests {
         let warning = |conversion| {
             let mut table = TableSchema::kv();
             table.settings.later.leadership = Some(Leadership { conversion });
-            warning_of_conversions(&View { tables: Arc::new(vec![table]), ..view(&["a"]) })
+            warning_of_conversions(&View { tables: vec![table].into(), ..view(&["a"]) })
         };
         assert!(warning(Some(Conversion::default())).unwrap().starts_with("the conversion of kv"));
         assert_eq!(warning(None), None);

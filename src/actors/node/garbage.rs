@@ -124,8 +124,10 @@ impl Node {
         // hidden at first, and its payload stays for a minimum age.
         let own_s = self.limits.expired_min_age_ms / 1_000;
         let expired_min_age_ms = reap.view.retention(&Setting::EXPIRED_MIN_AGE_S, own_s) * 1_000;
-        let old_enough_ms = now_ms.saturating_sub(expired_min_age_ms);
-        let expired_by_ms = old_enough_ms.min(reap.confirmed_ms.saturating_sub(expired_min_age_ms));
+        let purged_ms = reap.view.purges.due_values_ms().unwrap_or(0);
+        let due_at = |at_ms: u64| at_ms.saturating_sub(expired_min_age_ms).max(purged_ms.min(at_ms));
+        let old_enough_ms = due_at(now_ms);
+        let expired_by_ms = old_enough_ms.min(due_at(reap.confirmed_ms));
         let purged = reap.view.purges.due_tombstones();
         for (listed, _) in page.entries {
             let Some(entry) = GarbageEntry::from_key(&listed) else { continue };

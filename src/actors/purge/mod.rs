@@ -4,6 +4,8 @@
 //! restart or a failure.
 
 mod backlogs;
+mod expired;
+mod intents;
 mod job;
 mod leftovers;
 mod purger;

@@ -9,7 +9,7 @@ use slipring_messages::admin::AdminError;
 use slipring_messages::batched::Batched;
 use slipring_messages::cluster::View;
 use slipring_messages::purge::{
-    DescribePurge, ExportRow, ListExports, MemberState, PurgeReport, ReadPurgeWait, RunningPurge,
+    DescribePurge, ExportRow, HasBackupLocation, ListExports, MemberState, PurgeReport, ReadPurgeWait, RunningPurge,
 };
 use slipring_messages::transfer::{AskTransfers, Transfer};
 
@@ -24,6 +24,7 @@ struct Purger(Worker);
 
 receives! { Purger:
     Batched<ReadPurgeWait> => batched(),
+    Batched<HasBackupLocation> => batched(),
     DescribePurge => each(),
     ListExports => each(),
 }
@@ -63,7 +64,7 @@ async fn describe_running(cluster: &Cluster, view: &View, purge: &Purge) -> Runn
 
 async fn list_exports(cluster: Cluster) -> Result<Option<Vec<ExportRow>>, AdminError> {
     if BackupLocation::configured(cluster.config()).is_none() {
-        return Ok(None);
+        return check_no_member_has_backups(&cluster).await.map(|()| None);
     }
     let listed = cluster.send(AskTransfers::List).await.map_err(|_| AdminError::Stopping)??;
     let transfers = listed.map_err(|reason| AdminError::BackupsUnreadable { reason })?;
@@ -72,6 +73,14 @@ async fn list_exports(cluster: Cluster) -> Result<Option<Vec<ExportRow>>, AdminE
         place: format!("{}/{}", export.bucket, export.export_folder()),
     };
     Ok(Some(transfers.into_iter().filter(Transfer::is_export).map(row).collect()))
+}
+
+async fn check_no_member_has_backups(cluster: &Cluster) -> Result<(), AdminError> {
+    let replies = cluster.ask_all(PEER_TIMEOUT, |_| true, &HasBackupLocation).await;
+    let view = cluster.view();
+    let Some(other) = view.member_ids().find(|node| replies.get(node) != Some(&false)) else { return Ok(()) };
+    let state = if replies.contains_key(other) { "has one" } else { "does not say whether it has one" };
+    Err(AdminError::BackupsUnreadable { reason: format!("this node has no backup.directory, and {other} {state}") })
 }
 
 impl Actor for Purger {
@@ -83,6 +92,15 @@ impl Handler<Batched<ReadPurgeWait>> for Purger {
 
     fn handle(&mut self, Batched { requests, answers }: Batched<ReadPurgeWait>, _: &mut Self::Context) {
         (0..requests.len()).for_each(|at| answers.give(at, Ok(self.0.doing())));
+    }
+}
+
+impl Handler<Batched<HasBackupLocation>> for Purger {
+    type Result = ();
+
+    fn handle(&mut self, Batched { requests, answers }: Batched<HasBackupLocation>, _: &mut Self::Context) {
+        let has_location = BackupLocation::configured(self.0.cluster.config()).is_some();
+        (0..requests.len()).for_each(|at| answers.give(at, Ok(has_location)));
     }
 }
 

@@ -33,6 +33,11 @@ pub(super) fn first_tombstone(storage: &dyn Storage, cutoff: Cutoff, from: &[u8]
     Ok(None)
 }
 
+pub(super) fn has_value_expired_by(storage: &dyn Storage, by_ms: u64) -> Result<bool, ReadError> {
+    let first = first_key(storage, ScanRange::prefix(&Fate::Expires.prefix()))?;
+    Ok(first.as_ref().and_then(GarbageEntry::from_key).is_some_and(|entry| entry.at_ms <= by_ms))
+}
+
 /// Returns the key of the last change of each archive that is still in the change log.
 pub(super) fn last_changes(storage: &dyn Storage) -> Result<Vec<Bytes>, ReadError> {
     let (all, mut before) = (ScanRange::prefix(LOG_PREFIX).descending(), None::<Bytes>);

@@ -10,6 +10,8 @@ use slipring_storage::{Batch, Space, erase_keys_of_repair_report};
 use tokio::time::{Instant, sleep_until};
 
 use super::backlogs::{await_archives, await_drops, await_logs_and_hints, await_refill, await_transactions};
+use super::expired::await_expired;
+use super::intents::settle_intents;
 use super::leftovers::{await_sweep, mend_doubted_indexes, review_garbage_list, sweep_indexes};
 use super::remains::{first_tombstone, newest_tombstones};
 use super::worker::Worker;
@@ -33,6 +35,8 @@ pub(super) async fn take_stage(worker: &Worker, purge: &Purge) -> Result<PurgeCh
         }
         Stage::Comparing => {
             compare(worker).await?;
+            settle_intents(worker).await?;
+            await_expired(worker, purge.requested_ms()).await?;
             tombstones = worker.read(newest_tombstones).await?;
         }
         Stage::Collecting => collect(worker, cutoff).await?,

@@ -143,13 +143,17 @@ impl BackgroundJob for Walker {
         walk.kept.merge(&self.young);
         state.found.borrow_mut()[self.shard] = Found { kept: walk.kept, ended: Some(Instant::now()) };
         state.cluster().metrics().garbage.kept(&state.kept());
-        let is_awaited = state.cluster().view().purges.due_tombstones() != Cutoff::default();
+        let is_awaited = due_for_purge(&state.cluster().view()) != Default::default();
         walked.map(|()| Outcome::Idle(if is_awaited { PURGE_INTERVAL.min(self.interval) } else { self.interval }))
     }
 
     fn is_news(before: &View, now: &View) -> bool {
-        before.purges.due_tombstones() != now.purges.due_tombstones()
+        due_for_purge(before) != due_for_purge(now)
     }
+}
+
+fn due_for_purge(view: &View) -> (Cutoff, Option<u64>) {
+    (view.purges.due_tombstones(), view.purges.due_values_ms())
 }
 
 impl CollectorState {

@@ -4,7 +4,7 @@ use slipring_item::{Archiving, TableId, TableSchema};
 use slipring_messages::archive::{ArchiveSummary, ListArchives, ListForeignArchives, ListUnreadableArchives};
 use slipring_messages::backup::{BackupTask, FailureKind};
 
-use super::backups::{watch_task, with_expiry_notes};
+use super::backups::{watch_task, with_restore_notes};
 use crate::answer::{Answer, Format};
 use crate::cli::archive_command::{ArchiveCommand, RestoreArguments};
 use crate::connection::session::Session;
@@ -101,7 +101,7 @@ pub(crate) async fn restore(
     notes.extend(unreadable(session).await.unwrap_or_default());
     let (at, items) = (units::utc(done.taken_at_ms), done.tables.iter().map(|(_, items)| items).sum());
     let answer = Answer::of(&RestoredView { table: target.clone(), source: done.name, at, items }, format).exit(exit);
-    Ok(with_expiry_notes(session, &[&target], notes.into_iter().fold(answer, Answer::note)).await)
+    Ok(with_restore_notes(session, &[&target], notes.into_iter().fold(answer, Answer::note)).await)
 }
 
 /// This cluster's archives of one name, and its present tables.

@@ -68,7 +68,7 @@ pub(crate) async fn run(session: &Session, command: &BackupCommand, format: Form
         return Ok(answer);
     }
     let restored: Vec<&str> = view.tables.iter().map(|table| table.table.as_str()).collect();
-    Ok(with_expiry_notes(session, &restored, answer).await)
+    Ok(with_restore_notes(session, &restored, answer).await)
 }
 
 /// A backup that has left a table out is incomplete for every command that means all its tables.
@@ -78,8 +78,10 @@ fn exit_of(command: &BackupCommand, backup: &BackupView) -> Exit {
         BackupCommand::Restore { table, .. } => table.is_empty(),
         BackupCommand::List | BackupCommand::Show { .. } | BackupCommand::Delete { .. } => false,
     };
-    if !backup.problems.is_empty() {
+    if backup.is_damaged() {
         Exit::VerificationFailed
+    } else if !backup.problems.is_empty() {
+        Exit::Failed
     } else if means_all_tables && !backup.left_out.is_empty() {
         Exit::Partial
     } else {
@@ -87,15 +89,16 @@ fn exit_of(command: &BackupCommand, backup: &BackupView) -> Exit {
     }
 }
 
-/// Adds a note for each of the `restored` tables whose expiry the restore turned off.
-pub(crate) async fn with_expiry_notes(session: &Session, restored: &[&str], answer: Answer) -> Answer {
+/// Says what a restore leaves off: streams, archives, and the expiry of some `restored` tables.
+pub(crate) async fn with_restore_notes(session: &Session, restored: &[&str], answer: Answer) -> Answer {
     // The restore has succeeded even if the node does not answer this.
     let tables = session.tables().await.unwrap_or_default();
     let notes = tables.iter().filter(|table| restored.contains(&table.name.as_str())).filter_map(|table| {
         let (name, attribute) = (&table.name, table.settings.later.restore.as_ref()?.ttl_attribute.as_ref()?);
         Some(format!("expiry is off in `{name}`: `alter {name} --ttl-attribute {attribute}` turns it on again"))
     });
-    notes.fold(answer, Answer::note)
+    let off = "a restored table has no stream and no point-in-time recovery until you turn them on";
+    notes.fold(answer.note(off), Answer::note)
 }
 
 async fn list(session: &Session) -> Result<Vec<BackupView>, Failure> {

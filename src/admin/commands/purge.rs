@@ -58,15 +58,10 @@ async fn feature_level(session: &Session) -> Result<u16, Failure> {
 async fn conclude(session: &Session, number: u64, format: Format) -> Result<Answer, Failure> {
     let mut view = PurgedView::new(wait(session, number).await?);
     list_streams(session, &mut view).await.unwrap_or_else(|failure| view.unlisted.push(format!("streams: {failure}")));
-    let has_location = list_stored_copies(session, &mut view).await.unwrap_or_else(|failure| {
+    if let Err(failure) = list_stored_copies(session, &mut view).await {
         view.unlisted.push(format!("backups, archives and exports: {failure}"));
-        true
-    });
-    let answer = Answer::of(&view, format).exit(if view.unlisted.is_empty() { Exit::Ok } else { Exit::Partial });
-    if has_location {
-        return Ok(answer);
     }
-    Ok(answer.note("note: this node has no backup.directory, so it cannot list what other members have backed up"))
+    Ok(Answer::of(&view, format).exit(if view.unlisted.is_empty() { Exit::Ok } else { Exit::Partial }))
 }
 
 /// Returns when the purge was requested that has carried out this request. The node may be down in
@@ -119,15 +114,14 @@ async fn list_streams(session: &Session, view: &mut PurgedView) -> Result<(), Fa
     Ok(())
 }
 
-/// Returns whether the node has a backup location.
-async fn list_stored_copies(session: &Session, view: &mut PurgedView) -> Result<bool, Failure> {
+async fn list_stored_copies(session: &Session, view: &mut PurgedView) -> Result<(), Failure> {
     let archives = session.link.ask(&ListArchives::default()).await?.map_err(|reason| Failure::Backup { reason })?;
     let began_ms = view.began_ms;
     view.copies.extend(archives.iter().map(|archive| CopyView::of_archive(archive, began_ms)));
-    let Some(exports) = session.link.ask(&ListExports).await? else { return Ok(false) };
+    let Some(exports) = session.link.ask(&ListExports).await? else { return Ok(()) };
     view.copies.extend(session.link.ask(&ListBackups).await?.iter().map(CopyView::of_backup));
     view.copies.extend(exports.into_iter().map(CopyView::of_export));
     let unreadable = session.link.ask(&ListUnreadableArchives).await?;
     view.unlisted.extend(unreadable.iter().map(|reason| format!("an archive: {reason}")));
-    Ok(true)
+    Ok(())
 }

@@ -142,7 +142,7 @@ impl PurgedView {
 impl CopyView {
     pub(crate) fn of_stream(stream: &StreamDescription, until_ms: Option<u64>) -> Self {
         let (name, tables) = (stream.id.0.to_string(), vec![stream.table.clone()]);
-        let removal = "it is in the members' files: purge again then, or after `drop-streams`";
+        let removal = "it is in the members' files: purge again then, or after `drop-streams --all`";
         Self { kind: "stream", name, tables, until: until_ms.map(utc), removal }
     }
 

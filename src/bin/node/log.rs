@@ -1,6 +1,6 @@
 //! Sets up the node's log on the standard error, and flushes it when the process ends.
 
-use std::fmt::Debug;
+use std::fmt::{self, Debug};
 use std::fs::File;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::os::fd::AsFd as _;
@@ -9,12 +9,16 @@ use std::time::Duration;
 use slipring_config::{Config, LogFormat};
 use slipring_http::RequestLog;
 use slipring_metrics::ProcessMetrics;
+use slipring_system::AUDIT;
 use slipring_system::log_queue::{LogQueue, LogSigns};
 use thiserror::Error;
 use tracing::field::Field;
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::filter::ParseError;
+use tracing_subscriber::fmt::format::{Format, Writer};
+use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::layer::{Context, SubscriberExt as _};
+use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{EnvFilter, Layer};
 
@@ -55,7 +59,7 @@ impl Log {
             .with_ansi(io::stderr().is_terminal());
         match config.log.format {
             LogFormat::Json => log.json().finish().with(WithoutCacheAdvice).init(),
-            LogFormat::Text => log.with_target(false).finish().with(WithoutCacheAdvice).init(),
+            LogFormat::Text => log.event_format(MarkingAudit).finish().with(WithoutCacheAdvice).init(),
         }
         let last = queue.clone();
         std::panic::set_hook(Box::new(move |panic| {
@@ -69,6 +73,20 @@ impl Log {
 impl Drop for Log {
     fn drop(&mut self) {
         self.0.flush(FLUSH_TIMEOUT);
+    }
+}
+
+/// The text format, in which only the lines of the audit log show their target.
+struct MarkingAudit;
+
+impl<S, N> FormatEvent<S, N> for MarkingAudit
+where
+    S: Subscriber + for<'a> LookupSpan<'a>,
+    N: for<'a> FormatFields<'a> + 'static,
+{
+    fn format_event(&self, context: &FmtContext<'_, S, N>, writer: Writer<'_>, event: &Event<'_>) -> fmt::Result {
+        let format = Format::default().with_target(event.metadata().target() == AUDIT);
+        format.format_event(context, writer, event)
     }
 }
 

@@ -9,8 +9,12 @@
 //! | collecting | It has no leftovers, and none of the tombstones that any member had by then. |
 //! | erasing | Its engine has rewritten the files that held any of this. |
 //!
-//! A purge deletes nothing by rules of its own. It lifts the minimum age of the tombstones that it
-//! covers, has the usual jobs run at once, and checks their results. No step compares two clocks.
+//! After comparing, a member also sees to the items that nobody can delete, because no read shows
+//! them: those that have expired, and intents that no transaction's record lists.
+//!
+//! A purge deletes nothing by rules of its own. It lifts the minimum age of the tombstones and the
+//! expired values that it covers, has the usual jobs run at once, and checks their results. Only
+//! expiry depends on clocks.
 
 mod backlog;
 mod state;

@@ -21,7 +21,7 @@ pub struct Purges {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Request {
     number: u64,
-    /// In ms since the Unix epoch. It is only shown.
+    /// In ms since the Unix epoch. What has expired by then counts as deleted.
     at_ms: u64,
 }
 
@@ -100,6 +100,10 @@ impl Purge {
         self.request.number
     }
 
+    pub const fn requested_ms(&self) -> u64 {
+        self.request.at_ms
+    }
+
     /// Whether this member has its part of the stage to do. All rest while partitions move.
     pub fn awaits(&self, node: &NodeId) -> bool {
         !self.layout.is_moving && self.layout.disks.contains_key(node) && !self.done.contains(node)
@@ -133,6 +137,11 @@ impl Purges {
     /// Returns the tombstones that may be removed whatever their age.
     pub fn due_tombstones(&self) -> Cutoff {
         self.running().filter(|purge| purge.stage == Stage::Collecting).map_or_default(|purge| purge.cutoff)
+    }
+
+    /// Returns the time up to which expired values may be dropped whatever their age.
+    pub fn due_values_ms(&self) -> Option<u64> {
+        self.running().filter(|purge| purge.stage == Stage::Comparing).map(Purge::requested_ms)
     }
 
     /// Makes a change, which gets this revision. Returns whether anything has changed.

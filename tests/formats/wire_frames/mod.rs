@@ -170,6 +170,8 @@ const NUMBERS: &[(&str, u16)] = &[
     ("ShareReading", 211),
     ("ReadKeptHistories", 212),
     ("ReadSlowRequests", 213),
+    ("KeepHistory", 214),
+    ("RecallHistory", 215),
     ("ListMembers", 220),
     ("SeekLive", 230),
     ("HoldItem", 231),
@@ -179,6 +181,7 @@ const NUMBERS: &[(&str, u16)] = &[
     ("DescribePurge", 331),
     ("ListExports", 332),
     ("ReadPurgeWait", 333),
+    ("HasBackupLocation", 334),
 ];
 
 const FRAME_MAX_BYTES: usize = 1 << 20;

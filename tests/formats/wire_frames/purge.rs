@@ -7,7 +7,8 @@ use slipring_messages::LinkError;
 use slipring_messages::admin::AdminError;
 use slipring_messages::metadata::{ChangeError, Propose};
 use slipring_messages::purge::{
-    ControlPurge, DescribePurge, ExportRow, ListExports, MemberState, PurgeReport, ReadPurgeWait, RunningPurge,
+    ControlPurge, DescribePurge, ExportRow, HasBackupLocation, ListExports, MemberState, PurgeReport, ReadPurgeWait,
+    RunningPurge,
 };
 use slipring_metadata::Command;
 
@@ -19,6 +20,7 @@ pub fn operations(records: &mut Records) {
     records.operation(&ControlPurge::Request, &9, &[ChangeError::NoLeader]);
     records.another("cancel", &ControlPurge::Cancel);
     records.operation(&ReadPurgeWait, &doing, &[LinkError::Stopped]);
+    records.operation(&HasBackupLocation, &true, &[LinkError::Stopped]);
 
     let states = [MemberState::Done, MemberState::Busy(doing), MemberState::Silent];
     let members = ["a", "b", "c"].map(node).into_iter().zip(states).collect();

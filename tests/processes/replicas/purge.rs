@@ -103,7 +103,8 @@ fn a_purge_waits_for_every_member_and_leaves_nothing_in_their_files() {
     let task = tasks.as_array().expect("tasks").iter().find(|task| task["state"] == "draining").expect("the purge");
     assert!(task["held_up"].as_str().is_some_and(|why| why.contains(&absence)), "{task}");
     assert_eq!(first.metric_sum("slipring_purge_stage"), 1.0);
-    assert!(first.log_text().contains("ControlPurge"), "the audit log has the request");
+    let is_request = |line: &str| line.contains("slipring::audit") && line.contains("ControlPurge");
+    assert!(first.log_text().lines().any(is_request), "the audit log has the request");
 
     // The node that the command talks to dies as well, while the members rewrite their files.
     cluster.nodes[2].start();
@@ -142,4 +143,19 @@ fn a_purge_that_is_cancelled_fails_the_command_that_waits_for_it() {
         waiting.join().expect("the command ends")
     });
     assert!(code == 1 && said.contains("was cancelled"), "{code}: {said}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_purge_is_incomplete_if_only_another_member_can_list_the_backups() {
+    let backups = tempfile::tempdir().expect("a folder");
+    let mut cluster = Cluster::prepare(2, &[PRODUCTION_TIMEOUT]);
+    cluster.nodes[1].set("backup.directory", backups.path().to_str().expect("a plain path"));
+    cluster.start_all();
+    cluster.wait_for_feature_level();
+    let mut purge = Command::new(env!("CARGO_BIN_EXE_slipring-admin"));
+    let output = purge.args(["--connect", &cluster.nodes[0].bridge, "purge"]).output().expect("slipring-admin runs");
+    let printed = String::from_utf8_lossy(&output.stdout);
+    assert_eq!(output.status.code(), Some(10), "{printed}");
+    assert!(printed.contains(&format!("no backup.directory, and {} has one", cluster.nodes[1].name)), "{printed}");
 }

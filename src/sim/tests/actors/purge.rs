@@ -12,7 +12,10 @@ use slipring_dynamo::purge::Stage;
 use slipring_dynamo::record_key::RecordKey;
 use slipring_dynamo::tombstones::garbage_list::{Fate, GarbageEntry};
 use slipring_http::dynamodb::Operation;
-use slipring_item::{TableName, TableSchema};
+use slipring_item::{Action, Key, KeyValue, Modification, SettingChange, Step, TableName, TableSchema, TransactionId};
+use slipring_messages::TraceId;
+use slipring_messages::client::Put;
+use slipring_messages::modify::Modify;
 use slipring_messages::purge::{ControlPurge, DescribePurge, MemberState};
 use slipring_messages::replica::Slot;
 use slipring_metadata::TableChange;
@@ -169,6 +172,49 @@ fn a_purge_survives_the_crash_of_a_member_in_each_stage() {
         }
         assert_purged(scene, number).await;
         assert_only_kept_items(scene).await;
+    });
+}
+
+#[test]
+fn a_purge_erases_an_intent_that_was_prepared_after_its_transaction_had_ended() {
+    run(&idle(3), async |scene| {
+        create(scene, "app").await;
+        let key = Key { partition: KeyValue::S(SECRET.to_owned()), sort: None };
+        let item = slipring_item::item_from_dynamodb_json(&json!({"id": {"S": SECRET}, "mail": {"S": SECRET}}));
+        let modification = Modification { condition: None, action: Action::Put(item.unwrap()) };
+        let step = Step::Prepare { transaction: TransactionId(1), deadline_ms: 0, modification };
+        let late = Modify { trace: TraceId(1), table: "app".to_owned(), key: key.to_bytes(), step, timeout_ms: None };
+        scene.operate(0, late).await;
+        assert_eq!(call(scene, 1, Operation::Scan, json!({"TableName": "app"})).await["Count"], 0);
+        assert_ne!(traces(scene), []);
+
+        let number = scene.operate(0, ControlPurge::Request).await;
+        assert_purged(scene, number).await;
+    });
+}
+
+#[test]
+fn a_purge_erases_the_items_that_have_expired_and_keeps_those_that_have_not() {
+    run(&idle(3), async |scene| {
+        create(scene, "app").await;
+        let changes = vec![SettingChange::TtlAttribute(Some("until".to_owned())), SettingChange::HideExpired(true)];
+        scene.change_tables(TableChange::Configure { table: TableName::new("app").unwrap(), changes }).await;
+        let put_in_app = |id: &str, ttl_ms| {
+            let item = slipring_item::item_from_dynamodb_json(&json!({"id": {"S": id}, "mail": {"S": id}}));
+            Put { table: "app".to_owned(), item: item.unwrap().to_bytes(), ttl_ms: Some(ttl_ms), ..put("", "") }
+        };
+        scene.write(0, put_in_app("secret-own", 1_000)).await.unwrap();
+        scene.write(0, put_in_app("kept", 3_600_000)).await.unwrap();
+        scene.write(0, Put { ttl_ms: Some(1_000), ..put(SECRET, SECRET) }).await.unwrap();
+        scene.wait(Duration::from_secs(2)).await;
+        let hidden = json!({"id": {"S": "secret-hidden"}, "until": {"N": "1700000000"}});
+        call(scene, 0, Operation::PutItem, json!({"TableName": "app", "Item": hidden})).await;
+        assert_eq!(traces(scene).len(), 3);
+
+        let number = scene.operate(0, ControlPurge::Request).await;
+        assert_purged(scene, number).await;
+        let scanned = call(scene, 1, Operation::Scan, json!({"TableName": "app"})).await;
+        assert_eq!(scanned["Items"], json!([{"id": {"S": "kept"}, "mail": {"S": "kept"}}]));
     });
 }
 

@@ -262,9 +262,7 @@ fn of_bridge(operation: Native, stored: &Stored) -> Case {
             framed(&ReadStream { trace, stream: stored.stream, shard: 0, start: StreamStart::Oldest, limit })
         }
         Native::DescribeStreams => framed(&DescribeStreams { table: None, stream: None }),
-        Native::RunStatement => {
-            framed(&RunStatement::new(format!("SELECT * FROM {TABLE}"), limit, None))
-        }
+        Native::RunStatement => framed(&RunStatement::new(format!("SELECT * FROM {TABLE}"), limit, None)),
         other => panic!("{other:?} needs a case"),
     }
 }
