@@ -171,7 +171,8 @@ impl StoreHandle {
     }
 
     async fn run_statement(self, statement: RunStatement) -> Result<StatementPage, StatementFailure> {
-        let page = self.store().ok_or_else(StatementFailure::not_serving)?.run_statement(statement).await;
+        let store = self.store().ok_or_else(StatementFailure::not_serving)?;
+        let page = request_scope::within(statement.trace, store.run_statement(statement)).await;
         self.count_statements("sql", page.as_ref().err());
         Ok(page?)
     }
@@ -303,6 +304,10 @@ impl Api for StoreHandle {
 
     fn has_table(&self, name: &str) -> bool {
         self.store().is_some_and(|store| store.views.borrow().table(name).is_some())
+    }
+
+    fn has_stream(&self, table: &str) -> bool {
+        self.store().is_some_and(|store| !store.views.borrow().streams_named(table).is_empty())
     }
 
     async fn record_sizes(&self, table: &str) -> Option<RecordSizes> {

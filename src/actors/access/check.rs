@@ -176,13 +176,13 @@ impl AccessCheck {
         Ok(Authorized { record })
     }
 
-    /// Logs the reads of an allowed HTTP request that can go through a whole table. Names of tables
-    /// that do not exist fill no log.
-    pub fn log_bulk_reads(&self, attempt: Attempt<'_>, has_table: impl Fn(&str) -> bool) {
+    /// Logs the reads of an allowed HTTP request that can go through a whole table. Names that have no
+    /// items behind them fill no log.
+    pub fn log_bulk_reads(&self, attempt: Attempt<'_>, has_items: impl Fn(&str) -> bool) {
         let Some(key) = attempt.key else { return };
         let bulk = [Action::SCAN, Action::GET_RECORDS, Action::PARTIQL_SELECT];
         for need in attempt.needs.iter().filter(|need| bulk.contains(&need.action)) {
-            let Some(table) = need.resource.table_name().filter(|table| has_table(table)) else { continue };
+            let Some(table) = need.resource.table_name().filter(|table| has_items(table)) else { continue };
             if self.account(key.id).note_bulk_read(format!("{} {} {table}", key.name(), need.action.name)) {
                 items_requested(attempt.key, need, (attempt.details)());
             }

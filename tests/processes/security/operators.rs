@@ -140,7 +140,7 @@ async fn a_program_that_checks_nothing_reaches_no_other_table() {
     assert_eq!(denial(&limited, &scan(&TableBinding::of(mine).to_string())).await, None);
 
     let read = ReadStream { trace: TraceId(1), stream: stream.id, shard: 0, start: StreamStart::Oldest, limit: 1 };
-    let select = RunStatement { text: "SELECT * FROM other".to_owned(), limit: 1, next_token: None };
+    let select = RunStatement::new("SELECT * FROM other".to_owned(), 1, None);
     let hidden_drop = TableChange::bound(mine, vec![TableChange::Drop { table: other.name.clone() }]);
     for reason in [
         denial(&limited, &scan("other")).await,
@@ -323,4 +323,22 @@ fn a_read_in_bulk_over_http_is_logged_once_with_its_key() {
     audit_record(node, &json!({"key": "ann", "action": "GET /kv", "table": "other"}));
     let logged = Vec::from_iter(records(node, BEGUN)[earlier..].iter().map(|record| record["action"].clone()));
     assert_eq!(logged, ["Scan", "ExecuteStatement", "GET /kv"]);
+}
+
+#[test]
+fn a_read_of_the_stream_of_a_dropped_table_is_logged() {
+    let cluster = started_with(&key_file(&[("ann", "read")]), &[], &[]);
+    let node = &cluster.nodes[0];
+    cluster.wait_for_feature_level();
+    ask(node, &["alter", "mine", "--stream", "old-image"]);
+    let table = call(node, "ann", "DescribeTable", &json!({"TableName": "mine"})).json();
+    ask(node, &["drop", "mine", "--confirm", "mine"]);
+
+    let arn = &table["Table"]["LatestStreamArn"];
+    let stream = call(node, "ann", "DescribeStream", &json!({"StreamArn": arn})).json();
+    let shard = &stream["StreamDescription"]["Shards"][0]["ShardId"];
+    let start = json!({"StreamArn": arn, "ShardId": shard, "ShardIteratorType": "TRIM_HORIZON"});
+    let iterator = call(node, "ann", "GetShardIterator", &start).json();
+    assert_eq!(call(node, "ann", "GetRecords", &iterator).status, 200);
+    audit_record(node, &json!({"key": "ann", "action": "GetRecords", "table": "mine"}));
 }

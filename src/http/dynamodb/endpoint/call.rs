@@ -141,7 +141,7 @@ impl<'a, 't> Call<'a, 't> {
         let attempt = Attempt { key, needs: &needs, items: request.item_count(), details: &details };
         match self.entrance.access.authorize(attempt) {
             Ok(authorized) => {
-                self.entrance.access.log_bulk_reads(attempt, |table| api.has_table(table));
+                self.entrance.access.log_bulk_reads(attempt, |table| api.has_table(table) || api.has_stream(table));
                 Ok(authorized)
             }
             Err(Refusal::Denied(denial)) => Err(ApiError::AccessDenied { message: denial.to_string().into() }),

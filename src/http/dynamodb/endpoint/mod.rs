@@ -85,6 +85,11 @@ pub trait Api {
         false
     }
 
+    /// Whether a table of this name has a stream, which may have outlived it.
+    fn has_stream(&self, _table: &str) -> bool {
+        false
+    }
+
     /// Returns how large the records of a table are. Without that, requests reserve the worst case.
     fn record_sizes(&self, _table: &str) -> impl Future<Output = Option<RecordSizes>> {
         std::future::ready(None)
