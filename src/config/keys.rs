@@ -95,8 +95,8 @@ declare_config! {
             unit "", within Rule::Addresses,
             choose "Give every node the same list of advertised addresses, and no seeds. After the first start, \
                 change members with `slipring-admin cluster`, and replace this list with seeds when you do.";
-        /// The nodes whose data directory was restored from a snapshot. Such a node starts once for
-        /// each new label as with `--restored`.
+        /// The nodes whose data directory was restored from a snapshot. For each new label, such a
+        /// node starts once as if it had `--restored`.
         restored: Vec<String> = Vec::new(),
             unit "", within Rule::Restores,
             choose "Add an entry before the restored node starts, with a label that was never used for it. The \
@@ -137,7 +137,7 @@ declare_config! {
             choose "It limits the memory of one connection, and must fit the \
                 largest item with all its siblings.";
         /// Whether a node with a secret accepts unencrypted connections of `slipring-admin` and
-        /// Rust clients. Only versions before 0.8.0 make them.
+        /// Rust clients. Only programs that cannot encrypt make them.
         accept_plain_clients: bool = true,
             unit "", within Rule::Switch,
             choose "Turn it off once all nodes are upgraded, and `security` shows no more such connections.";
@@ -382,7 +382,8 @@ declare_config! {
             choose "Raise it for high-latency links. Lower it to limit the memory that a slow peer ties up.";
         /// The number of queries that one worker runs at a time over HTTP, and likewise of scans
         /// and of batch or transactional gets. More wait for up to `request_timeout_ms`, and are
-        /// then throttled.
+        /// then throttled. While one table takes all of this number, others may still run an eighth
+        /// of it.
         large_reads: usize = 32,
             unit "requests per worker", within Rule::Integer { min: 1, max: 1_000_000 },
             choose "Raise it for small reads from distant replicas.";
@@ -408,7 +409,7 @@ declare_config! {
             choose "Use the bytes written per second, times the longest usual outage, divided by the number of \
                 nodes.";
         /// How far a node's clock may differ from the median of all nodes' clocks. Beyond that, the
-        /// node uses the median. It also refuses contexts from further in the future.
+        /// node uses the median. It also refuses a context that is further than this in the future.
         max_clock_skew_ms: u64 = 500,
             unit "ms", within Rule::Integer { min: 10, max: 60_000 },
             choose "Use much more than your time synchronisation guarantees. 500 is generous with NTP.";

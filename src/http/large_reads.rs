@@ -1,7 +1,8 @@
 //! Limits how many queries, scans, batch gets and vector searches a worker runs at once.
 //!
 //! Each of them can take megabytes until its reply is written, whereas one that waits for its turn
-//! takes almost nothing. Access keys take turns, and so do the tables of one key.
+//! takes almost nothing. Access keys take turns, and so do the tables of one key. A table that has
+//! few turns gets a few more than the limit, because another table may be slow to end its turns.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -47,7 +47,7 @@ impl Tenant {
 pub(super) enum Sharing {
     /// They leave room for the next one, because they may keep what they hold for long.
     LeavingRoom,
-    /// They get all of it, and take turns.
+    /// They get all of it, and take turns. `lanes` keeps a part for the other tables.
     InTurns,
     /// Like `LeavingRoom`, but a tenant with any room may take any amount. So a large request waits
     /// no longer than a small one, however small the capacity gets. `lanes` limits the harm.
@@ -70,7 +70,7 @@ pub(super) struct Ledger<W> {
     used: usize,
     held: BTreeMap<Tenant, usize>,
     held_by_keys: BTreeMap<u64, usize>,
-    /// Empty unless tenants may overdraw.
+    /// Empty if tenants leave room.
     lanes: Lanes,
     /// No queue is empty.
     queues: BTreeMap<Tenant, Queue<W>>,
@@ -139,7 +139,7 @@ impl<W> Ledger<W> {
     /// Returns a test of whether a tenant may pass although it does not fit.
     fn has_part(&self) -> impl Fn(Tenant) -> bool {
         let parts = LazyCell::new(|| self.lanes.parts_of(self.capacity));
-        move |tenant| self.sharing == Sharing::Overdrawing && parts.have_room_for(tenant.lane)
+        move |tenant| self.sharing != Sharing::LeavingRoom && parts.have_room_for(tenant.lane)
     }
 
     /// Takes the bytes if they fit, and if no earlier request of the tenant waits.
@@ -160,7 +160,7 @@ impl<W> Ledger<W> {
         if let Some(key) = tenant.key {
             *self.held_by_keys.entry(key).or_default() += bytes;
         }
-        if self.sharing == Sharing::Overdrawing {
+        if self.sharing != Sharing::LeavingRoom {
             *self.lanes.held.entry(tenant.lane).or_default() += bytes;
         }
     }
@@ -309,6 +309,14 @@ mod tests {
             ledger.serve_next()
         };
         assert_eq!([(); 2].map(next), [Some(busy), Some(quiet)]);
+    }
+
+    #[test]
+    fn a_table_whose_turns_never_end_keeps_no_other_table_waiting() {
+        let mut ledger = Ledger::<()>::new(32, Sharing::InTurns);
+        let [slow, healthy] = ["slow", "healthy"].map(|table| Tenant::of_key("shop", 1, table));
+        let mut take_all = |tenant| (0..100).take_while(|_| ledger.try_take(tenant, 1)).count();
+        assert_eq!([slow, healthy, slow].map(&mut take_all), [32, 4, 0]);
     }
 
     #[test]
