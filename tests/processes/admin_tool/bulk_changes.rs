@@ -154,12 +154,16 @@ fn a_slip_changes_nothing() {
     let cluster = Cluster::start(1);
     let node = &cluster.nodes[0];
     create(node, "leader", 2);
-    let slips: [(&[&str], &str); 7] = [
+    let slips: [(&[&str], &str); 11] = [
         (&["update", "leader", "set n = n + 1", "--where", OF_ACME], "would update the item"),
         (&["update", "leader", "set plan=pro", "--where", OF_ACME], "`pro` has no quotes"),
         (&["update", "leader", r#"set id = "x""#, "--where", OF_ACME], "part of the key"),
         (&["delete", "leader", "--where", r#"begins_with(id, "")"#], "empty text"),
         (&["delete", "leader", "--where", "id!=acme"], "`acme` has no quotes"),
+        (&["delete", "leader", "--where", r#"not begins_with(Id, "acme/")"#], "no item has `Id`"),
+        (&["delete", "leader", "--where", "id != 1"], "no item has `id` with a value of the type N"),
+        (&["delete", "leader", "--where", r#"n != "0""#], "no item has `n` with a value of the type S"),
+        (&["update", "leader", r#"set plan = "pro""#, "--where", "nn != 0"], "no item has `nn`"),
         (&["delete", "leader", "--where", ""], "cannot be used"),
         (&["delete", "leader", "acme/0"], "cannot be used with"),
     ];
@@ -168,6 +172,9 @@ fn a_slip_changes_nothing() {
         assert!(code == 2 && said.contains(advice), "{command:?}: {code} {said}");
     }
     assert_eq!(count(node, "leader", "n = 0 and attribute_not_exists(plan)"), 4);
+
+    let none = admin(node, &["delete", "leader", "--where", r#"begins_with(Id, "acme/")"#, "--confirm", "leader"]);
+    assert!(none.status.success() && String::from_utf8_lossy(&none.stderr).contains("no item has `Id`"), "{none:?}");
 }
 
 #[test]

@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 use slipring_dynamo::versions::siblings::Version;
-use slipring_item::expression::{Condition, Update, UpdateError};
+use slipring_item::expression::{Condition, DocumentPath, Update, UpdateError};
 use slipring_item::{IndexKeyError, IndexKeyRules, Item, Key, TableSchema};
 use thiserror::Error;
 
@@ -70,6 +70,10 @@ impl Edit {
     }
 
     /// Describes a finished item.
+    pub(super) fn writes(&self, path: &DocumentPath) -> bool {
+        matches!(self, Self::Update(it) if it.update.paths().any(|written| written.root() == path.root()))
+    }
+
     pub(super) fn verb(&self) -> &'static str {
         match self {
             Self::Delete | Self::Truncate => "deleted",

@@ -2,6 +2,7 @@
 //! indexes, streams and archives follow.
 //!
 //! ```text
+//!               subjects  refuses a condition about an attribute that no item has
 //!   matches ──▶ edit      what becomes of an item
 //!               writer    writes that, unless a client has changed the item meanwhile
 //!               pacer     sizes the batches, and rests between them
@@ -13,6 +14,7 @@
 
 mod edit;
 mod pacer;
+mod subjects;
 mod walk;
 mod writer;
 
@@ -20,7 +22,7 @@ use std::time::Duration;
 
 use slipring_dynamo::leaders::freshness::STALENESS_MAX;
 use slipring_item::TableSchema;
-use slipring_item::expression::Access;
+use slipring_item::expression::{Access, Condition};
 use tokio::time::{Instant, sleep_until};
 
 use self::edit::Edit;
@@ -38,6 +40,8 @@ use crate::view::bulk::BulkView;
 const SPARED: &str = "clients have changed the spared items meanwhile: run the command again to include those that \
                       still match";
 
+const UNKNOWN: &str = "some of the failed items may have been changed nevertheless";
+
 const STOPPED: &str = "what was done stays: once the cause is gone, run the command again to do the rest";
 
 pub(super) async fn delete(
@@ -46,17 +50,17 @@ pub(super) async fn delete(
     selection: &Selection,
     format: Format,
 ) -> Result<Answer, Failure> {
-    checked_selection(&selection.condition)?;
+    let condition = checked_selection(&selection.condition)?;
     let table = session.current_table(table).await?;
-    run(session, &table, &Edit::Delete, selection, format).await
+    run(session, &table, &Edit::Delete, &condition, selection, format).await
 }
 
 pub(super) async fn update(session: &Session, arguments: &UpdateArguments, format: Format) -> Result<Answer, Failure> {
     let update = checked_update(&arguments.changes)?;
     let condition = checked_selection(&arguments.selection.condition)?;
     let table = session.current_table(&arguments.table).await?;
-    let edit = Edit::update(&table, update, condition)?;
-    run(session, &table, &edit, &arguments.selection, format).await
+    let edit = Edit::update(&table, update, condition.clone())?;
+    run(session, &table, &edit, &condition, &arguments.selection, format).await
 }
 
 /// Deletes all items, also those that clients change meanwhile. Returns how many there were.
@@ -71,6 +75,7 @@ async fn run(
     session: &Session,
     table: &TableSchema,
     edit: &Edit,
+    condition: &Condition,
     selection: &Selection,
     format: Format,
 ) -> Result<Answer, Failure> {
@@ -80,23 +85,28 @@ async fn run(
         return Err(UsageError::Arguments { text }.into());
     }
     let (matches, is_current_at) = matches(session, table, selection)?;
+    subjects::check(session, table, edit, condition, &matches).await?;
     let walk = Walk { session, table, edit, matches, rate: selection.rate };
-    if selection.dry_run {
-        let preview = walk.preview().await?;
-        return Ok(Answer::of(&preview, format).exit(if preview.failed == 0 { Exit::Ok } else { Exit::Partial }));
-    }
-    if selection.confirm.is_none() {
-        let asked = format!("nothing was {verb}: to go ahead, add `--confirm {name}`");
-        return Ok(Answer::of(&walk.preview().await?, format).note(asked).exit(Exit::Usage));
-    }
-    // The preview refuses an update that cannot be repeated, before that has changed any item.
-    let expected = match edit {
-        Edit::Update(_) => Some(walk.preview().await?.matched()),
-        Edit::Delete | Edit::Truncate => None,
+    let (view, failure) = if selection.dry_run || selection.confirm.is_none() {
+        (walk.preview().await?, None)
+    } else {
+        // The preview refuses an update that cannot be repeated, before that has changed any item.
+        let expected = match edit {
+            Edit::Update(_) => Some(walk.preview().await?.matched()),
+            Edit::Delete | Edit::Truncate => None,
+        };
+        sleep_until(is_current_at).await;
+        walk.write(expected).await
     };
-    sleep_until(is_current_at).await;
-    let (done, failure) = walk.write(expected).await;
-    Ok(conclude(&done, failure, format))
+    let has_found_nothing = view.matched() == 0 && failure.is_none();
+    let mut answer = conclude(&view, failure, format);
+    if has_found_nothing && let Some(hint) = subjects::hint(session, table, condition).await {
+        answer = answer.note(hint);
+    }
+    if !selection.dry_run && selection.confirm.is_none() {
+        answer = answer.note(format!("nothing was {verb}: to go ahead, add `--confirm {name}`")).exit(Exit::Usage);
+    }
+    Ok(answer)
 }
 
 /// Returns the matches, and the time from which they include every item that is stored now.
@@ -127,5 +137,13 @@ fn conclude(done: &BulkView, failure: Option<Failure>, format: Format) -> Answer
     };
     // Most codes of a failure promise that nothing was written.
     let exit = if done.changed == 0 { failure.exit() } else { Exit::Partial };
-    answer.note(format!("the command stopped, because {failure}")).note(STOPPED).exit(exit)
+    answer = answer.note(format!("the command stopped, because {failure}"));
+    if failure.may_be_applied() {
+        answer = answer.note(UNKNOWN);
+    }
+    // A second run would change another table of the same name.
+    if failure.exit() != Exit::NotFound {
+        answer = answer.note(STOPPED);
+    }
+    answer.exit(exit)
 }
