@@ -90,6 +90,8 @@ pub(super) enum LineError {
     RoleName,
     #[error("a tag is written as `tag:NAME=VALUE`")]
     TagWithoutValue,
+    #[error("a tag limits nothing by itself: add a `policy=FILE` with a condition on it, or remove it")]
+    UnusedTag,
     #[error(transparent)]
     Tag(#[from] TagError),
     #[error("{0}")]
@@ -124,6 +126,10 @@ pub(super) fn parse<'a>(
     let mut words = after_secret.to_vec();
     let trust_files = take_options(&mut words, "trust=");
     let tags = tags_of(&take_options(&mut words, "tag:"))?;
+    let has_policy = words.iter().any(|word| word.starts_with("policy="));
+    if !tags.is_empty() && !has_policy && trust_files.is_empty() {
+        return Err(LineError::UnusedTag);
+    }
     let principal = Principal { name: Some((*id).to_owned()), tags, claims: Vec::new() };
     let rights = rights_of(&words, policy)?.with_principal(principal);
     if has_comment(line) && rights.names_no_table() {
@@ -269,6 +275,7 @@ mod tests {
             ("a SECRET read trust=a.json trust=b.json", LineError::Trust),
             ("a/b SECRET read trust=a.json", LineError::RoleName),
             ("a SECRET read tag:tenant", LineError::TagWithoutValue),
+            ("a SECRET write app tag:tenant=acme", LineError::UnusedTag),
             ("a SECRET read tag:tenant=", LineError::TagWithoutValue),
             ("a SECRET read tag:tenant=*", TagError::Value.into()),
             ("a SECRET read tag:tenant=a tag:Tenant=b", TagError::Twice.into()),

@@ -22,14 +22,14 @@ pub(super) struct Entry {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Operator {
-    quantifier: Option<Quantifier>,
+    pub(super) quantifier: Option<Quantifier>,
     pub(super) test: Test,
     pub(super) is_negated: bool,
     if_exists: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Quantifier {
+pub(super) enum Quantifier {
     ForAllValues,
     ForAnyValue,
 }

@@ -146,6 +146,17 @@ fn a_fence_with_a_way_around_it_is_refused() {
 }
 
 #[test]
+fn a_fence_that_one_permitted_key_opens_for_a_whole_batch_is_refused() {
+    for (effect, operator) in [("Allow", "ForAnyValue:StringLike"), ("Deny", "ForAllValues:StringNotLike")] {
+        let fence = |actions| policies(&statement(effect, actions, &on_keys(operator, "a#*")));
+        for actions in ["BatchGetItem", "*Item", "PartiQLSelect"] {
+            assert!(fence(actions).unwrap_err().contains("together with a permitted one"), "{effect} {actions}");
+        }
+        assert_eq!(fence("GetItem Query").err(), None);
+    }
+}
+
+#[test]
 fn a_condition_that_is_not_understood_is_refused() {
     let cases = [
         (on_keys("StringEquals", "a"), "write `ForAllValues:StringEquals` in an `Allow`"),

@@ -2,13 +2,17 @@
 //!
 //! A scan, a stream or an export has no `dynamodb:LeadingKeys`. So `ForAllValues` allows it, and
 //! `ForAnyValue` does not deny it. AWS accepts such a policy, and then shows every tenant's items.
+//! With the opposite quantifiers, one permitted key lets a batch pass with any others.
 
-use super::condition::{Entry, Test};
+use super::condition::{Entry, Quantifier, Test};
 use super::pattern::Pattern;
 use super::statement::{Effect, Selection, Statement};
 use crate::facts::{ConditionKey, Context, Facts, Principal};
 use crate::need::{Action, Role};
 use crate::rules::Rule;
+
+/// The actions that can name several partition keys at once.
+const BATCH_ACTIONS: [&str; 3] = ["BatchGetItem", "BatchWriteItem", "PartiQLSelect"];
 
 /// `statements` are those about DynamoDB. The error names the statement, and says what to write.
 pub(super) fn check(statements: &[&Statement]) -> Result<(), String> {
@@ -26,7 +30,25 @@ pub(super) fn check(statements: &[&Statement]) -> Result<(), String> {
             }
         }
     }
-    Ok(())
+    statements.iter().try_for_each(|statement| check_quantifier(statement))
+}
+
+fn check_quantifier(statement: &Statement) -> Result<(), String> {
+    let (right, wrong) = match statement.effect {
+        Effect::Allow => (Quantifier::ForAllValues, Quantifier::ForAnyValue),
+        Effect::Deny => (Quantifier::ForAnyValue, Quantifier::ForAllValues),
+    };
+    let has = |quantifier| entries_on_keys(statement).any(|entry| entry.operator.quantifier == Some(quantifier));
+    // In an `Allow`, all entries must hold, so the right one closes the fence.
+    let is_open = has(wrong) && !(has(right) && statement.effect == Effect::Allow);
+    match BATCH_ACTIONS.iter().find(|action| statement.has_action(&action.to_ascii_lowercase())) {
+        Some(action) if is_open => Err(format!(
+            "{} has `{wrong:?}` on `dynamodb:LeadingKeys`, so `{action}` would reach any item together with a \
+             permitted one: write `{right:?}`",
+            statement.name
+        )),
+        _ => Ok(()),
+    }
 }
 
 /// Returns the actions that can read or change the items of any partition key.

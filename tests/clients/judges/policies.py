@@ -46,12 +46,14 @@ def resource():
     return rng.choices([PREFIX + blurred(rng.choice(PATHS)), "*", "arn:aws:s3:::*"], [8, 1, 1])[0]
 
 
-def condition():
-    """Returns some entries. A key with several values takes a quantifier."""
+def condition(effect):
+    """Returns some entries. A key with several values takes a quantifier, and a fence the one that closes it."""
     entries = {}
     for _ in range(rng.randint(1, 2)):
         key, values = rng.choice(list(FACTS.items()))
         quantifier = rng.choice(["ForAllValues:", "ForAnyValue:"] + ([] if key in MULTIVALUED else [""] * 4))
+        if key == "dynamodb:LeadingKeys":
+            quantifier = "ForAllValues:" if effect == "Allow" else "ForAnyValue:"
         operator = quantifier + rng.choice(OPERATORS) + rng.choice(["", "", "IfExists"])
         listed = [rng.choice([blurred, str.upper, str])(rng.choice(values)) for _ in range(rng.randint(1, 2))]
         if rng.random() < 0.2:
@@ -65,7 +67,7 @@ def fence():
     """Returns a statement with a condition, on actions that have partition keys."""
     actions = [f"dynamodb:{name}" for name in rng.sample(ITEM_ACTIONS, 4)]
     effect = rng.choices(["Allow", "Deny"], [2, 1])[0]
-    return {"Effect": effect, "Action": actions, "Resource": "*", "Condition": condition()}
+    return {"Effect": effect, "Action": actions, "Resource": "*", "Condition": condition(effect)}
 
 
 def facts():
