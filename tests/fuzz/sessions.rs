@@ -1,9 +1,11 @@
-//! What temporary credentials read: forms, session tokens, web tokens, key sets and trust policies.
+//! What temporary credentials read: forms, session tokens, web tokens, key sets, trust policies and
+//! an operator's key file.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::Value;
 use slipring_access::{Assumer, Session, SessionTokens, TrustPolicy, TrustRequest};
+use slipring_admin::connection::credentials::Key;
 use slipring_config::Issuer;
 use slipring_http::sts::{KeySet, Request, WebToken};
 
@@ -109,4 +111,15 @@ fn trust_policies() {
     let own =
         "* ? ${ ${aws:username} Deny NotAction Service root IfExists ForAnyValue: Null sts:ExternalId aws:TagKeys";
     Target { samples, words: words(own), parse: &parse }.fuzz();
+}
+
+#[test]
+fn key_files_of_operators() {
+    let samples = bytes_of([
+        "operator s3cret\r\n",
+        r#"{"Version": 1, "AccessKeyId": "operator", "SecretAccessKey": "s3cret"}"#,
+        r#"{"Credentials": {"AccessKeyId": "A", "SecretAccessKey": "s", "SessionToken": "t"}, "x": [1]}"#,
+    ]);
+    let words = words("admin policy= Credentials SessionToken \u{feff}");
+    Target { samples, words, parse: &|input| Ok(Key::parse(input).map(drop)?) }.fuzz();
 }

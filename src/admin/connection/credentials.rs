@@ -5,6 +5,7 @@
 
 use std::path::Path;
 
+use encoding_rs::UTF_8;
 use serde::Deserialize;
 use slipring_access::Role;
 use slipring_config::read_private;
@@ -53,7 +54,7 @@ fn read_key(path: &Path) -> Result<Secret, Failure> {
 /// An access key or a session, with the names that AWS's tools print.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Key {
+pub struct Key {
     access_key_id: String,
     secret_access_key: String,
     session_token: Option<String>,
@@ -71,7 +72,7 @@ enum Json {
 
 /// Why a file holds no key. No part of its content is ever shown.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-enum Problem {
+pub enum Problem {
     #[error("holds more than {KEY_FILE_BYTES_MAX} bytes")]
     TooLong,
     #[error("must hold one line `ID SECRET`, or JSON with AccessKeyId, SecretAccessKey and a session's SessionToken")]
@@ -81,11 +82,13 @@ enum Problem {
 }
 
 impl Key {
-    fn parse(bytes: &[u8]) -> Result<Self, Problem> {
+    pub fn parse(bytes: &[u8]) -> Result<Self, Problem> {
         if bytes.len() > KEY_FILE_BYTES_MAX {
             return Err(Problem::TooLong);
         }
-        let text = str::from_utf8(bytes).map_err(|_| Problem::Malformed)?.trim();
+        // PowerShell saves the output of the AWS tools as UTF-16, with a byte order mark.
+        let (text, _, false) = UTF_8.decode(bytes) else { return Err(Problem::Malformed) };
+        let text = text.trim();
         if text.starts_with('{') {
             let (Json::OfSts { credentials: key } | Json::Bare(key)) =
                 serde_json::from_str(text).map_err(|_| Problem::Malformed)?;
@@ -120,6 +123,14 @@ mod tests {
         assert_eq!(parse(exported).unwrap(), "ann s3cret None");
         let assumed = r#"{"Credentials": {"AccessKeyId": "A", "SecretAccessKey": "s", "SessionToken": "t"}, "x": 1}"#;
         assert_eq!(parse(assumed).unwrap(), r#"A s Some("t")"#);
+    }
+
+    #[test]
+    fn a_byte_order_mark_names_the_encoding() {
+        let text = "\u{feff}ann s3cret\r\n";
+        for bytes in [text.as_bytes().to_vec(), text.encode_utf16().flat_map(u16::to_le_bytes).collect()] {
+            assert_eq!(Key::parse(&bytes).map(|key| key.access_key_id), Ok("ann".to_owned()));
+        }
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! The connection to the cluster, with reconnects and retries.
 
 pub(crate) mod audience;
-mod credentials;
+pub mod credentials;
 pub mod item_room;
 pub mod link;
 pub mod report;
