@@ -43,7 +43,7 @@ impl LeaderMetrics {
             ("leader_takeovers", "Logs of leader tables that this node has taken over", &metrics.takeovers),
             (
                 "leader_messages",
-                "Messages that this node has sent for the logs of leader tables. One can serve many logs",
+                "Messages that this node has sent for the logs of leader tables. One message can serve many logs",
                 &metrics.messages,
             ),
             ("leader_applied_writes", "Committed writes that this node has applied", &metrics.applied_writes),

@@ -35,7 +35,7 @@ impl MetadataMetrics {
         registry.register("metadata_leader", "1 if this node is the metadata leader", metrics.leads.clone());
         let entries = "Metadata log entries since the last snapshot";
         registry.register("metadata_log_entries", entries, metrics.entries.clone());
-        let level = "The feature level of the cluster, which is 0 until all members run version 0.4.0 or later";
+        let level = "The feature level that the cluster has recorded, or 0 if it has none";
         registry.register("feature_level", level, metrics.feature_level.clone());
         let saved = "Times that this node saved its peers' write watermarks, which detect a rolled-back disk";
         registry.register("peer_watermarks_saved", saved, metrics.peer_watermarks_saved.clone());

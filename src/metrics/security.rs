@@ -59,7 +59,7 @@ impl SecurityMetrics {
         );
         registry.register(
             "bridge_unencrypted_connections",
-            "Open connections that the cluster secret does not encrypt, because their program is older than 0.8.0",
+            "Open connections that the cluster secret does not encrypt, because their program cannot encrypt",
             own.unencrypted_connections.clone(),
         );
         registry.register(

@@ -24,7 +24,7 @@ impl TableSizeMetrics {
     pub(super) fn new(registry: &mut Registry) -> Self {
         let help = "Items of which this node stores a copy, by table. All but the 100 largest count as (other)";
         let items = registry.add("table_stored_items", help);
-        let bytes = registry.add("table_stored_bytes", "The size of those items by DynamoDB's rules, by table");
+        let bytes = registry.add("table_stored_bytes", "The size of this node's items by DynamoDB's rules, by table");
         Self { items, bytes, shown: Mutex::default() }
     }
 

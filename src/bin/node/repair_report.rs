@@ -51,7 +51,7 @@ fn describe_records(hole: &Hole) -> String {
     }
     let first = first.unwrap_or_else(|| "the first item".to_owned());
     let last = hole.last.as_ref().and_then(describe_key).unwrap_or_else(|| "the last item".to_owned());
-    format!("- the items from {first} to {last}")
+    format!("- the items that are stored from {first} to {last}, whatever their keys")
 }
 
 /// Records are stored in the order of their partitions, tables and keys.

@@ -61,7 +61,7 @@ fn follow_text(cluster: &Cluster, text: &str) -> Terminal {
         let file = c.log.with_extension("toml");
         std::fs::write(&file, settings.join("\n")).expect("a file");
         terminal.redirect("c.toml", &file.to_string_lossy());
-        terminal.redirect("/var/lib/slipring/data", &c.data_dir.to_string_lossy());
+        terminal.redirect("/var/lib/slipring", &c.data_dir.to_string_lossy());
     }
     terminal.follow(&steps).unwrap_or_else(|failure| panic!("{failure}"));
     terminal
