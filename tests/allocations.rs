@@ -20,7 +20,7 @@ use slipring_messages::metadata::ChangeTables;
 use slipring_messages::modify::Modify;
 use slipring_messages::transaction::{TransactWrite, TransactedWrite};
 use slipring_metadata::TableChange;
-use slipring_sim::{Delay, Plan, Scene, play};
+use slipring_sim::{Delay, Plan, Scene, Visitor, play};
 use slipring_wire::operation::BridgeRequest;
 use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
 use tokio::time::sleep;
@@ -148,23 +148,23 @@ fn gets_puts_and_transactions_stay_below_their_ceilings() {
 }
 
 /// Creates these tables, and changes each so that it has a fence.
-async fn add_tables(client: &Client, numbers: Range<usize>) {
+async fn add_tables(visitor: &mut Visitor, numbers: Range<usize>) {
     for number in numbers {
         let table = TableName::new(format!("table-{number}")).unwrap();
         let schema = TableSchema { name: table.clone(), ..TableSchema::kv() }.with_leader();
         let changes = vec![SettingChange::TtlAttribute(Some("until".to_owned()))];
         for change in [TableChange::Create(schema), TableChange::Configure { table, changes }] {
-            client.request(&ChangeTables { change }).await.unwrap();
+            visitor.ask(&ChangeTables { change }).await.unwrap().unwrap();
         }
     }
 }
 
 /// Returns the allocations of adding one table, beyond those of an idle cluster.
-async fn allocations_of_a_table(client: &Client, existing: usize) -> usize {
+async fn allocations_of_a_table(visitor: &mut Visitor, existing: usize) -> usize {
     const ADDED: usize = 10;
     allocations_during(async {}).await;
     let idle = allocations_during(async {}).await;
-    let busy = allocations_during(add_tables(client, existing..existing + ADDED)).await;
+    let busy = allocations_during(add_tables(visitor, existing..existing + ADDED)).await;
     (busy - idle) / ADDED
 }
 
@@ -173,11 +173,10 @@ fn a_change_of_one_table_allocates_hardly_more_among_many() {
     let _alone = ALONE.lock();
     let ending = play(&plan(), async |scene: &mut Scene| {
         let mut visitor = scene.client("counter", 0);
-        let client = visitor.connection().await.unwrap();
-        add_tables(client, 0..10).await;
-        let among_few = allocations_of_a_table(client, 10).await;
-        add_tables(client, 20..200).await;
-        let among_many = allocations_of_a_table(client, 200).await;
+        add_tables(&mut visitor, 0..10).await;
+        let among_few = allocations_of_a_table(&mut visitor, 10).await;
+        add_tables(&mut visitor, 20..200).await;
+        let among_many = allocations_of_a_table(&mut visitor, 200).await;
         println!("among 10 tables: {among_few}, among 200: {among_many}");
         assert!(among_many <= among_few * 5 / 4, "{among_few} allocations have become {among_many}");
     });

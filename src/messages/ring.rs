@@ -195,6 +195,6 @@ pub struct RangeCompared {
     pub local_epoch: u64,
     /// The ring epoch that the peer uses.
     pub peer_epoch: u64,
-    /// `Ok` if both nodes now hold everything that either held at the start, or else the reason.
-    pub outcome: Result<(), String>,
+    /// Whether both sides now hold everything that either held, or why the comparison has failed.
+    pub outcome: Result<bool, String>,
 }

@@ -176,8 +176,8 @@ impl AccessCheck {
         Ok(Authorized { record })
     }
 
-    /// Logs the reads of an allowed HTTP request that can go through a whole table. Names that have no
-    /// items behind them fill no log.
+    /// Logs the reads of an allowed HTTP request that can go through a whole table. Names that have
+    /// no items behind them fill no log.
     pub fn log_bulk_reads(&self, attempt: Attempt<'_>, has_items: impl Fn(&str) -> bool) {
         let Some(key) = attempt.key else { return };
         let bulk = [Action::SCAN, Action::GET_RECORDS, Action::PARTIQL_SELECT];

@@ -92,7 +92,7 @@ async fn settle_roots(range: &Range<'_>, at_ms: u64, roots: (Roots, Roots), hint
         }
         (Ok(ours), Ok(theirs)) if theirs.trusted && ours.root == theirs.root => {
             state.verified(peer, partition, at_ms);
-            range.report(epochs, Ok(()));
+            range.report(epochs, Ok(true));
         }
         (Ok(ours), Ok(theirs)) if range.would_be_in_vain(ours.epoch.min(theirs.epoch)) => {
             state.look_again(peer, partition);
@@ -107,7 +107,7 @@ async fn settle_roots(range: &Range<'_>, at_ms: u64, roots: (Roots, Roots), hint
             match outcome {
                 Ok(()) => {
                     state.verified(peer, partition, at_ms);
-                    range.report(epochs, Ok(()));
+                    range.report(epochs, Ok(true));
                     return true;
                 }
                 Err(error) => {
@@ -120,8 +120,7 @@ async fn settle_roots(range: &Range<'_>, at_ms: u64, roots: (Roots, Roots), hint
         // The peer moves the records, or has to check its tree first, or did not answer.
         (ours, theirs) => {
             state.failed(peer, partition);
-            let why = ours.and(theirs).map_or_else(|error| error.to_string(), |_| "the copies differ yet".to_owned());
-            range.report(epochs, Err(why));
+            range.report(epochs, ours.and(theirs).map(|_| false).map_err(|error| error.to_string()));
         }
     }
     false
@@ -159,7 +158,7 @@ struct Range<'a> {
 impl Range<'_> {
     /// Reports a comparison to `PartitionTransfer` if the partition is moving. The range is
     /// compared again until both sides use the epoch of the partition's latest step.
-    fn report(&self, epochs: Option<[u64; 2]>, outcome: Result<(), String>) {
+    fn report(&self, epochs: Option<[u64; 2]>, outcome: Result<bool, String>) {
         let view = self.state.view();
         if view.topology.phase(self.partition) == Phase::Settled {
             return;

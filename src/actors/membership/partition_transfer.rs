@@ -434,8 +434,10 @@ impl Handler<RangeCompared> for PartitionTransfer {
         self.transfers.adopted(&peer, partition, peer_epoch);
         self.transfers.adopted(&self.view.local, partition, local_epoch);
         match outcome {
-            Ok(()) => {
-                self.transfers.compared(&peer, partition, peer_epoch.min(local_epoch));
+            Ok(are_equal) => {
+                if are_equal {
+                    self.transfers.compared(&peer, partition, peer_epoch.min(local_epoch));
+                }
                 self.errors.remove(&partition);
             }
             Err(error) => {

@@ -182,7 +182,7 @@ fn a_purge_erases_an_intent_that_was_prepared_after_its_transaction_had_ended() 
         let key = Key { partition: KeyValue::S(SECRET.to_owned()), sort: None };
         let item = slipring_item::item_from_dynamodb_json(&json!({"id": {"S": SECRET}, "mail": {"S": SECRET}}));
         let modification = Modification { condition: None, action: Action::Put(item.unwrap()) };
-        let step = Step::Prepare { transaction: TransactionId(1), deadline_ms: 0, modification };
+        let step = Step::Prepare { transaction: TransactionId(1), deadline_ms: 1_700_000_060_000, modification };
         let late = Modify { trace: TraceId(1), table: "app".to_owned(), key: key.to_bytes(), step, timeout_ms: None };
         scene.operate(0, late).await;
         assert_eq!(call(scene, 1, Operation::Scan, json!({"TableName": "app"})).await["Count"], 0);

@@ -215,7 +215,7 @@ fn the_import_of_a_single_file_tells_its_bytes_and_when_it_will_end() {
         let folder = tempfile::tempdir().unwrap();
         let bucket = folder.path().join("buckets/moving");
         let value = json!({"v": {"S": "x".repeat(100_000)}});
-        let lines = spread(0..200).map(|key| format!("{}\n", json!({"Item": with(key, &value)})));
+        let lines = spread(0..400).map(|key| format!("{}\n", json!({"Item": with(key, &value)})));
         std::fs::create_dir_all(&bucket).unwrap();
         std::fs::write(bucket.join("items.json"), String::from_iter(lines)).unwrap();
         scene.cluster.configure(|config| {
@@ -234,15 +234,17 @@ fn the_import_of_a_single_file_tells_its_bytes_and_when_it_will_end() {
             all.of_restore("moved").map(|task| task.progress)
         };
 
-        sleep(seconds(12)).await;
+        sleep(seconds(22)).await;
         let (progress, asked) = (progress_now(scene).await.unwrap(), Instant::now());
         let (done, total) = (progress.standing.done, progress.standing.total().unwrap());
-        assert_eq!((total.items, total.bytes / 1_000_000), (200, 20));
-        assert!((5_000_000..15_000_000).contains(&done.bytes), "{progress:?}");
+        assert_eq!((total.items, total.bytes / 1_000_000), (400, 40));
+        assert!((15_000_000..25_000_000).contains(&done.bytes), "{progress:?}");
         while progress_now(scene).await.is_some() {
             sleep(seconds(1)).await;
         }
-        assert!(progress.eta_s.unwrap().abs_diff(asked.elapsed().as_secs()) <= 5, "{progress:?}");
+        // The standing advances by batches of 4 MB, so it can be four seconds behind.
+        let took_s = asked.elapsed().as_secs();
+        assert!((took_s / 2..=took_s * 2).contains(&progress.eta_s.unwrap()), "{took_s} s: {progress:?}");
     });
 }
 

@@ -9,7 +9,7 @@ use slipring_item::{Action, Key, KeyValue, Modification, Step, TableId, item_fro
 use slipring_messages::index::QueryIndex;
 use slipring_messages::modify::Modify;
 use slipring_messages::statement::RunStatement;
-use slipring_messages::streams::{DescribeStreams, ReadStream, StreamStart};
+use slipring_messages::streams::{DescribeStreamSource, DescribeStreams, ReadStream, StreamStart};
 use slipring_messages::transaction::{TransactGet, TransactWrite, TransactedWrite};
 use slipring_messages::vectors::SearchVectors;
 use slipring_messages::{TraceId, client};
@@ -262,6 +262,7 @@ fn of_bridge(operation: Native, stored: &Stored) -> Case {
             framed(&ReadStream { trace, stream: stored.stream, shard: 0, start: StreamStart::Oldest, limit })
         }
         Native::DescribeStreams => framed(&DescribeStreams { table: None, stream: None }),
+        Native::DescribeStreamSource => framed(&DescribeStreamSource::new(stored.stream)),
         Native::RunStatement => framed(&RunStatement::new(format!("SELECT * FROM {TABLE}"), limit, None)),
         other => panic!("{other:?} needs a case"),
     }
