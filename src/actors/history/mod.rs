@@ -23,7 +23,7 @@ use slipring_messages::gossip_states::Announce;
 use slipring_messages::history::{
     KeepHistory, NodeHistory, ReadHistory, ReadKeptHistories, ReadSlowRequests, RecallHistory, ShareReading, SlowReport,
 };
-use slipring_messages::metadata::ConfirmMetadata;
+use slipring_messages::metadata::{ConfirmMetadata, DescribeMetadata};
 use slipring_util::calendar::millis;
 use tokio::time::{Instant, sleep};
 
@@ -137,13 +137,19 @@ impl Actor for HistoryRecorder {
         self.read_later(ctx);
         let (cluster, recorder) = (self.cluster.clone(), ctx.address());
         let catching_up = async move {
-            while let Ok(Err(_)) = cluster.send(ConfirmMetadata).await {
+            while !is_current(&cluster).await {
                 sleep(CONFIRM_PAUSE).await;
             }
             recorder.do_send(CaughtUp);
         };
         ctx.spawn(catching_up.into_actor(self));
     }
+}
+
+/// A node without a leader does not ask, because its peers would have to relay each attempt.
+async fn is_current(cluster: &Cluster) -> bool {
+    let has_leader = matches!(cluster.send(DescribeMetadata).await, Ok(Ok(described)) if described.leader.is_some());
+    has_leader && matches!(cluster.send(ConfirmMetadata).await, Ok(Ok(())))
 }
 
 impl Handler<CaughtUp> for HistoryRecorder {

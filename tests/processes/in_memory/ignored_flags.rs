@@ -20,7 +20,7 @@ fn ignored_in(line: &str) -> Vec<String> {
 }
 
 fn named_as_ignored(stderr: &[u8]) -> Vec<String> {
-    let subject = |line: &str| line.split_once(" has no effect")?.0.rsplit(' ').next().map(str::to_owned);
+    let subject = |line: &str| line.split_once(" has no effect")?.0.rsplit(' ').next().map(|it| it.replace('`', ""));
     String::from_utf8_lossy(stderr).lines().filter_map(subject).collect()
 }
 
