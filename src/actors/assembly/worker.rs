@@ -27,6 +27,7 @@ use crate::client_recipients::WorkerHandles;
 use crate::cluster::{Attach, Cluster};
 use crate::coordinator::replication_coordinator;
 use crate::node::AttachLogs;
+use crate::purge::AttachSequencer;
 use crate::streams::{drop_finisher, stream_reader, stream_writer};
 use crate::transactions::{self, transaction_coordinator, transaction_settler};
 use crate::{expiry, item_counter};
@@ -63,6 +64,7 @@ pub fn start_worker(
         drop_finisher::start(cluster);
         let (put, get, scan) = (cluster.recipient(), cluster.recipient(), cluster.recipient());
         cluster.notify(AttachClients(RestoreClients { put, get, scan, pages: links.recipient() }));
+        cluster.notify(AttachSequencer(cluster.recipient()));
     }
 
     // These two take a detour when they come over the bridge.

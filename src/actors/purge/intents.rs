@@ -65,7 +65,9 @@ async fn settle(worker: &Worker, Prepared { key, transaction }: Prepared) -> Res
         let step = Step::Change(Modification::impossible_check());
         let check =
             Modify { trace: TraceId::default(), table: table.to_string(), key: key.item_key(), step, timeout_ms: None };
-        let _ = worker.cluster.send(check).await;
+        if let Some(sequencer) = worker.sequencer.get() {
+            let _ = sequencer.send(check).await;
+        }
         let at = key.as_bytes().clone();
         let stored = worker.read(move |storage| storage.get(Space::Records, &at)).await?;
         if stored.as_deref().and_then(transaction_in) != Some(transaction) {

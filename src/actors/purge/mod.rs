@@ -13,6 +13,8 @@ mod remains;
 mod stages;
 mod worker;
 
+pub(crate) use purger::AttachSequencer;
+
 use crate::cluster::Cluster;
 
 pub(crate) fn start(cluster: &Cluster) {

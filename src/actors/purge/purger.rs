@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use actix::{Actor, Context, Handler, ResponseFuture};
+use actix::{Actor, Context, Handler, Message, Recipient, ResponseFuture};
 use slipring_dynamo::node_id::NodeId;
 use slipring_dynamo::purge::Purge;
 use slipring_messages::admin::AdminError;
 use slipring_messages::batched::Batched;
 use slipring_messages::cluster::View;
+use slipring_messages::modify::Modify;
 use slipring_messages::purge::{
     DescribePurge, ExportRow, HasBackupLocation, ListExports, MemberState, PurgeReport, ReadPurgeWait, RunningPurge,
 };
@@ -22,7 +23,13 @@ const PEER_TIMEOUT: Duration = Duration::from_secs(1);
 
 struct Purger(Worker);
 
+/// Gives the purge a way to the items, which the control thread lacks.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(crate) struct AttachSequencer(pub(crate) Recipient<Modify>);
+
 receives! { Purger:
+    AttachSequencer,
     Batched<ReadPurgeWait> => batched(),
     Batched<HasBackupLocation> => batched(),
     DescribePurge => each(),
@@ -85,6 +92,14 @@ async fn check_no_member_has_backups(cluster: &Cluster) -> Result<(), AdminError
 
 impl Actor for Purger {
     type Context = Context<Self>;
+}
+
+impl Handler<AttachSequencer> for Purger {
+    type Result = ();
+
+    fn handle(&mut self, AttachSequencer(sequencer): AttachSequencer, _: &mut Self::Context) {
+        self.0.sequencer.get_or_init(|| sequencer);
+    }
 }
 
 impl Handler<Batched<ReadPurgeWait>> for Purger {

@@ -1,11 +1,13 @@
 //! What all steps of a purge share: the node's handle, and the words for what they wait for.
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use actix::Recipient;
 use slipring_dynamo::pacing::Job;
+use slipring_messages::modify::Modify;
 use slipring_storage::{ReadError, Storage};
 use tokio::time::{Instant, sleep};
 
@@ -22,12 +24,15 @@ const SLICE_PAUSE: Duration = Duration::from_millis(2);
 #[derive(Clone)]
 pub(super) struct Worker {
     pub(super) cluster: Cluster,
+    /// It is set once the first worker thread has started.
+    pub(super) sequencer: Rc<OnceCell<Recipient<Modify>>>,
     doing: Rc<RefCell<String>>,
 }
 
 impl Worker {
     pub(super) fn new(cluster: &Cluster) -> Self {
-        Self { cluster: cluster.clone(), doing: Rc::new(RefCell::new("is about to begin".to_owned())) }
+        let doing = Rc::new(RefCell::new("is about to begin".to_owned()));
+        Self { cluster: cluster.clone(), sequencer: Rc::default(), doing }
     }
 
     /// Returns words that follow the node's name.
