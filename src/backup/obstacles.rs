@@ -1,5 +1,6 @@
 //! Finds the backups that this node cannot restore, without reading their packs.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use slipring_messages::backup::NEEDS_KEY;
@@ -52,8 +53,8 @@ fn missing_keys(
     let mut missing = BTreeSet::new();
     for written_together in packs.chunk_by(|one, next| one.id() == next.id()) {
         for pack in [written_together[0], written_together[written_together.len() - 1]] {
-            if !known.contains_key(&pack) {
-                known.insert(pack, folder.missing_key(&pack.to_string())?);
+            if let Entry::Vacant(unknown) = known.entry(pack) {
+                unknown.insert(folder.missing_key(&pack.to_string())?);
             }
             missing.extend(known[&pack].clone());
         }

@@ -80,7 +80,7 @@ impl<'a> Matches<'a> {
     }
 
     /// Reads until the first match.
-    pub(super) async fn is_empty(mut self) -> Result<bool, Failure> {
+    pub(super) async fn finds_none(mut self) -> Result<bool, Failure> {
         while let Some(found) = self.next_keys().await? {
             if !found.is_empty() {
                 return Ok(false);

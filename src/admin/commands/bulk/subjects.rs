@@ -34,7 +34,7 @@ impl Subject<'_> {
             Some(expected) => Test::HasType { operand: Operand::Of(Source::Path(self.path.clone())), expected },
             None => Test::Exists(self.path.clone()),
         };
-        Matches::of_condition(session, table, &test.into()).is_empty().await
+        Matches::of_condition(session, table, &test.into()).finds_none().await
     }
 
     fn complaint(&self) -> String {
@@ -55,7 +55,7 @@ pub(super) async fn check(
 ) -> Result<(), Failure> {
     let subjects = subjects_of(condition, false);
     for subject in subjects.iter().filter(|subject| subject.selects_if_missing && !edit.writes(subject.path)) {
-        if subject.is_missing(session, table).await? && !matches.clone().is_empty().await? {
+        if subject.is_missing(session, table).await? && !matches.clone().finds_none().await? {
             let (verb, complaint) = (edit.verb(), subject.complaint());
             let text = format!(
                 "nothing was {verb}, because {complaint}, so its test spares no item: correct it, or leave it out"
