@@ -137,8 +137,8 @@ impl Actor for HistoryRecorder {
         self.read_later(ctx);
         let (cluster, recorder) = (self.cluster.clone(), ctx.address());
         let catching_up = async move {
-            while !is_current(&cluster).await {
-                sleep(CONFIRM_PAUSE).await;
+            while !matches!(cluster.send(ConfirmMetadata).await, Ok(Ok(()))) {
+                await_leader(&cluster).await;
             }
             recorder.do_send(CaughtUp);
         };
@@ -146,10 +146,14 @@ impl Actor for HistoryRecorder {
     }
 }
 
-/// A node without a leader does not ask, because its peers would have to relay each attempt.
-async fn is_current(cluster: &Cluster) -> bool {
-    let has_leader = matches!(cluster.send(DescribeMetadata).await, Ok(Ok(described)) if described.leader.is_some());
-    has_leader && matches!(cluster.send(ConfirmMetadata).await, Ok(Ok(())))
+/// A node without a leader does not ask again, because its peers would have to relay each attempt.
+async fn await_leader(cluster: &Cluster) {
+    loop {
+        sleep(CONFIRM_PAUSE).await;
+        if matches!(cluster.send(DescribeMetadata).await, Ok(Ok(described)) if described.leader.is_some()) {
+            return;
+        }
+    }
 }
 
 impl Handler<CaughtUp> for HistoryRecorder {
