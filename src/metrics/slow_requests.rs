@@ -45,7 +45,7 @@ pub struct SlowRequests {
     by_stage: Family<[(&'static str, &'static str); 1], Counter>,
 }
 
-/// What decides whom a request has waited for.
+/// A request that has ended. Its times show which node it has waited for.
 #[derive(Clone, Copy)]
 pub struct Ended<'a> {
     pub trace: Option<TraceId>,

@@ -192,7 +192,7 @@ impl Trail {
             let mut speedometer = earlier.remove(&work).unwrap_or_else(|| Speedometer::new(now_ms, standing, effort));
             speedometer.observe(now_ms, standing, effort);
             let mut progress = speedometer.progress();
-            // Nobody knows how long an obstacle lasts.
+            // A task that is held up gets no estimate, because the obstacle's end is unknown.
             progress.eta_s = progress.eta_s.filter(|_| held_up.is_none());
             tasks.push(MeasuredTask::new(local.clone(), work.clone(), progress, held_up));
             self.speedometers.insert(work, speedometer);

@@ -9,8 +9,8 @@
 //! | collecting | It has no leftovers, and none of the tombstones that any member had by then. |
 //! | erasing | Its engine has rewritten the files that held any of this. |
 //!
-//! After comparing, a member also sees to the items that nobody can delete, because no read shows
-//! them: those that have expired, and intents that no transaction's record lists.
+//! After comparing, a member also removes expired items, and intents that no transaction's record
+//! lists. An operator cannot delete these, because no read shows them.
 //!
 //! A purge deletes nothing by rules of its own. It lifts the minimum age of the tombstones and the
 //! expired values that it covers, has the usual jobs run at once, and checks their results. Only
