@@ -12,31 +12,25 @@ use slipring_messages::cluster::View;
 
 use crate::health::sickness;
 
+#[derive(Default)]
 pub(super) struct Changes {
-    view: Arc<View>,
+    view: Option<Arc<View>>,
     /// The members that were reachable, and are not now. The first contact with a peer is no event.
     lost: BTreeSet<NodeId>,
-    /// Until this is set, the node replays the metadata log, whose old changes are no news.
-    pub(super) has_caught_up: bool,
 }
 
 impl Changes {
-    pub(super) fn since(view: Arc<View>) -> Self {
-        Self { view, lost: BTreeSet::new(), has_caught_up: false }
-    }
-
+    /// The first view has no changes.
     pub(super) fn up_to(&mut self, now: Arc<View>) -> Vec<(EventKind, String)> {
-        let before = std::mem::replace(&mut self.view, Arc::clone(&now));
-        let mut by_kind = vec![
+        let Some(before) = self.view.replace(Arc::clone(&now)) else { return Vec::new() };
+        let by_kind = [
             (EventKind::Node, self.of_nodes(&before, &now)),
             (EventKind::Node, sickness::recoveries(&before.diagnosis, &now.diagnosis)),
             (EventKind::Node, sickness::onsets(&before.diagnosis, &now.diagnosis)),
+            (EventKind::Leader, of_leaders(&before, &now)),
+            (EventKind::Move, of_moves(&before, &now)),
+            (EventKind::Table, of_tables(&before, &now)),
         ];
-        if self.has_caught_up {
-            by_kind.push((EventKind::Leader, of_leaders(&before, &now)));
-            by_kind.push((EventKind::Move, of_moves(&before, &now)));
-            by_kind.push((EventKind::Table, of_tables(&before, &now)));
-        }
         by_kind.into_iter().flat_map(|(kind, texts)| texts.into_iter().map(move |text| (kind, text))).collect()
     }
 

@@ -11,34 +11,26 @@ mod copies;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{Actor, AsyncContext as _, Context, Handler, Message, WrapFuture as _};
+use actix::{Actor, AsyncContext as _, Context, Handler};
 use slipring_dynamo::alarm::{Alarm, AlarmWatch, Measurement};
 use slipring_dynamo::gossip_states::Announcement;
 use slipring_dynamo::history::events::{Event, EventKind};
 use slipring_dynamo::history::intervals::{Intervals, Period, Reading};
 use slipring_messages::admin::AdminError;
 use slipring_messages::batched::Batched;
-use slipring_messages::cluster::{View, ViewChanged};
+use slipring_messages::cluster::{Subscribe, View, ViewChanged};
 use slipring_messages::gossip_states::Announce;
 use slipring_messages::history::{
     KeepHistory, NodeHistory, ReadHistory, ReadKeptHistories, ReadSlowRequests, RecallHistory, ShareReading, SlowReport,
 };
-use slipring_messages::metadata::{ConfirmMetadata, DescribeMetadata};
 use slipring_util::calendar::millis;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use self::changes::Changes;
 use self::copies::Copies;
 use crate::cluster::{Cluster, receives};
 
 const READING_INTERVAL_MS: u64 = Period::FiveMinutes.interval_ms();
-
-const CONFIRM_PAUSE: Duration = Duration::from_millis(100);
-
-/// The metadata is current. As a message, it comes after the views that have led up to that.
-#[derive(Message)]
-#[rtype(result = "()")]
-struct CaughtUp;
 
 struct HistoryRecorder {
     cluster: Cluster,
@@ -72,7 +64,7 @@ pub(crate) fn start(cluster: &Cluster) {
         view: cluster.view(),
         intervals: Intervals::default(),
         copies: Copies::default(),
-        changes: Changes::since(cluster.view()),
+        changes: Changes::default(),
         started: Instant::now(),
         previous: (Instant::now(), (cluster.context().cpu)().unwrap_or_default()),
         watch: AlarmWatch::default(),
@@ -83,7 +75,8 @@ pub(crate) fn start(cluster: &Cluster) {
     // no interval, and in the first one they would look like an outage.
     drop(cluster.metrics().history.take_reading());
     recorder.record(EventKind::Node, format!("node `{}` started", cluster.local()));
-    cluster.subscribe(cluster.start(recorder));
+    // The ring manager answers once it has what the metadata log has replayed, which is no news.
+    cluster.notify(Subscribe(cluster.start(recorder).recipient()));
 }
 
 impl HistoryRecorder {
@@ -135,32 +128,6 @@ impl Actor for HistoryRecorder {
 
     fn started(&mut self, ctx: &mut Self::Context) {
         self.read_later(ctx);
-        let (cluster, recorder) = (self.cluster.clone(), ctx.address());
-        let catching_up = async move {
-            while !matches!(cluster.send(ConfirmMetadata).await, Ok(Ok(()))) {
-                await_leader(&cluster).await;
-            }
-            recorder.do_send(CaughtUp);
-        };
-        ctx.spawn(catching_up.into_actor(self));
-    }
-}
-
-/// A node without a leader does not ask again, because its peers would have to relay each attempt.
-async fn await_leader(cluster: &Cluster) {
-    loop {
-        sleep(CONFIRM_PAUSE).await;
-        if matches!(cluster.send(DescribeMetadata).await, Ok(Ok(described)) if described.leader.is_some()) {
-            return;
-        }
-    }
-}
-
-impl Handler<CaughtUp> for HistoryRecorder {
-    type Result = ();
-
-    fn handle(&mut self, _: CaughtUp, _: &mut Self::Context) {
-        self.changes.has_caught_up = true;
     }
 }
 

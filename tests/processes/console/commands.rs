@@ -1,8 +1,10 @@
 //! The commands of `slipring-admin` behind the console's history and its work on many items.
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
 
-use crate::support::cluster::{Cluster, Node, admin, ask, http_get, refusal};
+use crate::support::cluster::{Cluster, Node, TIME_LIMIT, admin, ask, holds_within_polling, http_get, refusal};
 use crate::support::dynamodb::{Connection, create_table};
 
 fn call(node: &Node, operation: &str, parameters: &Value) {
@@ -46,6 +48,20 @@ fn a_restarted_node_lists_each_event_once() {
     node.wait_until("is back", || events().contains("node `n2` is reachable again"));
     for event in ["node `n2` became unreachable", "table `meanwhile` was created"] {
         assert_eq!(events().matches(event).count(), 1, "{event}: {}", events());
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_table_that_is_created_as_soon_as_the_node_serves_is_an_event() {
+    let mut clusters = [(); 4].map(|()| Cluster::prepare(1, &[]));
+    for node in clusters.iter_mut().flat_map(|cluster| &mut cluster.nodes) {
+        node.start();
+        let is_healthy = || http_get(&node.http, "/health").is_some_and(|(status, _)| status == 200);
+        assert!(holds_within_polling(TIME_LIMIT, Duration::from_millis(1), is_healthy));
+        create_table(&node.http, "first");
+        let events = ask(node, &["events"]).to_string();
+        assert!(events.contains("table `first` was created"), "{events}");
     }
 }
 
