@@ -32,17 +32,6 @@ impl Metadata {
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         rmp_serde::from_slice(bytes).ok()
     }
-
-    /// Reads only the revision, which is the first field.
-    #[must_use]
-    pub fn revision_in(bytes: &[u8]) -> Option<u64> {
-        /// MessagePack's mark of an array with more than 15 elements. Two bytes of length follow.
-        const LONG_ARRAY: u8 = 0xDC;
-        match bytes {
-            [LONG_ARRAY, _, _, fields @ ..] | [_, fields @ ..] => rmp_serde::from_slice(fields).ok(),
-            [] => None,
-        }
-    }
 }
 
 impl Serialize for Metadata {
@@ -139,7 +128,6 @@ mod tests {
     fn written_fields(metadata: &Metadata) -> usize {
         let bytes = metadata.to_bytes();
         assert_eq!(Metadata::from_bytes(&bytes).as_ref(), Some(metadata));
-        assert_eq!(Metadata::revision_in(&bytes), Some(metadata.revision));
         rmp_serde::from_slice::<Vec<IgnoredAny>>(&bytes).unwrap().len()
     }
 

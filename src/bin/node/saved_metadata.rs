@@ -62,5 +62,5 @@ pub async fn keep_current(
 fn save(path: &Path, fetched: &FetchedMetadata) -> std::io::Result<u64> {
     let payload = rmp_serde::to_vec(fetched).expect("the metadata is plain data");
     atomic_write(path, &frame::seal(Space::Meta, &[], &payload))?;
-    Ok(Metadata::revision_in(&fetched.state).unwrap_or(0))
+    Ok(Metadata::from_bytes(&fetched.state).map_or(0, |saved| saved.revision()))
 }
