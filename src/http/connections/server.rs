@@ -41,7 +41,7 @@ use tokio::net::TcpStream;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
-use tracing::{error, warn};
+use tracing::{debug, error, warn};
 
 use super::client_deadline::{serve_with_deadline, suspend_deadline};
 use super::closing_listener::ignore_attempts;
@@ -280,7 +280,8 @@ impl Acceptor {
         }
         if let Ok(listener) = listener.into_std() {
             if let Err(error) = ignore_attempts(&listener) {
-                warn!(%error, "HTTP connections that arrive during shutdown may be reset");
+                // Some kernels allow it only to root, so an operator has nothing to mend.
+                debug!(%error, "HTTP connections that arrive during shutdown may be reset");
             }
             sleep(HANDSHAKE_MAX).await;
             // The kernel has accepted these connections, and their clients may already have sent
