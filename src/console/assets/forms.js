@@ -3,7 +3,7 @@
 import { one, parse } from "./dom.js";
 import { fill } from "./fragments.js";
 import { refresh } from "./live.js";
-import { ignoreRepeatedInput, newKey, unlessRepeated } from "./repeats.js";
+import { allowRepeat, ignoreRepeatedInput, newKey, unlessRepeated } from "./repeats.js";
 import { carryOver, follow, ownOutcome, toast } from "./toasts.js";
 
 /** A form is checked once its visitor has stopped typing for this long. */
@@ -195,6 +195,7 @@ async function open(opener) {
   form.querySelector(".result")?.replaceChildren();
   const about = form.querySelector("[data-about]");
   about?.replaceChildren("Loading…");
+  allowRepeat();
   dialog.showModal();
   if (about) await fill(about, `${about.getAttribute("data-about")}?${new URLSearchParams({ subject: opener.value })}`);
   const first = form.querySelector("input:not([type=hidden], [readonly]), select") ?? form.querySelector(".cancel");

@@ -23,6 +23,11 @@ export async function unlessRepeated(request, act) {
   }
 }
 
+/** Lets the last request go again at once, because the visitor has opened a dialog for it. */
+export function allowRepeat() {
+  latest = { request: "", freeAt: 0 };
+}
+
 /** Returns the value of `Idempotency-Key`, by which the node knows a request that arrives twice. */
 export function newKey() {
   // Browsers offer `randomUUID` only over HTTPS and on localhost.
