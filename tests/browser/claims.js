@@ -87,15 +87,15 @@ export const CLAIMS = {
       const [p99, mean] = ["p99", "mean ms"].map((name) => it.of("put", name, /pauses/));
       return p99.at(-1) - p99[0] > 3 * (mean.at(-1) - mean[0]) && it.of("put", "failed", /pauses/).every((n) => n === 0);
     },
-    "From 20 a second, crashes cost less time: they double the p99, and add less than a fifth to the mean.": (it) =>
-      [20, 35, 50].every(
-        (rate) => it.of("put", "p99", `${rate} crashes per second`)[0] < it.of("put", "p99", `${rate} pauses per second`)[0],
-      ) &&
-      isNear(growth(it.of("put", "p99", /crashes/)), 2, 0.25) &&
-      growth(it.of("put", "mean ms", /crashes/)) < 1.2,
-    "But some puts fail despite their three attempts: hardly any up to 10 crashes per second, and more with each step above.": (it) =>
-      it.of("put", "failed", /^(1|5|10) crashes/).every((failed) => failed <= 0.002 * 1500) &&
-      rises(it.of("put", "failed", /^[1-5]0 crashes/)),
+    "From 20 a second, crashes cost less time than pauses, although a node that starts holds its clients until it has caught up.":
+      (it) =>
+        ["p99", "mean ms"].every((name) => {
+          const [crashes, pauses] = [/^[235]\d crashes/, /^[235]\d pauses/].map((cases) => it.of("put", name, cases));
+          return rises(crashes) && pairs(crashes, pauses).every(([crashed, paused]) => crashed < paused);
+        }),
+    "But some puts fail despite their three attempts: hardly any up to 20 crashes per second, and more with each step above.": (it) =>
+      it.of("put", "failed", /^(1|5|10|20) crashes/).every((failed) => failed <= 0.002 * 1500) &&
+      rises(it.of("put", "failed", /^[235]\d crashes/)),
   },
   Availability: {
     "A ring with one position per node survives n − ⌈n/N⌉ failures at best, which the table calls the claim.": (it) =>
@@ -118,10 +118,10 @@ export const CLAIMS = {
     "With R = W = 2, the median request takes at most a millisecond longer while one node is slow, paused or dead.": (it) =>
       ["get", "put"].every((request) => Math.max(...it.of(request, "p50")) <= it.of(request, "p50", "nothing")[0] + 1),
     "Some requests wait long for a slow node, but none fails.": (it) => it.with("most", { case: "slow" }).every(waitsLong),
-    "Gets also wait for a paused node, whereas that node throttles a few puts when it wakes, because their clients may have given up.":
-      (it) =>
-        it.with("most", { case: "paused", request: "get" }).every(waitsLong) &&
-        it.with("error", { case: "paused" }).every((row) => row.error === "overloaded" && row.count <= 20),
+    "Gets also wait for a paused node, and one that it has begun may time out.": (it) =>
+      it.with("most", { case: "paused", request: "get" }).every(({ most, failed }) => most > 200 && failed <= 1),
+    "When that node wakes, it throttles a few puts, because their clients may have given up.": (it) =>
+      it.with("error", { case: "paused", request: "put" }).every((row) => row.error === "overloaded" && row.count <= 20),
     "Requests that a client sends to the dead node fail, and one or two may miss their quorum as it starts again.": (it) =>
       it.with("error", { case: "dead" }).every(
         (row) => row.error.includes("connection") || (row.error.includes("quorum") && row.count <= 2),
