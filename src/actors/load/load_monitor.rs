@@ -44,16 +44,16 @@ use crate::cluster::{Cluster, answer_each, receives};
 
 /// The half-life of load measurements: short enough to see a hot spot within seconds, and long
 /// enough to smooth bursts.
-pub const LOAD_DECAY: Decay = Decay::with_half_life_ms(10_000);
+pub(crate) const LOAD_DECAY: Decay = Decay::with_half_life_ms(10_000);
 
 /// How many of the hottest keys each worker tracks, and how many are merged.
-pub const KEYS_MAX: usize = 256;
+pub(crate) const KEYS_MAX: usize = 256;
 
 /// The most bytes of keys in a reply. It must fit into the smallest configurable frame, 1 MiB.
 const KEY_BYTES_MAX: usize = 512 * 1024;
 
 /// The most partitions that a node reports. In larger rings it reports the busiest ones.
-pub const PARTITIONS_MAX: usize = 1_024;
+pub(crate) const PARTITIONS_MAX: usize = 1_024;
 
 /// A key whose request rate is certainly below this, per second, is not listed.
 const LISTED_PER_S: f64 = 0.01;

@@ -1,6 +1,5 @@
 //! The command line.
 
-use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
@@ -32,21 +31,6 @@ pub struct Arguments {
 /// What else the program does.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Measure what this machine allows: frames over the loopback, durable puts into the engine.
-    Limits(Limits),
-    /// Answer every request with its own payload; what `limits` measures against.
-    EchoServer {
-        /// Where to listen.
-        #[arg(long, default_value = "127.0.0.1:7499")]
-        listen: SocketAddr,
-        /// End when the standard input does: the program that started this one is gone then,
-        /// however it ended.
-        #[arg(long, hide = true)]
-        until_input_ends: bool,
-    },
-    /// The same load on Redis, for the comparison.
-    #[command(hide = true)]
-    Redis(Peer),
     /// The same load on etcd over gRPC, for the comparison. Its gets are linearizable.
     #[command(hide = true)]
     Etcd(Etcd),
@@ -64,24 +48,6 @@ pub enum Command {
     /// projects all attributes. Operations that only read are reported as `get`, and the others as
     /// `put`. A reply that lacks the expected items counts as a failure.
     Workload(Workload),
-    /// Measure random reads of 4 KiB that bypass the page cache (Linux only).
-    DiskReads(DiskReads),
-    /// Answer every POST with the same bytes; what the DynamoDB API is measured against.
-    ConstantServer {
-        /// Where to listen.
-        #[arg(long, default_value = "127.0.0.1:7498")]
-        listen: SocketAddr,
-        /// Threads.
-        #[arg(long, default_value_t = 1)]
-        workers: usize,
-        /// Bytes of each answer.
-        #[arg(long, default_value_t = 1024)]
-        body_bytes: usize,
-        /// Have what was sent on the disk before answering: it is appended to this new file, and
-        /// synced.
-        #[arg(long, value_name = "FILE")]
-        append_to: Option<PathBuf>,
-    },
 }
 
 /// When requests go.
@@ -163,52 +129,15 @@ pub struct Load {
     pub plot: PlotArguments,
 }
 
-/// The machine's limits.
-#[derive(Clone, Debug, Args)]
-pub struct Limits {
-    /// A directory on the disk to measure. A directory made in it is removed afterwards.
-    #[arg(long)]
-    pub dir: PathBuf,
-    /// Numbers of requests outstanding.
-    #[arg(long, value_delimiter = ',', default_value = "1,16,64")]
-    pub outstanding: Vec<usize>,
-    /// Seconds per measurement.
-    #[arg(long, default_value_t = 5.0)]
-    pub duration: f64,
-    /// Bytes of each value.
-    #[arg(long, default_value_t = 1024)]
-    pub value_bytes: usize,
-    /// How many keys the disk's puts go to.
-    #[arg(long, default_value_t = 10_000)]
-    pub keys: usize,
-    /// Print JSON instead of a table.
-    #[arg(long)]
-    pub json: bool,
-}
-
-/// How the outstanding requests are spread.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Shape {
-    /// One connection per outstanding request.
-    Connections,
-    /// All on one connection, answered in order.
-    Pipeline,
-    /// All on one connection, sent together with one WAIT behind them (Redis puts).
-    Batch,
-}
-
 /// Load on another store.
 #[derive(Clone, Debug, Args)]
 pub struct Peer {
     /// Where it listens; several are used in turn.
     #[arg(long, value_delimiter = ',', required = true)]
     pub connect: Vec<String>,
-    /// Requests outstanding in all.
+    /// Requests outstanding in all, each on a connection of its own.
     #[arg(long, default_value_t = 64)]
     pub outstanding: usize,
-    /// How they are spread.
-    #[arg(long, value_enum, default_value = "connections")]
-    pub shape: Shape,
     /// Gets instead of puts.
     #[arg(long)]
     pub gets: bool,
@@ -343,7 +272,7 @@ pub enum WorkloadName {
 
 /// A workload on a server of the DynamoDB API.
 #[derive(Clone, Debug, Args)]
-#[command(mut_arg("gets", |gets| gets.hide(true)), mut_arg("shape", |shape| shape.hide(true)))]
+#[command(mut_arg("gets", |gets| gets.hide(true)))]
 #[command(mut_arg("keys", |keys| keys.help("How many items. It must be a multiple of 2000")))]
 pub struct Workload {
     /// The workload to run.
@@ -368,24 +297,4 @@ pub struct Workload {
     /// instant at which the operation was due.
     #[arg(long)]
     pub rate: Option<f64>,
-    /// Accept replies without items, as `constant-server` sends them.
-    #[arg(long)]
-    pub any_body: bool,
-}
-
-/// Random reads from the disk.
-#[derive(Clone, Debug, Args)]
-pub struct DiskReads {
-    /// The files to read. They should have no holes, because reading a hole needs no disk.
-    #[arg(required = true)]
-    pub files: Vec<PathBuf>,
-    /// Reads outstanding, each on a thread of its own.
-    #[arg(long, default_value_t = 1)]
-    pub outstanding: usize,
-    /// Seconds to measure.
-    #[arg(long, default_value_t = 5.0)]
-    pub duration: f64,
-    /// Print JSON instead of a table.
-    #[arg(long)]
-    pub json: bool,
 }

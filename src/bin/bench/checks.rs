@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::args::{DiskReads, DynamoDb, Etcd, Limits, Load, Mode, MongoDb, Peer, Shape, Workload};
+use super::args::{DynamoDb, Etcd, Load, Mode, Peer, Workload};
 use super::failure::Failure;
 use super::workload::BLOCK_ITEMS;
 
@@ -42,16 +42,6 @@ impl Load {
     }
 }
 
-impl Limits {
-    /// Checks that the arguments are in range.
-    pub fn check(&self) -> Result<(), Failure> {
-        let sensible = self.outstanding.iter().all(|k| (1..=OUTSTANDING_MAX).contains(k));
-        demand(sensible, "--outstanding must be 1 to 4096")?;
-        demand(self.keys > 0, "--keys must be positive")?;
-        check_times(self.duration, 0.0)
-    }
-}
-
 impl DynamoDb {
     /// Checks that the arguments are in range.
     pub fn check(&self) -> Result<(), Failure> {
@@ -63,16 +53,7 @@ impl DynamoDb {
 impl Etcd {
     /// Checks that the arguments are in range.
     pub fn check(&self) -> Result<(), Failure> {
-        demand(self.peer.shape == Shape::Connections, "--shape does not apply to etcd")?;
         demand(self.rate.is_none_or(is_positive), "--rate must be positive")?;
-        self.peer.check()
-    }
-}
-
-impl MongoDb {
-    /// Checks that the arguments are in range.
-    pub fn check(&self) -> Result<(), Failure> {
-        demand(self.peer.shape == Shape::Connections, "--shape does not apply to MongoDB")?;
         self.peer.check()
     }
 }
@@ -81,20 +62,12 @@ impl Workload {
     /// Checks that the arguments are in range and fit the table.
     pub fn check(&self) -> Result<(), Failure> {
         let peer = &self.peer;
-        demand(!peer.gets && peer.shape == Shape::Connections, "--gets and --shape do not apply to a workload")?;
+        demand(!peer.gets, "--gets does not apply to a workload")?;
         demand((peer.keys as u64).is_multiple_of(BLOCK_ITEMS), "--keys must be a multiple of 2000")?;
         demand(peer.value_bytes <= 8192, "--value-bytes must be at most 8192, because a page must hold 100 items")?;
         demand((1..=100).contains(&self.attributes), "--attributes must be 1 to 100")?;
         demand(self.rate.is_none_or(is_positive), "--rate must be positive")?;
         peer.check()
-    }
-}
-
-impl DiskReads {
-    /// Checks that the arguments are in range.
-    pub fn check(&self) -> Result<(), Failure> {
-        demand((1..=OUTSTANDING_MAX).contains(&self.outstanding), "--outstanding must be 1 to 4096")?;
-        check_times(self.duration, 0.0)
     }
 }
 

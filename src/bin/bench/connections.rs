@@ -1,11 +1,10 @@
-//! Drives many connections from one thread, to any store that replies in order on each of them.
+//! Drives many connections from one thread, with one request in flight on each.
 //!
-//! A request that is due takes any connection with room for it. If there is none, it waits, and at
+//! A request that is due takes any free connection. If there is none, it waits, and at
 //! a fixed rate that wait counts as latency. A request that fails is not retried.
 
 use std::collections::VecDeque;
 use std::io::{self, Read, Write};
-use std::iter::repeat_n;
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::ops::Range;
 use std::os::fd::AsRawFd;
@@ -71,10 +70,9 @@ impl ParsedReply {
 pub struct Connections<T: Traffic> {
     traffic: T,
     connections: Vec<Connection<T::Request>>,
-    /// A connection stands here once for each request that it has room for. They are used in turn,
-    /// so that all addresses get their share.
+    /// The connections without a request. They are used in turn, so that all addresses get their
+    /// share.
     free: VecDeque<usize>,
-    outstanding: usize,
     poll: Poll,
     buffer: Vec<u8>,
 }
@@ -85,15 +83,14 @@ struct Connection<R> {
     address: SocketAddr,
     unsent: Vec<u8>,
     came: Vec<u8>,
-    /// The unanswered requests, each with the instant at which it was due.
-    pending: VecDeque<(R, Instant)>,
+    /// The unanswered request, with the instant at which it was due.
+    pending: Option<(R, Instant)>,
     /// Whether anything has been answered on this connection.
     is_proven: bool,
 }
 
 impl<T: Traffic> Connections<T> {
-    /// `depth` requests may be outstanding on each stream.
-    pub fn new(traffic: T, streams: &[TcpStream], depth: usize) -> io::Result<Self> {
+    pub fn new(traffic: T, streams: &[TcpStream]) -> io::Result<Self> {
         // Linux would otherwise end each wait up to 50 µs late, which would count as latency.
         #[cfg(target_os = "linux")]
         rustix::thread::set_current_timer_slack(Some(std::num::NonZero::<u64>::MIN))?;
@@ -107,12 +104,12 @@ impl<T: Traffic> Connections<T> {
                 stream,
                 unsent: Vec::new(),
                 came: Vec::new(),
-                pending: VecDeque::new(),
+                pending: None,
                 is_proven: false,
             });
         }
-        let free = (0..streams.len()).flat_map(|at| repeat_n(at, depth)).collect();
-        Ok(Self { traffic, connections, free, outstanding: 0, poll, buffer: vec![0; BUFFER_BYTES] })
+        let free = (0..streams.len()).collect();
+        Ok(Self { traffic, connections, free, poll, buffer: vec![0; BUFFER_BYTES] })
     }
 
     /// Runs until the time or the traffic has ended and every reply has arrived. Counts the
@@ -126,7 +123,7 @@ impl<T: Traffic> Connections<T> {
         let mut events = Events::with_capacity(self.connections.len());
         loop {
             let next_due = self.send_due(&mut pacer, counted.end)?;
-            if next_due.is_none() && self.outstanding == 0 {
+            if next_due.is_none() && self.free.len() == self.connections.len() {
                 return Ok(tally);
             }
             // A single connection blocks on its read, as the worker for a node does.
@@ -145,21 +142,14 @@ impl<T: Traffic> Connections<T> {
     /// Sends the requests that are due. Returns when the next one is due, if there is room for it.
     fn send_due(&mut self, pacer: &mut Pacer, until: Instant) -> io::Result<Option<Instant>> {
         while let Some(at) = self.free.front().copied() {
-            // The requests for one connection go out in one write.
             let now = Instant::now();
-            while self.free.front() == Some(&at) {
-                let (due, request) = match pacer.turn(now) {
-                    Turn::Send(due) if due < until => (due, self.traffic.next()),
-                    Turn::Send(due) | Turn::Wait(due) => (due, None),
-                };
-                let Some(request) = request else {
-                    self.connections[at].flush()?;
-                    return Ok((now < due && due < until).then_some(due));
-                };
-                self.free.pop_front();
-                self.outstanding += 1;
-                self.connections[at].queue(&mut self.traffic, request, due);
-            }
+            let (due, request) = match pacer.turn(now) {
+                Turn::Send(due) if due < until => (due, self.traffic.next()),
+                Turn::Send(due) | Turn::Wait(due) => (due, None),
+            };
+            let Some(request) = request else { return Ok((now < due && due < until).then_some(due)) };
+            self.free.pop_front();
+            self.connections[at].queue(&mut self.traffic, request, due);
             self.connections[at].flush()?;
         }
         Ok(None)
@@ -179,37 +169,34 @@ impl<T: Traffic> Connections<T> {
         }
     }
 
-    /// Reads from a connection, and counts its complete replies.
+    /// Reads from a connection, and counts its reply once that is complete.
     fn receive(&mut self, at: usize, is_ending: bool, counted: &Range<Instant>, tally: &mut Tally) -> io::Result<()> {
         let connection = &mut self.connections[at];
         let mut is_open = read_available(&connection.stream, &mut connection.came, &mut self.buffer, is_ending)?;
         let now = Instant::now();
-        let mut parsed_bytes = 0;
-        while let Some((request, _)) = connection.pending.front()
-            && let Some(reply) = self.traffic.parse(request, &connection.came[parsed_bytes..])
-            && let Some((request, due)) = connection.pending.pop_front()
+        if let Some((request, _)) = &connection.pending
+            && let Some(reply) = self.traffic.parse(request, &connection.came)
+            && let Some((request, due)) = connection.pending.take()
         {
-            parsed_bytes += reply.bytes;
+            connection.came.drain(..reply.bytes);
             is_open &= !reply.is_last;
             connection.is_proven = true;
             let (kind, count) = self.traffic.counts_as(&request);
             if let Some(next_step) = self.traffic.ended(request, reply.outcome.is_ok()) {
                 connection.queue(&mut self.traffic, next_step, due);
-                continue;
-            }
-            self.free.push_back(at);
-            self.outstanding -= 1;
-            match reply.outcome {
-                _ if !counted.contains(&due) => {}
-                Ok(()) => {
-                    tally.record(kind, now - due, count);
-                    tally.answered(kind, now - counted.start, count);
+            } else {
+                self.free.push_back(at);
+                match reply.outcome {
+                    _ if !counted.contains(&due) => {}
+                    Ok(()) => {
+                        tally.record(kind, now - due, count);
+                        tally.answered(kind, now - counted.start, count);
+                    }
+                    Err(error) => tally.record_error(kind, error, count),
                 }
-                Err(error) => tally.record_error(kind, error, count),
             }
         }
-        connection.came.drain(..parsed_bytes);
-        if connection.pending.is_empty() && !connection.came.is_empty() {
+        if connection.pending.is_none() && !connection.came.is_empty() {
             return Err(io::Error::other("the server has replied without a request"));
         }
         if !is_open {
@@ -219,7 +206,7 @@ impl<T: Traffic> Connections<T> {
     }
 
     /// Replaces a connection, because some servers close it after one or several replies. Its
-    /// outstanding requests are sent again, and their latency keeps counting.
+    /// unanswered request is sent again, and its latency keeps counting.
     fn reconnect(&mut self, at: usize) -> io::Result<()> {
         let connection = &mut self.connections[at];
         let registry = self.poll.registry();
@@ -232,7 +219,7 @@ impl<T: Traffic> Connections<T> {
         registry.register(&mut SourceFd(&connection.stream.as_raw_fd()), Token(at), Interest::READABLE)?;
         connection.is_proven = false;
         connection.unsent.clear();
-        for (request, _) in &connection.pending {
+        if let Some((request, _)) = &connection.pending {
             self.traffic.encode(request, &mut connection.unsent);
         }
         Ok(())
@@ -242,7 +229,7 @@ impl<T: Traffic> Connections<T> {
 impl<R> Connection<R> {
     fn queue(&mut self, traffic: &mut impl Traffic<Request = R>, request: R, due: Instant) {
         traffic.encode(&request, &mut self.unsent);
-        self.pending.push_back((request, due));
+        self.pending = Some((request, due));
     }
 
     fn flush(&mut self) -> io::Result<()> {

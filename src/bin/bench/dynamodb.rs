@@ -4,7 +4,7 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::args::{DynamoDb, Peer, Shape, WriteKind};
+use super::args::{DynamoDb, Peer, WriteKind};
 use super::failure::Failure;
 use super::item_requests::Requests;
 use super::peers::{Dialect as _, Session, connect, measure};
@@ -22,9 +22,6 @@ pub const RETURN_PAUSE: Duration = Duration::from_millis(500);
 pub fn run(options: &DynamoDb) -> Result<u64, Failure> {
     let peer = &options.peer;
     options.check()?;
-    if peer.shape != Shape::Connections {
-        return Err(Failure::Usage { reason: "each request outstanding has its own connection here".to_owned() });
-    }
     if options.deletes {
         let begun = Instant::now();
         let deleted = once_for_each_key(options)?;
@@ -42,7 +39,7 @@ pub fn run(options: &DynamoDb) -> Result<u64, Failure> {
     if let Some(rate_per_s) = options.rate {
         return steady::run(options, kind, rate_per_s);
     }
-    measure(peer, kind, 1, &connect(&peer.connect, peer.outstanding)?, &mut Requests::new(options, kind))
+    measure(peer, kind, &connect(&peer.connect, peer.outstanding)?, &mut Requests::new(options, kind))
 }
 
 /// Writes or deletes all items. Unprocessed items are resent, as client libraries do.
@@ -67,6 +64,6 @@ fn send_all(peer: &Peer, requests: &mut Requests) -> Result<Tally, Failure> {
     let streams = connect(&peer.connect, peer.outstanding)?;
     let now = Instant::now();
     let asks = requests.keys as u64 / requests.weight();
-    let session = Session { kind: Kind::Put, depth: 1, asks: Some(asks), count_from: now, until: now + NEVER };
+    let session = Session { kind: Kind::Put, asks: Some(asks), count_from: now, until: now + NEVER };
     session.run(&streams, requests).map_err(Failure::io("writing each key once"))
 }

@@ -134,7 +134,7 @@ impl Load<'_> {
     async fn call(&self, connection: &Connection, kind: Kind, key: usize) -> Result<Result<(), String>, h2::Error> {
         let (method, body) = match kind {
             Kind::Put => ("http://etcd/etcdserverpb.KV/Put", message(&[name(key).as_bytes(), &self.value])),
-            Kind::Get | Kind::Echo => ("http://etcd/etcdserverpb.KV/Range", message(&[name(key).as_bytes()])),
+            Kind::Get => ("http://etcd/etcdserverpb.KV/Range", message(&[name(key).as_bytes()])),
         };
         let head = http::Request::post(method).header("content-type", "application/grpc").header("te", "trailers");
         let head = head.body(()).expect("the head is constant");

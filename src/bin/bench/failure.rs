@@ -34,9 +34,6 @@ pub enum Failure {
         doing: String,
         source: io::Error,
     },
-    /// The disk's limit could not be measured.
-    #[error("the disk's limit was not measured: {reason}")]
-    Disk { reason: String },
 }
 
 impl Failure {
@@ -52,7 +49,7 @@ impl Failure {
             Self::Usage { .. } => ExitCode::from(2),
             Self::NoConnection { .. } => ExitCode::from(5),
             Self::NotPrepared { .. } | Self::Table { .. } => ExitCode::from(10),
-            Self::Io { .. } | Self::Disk { .. } => ExitCode::FAILURE,
+            Self::Io { .. } => ExitCode::FAILURE,
         }
     }
 }

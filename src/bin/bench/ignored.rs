@@ -4,7 +4,7 @@ use clap::ArgMatches;
 use clap::parser::ValueSource;
 use slipring_config::NearMiss;
 
-use super::args::{Arguments, Command, Shape, WorkloadName, WriteKind};
+use super::args::{Arguments, Command, WorkloadName, WriteKind};
 
 /// The flags of a measurement over time, which a single pass over all keys does not use.
 const OF_TIMED_RUNS: [&str; 6] = ["duration", "warmup", "server_pid", "plot", "beside", "label"];
@@ -49,9 +49,6 @@ fn unused_flags(command: &Command) -> Vec<(&'static str, &'static str)> {
             Some(_) => {}
         },
         Command::Etcd(options) if !options.peer.gets => flags.push(("no_preload", "without --gets")),
-        Command::Redis(peer) if peer.gets && peer.shape == Shape::Batch => {
-            flags.push(("outstanding", "with --gets and --shape batch"));
-        }
         _ => {}
     }
     flags

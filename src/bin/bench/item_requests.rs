@@ -55,7 +55,7 @@ impl Requests {
     pub fn new(options: &DynamoDb, kind: Kind) -> Self {
         let (operation, body) = match kind {
             Kind::Put => write(options),
-            Kind::Get | Kind::Echo => {
+            Kind::Get => {
                 let consistent = if options.consistent { r#","ConsistentRead":true"# } else { "" };
                 ("GetItem", format!(r#"{{"TableName":"{}","Key":{}{consistent}}}"#, options.table, key()))
             }

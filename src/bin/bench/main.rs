@@ -1,5 +1,4 @@
-//! `slipring-bench`: measures the throughput and latency of a node under load, and the limits of
-//! the machine.
+//! `slipring-bench`: measures the throughput and latency of a node under load.
 //!
 //! ```text
 //!   args ─▶ run ── one thread per connection ──▶ worker ◀──▶ socket
@@ -21,13 +20,11 @@
 //! | `requests`, `frames`, `worker`, `tally` | sending requests, reading and counting replies |
 //! | `target`, `route`, `run`, `report` | connecting, routing keys, running, and reporting |
 //! | `plot` | the results as an SVG figure |
-//! | `echo`, `ceiling`, `limits`, `disk_reads` | the limits of the loopback and the disk |
-//! | `redis`, `etcd`, `mongodb`, `peers` | the same load on other stores, for comparison |
+//! | `etcd`, `mongodb`, `peers` | the same load on other stores, for comparison |
 //! | `connections` | the loop that drives the sockets for other stores and for HTTP |
 //! | `dynamodb`, `http` | load on the DynamoDB API of a node or another server |
 //! | `steady` | DynamoDB load at a fixed rate, for long runs with node restarts |
 //! | `workload` | YCSB's workloads, queries, scans and batches over the DynamoDB API |
-//! | `constant` | the limit of HTTP |
 //! | `cpu` | the CPU time of the server and of this program |
 
 use std::process::ExitCode;
@@ -36,15 +33,11 @@ use clap::{CommandFactory as _, FromArgMatches as _};
 use slipring_config::Invocation;
 
 mod args;
-mod ceiling;
 mod checks;
 mod connections;
-mod constant;
 mod cpu;
-mod disk_reads;
 mod distribution;
 mod dynamodb;
-mod echo;
 mod etcd;
 mod failure;
 mod frames;
@@ -52,12 +45,10 @@ mod http;
 mod ignored;
 mod item_requests;
 mod keys;
-mod limits;
 mod mongodb;
 mod pacer;
 mod peers;
 mod plot;
-mod redis;
 mod report;
 mod requests;
 mod route;
@@ -102,16 +93,9 @@ fn main() -> ExitCode {
 fn run(arguments: Arguments) -> Result<u64, Failure> {
     match arguments.command {
         None => run::load(&arguments.load),
-        Some(Command::Limits(limits)) => limits::run(&limits),
-        Some(Command::EchoServer { listen, until_input_ends }) => echo::serve(listen, until_input_ends).map(|()| 0),
-        Some(Command::Redis(target)) => redis::run(&target),
         Some(Command::Etcd(options)) => etcd::run(&options),
         Some(Command::Mongodb(options)) => mongodb::run(&options),
         Some(Command::Dynamodb(options)) => dynamodb::run(&options),
         Some(Command::Workload(options)) => workload::run(&options),
-        Some(Command::DiskReads(options)) => disk_reads::run(&options).map(|()| 0),
-        Some(Command::ConstantServer { listen, workers, body_bytes, append_to }) => {
-            constant::serve(listen, workers, body_bytes, append_to.as_deref()).map(|()| 0)
-        }
     }
 }

@@ -27,7 +27,7 @@ const HEAD_BYTES: usize = 21;
 
 /// Founds the replica set, or measures and prints. Returns how many requests failed.
 pub fn run(options: &MongoDb) -> Result<u64, Failure> {
-    options.check()?;
+    options.peer.check()?;
     let peer = &options.peer;
     let primary = &peer.connect[..1];
     let serial = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64;
@@ -42,13 +42,13 @@ pub fn run(options: &MongoDb) -> Result<u64, Failure> {
     }
     let (verb, kind) = if peer.gets { (Verb::Get, Kind::Get) } else { (Verb::Put, Kind::Put) };
     commands.verb = verb;
-    measure(peer, kind, 1, &connect(primary, peer.outstanding)?, &mut commands)
+    measure(peer, kind, &connect(primary, peer.outstanding)?, &mut commands)
 }
 
 /// Sends this many commands, which must all succeed.
 fn prepare(primary: &[String], connections: usize, count: u64, commands: &mut Commands<'_>) -> Result<(), Failure> {
     let now = Instant::now();
-    let session = Session { kind: Kind::Put, depth: 1, asks: Some(count), count_from: now, until: now + NEVER };
+    let session = Session { kind: Kind::Put, asks: Some(count), count_from: now, until: now + NEVER };
     let tally = session.run(&connect(primary, connections)?, commands).map_err(Failure::io("preparing"))?;
     match tally.first_error() {
         Some(first) => Err(Failure::NotPrepared { refused: tally.failed(), keys: count, first: first.to_owned() }),

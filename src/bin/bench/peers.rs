@@ -30,8 +30,6 @@ pub trait Dialect {
 pub struct Session {
     /// The kind under which requests are counted.
     pub kind: Kind,
-    /// Requests outstanding on each connection.
-    pub depth: usize,
     /// The total number of requests, or `None` to run until `until`.
     pub asks: Option<u64>,
     /// Requests that are sent before this instant are not counted.
@@ -49,14 +47,8 @@ pub fn connect(addresses: &[String], count: usize) -> Result<Vec<TcpStream>, Fai
 }
 
 /// Warms up, measures and prints. Returns how many requests failed.
-pub fn measure(
-    peer: &Peer,
-    kind: Kind,
-    depth: usize,
-    streams: &[TcpStream],
-    dialect: &mut impl Dialect,
-) -> Result<u64, Failure> {
-    report(peer, |count_from, until| Session { kind, depth, asks: None, count_from, until }.run(streams, dialect))
+pub fn measure(peer: &Peer, kind: Kind, streams: &[TcpStream], dialect: &mut impl Dialect) -> Result<u64, Failure> {
+    report(peer, |count_from, until| Session { kind, asks: None, count_from, until }.run(streams, dialect))
 }
 
 /// Calls `run` with the start and end of the measurement, and prints its tally. Returns how many
@@ -88,7 +80,7 @@ impl Session {
     /// Fails if a connection breaks or a reply times out.
     pub fn run(self, streams: &[TcpStream], dialect: &mut impl Dialect) -> io::Result<Tally> {
         let asks = Asks { dialect, kind: self.kind, left: self.asks.unwrap_or(u64::MAX) };
-        Connections::new(asks, streams, self.depth)?.run(Pacer::Closed, self.count_from..self.until)
+        Connections::new(asks, streams)?.run(Pacer::Closed, self.count_from..self.until)
     }
 }
 
@@ -170,7 +162,7 @@ mod tests {
 
     fn session() -> Session {
         let now = Instant::now();
-        Session { kind: Kind::Echo, depth: 1, asks: Some(10), count_from: now, until: now + Duration::from_secs(60) }
+        Session { kind: Kind::Get, asks: Some(10), count_from: now, until: now + Duration::from_secs(60) }
     }
 
     #[test]

@@ -17,9 +17,6 @@ use super::tally::{Row, Tally};
 #[derive(Clone, Debug, Serialize)]
 pub struct Line {
     pub operation: String,
-    /// The number of outstanding requests, if the report compares several.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub outstanding: Option<usize>,
     /// Requests that succeeded.
     pub requests: u64,
     /// Successful requests per second.
@@ -57,12 +54,11 @@ pub struct Report {
 
 impl Line {
     /// Summarizes a row that was measured over `elapsed`.
-    pub fn of(operation: &str, outstanding: Option<usize>, row: &Row, elapsed: Duration) -> Self {
+    fn of(operation: &str, row: &Row, elapsed: Duration) -> Self {
         let latency = &row.latency_ns;
         let us = |quantile| micros(latency, quantile);
         Self {
             operation: operation.to_owned(),
-            outstanding,
             requests: latency.len(),
             throughput_per_s: (latency.len() as f64 / elapsed.as_secs_f64().max(1e-9)).round(),
             p50_us: us(0.5),
@@ -90,7 +86,7 @@ impl Line {
 impl Report {
     /// Summarizes a tally that was measured over `elapsed`.
     pub fn of(tally: &Tally, elapsed: Duration, spread: Option<Spread>) -> Self {
-        let operations = tally.rows().map(|(kind, row)| Line::of(kind.name(), None, row, elapsed)).collect();
+        let operations = tally.rows().map(|(kind, row)| Line::of(kind.name(), row, elapsed)).collect();
         Self { spread, elapsed_s: elapsed.as_secs_f64(), server_cpu_us: None, own_cpu_us: None, operations }
     }
 
@@ -116,30 +112,19 @@ impl Report {
 }
 
 /// Formats a value as pretty-printed JSON.
-pub fn json(value: &impl Serialize) -> Result<String, Failure> {
+fn json(value: &impl Serialize) -> Result<String, Failure> {
     let bad = |error: serde_json::Error| Failure::Io { doing: "writing JSON".to_owned(), source: error.into() };
     serde_json::to_string_pretty(value).map_err(bad)
 }
 
 /// Formats lines as a table.
-pub fn table(lines: &[Line]) -> Table {
+fn table(lines: &[Line]) -> Table {
     let mut table = Table::new();
     table.load_style(UTF8_FULL_CONDENSED);
-    table.set_header([
-        "operation",
-        "outstanding",
-        "requests",
-        "per second",
-        "p50 µs",
-        "p99 µs",
-        "p99.9 µs",
-        "max µs",
-        "errors",
-    ]);
+    table.set_header(["operation", "requests", "per second", "p50 µs", "p99 µs", "p99.9 µs", "max µs", "errors"]);
     for line in lines {
         table.add_row([
             line.operation.clone(),
-            line.outstanding.map_or_else(|| "-".to_owned(), |outstanding| outstanding.to_string()),
             line.requests.to_string(),
             format!("{:.0}", line.throughput_per_s),
             format!("{:.1}", line.p50_us),
@@ -149,7 +134,7 @@ pub fn table(lines: &[Line]) -> Table {
             line.errors_as_text(),
         ]);
     }
-    for column in table.column_iter_mut().skip(1).take(7) {
+    for column in table.column_iter_mut().skip(1).take(6) {
         column.set_cell_alignment(CellAlignment::Right);
     }
     table

@@ -39,21 +39,6 @@ pub enum Outcome {
     Failed(String),
 }
 
-/// A source of requests for one connection.
-pub trait Requests {
-    /// The state to keep for a request until its reply arrives.
-    type InFlight: Copy;
-
-    /// Appends the next request's frame to `out`. Returns `None` if there are no more requests.
-    fn ask(&mut self, id: u64, out: &mut BytesMut) -> Option<Self::InFlight>;
-
-    /// Interprets a reply, decoding only as much as is needed.
-    fn take(&mut self, asked: Self::InFlight, answer: ReplyEvent<'_>) -> Outcome;
-
-    /// Returns the kind under which the request is counted.
-    fn kind(asked: Self::InFlight) -> Kind;
-}
-
 /// What a worker does.
 #[derive(Clone, Copy, Debug)]
 pub enum Script {
@@ -77,6 +62,16 @@ pub enum InFlight {
     Read(usize),
     /// A put of one of the worker's keys.
     Put(usize),
+}
+
+impl InFlight {
+    /// Returns the kind under which the request is counted.
+    pub const fn kind(self) -> Kind {
+        match self {
+            Self::Get | Self::Read(_) => Kind::Get,
+            Self::Put(_) => Kind::Put,
+        }
+    }
 }
 
 /// Gets and puts of a table.
@@ -191,12 +186,9 @@ impl TableRequests {
             self.keys.put_back(own, None);
         }
     }
-}
 
-impl Requests for TableRequests {
-    type InFlight = InFlight;
-
-    fn ask(&mut self, id: u64, out: &mut BytesMut) -> Option<InFlight> {
+    /// Appends the next request's frame to `out`. Returns `None` if there are no more requests.
+    pub fn ask(&mut self, id: u64, out: &mut BytesMut) -> Option<InFlight> {
         let (at, asked) = self.next()?;
         let (trace, request) = (TraceId(id), FrameKind::Request);
         let written = if let InFlight::Put(_) = asked {
@@ -211,7 +203,8 @@ impl Requests for TableRequests {
         written.ok().map(|()| asked)
     }
 
-    fn take(&mut self, asked: InFlight, answer: ReplyEvent<'_>) -> Outcome {
+    /// Interprets a reply, decoding only as much as is needed.
+    pub fn take(&mut self, asked: InFlight, answer: ReplyEvent<'_>) -> Outcome {
         let payload = match answer {
             ReplyEvent::Received(payload) => payload,
             ReplyEvent::TimedOut | ReplyEvent::ConnectionLost => {
@@ -230,13 +223,6 @@ impl Requests for TableRequests {
             Outcome::NotFound
         } else {
             Outcome::Done
-        }
-    }
-
-    fn kind(asked: InFlight) -> Kind {
-        match asked {
-            InFlight::Get | InFlight::Read(_) => Kind::Get,
-            InFlight::Put(_) => Kind::Put,
         }
     }
 }
@@ -308,7 +294,7 @@ mod tests {
     use super::super::distribution::Distribution;
     use super::super::frames::FRAME_MAX_BYTES;
     use super::super::keys::{Keys, OwnKeys};
-    use super::{InFlight, Outcome, ReplyEvent, Requests, Script, TableRequests, TableShape};
+    use super::{InFlight, Outcome, ReplyEvent, Script, TableRequests, TableShape};
 
     fn shape() -> TableShape {
         let (table, key_attribute) = ("kv".to_owned(), "key".to_owned());

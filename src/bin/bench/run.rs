@@ -11,7 +11,7 @@ use super::failure::Failure;
 use super::keys::OwnKeys;
 use super::pacer::{Pacer, Schedule};
 use super::report::Report;
-use super::requests::{Requests, Script, TableRequests, TableShape, item};
+use super::requests::{Script, TableRequests, TableShape, item};
 use super::route::{Lane, Route};
 use super::tally::Tally;
 use super::target::{Target, read_secret};
@@ -89,7 +89,7 @@ fn connect(
     load: &Load,
     lanes: &[Lane],
     shape: &TableShape,
-) -> Result<Vec<Worker<TableRequests, impl Connect + Send + use<>>>, Failure> {
+) -> Result<Vec<Worker<impl Connect + Send + use<>>>, Failure> {
     let connect = |(number, lane): (usize, &Lane)| {
         let own = OwnKeys::new(lane.keys.clone(), lane.own.clone());
         let requests = TableRequests::new(shape, own, load.seed.wrapping_add(number as u64));
@@ -103,7 +103,7 @@ fn connect(
 
 /// Reads the context of every key that will be written. With `--preload`, also writes each key
 /// once.
-fn prepare_keys<C: Connect + Send>(load: &Load, workers: &mut [Worker<TableRequests, C>]) -> Result<(), Failure> {
+fn prepare_keys<C: Connect + Send>(load: &Load, workers: &mut [Worker<C>]) -> Result<(), Failure> {
     let scripts = match (load.preload, load.reads) {
         (true, _) => vec![Script::Read(0), Script::Write(0)],
         (false, 100) => vec![],
@@ -161,11 +161,7 @@ fn measured_stretches(load: &Load) -> Vec<Stretch> {
 
 /// Runs all workers in parallel. Returns their merged tally and the measured time, which ends with
 /// the stretch or with the last reply, whichever comes first.
-pub fn measure<R, C>(workers: &mut [Worker<R, C>], stretches: &[Stretch]) -> (Tally, Duration)
-where
-    R: Requests<InFlight: Send> + Send,
-    C: Connect + Send,
-{
+fn measure<C: Connect + Send>(workers: &mut [Worker<C>], stretches: &[Stretch]) -> (Tally, Duration) {
     let mut tally = Tally::default();
     let mut elapsed = Duration::ZERO;
     thread::scope(|scope| {

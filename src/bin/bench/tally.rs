@@ -16,8 +16,6 @@ const SECONDS_MAX: usize = 86_399;
 pub enum Kind {
     Get,
     Put,
-    /// A frame for the echo server.
-    Echo,
 }
 
 impl Kind {
@@ -26,7 +24,6 @@ impl Kind {
         match self {
             Self::Get => "get",
             Self::Put => "put",
-            Self::Echo => "echo",
         }
     }
 }

@@ -10,7 +10,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::frames::Inbox;
 use super::pacer::{Pacer, Turn};
-use super::requests::{Outcome, ReplyEvent, Requests};
+use super::requests::{InFlight, Outcome, ReplyEvent, TableRequests};
 use super::stream::BridgeStream;
 use super::tally::Tally;
 
@@ -51,22 +51,22 @@ pub struct Stretch {
 
 /// A request in flight.
 #[derive(Clone, Copy)]
-struct Pending<A> {
+struct Pending {
     id: u64,
-    asked: A,
+    asked: InFlight,
     intended: Instant,
     sent: Instant,
 }
 
 /// Drives one connection from one thread.
-pub struct Worker<R: Requests, C> {
+pub struct Worker<C> {
     connector: C,
     stream: Option<BridgeStream>,
     inbox: Inbox,
     out: BytesMut,
     /// The source of the worker's requests.
-    pub requests: R,
-    slots: Vec<Option<Pending<R::InFlight>>>,
+    pub requests: TableRequests,
+    slots: Vec<Option<Pending>>,
     free: Vec<usize>,
     sent: u64,
     counted: u64,
@@ -74,9 +74,9 @@ pub struct Worker<R: Requests, C> {
     tally: Tally,
 }
 
-impl<R: Requests, C: Connect> Worker<R, C> {
+impl<C: Connect> Worker<C> {
     /// Creates a worker on an open connection.
-    pub fn new(stream: BridgeStream, connector: C, requests: R) -> Self {
+    pub fn new(stream: BridgeStream, connector: C, requests: TableRequests) -> Self {
         Self {
             connector,
             stream: Some(stream),
@@ -175,7 +175,7 @@ impl<R: Requests, C: Connect> Worker<R, C> {
             };
             self.free.push(slot);
             let outcome = self.requests.take(pending.asked, ReplyEvent::Received(frame.payload));
-            count::<R>(&mut self.tally, &pending, outcome, now, stretch);
+            count(&mut self.tally, &pending, outcome, now, stretch);
         }
         Ok(())
     }
@@ -195,13 +195,13 @@ impl<R: Requests, C: Connect> Worker<R, C> {
         self.give_up(|_| true, ReplyEvent::ConnectionLost, stretch);
     }
 
-    fn give_up(&mut self, is_meant: impl Fn(&Pending<R::InFlight>) -> bool, why: ReplyEvent<'_>, stretch: &Stretch) {
+    fn give_up(&mut self, is_meant: impl Fn(&Pending) -> bool, why: ReplyEvent<'_>, stretch: &Stretch) {
         let now = Instant::now();
         for (slot, waiting) in self.slots.iter_mut().enumerate() {
             if let Some(pending) = waiting.take_if(|pending| is_meant(pending)) {
                 self.free.push(slot);
                 let outcome = self.requests.take(pending.asked, why);
-                count::<R>(&mut self.tally, &pending, outcome, now, stretch);
+                count(&mut self.tally, &pending, outcome, now, stretch);
             }
         }
     }
@@ -232,17 +232,11 @@ enum Next {
     Finished,
 }
 
-fn count<R: Requests>(
-    tally: &mut Tally,
-    pending: &Pending<R::InFlight>,
-    outcome: Outcome,
-    now: Instant,
-    stretch: &Stretch,
-) {
+fn count(tally: &mut Tally, pending: &Pending, outcome: Outcome, now: Instant, stretch: &Stretch) {
     if pending.intended < stretch.count_from {
         return;
     }
-    let kind = R::kind(pending.asked);
+    let kind = pending.asked.kind();
     match outcome {
         Outcome::Failed(error) => return tally.record_error(kind, error, 1),
         Outcome::NotFound => tally.record_not_found(kind),

@@ -18,34 +18,29 @@ use slipring_item::{AttributeValue, CodecError, Compound, Item, Listener, Number
 
 /// JSON under construction.
 #[derive(Debug, Default)]
-pub struct JsonWriter {
+pub(crate) struct JsonWriter {
     bytes: Vec<u8>,
 }
 
 impl JsonWriter {
     /// Creates an empty writer with a capacity of `bytes`.
     #[must_use]
-    pub fn with_capacity(bytes: usize) -> Self {
+    pub(crate) fn with_capacity(bytes: usize) -> Self {
         Self { bytes: Vec::with_capacity(bytes) }
     }
 
     #[must_use]
-    pub fn into_bytes(self) -> Vec<u8> {
+    pub(crate) fn into_bytes(self) -> Vec<u8> {
         self.bytes
     }
 
     #[must_use]
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.bytes.len()
     }
 
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.bytes.is_empty()
-    }
-
     /// Writes an object whose members `fields` writes.
-    pub fn object(&mut self, fields: impl FnOnce(&mut Self)) {
+    pub(crate) fn object(&mut self, fields: impl FnOnce(&mut Self)) {
         self.separate();
         self.bytes.push(b'{');
         fields(self);
@@ -53,7 +48,7 @@ impl JsonWriter {
     }
 
     /// Writes an array whose values `elements` writes.
-    pub fn array(&mut self, elements: impl FnOnce(&mut Self)) {
+    pub(crate) fn array(&mut self, elements: impl FnOnce(&mut Self)) {
         self.separate();
         self.bytes.push(b'[');
         elements(self);
@@ -61,13 +56,13 @@ impl JsonWriter {
     }
 
     /// Writes the name of a field. Its value must follow.
-    pub fn name(&mut self, name: &str) -> &mut Self {
+    pub(crate) fn name(&mut self, name: &str) -> &mut Self {
         self.text(name);
         self.bytes.push(b':');
         self
     }
 
-    pub fn text(&mut self, text: &str) {
+    pub(crate) fn text(&mut self, text: &str) {
         self.separate();
         self.bytes.push(b'"');
         escape(text, &mut self.bytes);
@@ -75,7 +70,7 @@ impl JsonWriter {
     }
 
     /// Writes an array of strings.
-    pub fn texts<T: AsRef<str>>(&mut self, texts: impl IntoIterator<Item = T>) {
+    pub(crate) fn texts<T: AsRef<str>>(&mut self, texts: impl IntoIterator<Item = T>) {
         self.array(|out| texts.into_iter().for_each(|text| out.text(text.as_ref())));
     }
 
@@ -87,7 +82,7 @@ impl JsonWriter {
     }
 
     /// Writes a `usize` as an integer.
-    pub fn count(&mut self, count: usize) {
+    pub(crate) fn count(&mut self, count: usize) {
         self.separate();
         let _ = write!(self.bytes, "{count}");
     }
@@ -110,7 +105,7 @@ impl JsonWriter {
     }
 
     /// Writes an item as an object of its attributes.
-    pub fn item(&mut self, item: &Item) {
+    pub(crate) fn item(&mut self, item: &Item) {
         self.attributes(item);
     }
 
@@ -119,7 +114,7 @@ impl JsonWriter {
     /// # Errors
     ///
     /// [`CodecError`] if the bytes are not a valid item. The output must then be discarded.
-    pub fn stored_item(&mut self, bytes: &[u8]) -> Result<(), CodecError> {
+    pub(crate) fn stored_item(&mut self, bytes: &[u8]) -> Result<(), CodecError> {
         self.separate();
         self.bytes.push(b'{');
         walk(bytes, self)?;
@@ -128,12 +123,12 @@ impl JsonWriter {
     }
 
     /// Writes attributes, such as part of an item, as an object.
-    pub fn attributes<'a>(&mut self, attributes: impl IntoIterator<Item = (&'a String, &'a AttributeValue)>) {
+    pub(crate) fn attributes<'a>(&mut self, attributes: impl IntoIterator<Item = (&'a String, &'a AttributeValue)>) {
         self.object(|out| attributes.into_iter().for_each(|(name, value)| out.name(name).value(value)));
     }
 
     /// Writes an attribute value as an object that names its type.
-    pub fn value(&mut self, value: &AttributeValue) {
+    pub(crate) fn value(&mut self, value: &AttributeValue) {
         self.object(|out| {
             out.name(value.type_name());
             match value {

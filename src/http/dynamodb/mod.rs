@@ -40,7 +40,7 @@ mod stored_item;
 pub use absent::AbsentOperation;
 pub use endpoint::{Api, Caller, Endpoint, Reply};
 pub use error::{ApiError, CancellationCode, CancellationReason, Message};
-pub use json_out::JsonWriter;
+pub(crate) use json_out::JsonWriter;
 pub use operation::Operation;
 pub(super) use operations::LambdaRecord;
 pub use operations::refusal_of_select;

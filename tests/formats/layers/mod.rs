@@ -355,12 +355,12 @@ fn nothing_is_silenced(_: &Source, report: &mut Report<'_>) {
     report.words(&["#[allow(", "#![allow("], "use #[expect(…, reason = \"…\")], which goes stale by itself");
 }
 
-/// Most rules do not apply to tests and benches, but this one does.
+/// Most rules do not apply to tests, but this one does.
 #[test]
 fn no_test_is_unfinished() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut violations = Vec::new();
-    for source in ["tests", "benches"].into_iter().flat_map(|folder| read_all(root, folder)) {
+    for source in read_all(root, "tests") {
         let mut report = Report { rule: Rule::NothingIsSilenced, source: &source, violations: &mut violations };
         report.words(&["todo!", "unimplemented!"], "finish it");
     }
@@ -382,7 +382,7 @@ fn forbidden_attribute(line: &str) -> Option<&'static str> {
 fn every_ignored_test_has_a_reason_and_no_module_has_a_path() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut complaints = Vec::new();
-    for source in ["src", "tests", "benches", "examples"].into_iter().flat_map(|folder| read_all(root, folder)) {
+    for source in ["src", "tests", "examples"].into_iter().flat_map(|folder| read_all(root, folder)) {
         for (number, line) in (1..).zip(source.text.lines()) {
             complaints.extend(forbidden_attribute(line).map(|remedy| format!("{}:{number}: {remedy}", source.path)));
         }

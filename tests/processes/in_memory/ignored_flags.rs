@@ -70,7 +70,7 @@ fn a_near_miss_of_a_variable_ends_each_program() {
         ("SLIPRING__ADMIN__CONNECT", "slipring-admin"),
         ("SLIPRING_ADMIN_TIMEOUT_MS", "slipring-admin"),
         ("SLIPRING_ADMIN_CONNECT", "slipring-bench --keys 0"),
-        ("SLIPRING_BENCH_CONNECT", "slipring-bench disk-reads missing"),
+        ("SLIPRING_BENCH_CONNECT", "slipring-bench --keys 0"),
         ("SLIPRING__REPLICATION__W", "slipring-sim fuzz --seeds 0"),
     ] {
         let output = run(&format!("{variable}=1 {line}"));
@@ -115,7 +115,6 @@ fn each_program_names_the_flags_and_settings_that_it_does_not_use() {
         ("slipring-bench dynamodb --connect a --keys 0 --deletes --plot a.svg", "--plot"),
         ("slipring-bench dynamodb --connect a --keys 0 --no-preload", "--no-preload"),
         ("slipring-bench etcd --connect a --keys 0 --no-preload", "--no-preload"),
-        ("slipring-bench redis --connect a --keys 0 --gets --shape batch --outstanding 2", "--outstanding"),
         ("slipring-bench workload --connect a --keys 0 --load --duration 5", "--duration"),
         ("slipring-bench workload put --connect a --keys 0 --consistent", "--consistent"),
     ] {

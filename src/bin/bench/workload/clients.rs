@@ -32,7 +32,7 @@ impl Clients<'_> {
     /// `counted`.
     pub fn run(self, script: &mut impl Script, pacer: Pacer, counted: Range<Instant>) -> io::Result<Tally> {
         let operations = Operations { table: self.table, script };
-        Connections::new(operations, &self.streams, 1)?.run(pacer, counted)
+        Connections::new(operations, &self.streams)?.run(pacer, counted)
     }
 }
 

@@ -204,7 +204,7 @@ impl<'a> Table<'a> {
             Operation::Put(_) | Operation::Update(_) | Operation::Batch(_) | Operation::Transaction(_) => true,
         };
         let has_values = body.len() >= items as usize * self.options.peer.value_bytes;
-        if (is_expected && has_values) || self.options.any_body { Ok(()) } else { Err("MissingItems".to_owned()) }
+        if is_expected && has_values { Ok(()) } else { Err("MissingItems".to_owned()) }
     }
 }
 

@@ -134,7 +134,7 @@ pub struct Reply(Vec<u8>);
 impl Reply {
     /// Builds a JSON object from the members that `fields` writes.
     #[must_use]
-    pub fn object(fields: impl FnOnce(&mut JsonWriter)) -> Self {
+    pub(crate) fn object(fields: impl FnOnce(&mut JsonWriter)) -> Self {
         let mut out = JsonWriter::default();
         out.object(fields);
         Self(out.into_bytes())
