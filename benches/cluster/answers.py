@@ -1,9 +1,12 @@
-"""Turns stored reports into the answers and tables of the performance page and the README."""
+"""Turns reports into the answers and tables of the performance page and the README."""
 
 import textwrap
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+import tenants
+import vectors
+import volume
 from cluster_sizes import MANY_PARTITIONS, PARTITIONS, SIZES
 from questions import LATENCY_RATES
 from report import row, table
@@ -43,12 +46,11 @@ SIZED_COSTS = {
     "`PutItem` with a stream": "streamed put",
     "`Query` of 20 items in a global index": "index query",
 }
-PHASES = {
-    "a new cluster with one small table": "new",
-    "the aged cluster": "aged",
-    "a node restarts": "restart",
-    "a node joins": "join",
-    "a node leaves": "leave",
+TRANSFERS = {
+    "refill": "refill",
+    f"refill beside {volume.CLIENTS_PER_S} requests a second": "refill beside clients",
+    "MongoDB's initial sync": "initial sync",
+    "restore": "restore",
 }
 REPLICATED_PEERS = ["etcd", "MongoDB"]
 # The README's rows, each with its request.
@@ -63,27 +65,17 @@ Round = dict[str, Figures]
 
 @dataclass(frozen=True)
 class Report(Rounds[str]):
-    """Every round of one question, and the conditions under which they ran."""
+    """Every round of one question."""
 
-    date: str
-    commit: str
-    machine: str
-    busy_share: float
-    # Whether Slipring's build was "plain" or "profile-guided".
-    build: str
     # The version of each peer.
     peers: dict[str, str]
-    duration_s: float
-    connections: int
     rounds: list[Round]
     # Whether the servers kept running, so that the lines of a round are neighbouring turns.
-    in_turns: bool = False
+    in_turns: bool
 
     def title(self, server: str) -> str:
-        """Names a server with its version, or with the kind of its build."""
-        if server in self.peers:
-            return f"{server} {self.peers[server]}"
-        return f"Slipring, {'plain' if server == 'plain' else self.build} build"
+        """Names a server, and a peer with its version."""
+        return f"{server} {self.peers[server]}" if server in self.peers else server
 
     def spread(self, values: list[float]) -> Spread:
         return quartiles(values) if self.in_turns else extremes(values)
@@ -110,20 +102,20 @@ class Report(Rounds[str]):
 
 
 def three_nodes(report: Report) -> Iterator[str]:
-    others = [server for server in ["plain", *REPLICATED_PEERS] if f"{server} put" in report.lines]
     etcd, mongodb = (report.times("Slipring put", f"{peer} put", "rate", digits=1) for peer in REPLICATED_PEERS)
     yield paragraph(
         f"Three nodes take about {etcd} as many durable puts as {report.title('etcd')}, "
         f"and {mongodb} as many as {report.title('MongoDB')}."
     )
-    yield "| request | server | per second | p99, in ms | the first row's rate, as a multiple of this one |"
+    yield "| request | server | per second | p99, in ms | Slipring's rate, as a multiple |"
     yield "|---|---|--:|--:|--:|"
     for request in ["put", "get"]:
-        for server in ["Slipring", *others]:
+        for server in ["Slipring", *REPLICATED_PEERS]:
             line = f"{server} {request}"
             ratio = report.ratio(f"Slipring {request}", line, "rate")
             figures = [report.text(line, "rate"), report.text(line, "p99_ms", digits=1)]
-            yield row([request, report.title(server), *figures, ratio.text(ratio.digits) if server in others else ""])
+            multiple = "" if server == "Slipring" else ratio.text(ratio.digits)
+            yield row([request, report.title(server), *figures, multiple])
 
 
 def latency(report: Report) -> Iterator[str]:
@@ -208,18 +200,6 @@ def microseconds(value: float) -> str:
     return f"{value:.1f}" if value < 10 else f"{value:,.0f}"
 
 
-def index_queries(report: Report) -> Iterator[str]:
-    without_zones = report.times("12 nodes", "3 nodes", "cpu_us")
-    with_zones = report.times("12 nodes in three zones", "3 nodes", "cpu_us")
-    yield paragraph(
-        f"On four times as many nodes, each query takes {without_zones} the CPU time, or {with_zones} with three zones."
-    )
-    yield "| cluster | CPU time of all nodes, in µs |"
-    yield "|---|--:|"
-    for cluster in report.lines:
-        yield row([cluster, report.text(cluster, "cpu_us")])
-
-
 def cluster_sizes(report: Report) -> Iterator[str]:
     clusters = [f"{size} nodes" for size in SIZES]
     smallest = clusters[0]
@@ -244,18 +224,49 @@ def cluster_sizes(report: Report) -> Iterator[str]:
     yield table(["CPU time of all nodes for one request, in µs", *clusters], rows)
 
 
-def aged(report: Report) -> Iterator[str]:
-    requests = sum(report.median(line, "requests") for line in report.lines)
-    join, leave, start = (report.times(phase, "new", "get_p99_ms") for phase in ["join", "leave", "aged"])
+def large_amounts(report: Report) -> Iterator[str]:
+    [figures] = report.rounds
+    load = figures["load"]
+    small, large = (report.times(f"{size} refill", f"{size} initial sync", "wall_s") for size in volume.MOVED)
     yield paragraph(
-        f"All {requests:,.0f} requests succeeded. The p99 of gets was {join} that of a new cluster during the join, "
-        f"{leave} during the leave, and {start} just after a start of all nodes."
+        f"A refill of small items takes {small} as long as the initial sync of {report.title('MongoDB')}, and one of "
+        f"large items {large}. One node loads {volume.LOADED.gb:g} GB in items of {volume.LOADED.bytes_each} bytes "
+        f"within {load['wall_s']:.0f} s, and its slowest batch takes {load['slowest_batch_s']:.1f} s. Meanwhile it "
+        f"writes {load['written_gb']:.0f} GB, and takes at most {load['disk_gb']:.1f} GB of the disk and "
+        f"{load['memory_mb']:.0f} MB of memory."
     )
-    yield "| phase | seconds | p99 of gets, in ms | p99 of puts, in ms | running nodes suspected |"
-    yield "|---|--:|--:|--:|--:|"
-    for title, line in PHASES.items():
-        latencies = [report.text(line, figure, digits=1) for figure in ["get_p99_ms", "put_p99_ms"]]
-        yield row([title, report.text(line, "seconds"), *latencies, report.text(line, "suspicions")])
+    rows = []
+    for size, items in volume.MOVED.items():
+        for title, job in TRANSFERS.items():
+            spent = figures[f"{size} {job}"]
+            p99s = " and ".join(f"{spent[name]:.1f}" for name in ["p99_before_ms", "p99_during_ms"] if name in spent)
+            times = [f"{spent[name]:.1f}" for name in ["wall_s", "cpu_s"]]
+            rows.append([f"{items.total:,} of {items.bytes_each:,} bytes", title, *times, p99s])
+    yield table(["items", "job", "seconds", "CPU seconds", "clients' p99 before and during, in ms"], rows, labels=2)
+
+
+def vector_search(report: Report) -> Iterator[str]:
+    alone, beside_searches = (report.text(line, "p99_ms", digits=1) for line in ["gets alone", "gets beside searches"])
+    yield wrap(
+        f"One node searches {vectors.VECTORS:,} cached vectors of {vectors.DIMENSIONS} dimensions in "
+        f"{report.text('search', 'wall_ms')} ms. That takes {report.times('search', 'NumPy', 'cpu_ms')} as much CPU "
+        f"time as NumPy needs for a matrix in memory. While {vectors.SEARCHERS} clients search without a pause, the "
+        f"p99 of `GetItem` rises from {alone} ms to {beside_searches} ms."
+    )
+
+
+def sessions_and_floods(report: Report) -> Iterator[str]:
+    puts, gets = (report.times(f"{name} session", f"{name} fixed key", "cpu_us") for name in tenants.OPERATIONS)
+    yield paragraph(
+        f"With a session and a condition on its keys, a put takes {puts} the CPU time that it takes with a fixed key, "
+        f"and a get {gets}. One key's flood of {tenants.WRITERS:,} writers slows the requests of another key:"
+    )
+    rows = []
+    for name in tenants.OPERATIONS:
+        flooded = f"{name} beside the flood"
+        p99s = [report.text(line, "p99_ms", digits=1) for line in [f"{name} alone", flooded]]
+        rows.append([f"`{name}`", *p99s, report.text(flooded, "flood_rate")])
+    yield table(["request", "p99 alone, in ms", "p99 beside the flood, in ms", "the flood's puts per second"], rows)
 
 
 def beside(report: Report, peer: str, requests: dict[str, str]) -> Iterator[str]:
@@ -275,44 +286,22 @@ def compared(report: Report, peer: str, request: str, figures: dict[str, int]) -
     yield ["ratio", *(ratio.text(ratio.digits) for ratio in ratios)]
 
 
-def conditions(reports: dict[str, Report]) -> Iterator[str]:
-    """Yields one list item for each run."""
-    runs: dict[str, list[str]] = {}
-    for question, report in reports.items():
-        machine, _, _ = report.machine.partition(", load average")
-        run = f"a {report.build} build of `{report.commit[:8]}`, {schedule(report)}, on {machine}."
-        link = f"[{question}](../../benches/reports/{question}.json)"
-        runs.setdefault(run, []).append(link)
-    for run, links in runs.items():
-        yield wrap(f"- {', '.join(links)}: {run}", indent="  ")
-
-
-def schedule(report: Report) -> str:
-    if report.in_turns:
-        return f"in turns of {report.duration_s:g} s"
-    if report.duration_s:
-        return f"{len(report.rounds)} × {report.duration_s:g} s per measurement"
-    return "one run"
-
-
 def headlines(reports: dict[str, Report]) -> Iterator[str]:
-    rates = reports.get("three-nodes")
-    costs = reports.get("beside-mongodb")
-    if not rates or not costs:
-        return
-    servers = [server for server in ["plain", "Slipring", *REPLICATED_PEERS] if f"{server} put" in rates.lines]
+    rates = reports["three-nodes"]
+    costs = reports["beside-mongodb"]
+    servers = ["Slipring", *REPLICATED_PEERS]
     rows = [
         [title, *(rates.text(f"{server} {request}", "rate") for server in servers)]
         for title, request in HEADLINES.items()
     ]
-    yield table([f"requests per second, at `{rates.commit[:8]}`", *map(rates.title, servers)], rows) + "\n"
+    yield table(["requests per second", *map(rates.title, servers)], rows) + "\n"
     ratios = [f"{costs.ratio(f'Slipring {work}', f'MongoDB {work}', 'cpu_us').median:.2f}" for work in READS.values()]
-    yield table([f"{costs.build} build of `{costs.commit[:8]}`", *READS], [["CPU time, of MongoDB's", *ratios]])
+    yield table(["work", *READS], [["CPU time, as a multiple of MongoDB's", *ratios]])
 
 
 def paragraph(text: str) -> str:
     return wrap(text) + "\n"
 
 
-def wrap(text: str, indent: str = "") -> str:
-    return textwrap.fill(text, PAGE_WIDTH, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False)
+def wrap(text: str) -> str:
+    return textwrap.fill(text, PAGE_WIDTH, break_long_words=False, break_on_hyphens=False)

@@ -47,12 +47,8 @@ def item(number: int, item_bytes: int, version: int = 0) -> bytes:
     return b'{"id":{"S":"%b"},"v":{"S":"%b"}}' % (key(number), value(number, item_bytes, version))
 
 
-def put(number: int, item_bytes: int, version: int = 0) -> bytes:
-    return b'{"PutRequest":{"Item":%b}}' % item(number, item_bytes, version)
-
-
-def delete(number: int) -> bytes:
-    return b'{"DeleteRequest":{"Key":{"id":{"S":"%b"}}}}' % key(number)
+def put(number: int, item_bytes: int) -> bytes:
+    return b'{"PutRequest":{"Item":%b}}' % item(number, item_bytes)
 
 
 class Connection:

@@ -19,13 +19,11 @@ from pathlib import Path
 from typing import NamedTuple
 
 from bulk_items import BATCH_ITEMS, OVERHEAD_BYTES, TABLE, Connection, value
-from cluster import BASE_PORT, ask, cpu_s
-from index_fanout import LargeCluster
+from cluster import BASE_PORT, Cluster, ask, cpu_s
 from report import say
 from rounds import Figures, Lines
-from streams import STREAM
 from work_clients import DEFINITION, INDEX, TEXT_BYTES, Json, SlipringClient, counted, typed
-from workloads import Options, scratch
+from workloads import STREAM, Options, scratch
 
 SIZES = [3, 12, 24]
 PARTITIONS = 256
@@ -76,6 +74,15 @@ STREAMED = Table("streamed", {**WITHOUT_INDEX, "StreamSpecification": STREAM}, P
 
 # It makes one request, or all those of one scan.
 Work = Callable[[SlipringClient], None]
+
+
+class LargeCluster(Cluster):
+    """The HTTP ports of its nodes follow the ports of all bridges."""
+
+    base_port: int
+
+    def http_port(self, n: int) -> int:
+        return self.base_port + max(SIZES) + n
 
 
 @dataclass

@@ -25,13 +25,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
-from cluster import BASE_PORT, BENCH, ID_TABLE, Cluster, ask, bench, cpu_s
-from memory_limit import counter
+from cluster import BASE_PORT, BENCH, ID_TABLE, Cluster, ask, bench, counter, cpu_s
 from report import row, say
 from rounds import Figures, Spread, quartiles
-from streams import STREAM
 from turns import value_bytes
-from workloads import PORTS, Options, settle
+from workloads import PORTS, STREAM, Options, settle
 
 VARIABLE = re.compile(r"(?P<name>[A-Za-z_]\w*)=(?P<value>.*)", re.DOTALL)
 CONNECTIONS = 64
@@ -122,8 +120,8 @@ class Result:
         return [turn.cpu_us / turn.requests for turn in self.turns]
 
 
-def main(**defaults: object) -> None:
-    options = arguments(defaults)
+def main() -> None:
+    options = arguments()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("stopped"))
     requests = {name: request for name, request in REQUESTS.items() if name in options.requests}
     tables = sorted({request.table for request in requests.values()})
@@ -145,7 +143,7 @@ def main(**defaults: object) -> None:
                 print(row([name, str(number), *cells(result, results[0], options)]), flush=True)
 
 
-def arguments(defaults: dict[str, object]) -> Options:
+def arguments() -> Options:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     add = parser.add_argument
     dynamodb = [name for name, request in REQUESTS.items() if request.table != NATIVE_TABLE]
@@ -161,12 +159,11 @@ def arguments(defaults: dict[str, object]) -> Options:
     add("--bench", type=Path, default=BENCH, help="the slipring-bench that loads all builds")
     add("--dir", type=Path, help="a folder on the disk to measure; in memory, no disk hides a difference")
     add("--base-port", type=int, default=BASE_PORT, help=f"the first port; each build takes {PORTS}")
-    parser.set_defaults(**defaults)
     options = parser.parse_args()
     if VARIABLE.fullmatch(options.builds[-1]):
         parser.error(f"{options.builds[-1]} must stand before the folder of its build")
     options.builds = list(builds_of(options.builds))
-    options.bench = (options.bench or options.builds[-1].folder / BENCH.name).resolve()
+    options.bench = options.bench.resolve()
     nodes = [build.folder.resolve() / "slipring-node" for build in options.builds]
     for program in [*nodes, options.bench]:
         if not shutil.which(program):

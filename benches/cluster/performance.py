@@ -1,90 +1,83 @@
 #!/usr/bin/env python3
 """Measures the questions of the performance page, and generates its figures and those of the README.
 
-Each question's report is stored in benches/reports as soon as it is complete. A question that fails keeps
-its last report. Questions that compare keep their servers running, and a round is one short turn of each load.
-Everything listens on 127.0.0.1 only, and is stopped at the end.
+The pages change only once all questions have been measured, so they show one run. If a question fails, the same
+command measures what is missing. Everything listens on 127.0.0.1 only, and is stopped at the end.
 """
 
 import argparse
 import contextlib
 import dataclasses
 import datetime
+import hashlib
 import json
 import os
-import re
 import shutil
 import signal
-import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-import aged
 import answers
+import beside_mongodb
 import cluster_sizes
-import index_fanout
 import questions
+import tenants
+import vectors
+import volume
 from answers import Report, Round
 from cluster import ROOT, machine
-from peers import DYNOXIDE
-from questions import PROBED_KEYS
 from report import fill, say
 from rounds import Lines, checked, in_rounds
 from workloads import Options
 
-PAGE = "docs/reference/performance.md"
-README = "README.md"
-REPORTS = "benches/reports"
-BLOCK = re.compile(r"<!-- (?P<name>[a-z-]+):begin -->\n.*?<!-- (?P=name):end -->", re.DOTALL)
+PAGE = ROOT / "docs/reference/performance.md"
+README = ROOT / "README.md"
+RUN = ROOT / "benches/performance.json"
+PEERS = {"etcd": "etcd", "MongoDB": "mongod", "Dynoxide": "dynoxide"}
 BUSY_SHARE_MAX = 0.1
 BUSY_SAMPLE_S = 2
-ROUNDS = 3
-DURATION_S = 4
+TIME_LIMIT_S = 1_800
 TURN_S = 1
 # At the lowest fixed rate, this is enough to open every connection.
 TURN_WARMUP_S = 0.15
 # The page describes this setup, so it has no flags.
-SETUP = {"items": 10_000, "attributes": 10, "consistent": False, "workers": os.cpu_count(), "base_port": 17700}
+SETUP = {
+    "items": 10_000,
+    "attributes": 10,
+    "workers": os.cpu_count(),
+    "base_port": 17700,
+    "duration": TURN_S,
+    "warmup": TURN_WARMUP_S,
+}
 
 
 class Question(NamedTuple):
     measure: Callable[[Options], Lines]
     answer: Callable[[Report], Iterator[str]]
-    connections: int
-    # How many turns each load gets, if the question keeps its servers running and loads them in turns.
-    turns: int = 0
-    # A long question has one round without a time limit, and runs only if `--only` names it.
-    is_long: bool = False
-    # How many time limits its first turn may take, which includes starting and filling the servers.
-    setup_limits: int = 1
+    rounds: int = 1
+    # Whether the question keeps its servers running, and gives each load one turn in each round.
+    in_turns: bool = True
+    connections: int = 0
+    peers: Sequence[str] = ()
 
 
 QUESTIONS = {
-    "three-nodes": Question(questions.three_nodes, answers.three_nodes, connections=64, turns=13),
-    "latency": Question(questions.latency, answers.latency, connections=32, turns=7),
-    "failover": Question(questions.failover, answers.failover, connections=PROBED_KEYS),
-    "one-node": Question(questions.one_node, answers.one_node, connections=64, turns=5),
-    "costs": Question(questions.costs, answers.costs, connections=32, turns=7),
-    "beside-mongodb": Question(
-        questions.beside_mongodb, answers.beside_mongodb, connections=16, turns=5, setup_limits=3
-    ),
-    "index-queries": Question(index_fanout.index_queries, answers.index_queries, connections=32),
+    "three-nodes": Question(questions.three_nodes, answers.three_nodes, 13, connections=64, peers=["etcd", "MongoDB"]),
+    "latency": Question(questions.latency, answers.latency, 7, connections=32, peers=["etcd"]),
+    "failover": Question(questions.failover, answers.failover, 3, in_turns=False),
+    "one-node": Question(questions.one_node, answers.one_node, 5, connections=64, peers=["Dynoxide"]),
+    "costs": Question(questions.costs, answers.costs, 7, connections=32),
+    "beside-mongodb": Question(beside_mongodb.measure, answers.beside_mongodb, 5, connections=16, peers=["MongoDB"]),
+    "vectors": Question(vectors.measure, answers.vector_search, 5, connections=16),
+    "tenants": Question(tenants.measure, answers.sessions_and_floods, 5, connections=33),
     "cluster-sizes": Question(
-        cluster_sizes.measure, answers.cluster_sizes, connections=cluster_sizes.IN_FLIGHT, is_long=True
+        cluster_sizes.measure, answers.cluster_sizes, in_turns=False, connections=cluster_sizes.IN_FLIGHT
     ),
-    "aged": Question(aged.measure, answers.aged, connections=aged.CONNECTIONS, is_long=True),
+    "volume": Question(volume.measure, answers.large_amounts, in_turns=False, peers=["MongoDB"]),
 }
-
-
-class Conditions(NamedTuple):
-    date: str
-    commit: str
-    machine: str
-    busy_share: float
-    build: str
 
 
 def main() -> None:
@@ -93,92 +86,39 @@ def main() -> None:
         render()
         return
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    signal.signal(signal.SIGALRM, lambda *_: sys.exit("it has exceeded --time-limit"))
+    signal.signal(signal.SIGALRM, lambda *_: sys.exit(f"it has taken more than {TIME_LIMIT_S} s"))
     options.dir.mkdir(parents=True, exist_ok=True)
-    conditions = check_conditions(options)
-    failed = []
-    for name in options.only:
-        try:
-            report = measure(name, options, conditions)
-        except (Exception, SystemExit) as failure:  # noqa: BLE001 - No failure may cost the other questions.
-            say(f"{name} has failed: {failure!r}")
-            failed.append(name)
-        else:
-            store(name, report)
-            render()
-    if failed:
-        sys.exit(f"measure again with --only {' '.join(failed)}")
+    needed = {peer for name in options.only or QUESTIONS for peer in QUESTIONS[name].peers}
+    options.versions = {peer: questions.version_of(PEERS[peer]) for peer in needed}
+    busy = busy_share()
+    if busy > BUSY_SHARE_MAX and not (options.only and options.allow_busy):
+        sys.exit(f"the CPUs are {busy:.0%} busy, which would distort the figures")
+    if options.only:
+        for name in options.only:
+            print(*QUESTIONS[name].answer(measure(name, options)), sep="\n", end="\n\n")
+    else:
+        measure_all(options)
+        render()
 
 
 def arguments() -> Options:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     action = parser.add_mutually_exclusive_group(required=True)
-    action.add_argument("programs", nargs="?", type=programs_folder, help="a folder with a build of this commit")
-    action.add_argument("--render", action="store_true", help="only generate the figures from the stored reports")
-    parser.add_argument(
-        "--plain",
-        type=programs_folder,
-        help="a plain build of this commit, which says that the other one is profile-guided",
-    )
-    short = [name for name, question in QUESTIONS.items() if not question.is_long]
-    parser.add_argument("--only", nargs="+", choices=QUESTIONS, default=short, help="measure only these")
-    parser.add_argument("--rounds", type=int, help=f"how often to measure (default {ROUNDS}, and more in turns)")
-    parser.add_argument("--duration", type=float, help=f"seconds per load (default {DURATION_S}, or {TURN_S} in turns)")
-    parser.add_argument("--time-limit", type=int, default=90, help="seconds until a round or turn fails (default 90)")
+    action.add_argument("programs", nargs="?", type=programs_folder, help="the folder of a release build")
+    action.add_argument("--render", action="store_true", help="only generate the pages from the stored run")
+    parser.add_argument("--only", nargs="+", choices=QUESTIONS, help="print these answers, and change no page")
+    parser.add_argument("--allow-busy", action="store_true", help="with --only, measure although the machine is busy")
     parser.add_argument("--dir", type=Path, default=ROOT / "target", help="a folder on the disk to measure")
-    parser.add_argument("--dynoxide", type=Path, default=DYNOXIDE, help="the program of Dynoxide")
-    parser.add_argument("--aged-data", type=Path, help="a new folder that keeps the aged cluster for later runs")
-    parser.add_argument("--allow-dirty", action="store_true", help="measure although the checkout has changes")
-    parser.add_argument("--allow-busy", action="store_true", help="measure although the machine is busy")
     parser.set_defaults(**SETUP)
-    options = parser.parse_args()
-    if any(value is not None and value <= 0 for value in [options.rounds, options.duration]):
-        parser.error("--rounds and --duration must be positive")
-    return options
+    return parser.parse_args()
 
 
 def programs_folder(text: str) -> Path:
     folder = Path(text).resolve()
-    for program in ["slipring-node", "slipring-bench"]:
+    for program in ["slipring-node", "slipring-admin", "slipring-bench"]:
         if not shutil.which(folder / program):
             raise argparse.ArgumentTypeError(f"{folder} lacks the program {program}")
     return folder
-
-
-# --- the conditions ---
-
-
-def check_conditions(options: Options) -> Conditions:
-    commit = git("rev-parse", "--short=12", "HEAD").strip()
-    if changes := local_changes():
-        if not options.allow_dirty:
-            sys.exit(f"commit these files, or pass --allow-dirty: {', '.join(changes)}")
-        commit += " with local changes"
-    busy = busy_share()
-    if busy > BUSY_SHARE_MAX and not options.allow_busy:
-        sys.exit(f"the CPUs are {busy:.0%} busy; wait, or pass --allow-busy")
-    today = datetime.datetime.now(datetime.UTC).date()
-    host = machine(options.dir, os.getloadavg()[0])
-    return Conditions(str(today), commit, host, round(busy, 3), "profile-guided" if options.plain else "plain")
-
-
-def local_changes() -> list[str]:
-    """Lists the files that differ from the commit in more than what this script writes."""
-    status = git("status", "--porcelain", "--", ".", f":!{REPORTS}")
-    paths = [line[3:] for line in status.splitlines()]
-    return [path for path in paths if not has_only_new_figures(path)]
-
-
-def has_only_new_figures(path: str) -> bool:
-    if path not in {PAGE, README}:
-        return False
-    committed = git("show", f"HEAD:{path}")
-    present = (ROOT / path).read_text()
-    return BLOCK.sub("", committed) == BLOCK.sub("", present)
-
-
-def git(*words: str) -> str:
-    return subprocess.check_output(["git", *words], cwd=ROOT, text=True)
 
 
 def busy_share() -> float:
@@ -196,39 +136,45 @@ def cpu_ticks() -> tuple[int, int]:
     return idle, user + nice + system + idle + sum(others)
 
 
-# --- measuring ---
+def measure_all(options: Options) -> None:
+    node = options.programs / "slipring-node"
+    # The reports wait here until the run is complete. Another build does not find them.
+    folder = options.dir / f"performance-{hashlib.sha256(node.read_bytes()).hexdigest()[:16]}"
+    folder.mkdir(exist_ok=True)
+    files = {name: folder / f"{name}.json" for name in QUESTIONS}
+    for name, file in files.items():
+        try:
+            if not file.exists():
+                file.write_text(json.dumps(dataclasses.asdict(measure(name, options))))
+        except (Exception, SystemExit) as failure:  # noqa: BLE001 - No failure may cost the other questions.
+            say(f"{name} has failed: {failure!r}")
+    if missing := [name for name, file in files.items() if not file.exists()]:
+        sys.exit(f"these questions have failed, and the same command measures them again: {', '.join(missing)}")
+    run = {
+        "date": str(datetime.datetime.now(datetime.UTC).date()),
+        "version": questions.version_of(node),
+        "machine": machine(options.dir),
+        "reports": {name: json.loads(file.read_text()) for name, file in files.items()},
+    }
+    RUN.write_text(json.dumps(run, indent=2) + "\n")
+    shutil.rmtree(folder)
 
 
-def measure(name: str, options: Options, conditions: Conditions) -> Report:
+def measure(name: str, options: Options) -> Report:
     question = QUESTIONS[name]
-    peers = questions.peer_versions(name, options)
-    options = settings(question, options)
+    options = questions.changed(options, rounds=question.rounds, connections=question.connections)
     begun = time.monotonic()
+    signal.alarm(TIME_LIMIT_S)
     try:
-        rounds = measure_turns(question, options) if question.turns else measure_rounds(name, options)
+        rounds = measure_turns(question, options) if question.in_turns else measure_rounds(name, options)
     finally:
         signal.alarm(0)
     say(f"{name} took {time.monotonic() - begun:.0f} s")
-    return Report(*conditions, peers, options.duration, question.connections, rounds, in_turns=bool(question.turns))
-
-
-def settings(question: Question, options: Options) -> Options:
-    """Adds the question's own settings to the options."""
-    options = questions.changed(options, connections=question.connections)
-    if question.is_long:
-        return questions.changed(options, rounds=1, time_limit=0, duration=0)
-    if question.turns:
-        duration = options.duration or TURN_S
-        rounds = options.rounds or question.turns
-        return questions.changed(options, rounds=rounds, duration=duration, warmup=TURN_WARMUP_S)
-    duration = options.duration or DURATION_S
-    rounds = options.rounds or ROUNDS
-    return questions.changed(options, rounds=rounds, duration=duration, warmup=duration / 4)
+    return Report({peer: options.versions[peer] for peer in question.peers}, rounds, question.in_turns)
 
 
 def measure_rounds(name: str, options: Options) -> list[Round]:
     def one_round(number: int) -> Lines:
-        signal.alarm(options.time_limit)
         lines = dict(QUESTIONS[name].measure(questions.changed(options, round=number)))
         for line, figures in lines.items():
             yield line, checked(line, figures)
@@ -239,41 +185,22 @@ def measure_rounds(name: str, options: Options) -> list[Round]:
 def measure_turns(question: Question, options: Options) -> list[Round]:
     """The first round holds the first turn of each line, and so on."""
     rounds: list[Round] = [{} for _ in range(options.rounds)]
-    signal.alarm(options.time_limit * question.setup_limits)
     # Closing the generator stops its servers, also if a check fails.
     with contextlib.closing(question.measure(options)) as lines:
         for line, figures in lines:
-            signal.alarm(options.time_limit)
             unfinished = next(one for one in rounds if line not in one)
             unfinished[line] = checked(line, figures)
     return rounds
 
 
-# --- the reports and the pages ---
-
-
-def report_file(name: str) -> Path:
-    return ROOT / REPORTS / f"{name}.json"
-
-
-def store(name: str, report: Report) -> None:
-    text = json.dumps(dataclasses.asdict(report), indent=2)
-    file = report_file(name)
-    file.parent.mkdir(exist_ok=True)
-    file.write_text(f"{text}\n")
-
-
-def load(name: str) -> Report:
-    fields = json.loads(report_file(name).read_text())
-    return Report(**fields)
-
-
 def render() -> None:
-    reports = {name: load(name) for name in QUESTIONS if report_file(name).exists()}
+    run = json.loads(RUN.read_text())
+    reports = {name: Report(**fields) for name, fields in run["reports"].items()}
     for name, question in QUESTIONS.items():
-        fill(ROOT / PAGE, name, question.answer(reports[name]) if name in reports else [])
-    fill(ROOT / PAGE, "conditions", answers.conditions(reports))
-    fill(ROOT / README, "headlines", answers.headlines(reports))
+        fill(PAGE, name, question.answer(reports[name]))
+    conditions = f"All figures are from one run of version {run['version']}, on {run['date']}, with {run['machine']}."
+    fill(PAGE, "conditions", [answers.wrap(conditions)])
+    fill(README, "headlines", answers.headlines(reports))
 
 
 if __name__ == "__main__":

@@ -5,7 +5,6 @@ yields one round, for which it starts its servers afresh.
 """
 
 import contextlib
-import importlib.util
 import re
 import shutil
 import signal
@@ -17,16 +16,16 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
 
+import etcd
 import mongodb
-from cluster import BASE_PORT, NODES, ask, slipring
-from peers import ETCD_PORTS, etcd
+from cluster import NODES, Cluster, ask, slipring
 from rounds import Figures, Lines
-from streams import STREAM, streamed_puts
 from turns import Load, in_turns, value_bytes
 from workloads import (
     PLAIN_TABLE,
     PORTS,
     SMALL_VALUE_BYTES,
+    STREAM,
     Options,
     Target,
     dynoxide_command,
@@ -35,7 +34,6 @@ from workloads import (
     server,
 )
 
-PLAIN_BASE_PORT = 17630
 LATENCY_RATES = [300, 1000]
 # The commands of slipring-bench for the servers that do not speak the DynamoDB API.
 PEER_COMMANDS = {"etcd": ["etcd"], "MongoDB": ["mongodb"]}
@@ -52,9 +50,7 @@ FAULTS = {
 
 def three_nodes(options: Options) -> Lines:
     with contextlib.ExitStack() as stack:
-        targets = {"Slipring": stack.enter_context(filled_nodes(options, options.programs, BASE_PORT))}
-        if options.plain:
-            targets["plain"] = stack.enter_context(filled_nodes(options, options.plain, PLAIN_BASE_PORT))
+        targets = {"Slipring": stack.enter_context(filled_nodes(options))}
         targets["etcd"] = stack.enter_context(filled_etcd(options))
         targets["MongoDB"] = stack.enter_context(filled_mongodb(options))
         # The gets come first, because writes leave compactions behind.
@@ -64,7 +60,7 @@ def three_nodes(options: Options) -> Lines:
 
 
 def latency(options: Options) -> Lines:
-    with filled_nodes(options, options.programs, BASE_PORT) as nodes, filled_etcd(options) as members:
+    with filled_nodes(options) as nodes, filled_etcd(options) as members:
         for requests in [gets, puts]:
             for rate in LATENCY_RATES:
                 loads = [requests("Slipring", nodes, "--rate", rate), requests("etcd", members, "--rate", rate)]
@@ -73,15 +69,15 @@ def latency(options: Options) -> Lines:
 
 
 @contextlib.contextmanager
-def filled_nodes(options: Options, programs: Path, base_port: int) -> Iterator[Target]:
-    with slipring(options.dir, programs, base_port) as cluster:
+def filled_nodes(options: Options) -> Iterator[Target]:
+    with slipring(options.dir, options.programs) as cluster:
         yield filled(Target(options, cluster, cluster.http_ports, options.items), "dynamodb")
 
 
 @contextlib.contextmanager
 def filled_etcd(options: Options) -> Iterator[Target]:
-    with etcd(options.dir, options.programs) as members:
-        yield filled(Target(options, members, ETCD_PORTS, options.items), "etcd")
+    with etcd.members(options.dir, options.programs) as members:
+        yield filled(Target(options, members, etcd.PORTS, options.items), "etcd")
 
 
 @contextlib.contextmanager
@@ -173,11 +169,7 @@ def costs(options: Options) -> Lines:
             workload("get", read, "get"),
             workload("indexed put", indexed, "put"),
             workload("put", plain, "put"),
-            Load(
-                "streamed put",
-                streamed,
-                lambda _: streamed_puts(cluster, options.duration, lambda: streamed.workload("put")),
-            ),
+            Load("streamed put", streamed, lambda _: streamed_puts(cluster, streamed)),
             workload("transact-write", plain, "transact-write"),
         ]
         yield from in_turns(loads, options.rounds)
@@ -187,24 +179,13 @@ def workload(line: str, target: Target, name: str) -> Load:
     return Load(line, target, lambda _: target.workload(name))
 
 
-def beside_mongodb(options: Options) -> Lines:
-    if not importlib.util.find_spec("pymongo"):
-        sys.exit("pymongo is not installed; see benches/cluster/README.md")
-    # Only this question needs pymongo, which that module imports.
-    from beside_mongodb import measure
-
-    yield from measure(options)
-
-
-def peer_versions(question: str, options: Options) -> dict[str, str]:
-    """Returns the version of each server that the question compares with."""
-    programs = {
-        "three-nodes": {"etcd": "etcd", "MongoDB": "mongod"},
-        "latency": {"etcd": "etcd"},
-        "beside-mongodb": {"MongoDB": "mongod"},
-        "one-node": {"Dynoxide": options.dynoxide},
-    }
-    return {peer: version_of(program) for peer, program in programs.get(question, {}).items()}
+def streamed_puts(cluster: Cluster, target: Target) -> Figures:
+    before = cluster.sum("stream_written_records_total")
+    figures = target.workload("put")
+    records = cluster.sum("stream_written_records_total") - before
+    if records < 0.9 * figures["rate"] * target.options.duration:
+        sys.exit("the puts have made too few records")
+    return figures
 
 
 def version_of(program: str | Path) -> str:

@@ -8,7 +8,7 @@ import sys
 from collections.abc import Callable, Generator, Iterable, Sequence
 from typing import Generic, NamedTuple, TypeVar
 
-from report import row, say
+from report import say
 
 Line = TypeVar("Line")
 Figures = dict[str, float]
@@ -88,9 +88,3 @@ def quartiles(values: Sequence[float]) -> Spread:
 
 def extremes(values: Sequence[float]) -> Spread:
     return Spread(statistics.median(values), min(values), max(values))
-
-
-def spread(name: str, values: Sequence[float]) -> str:
-    """Returns a row with the median and the range of the values."""
-    median, low, high = extremes(values)
-    return row([name, f"{median:.2f}", f"{low:.2f} to {high:.2f}"])

@@ -1,19 +1,14 @@
-#!/usr/bin/env python3
 """Measures what a session with a condition costs, and a modest key's latency beside a flood of another key.
 
-Needs boto3. The requests are signed beforehand, so that Python can keep three nodes busy.
+The requests are signed beforehand, so that Python can keep three nodes busy.
 """
 
-import argparse
 import asyncio
 import itertools
 import json
 import multiprocessing
 import os
-import signal
 import statistics
-import sys
-import tempfile
 import time
 from collections import Counter
 from collections.abc import Iterator
@@ -26,13 +21,14 @@ from botocore.auth import SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 from cluster import BASE_PORT, ID_TABLE, NODES, Cluster, Failure, cpu_s
-from report import table
-from rounds import quartiles
+from rounds import Lines
+from workloads import Options, scratch
 
 SECRET = "the-secret-of-all-keys-of-the-benchmark"
 REGION = "us-east-1"
 TENANTS = 200
-IN_FLIGHT = 33
+WRITERS = 1_300
+OPERATIONS = ["PutItem", "GetItem"]
 MODEST_PER_S = 100
 KEYS = f"fixed {SECRET} admin\nmodest {SECRET} write\ntenant {SECRET} policy=tenant.json trust=trust.json\n"
 POLICY = {
@@ -57,26 +53,12 @@ class Load(NamedTuple):
     seconds: float
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("programs", type=Path, help="the folder with slipring-node")
-    parser.add_argument("--only", choices=["sessions", "flood"], help="leave the other part out")
-    parser.add_argument("--rounds", type=int, default=9, help="turns of each load")
-    parser.add_argument("--writers", type=int, default=1_300, help="connections of the flood")
-    parser.add_argument("--dir", type=Path, help="a folder on the disk to measure")
-    options = parser.parse_args()
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit("stopped"))
-    with tempfile.TemporaryDirectory(dir=options.dir) as folder:
-        work = Path(folder)
-        with Cluster(work, options.programs, BASE_PORT, **write_keys(work)) as cluster:
-            cluster.found()
-            client(cluster, "dynamodb").create_table(TableName="app", **ID_TABLE)
-            if options.only != "flood":
-                headings = ["request", "CPU µs with a fixed key", "with a session", "ratio"]
-                print(table(headings, session_rows(cluster, options.rounds)), end="\n\n")
-            if options.only != "sessions":
-                headings = ["modest key's request", "p99 alone, ms", "beside the flood", "ratio", "flood's puts/s"]
-                print(table([*headings, "throttled"], flood_rows(cluster, options.rounds, options.writers)))
+def measure(options: Options) -> Lines:
+    with scratch(options) as work, Cluster(work, options.programs, BASE_PORT, **write_keys(work)) as cluster:
+        cluster.found()
+        client(cluster, "dynamodb").create_table(TableName="app", **ID_TABLE)
+        yield from sessions(cluster, options)
+        yield from beside_flood(cluster, options.rounds)
 
 
 def write_keys(work: Path) -> dict[str, str]:
@@ -173,46 +155,39 @@ async def modest_p99_ms(load: Load) -> float:
     return statistics.quantiles(times_ms, n=100)[-1]
 
 
-def cpu_us(cluster: Cluster, load: Load) -> float:
+def cpu_us(cluster: Cluster, load: Load, connections: int) -> float:
     before_s = cpu_s(cluster.pids)
-    statuses = saturate(load, IN_FLIGHT)
+    statuses = saturate(load, connections)
     if set(statuses) != {200}:
         raise Failure(f"requests have failed: {statuses}")
     return (cpu_s(cluster.pids) - before_s) * 1e6 / statuses.total()
 
 
-def session_rows(cluster: Cluster, rounds: int) -> Iterator[list[str]]:
+def sessions(cluster: Cluster, options: Options) -> Lines:
     sts = client(cluster, "sts")
-    fixed = dict.fromkeys(range(TENANTS), Credentials("fixed", SECRET))
-    sessions = {tenant: assume_role(sts, tenant) for tenant in range(TENANTS)}
-    for operation in ["PutItem", "GetItem"]:
-        loads = [load_of(cluster, operation, callers, seconds=1) for callers in [fixed, sessions]]
-        turns = [[cpu_us(cluster, load) for load in loads] for _ in range(rounds)]
-        medians = [f"{statistics.median(costs):.0f}" for costs in zip(*turns, strict=True)]
-        yield [operation, *medians, quartiles([session / key for key, session in turns]).text(2)]
+    callers = {
+        "fixed key": dict.fromkeys(range(TENANTS), Credentials("fixed", SECRET)),
+        "session": {tenant: assume_role(sts, tenant) for tenant in range(TENANTS)},
+    }
+    for operation in OPERATIONS:
+        loads = {kind: load_of(cluster, operation, callers[kind], options.duration) for kind in callers}
+        for _ in range(options.rounds):
+            for kind, load in loads.items():
+                yield f"{operation} {kind}", {"cpu_us": cpu_us(cluster, load, options.connections)}
 
 
-def flood_rows(cluster: Cluster, rounds: int, writers: int) -> Iterator[list[str]]:
+def beside_flood(cluster: Cluster, rounds: int) -> Lines:
     flood = load_of(cluster, "PutItem", dict.fromkeys(range(1_000), Credentials("fixed", SECRET)), seconds=7)
     # Linux may share the CPUs between sessions first, so the flood gets its own.
     with ProcessPoolExecutor(1, multiprocessing.get_context("spawn"), initializer=os.setsid) as beside:
-        for operation in ["PutItem", "GetItem"]:
+        for operation in OPERATIONS:
             modest = load_of(cluster, operation, {-1: Credentials("modest", SECRET)}, seconds=4)
-            turns = []
-            statuses: Counter[int] = Counter()
             for _ in range(rounds):
-                alone_ms = asyncio.run(modest_p99_ms(modest))
-                flooding = beside.submit(saturate, flood, writers)
+                yield f"{operation} alone", {"p99_ms": asyncio.run(modest_p99_ms(modest))}
+                flooding = beside.submit(saturate, flood, WRITERS)
                 # The nodes need a moment to notice the flood, and that moment does not count.
                 asyncio.run(modest_p99_ms(modest._replace(seconds=2)))
-                turns.append([alone_ms, asyncio.run(modest_p99_ms(modest))])
-                statuses += flooding.result()
+                p99_ms = asyncio.run(modest_p99_ms(modest))
+                statuses = flooding.result()
+                yield f"{operation} beside the flood", {"p99_ms": p99_ms, "flood_rate": statuses[200] / flood.seconds}
                 time.sleep(2)
-            medians = [f"{statistics.median(times):.1f}" for times in zip(*turns, strict=True)]
-            ratio = quartiles([flooded / alone for alone, flooded in turns]).text(1)
-            rate = statuses[200] / rounds / flood.seconds
-            yield [operation, *medians, ratio, f"{rate:,.0f}", f"{1 - statuses[200] / statuses.total():.1%}"]
-
-
-if __name__ == "__main__":
-    main()
