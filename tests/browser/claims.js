@@ -92,7 +92,9 @@ export const CLAIMS = {
         ["p99", "mean ms"].every((name) => {
           const [crashes, pauses] = [/^[235]\d crashes/, /^[235]\d pauses/].map((cases) => it.of("put", name, cases));
           return rises(crashes) && pairs(crashes, pauses).every(([crashed, paused]) => crashed < paused);
-        }),
+        }) &&
+        isNear(growth(it.of("put", "p99", /crashes/)), 3.5, 0.25) &&
+        growth(it.of("put", "mean ms", /crashes/)) < 1.6,
     "But some puts fail despite their three attempts: hardly any up to 20 crashes per second, and more with each step above.": (it) =>
       it.of("put", "failed", /^(1|5|10|20) crashes/).every((failed) => failed <= 0.002 * 1500) &&
       rises(it.of("put", "failed", /^[235]\d crashes/)),
@@ -119,7 +121,8 @@ export const CLAIMS = {
       ["get", "put"].every((request) => Math.max(...it.of(request, "p50")) <= it.of(request, "p50", "nothing")[0] + 1),
     "Some requests wait long for a slow node, but none fails.": (it) => it.with("most", { case: "slow" }).every(waitsLong),
     "Gets also wait for a paused node, and one that it has begun may time out.": (it) =>
-      it.with("most", { case: "paused", request: "get" }).every(({ most, failed }) => most > 200 && failed <= 1),
+      it.with("most", { case: "paused", request: "get" }).every(({ most, failed }) => most > 200 && failed <= 1) &&
+      it.with("error", { case: "paused" }).every((row) => row.request === "put" || row.error === "quorum not reached"),
     "When that node wakes, it throttles a few puts, because their clients may have given up.": (it) =>
       it.with("error", { case: "paused", request: "put" }).every((row) => row.error === "overloaded" && row.count <= 20),
     "Requests that a client sends to the dead node fail, and one or two may miss their quorum as it starts again.": (it) =>
