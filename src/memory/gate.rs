@@ -167,9 +167,11 @@ impl Pass {
         }
         let finished = Finished { work: self.work.bytes, in_flight: self.in_flight, took };
         let class = Class::new(self.lane.table, self.work.kind, self.work.bytes);
-        let sample = Sample { class, waited: self.waited, finished, in_flight_at_end: self.gate.own.pool.used() };
-        let now = now - self.gate.own.began;
         let rival = self.gate.rival.held_back();
+        let is_crowded = rival.is_some() || self.gate.own.pool.is_short();
+        let in_flight_at_end = self.gate.own.pool.used();
+        let sample = Sample { class, waited: self.waited, finished, in_flight_at_end, is_crowded };
+        let now = now - self.gate.own.began;
         let mut limits = self.gate.own.limits();
         limits.work.observe(finished);
         limits.isolation.observe(sample, now);

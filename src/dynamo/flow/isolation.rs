@@ -47,6 +47,8 @@ pub struct Sample {
     pub finished: Finished,
     /// The work in flight when it ended, including its own.
     pub in_flight_at_end: usize,
+    /// Whether requests of any kind were being held back when it ended.
+    pub is_crowded: bool,
 }
 
 /// The averages of the last requests whose idle times are known.
@@ -103,10 +105,11 @@ impl Isolation {
     pub fn observe(&mut self, sample: Sample, now: Duration) {
         let Finished { work, in_flight, took } = sample.finished;
         let took_s = took.as_secs_f64().max(IDLE_MIN_S);
-        // A flood's requests come in waves, whose first ones find nothing ahead of them.
+        // A flood's requests come in waves, whose first ones find nothing ahead of them. And a
+        // crowded node may have little in flight only because its limit is low.
         match [in_flight, sample.in_flight_at_end].map(|bytes| bytes <= work + IDLE_BYTES) {
-            [true, true] => self.idle_times.observe(sample.class, took_s),
-            [true, false] => self.idle_times.guess(sample.class, took_s),
+            [true, true] if !sample.is_crowded => self.idle_times.observe(sample.class, took_s),
+            [true, _] => self.idle_times.guess(sample.class, took_s),
             [false, _] => {}
         }
         if let Some(idle_s) = self.idle_times.get(sample.class) {
@@ -174,6 +177,7 @@ mod tests {
             waited: Duration::ZERO,
             finished,
             in_flight_at_end: in_flight,
+            is_crowded: false,
         }
     }
 
@@ -205,6 +209,13 @@ mod tests {
         observe(&mut isolation, Sample { in_flight_at_end: 400 * WORK, ..put(WORK, 150) }, SECOND);
         observe(&mut isolation, put(400 * WORK, 150), SECOND);
         assert_eq!(isolation.bytes(SECOND), Some(LEAST));
+    }
+
+    #[test]
+    fn the_few_requests_that_a_crowded_node_admits_do_not_show_the_idle_time() {
+        let mut isolation = idle_in(2);
+        observe(&mut isolation, Sample { is_crowded: true, ..put(2 * WORK, 300) }, SECOND);
+        assert!(!isolation.sees_short_queues(SECOND));
     }
 
     #[test]

@@ -28,6 +28,12 @@ fn a_flood_of_reads_does_not_starve_leaderless_writes() {
     assert_endures("processors-leaderless-reads-retries");
 }
 
+/// The limit of reads first falls to a few requests, whose times must not pass for idle times.
+#[test]
+fn a_tenfold_flood_of_reads_does_not_starve_leaderless_writes() {
+    assert_endures("processors-leaderless-reads-x10-nodes4-workers2");
+}
+
 #[test]
 #[ignore = "slow"]
 fn every_variant_of_the_matrix_recovers() {
