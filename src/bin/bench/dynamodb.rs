@@ -5,9 +5,12 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::args::{DynamoDb, Peer, WriteKind};
+use super::connections::{Connections, ParsedReply, Traffic};
 use super::failure::Failure;
-use super::item_requests::Requests;
-use super::peers::{Dialect as _, Session, connect, measure};
+use super::http::THROTTLED;
+use super::item_requests::{Requests, keys_in};
+use super::pacer::Pacer;
+use super::peers::{Dialect as _, connect, measure};
 use super::report::Report;
 use super::run::NEVER;
 use super::steady;
@@ -42,7 +45,7 @@ pub fn run(options: &DynamoDb) -> Result<u64, Failure> {
     measure(peer, kind, &connect(&peer.connect, peer.outstanding)?, &mut Requests::new(options, kind))
 }
 
-/// Writes or deletes all items. Unprocessed items are resent, as client libraries do.
+/// Writes or deletes all items. Unprocessed and throttled items are resent, as client libraries do.
 fn once_for_each_key(options: &DynamoDb) -> Result<Tally, Failure> {
     let mut requests = Requests::in_batches(options, None);
     let mut tally = send_all(&options.peer, &mut requests)?;
@@ -63,7 +66,91 @@ fn once_for_each_key(options: &DynamoDb) -> Result<Tally, Failure> {
 fn send_all(peer: &Peer, requests: &mut Requests) -> Result<Tally, Failure> {
     let streams = connect(&peer.connect, peer.outstanding)?;
     let now = Instant::now();
-    let asks = requests.keys as u64 / requests.weight();
-    let session = Session { kind: Kind::Put, asks: Some(asks), count_from: now, until: now + NEVER };
-    session.run(&streams, requests).map_err(Failure::io("writing each key once"))
+    let batches = Batches { left: requests.keys as u64 / requests.weight(), requests };
+    let connections = Connections::new(batches, &streams).map_err(Failure::io("connecting"))?;
+    connections.run(Pacer::Closed, now..now + NEVER).map_err(Failure::io("writing each key once"))
+}
+
+/// Sends each batch once. A throttled batch counts as one whose items are all unprocessed.
+struct Batches<'a> {
+    requests: &'a mut Requests,
+    left: u64,
+}
+
+impl Traffic for Batches<'_> {
+    type Request = Vec<u8>;
+
+    fn next(&mut self) -> Option<Vec<u8>> {
+        self.left = self.left.checked_sub(1)?;
+        let mut request = Vec::new();
+        self.requests.ask(&mut request);
+        Some(request)
+    }
+
+    fn encode(&mut self, request: &Vec<u8>, out: &mut Vec<u8>) {
+        out.extend_from_slice(request);
+    }
+
+    fn parse(&mut self, request: &Vec<u8>, bytes: &[u8]) -> Option<ParsedReply> {
+        let mut reply = self.requests.answered(bytes)?;
+        if reply.outcome.as_ref().is_err_and(|error| error == THROTTLED) {
+            self.requests.returned.extend(keys_in(request));
+            reply.outcome = Ok(());
+        }
+        Some(reply)
+    }
+
+    fn counts_as(&self, _: &Vec<u8>) -> (Kind, u64) {
+        (Kind::Put, self.requests.weight())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{Read as _, Write as _};
+    use std::net::TcpListener;
+    use std::sync::mpsc;
+
+    use clap::Parser as _;
+
+    use super::super::args::{Arguments, Command};
+    use super::*;
+
+    /// Throttles the second batch, and reports the keys of all others.
+    fn serve(listener: &TcpListener, written: &mpsc::Sender<Vec<usize>>) {
+        let mut number = 0;
+        for mut stream in listener.incoming().map_while(Result::ok) {
+            let (mut request, mut buffer) = (Vec::new(), [0; 4_096]);
+            while let Ok(read @ 1..) = stream.read(&mut buffer) {
+                request.extend_from_slice(&buffer[..read]);
+                if !request.ends_with(b"]}}") {
+                    continue;
+                }
+                number += 1;
+                let keys = keys_in(&std::mem::take(&mut request));
+                let (status, body) = if number == 2 {
+                    (400, r#"{"__type":"com.amazon.coral.availability#ThrottlingException"}"#)
+                } else {
+                    written.send(keys).unwrap();
+                    (200, "{}")
+                };
+                write!(stream, "HTTP/1.1 {status} -\r\nContent-Length: {}\r\n\r\n{body}", body.len()).unwrap();
+            }
+        }
+    }
+
+    #[test]
+    fn a_throttled_batch_is_resent() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        let (written, batches) = mpsc::channel();
+        thread::spawn(move || serve(&listener, &written));
+        let line = format!("slipring-bench dynamodb --connect {address} --keys 75 --outstanding 1");
+        let Some(Command::Dynamodb(options)) = Arguments::parse_from(line.split(' ')).command else { panic!("{line}") };
+
+        assert_eq!(once_for_each_key(&options).unwrap().first_error(), None);
+        let mut keys: Vec<usize> = batches.try_iter().flatten().collect();
+        keys.sort_unstable();
+        assert_eq!(keys, Vec::from_iter(0..75));
+    }
 }

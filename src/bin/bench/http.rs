@@ -2,6 +2,9 @@
 
 const HEADERS_MAX: usize = 32;
 
+/// The report's name for a request that a busy server has refused.
+pub const THROTTLED: &str = "Throttled";
+
 /// The first response in a buffer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Response<'a> {
@@ -36,6 +39,14 @@ impl<'a> Response<'a> {
         };
         let is_last = header("connection").is_some_and(|value| value.eq_ignore_ascii_case("close"));
         Some(Self { bytes: head_end + length, status: head.code?, body: rest.get(..length)?, is_last })
+    }
+
+    /// Returns the report's name for a failure. A throttle has the status of a wrong request.
+    pub fn error_name(&self) -> String {
+        match find(self.body, b"#ThrottlingException") {
+            Some(_) => THROTTLED.to_owned(),
+            None => format!("Status{}", self.status),
+        }
     }
 
     /// Parses the body, after joining its chunks if it has any. Returns null unless it is JSON.

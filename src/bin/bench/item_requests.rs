@@ -126,7 +126,7 @@ fn write(options: &DynamoDb) -> (&'static str, String) {
 }
 
 /// Returns the keys in a body. In a reply to a batch, these are the unprocessed keys.
-fn keys_in(body: &[u8]) -> Vec<usize> {
+pub fn keys_in(body: &[u8]) -> Vec<usize> {
     let (mut keys, mut rest, prefix) = (Vec::new(), body, &name(0)[..name(0).len() - DIGITS]);
     while let Some(at) = find(rest, prefix.as_bytes()) {
         rest = &rest[at + prefix.len()..];
@@ -218,7 +218,7 @@ impl Dialect for Requests {
         let outcome = match response.status {
             200 if self.kind == Kind::Get && response.body.len() < self.body_bytes_min => Err("NotFound".to_owned()),
             200 => Ok(()),
-            status => Err(format!("Status{status}")),
+            _ => Err(response.error_name()),
         };
         Some(ParsedReply { bytes: response.bytes, outcome, is_last: response.is_last })
     }

@@ -187,7 +187,7 @@ impl<'a> Table<'a> {
     /// Checks the reply to an operation's request. The error is a name for the report.
     pub fn check(&self, operation: &Operation, response: &Response<'_>) -> Result<(), String> {
         if response.status != 200 {
-            return Err(format!("Status{}", response.status));
+            return Err(response.error_name());
         }
         let body = str::from_utf8(response.body).map_err(|_| "BadAnswer")?;
         let items = body.matches(r#""value0""#).count() as u64;
