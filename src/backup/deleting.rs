@@ -57,7 +57,7 @@ pub(crate) fn delete_left_over(folder: &Folder) -> Result<usize, FolderError> {
     sweep(folder, None)
 }
 
-/// Like [`delete_left_over`], but leaves the packs and checkpoints of other clusters alone.
+/// Like `delete_left_over`, but leaves the packs and checkpoints of other clusters alone.
 pub fn delete_own_left_over(folder: &Folder, cluster: &str) -> Result<usize, FolderError> {
     sweep(folder, Some(cluster))
 }

@@ -21,7 +21,7 @@ pub enum NodeIdError {
     /// The text is empty.
     #[error("a node name must not be empty")]
     Empty,
-    /// The text is longer than [`NODE_ID_MAX_BYTES`].
+    /// The text is longer than `NODE_ID_MAX_BYTES`.
     #[error("a node name has at most {max_bytes} characters, this one has {bytes} bytes")]
     TooLong {
         /// The length that was given, in bytes.

@@ -26,15 +26,15 @@ pub enum Write {
     /// Stores `value` under `key`, whatever was there before.
     Put {
         space: Space,
-        /// 1 to [`MAX_KEY_BYTES`] bytes.
+        /// 1 to `MAX_KEY_BYTES` bytes.
         key: Bytes,
-        /// At most [`MAX_VALUE_BYTES`] bytes; may be empty.
+        /// At most `MAX_VALUE_BYTES` bytes; may be empty.
         value: Bytes,
     },
     /// Removes `key`; nothing happens when it is absent.
     Delete {
         space: Space,
-        /// 1 to [`MAX_KEY_BYTES`] bytes.
+        /// 1 to `MAX_KEY_BYTES` bytes.
         key: Bytes,
     },
 }

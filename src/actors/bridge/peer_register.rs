@@ -440,7 +440,7 @@ impl PeerRegister {
         Some(Ok(()))
     }
 
-    /// Registers a connection that a member has dialled, until [`Self::departed`].
+    /// Registers a connection that a member has dialled, until `departed`.
     pub fn arrived(&self, node: &NodeId, directory: u64) {
         let mut state = self.state();
         let entry = state.directories.entry(node.clone()).or_insert((directory, 0));

@@ -9,7 +9,7 @@
 //! ```
 //!
 //! Both sides compare each range, because each needs its own verification time and comparing roots
-//! is cheap. Only one of them, chosen by the [partition's parity](drives), transfers the records.
+//! is cheap. Only one of them, chosen by the partition's parity, transfers the records.
 //! If it fails to, the other one takes over after a while.
 
 use std::collections::BTreeMap;

@@ -9,7 +9,7 @@
 //!
 //! After Kulkarni et al., "Logical Physical Clocks" (2014). The wall clock is an argument, so a
 //! clock that jumps, freezes or runs backwards is an ordinary test case. The
-//! [`ceiling`](Hlc::ceiling) must survive a restart, so the owner stores it durably and starts the
+//! `ceiling` must survive a restart, so the owner stores it durably and starts the
 //! next clock above it. `minter` handles a wall clock that was ahead and is set back.
 
 use std::fmt;
@@ -31,7 +31,7 @@ const CEILING_MARGIN_MS: u64 = 2;
 /// stamps lie beyond it, so no wall clock can exhaust them.
 const LATEST_WALL_MS: u64 = 1 << 47;
 
-/// One reading of a [`Hlc`]: milliseconds since the Unix epoch and a counter, compared as one
+/// One reading of an `Hlc`: milliseconds since the Unix epoch and a counter, compared as one
 /// number.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]

@@ -29,8 +29,8 @@ use crate::words::{self, Words};
 ///
 /// `directory` is drawn at random when the data directory is created; `epoch` is drawn and made
 /// durable at each start. A directory that is lost, or set back to an older copy, therefore never
-/// mints under an id it used before. The copies that a node keeps for others mint under [ids of
-/// their own](Self::standing_in_for).
+/// mints under an id it used before. The copies that a node keeps for others mint under ids of
+/// their own.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ReplicaId {
     /// The data directory's random id.
