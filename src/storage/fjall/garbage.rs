@@ -44,6 +44,8 @@ pub(crate) struct Contents {
     pub(crate) deletion_bytes: u64,
     /// Entries above the last level, and in memory.
     pub(crate) newer_entries: u64,
+    /// The newer entries that have no value in the files: deletion markers, and those in memory.
+    pub(crate) valueless_entries: u64,
     /// Entries of the last level.
     pub(crate) last_entries: u64,
     /// The number of the last write.
@@ -51,9 +53,10 @@ pub(crate) struct Contents {
 }
 
 impl Contents {
-    /// Estimates the garbage, if the fraction `hiding` of the newer entries hides older ones.
-    fn garbage_bytes(self, hiding: f64) -> u64 {
-        let entries = (self.newer_entries + self.last_entries).max(1);
+    /// Estimates the garbage, if the fraction `hiding` of the newer entries hides older ones,
+    /// and if `valueless` of them take no part of the files.
+    fn garbage_bytes(self, hiding: f64, valueless: u64) -> u64 {
+        let entries = (self.newer_entries - valueless + self.last_entries).max(1);
         let hidden_entries = (self.newer_entries.min(self.last_entries) as f64 * hiding) as u64;
         let hidden_bytes = u128::from(self.bytes - self.stale_bytes.min(self.bytes)) * u128::from(hidden_entries);
         let hidden_bytes = u64::try_from(hidden_bytes / u128::from(entries)).unwrap_or(u64::MAX);
@@ -88,7 +91,9 @@ impl CollectionSchedule {
         let is_quiet = self.written.is_some_and(|(_, since)| now.saturating_sub(since) >= QUIET);
         let part = if is_quiet { PART_AT_REST } else { PART_UNDER_LOAD };
         let limit = ((found.bytes as f64 * part) as u64).max(MIN_BYTES);
-        let garbage = found.garbage_bytes(if is_quiet { 1.0 } else { self.hiding });
+        // At rest, the estimate must not be too low, because no later write will raise it.
+        let (hiding, valueless) = if is_quiet { (1.0, found.valueless_entries) } else { (self.hiding, 0) };
+        let garbage = found.garbage_bytes(hiding, valueless);
         // Concurrent writes mask what a collection gained, so retry once after they have ended.
         let left = self.left.filter(|left| !is_quiet || left.last_write == found.last_write);
         // A collection merges everything. So hidden garbage after it comes from later writes, and
@@ -182,6 +187,16 @@ mod tests {
     }
 
     #[test]
+    fn at_rest_each_deletion_counts_for_a_whole_value() {
+        let overwritten = Contents { bytes: 28 * MIB, newer_entries: 20_000, last_entries: 25_000, ..clean() };
+        let deleted = Contents { valueless_entries: 20_000, ..overwritten };
+        let mut schedule = CollectionSchedule::new();
+        assert!(!schedule.is_due(at(0), deleted));
+        assert!(!schedule.is_due(at(10), overwritten));
+        assert!(schedule.is_due(at(10), deleted));
+    }
+
+    #[test]
     fn a_table_that_only_grows_is_merged_less_often_than_one_that_is_overwritten() {
         let newer = |newer_entries| Contents { newer_entries, ..clean() };
         let mut schedule = CollectionSchedule::new();
@@ -223,6 +238,7 @@ mod tests {
             stale_bytes: stale_mib * MIB,
             deletion_bytes: 0,
             newer_entries,
+            valueless_entries: 0,
             last_entries: 50_000,
             last_write: Some(last_write),
         };

@@ -332,10 +332,15 @@ fn contents(keyspace: &Keyspace) -> Contents {
     let version = keyspace.tree.current_version();
     let last = version.level_count() - 1;
     let (mut newer_entries, mut last_entries) = (keyspace.tree.active_memtable().len() as u64, 0);
-    let mut deletion_bytes = 0;
+    let (mut deletion_bytes, mut valueless_entries) = (0, newer_entries);
     for (level, tables) in version.iter_levels().enumerate() {
         for table in tables.iter().flat_map(|run| run.iter()).map(|table| &table.metadata) {
-            *(if level < last { &mut newer_entries } else { &mut last_entries }) += table.item_count;
+            if level < last {
+                newer_entries += table.item_count;
+                valueless_entries += table.tombstone_count;
+            } else {
+                last_entries += table.item_count;
+            }
             deletion_bytes += table.file_size / table.item_count.max(1) * table.tombstone_count;
         }
     }
@@ -344,6 +349,7 @@ fn contents(keyspace: &Keyspace) -> Contents {
         stale_bytes: keyspace.tree.stale_blob_bytes(),
         deletion_bytes,
         newer_entries,
+        valueless_entries,
         last_entries,
         last_write: keyspace.tree.get_highest_seqno(),
     }
