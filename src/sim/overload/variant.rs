@@ -9,6 +9,7 @@ use rand::{RngExt as _, SeedableRng as _};
 
 use crate::liveness::steady_plan;
 use crate::world::cluster::limits::Bottleneck;
+use crate::world::disk::DiskHabits;
 use crate::world::swarm::Plan;
 
 const BOTTLENECKS: [(&str, Bottleneck); 3] =
@@ -118,7 +119,10 @@ impl Overload {
     /// Apart from their bottleneck, the machines are fast and steady.
     pub(crate) fn plan(self) -> Plan {
         let (nodes, workers) = (self.nodes as usize, self.workers as usize);
-        Plan { nodes, workers, streams: None, compared_every_s: Some(60), ..steady_plan() }
+        let steady = steady_plan();
+        // Divided groups would make the disk a second bottleneck.
+        let disk = DiskHabits { divides_instants: false, ..steady.disk };
+        Plan { nodes, workers, disk, streams: None, compared_every_s: Some(60), ..steady }
     }
 
     /// The work that each machine's bottleneck does in a second. With [`item_bytes`], this gives a

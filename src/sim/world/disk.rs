@@ -35,8 +35,8 @@ pub struct DiskHabits {
     pub latency_min_ms: u64,
     /// The longest time to write a group.
     pub latency_max_ms: u64,
-    /// Whether two batches that are submitted at the same instant may land in different groups, as
-    /// they can with a real commit thread.
+    /// Whether a group may end before any batch, as it can with a real commit thread. Groups then
+    /// average at most four batches, so such a disk is soon saturated if its syncs are slow.
     pub divides_instants: bool,
 }
 
